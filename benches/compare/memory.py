@@ -134,6 +134,7 @@ def growth(options: argparse.Namespace, store: stores.Store, encoded: list[bytes
     process, settle_s = store.processes[0], pick(options, 3, 0)
     with BulkConnection(store.ports[0]) as connection:
         connection.load(f"SET warm:{key % 1000} {text(key, 100)}" for key in range(3000))
+        connection.load(f"DEL warm:{key}" for key in range(1000))
         resident, accounted = settled_bytes(process, settle_s), connection.accounted_bytes()
         for pipeline in encoded:
             connection.transfer(pipeline)
@@ -150,11 +151,13 @@ def memory(options: argparse.Namespace) -> None:
         encoded = list(pipelines(shape.commands(units)))
         with stores.quartet(options.quartet, count=1, flags="--cores 1") as store:
             resident, accounted = growth(options, store, encoded)
+            with BulkConnection(store.ports[0]) as connection:
+                reported = connection.reported_bytes()
         others = []
         for program in peers.values():
             with stores.redis(more="--appendonly no --save ''", program=program) as store:
                 others.append(growth(options, store, encoded)[0])
         ratio = f"{resident / min(others):.2f}" if min(others) > 0 else ""
-        return [shape.name, *(f"{size / units:,.0f}" for size in (resident, accounted, *others)), ratio, shape.target]
+        return [shape.name, *(f"{size / units:,.0f}" for size in (resident, accounted, reported, *others)), ratio, shape.target]
 
-    table(["bytes per", "Quartet", "accounted", *peers, "× the better", "target"], map(row, selected(options, SHAPES)))
+    table(["bytes per", "Quartet", "accounted", "`MEMORY USAGE`", *peers, "× the better", "target"], map(row, selected(options, SHAPES)))

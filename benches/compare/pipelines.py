@@ -8,6 +8,7 @@ from tests.lab import HOST, Command, Connection, ErrorReply, encode
 
 PIPELINE_BYTES = 128 * 1024
 END = "end of the pipeline"
+SAMPLED_KEYS = 200
 END_REPLY = f"\r\n{END}\r\n".encode()
 # No value that the benchmarks store looks like this.
 ERROR = re.compile(rb"(?:\A|\n)-([A-Z]{3}[^\r]*)")
@@ -55,3 +56,8 @@ class BulkConnection(Connection):
     def accounted_bytes(self) -> int:
         """The size that counts toward the memory limit."""
         return int(self.info("memory", "used_memory_dataset"))
+
+    def reported_bytes(self) -> int:
+        """The sum of MEMORY USAGE over all keys, estimated from the keys of a few random draws."""
+        keys = [self.run(["RANDOMKEY"]) for _ in range(SAMPLED_KEYS)]
+        return sum(int(self.run(["MEMORY", "USAGE", key])) for key in keys) * int(self.run(["DBSIZE"])) // SAMPLED_KEYS

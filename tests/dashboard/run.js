@@ -23,11 +23,15 @@ async function clusterView(page, redis) {
     await see(page, '#findings h2', 'All health checks pass');
     await see(page, '#links li', '3 links up');
     await see(page, '#user', 'default');
-    await seeRow(page, '#nodes', /^Node 3.*\|up\|[\d.]+\|[\d.]+ MiB\|/);
+    await seeRow(page, '#nodes', /^Node 3.*\|up\|[\d.]+\|[\d.]+ .?i?B\|[\d.]+ MiB\|/);
+    await seeRow(page, '#memory', /^Node 3\|.*B database 0.*B shard \d/);
     await page.locator('.grid .leader').nth(7).waitFor();
     await see(page, '#slowlog td', MARKUP);
     const load = setInterval(() => redis.call('GET@causal', 'user:1').catch(() => {}), 50);
     await see(page, '.chart:has-text("p99") dl div', /causal[\d.]+ .?s/).finally(() => clearInterval(load));
+    // Those requests have ended, so only the history of the nodes has them.
+    await page.reload();
+    await page.locator('.chart:has-text("p99") g.causal path[d^="M"]').first().waitFor({ state: 'attached' });
     await page.getByLabel('Inspect shard').fill('5');
     await see(page, '#shard td', 'leader');
     await audit(page, 'cluster');

@@ -34,6 +34,8 @@ interface Resources {
   disk_free_bytes: number | null;
   certificates: { option: string; expires_at: number; expires_in_s: number }[] | null;
   process: { uptime_s: number; resident_bytes: number | null; clients: number; backup_age_s: number | null } | null;
+  memory: { databases: number[]; scripts: number; unresolved_writes: number; histories: number; request_ids: number; other: number } | null;
+  largest_shards: { shard: number; data_bytes: number }[];
 }
 
 interface Status {
@@ -111,11 +113,21 @@ interface Counters {
   time_ms: number;
   levels: Record<string, { requests: number; failures: number; buckets: number[] }>;
   errors: Record<string, number>;
+  history?: Counters[];
 }
 
 interface SlowLog {
   node: number;
-  entries: { time_s: number; duration_us: number; command: string[]; client: string }[];
+  entries: SlowEntry[];
+  waits?: SlowEntry[];
+}
+
+interface SlowEntry {
+  time_s: number;
+  duration_us: number;
+  command: string[];
+  client: string;
+  cause?: string;
 }
 
 interface ListedKey {

@@ -38,12 +38,11 @@
 }
 # An unblocked command is counted with its reply, which can follow that of the other client.
 /test .Blocking command accounted only once/,/^    }/s/assert_match {\*calls=1/$rd read; &/
-# The limit applies to the data, not to the process. Eviction starts at 95% of it, so a loop that fills the memory must end earlier.
+# Eviction starts at 95% of the limit, so a loop that fills the memory must end earlier.
 /test "maxmemory - /,/^        }/{
-  s/used_memory]/used_memory_dataset]/
   s/4096 > $limit/& * 0.95/
   # The memory is freed after the reply.
-  s/r flushall$/&; wait_for_condition 200 50 {[s used_memory_dataset] == 0} else {fail "FLUSHALL left data"}/
+  s/r flushall$/&; wait_for_condition 200 50 {[s used_memory] == 0} else {fail "FLUSHALL left data"}/
 }
 # After a failed SELECT, a connection must select a database before it uses keys.
 /select 1000000/s/$/; r select 0/

@@ -18,6 +18,7 @@
 use crate::bundled_reads::{BundledRead, Split, Started, keys_of, replies_in};
 use crate::connections::{OrderingClass, ReplyOrder};
 use crate::life_cycle::attempt::{Part, PartId, PartOperation};
+use crate::life_cycle::waits::{End, Waits};
 use crate::life_cycle::{RecordId, State};
 use crate::plan::{Gather, Operation};
 use crate::transactions::cross_shard;
@@ -283,7 +284,7 @@ impl Coordinator {
     fn finish_bundled(&mut self, id: u64) {
         let Some(mut read) = self.requests.bundled.remove(id) else { return impossible() };
         reached(Mark::BundledReadCompletes);
-        let Started { connection, request, .. } = *read.started();
+        let Started { connection, request, clock: arrived, .. } = *read.started();
         for (part, group, result, certificate) in read.results() {
             self.known_times.note(group, result.as_of);
             self.hear(group, &certificate);
@@ -295,8 +296,11 @@ impl Coordinator {
                 self.update_read_queue(update);
             }
         }
-        let achieved = Achieved { level: Level::Linearizable, ..Achieved::default() };
-        self.replies.push(ClientReply { connection, request, outcome: read.take_outcome(), achieved });
+        let (outcome, level) = (read.take_outcome(), Level::Linearizable);
+        let end = End { outcome: &outcome, level, is_read: true, me: self.me.node(), clock: self.clock };
+        let achieved =
+            Achieved { level, waited_for: Waits::cause_if_sent_at(arrived, end), ..Achieved::default() };
+        self.replies.push(ClientReply { connection, request, outcome, achieved });
     }
 
     /// Moves the bundled read that has a part with this ID to the general path, if there is one.
@@ -304,7 +308,8 @@ impl Coordinator {
         let Some(read) = self.requests.bundled.remove(part_id) else { return };
         reached(Mark::ReadUnbundled);
         let id = read.started().id;
-        let (record, replies) = read.expand(&mut self.reads);
+        let (mut record, replies) = read.expand(&mut self.reads);
+        record.waits.leave(State::Sent, self.clock.now);
         self.requests.insert(id, record);
         self.requests.set_state(id, State::Sent);
         self.set_timer(id);

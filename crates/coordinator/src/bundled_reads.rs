@@ -158,7 +158,9 @@ impl BundledRead {
     pub(crate) fn take_outcome(&mut self) -> Outcome {
         let (mut certificate, mut sum) = (Certificate::default(), 0);
         for (.., result, own) in self.results() {
-            certificate = Certificate { as_of: certificate.as_of.max(own.as_of), ..own };
+            let (as_of, execution) =
+                (certificate.as_of.max(own.as_of), certificate.execution + own.execution);
+            certificate = Certificate { as_of, execution, ..own };
             sum += i64::from(result.count);
         }
         let reply = match self.kind {
@@ -272,7 +274,7 @@ fn value(found: Option<Bytes>) -> Reply {
 }
 
 fn certificate(result: &PartResult, served_by: NodeId) -> Certificate {
-    Certificate { version: Timestamp::ZERO, as_of: result.as_of, served_by }
+    Certificate { version: Timestamp::ZERO, as_of: result.as_of, served_by, execution: result.execution }
 }
 
 /// The reply that a result stands for. It takes as many values as it has.

@@ -208,6 +208,7 @@ impl Coordinator {
     #[inline]
     pub fn set_now(&mut self, now: Now) {
         (self.clock.now, self.wall_ms) = (now.mono, now.wall_ms);
+        self.requests.set_now(now.mono);
     }
 
     /// When [`timers`](Self::timers) is due, apart from the call at each tick.

@@ -247,6 +247,7 @@ pub fn gather(how: Gather, writes: bool, mut outcomes: Vec<Outcome>) -> Outcome 
             Outcome::Done { reply, certificate: part } => {
                 certificate.as_of = certificate.as_of.max(part.as_of);
                 certificate.served_by = part.served_by;
+                certificate.execution += part.execution;
                 replies.push(reply);
             }
             Outcome::Failed(failure) => failures.push(failure),

@@ -48,7 +48,10 @@ impl Coordinator {
         let merged = channel.merged_into(number);
         if !merged.is_empty() {
             match &mut outcome {
-                Outcome::Done { certificate, .. } => certificate.version = certificate.as_of,
+                Outcome::Done { certificate, .. } => {
+                    certificate.version = certificate.as_of;
+                    certificate.execution.us /= (merged.end - merged.start) as u32 + 1;
+                }
                 // The cause concerns only some of the keys, so each write tries by itself at once.
                 Outcome::Failed(Failure { kind: ErrorKind::Returned(record), .. }) => {
                     record.reason = ReturnReason::Follows;

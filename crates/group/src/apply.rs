@@ -4,6 +4,7 @@
 //! So a replica that catches up on slow commands still serves requests and writes snapshots.
 
 use crate::applied_entry::{AppliedEntry, KeyAfterEntry};
+use crate::execution::slow_command;
 use crate::reads::reading;
 use crate::state_digests::EVERY_ENTRIES;
 use crate::{Group, GroupContext};
@@ -16,6 +17,7 @@ use proto::ids::{CoordinatorId, LogIndex, Term};
 use proto::log_entry::LogEntry;
 use proto::outcome::Lookups;
 use proto::peer::{ConsensusEntry, EntryKind, Message, RejectReason, RejectedRequest};
+use proto::timing::Execution;
 use proto::two_phase::TwoPhaseStep;
 use shard::{Applied, BatchProgress, ShardMachine, StateMachine};
 use std::ops::Range;
@@ -132,7 +134,10 @@ impl Group {
         let data = self.recorded.is_some().then(|| {
             (AppliedEntry::encode(entry.as_deref()), self.machine.keys_changed_by(entry.as_deref()))
         });
+        // Followers rarely reply. One that does has lost its leader's reply, which had the time.
+        let timer = ctx.config.execution_clock.only_if(self.led.is_some()).start();
         let applied = self.machine.apply_decoded(entry.as_deref_mut());
+        let execution = timer.stop();
         if is_watched {
             self.report_touched(&applied, is_followed, ctx);
         }
@@ -164,7 +169,7 @@ impl Group {
                 ..AppliedEntry::of((self.id, index, term), data, &applied)
             });
         }
-        self.notify(applied, ctx);
+        self.notify(applied, execution, ctx);
     }
 
     /// Passes the keys that an entry has changed to client-side caching and to blocked clients.
@@ -194,7 +199,7 @@ impl Group {
 
 impl Group {
     /// Sends the result of an applied entry.
-    pub(super) fn notify(&mut self, applied: Applied, ctx: &mut GroupContext<'_>) {
+    pub(super) fn notify(&mut self, applied: Applied, execution: Execution, ctx: &mut GroupContext<'_>) {
         let me = ctx.outbox.me();
         // After a restart, the log is full of requests for which no coordinator waits.
         let is_awaited_here = |coordinator: CoordinatorId, incarnation| {
@@ -204,11 +209,13 @@ impl Group {
             Applied::Write { position, outcome, dots, .. }
                 if self.led.is_some() || is_awaited_here(position.coordinator, position.incarnation) =>
             {
+                ctx.events.extend(slow_command(self.id, position.coordinator, execution, None));
+                let execution = execution + self.leader_state.scripts.take(position);
                 let answer = Message::WriteReply {
                     group: self.id,
                     incarnation: position.incarnation,
                     number: position.number,
-                    outcome: served_by(outcome, me),
+                    outcome: served_by(outcome, me, execution),
                     dots,
                     lookups: Lookups::default(),
                 };
@@ -220,7 +227,7 @@ impl Group {
                     self.results.steps.push((id.decider, TwoPhaseStep::Finished { id, participant }));
                 }
                 if self.led.is_some() || id.coordinator.node() == me {
-                    let outcome = outcome.map(|outcome| served_by(outcome, me));
+                    let outcome = outcome.map(|outcome| served_by(outcome, me, execution));
                     let step = TwoPhaseStep::Answered { id, participant, outcome, dots };
                     ctx.outbox.answer(id.coordinator, Message::TwoPhase { group: id.decider, step });
                 }
@@ -229,7 +236,7 @@ impl Group {
                 if self.led.is_some() || is_awaited_here(position.coordinator, position.incarnation) =>
             {
                 let StateMachine::Shard(shard) = &self.machine else { return };
-                if let Some(answer) = reading::serve_at_entry(self.id, shard, position, &read, me) {
+                if let Some(answer) = reading::serve_at_entry(self.id, shard, position, &read, ctx) {
                     ctx.outbox.answer(position.coordinator, answer);
                 }
             }

@@ -291,7 +291,9 @@ impl Group {
 
     fn send_vote(&self, ctx: &mut GroupContext<'_>) {
         let Some(shard) = self.machine.as_shard() else { return };
-        if let (Some(prepared), Some(vote)) = (shard.batches().prepared(), shard.vote()) {
+        if let (Some(prepared), Some(vote)) =
+            (shard.batches().prepared(), shard.vote(ctx.config.execution_clock))
+        {
             let (to, message) = vote_message(self.id, &prepared.part, Ok(Box::new(vote)));
             ctx.outbox.send(to, message);
         }

@@ -17,6 +17,7 @@ pub mod balancing;
 mod batch;
 mod catch_up;
 pub mod eviction;
+mod execution;
 pub mod leader;
 pub mod limits;
 mod membership;

@@ -18,10 +18,12 @@ use proto::hlc::Timestamp;
 use proto::ids::{ConnectionId, NodeId, Slot};
 use proto::limits::SLOT_COUNT;
 use proto::outcome::Outcome;
+use proto::timing::ExecutionClock;
 use proto::versions::Versions;
 use std::cell::RefCell;
 use std::hint::black_box;
 use std::rc::Rc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use storage::state::ShardState;
 
 const CLIENTS: usize = 64;
@@ -77,6 +79,12 @@ fn frame_of(cluster: &mut Cluster, requests: &[Request]) -> Frame {
     }
 }
 
+/// Stands in for the system's clock. Its times repeat, and are not zero, so all are encoded.
+fn ticking_us() -> u64 {
+    static NOW_US: AtomicU64 = AtomicU64::new(0);
+    NOW_US.fetch_add(1, Ordering::Relaxed)
+}
+
 /// valgrind starts a new profile at each call.
 #[inline(never)]
 fn boundary() {
@@ -94,7 +102,8 @@ fn main() {
     let arguments: Vec<String> = std::env::args().collect();
     let [_, piece, times] = &arguments[..] else { panic!("usage: hot_paths PIECE TIMES") };
     let (times, value): (usize, _) = (times.parse().expect("TIMES must be a number"), "v".repeat(100));
-    let (mut cluster, sets) = (Cluster::new(3, 32).upgraded(), requests("SET", &value, KEYS));
+    let cluster = Cluster::new(3, 32).configured(|it| it.execution_clock = ExecutionClock::new(ticking_us));
+    let (mut cluster, sets) = (cluster.upgraded(), requests("SET", &value, KEYS));
     cluster.is_measured = true;
     serve(&mut cluster, &sets, KEYS, 1);
     // Every piece starts just after an announcement, so that it has the same timers in each build.

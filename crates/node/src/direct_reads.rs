@@ -369,8 +369,10 @@ impl ReadContext<'_> {
         {
             return None;
         }
+        let timer = self.env.config.execution_clock.start();
         let answered = Some(query::serve_within_limit(shard, now_ms, read))
             .filter(|answered| answered.dots.is_empty())?;
+        let execution = timer.stop();
         reached(Mark::ReadAnsweredDirectly);
         let is_capped = uses_cut && !self.env.config.planted.is(Planted::VersionNotCapped);
         let seen = if is_capped { answered.seen.min(safe) } else { answered.seen };
@@ -381,7 +383,7 @@ impl ReadContext<'_> {
         } else {
             self.env.now.wall_ms.saturating_sub(safe.wall_ms())
         };
-        let certificate = Certificate { version: answered.version, as_of, served_by: self.env.me };
+        let certificate = Certificate { version: answered.version, as_of, served_by: self.env.me, execution };
         let (reply, lookups) = (answered.reply, answered.lookups);
         Some(DirectReadResult { reply, certificate, level, session, safe, age_ms, lookups })
     }

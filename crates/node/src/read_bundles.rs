@@ -108,7 +108,14 @@ fn add(
     let Some((count, left_bytes)) = fits else { return Some(found) };
     *room_bytes = left_bytes;
     let DirectReadResult { reply, certificate, session: seen, lookups, .. } = found;
-    to.parts.push(PartResult { id, count, seen, as_of: certificate.as_of, lookups });
+    to.parts.push(PartResult {
+        id,
+        count,
+        seen,
+        as_of: certificate.as_of,
+        lookups,
+        execution: certificate.execution,
+    });
     if let Reply::Array(values) = reply {
         to.values.extend(
             values.into_iter().map(|it| if let Reply::Bulk(bytes) = it { Some(bytes) } else { None }),

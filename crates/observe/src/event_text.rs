@@ -154,6 +154,11 @@ pub fn describe(event: &Event) -> (Level, String) {
                 name(*group)
             ),
         ),
+        Event::SlowCommand { group, coordinator, took, script } => {
+            let script = script.as_ref().map(|text| format!("; its script begins with '{}'", escape(&String::from_utf8_lossy(text))));
+            let (shard, ms, script) = (name(*group), took.as_millis(), script.unwrap_or_default());
+            (Level::WARN, format!("{shard}: a command from a client of node {coordinator} ran for {ms} ms and delayed other requests; see SLOWLOG GET at that node{script}"))
+        }
         Event::SlowBatch { took, requests, runs, script, largest_key } => {
             let shown = |text: &[u8]| escape(&String::from_utf8_lossy(text)).to_string();
             let script = script.as_ref().map(|text| format!("; its costliest script begins with '{}'", shown(text)));

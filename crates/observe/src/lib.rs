@@ -12,3 +12,4 @@ pub mod metrics;
 pub mod node_metrics;
 pub mod security_metrics;
 pub mod tally;
+mod wait_metrics;

@@ -10,6 +10,7 @@ use crate::level_metrics::LevelMetrics;
 use crate::node_metrics::NodeMetrics;
 use crate::security_metrics::SecurityMetrics;
 use crate::tally::{Latencies, Tally, bounds_s};
+use crate::wait_metrics::WaitMetrics;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::metrics::counter::Counter;
@@ -142,6 +143,7 @@ pub struct Metrics {
     pub security: SecurityMetrics,
     /// Durations and failures by consistency level.
     pub levels: LevelMetrics,
+    waits: WaitMetrics,
     /// The node's status and resources.
     pub node: NodeMetrics,
     /// The conflict file.
@@ -209,6 +211,7 @@ impl Metrics {
             connections_refused: Counter::default(),
             security: SecurityMetrics::default(),
             levels: LevelMetrics::default(),
+            waits: WaitMetrics::default(),
             node: NodeMetrics::default(),
             conflicts: ConflictMetrics::default(),
         };
@@ -305,6 +308,7 @@ impl Metrics {
         r.register("connections_refused", help, self.connections_refused.clone());
         self.security.register(r);
         self.levels.register(r);
+        self.waits.register(r);
         self.node.register(r);
         self.conflicts.register(r);
     }
@@ -319,6 +323,7 @@ impl Metrics {
             self.latency_seconds.get_or_create(&CommandLabels { front, command }).add(&counted.durations);
         }
         self.levels.add(tally);
+        self.waits.add(tally);
         for level in Level::ALL {
             self.answers
                 .get_or_create(&LevelLabels { front, level: level.name() })
@@ -381,6 +386,7 @@ impl Metrics {
             | Event::GroupForceRecovered { .. }
             | Event::MemoryLimit { .. }
             | Event::SlowBatch { .. }
+            | Event::SlowCommand { .. }
             | Event::Rerouted { .. }
             | Event::ClocksDisputed { .. }
             | Event::TimeStepped { .. }

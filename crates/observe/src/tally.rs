@@ -10,6 +10,7 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::{MetricType, TypedMetric};
 use proto::error::ErrorKind;
 use proto::level::Level;
+use proto::timing::WaitCause;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
@@ -28,6 +29,8 @@ pub struct Tally {
     pub(crate) commands: Vec<(&'static str, Box<CommandTally>)>,
     pub(crate) answers: [u64; Level::ALL.len()],
     pub(crate) levels: [LevelTally; Level::ALL.len()],
+    pub(crate) execution: Duration,
+    pub(crate) waits: [Duration; WaitCause::ALL.len()],
     /// Bytes from clients.
     pub input_bytes: u64,
     /// Bytes to clients.
@@ -80,6 +83,13 @@ impl Tally {
     #[inline]
     pub fn served(&mut self, level: Level, took: Duration) {
         self.levels[level as usize].durations.count(took);
+    }
+
+    /// Divides the time of a request into its execution and its wait.
+    #[inline]
+    pub fn spent(&mut self, execution: Duration, waited: Duration, cause: WaitCause) {
+        self.execution += execution;
+        self.waits[cause as usize] += waited;
     }
 
     /// Counts a failed request by its strongest level, unless the client has caused the failure.

@@ -12,6 +12,7 @@ use crate::outcome::Outcome;
 use crate::reply::Reply;
 use crate::subscribers::Publication;
 use crate::tentative::Dots;
+use crate::timing::Execution;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -98,6 +99,9 @@ pub struct Vote {
     pub unwritten_watches: Vec<u32>,
     /// The reply of each step.
     pub replies: Vec<Reply>,
+    /// The execution of each step, or of none. Only frames carry this (`wire::message_runs`).
+    #[serde(skip)]
+    pub executions: Vec<Execution>,
     /// Whether errors replace some replies, because all together are too large.
     pub is_truncated: bool,
     /// Whether chunks of staged values are missing. The replies are then not final.

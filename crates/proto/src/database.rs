@@ -32,6 +32,9 @@ impl Database {
     /// The database of stored scripts.
     pub const SCRIPTS: Database = Database(16);
 
+    /// The number of databases that clients can select.
+    pub const SELECTABLE: usize = 16;
+
     /// The database that a client selects by this number.
     pub fn selected(number: i64) -> Option<Database> {
         u8::try_from(number).ok().filter(|number| *number < 16).map(Database)

@@ -7,6 +7,7 @@ use crate::level::Level;
 use crate::reply::Reply;
 use crate::returned::Return;
 use crate::tentative::{Dot, Dots};
+use crate::timing::{Execution, WaitCause};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -24,6 +25,9 @@ pub struct Certificate {
     pub as_of: Timestamp,
     /// The node whose state served the request.
     pub served_by: NodeId,
+    /// How that node executed it. Only frames carry this (`wire::message_runs`).
+    #[serde(skip)]
+    pub execution: Execution,
 }
 
 /// Whether a reply depends only on committed state.
@@ -88,7 +92,7 @@ pub struct Achieved {
     pub token: Option<String>,
     /// The shards that committed a part of a strong write, each with its commit timestamp. Empty
     /// unless some client of the coordinator uses `CLIENT TRACKING`.
-    pub commits: Vec<(GroupId, Timestamp)>,
+    pub commits: Box<[(GroupId, Timestamp)]>,
     /// Whether the request was part of a batch. The shards then apply it after the time in
     /// `commits`, together with the requests of other clients.
     pub is_batched: bool,
@@ -96,6 +100,8 @@ pub struct Achieved {
     pub batched_keys: Box<[WrittenKey]>,
     /// For a request with scripts and `Request::lists_reads`; `None` if the list is not available.
     pub script_reads: Option<Box<ScriptReads>>,
+    /// What it has mostly waited for.
+    pub waited_for: WaitCause,
 }
 
 /// The stored names of the keys that a request with scripts has read.
@@ -138,6 +144,15 @@ impl Outcome {
         match self {
             Outcome::Failed(Failure { kind: ErrorKind::Returned(record), .. }) => Some(*record),
             _ => None,
+        }
+    }
+
+    /// How it was executed, as far as that is known.
+    #[inline]
+    pub fn execution(&self) -> Execution {
+        match self {
+            Outcome::Done { certificate, .. } => certificate.execution,
+            Outcome::Failed(_) => Execution::default(),
         }
     }
 

@@ -115,6 +115,17 @@ impl<'de> Deserialize<'de> for Part {
 }
 
 impl Program {
+    /// The first bytes of its first script, for the log.
+    pub fn beginning_of_script(&self) -> Option<Bytes> {
+        const SHOWN_BYTES: usize = 80;
+        self.parts.iter().find_map(|part| match part {
+            Part::Script(script) => {
+                Some(Bytes::copy_from_slice(&script.source[..script.source.len().min(SHOWN_BYTES)]))
+            }
+            Part::Step(_) | Part::ListReads | Part::ListCalls(_) => None,
+        })
+    }
+
     /// Whether it contains a script.
     pub fn has_script(&self) -> bool {
         self.parts.iter().any(|part| matches!(part, Part::Script(_)))

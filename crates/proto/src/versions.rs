@@ -32,6 +32,8 @@ impl Versions {
     pub const MEMORY_REPORTS: u8 = 15;
     /// Coordinators send `Message::ReadBundle`.
     pub const READ_BUNDLES: u8 = 15;
+    /// Frames carry the execution times of their replies.
+    pub const EXECUTION_TIMES: u8 = 15;
     /// Weak writes carry what their node has heard of, strong requests follow their node's weak
     /// writes, conflicts are as fine as writes, and tokens tell whether a session is causal.
     pub const MIXED_LEVELS: u8 = 15;

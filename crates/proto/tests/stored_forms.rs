@@ -414,7 +414,8 @@ fn batches(proposed: Timestamp, position: ChannelPosition) -> [(&'static str, Lo
         chunk: Some(StagedChunk { records: b("records"), is_last: true }),
         may_pass_memory_limit: false,
     };
-    let certificate = Certificate { version: at(4), as_of: at(9), served_by: NodeId(3) };
+    let certificate =
+        Certificate { version: at(4), as_of: at(9), served_by: NodeId(3), ..Certificate::default() };
     let commit = BatchCommit {
         id,
         participants: vec![GroupId(2), GroupId(4)],

@@ -116,12 +116,26 @@ fn samples([a, b, c, d, e]: [u64; 5]) -> (Vec<Message>, Vec<LogEntry>) {
             parts,
         }));
         let lookups = Lookups { hits: d, misses: e };
-        let parts =
-            vec![PartResult { id: e, count: a as u32, seen: proposed, as_of: Timestamp(b), lookups }; 2];
+        let parts = vec![
+            PartResult {
+                id: e,
+                count: a as u32,
+                seen: proposed,
+                as_of: Timestamp(b),
+                lookups,
+                execution: Default::default()
+            };
+            2
+        ];
         let values = vec![Some("v".into()), None, Some(Bytes::new())];
         messages.push(Message::BundleReply(BundleReply { incarnation, kind, parts, values }));
     }
-    let certificate = Certificate { version: Timestamp(a), as_of: Timestamp(b), served_by: NodeId(c) };
+    let certificate = Certificate {
+        version: Timestamp(a),
+        as_of: Timestamp(b),
+        served_by: NodeId(c),
+        ..Certificate::default()
+    };
     let value = Reply::bulk(vec![7; (e % 300) as usize]);
     let replies = [Reply::OK, Reply::Int(d as i64), Reply::Nil, Reply::Array(vec![value.clone()]), value];
     let outcomes = replies.map(|reply| Outcome::Done { reply, certificate });
@@ -268,7 +282,12 @@ fn forward(
 
 fn reply([number, group, incarnation, later, older, node, dot, hits]: [u64; 8]) -> Message {
     let as_of = Timestamp((1 << 60) + number + later);
-    let certificate = Certificate { version: Timestamp(as_of.0 + 1 - older), as_of, served_by: NodeId(node) };
+    let certificate = Certificate {
+        version: Timestamp(as_of.0 + 1 - older),
+        as_of,
+        served_by: NodeId(node),
+        ..Certificate::default()
+    };
     Message::WriteReply {
         group: GroupId(group as u32),
         incarnation: Incarnation(incarnation),
@@ -290,6 +309,19 @@ fn each_forward_of_a_frame_keeps_its_series_and_its_revision_of_the_users() {
         message
     };
     let sent = frame(Versions::OURS.newest, (1..).zip([0, 300, 300, 7, 0]).map(with).collect());
+    assert_eq!(Frame::decode(&sent.encode()), Ok(sent));
+}
+
+#[test]
+fn replies_keep_their_execution_times_within_a_run_and_alone() {
+    let timed = |(number, (us, met_lock))| {
+        let mut message = reply([number, 1, 1, 1, 1, 1, 1, 1]);
+        message.set_executions(|| proto::timing::Execution { us, met_lock });
+        message
+    };
+    let executions = [(7, false), (0, false), (u32::MAX, true), (0, true)];
+    let sent = frame(Versions::OURS.newest, (1..).zip(executions).map(timed).collect());
+    assert_ne!(sent.messages[0], reply([1; 8]));
     assert_eq!(Frame::decode(&sent.encode()), Ok(sent));
 }
 

@@ -2,6 +2,7 @@
 //!
 //! No ordinary data command calls the host: its time is an argument, as in the core.
 
+use crate::NodeFigures;
 use crate::security::{Record, Security};
 use bytes::Bytes;
 use proto::ids::NodeId;
@@ -11,7 +12,6 @@ use scripts::CpuClock;
 use std::fmt::Debug;
 use std::io::{self, Read};
 use std::time::Duration;
-use worker::status::Status;
 
 /// The operating system and the driver of one node. The defaults describe a process that measures
 /// nothing and has no files.
@@ -43,6 +43,16 @@ pub trait Host: Debug + Send + Sync {
         (0.0, 0.0)
     }
 
+    /// The memory that the node's limit counts, as of up to a second ago.
+    fn sampled_data_bytes(&self) -> u64 {
+        0
+    }
+
+    /// The highest of those samples and of the sizes that were passed here.
+    fn peak_data_bytes(&self, now_bytes: u64) -> u64 {
+        now_bytes
+    }
+
     /// The memory of the process.
     fn resident(&self) -> Resident {
         Resident::default()
@@ -57,8 +67,8 @@ pub trait Host: Debug + Send + Sync {
     fn audit(&self, _record: Record) {}
 
     /// The JSON of `QUARTET STATUS`: the status of the cores, and whatever the driver adds.
-    fn status(&self, status: &Status, _security: &Security) -> serde_json::Result<Vec<u8>> {
-        serde_json::to_vec(status)
+    fn status(&self, figures: &NodeFigures, _security: &Security) -> serde_json::Result<Vec<u8>> {
+        serde_json::to_vec(&figures.status)
     }
 
     /// Validates the arguments of `QUARTET FAULT`, or returns the error for the client.

@@ -39,6 +39,7 @@
 //! * `access`: applies permissions to connections and commands.
 //! * `connection`: one client's state, buffers, session and commands in flight.
 //! * `calls`: records queued and scripted commands. `exchange`: runs those of an HTTP request.
+//! * `foreign`: records the HTTP requests that bypass this frontend.
 //! * `failover`: sends plain clients away from a node without the majority.
 //! * `commands`: the commands that the frontend handles or translates itself.
 //! * `state`: settings, counters and other state that a worker's connections share.
@@ -61,6 +62,7 @@ mod connection;
 mod exchange;
 mod failover;
 mod first_worker;
+mod foreign;
 mod frontend;
 mod host;
 pub mod limits;
@@ -83,6 +85,7 @@ pub use connection::timeouts::LINGER_TIMEOUT;
 pub use connection::transport::{Readiness, Transport};
 pub use exchange::{ExchangeRequest, ExchangeResult, Replies, Responder};
 pub use first_worker::FirstWorker;
+pub use foreign::ForeignCommand;
 pub use frontend::{RespFrontend, run_parked};
 pub use host::{Host, RdbContent, RdbFile, Resident};
 pub use node_wide::figures::NodeFigures;
@@ -90,6 +93,7 @@ pub use node_wide::relayed::Relayer;
 pub use scripts::CpuClock;
 pub use setup::NodeSetup;
 pub use siblings::{FrontendMessage, Outbox, Sibling};
+pub use state::peaks::{Delay, WorstDelays};
 
 use limits::MAX_CONNECTIONS;
 use proto::commands::{Row, table};

@@ -24,30 +24,39 @@ use proto::reply::Reply;
 use proto::sequencer::{BatchMessage, CrossShardRequest, HOME, SequencerReply};
 use proto::subscribers::Publication;
 use proto::tentative::Dots;
+use proto::timing::Execution;
 use shard::arbitration::keys_of;
 use shard::limits::MAX_DEDUP_REPLY_BYTES;
 use std::collections::{BTreeMap, BTreeSet};
 use worker::limits::{MAX_FORWARDED_REPLY_BYTES, MAX_TRACKED_OWN_WRITES};
 use worker::outcomes::plain;
 
-/// The replies of one shard's steps that no request has taken yet, and the dots of its keys.
-type ShardReplies = SmallMap<GroupId, (std::vec::IntoIter<Reply>, Dots)>;
+/// The results of one shard's steps that no request has taken yet, and the dots of its keys.
+struct ShardResults {
+    replies: std::vec::IntoIter<Reply>,
+    executions: std::vec::IntoIter<Execution>,
+    dots: Dots,
+}
 
 impl Batch {
     /// Builds the replies, and queues the commit entry at the home shard.
     pub(crate) fn queue_commit(&mut self, ctx: &mut SequencerContext<'_>) {
         let dots_read = self.dots_read();
-        let mut shards = ShardReplies::new();
+        let mut shards = SmallMap::new();
         for (&group, participant) in &mut self.participants {
             if let Some(Ok(vote)) = &mut participant.reply {
-                shards.insert(group, (std::mem::take(&mut vote.replies).into_iter(), vote.dots.clone()));
+                let replies = std::mem::take(&mut vote.replies).into_iter();
+                let executions = std::mem::take(&mut vote.executions).into_iter();
+                shards.insert(group, ShardResults { replies, executions, dots: vote.dots.clone() });
             }
         }
         let participants = self.participants.keys().copied().collect();
         let mut commit = BatchCommit { id: self.id, participants, ..BatchCommit::default() };
         let mut logged_bytes = 0;
         for index in 0..self.requests.len() {
-            let mut reply = self.reply_of(index, &mut shards, &dots_read, &mut commit.messages, ctx);
+            let (mut reply, in_shards) =
+                self.reply_of(index, &mut shards, &dots_read, &mut commit.messages, ctx);
+            self.requests[index].execution += in_shards;
             reply.written.sort_unstable();
             reply.written.dedup();
             // Only a failover needs the logged reply. Without it, the outcome is unknown then.
@@ -69,24 +78,25 @@ impl Batch {
         }
     }
 
+    /// The reply to a request, and the execution of its steps in the shards.
     fn reply_of(
         &self,
         index: usize,
-        shards: &mut ShardReplies,
+        shards: &mut SmallMap<GroupId, ShardResults>,
         dots_read: &Dots,
         messages: &mut Vec<Publication>,
         ctx: &SequencerContext<'_>,
-    ) -> SequencerReply {
-        let queued = &self.requests[index];
+    ) -> (SequencerReply, Execution) {
+        let (queued, mut execution) = (&self.requests[index], Execution::default());
         let (number, mut dots, mut written) = (queued.position.number, Dots::NONE, Vec::new());
         if let Some(outcome) = queued.verdict.clone() {
-            return SequencerReply { number, outcome, dots, written, keys: Vec::new() };
+            return (SequencerReply { number, outcome, dots, written, keys: Vec::new() }, execution);
         }
         for watch in queued.request.watches() {
             shards
                 .get(&group_of(ctx.routing, &watch.key))
                 .into_iter()
-                .for_each(|(_, of_shard)| dots.join(of_shard));
+                .for_each(|shard| dots.join(&shard.dots));
         }
         let reply = match (&queued.request, self.run.results.get(&index)) {
             (CrossShardRequest::Steps { steps, .. }, _) if self.executed[index] => {
@@ -96,9 +106,10 @@ impl Batch {
                         return Reply::Int(0);
                     }
                     written.extend(matches!(step, Step::Write(_)).then_some(*group));
-                    let Some((replies, of_shard)) = shards.get_mut(group) else { return Reply::Nil };
-                    dots.join(of_shard);
-                    replies.next().unwrap_or(Reply::Nil)
+                    let Some(shard) = shards.get_mut(group) else { return Reply::Nil };
+                    dots.join(&shard.dots);
+                    execution += shard.executions.next().unwrap_or_default();
+                    shard.replies.next().unwrap_or(Reply::Nil)
                 };
                 Reply::Array(steps.iter().map(reply_to).collect())
             }
@@ -117,7 +128,7 @@ impl Batch {
         };
         let fits = reply.weight_bytes() <= MAX_FORWARDED_REPLY_BYTES;
         let outcome = plain(if fits { reply } else { Reply::too_large(MAX_FORWARDED_REPLY_BYTES) });
-        SequencerReply { number, outcome, dots, written, keys: Vec::new() }
+        (SequencerReply { number, outcome, dots, written, keys: Vec::new() }, execution)
     }
 
     /// Adds the written keys to the replies that need them. With their numbers of writers, a
@@ -173,6 +184,7 @@ impl Batch {
         for (queued, mut reply) in self.requests.iter().zip(std::mem::take(&mut self.replies)) {
             if let Outcome::Done { certificate, .. } = &mut reply.outcome {
                 (certificate.as_of, certificate.served_by) = (committed, served_by);
+                certificate.execution = queued.execution;
             }
             let to = (queued.position.coordinator, queued.position.incarnation);
             let (replies, bytes) = unsent.entry(to).or_default();

@@ -154,7 +154,9 @@ impl Batch {
             if queued.is_watch_broken || self.run.watched.are_written(&program.watches, ctx.config.planted) {
                 continue;
             }
+            let timer = ctx.config.execution_clock.start();
             let ran = sandbox.run(program, ctx.scripts, ctx.subscribers, Source::Sequencer(&mut loader));
+            queued.execution += timer.stop();
             if ran.uses_unnamed_keys && !self.needs_all_shards {
                 return (loader.remote, Some(Interruption::NeedsAllShards(index)));
             }

@@ -19,6 +19,7 @@ use proto::reply::Reply;
 use proto::returned::{Return, ReturnReason, Series};
 use proto::sequencer::CrossShardRequest;
 use proto::time::Mono;
+use proto::timing::Execution;
 use shard::DedupTable;
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -43,6 +44,8 @@ pub(crate) struct Queued {
     pub(crate) is_watch_broken: bool,
     /// The most requests that its batch may execute, itself included.
     pub(crate) batch_limit: usize,
+    /// All runs of its program so far.
+    pub(crate) execution: Execution,
     pub(crate) arrived: Mono,
     pub(crate) deadline: Deadline,
     /// From this time on it is returned if the sequencer has a backlog.
@@ -144,6 +147,7 @@ impl Queue {
             verdict,
             is_watch_broken: false,
             batch_limit: if shows_versions { 1 } else { MAX_BATCH_REQUESTS },
+            execution: Execution::default(),
             arrived: now,
             deadline: after(timeout),
             busy_at: after(longest_wait(&forward.position, forward.series, timeout)),

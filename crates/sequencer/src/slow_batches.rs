@@ -4,7 +4,6 @@
 use crate::SequencerContext;
 use crate::batch::Batch;
 use bytes::Bytes;
-use proto::script::Part;
 use proto::sequencer::CrossShardRequest;
 use proto::time::Mono;
 use std::time::Duration;
@@ -14,7 +13,7 @@ use worker::event::Event;
 const SLOW: Duration = Duration::from_millis(200);
 /// The shortest time between two reports.
 const INTERVAL: Duration = Duration::from_secs(10);
-/// A report has at most this much of a script or of a key's name.
+/// A report has at most this much of a key's name.
 const SHOWN_BYTES: usize = 80;
 
 #[derive(Debug, Default)]
@@ -34,10 +33,7 @@ impl SlowBatches {
         let shown = |text: &[u8]| Bytes::copy_from_slice(&text[..text.len().min(SHOWN_BYTES)]);
         let costliest = batch.run.results.iter().max_by_key(|(_, ran)| ran.units);
         let script = costliest.and_then(|(index, _)| match &batch.requests[*index].request {
-            CrossShardRequest::Program(program) => program.parts.iter().find_map(|part| match part {
-                Part::Script(script) => Some(shown(&script.source)),
-                Part::Step(_) | Part::ListReads | Part::ListCalls(_) => None,
-            }),
+            CrossShardRequest::Program(program) => program.beginning_of_script(),
             CrossShardRequest::Steps { .. } => None,
         });
         let largest_key = batch

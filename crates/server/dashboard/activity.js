@@ -1,10 +1,10 @@
-// The Activity panel. Nodes store no time series, so the page keeps the samples that it has taken.
+// The Activity panel. It starts from the history of the nodes, and adds a sample with each poll.
 
 import { byOutcome } from './api.js';
 import { lineChart } from './chart.js';
 import { h } from './dom.js';
 import { duration, integer, rate } from './format.js';
-import { measure } from './samples.js';
+import { measure, pastSamples } from './samples.js';
 import { badge, missingNodes } from './widgets.js';
 
 const HISTORY_MS = 5 * 60_000;
@@ -33,14 +33,23 @@ function errorTotals() {
     [...totals].map(([code, total]) => badge('bad', `${code.toUpperCase()} ${integer(total)}`)));
 }
 
+/** Whether polling has not begun, or has paused. @param {number} intervalMs */
+const hasGap = (intervalMs) => Date.now() - (samples.at(-1)?.at ?? 0) > 2 * intervalMs + 5000;
+
+/** @param {number} intervalMs */
+export const activityPath = (intervalMs) => (hasGap(intervalMs) ? 'admin/activity?history=true' : 'admin/activity');
+
 /** @param {import('./widgets.js').Panel} panel @param {Activity} activity @param {number} intervalMs */
 export function showActivity(panel, activity, intervalMs) {
   const [counters, missing] = byOutcome(activity.nodes);
   const at = Date.now();
-  // A pause in polling is drawn as a gap, not as a long average.
-  const isGap = at - (samples.at(-1)?.at ?? 0) > 2 * intervalMs + 5000;
+  if (counters.some(({ history }) => history?.length)) {
+    samples = pastSamples(counters, activity.bounds_s, at);
+  } else {
+    // A pause in polling is drawn as a gap, not as a long average.
+    samples.push({ at, values: hasGap(intervalMs) ? null : measure(previous, counters, activity.bounds_s) });
+  }
   samples = samples.filter((sample) => at - sample.at <= HISTORY_MS);
-  samples.push({ at, values: isGap ? null : measure(previous, counters, activity.bounds_s) });
   previous = counters;
 
   /** @param {number | null} position */
@@ -49,7 +58,7 @@ export function showActivity(panel, activity, intervalMs) {
     const isIdle = samples.length > 1 && !samples.some((sample) => sample.values?.requests.some(Boolean));
     panel.show(
       h('div.charts', CHARTS.map((chart) => lineChart(chart, samples, pointer, draw))),
-      isIdle && h('p.note', 'No requests since this page was opened.'),
+      isIdle && h('p.note', 'No requests in this period.'),
       errorTotals(),
       missingNodes(missing));
   }

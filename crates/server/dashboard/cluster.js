@@ -1,12 +1,13 @@
 // The Cluster view: its panels, which of them the user may see, and how often each is updated.
 
-import { showActivity } from './activity.js';
+import { activityPath, showActivity } from './activity.js';
 import { byOutcome, request } from './api.js';
 import { diagram } from './diagram.js';
 import { byId, h, render } from './dom.js';
 import { figures } from './figures.js';
 import { findings } from './findings.js';
 import { mayRead, mayViewCluster } from './identity.js';
+import { memoryTable } from './memory.js';
 import { nodeTable } from './nodes.js';
 import { Poll } from './poll.js';
 import { shardPolls, shardsPanel, showShards } from './shards.js';
@@ -14,8 +15,8 @@ import { slowLog } from './slowlog.js';
 import { members, slowdown, status } from './status.js';
 import { Panel, state } from './widgets.js';
 
-const [health, links, nodes, activity, slow] =
-  ['findings', 'links', 'nodes', 'activity', 'slowlog'].map((id) => new Panel(id));
+const [health, links, nodes, activity, memory, slow] =
+  ['findings', 'links', 'nodes', 'activity', 'memory', 'slowlog'].map((id) => new Panel(id));
 const slowly = () => 10_000 * slowdown();
 const activityMs = () => 2000 * Math.max(1, members().length / 6);
 
@@ -52,6 +53,7 @@ function showNodes(latest) {
   const current = resources.filter(({ node }) =>
     members().some(({ id, state }) => id === node && ['up', 'stopping'].includes(state)));
   nodes.show(figures(status, current), nodeTable(status, current));
+  memory.show(memoryTable(current));
 }
 
 const resourcesPoll = new Poll(
@@ -62,7 +64,7 @@ const resourcesPoll = new Poll(
 );
 
 const activityPoll = new Poll(
-  () => request('admin/activity'),
+  () => request(activityPath(activityMs())),
   (data) => showActivity(activity, data, activityMs()),
   activity,
   activityMs,
@@ -71,7 +73,7 @@ const slowLogPoll = new Poll(() => request('admin/slowlog'), (data) => slow.show
 
 const PARTS = [
   { name: 'health checks', report: 'doctor', panels: [health], polls: [healthPoll] },
-  { name: 'nodes and shards', report: 'status', panels: [nodes, shardsPanel], polls: [resourcesPoll, ...shardPolls] },
+  { name: 'nodes and shards', report: 'status', panels: [nodes, shardsPanel, memory], polls: [resourcesPoll, ...shardPolls] },
   { name: 'activity', report: 'activity', panels: [activity], polls: [activityPoll] },
   { name: 'the slow log', report: 'slowlog', panels: [slow], polls: [slowLogPoll] },
 ];
@@ -105,7 +107,7 @@ export const cluster = {
     },
     fail(failure) {
       hasStatus = false;
-      [links, nodes, shardsPanel].forEach((panel) => panel.fail(failure));
+      [links, nodes, shardsPanel, memory].forEach((panel) => panel.fail(failure));
     },
   },
 };

@@ -18,12 +18,13 @@ function hosts({ nodes, message, action }) {
     h('p.hosts', named.map((node) => h('span', `Node ${node.id}: `, h('code', addressOf(node)))));
 }
 
-/** A healthy cluster can still have lost writes. @param {Finding[]} sorted @param {Finding[]} notes
+/** A healthy cluster can still have lost writes or delayed requests. @param {Finding[]} sorted @param {Finding[]} notes
  * @returns {[Tone, string]} */
 function heading(sorted, notes) {
   const tone = sorted.length ? (TONES[sorted[0].severity] ?? 'info') : 'good';
   const isHealthy = tone === 'good' || tone === 'info';
   if (isHealthy && notes.some(({ kind }) => kind === 'writes_lost')) return ['warn', 'Writes were lost to conflicts'];
+  if (isHealthy && notes.some(({ kind }) => kind === 'slow_command')) return ['info', 'A slow command has delayed requests'];
   return [tone, { good: 'All health checks pass', bad: 'The cluster has a critical problem',
     warn: 'The cluster needs attention', info: 'The cluster is healthy', plain: '' }[tone]];
 }

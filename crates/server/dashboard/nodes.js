@@ -17,13 +17,13 @@ function condition({ state, heard_ms_ago: silence, leaving, via, slow, clock_ahe
   ];
 }
 
-/** @param {Resources | undefined} own @returns {Child[]} the cells for memory, data, disk and clients */
+/** @param {Resources | undefined} own @returns {Child[]} the cells for memory, process size, disk and clients */
 function usage(own) {
   if (!own) return ['–', '–', '–', '–'];
   const { process, data_bytes: data, memory_limit_bytes: limit, disk, disk_free_bytes: free } = own;
   return [
-    process?.resident_bytes ? bytes(process.resident_bytes) : '–',
     [bytes(data), limit ? h('small.below', `of ${bytes(limit)}`) : null],
+    process?.resident_bytes ? bytes(process.resident_bytes) : '–',
     [free === null ? '–' : bytes(free),
       disk && disk !== 'ok' && h('div', badge(disk === 'out' ? 'bad' : 'warn', disk === 'out' ? 'full' : disk))],
     process ? integer(process.clients) : '–',
@@ -43,7 +43,7 @@ export function nodeTable(status, resources) {
   const nodes = members();
   // Two builds can have the same version number.
   const isMixed = new Set(nodes.flatMap((node) => node.newest_protocol ?? [])).size > 1;
-  return table('Nodes', ['Node', 'State', 'Version', 'Memory', 'Data', 'Disk free', 'Clients', 'Replicas', 'Leads'],
+  return table('Nodes', ['Node', 'State', 'Version', 'Memory', 'Process', 'Disk free', 'Clients', 'Replicas', 'Leads'],
     nodes.map((node) => {
       const own = resources.find((found) => found.node === node.id);
       return [

@@ -2,6 +2,9 @@
 
 import { LEVELS } from './widgets.js';
 
+/** How often a node adds to its history. */
+const HISTORY_INTERVAL_MS = 5000;
+
 /**
  * Estimates a quantile as Prometheus does, by interpolating within its bucket.
  * @param {number} share @param {number[]} buckets @param {number[]} bounds
@@ -44,4 +47,25 @@ export function measure(earlier, later, bounds) {
     p99: histograms.map((buckets) => quantile(0.99, buckets, bounds)),
     errors: [...codes].map((code) => [code, increase((node) => node.errors[code] ?? 0)]),
   };
+}
+
+/**
+ * The samples in the nodes' histories, oldest first, and one for the present. Each node has a
+ * reading for each interval of its own clock, so they are matched by their age.
+ * @param {Counters[]} nodes @param {number[]} bounds @param {number} now
+ * @returns {Sample[]}
+ */
+export function pastSamples(nodes, bounds, now) {
+  const interval = (/** @type {Counters} */ reading) => Math.floor(reading.time_ms / HISTORY_INTERVAL_MS);
+  /** @type {Map<number, { at: number, readings: Counters[] }>} */
+  const byAge = new Map([[-1, { at: now, readings: nodes }]]);
+  for (const present of nodes) {
+    for (const reading of present.history ?? []) {
+      const age = interval(present) - interval(reading);
+      const known = byAge.get(age) ?? { at: now - (present.time_ms - reading.time_ms), readings: [] };
+      byAge.set(age, { ...known, readings: [...known.readings, { ...reading, node: present.node }] });
+    }
+  }
+  const rounds = [...byAge].sort(([a], [b]) => b - a).map(([, round]) => round);
+  return rounds.slice(1).map(({ at, readings }, index) => ({ at, values: measure(rounds[index].readings, readings, bounds) }));
 }

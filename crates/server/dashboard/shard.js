@@ -43,7 +43,7 @@ function details(shard, { leader, replicas }) {
       ['Slots', `${shard.first_slot}–${shard.last_slot}`],
       ['Term', shard.local?.term ?? '–'],
       ['Keys', shard.local ? integer(shard.local.keys) : '–'],
-      ['Data', shard.local ? bytes(shard.local.data_bytes) : '–'],
+      ['Memory', shard.local ? bytes(shard.local.data_bytes) : '–'],
       ['Moving to nodes', shard.next?.join(', ') ?? '–'],
     ]),
     table('Replicas of the shard', ['Replica', 'Applied index', 'Lag in entries', 'Last entry'],

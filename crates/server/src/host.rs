@@ -17,10 +17,9 @@ use observe::metrics::Metrics;
 use proto::reply::Reply;
 use proto::time::Mono;
 use resp::security::{NodeUsers, Record, Security, SecurityOptions};
-use resp::{CpuClock, Host, RdbContent, RdbFile, Resident};
+use resp::{CpuClock, Host, NodeFigures, RdbContent, RdbFile, Resident};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
-use worker::status::Status;
 
 /// All threads of a node share it.
 #[derive(Debug)]
@@ -69,11 +68,16 @@ impl ProcessHost {
     }
 
     /// Adds the driver's part to the status of the cores.
-    pub(crate) fn full_status<'a>(&self, status: &'a Status, security: &Security) -> StatusWithFaults<'a> {
-        let faults = locked(&self.faults).clone();
+    pub(crate) fn full_status<'a>(
+        &self,
+        figures: &'a NodeFigures,
+        security: &Security,
+    ) -> StatusWithFaults<'a> {
+        let (status, faults) = (&figures.status, locked(&self.faults).clone());
         StatusWithFaults {
             status,
             faults,
+            delays: figures.delays,
             conflict_file: ConflictFileStatus::of(&self.metrics),
             process: ProcessStatus::of(&self.metrics, status.migration, self.surroundings),
             security: self.security_status(security),
@@ -102,6 +106,14 @@ impl Host for ProcessHost {
         Some(clock::thread_cpu_time)
     }
 
+    fn sampled_data_bytes(&self) -> u64 {
+        crate::workers::compactor::data_bytes()
+    }
+
+    fn peak_data_bytes(&self, now_bytes: u64) -> u64 {
+        crate::workers::compactor::peak_data_bytes(now_bytes)
+    }
+
     fn process(&self) -> (&'static str, u32) {
         (std::env::consts::OS, std::process::id())
     }
@@ -122,8 +134,8 @@ impl Host for ProcessHost {
         self.audit.write(|| record);
     }
 
-    fn status(&self, status: &Status, security: &Security) -> serde_json::Result<Vec<u8>> {
-        serde_json::to_vec(&self.full_status(status, security))
+    fn status(&self, figures: &NodeFigures, security: &Security) -> serde_json::Result<Vec<u8>> {
+        serde_json::to_vec(&self.full_status(figures, security))
     }
 
     fn check_fault(&self, words: &[Bytes]) -> Result<(), Reply> {

@@ -12,7 +12,6 @@ use instruments::Planted;
 use instruments::marks::{Mark, reached};
 use proto::error::{ErrorKind, Failure};
 use proto::hlc::Timestamp;
-use proto::ids::NodeId;
 use proto::limits::MAX_COLLECTION_REPLY_BYTES;
 use proto::log_entry::{ChannelPosition, ClientRequestId, EntryAction};
 use proto::ops::{ScriptResult, Step, Transaction, Watch, Write};
@@ -26,7 +25,7 @@ use proto::two_phase::Prepare;
 /// The outcome of a write that the entry at this time has applied.
 #[inline]
 pub(crate) fn done(reply: Reply, version: Timestamp, at: Timestamp) -> Outcome {
-    Outcome::Done { reply, certificate: Certificate { version, as_of: at, served_by: NodeId::default() } }
+    Outcome::Done { reply, certificate: Certificate { version, as_of: at, ..Certificate::default() } }
 }
 
 impl ShardMachine {

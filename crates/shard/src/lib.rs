@@ -43,6 +43,7 @@ pub mod query;
 mod rebuilds;
 pub mod restore;
 mod safe_time;
+mod sizes;
 pub mod split;
 
 pub use access_table::{AccessTable, access_hash};
@@ -333,29 +334,6 @@ impl StateMachine {
             StateMachine::Shard(shard) => &shard.rebuilds,
             StateMachine::Metadata(metadata) => &metadata.rebuilds,
         }
-    }
-
-    /// The weight of the state, which stands in for the size of its snapshot.
-    pub fn bytes(&self) -> u64 {
-        self.bytes_with(ShardState::bytes)
-    }
-
-    /// About how many bytes the state occupies in this node's memory. Replicas may differ in this,
-    /// so applying an entry must not depend on it.
-    pub fn allocated_bytes(&self) -> u64 {
-        let with_accesses = self.as_shard().filter(|shard| shard.accesses.is_some());
-        self.bytes_with(ShardState::allocated_bytes)
-            + with_accesses.map_or(0, |shard| AccessTable::counted_bytes(shard.state.len()))
-    }
-
-    fn bytes_with(&self, of_data: impl Fn(&ShardState) -> u64) -> u64 {
-        let Some(shard) = self.as_shard() else { return 0 };
-        of_data(&shard.state)
-            + shard.arbitration.bytes()
-            + shard.filters.bytes()
-            + shard.quota.map_or(0, |_| shard.dedup.ids.bytes())
-            + shard.batches.prepared().map_or(0, |prepared| prepared.staged.bytes())
-            + shard.change_history.as_deref().map_or(0, ChangeHistory::bytes)
     }
 
     /// The state machine of the shard, if it is one.

@@ -78,7 +78,7 @@ pub fn serve_within_limit<'a>(shard: impl Into<Committed<'a>>, now_ms: u64, what
         return ReadResult { reply, ..answer(shard, now_ms, what) };
     }
     let Some(reply) = work::rejection(work::of_read(shard.state, what)) else {
-        return answer(shard, now_ms, what);
+        return with_local_size(answer(shard, now_ms, what), shard.state, what);
     };
     let (version, seen) = (Timestamp::ZERO, Timestamp::ZERO);
     ReadResult {
@@ -89,6 +89,17 @@ pub fn serve_within_limit<'a>(shard: impl Into<Committed<'a>>, now_ms: u64, what
         state: State::Committed,
         lookups: Lookups::default(),
     }
+}
+
+/// MEMORY USAGE returns a weight where replicas store its reply. Elsewhere it shows the memory.
+#[inline]
+pub(crate) fn with_local_size(mut result: ReadResult, state: &ShardState, what: &Read) -> ReadResult {
+    if let Read::Key(KeyRead::MemoryUsage { key }) = what
+        && let Some(bytes) = state.own_bytes_of(key)
+    {
+        result.reply = Reply::Int(bytes as i64);
+    }
+    result
 }
 
 /// Serves a read from the values alone, without dots. `now_ms` is the replica's clock, no earlier

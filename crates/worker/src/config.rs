@@ -8,6 +8,7 @@ use metadata::bootstrap::BootstrapSet;
 use metadata::state::Member;
 use proto::ids::NodeId;
 use proto::limits::VALUE_CHUNK_BYTES;
+use proto::timing::ExecutionClock;
 use proto::versions::Versions;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -109,6 +110,8 @@ pub struct Config {
     pub holds_upgrade: bool,
     /// The versions that other initial members have offered to this process during bootstrap.
     pub initial_versions: BTreeMap<NodeId, u8>,
+    /// Times the execution of commands, for the slow log and the statistics.
+    pub execution_clock: ExecutionClock,
     /// The fast paths that this node may take. Only tests turn one off.
     pub fast_paths: FastPaths,
     /// A bug that is planted to test a checker.
@@ -187,6 +190,7 @@ impl Config {
             holds_upgrade: false,
             initial_versions: BTreeMap::new(),
             fast_paths: FastPaths::default(),
+            execution_clock: ExecutionClock::default(),
             planted: Planted::Nothing,
         }
     }

@@ -199,6 +199,17 @@ pub enum Event {
         /// A human-readable description of the change and its reason.
         why: String,
     },
+    /// A command has occupied this worker for so long that its other requests were delayed.
+    SlowCommand {
+        /// The shard's group.
+        group: GroupId,
+        /// The node of its client.
+        coordinator: NodeId,
+        /// How long.
+        took: std::time::Duration,
+        /// The beginning of its script, if it has one.
+        script: Option<bytes::Bytes>,
+    },
     /// A batch of cross-shard requests has taken long to commit.
     SlowBatch {
         /// How long.

@@ -5,6 +5,7 @@ use proto::ids::NodeId;
 use proto::outcome::{Certificate, Outcome};
 use proto::reply::Reply;
 use proto::returned::ReturnReason;
+use proto::timing::Execution;
 
 /// A reply for which no shard is needed.
 pub fn plain(reply: Reply) -> Outcome {
@@ -66,11 +67,12 @@ impl GrowthRejection {
     }
 }
 
-/// Fills in the serving node. Replicated outcomes omit it, so that replicas stay identical.
-pub fn served_by(outcome: Outcome, me: NodeId) -> Outcome {
+/// Fills in the serving node and its execution. Replicated outcomes omit both, so that replicas
+/// stay identical.
+pub fn served_by(outcome: Outcome, me: NodeId, execution: Execution) -> Outcome {
     match outcome {
         Outcome::Done { reply, certificate } => {
-            Outcome::Done { reply, certificate: Certificate { served_by: me, ..certificate } }
+            Outcome::Done { reply, certificate: Certificate { served_by: me, execution, ..certificate } }
         }
         failed @ Outcome::Failed(_) => failed,
     }

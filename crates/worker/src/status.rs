@@ -3,6 +3,7 @@
 use crate::levels::stable_cut::StableReport;
 use proto::database::Database;
 use proto::ids::{ClusterId, GroupId, LogIndex, NodeId, Term};
+use proto::memory_parts::MemoryParts;
 use proto::quota::{FalseMatchRates, Quota};
 use proto::returned::ReturnReason;
 use serde::Serialize;
@@ -55,6 +56,8 @@ pub struct Status {
     pub outdated_users_on: Vec<NodeId>,
     /// Bytes of data, as the node counts them for its memory limit.
     pub data_bytes: u64,
+    /// The parts of `data_bytes`.
+    pub memory: MemoryParts,
     /// The weight of the local replicas, by which the node plans its disk space.
     pub weight_bytes: u64,
     /// The part of `data_bytes` for unresolved writes, hints, and the values that they renew.

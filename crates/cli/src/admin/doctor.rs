@@ -31,7 +31,10 @@ pub(crate) fn run(arguments: &Doctor) -> Result<Exit, Failure> {
     if arguments.json {
         output::print_json(serde_json::json!(report))?;
     } else if report.findings.is_empty() {
-        output::print(format_args!("no problems found: the cluster tolerates the failure of any one node"))?;
+        let notes = if report.notes.is_empty() { "" } else { ", but see the notes below" };
+        output::print(format_args!(
+            "no problems found: the cluster tolerates the failure of any one node{notes}"
+        ))?;
     } else {
         report.findings.iter().try_for_each(|finding| output::print(format_args!("{finding}")))?;
     }

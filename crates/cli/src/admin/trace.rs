@@ -1,7 +1,7 @@
 //! `trace`: records the messages and events of all nodes as a ShiViz log.
 //!
-//! Each node keeps its own records. This command merges them so that no message is received before
-//! it is sent, and assigns vector clocks.
+//! Each node keeps its own records. This command fetches them as they arise, merges them so that no
+//! message is received before it is sent, and assigns vector clocks.
 
 use crate::arguments::Trace;
 use checker::shiviz::{Host, ShiViz, Stamp};
@@ -12,10 +12,14 @@ use console::terminal::exit::{Exit, Failure};
 use console::terminal::output;
 use serde::Deserialize;
 use std::collections::{HashMap, HashSet, VecDeque};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// Nodes record this much longer than requested, because the command contacts them one by one.
 const MARGIN: Duration = Duration::from_secs(10);
+/// A node that is killed loses its events of at most this long.
+const FETCH_INTERVAL: Duration = Duration::from_millis(100);
+/// The events that are kept of one node. Further ones are counted.
+const MAX_RECORDS: usize = 50_000;
 
 pub(crate) fn run(arguments: &Trace) -> Result<Exit, Failure> {
     let Trace { span, access } = arguments;
@@ -25,17 +29,9 @@ pub(crate) fn run(arguments: &Trace) -> Result<Exit, Failure> {
         call(access, node, &[b"QUARTET", b"TRACE", seconds.as_bytes()])?;
     }
     output::eprint(format_args!("tracing {} nodes for {:?}", nodes.len(), span));
-    std::thread::sleep(*span);
-    let mut all = Vec::new();
-    for node in &mut nodes {
-        match call(access, node, &[b"QUARTET", b"TRACE", b"END"]) {
-            Ok(text) => all.push(serde_json::from_str::<Records>(&text).map_err(|error| {
-                Failure::bad_input(format!("cannot parse the trace of node {}: {error}", node.id))
-            })?),
-            // A node may have died during the trace, which is often the point of tracing.
-            Err(_) => output::eprint(format_args!("node {} is unreachable: its events are missing", node.id)),
-        }
-    }
+    let end = Instant::now() + *span;
+    let all = connect::in_parallel(&mut nodes, |node| collect(access, node, end));
+    let all = all.into_iter().collect::<Result<Vec<Records>, Failure>>()?;
     let lost: u64 = all.iter().map(|records| records.lost).sum();
     if lost > 0 {
         output::eprint(format_args!(
@@ -45,6 +41,29 @@ pub(crate) fn run(arguments: &Trace) -> Result<Exit, Failure> {
     output::print_lines(format_args!("{}", merge(all).trim_end()))?;
     output::eprint(format_args!("to view the log, paste it into https://bestchai.bitbucket.io/shiviz/"));
     Ok(Exit::Done)
+}
+
+/// Fetches a node's records until the end of the trace, so that few are lost if it is killed.
+fn collect(access: &Access, node: &mut Member, end: Instant) -> Result<Records, Failure> {
+    let mut all = Records { node: node.id, records: VecDeque::new(), lost: 0 };
+    loop {
+        std::thread::sleep(end.saturating_duration_since(Instant::now()).min(FETCH_INTERVAL));
+        let is_last = Instant::now() >= end;
+        // The previous release rejects TAKE, and returns all its records at the end.
+        match call(access, node, &[b"QUARTET", b"TRACE", if is_last { b"END" } else { b"TAKE" }]) {
+            Ok(text) => all.append(serde_json::from_str(&text).map_err(|error| {
+                Failure::bad_input(format!("cannot parse the trace of node {}: {error}", node.id))
+            })?),
+            // A node may have died during the trace, which is often the point of tracing.
+            Err(_) if is_last => {
+                output::eprint(format_args!("node {} is unreachable: its last events are missing", node.id));
+            }
+            Err(_) => {}
+        }
+        if is_last {
+            return Ok(all);
+        }
+    }
 }
 
 fn call(access: &Access, node: &mut Member, words: &[&[u8]]) -> Result<String, Failure> {
@@ -63,6 +82,14 @@ struct Records {
     node: u64,
     records: VecDeque<Record>,
     lost: u64,
+}
+
+impl Records {
+    fn append(&mut self, mut later: Records) {
+        self.records.append(&mut later.records);
+        self.lost += later.lost + self.records.len().saturating_sub(MAX_RECORDS) as u64;
+        self.records.truncate(MAX_RECORDS);
+    }
 }
 
 #[derive(Debug, Deserialize)]

@@ -48,6 +48,17 @@ fn a_failed_coordinator_is_replaced_and_the_trace_shows_it() {
     let mut first_line = String::new();
     BufReader::new(trace.stderr.as_mut().expect("it is piped")).read_line(&mut first_line).expect("text");
     assert!(first_line.contains("tracing 4 nodes"), "{first_line}");
+    let mut doomed = crate::support::socket::Socket::connect(&cluster.address(coordinator, 0));
+    doomed.call("GET last-words");
+    let mut fetches = || {
+        doomed
+            .text("INFO commandstats")
+            .split("cmdstat_quartet|trace:calls=")
+            .nth(1)
+            .and_then(|rest| rest.split(',').next()?.parse::<u64>().ok())
+    };
+    let before = fetches().expect("the trace has begun");
+    crate::support::socket::until("a later fetch is complete", || fetches() > Some(before + 1));
     nodes[usize::from(coordinator)] = None;
     let addresses: Vec<String> = (0..4).map(|node| cluster.address(node, 0)).collect();
     let done = run(Command::new(QUARTET).arg("run").arg(&script).args(["--at", &addresses.join(",")]), b"");
@@ -61,6 +72,7 @@ fn a_failed_coordinator_is_replaced_and_the_trace_shows_it() {
         "became leader of the metadata group in term",
         "append",
         "sends: SET color",
+        "sends: GET last-words",
         gone.as_str(),
     ] {
         assert!(

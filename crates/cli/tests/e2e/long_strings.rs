@@ -46,7 +46,7 @@ fn a_bitmap_of_512_mib_passes_through_shards_exports_and_backups() {
         assert!(socket.error(line).contains("134217728"), "{line}");
     }
     for node in 1..=3 {
-        let peak_bytes = Socket::connect(&cluster.node(node).resp).info("used_memory_peak");
+        let peak_bytes = Socket::connect(&cluster.node(node).resp).info("used_memory_rss_peak");
         assert!(peak_bytes < 1 << 29, "node {node} has built a rejected value");
     }
     socket.call("SETBIT empty 23999999 0");

@@ -6,13 +6,18 @@ use crate::support::web::metric;
 use quartet_client::Reply;
 use std::process::{Command, Stdio};
 
-const KEYS: usize = 1_000;
+const KEYS: usize = 1_200;
 
 fn value(number: usize) -> String {
     format!("{number:04}").repeat(15_000)
 }
 
-/// A node with 60 MB of values.
+fn allows_huge_pages(pid: u64) -> bool {
+    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).expect("the node runs");
+    status.contains("THP_enabled:\t1")
+}
+
+/// A node with 72 MB of values.
 fn filled() -> (TestCluster, Socket) {
     let cluster = TestCluster::start(1);
     let mut socket = Socket::connect(&cluster.node(1).resp);
@@ -27,6 +32,7 @@ fn a_node_at_its_limit_serves_a_backup_from_files_and_compacts_after_deletions()
     socket.ok("CONFIG SET maxmemory 1mb");
     let Reply::Int(at) = socket.call("QUARTET BACKUP KEEP") else { panic!("a time") };
     let pid = socket.info("process_id");
+    until("a large store has huge pages", || allows_huge_pages(pid));
     let files = || {
         let open = std::fs::read_dir(format!("/proc/{pid}/fd")).expect("the node runs").flatten();
         let paths = open.filter_map(|entry| std::fs::read_link(entry.path()).ok());
@@ -51,6 +57,13 @@ fn a_node_at_its_limit_serves_a_backup_from_files_and_compacts_after_deletions()
         .for_each(|number| _ = socket.call(&format!("DEL key:{number}")));
     until("a compaction", || passes() > before);
     assert_eq!(socket.call("GET key:10"), Reply::bulk(value(10)));
-    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).expect("the node runs");
-    assert!(status.contains("THP_enabled:\t0"), "huge pages would take the memory again");
+    assert!(!allows_huge_pages(pid), "huge pages would take the memory again");
+}
+
+#[test]
+#[ignore = "ci: starts processes"]
+fn a_small_store_has_no_huge_pages() {
+    let cluster = TestCluster::start(1);
+    let pid = cluster.socket(1).info("process_id");
+    until("huge pages are paused", || !allows_huge_pages(pid));
 }

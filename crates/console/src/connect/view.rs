@@ -44,6 +44,9 @@ pub struct View {
     pub rebuilding: u64,
     /// Bytes of data, as the memory limit counts them.
     pub data_bytes: u64,
+    /// Their parts.
+    #[serde(default)]
+    pub memory: proto::memory_parts::MemoryParts,
     /// The limit above which writes that grow the data are rejected.
     pub memory_limit_bytes: Option<u64>,
     /// Tentative writes, including hints, that the node holds and has not seen resolved.
@@ -243,6 +246,9 @@ pub struct GroupView {
     pub snapshot: u64,
     /// The number of keys.
     pub keys: u64,
+    /// The memory of its data.
+    #[serde(default)]
+    pub data_bytes: u64,
 }
 
 /// A snapshot transfer in progress.

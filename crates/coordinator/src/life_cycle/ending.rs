@@ -15,6 +15,7 @@
 
 use crate::life_cycle::attempt::{Attempt, Observed, Part, PartId, PartOperation};
 use crate::life_cycle::readiness::session_of;
+use crate::life_cycle::waits::End;
 use crate::life_cycle::{Reason, Record, RecordId, State, Task, Wakeup};
 use crate::transactions::read_lists;
 use crate::{ClientReply, Coordinator, plan};
@@ -318,10 +319,11 @@ impl Coordinator {
             dots,
             age_ms,
             token,
-            commits,
+            commits: commits.into(),
             is_batched,
             batched_keys,
             script_reads,
+            waited_for: Default::default(),
         };
         self.deliver(&record, outcome, achieved);
     }
@@ -343,7 +345,10 @@ impl Coordinator {
         self.deliver(&record, outcome, achieved);
     }
 
-    fn deliver(&mut self, record: &Record, outcome: Outcome, achieved: Achieved) {
+    fn deliver(&mut self, record: &Record, outcome: Outcome, mut achieved: Achieved) {
+        let (level, is_read) = (record.schedule.level_if_any().unwrap_or(Level::Linearizable), record.plan.is_read);
+        let end = End { outcome: &outcome, level, is_read, me: self.me.node(), clock: self.clock };
+        achieved.waited_for = record.waits.cause(record.state(), end);
         let reply = ClientReply { connection: record.connection, request: record.request, outcome, achieved };
         match record.parent.filter(|parent| self.requests.peek(*parent).is_some()) {
             Some(parent) => self.wakeups.push_back(Wakeup::Parent(parent, Box::new(reply))),

@@ -9,7 +9,8 @@
 //! * *Sent*: the parts of its `attempt` are in the transports, which resend them by themselves.
 //!
 //! An attempt ends as done, not applied or unknown. `ending` then decides whether the request gets
-//! its reply, is parked, or steps down the ladder of its `schedule`.
+//! its reply, is parked, or steps down the ladder of its `schedule`. The reply tells what the
+//! request has mostly waited for (`waits`).
 //!
 //! A blocking command, a WAIT and a read of changes have a [`Task`] instead of an attempt. They
 //! access keys through *sub-requests*, which go through the same cycle and reply to their parent.
@@ -25,6 +26,7 @@ pub(crate) mod returns;
 pub(crate) mod schedule;
 mod short_path;
 pub(crate) mod table;
+pub(crate) mod waits;
 
 use crate::ClientReply;
 use crate::life_cycle::attempt::{Attempt, PartId, read_timed_out};
@@ -32,6 +34,7 @@ use crate::life_cycle::plan::RequestPlan;
 use crate::life_cycle::returns::Retry;
 use crate::life_cycle::schedule::{Clock, Schedule};
 use crate::life_cycle::table::Place;
+use crate::life_cycle::waits::Waits;
 use crate::tasks::blocking::BlockingTask;
 use crate::tasks::wait_command::WaitTask;
 use crate::tasks::watching::WatchTask;
@@ -143,6 +146,7 @@ pub(crate) struct Record {
     pub(crate) body: Request,
     pub(crate) schedule: Schedule,
     pub(crate) retry: Retry,
+    pub(crate) waits: Waits,
     /// Means nothing while it is queued or returned.
     pub(crate) plan: RequestPlan,
     /// The session in which it has started.
@@ -168,6 +172,7 @@ impl Record {
             schedule: Schedule::of(&body, clock),
             body,
             retry: Retry::default(),
+            waits: Waits::new(clock),
             plan: RequestPlan::default(),
             session: Session::default(),
             attempt: Attempt::default(),

@@ -144,6 +144,7 @@ impl Coordinator {
     pub(super) fn back_off(&mut self, id: RecordId, reason: ReturnReason) {
         let Some(record) = self.requests.get_mut(id) else { return impossible() };
         let Some(connection) = self.connections.get_mut(&record.connection) else { return impossible() };
+        record.waits.note_return(reason);
         let (group, retry) = (record.attempt.parts[0].group, &mut record.retry);
         retry.was_returned = true;
         retry.is_overtaken |= record.plan.scripts.is_some() && connection.scripts.is_overtaken(group, id);

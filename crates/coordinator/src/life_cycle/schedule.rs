@@ -194,6 +194,11 @@ impl Schedule {
     pub(crate) fn level(&self) -> Level {
         self.steps[self.begun.saturating_sub(1)].level
     }
+
+    /// The same, unless the request has no steps: it was not planned, or runs a task.
+    pub(crate) fn level_if_any(&self) -> Option<Level> {
+        (!self.steps.is_empty()).then(|| self.level())
+    }
 }
 
 /// The error when the command supports no level of the ladder.

@@ -11,6 +11,7 @@
 use crate::connections::{OrderingClass, ReplyOrder};
 use crate::life_cycle::attempt::{Part, PartId, PartOperation};
 use crate::life_cycle::schedule::Clock;
+use crate::life_cycle::waits::{End, Waits};
 use crate::life_cycle::{Record, RecordId, Wakeup};
 use crate::reads::ReadReply;
 use crate::tentative::WeakWrite;
@@ -308,7 +309,9 @@ impl Coordinator {
     fn reply_to_short(&mut self, short: &ShortRecord, outcome: Outcome, mut achieved: Achieved) {
         reached(Mark::RequestCompletesOnShortPath);
         let ShortRecord { connection, request, .. } = *short;
-        achieved.level = short.sent.level;
+        let (level, is_read) = (short.sent.level, matches!(short.command, Command::Read { .. }));
+        let end = End { outcome: &outcome, level, is_read, me: self.me.node(), clock: self.clock };
+        (achieved.level, achieved.waited_for) = (level, Waits::cause_if_sent_at(short.sent.clock, end));
         self.replies.push(ClientReply { connection, request, outcome, achieved });
     }
 }

@@ -61,9 +61,16 @@ pub(crate) struct Requests {
     /// The number of requests that are not in flight.
     waiting: usize,
     next_sweep: Mono,
+    /// The time of the changes of state.
+    now: Mono,
 }
 
 impl Requests {
+    #[inline]
+    pub(crate) fn set_now(&mut self, now: Mono) {
+        self.now = now;
+    }
+
     /// Returns an unused ID.
     #[inline]
     pub(crate) fn new_id(&mut self) -> RecordId {
@@ -132,6 +139,7 @@ impl Requests {
         if before == state {
             return;
         }
+        record.waits.leave(before, self.now);
         if let State::Parked(reason) = before {
             self.parked.remove(&(reason, record.place.turn));
         }

@@ -291,7 +291,7 @@ impl Coordinator {
                 *last = *certificate;
             }
             if !record.schedule.is_late(self.clock) || !client.to_try.is_empty() {
-                client.achieved = Achieved { commits: Vec::new(), ..achieved };
+                client.achieved = Achieved { commits: Box::default(), ..achieved };
                 // Register again with the leaders that woke the client.
                 client.registered.clear();
                 return self.try_next(id, routing);

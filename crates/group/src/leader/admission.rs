@@ -11,23 +11,26 @@ use super::proposal::Proposal;
 use super::work_limit::{self, Verdict};
 use super::writers_turn::WritersTurn;
 use crate::batch::{HeldLocks, ProposedLocks, vote_message};
+use crate::execution::{ProposedScripts, slow_command};
 use crate::scripts::{Ran, Sandbox, Source};
 use instruments::Planted;
 use instruments::marks::{Mark, reached};
 use proto::batch::{BatchId, BatchPart, PartRejection};
 use proto::hlc::Timestamp;
 use proto::ids::GroupId;
-use proto::log_entry::{ClientRequestId, EntryAction};
+use proto::log_entry::{ChannelPosition, ClientRequestId, EntryAction};
 use proto::ops::{ScriptResult, Transaction, Write, keys_of_step};
 use proto::peer::ForwardedWrite;
 use proto::returned::{Return, ReturnReason, Series};
 use proto::script::{Interpreter, Program};
 use proto::tentative::{Operation, Origin};
 use proto::time::Mono;
+use proto::timing::ExecutionClock;
 use shard::split::{counted_staged_bytes, counted_writes};
 use shard::{KeyLocks, ShardMachine};
 use std::collections::BTreeSet;
 use std::time::Duration;
+use worker::event::Event;
 use worker::memory::{GroupGrowth, Memory, Room};
 use worker::network::Outbox;
 use worker::notifications::SubscriberCounts;
@@ -65,6 +68,10 @@ pub(crate) struct Admitter<'a> {
     /// For PUBLISH and PUBSUB in scripts.
     pub(crate) subscribers: &'a SubscriberCounts,
     pub(crate) outbox: &'a mut Outbox,
+    pub(crate) events: &'a mut Vec<Event>,
+    pub(crate) clock: ExecutionClock,
+    /// The executions of the scripts so far.
+    pub(crate) executions: ProposedScripts,
     pub(crate) planted: Planted,
     /// The locks after the entries so far.
     pub(crate) locks: ProposedLocks,
@@ -201,7 +208,7 @@ impl Admitter<'_> {
                 let Some(mut copy) = copy.or_else(|| is_first.then(fresh).map(Box::new)) else {
                     return Admission::Wait;
                 };
-                let Some(ran) = self.run(program, &mut copy) else {
+                let Some(ran) = self.run(forward.position, program, &mut copy) else {
                     self.locks.blocked_script = Some(forward.position);
                     return self.blocked(forward);
                 };
@@ -268,8 +275,12 @@ impl Admitter<'_> {
     }
 
     /// Runs a program. `None` if it has accessed a locked key, so that its result is void.
-    fn run(&mut self, program: &Program, sandbox: &mut Sandbox) -> Option<Ran> {
+    fn run(&mut self, position: ChannelPosition, program: &Program, sandbox: &mut Sandbox) -> Option<Ran> {
+        let timer = self.clock.start();
         let ran = sandbox.run(program, self.scripts, self.subscribers, Source::Shard(self.shard.state()));
+        let execution = timer.stop();
+        self.executions.add(position, execution);
+        self.events.extend(slow_command(self.group, position.coordinator, execution, Some(program)));
         let looked_at = ran.transaction.script.iter().flat_map(|script| &script.looked_at);
         let keys = Some(looked_at.chain(&ran.rejected_after)).filter(|_| !ran.uses_unnamed_keys);
         let is_blocked = self.held().is_some_and(|held| held.keys.cover(keys));

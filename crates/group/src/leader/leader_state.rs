@@ -4,6 +4,7 @@
 //! Invariant: accepted writes are proposed in the order of acceptance, or returned to their
 //! coordinator.
 
+use crate::execution::ProposedScripts;
 use crate::leader::admission::Admission;
 use crate::leader::channel_order::{Acceptance, AcceptedWrites};
 use crate::leader::deferred::Deferred;
@@ -100,6 +101,7 @@ pub struct LeaderState {
     /// The excused time at the first write since the queue was last empty. All later writes share
     /// its allowance, so that a queue that never empties still sheds load.
     allowance_from: Option<Excused>,
+    pub(crate) scripts: ProposedScripts,
     /// Cross-shard transactions without a sequencer.
     pub(crate) two_phase: TwoPhaseLeader,
     /// Linearizable reads.

@@ -96,6 +96,9 @@ impl Group {
             scripts: ctx.scripts,
             subscribers: ctx.subscribers,
             outbox: ctx.outbox,
+            events: ctx.events,
+            clock: ctx.config.execution_clock,
+            executions: Default::default(),
             planted: ctx.planted,
             locks: self.batch_leader.locks.clone(),
             closed: &mut self.batch_leader.closed,
@@ -118,8 +121,12 @@ impl Group {
                 admitter.as_mut().map_or(Admission::Propose, |admitter| admitter.admit(entries, next))
             },
         );
-        let (locks, discarded, awaits_lock) =
-            admitter.map(|done| (done.locks, done.discarded, done.awaits_lock)).unwrap_or_default();
+        let (locks, discarded, awaits_lock, executions) = admitter
+            .map(|done| (done.locks, done.discarded, done.awaits_lock, done.executions))
+            .unwrap_or_default();
+        if is_quiet {
+            self.leader_state.scripts = executions;
+        }
         if let Some(since) =
             std::mem::replace(&mut self.batch_leader.stopped_at, awaits_lock.then_some(now.mono))
         {

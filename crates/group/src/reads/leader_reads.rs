@@ -67,6 +67,8 @@ pub struct PendingRead {
     pub min_expiry_time_ms: u64,
     /// The read may take longer than a lease lasts, or has already done so. Only a round proves it.
     pub is_slow: bool,
+    /// Whether it has waited for a locked key.
+    pub met_lock: bool,
 }
 
 impl PendingRead {
@@ -90,6 +92,7 @@ impl PendingRead {
             expiry_time_ms,
             min_expiry_time_ms: 0,
             is_slow: false,
+            met_lock: false,
         }
     }
 }
@@ -335,9 +338,9 @@ impl Reads {
     pub(crate) fn take_answerable(
         &mut self,
         applied: LogIndex,
-        mut ready: impl FnMut(&PendingRead) -> bool,
+        mut ready: impl FnMut(&mut PendingRead) -> bool,
     ) -> Vec<ProvenRead> {
-        self.proven.extract_if(.., |proven| proven.index <= applied && ready(&proven.read)).collect()
+        self.proven.extract_if(.., |proven| proven.index <= applied && ready(&mut proven.read)).collect()
     }
 
     /// Puts a proven read back, because it must wait for longer.
@@ -400,6 +403,7 @@ mod tests {
             expiry_time_ms: None,
             min_expiry_time_ms: 0,
             is_slow: false,
+            met_lock: false,
         }
     }
 

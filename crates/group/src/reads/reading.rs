@@ -7,6 +7,7 @@
 //!
 //! `tentative` serves causal and eventual reads, which also see tentative writes.
 
+use crate::execution::slow_command;
 use crate::reads::leader_reads::{PendingRead, Reads};
 use crate::{Group, GroupContext};
 use consensus::View;
@@ -14,13 +15,13 @@ use datatypes::effort::effort;
 use instruments::Planted;
 use instruments::marks::{Mark, reached};
 use proto::hlc::Timestamp;
-use proto::ids::{GroupId, LogIndex, NodeId};
+use proto::ids::{CoordinatorId, GroupId, LogIndex};
 use proto::log_entry::{ChannelPosition, EntryAction};
 use proto::ops::Read;
 use proto::outcome::{Certificate, Outcome, State};
 use proto::peer::{Message, RejectReason, RejectedRequest};
 use proto::time::Mono;
-use shard::query::needs_empty_entry;
+use shard::query::{ReadResult, needs_empty_entry, serve_within_limit};
 use shard::{ShardMachine, StateMachine};
 use worker::time::Clock;
 
@@ -29,17 +30,33 @@ pub const SMALL_EFFORT: usize = 256;
 /// A read that visits more elements than this may outlast a lease.
 const SLOW_EFFORT: usize = 65_536;
 
+/// Executes a coordinator's read on the state of the time `as_of`, with expiry as of `now_ms`.
+#[inline]
+fn serve(
+    (group, shard): (GroupId, &ShardMachine),
+    (coordinator, read): (CoordinatorId, &Read),
+    as_of: Timestamp,
+    now_ms: u64,
+    ctx: &mut GroupContext<'_>,
+) -> (ReadResult, Certificate) {
+    let timer = ctx.config.execution_clock.start();
+    let answered = serve_within_limit(shard, now_ms.max(as_of.wall_ms()), read);
+    let execution = timer.stop();
+    ctx.events.extend(slow_command(group, coordinator, execution, None));
+    let certificate = Certificate { version: answered.version, as_of, served_by: ctx.outbox.me(), execution };
+    (answered, certificate)
+}
+
 /// Serves a read that was sent on a coordinator's write channel, from the state at its entry.
 pub(crate) fn serve_at_entry(
     group: GroupId,
     shard: &ShardMachine,
     position: ChannelPosition,
     read: &[u8],
-    me: NodeId,
+    ctx: &mut GroupContext<'_>,
 ) -> Option<Message> {
-    let at = shard.last();
-    let answered = shard::query::serve_within_limit(shard, at.wall_ms(), &EntryAction::decode_read(read)?);
-    let certificate = Certificate { version: answered.version, as_of: at, served_by: me };
+    let (at, read) = (shard.last(), EntryAction::decode_read(read)?);
+    let (answered, certificate) = serve((group, shard), (position.coordinator, &read), at, at.wall_ms(), ctx);
     Some(Message::WriteReply {
         group,
         incarnation: position.incarnation,
@@ -93,9 +110,12 @@ impl Group {
         let StateMachine::Shard(shard) = &self.machine else { return false };
         let mut wants_entry = false;
         let ready = self.leader_state.reads.take_answerable(applied, |read| {
-            shard.dedup().mark(read.coordinator, read.incarnation) >= read.after_write
-                && ctx.tentative.is_settled(self.id, &read.dots, shard)
-                && (!shard.is_locked(&read.read) || ctx.planted.is(Planted::PreparedKeyRead))
+            let is_due = shard.dedup().mark(read.coordinator, read.incarnation) >= read.after_write
+                && ctx.tentative.is_settled(self.id, &read.dots, shard);
+            let is_locked =
+                is_due && shard.is_locked(&read.read) && !ctx.planted.is(Planted::PreparedKeyRead);
+            read.met_lock |= is_locked;
+            is_due && !is_locked
         });
         for mut proven in ready {
             let safe = shard.last();
@@ -125,13 +145,9 @@ impl Group {
                 self.leader_state.reads.put_back(proven);
                 continue;
             }
-            let answered = shard::query::serve_within_limit(
-                &**shard,
-                expiry_time_ms.max(safe.wall_ms()),
-                &proven.read.read,
-            );
-            let certificate =
-                Certificate { version: answered.version, as_of: safe, served_by: ctx.outbox.me() };
+            let (answered, mut certificate) =
+                serve((self.id, shard), (coordinator, &proven.read.read), safe, expiry_time_ms, ctx);
+            certificate.execution.met_lock = proven.read.met_lock;
             let outcome = Outcome::Done { reply: answered.reply, certificate };
             let message = Message::ReadReply {
                 incarnation: proven.read.incarnation,
@@ -194,10 +210,8 @@ impl Group {
                 self.safe_reads.put_back(waiting);
                 continue;
             }
-            let answered =
-                shard::query::serve_within_limit(&**shard, wall_ms.max(safe.wall_ms()), &waiting.read.read);
-            let certificate =
-                Certificate { version: answered.version, as_of: safe, served_by: ctx.outbox.me() };
+            let (answered, certificate) =
+                serve((self.id, shard), (waiting.read.coordinator, &waiting.read.read), safe, wall_ms, ctx);
             let message = Message::ReadReply {
                 incarnation: waiting.read.incarnation,
                 id: waiting.read.id,

@@ -174,6 +174,7 @@ mod tests {
             expiry_time_ms: None,
             min_expiry_time_ms: 0,
             is_slow: false,
+            met_lock: false,
         }
     }
 

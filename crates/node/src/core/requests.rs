@@ -380,7 +380,7 @@ fn answer_from_table(
         group,
         incarnation: position.incarnation,
         number: position.number,
-        outcome: served_by(outcome, me),
+        outcome: served_by(outcome, me, Default::default()),
         dots,
         lookups: Lookups::default(),
     })

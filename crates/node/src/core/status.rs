@@ -12,6 +12,7 @@ use metadata::map::ShardPlacement;
 use metadata::placement::Placement;
 use proto::database::Database;
 use proto::ids::{GroupId, NodeId, ReplicaId};
+use proto::memory_parts::MemoryParts;
 use proto::time::Now;
 use std::time::Duration;
 use storage::log::Log;
@@ -41,6 +42,7 @@ struct Addition {
     taking_over: usize,
     catching_up: usize,
     data_bytes: u64,
+    memory: MemoryParts,
     weight_bytes: u64,
     unresolved_bytes: u64,
     keys: u64,
@@ -82,6 +84,7 @@ impl Addition {
         all.taking_over += self.taking_over;
         all.catching_up += self.catching_up;
         all.data_bytes += self.data_bytes;
+        all.memory = all.memory.with(self.memory);
         all.weight_bytes += self.weight_bytes;
         all.unresolved_bytes += self.unresolved_bytes;
         all.keys += self.keys;
@@ -120,6 +123,7 @@ impl Core {
                 taking_over,
                 catching_up,
                 data_bytes: self.allocated_bytes() + self.unresolved_bytes(),
+                memory: self.memory_parts(),
                 weight_bytes: env.data_bytes(),
                 unresolved_bytes: self.unresolved_bytes(),
                 keys: self.keys(),
@@ -220,6 +224,7 @@ impl Core {
             catching_up: self.catching_up(),
             outdated_users_on: self.revocations.members_with_outdated_users(env),
             data_bytes: self.allocated_bytes() + self.unresolved_bytes(),
+            memory: self.memory_parts(),
             weight_bytes: env.data_bytes(),
             unresolved_bytes: self.unresolved_bytes(),
             bookkeeping_budget_bytes: budget_bytes(&env.config, env.memory.limit_bytes()),
@@ -376,6 +381,11 @@ impl Core {
             }),
             bookkeeping: group_bookkeeping(group),
         }
+    }
+
+    fn memory_parts(&self) -> MemoryParts {
+        let own = MemoryParts { unresolved_writes: self.unresolved_bytes(), ..MemoryParts::default() };
+        self.env.groups.values().map(|group| group.machine().memory_parts()).fold(own, MemoryParts::with)
     }
 
     /// This worker's counts.

@@ -182,6 +182,13 @@ impl Cluster {
         self
     }
 
+    /// The same cluster, before its first round, with nodes that have these settings.
+    pub(crate) fn configured(mut self, configure: fn(&mut Config)) -> Cluster {
+        self.configure = configure;
+        let newest = self.speaks[0];
+        self.speaking(newest)
+    }
+
     pub(crate) fn with_memory(nodes: u16, shards: u32, memory_limit_bytes: Option<u64>) -> Cluster {
         Cluster::with(nodes, shards, memory_limit_bytes, Planted::Nothing)
     }

@@ -17,6 +17,7 @@ mod returns;
 mod shipped_calls;
 mod stable;
 mod stored_transactions;
+mod timing;
 
 use crate::cluster::Cluster;
 use crate::cluster::lines::words;
@@ -51,7 +52,10 @@ fn story(bug: Planted, ends_well: impl Fn(&mut Cluster) -> bool) {
 }
 
 fn each_leads_its_shard(planted: Planted) -> Cluster {
-    let mut cluster = Cluster::with_bug(3, 3, planted).upgraded();
+    with_one_leader_each(Cluster::with_bug(3, 3, planted).upgraded())
+}
+
+fn with_one_leader_each(mut cluster: Cluster) -> Cluster {
     cluster.until("each leads its shard", |cluster| {
         let routing = cluster.cores[CLIENT].as_ref().expect("the node is running").routing();
         (0..3).all(|node| routing.group_leader(group(node)).is_some_and(|(_, id)| id.0 == node as u64 + 1))

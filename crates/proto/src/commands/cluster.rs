@@ -49,12 +49,13 @@ pub(super) const ROWS: &[Row] = &[
         "quartet",
         "Inspects and administers the cluster.",
     ),
-    Row::new("quartet|activity", 2, &["loading", "stale"], Family::Server(ServerCommand::QuartetActivity))
+    Row::new("quartet|activity", -2, &["loading", "stale"], Family::Server(ServerCommand::QuartetActivity))
         .docs(
             "quartet",
             "quartet",
             "Returns this node's request counts and latencies by consistency level as JSON.",
         )
+        .syntax("[HISTORY]")
         .acl(&["@dangerous"]),
     Row::new(
         "quartet|backup",
@@ -144,7 +145,15 @@ pub(super) const ROWS: &[Row] = &[
         .acl(&["@dangerous"]),
     Row::new("quartet|trace", 3, &["admin", "loading", "stale"], Family::Server(ServerCommand::QuartetTrace))
         .docs("quartet", "quartet", "Records this node's messages and events, and returns them as JSON.")
-        .syntax("seconds | END"),
+        .syntax("seconds | TAKE | END"),
+    Row::new(
+        "quartet|waits",
+        -2,
+        &["admin", "loading", "stale"],
+        Family::Server(ServerCommand::QuartetWaits),
+    )
+    .docs("quartet", "quartet", "Returns the newest requests of this node that waited long, and for what.")
+    .syntax("[count]"),
     Row::new("quartet|where", 3, &["loading", "stale"], Family::Server(ServerCommand::QuartetWhere))
         .docs("quartet", "quartet", "Returns a key's slot, shard, leader and replicas as JSON.")
         .syntax("key")

@@ -187,6 +187,8 @@ pub enum ServerCommand {
     Sentinel(SentinelCommand),
     /// `QUARTET ACTIVITY`.
     QuartetActivity,
+    /// `QUARTET WAITS`.
+    QuartetWaits,
     /// `QUARTET REPLICA`.
     QuartetReplica,
     /// `ROLE`.

@@ -7,6 +7,7 @@ use crate::hlc::Timestamp;
 use crate::ids::{GroupId, Incarnation};
 use crate::ops::{KeyRead, Read, StringRead};
 use crate::outcome::Lookups;
+use crate::timing::Execution;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -82,4 +83,7 @@ pub struct PartResult {
     pub as_of: Timestamp,
     /// The keys that were looked up.
     pub lookups: Lookups,
+    /// As in a `Certificate`.
+    #[serde(skip)]
+    pub execution: Execution,
 }

@@ -11,6 +11,7 @@
 mod announce;
 mod bundle;
 mod consensus;
+mod executions;
 mod forward;
 mod group_bits;
 mod memory;

@@ -6,7 +6,10 @@
 //! forward   | 0x7e | deadline | session | action      the next number; no request ID
 //! reply     | 0x7d | reply                            the next number and commit time; no dots
 //! users     | 0x7c | revision                         precedes a forward; holds until the next one
+//! timed     | 0x7a | message | execution...           one execution for each reply in the message
 //! ```
+//!
+//! An execution is twice its microseconds, plus one if it has met a lock.
 
 use super::messages::take_deadline_ms;
 use super::{Reader, Wire};
@@ -17,12 +20,14 @@ use crate::outcome::{Certificate, Lookups, Outcome};
 use crate::peer::{ForwardedWrite, Message};
 use crate::returned::Series;
 use crate::tentative::Dots;
+use crate::timing::Execution;
 
 // No variant of `Message` has these numbers.
 const NEXT_FORWARD: u8 = 0x7e;
 const NEXT_REPLY: u8 = 0x7d;
 const USERS_REVISION: u8 = 0x7c;
 const SERIES_OFFSET: u8 = 0x7b;
+const TIMED: u8 = 0x7a;
 
 /// The headers that the next messages of a frame may omit. Sender and receiver each keep them.
 #[derive(Debug, Default)]
@@ -62,6 +67,11 @@ impl MessageRuns {
                 offset.put(out);
             }
         }
+        let mut is_timed = false;
+        message.for_each_execution(|execution| is_timed |= execution != Execution::default());
+        if is_timed {
+            out.push(TIMED);
+        }
         match message {
             Message::ForwardWrite { group, forward }
                 if forward.client.is_none() && self.forward == Some((*group, forward.position)) =>
@@ -82,6 +92,9 @@ impl MessageRuns {
             }
             _ => message.put(out),
         }
+        if is_timed {
+            message.for_each_execution(|it| (u64::from(it.us) << 1 | u64::from(it.met_lock)).put(out));
+        }
         self.follow(message);
     }
 
@@ -94,6 +107,22 @@ impl MessageRuns {
         if input.skip([SERIES_OFFSET]) {
             self.series_offset = input.take()?;
         }
+        if !input.skip([TIMED]) {
+            return self.take_untimed(input);
+        }
+        let (mut message, mut is_whole) = (self.take_untimed(input)?, true);
+        message.set_executions(|| {
+            let execution = input.take().and_then(|both: u64| {
+                Some(Execution { us: u32::try_from(both >> 1).ok()?, met_lock: both & 1 == 1 })
+            });
+            is_whole &= execution.is_some();
+            execution.unwrap_or_default()
+        });
+        is_whole.then_some(message)
+    }
+
+    #[inline]
+    fn take_untimed(&self, input: &mut Reader<'_>) -> Option<Message> {
         if input.skip([NEXT_FORWARD]) {
             let (group, position) = self.forward?;
             let (deadline_ms, session) = (take_deadline_ms(input)?, input.take()?);
@@ -109,7 +138,7 @@ impl MessageRuns {
             Some(Message::ForwardWrite { group, forward })
         } else if input.skip([NEXT_REPLY]) {
             let ReplyHeader { group, incarnation, number, at, served_by } = self.reply?;
-            let certificate = Certificate { version: at, as_of: at, served_by };
+            let certificate = Certificate { version: at, as_of: at, served_by, ..Certificate::default() };
             let (outcome, dots) = (Outcome::Done { reply: input.take()?, certificate }, Dots::NONE);
             Some(Message::WriteReply {
                 group,

@@ -123,7 +123,7 @@ fn take_other(input: &mut Reader<'_>) -> Option<Message> {
 wire_struct!(ReadBundle { incarnation, kind, at, deadline_ms, parts });
 wire_struct!(BundlePart { id, group, keys });
 wire_struct!(BundleReply { incarnation, kind, parts, values });
-wire_struct!(PartResult { id, count, seen, as_of, lookups });
+wire_struct!(PartResult { id, count, seen, as_of, lookups; skipped execution });
 
 impl Wire for BundleKind {
     #[inline]

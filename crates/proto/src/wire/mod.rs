@@ -140,7 +140,7 @@ impl Flavor for Appending<'_> {
 
 /// Implements `Wire` for a struct whose fields all have it. They are listed in declaration order.
 macro_rules! wire_struct {
-    ($name:ty { $($field:tt),* }) => {
+    ($name:ty { $($field:tt),* $(; skipped $skipped:tt)? }) => {
         impl Wire for $name {
             #[inline]
             fn put(&self, out: &mut Vec<u8>) {
@@ -149,7 +149,7 @@ macro_rules! wire_struct {
 
             #[inline]
             fn take(input: &mut Reader<'_>) -> Option<Self> {
-                Some(Self { $($field: input.take()?),* })
+                Some(Self { $($field: input.take()?,)* $($skipped: Default::default())? })
             }
         }
     };

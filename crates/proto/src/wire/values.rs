@@ -137,7 +137,7 @@ wire_struct!(LogIndex { 0 });
 wire_struct!(Term { 0 });
 wire_struct!(ChannelPosition { coordinator, incarnation, number, previous, acknowledged });
 wire_struct!(ClientRequestId { client, number });
-wire_struct!(Certificate { version, as_of, served_by });
+wire_struct!(Certificate { version, as_of, served_by; skipped execution });
 wire_struct!(Lookups { hits, misses });
 wire_struct!(Origin { node, core, incarnation });
 wire_struct!(Dot { origin, number });

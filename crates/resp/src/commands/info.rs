@@ -5,15 +5,13 @@
 //! Redis replicas, no fork, no RDB file). All other fields are measured, and describe only this
 //! node (`node::inspect::info_stats`).
 
-use super::cluster_settings;
 use super::connection_commands::REDIS_VERSION;
+use crate::NodeFigures;
 use crate::lock::locked;
 use crate::state::context::Context;
-use crate::{Host, NodeFigures, Resident};
 use bytes::Bytes;
 use node::InfoStats;
 use proto::level::Level;
-use proto::reply::Reply;
 use std::fmt::Write;
 use worker::status::{BookkeepingStatus, Status};
 
@@ -22,7 +20,7 @@ const DATABASES: [&str; 16] = [
     "db14", "db15",
 ];
 
-const SECTIONS: [&str; 14] = [
+const SECTIONS: [&str; 15] = [
     "server",
     "clients",
     "memory",
@@ -36,6 +34,7 @@ const SECTIONS: [&str; 14] = [
     "latencystats",
     "cluster",
     "quartet",
+    "shards",
     "keyspace",
 ];
 const SENTINEL_SECTIONS: [&str; 5] = ["server", "clients", "stats", "cpu", "sentinel"];
@@ -46,8 +45,8 @@ const DENIALS: [(&str, &str); 4] = [
     ("acl_access_denied_key", "key"),
     ("acl_access_denied_channel", "channel"),
 ];
-/// As in Redis, a plain INFO omits these.
-const LONG_SECTIONS: [&str; 2] = ["commandstats", "latencystats"];
+/// A plain INFO omits these.
+const LONG_SECTIONS: [&str; 3] = ["commandstats", "latencystats", "shards"];
 
 /// The text of the requested sections.
 pub(crate) fn text(sections: &[Bytes], context: &mut Context<'_>) -> String {
@@ -70,6 +69,8 @@ pub(crate) fn text(sections: &[Bytes], context: &mut Context<'_>) -> String {
                 let _ = write!(out, "{name}:{value}\r\n");
             }
             let lines = match section {
+                "memory" => super::memory::info(&node, context),
+                "shards" => super::memory::shards(&node.status),
                 "sentinel" => context.shared.sentinel.info(node.sentinel_master, context.core),
                 "commandstats" | "errorstats" | "latencystats" => {
                     context.shared.totals().command_stats.info(section)
@@ -100,7 +101,6 @@ fn fields(section: &str, node: &NodeFigures, context: &Context<'_>) -> Vec<Field
             field("blocked_clients", figures.waiting_clients + clients.paused),
             field("tracking_clients", clients.tracking[0]),
         ],
-        "memory" => memory(node, context),
         "persistence" => vec![
             field("loading", 0),
             field("async_loading", 0),
@@ -176,29 +176,6 @@ fn server(status: &Status, context: &Context<'_>) -> Vec<Field> {
     ]
 }
 
-fn memory(node: &NodeFigures, context: &Context<'_>) -> Vec<Field> {
-    let (Resident { now_bytes: now, peak_bytes: peak }, total) = node.memory(&*context.shared.host);
-    let status = &node.status;
-    let human = |bytes: u64| format!("{:.2}M", bytes as f64 / 1_048_576.0);
-    vec![
-        field("used_memory", now),
-        field("used_memory_human", human(now)),
-        field("used_memory_rss", now),
-        field("used_memory_peak", peak),
-        field("used_memory_peak_human", human(peak)),
-        field("used_memory_dataset", status.data_bytes),
-        field("total_system_memory", total),
-        field("total_system_memory_human", human(total)),
-        field("used_memory_lua", 0),
-        field("number_of_cached_scripts", context.shared.scripts.count()),
-        field("maxmemory", status.memory_limit_bytes.unwrap_or(0)),
-        field("maxmemory_policy", cluster_settings::eviction_policy(context.core)),
-        field("mem_fragmentation_ratio", "1.00"),
-        field("mem_allocator", "mimalloc"),
-        field("lazyfree_pending_objects", 0),
-    ]
-}
-
 /// What causal, eventual and idempotent writes need. Redis has no such section.
 fn weak_writes(status: &Status, context: &Context<'_>) -> Vec<Field> {
     let BookkeepingStatus { quota, used, false_match_rates: rates } = status.bookkeeping;
@@ -228,34 +205,6 @@ fn weak_writes(status: &Status, context: &Context<'_>) -> Vec<Field> {
         field("conflict_records_dropped_lost", dropped_lost.get()),
         field("conflict_records_dropped_routine", dropped_routine.get()),
     ]
-}
-
-/// MEMORY STATS: the fields of Redis that this node measures.
-pub(crate) fn memory_stats(context: &Context<'_>) -> Reply {
-    let Resident { now_bytes, peak_bytes } = context.shared.host.resident();
-    let Status { keys, data_bytes, .. } = context.figures().status;
-    let buffers = &context.shared.buffers;
-    let number = |number: u64| Reply::Int(number as i64);
-    let percentage = |part: u64, whole: u64| Reply::Double(100.0 * part as f64 / whole.max(1) as f64);
-    let fields = [
-        ("peak.allocated", number(peak_bytes)),
-        ("total.allocated", number(now_bytes)),
-        ("clients.normal", number((buffers.requests.bytes() + buffers.replies.bytes()) as u64)),
-        ("overhead.total", number(now_bytes.saturating_sub(data_bytes))),
-        ("keys.count", number(keys)),
-        ("keys.bytes-per-key", number(data_bytes.checked_div(keys).unwrap_or(0))),
-        ("dataset.bytes", number(data_bytes)),
-        ("dataset.percentage", percentage(data_bytes, now_bytes)),
-        ("peak.percentage", percentage(now_bytes, peak_bytes)),
-    ];
-    Reply::Map(fields.into_iter().map(|(name, value)| (Reply::bulk(name), value)).collect())
-}
-
-/// The fields of MEMORY STATS that need no other worker.
-pub(crate) fn process_memory_stats(host: &dyn Host) -> Reply {
-    let Resident { now_bytes, peak_bytes } = host.resident();
-    let fields = [("peak.allocated", peak_bytes), ("total.allocated", now_bytes)];
-    Reply::Map(fields.map(|(name, bytes)| (Reply::bulk(name), Reply::Int(bytes as i64))).into())
 }
 
 /// The field that counts the replies at this level.

@@ -24,6 +24,7 @@ pub(super) mod dump_restore;
 pub(super) mod functions;
 pub(super) mod info;
 pub(crate) mod members;
+pub(crate) mod memory;
 pub(super) mod migration;
 pub(super) mod monitor;
 pub(super) mod node_scope;

@@ -5,18 +5,17 @@ use super::{backup, cluster_settings, info, members, recovery, standalone};
 use crate::connection::dispatch::misrouted;
 use crate::lock::locked;
 use crate::node_wide::needs::worker_of;
+use crate::state::activity;
 use crate::state::context::Context;
+use crate::state::context::Shared;
 use bytes::Bytes;
-use observe::level_metrics::{FAILURES, LevelMetrics};
 use proto::commands::{
     Family, Row, ServerCommand, command_count, command_docs, command_getkeys, command_getkeysandflags,
     command_info, command_list, help,
 };
 use proto::glob;
 use proto::ids::CoreId;
-use proto::level::Level;
 use proto::reply::Reply;
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 const ALREADY_SAVED: Reply =
@@ -56,6 +55,7 @@ pub(crate) fn run(row: &Row, argv: &[Bytes], context: &mut Context<'_>) -> Reply
         ServerCommand::LatencyLatest => context.shared.totals().latency.latest(),
         ServerCommand::LatencyReset => context.shared.totals().latency.reset(rest),
         ServerCommand::SlowlogGet => context.shared.slow_log.get(argv.get(2)),
+        ServerCommand::QuartetWaits => context.shared.slow_log.waits(argv.get(2)),
         ServerCommand::SlowlogLen => context.shared.slow_log.len(),
         ServerCommand::SlowlogReset => context.shared.slow_log.reset(),
         ServerCommand::Role if context.port.is_sentinel() => context.shared.sentinel.role(),
@@ -71,11 +71,11 @@ pub(crate) fn run(row: &Row, argv: &[Bytes], context: &mut Context<'_>) -> Reply
         },
         ServerCommand::BgRewriteAof => Reply::Simple("No rewrite needed: the log is compacted automatically"),
         ServerCommand::LastSave => Reply::Int((context.shared.host.wall_us() / 1_000_000) as i64),
-        ServerCommand::MemoryStats => info::memory_stats(context),
+        ServerCommand::MemoryStats => super::memory::stats(context),
         ServerCommand::ModuleList => Reply::Array(Vec::new()),
         ServerCommand::Time => time(context.shared.host.wall_us()),
         ServerCommand::QuartetStatus => {
-            encoded(context.shared.host.status(&context.figures().status, &context.shared.security))
+            encoded(context.shared.host.status(&context.figures(), &context.shared.security))
         }
         ServerCommand::QuartetPlan if argv.len() == 2 => json(&members::plan(context.core_of(CoreId::FIRST))),
         ServerCommand::QuartetBackup => backup::run(argv, context),
@@ -105,9 +105,7 @@ pub(crate) fn run(row: &Row, argv: &[Bytes], context: &mut Context<'_>) -> Reply
             context.figures().sentinel_master,
             context.core,
         ),
-        ServerCommand::QuartetActivity => {
-            json(&activity(&context.shared.metrics.levels, context.shared.host.wall_ms()))
-        }
+        ServerCommand::QuartetActivity => activity(rest, context),
         ServerCommand::QuartetReplica => {
             json(&super::replica::describe(context.core_of(worker_of(&argv[2], context.core)), &argv[2]))
         }
@@ -123,36 +121,33 @@ pub(crate) fn run(row: &Row, argv: &[Bytes], context: &mut Context<'_>) -> Reply
     }
 }
 
-/// QUARTET ACTIVITY: the counts since the start.
-fn activity(metrics: &LevelMetrics, time_ms: u64) -> serde_json::Value {
-    let failures =
-        |level: Level| FAILURES.map(|(_, error)| metrics.failures(level, error)).iter().sum::<u64>();
-    let level = |level: Level| {
-        let (buckets, failures) = (metrics.buckets(level), failures(level));
-        let requests = buckets.iter().sum::<u64>() + failures;
-        (level.name(), serde_json::json!({ "requests": requests, "failures": failures, "buckets": buckets }))
+/// QUARTET ACTIVITY [HISTORY]
+fn activity(arguments: &[Bytes], context: &mut Context<'_>) -> Reply {
+    let has_history = match arguments {
+        [] => false,
+        [word] if word.eq_ignore_ascii_case(b"history") => true,
+        _ => return Reply::error("ERR syntax error"),
     };
-    let error =
-        |(_, error)| (error, Level::ALL.map(|level| metrics.failures(level, error)).iter().sum::<u64>());
-    serde_json::json!({
-        "time_ms": time_ms,
-        "levels": BTreeMap::from(Level::ALL.map(level)),
-        "errors": BTreeMap::from(FAILURES.map(error)),
-    })
+    let Shared { metrics, board, host, .. } = &*context.shared;
+    let totals = board.totals();
+    json(&activity::report(&metrics.levels, host.wall_ms(), has_history.then_some(&totals.activity)))
 }
 
-/// QUARTET TRACE: starts a trace of the given duration, or ends it and returns the recording.
+/// QUARTET TRACE: starts a trace of the given duration, or returns the records so far.
 fn trace(argv: &[Bytes], context: &mut Context<'_>) -> Reply {
     const LONGEST_S: u64 = 600;
     let word = argv.get(2).map(|word| String::from_utf8_lossy(word).to_ascii_lowercase()).unwrap_or_default();
     match word.parse() {
         _ if word == "end" => json(&context.shared.trace.end()),
+        _ if word == "take" => json(&context.shared.trace.take()),
         Ok(seconds @ 1..=LONGEST_S) => {
             let span = Duration::from_secs(seconds);
             context.shared.trace.begin(context.core.node(), context.now, span);
             Reply::OK
         }
-        _ => Reply::error(format!("ERR use QUARTET TRACE seconds (1 to {LONGEST_S}) or QUARTET TRACE END")),
+        _ => Reply::error(format!(
+            "ERR use QUARTET TRACE seconds (1 to {LONGEST_S}), QUARTET TRACE TAKE or QUARTET TRACE END"
+        )),
     }
 }
 

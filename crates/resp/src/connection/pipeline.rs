@@ -13,6 +13,7 @@ use crate::calls::InnerCalls;
 use crate::commands::functions::Listing;
 use crate::commands::{dump_restore, node_scope};
 use crate::limits::{MAX_CONNECTION_EXPECTED_BYTES, MAX_NODE_REPLY_BYTES, MAX_PIPELINE_DEPTH};
+use crate::state::slow_log::Spent;
 use bytes::Bytes;
 use observe::metrics::OutcomeClass;
 use proto::acl::Rights;
@@ -25,8 +26,10 @@ use proto::outcome::{Achieved, Outcome};
 use proto::reply::Reply;
 use proto::resp::Version;
 use proto::time::Mono;
+use proto::timing::{Execution, WaitCause};
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// Small, because a connection's reply size is unknown until the first reply.
 const FIRST_WINDOW: usize = 4;
@@ -210,6 +213,8 @@ pub(crate) struct Answered {
     pub started: Mono,
     pub begun: Mono,
     pub completed: Mono,
+    pub execution: Execution,
+    pub waited_for: WaitCause,
     pub class: OutcomeClass,
     /// The level achieved, if it was served from the state, and by which node.
     pub level: Option<Level>,
@@ -218,6 +223,19 @@ pub(crate) struct Answered {
     pub failure: Option<(Level, ErrorKind)>,
     /// The commands within it, and its reply without metadata.
     pub inner: Option<(Box<InnerCalls>, Reply)>,
+}
+
+impl Answered {
+    /// How it has spent its time. Commands queue before their submission if the worker is
+    /// overloaded.
+    #[inline]
+    pub(crate) fn spent(&self) -> Spent {
+        let was_queued = self.begun - self.started > self.completed - self.begun;
+        let cause = if was_queued { WaitCause::Worker } else { self.waited_for };
+        // The arguments of blocking commands are not kept, and their wait does not count.
+        let total = if self.words.is_empty() { Duration::ZERO } else { self.completed - self.started };
+        Spent::of(total, self.execution.duration(), cause)
+    }
 }
 
 /// All commands in flight of one connection.
@@ -427,6 +445,7 @@ impl Pipeline {
                     Outcome::Done { certificate, .. } => (Some(achieved.level), certificate.served_by, None),
                     Outcome::Failed(failure) => (None, NodeId::default(), Some((front.level, failure.kind))),
                 };
+                let execution = outcome.execution();
                 let (reply, class) = reply_to(outcome, &achieved, front.shape);
                 let (reply, before_bytes) =
                     (std::mem::take(&mut front.transform).apply(reply), out.len_bytes());
@@ -445,6 +464,8 @@ impl Pipeline {
                     started: front.started,
                     begun: front.begun,
                     completed: front.answered,
+                    execution,
+                    waited_for: achieved.waited_for,
                     class,
                     level,
                     served_by,

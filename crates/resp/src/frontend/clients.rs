@@ -209,6 +209,14 @@ impl RespFrontend {
         if !self.layout.is_alone() {
             self.post_figures(core, now);
         }
+        if self.layout.is_first() && self.shared.board.totals().activity.is_due(self.shared.host.wall_ms()) {
+            self.add_to_totals();
+            self.shared
+                .board
+                .totals()
+                .activity
+                .sample(&self.shared.metrics.levels, self.shared.host.wall_ms());
+        }
         let (is_full, idle_timeout) =
             (self.shared.buffers.are_requests_full(), self.shared.settings.seconds("timeout"));
         for at in self.connections.indexes() {

@@ -20,6 +20,7 @@ use crate::node_wide::needs::Need;
 use crate::node_wide::relayed::{self, Caller};
 use crate::state::context::Context;
 use crate::state::hot_keys::HotKeys;
+use crate::state::slow_log::{LoggedCommand, Spent};
 use crate::{RespFrontend, Sibling, access, row_number};
 use bytes::Bytes;
 use node::Core;
@@ -207,7 +208,12 @@ impl RespFrontend {
             self.send_to_monitors(core, now);
         }
         if let (Some(words), false) = (words, matches!(dispatch, Dispatch::NoReply)) {
-            self.shared.slow_log.record(connection, row, &words, took, self.shared.host.wall_ms());
+            let spent = Spent { execution: took, ..Spent::default() };
+            self.shared.slow_log.record(
+                LoggedCommand::of(connection, row, &words),
+                spent,
+                self.shared.host.wall_ms(),
+            );
         }
         // A command that the core runs is counted when it completes.
         let ending = match &dispatch {

@@ -16,6 +16,7 @@ mod scheduling;
 mod submission;
 mod workers;
 
+use crate::ForeignCommand;
 use crate::access::audit::PendingAudits;
 use crate::admission::Admission;
 use crate::admission::accept::Acceptor;
@@ -44,6 +45,7 @@ use proto::admin::AdminMessage;
 use proto::commands::table;
 use proto::ids::{CoreId, NodeId};
 use proto::migration::Stage;
+use proto::outcome::{Achieved, Outcome};
 use proto::time::{Mono, Now};
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -252,6 +254,16 @@ impl RespFrontend {
     /// The counts of HTTP requests that are not yet in the metrics.
     pub fn http_tally(&mut self) -> &mut Tally {
         self.tallies.http()
+    }
+
+    /// Shows a request that the driver passes to the core itself to the MONITOR clients.
+    pub fn foreign_began(&mut self, command: &ForeignCommand) {
+        command.show(&self.shared, &mut self.monitors);
+    }
+
+    /// Records such a request in the slow logs and the statistics, `total` after its arrival.
+    pub fn foreign_ended(&mut self, command: &ForeignCommand, end: (&Outcome, &Achieved), total: Duration) {
+        command.record(end, total, &mut self.shared, self.tallies.http());
     }
 }
 

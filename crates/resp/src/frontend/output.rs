@@ -11,6 +11,7 @@ use crate::connection::{Connection, Queue};
 use crate::limits::{MAX_NODE_REPLY_BYTES, MAX_SUBSCRIBER_UNREAD_BYTES, MAX_TRACKED_KEYS};
 use crate::siblings::SiblingMessage;
 use crate::state::client_cache::{Invalidation, Readiness};
+use crate::state::slow_log::LoggedCommand;
 use crate::{INDEX_BITS, RespFrontend, access, index_of, row_number};
 use node::Core;
 use observe::metrics::OutcomeClass;
@@ -22,7 +23,6 @@ use proto::reply::Reply;
 use proto::resp::Version;
 use proto::script_calls::{Ending, ScriptCalls};
 use proto::time::{Mono, Now};
-use std::time::Duration;
 use worker::io::Input;
 
 /// The channel on which RESP2 clients receive redirected invalidations.
@@ -146,8 +146,7 @@ impl RespFrontend {
         let is_wrapper = matches!(table()[row].family, Family::Wrapper);
         let inner = is_wrapper.then(|| resolve(inner_command(words)?).ok()).flatten();
         let (counted, took) = (inner.map_or(row, row_number), now.mono - started);
-        // The arguments of blocking commands are not kept, and their wait does not count.
-        let busy = if words.is_empty() { Duration::ZERO } else { answered.completed - begun };
+        let spent = answered.spent();
         let ending = match (class, failure) {
             (OutcomeClass::Ok, _) => Ending::Succeeded,
             (_, Some((_, ErrorKind::OutOfMemory))) => Ending::Rejected,
@@ -155,12 +154,13 @@ impl RespFrontend {
         };
         // These are the node's own reads of stored scripts.
         if !matches!(table()[row].name, "function" | "script") {
-            self.shared.command_stats.count_timed(counted, ending, busy);
+            self.shared.command_stats.count_timed(counted, ending, spent.execution);
         }
-        self.shared.slow_log.record(connection, &table()[row], words, busy, now.wall_ms);
-        self.shared.latency.record(busy, now.wall_ms);
-        self.shared.hot_keys.record(&answered, busy, now.mono);
+        self.shared.slow_log.record(LoggedCommand::of(connection, &table()[row], words), spent, now.wall_ms);
+        self.shared.latency.record(spent.execution, now.wall_ms);
+        self.shared.hot_keys.record(&answered, spent.execution, now.mono);
         let tally = self.tallies.of(connection);
+        tally.spent(spent.execution, spent.waited, spent.cause);
         tally.count(table()[counted].name, class, took);
         failure.into_iter().for_each(|(level, kind)| tally.failed(level, kind));
         if let Some(level) = level {

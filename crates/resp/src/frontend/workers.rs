@@ -126,7 +126,7 @@ impl RespFrontend {
             return;
         }
         self.post_figures(core, now);
-        let figures = Arc::new(self.shared.board.combine());
+        let figures = Arc::new(self.shared.node_figures());
         self.shared.metrics.statistics_rounds.inc();
         self.shared.metrics.stale_statistics_rounds.inc_by(is_stale.into());
         for parked in due {

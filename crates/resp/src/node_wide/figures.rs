@@ -6,9 +6,11 @@
 use crate::connection::Connection;
 use crate::connection::table::Connections;
 use crate::lock::{Mutex, locked};
+use crate::state::activity::ActivityHistory;
 use crate::state::command_stats::CommandStats;
 use crate::state::context::{Counts, Shared};
 use crate::state::latency::Latency;
+use crate::state::peaks::WorstDelays;
 use crate::{Host, Resident};
 use node::{Core, CoreFigures, InfoStats};
 use proto::ids::{CoreId, NodeId};
@@ -76,6 +78,8 @@ pub struct NodeFigures {
     pub status: Status,
     /// The further statistics of the cores.
     pub stats: InfoStats,
+    /// The worst recent entries of the slow logs.
+    pub delays: WorstDelays,
     pub(crate) sentinel_master: Option<NodeId>,
     pub(crate) clients: ClientFigures,
     /// The host reads files for these, so the requests of a round share them too.
@@ -121,6 +125,7 @@ impl ListedClient {
 pub(crate) struct Totals {
     pub command_stats: CommandStats,
     pub latency: Latency,
+    pub activity: ActivityHistory,
 }
 
 /// What the workers of a node have posted last. Each posts before the node serves clients.
@@ -148,12 +153,13 @@ impl Board {
         locked(&self.totals)
     }
 
-    pub(crate) fn combine(&self) -> NodeFigures {
+    pub(crate) fn combine(&self, delays: WorstDelays) -> NodeFigures {
         let workers: Vec<_> = locked(&self.figures).values().cloned().collect();
         let (status, stats) = CoreFigures::combine(workers.iter().map(|worker| &worker.core));
         NodeFigures {
             status,
             stats,
+            delays,
             sentinel_master: workers[0].sentinel_master,
             clients: workers.iter().fold(ClientFigures::default(), |sum, worker| sum.with(worker.clients)),
             memory: OnceLock::new(),

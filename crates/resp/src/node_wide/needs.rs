@@ -81,6 +81,7 @@ impl Need {
             | QuartetRelay
             | ReplConf
             | Role
+            | QuartetWaits
             | Save
             | SlowlogGet
             | SlowlogLen

@@ -1,7 +1,7 @@
 //! The statistics of `INFO commandstats`, `errorstats` and `latencystats`, and `LATENCY HISTOGRAM`.
 //!
-//! A command's time runs from its admission to its completion, as in SLOWLOG. Commands that the
-//! frontend answers itself, and the wait of a blocking command, count as taking no time.
+//! A command's time is that of its execution, as in SLOWLOG. Commands that the frontend answers
+//! itself count as taking no time.
 
 use crate::limits::MAX_ERROR_CODES;
 use bytes::Bytes;

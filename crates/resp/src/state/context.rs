@@ -132,6 +132,11 @@ pub(crate) struct Common {
 }
 
 impl Shared {
+    /// Combines the figures that the workers have posted last.
+    pub(crate) fn node_figures(&self) -> NodeFigures {
+        self.board.combine(self.slow_log.worst(self.host.wall_ms()))
+    }
+
     pub(crate) fn new(setup: &NodeSetup, common: Common) -> Shared {
         Shared {
             security: setup.security.clone(),
@@ -237,7 +242,7 @@ impl<'a> Context<'a> {
             let mut own = WorkerFigures::take(self.core, self.connections, self.shared, self.now);
             own.clients.connected += 1; // the caller
             board.post(own);
-            Arc::new(board.combine())
+            Arc::new(self.shared.node_figures())
         })
     }
 

@@ -1,6 +1,6 @@
 //! LATENCY: records when this node's commands took longer than `latency-monitor-threshold`.
 //!
-//! Latency runs from a command's admission to its completion, as in SLOWLOG. `command` is the only
+//! Latency is a command's execution time, as in SLOWLOG. `command` is the only
 //! event: Redis's other events (`fork`, `aof-write`, …) do not stall a node.
 
 use super::settings::Settings;

@@ -3,7 +3,7 @@
 
 use super::slow_log::SlowLog;
 use crate::Host;
-use crate::commands::info::process_memory_stats;
+use crate::commands::memory;
 use bytes::Bytes;
 use proto::commands::{Family, ServerCommand, resolve};
 use proto::reply::Reply;
@@ -40,7 +40,7 @@ impl Data for Calls<'_> {
             Ok(Family::Server(ServerCommand::SlowlogGet)) => self.log.get(argv.get(2)),
             Ok(Family::Server(ServerCommand::SlowlogLen)) => self.log.len(),
             Ok(Family::Server(ServerCommand::SlowlogReset)) => self.log.reset(),
-            Ok(Family::Server(ServerCommand::MemoryStats)) => process_memory_stats(self.host),
+            Ok(Family::Server(ServerCommand::MemoryStats)) => memory::sampled_stats(self.host),
             _ => reply,
         };
         self.data.budget().spend(reply.weight_bytes() as u64);

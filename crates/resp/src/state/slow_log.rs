@@ -1,10 +1,14 @@
-//! SLOWLOG: recent slow commands of this node's clients.
+//! SLOWLOG and QUARTET WAITS: the recent slow requests of this node's clients.
 //!
-//! A command's time runs from its admission to its completion. It includes replication and fsync,
-//! but not the wait behind other commands. Blocking commands, CONFIG SET and commands that can
-//! contain a password are omitted. Commands that the frontend handles itself, except DEBUG, count
-//! as taking no time, so they are logged only with `slowlog-log-slower-than 0`.
+//! SLOWLOG has the commands whose *execution* was slow, at whichever node. The wait log has those
+//! that were slow because they *waited*. The two are separate, so that the many victims of a slow
+//! command cannot displace it.
+//!
+//! Blocking commands, CONFIG SET and commands that can contain a password are omitted. Commands
+//! that the frontend handles itself, except DEBUG, count as taking no time, so they are logged only
+//! with `slowlog-log-slower-than 0`.
 
+use super::peaks::{Peak, Peaks, WorstDelays};
 use super::settings::Settings;
 use crate::connection::Connection;
 use crate::limits::MAX_SLOW_COMMANDS;
@@ -14,6 +18,7 @@ use core::net::SocketAddr;
 use proto::commands::number::parse_i64;
 use proto::commands::{AclCommand, Family, Row, ServerCommand};
 use proto::reply::Reply;
+use proto::timing::WaitCause;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,48 +28,116 @@ const MAX_ARGUMENTS: usize = 32;
 const MAX_ARGUMENT_BYTES: usize = 128;
 const DEFAULT_GET_COUNT: i64 = 10;
 
-/// The slow commands, newest first, as SLOWLOG GET shows them.
+/// A command, as the logs show it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct LoggedCommand<'a> {
+    pub row: &'static Row,
+    pub words: &'a [Bytes],
+    pub remote: SocketAddr,
+    /// The name of its connection.
+    pub name: &'a Bytes,
+}
+
+impl<'a> LoggedCommand<'a> {
+    #[inline]
+    pub(crate) fn of(connection: &'a Connection, row: &'static Row, words: &'a [Bytes]) -> LoggedCommand<'a> {
+        LoggedCommand { row, words, remote: connection.peer().remote, name: &connection.session().name }
+    }
+}
+
+/// How a command has spent its time.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Spent {
+    pub execution: Duration,
+    pub waited: Duration,
+    pub cause: WaitCause,
+}
+
+impl Spent {
+    /// Divides the time from a command's arrival to its completion.
+    #[inline]
+    pub(crate) fn of(total: Duration, execution: Duration, cause: WaitCause) -> Spent {
+        Spent { execution, waited: total.saturating_sub(execution), cause }
+    }
+}
+
+/// Both logs.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SlowLog {
-    /// `None` disables the log.
+    /// `None` disables them.
     slower_than: Option<Duration>,
     max_len: usize,
     /// Shared with the clones of other workers.
-    entries: Arc<Mutex<Entries>>,
+    executions: Arc<Mutex<Entries>>,
+    waits: Arc<Mutex<Entries>>,
 }
 
+/// One log, newest first.
 #[derive(Debug, Default)]
 struct Entries {
     next_id: i64,
     commands: VecDeque<SlowCommand>,
+    peaks: Peaks,
 }
 
-/// Under overload every command is slow, so logging one must neither allocate nor format.
+/// Under overload every command waits, so logging one must neither allocate nor format.
 #[derive(Clone, Debug)]
 struct SlowCommand {
     number: i64,
-    at_s: i64,
+    at_s: u64,
     took: Duration,
     words: TruncatedArguments,
     remote: SocketAddr,
     name: Bytes,
+    /// Only in the wait log.
+    cause: Option<WaitCause>,
 }
 
 impl SlowCommand {
     fn shown(&self) -> Reply {
-        Reply::Array(vec![
+        let fields = [
             Reply::Int(self.number),
-            Reply::Int(self.at_s),
+            Reply::Int(self.at_s as i64),
             Reply::Int(self.took.as_micros() as i64),
             Reply::Array(self.words.shown()),
             Reply::bulk(self.remote.to_string()),
             Reply::Bulk(self.name.clone()),
-        ])
+        ];
+        Reply::Array(fields.into_iter().chain(self.cause.map(|cause| Reply::bulk(cause.name()))).collect())
+    }
+}
+
+impl Entries {
+    fn add(&mut self, command: LoggedCommand<'_>, peak: Peak, max_len: usize) {
+        let oldest = if self.commands.len() >= max_len { self.commands.pop_back() } else { None };
+        self.commands.push_front(SlowCommand {
+            number: self.next_id,
+            at_s: peak.at_s,
+            took: peak.took,
+            words: oldest.map(|oldest| oldest.words).unwrap_or_default().refilled(command.words),
+            remote: command.remote,
+            name: command.name.clone(),
+            cause: peak.cause,
+        });
+        self.commands.truncate(max_len);
+        self.next_id += 1;
+        self.peaks.add(peak);
+    }
+
+    fn newest(&self, count: Option<&Bytes>) -> Reply {
+        let count = match count.map(|count| parse_i64(count)) {
+            None => DEFAULT_GET_COUNT,
+            Some(Some(-1)) => i64::MAX,
+            Some(Some(count @ 0..)) => count,
+            Some(_) => return Reply::error("ERR count should be greater than or equal to -1"),
+        };
+        let newest = self.commands.iter().take(usize::try_from(count).unwrap_or(usize::MAX));
+        Reply::Array(newest.map(SlowCommand::shown).collect())
     }
 }
 
 impl SlowLog {
-    /// An empty log.
+    /// Empty logs.
     pub(crate) fn new(settings: &Settings) -> SlowLog {
         let mut log = SlowLog::default();
         log.follow(settings);
@@ -77,7 +150,9 @@ impl SlowLog {
             settings.number("slowlog-log-slower-than").try_into().map(Duration::from_micros).ok();
         let max_len = usize::try_from(settings.number("slowlog-max-len")).unwrap_or(usize::MAX);
         self.max_len = max_len.min(MAX_SLOW_COMMANDS);
-        locked(&self.entries).commands.truncate(self.max_len);
+        for log in [&self.executions, &self.waits] {
+            locked(log).commands.truncate(self.max_len);
+        }
     }
 
     /// Whether every command is logged.
@@ -86,66 +161,59 @@ impl SlowLog {
     }
 
     /// Records a completed command.
-    pub(crate) fn record(
-        &mut self,
-        connection: &Connection,
-        row: &Row,
-        words: &[Bytes],
-        took: Duration,
-        wall_ms: u64,
-    ) {
-        if self.slower_than.is_none_or(|least| took < least) || words.is_empty() {
-            return;
+    #[inline]
+    pub(crate) fn record(&self, command: LoggedCommand<'_>, spent: Spent, wall_ms: u64) {
+        if let Some(least) = self.slower_than.filter(|least| spent.execution.max(spent.waited) >= *least) {
+            self.record_slow(command, spent, least, wall_ms / 1_000);
         }
+    }
+
+    fn record_slow(&self, command: LoggedCommand<'_>, spent: Spent, least: Duration, at_s: u64) {
         let may_be_secret = matches!(
-            row.family,
+            command.row.family,
             Family::Server(ServerCommand::ConfigSet)
                 | Family::Acl(AclCommand::SetUser | AclCommand::DryRun | AclCommand::Apply)
         );
-        if may_be_secret || row.flags.contains(&"no_auth") {
+        if command.words.is_empty() || may_be_secret || command.row.flags.contains(&"no_auth") {
             return;
         }
-        let Entries { next_id, commands } = &mut *locked(&self.entries);
-        let oldest = if commands.len() >= self.max_len { commands.pop_back() } else { None };
-        commands.push_front(SlowCommand {
-            number: *next_id,
-            at_s: (wall_ms / 1_000) as i64,
-            took,
-            words: oldest.map(|oldest| oldest.words).unwrap_or_default().refilled(words),
-            remote: connection.peer().remote,
-            name: connection.session().name.clone(),
-        });
-        commands.truncate(self.max_len);
-        *next_id += 1;
+        let peak = |took: Duration, cause: Option<WaitCause>| Peak { at_s, took, row: command.row, cause };
+        if spent.execution >= least {
+            locked(&self.executions).add(command, peak(spent.execution, None), self.max_len);
+        }
+        if spent.waited >= least && spent.waited > spent.execution {
+            locked(&self.waits).add(command, peak(spent.waited, Some(spent.cause)), self.max_len);
+        }
     }
 
     /// SLOWLOG LEN.
     pub(crate) fn len(&self) -> Reply {
-        Reply::Int(locked(&self.entries).commands.len() as i64)
+        Reply::Int(locked(&self.executions).commands.len() as i64)
     }
 
-    /// SLOWLOG RESET.
+    /// SLOWLOG RESET, which clears both logs.
     pub(crate) fn reset(&self) -> Reply {
-        locked(&self.entries).commands.clear();
+        for log in [&self.executions, &self.waits] {
+            let log = &mut *locked(log);
+            *log = Entries { next_id: log.next_id, ..Entries::default() };
+        }
         Reply::OK
     }
 
     /// SLOWLOG GET [count]
     pub(crate) fn get(&self, count: Option<&Bytes>) -> Reply {
-        let count = match count.map(|count| parse_i64(count)) {
-            None => DEFAULT_GET_COUNT,
-            Some(Some(-1)) => i64::MAX,
-            Some(Some(count @ 0..)) => count,
-            Some(_) => return Reply::error("ERR count should be greater than or equal to -1"),
-        };
-        Reply::Array(
-            locked(&self.entries)
-                .commands
-                .iter()
-                .take(usize::try_from(count).unwrap_or(usize::MAX))
-                .map(SlowCommand::shown)
-                .collect(),
-        )
+        locked(&self.executions).newest(count)
+    }
+
+    /// QUARTET WAITS [count]
+    pub(crate) fn waits(&self, count: Option<&Bytes>) -> Reply {
+        locked(&self.waits).newest(count)
+    }
+
+    /// The worst recent entries of both logs, for the status.
+    pub(crate) fn worst(&self, wall_ms: u64) -> WorstDelays {
+        let highest = |log: &Mutex<Entries>| locked(log).peaks.highest(wall_ms / 1_000);
+        WorstDelays { slowest_command: highest(&self.executions), longest_wait: highest(&self.waits) }
     }
 }
 

@@ -64,6 +64,12 @@ impl Trace {
         std::mem::take(self).kept
     }
 
+    /// Removes and returns the records so far. The trace goes on.
+    pub(crate) fn take(&mut self) -> Records {
+        let empty = Records { node: self.kept.node, ..Records::default() };
+        std::mem::replace(&mut self.kept, empty)
+    }
+
     /// Takes over the records of another core.
     pub(crate) fn collect(&mut self, other: &mut Trace) {
         let Records { records, lost, .. } = &mut self.kept;

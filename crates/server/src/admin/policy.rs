@@ -22,6 +22,7 @@ const RELAYED: &[&str] = &[
     "quartet|settings",
     "quartet|status",
     "quartet|trace",
+    "quartet|waits",
     "slowlog|get",
 ];
 

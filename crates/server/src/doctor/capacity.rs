@@ -55,11 +55,19 @@ fn memory(status: &Status, incoming_bytes: u64) -> Option<Finding> {
     if is_unresolved {
         usage += &format!(", {} of it for unresolved causal and eventual writes", size(unresolved));
         action = format!("{RESOLVE}, or restart it with a higher --memory-limit");
+    } else if status.memory.scripts > status.memory.in_databases() {
+        usage += &largest_parts(status);
+        action = "run SCRIPT FLUSH, and pass values to scripts as arguments instead of loading a new script for each".to_owned();
     } else if let Some((part, remedy)) = large_shard(status, limit) {
         usage += &format!(", {part}");
         action = format!(
             "more nodes of this size can take only its other shards: raise its --memory-limit or maxmemory, delete keys, or {remedy}"
         );
+    } else if let Some((database, _)) =
+        (0..).zip(status.memory.databases).filter(|it| it.1 > 0).max_by_key(|it| it.1)
+    {
+        usage += &largest_parts(status);
+        action += &format!("; `redis-cli -n {database} --memkeys` finds the largest keys");
     }
     let (kind, message) = if used >= limit {
         (Kind::MemoryFull, format!("node {node} uses {usage}, so writes that add data fail with OOM"))
@@ -75,6 +83,16 @@ fn memory(status: &Status, incoming_bytes: u64) -> Option<Finding> {
         return None;
     };
     Some(kind.finding([node], message, action))
+}
+
+/// Lists what most of a node's memory is used for.
+fn largest_parts(status: &Status) -> String {
+    let parts =
+        status.memory.by_size().into_iter().take(3).filter(|(_, bytes)| *bytes >= status.data_bytes / 20);
+    format!(
+        " ({})",
+        parts.map(|(name, bytes)| format!("{} for {name}", size(bytes))).collect::<Vec<_>>().join(", ")
+    )
 }
 
 /// Describes the shard that nearly fills a node by itself, and how to divide its data.

@@ -141,6 +141,8 @@ kinds! {
     WorkersUnused "workers_unused" Info,
     WritesLost "writes_lost" Info,
     MemoryUnlimited "memory_unlimited" Info,
+    SlowCommand "slow_command" Info,
+    LongWait "long_wait" Info,
 }
 
 impl Kind {

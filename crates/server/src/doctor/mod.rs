@@ -6,13 +6,14 @@
 //!
 //! * `status`: the fields of a status that the checks read. `survey`: the statuses of all members.
 //! * `nodes`, `groups`, `capacity`, `request_ids`, `weak_writes`, `stable_reads`, `security`,
-//!   `versions`: the checks.
+//!   `delays`, `versions`: the checks.
 //! * `finding`: their results.
 //!
 //! Invariant: there are no findings only if every member was inspected, and every group keeps its
 //! quorum when any one node or zone fails.
 
 mod capacity;
+mod delays;
 mod finding;
 mod groups;
 mod migration;
@@ -47,6 +48,7 @@ impl Survey {
         findings.sort_by_key(|finding| finding.severity);
         let notes = weak_writes::lost_writes(self)
             .into_iter()
+            .chain(delays::notes(self))
             .chain(stable_reads::check(self))
             .chain(regions::spread_leaders(self))
             .chain(capacity::unused_workers(self))

@@ -53,6 +53,8 @@ pub(super) struct Status {
     pub transfers: Vec<Transfer>,
     pub data_bytes: u64,
     #[serde(default)]
+    pub memory: proto::memory_parts::MemoryParts,
+    #[serde(default)]
     pub unresolved_bytes: u64,
     #[serde(default)]
     pub hints: u64,
@@ -64,6 +66,8 @@ pub(super) struct Status {
     pub stable_reads: StableReads,
     #[serde(default)]
     pub process: Process,
+    #[serde(default)]
+    pub delays: Delays,
     pub memory_limit_bytes: Option<u64>,
     #[serde(default)]
     pub can_evict: bool,
@@ -279,4 +283,19 @@ pub(super) struct Process {
     pub migration_lag_ms: Option<u64>,
     pub container_memory_bytes: Option<u64>,
     pub disk_reserve_bytes: Option<u64>,
+}
+
+/// See `resp::WorstDelays`.
+#[derive(Clone, Debug, Default, Deserialize)]
+pub(super) struct Delays {
+    pub slowest_command: Option<Delay>,
+    pub longest_wait: Option<Delay>,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+pub(super) struct Delay {
+    pub command: String,
+    pub duration_us: u64,
+    pub age_s: u64,
+    pub cause: Option<String>,
 }

@@ -3,6 +3,7 @@
 use super::Driver;
 use crate::error::ServerError;
 use crate::faults::{FaultClient, FaultCommand, FaultMessage};
+use crate::frontends::http::Label;
 use proto::commands::{parse_request, resolve};
 use proto::reply::Reply;
 use proto::time::Mono;
@@ -94,7 +95,7 @@ impl Driver {
                 Ok(parsed) => {
                     let (client, completion) = tokio::sync::oneshot::channel();
                     self.runtime.calls.submit(
-                        "playground",
+                        Label { name: "playground", command: None },
                         parsed.request,
                         client,
                         &mut self.worker.core,

@@ -356,7 +356,7 @@ impl Driver {
                 Output::Answer { connection, outcome, achieved, .. } => {
                     self.runtime.calls.complete(
                         &mut self.worker.core,
-                        self.worker.resp.http_tally(),
+                        &mut self.worker.resp,
                         connection,
                         (outcome, achieved),
                         clock.now(),

@@ -33,6 +33,8 @@ pub(crate) struct StatusWithFaults<'a> {
     pub status: &'a worker::status::Status,
     /// From the driver.
     pub faults: FaultView,
+    /// From the frontend.
+    pub delays: resp::WorstDelays,
     /// From the driver.
     pub conflict_file: crate::conflicts::ConflictFileStatus,
     /// From the driver.

@@ -44,6 +44,12 @@ pub(crate) fn wall_us() -> u64 {
     u64::try_from(wall.as_micros()).unwrap_or(u64::MAX)
 }
 
+/// Microseconds of a clock that stands still during a suspend, for the execution times of commands.
+pub(crate) fn monotonic_us() -> u64 {
+    let time = rustix::time::clock_gettime(rustix::time::ClockId::Monotonic);
+    time.tv_sec as u64 * 1_000_000 + time.tv_nsec as u64 / 1_000
+}
+
 /// The CPU time that the calling thread has used.
 pub fn thread_cpu_time() -> Duration {
     let time = rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime);

@@ -227,6 +227,7 @@ fn start_cores(
         .zip(&settings.bootstrap_set.members)
         .filter_map(|(node, member)| Some((NodeId(node), *runtime.bootstrap_versions.get(&member.id)?)))
         .collect();
+    settings.execution_clock = proto::timing::ExecutionClock::new(crate::os::clock::monotonic_us);
     settings.holds_upgrade = config.holds_upgrade;
     settings.memory_limit_bytes = config.memory_limit_bytes;
     let volume = crate::disk::volume::Volume::of(&config.data);

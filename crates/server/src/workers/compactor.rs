@@ -8,6 +8,7 @@
 //!
 //! Linux turns any 2 MiB that are partly in use into a huge page, and so would take the returned
 //! memory again. A pass therefore pauses huge pages until the data has outgrown its earlier size.
+//! They are also paused while there is little data, where they cost much and gain little.
 
 use crate::os::memory;
 use node::{CompactionCursor, Core};
@@ -30,8 +31,12 @@ const REST: Duration = Duration::from_secs(60);
 /// others.
 const PROMPT_BYTES: usize = 1024 * 1024;
 
+/// Partly used huge pages add about 15 MiB to a node of any size.
+const MIN_DATA_BYTES_FOR_HUGE_PAGES: u64 = 64 * MIB;
+
 /// The size of the data of all workers.
 static DATA_BYTES: AtomicU64 = AtomicU64::new(0);
+static PEAK_DATA_BYTES: AtomicU64 = AtomicU64::new(0);
 /// The size of the data at which paused huge pages resume.
 static HUGE_PAGES_FROM_BYTES: AtomicU64 = AtomicU64::new(u64::MAX);
 static PASSES: AtomicU64 = AtomicU64::new(0);
@@ -39,6 +44,16 @@ static PASSES: AtomicU64 = AtomicU64::new(0);
 /// The passes that the workers of this process have completed.
 pub(crate) fn passes() -> u64 {
     PASSES.load(Relaxed)
+}
+
+/// The size of the node's data at the latest checks.
+pub(crate) fn data_bytes() -> u64 {
+    DATA_BYTES.load(Relaxed)
+}
+
+/// Records a size of the node's data, and returns the highest so far.
+pub(crate) fn peak_data_bytes(now_bytes: u64) -> u64 {
+    PEAK_DATA_BYTES.fetch_max(now_bytes, Relaxed).max(now_bytes)
 }
 
 /// Decides when a pass is worth its CPU time.
@@ -121,10 +136,12 @@ impl Compactor {
         let own_bytes = core.allocated_bytes() + core.unresolved_bytes();
         let change = own_bytes.wrapping_sub(std::mem::replace(&mut self.data_bytes, own_bytes));
         let data_bytes = DATA_BYTES.fetch_add(change, Relaxed).wrapping_add(change);
+        peak_data_bytes(data_bytes);
         let most_data_bytes = self.trigger.most_data_bytes.max(data_bytes);
         let is_due = self.trigger.check(now, memory::anonymous_bytes(), data_bytes);
-        if is_due && memory::allow_huge_pages(false) {
-            HUGE_PAGES_FROM_BYTES.store(most_data_bytes + most_data_bytes / 8 + OVERHEAD_BYTES, Relaxed);
+        if (is_due || data_bytes < MIN_DATA_BYTES_FOR_HUGE_PAGES) && memory::allow_huge_pages(false) {
+            let outgrown_bytes = most_data_bytes + most_data_bytes / 8 + OVERHEAD_BYTES;
+            HUGE_PAGES_FROM_BYTES.store(outgrown_bytes.max(MIN_DATA_BYTES_FOR_HUGE_PAGES), Relaxed);
         } else if data_bytes >= HUGE_PAGES_FROM_BYTES.load(Relaxed) {
             HUGE_PAGES_FROM_BYTES.store(u64::MAX, Relaxed);
             memory::allow_huge_pages(true);

@@ -79,7 +79,7 @@ pub fn read_views(
     if let Some(reply) = work::rejection(work::of_read(&visible, read)) {
         return ReadResult { reply, ..result };
     }
-    let above = query::read(&visible, now_ms, read);
+    let above = query::with_local_size(query::read(&visible, now_ms, read), &visible, read);
     if !matches!(read, Read::Key(KeyRead::Conflicts { .. })) {
         (result.reply, result.lookups) = (above.reply, above.lookups);
     }

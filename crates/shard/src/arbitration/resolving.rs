@@ -15,7 +15,6 @@ use instruments::Planted;
 use instruments::marks::{Mark, reached};
 use proto::conflict_record::{ConflictRecord, Loss};
 use proto::hlc::Timestamp;
-use proto::ids::NodeId;
 use proto::lifetime::{Lifetime, Supplied};
 use proto::limits::MAX_POPPED_BYTES;
 use proto::ops::single_key;
@@ -168,7 +167,7 @@ pub(crate) fn resolve(
         let has_reply = matches!(verdict, Verdict::Applied | Verdict::Superseded(SupersedeReason::Rejected));
         let given = given_reply(shard, operation);
         let reply = given.filter(|_| verdict == Verdict::Applied).unwrap_or(reply);
-        let certificate = Certificate { version, as_of: at, served_by: NodeId::default() };
+        let certificate = Certificate { version, as_of: at, ..Certificate::default() };
         if has_reply {
             shard.dedup.ids.remember(id, Outcome::Done { reply, certificate }, at);
             shard.independent_replies.record(at, false);

@@ -23,6 +23,7 @@ use proto::ops::{
 };
 use proto::reply::Reply;
 use proto::tentative::Dots;
+use proto::timing::ExecutionClock;
 use proto::watch::ItemSummary;
 use storage::state::{Item, ItemRef, ShardState};
 
@@ -129,7 +130,7 @@ fn is_flushed(flush: &Write, key: &[u8]) -> bool {
 
 impl ShardMachine {
     /// The vote for the part that waits.
-    pub fn vote(&self) -> Option<Vote> {
+    pub fn vote(&self, clock: ExecutionClock) -> Option<Vote> {
         let prepared = self.batches.prepared()?;
         let part = &prepared.part;
         let is_live = |item: &ItemRef<'_>| {
@@ -155,7 +156,7 @@ impl ShardMachine {
         if vote.needs_chunks || part.watches.is_empty() && part.steps.iter().all(always_returns_ok) {
             vote.replies = vec![Reply::OK; part.steps.len()];
         } else if !part.steps.is_empty() || !part.effects.is_empty() {
-            self.run_steps(prepared, &mut vote);
+            self.run_steps(prepared, &mut vote, clock);
         }
         Some(vote)
     }
@@ -175,18 +176,20 @@ impl ShardMachine {
         prepared.part.steps.iter().filter_map(written_ms).fold(prepared.earliest_ms, u64::max)
     }
 
-    fn run_steps(&self, prepared: &PreparedPart, vote: &mut Vote) {
+    fn run_steps(&self, prepared: &PreparedPart, vote: &mut Vote, clock: ExecutionClock) {
         let (mut trial, mut bytes) = (Trial::new(self, prepared), 0);
         for effect in &prepared.part.effects {
             trial.effect(effect);
         }
         vote.replies.reserve_exact(prepared.part.steps.len());
         for step in &prepared.part.steps {
+            let timer = clock.start();
             let mut reply = match step {
                 Step::Write(write) => Some(trial.write(write)),
                 Step::Read(read) => (!vote.is_truncated).then(|| trial.read(read)),
                 Step::Publish(_) => Some(Reply::Int(0)),
             };
+            vote.executions.push(timer.stop());
             if let (Some(keys), Some(reply)) = (step.described_keys(), &mut reply) {
                 let version = |item: Option<ItemRef<'_>>| item.map(|item| item.version);
                 let is_written = |key: &Bytes| {

@@ -147,7 +147,7 @@ kinds! {
         SnapshotOffered "snapshot offered" = Observation::SnapshotOffered { .. },
         SnapshotInstalled "snapshot installed" = Observation::SnapshotInstalled { .. },
         GroupPoisoned "group poisoned" = Observation::GroupPoisoned { .. },
-        SlowBatch "slow batch" = Observation::SlowBatch { .. },
+        SlowBatch "slow batch or command" = Observation::SlowBatch { .. } | Observation::SlowCommand { .. },
         MemoryReached "memory limit reached" = Observation::MemoryLimit { reached: true },
         MemoryFree "memory limit no longer reached" = Observation::MemoryLimit { reached: false },
         LogSynced "log synced" = Observation::LogSynced { .. },

@@ -107,7 +107,7 @@ fn done(workload: &Workload, record: usize) -> Outcome {
     };
     let (version, as_of) = (Timestamp(7), Timestamp(9));
     let served_by = proto::ids::NodeId(2);
-    Outcome::Done { reply, certificate: Certificate { version, as_of, served_by } }
+    Outcome::Done { reply, certificate: Certificate { version, as_of, served_by, ..Certificate::default() } }
 }
 
 #[test]

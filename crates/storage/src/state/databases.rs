@@ -1,5 +1,6 @@
 //! Per-database views of a shard's keys (`proto::database`).
 
+use super::expiries::Expiries;
 use super::{ItemRef, ShardState};
 use proto::database::Database;
 use proto::ids::Slot;
@@ -29,6 +30,15 @@ impl ShardState {
     /// are removed.
     pub fn expiring_in(&self, database: Database) -> usize {
         self.slots_of(database).map(|slot| self.slot(slot).tagged_expiring_len()).sum()
+    }
+
+    /// The part of the allocated size that belongs to a database other than 0.
+    pub fn allocated_bytes_in(&self, database: Database) -> u64 {
+        debug_assert_ne!(database, Database::MAIN);
+        let slots = self.slots_of(database).map(|slot| self.slot(slot));
+        slots
+            .map(|slot| slot.tagged_bytes() + Expiries::allocated_bytes_for(slot.tagged_expiring_len()))
+            .sum()
     }
 
     /// The number of keys of database 0 in a slot.

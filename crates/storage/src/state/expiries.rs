@@ -45,7 +45,12 @@ impl Expiries {
 
     /// The memory of the expiries, here and in the records of their keys.
     pub(super) fn allocated_bytes(&self) -> u64 {
-        self.keys.allocated_bytes() + self.keys.len() as u64 * allocation::in_pages(size_of::<u64>())
+        Expiries::allocated_bytes_for(self.keys.len())
+    }
+
+    /// The same for this many expiries.
+    pub(super) fn allocated_bytes_for(count: usize) -> u64 {
+        count as u64 * (ExpiryPages::allocated_bytes_each() + allocation::in_pages(size_of::<u64>()))
     }
 
     /// See [`ExpiryPages::relocate`].

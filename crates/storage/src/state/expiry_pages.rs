@@ -62,8 +62,8 @@ impl ExpiryPages {
         self.tree.len()
     }
 
-    pub(super) fn allocated_bytes(&self) -> u64 {
-        self.len() as u64 * allocation::in_pages(INDEX_BYTES + RECORD_BYTES)
+    pub(super) fn allocated_bytes_each() -> u64 {
+        allocation::in_pages(INDEX_BYTES + RECORD_BYTES)
     }
 
     pub(super) fn insert(&mut self, due: Due) {

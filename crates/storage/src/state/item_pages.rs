@@ -204,6 +204,19 @@ pub(super) fn allocated_bytes(key: &[u8], value: ValueRef<'_>) -> u64 {
     }
 }
 
+/// The same without the field names that the item shares with others.
+pub(super) fn own_bytes(key: &[u8], value: ValueRef<'_>) -> u64 {
+    let Some(names) = value.shared_names().filter(|_| key.len() <= MAX_KEY_BYTES) else {
+        return allocated_bytes(key, value);
+    };
+    match value.inline() {
+        Some((_, bytes, _)) if bytes.len() <= MAX_VALUE_BYTES => {
+            allocation::in_pages(RECORD_BYTES + key.len() + bytes.len() + size_of::<Held>())
+        }
+        _ => allocated_bytes(key, value) - super::packed::own_bytes_of(names) as u64,
+    }
+}
+
 impl ItemPages {
     #[inline]
     pub(super) fn len(&self) -> usize {

@@ -376,6 +376,14 @@ impl ShardState {
         self.get(key).map(|item| slot::sizes_of(key, item).allocated)
     }
 
+    /// The memory that deleting a key would return: its allocated size and that of its expiry,
+    /// without the field names that it shares. Applying an entry must not depend on it.
+    pub fn own_bytes_of(&self, key: &[u8]) -> Option<u64> {
+        let item = self.get(key)?;
+        let expiry_bytes = Expiries::allocated_bytes_for(item.expires_at_ms().is_some().into());
+        Some(item_pages::own_bytes(key, item.value) + expiry_bytes)
+    }
+
     /// The version of a key's value. For an absent key, its slot's newest deletion.
     pub fn version_of(&self, key: &[u8]) -> Timestamp {
         self.get(key).map_or_else(|| self.newest_deletion(slot_of(key)), |item| item.version)

@@ -33,15 +33,19 @@ struct Totals {
     tagged: u32,
     /// How many of those have an expiry.
     tagged_expiring: u32,
+    /// Their part of the allocated size.
+    tagged_bytes: u64,
 }
 
 impl Totals {
     #[inline]
     fn add(&mut self, key: &[u8], item: ItemRef<'_>) {
         self.sum = self.sum.wrapping_add(item.digest(key));
-        self.sizes += sizes_of(key, item);
+        let sizes = sizes_of(key, item);
+        self.sizes += sizes;
         if Database::of(key) != Database::MAIN {
             self.tagged += 1;
+            self.tagged_bytes += sizes.allocated;
             self.tagged_expiring += u32::from(item.expires_at_ms().is_some());
         }
     }
@@ -49,9 +53,11 @@ impl Totals {
     #[inline]
     fn subtract(&mut self, key: &[u8], item: ItemRef<'_>) {
         self.sum = self.sum.wrapping_sub(item.digest(key));
-        self.sizes -= sizes_of(key, item);
+        let sizes = sizes_of(key, item);
+        self.sizes -= sizes;
         if Database::of(key) != Database::MAIN {
             self.tagged -= 1;
+            self.tagged_bytes -= sizes.allocated;
             self.tagged_expiring -= u32::from(item.expires_at_ms().is_some());
         }
     }
@@ -85,6 +91,11 @@ impl SlotState {
     /// How many of those have an expiry, overdue ones included.
     pub fn tagged_expiring_len(&self) -> usize {
         self.totals.tagged_expiring as usize
+    }
+
+    /// The allocated size of the items in databases other than 0, without their expiries.
+    pub(super) fn tagged_bytes(&self) -> u64 {
+        self.totals.tagged_bytes
     }
 
     /// The weight of the items.

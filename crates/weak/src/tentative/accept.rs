@@ -39,6 +39,7 @@ use proto::reply::Reply;
 use proto::session::Session;
 use proto::slots::slot_of;
 use proto::tentative::{Dot, Heard, NOTHING_LOGGED, Operation};
+use proto::timing::Execution;
 use proto::wire::SharedOperation;
 use shard::Committed;
 use shard::arbitration::strong_time;
@@ -115,12 +116,13 @@ impl Tentative {
         turn: Turn<'_>,
     ) -> Result<(), MissingDependency> {
         ctx.merge_heard(id);
+        let timer = ctx.config.execution_clock.start();
         let looked_at = self.check(ctx, id, request).and_then(|(parts, stored)| match stored {
             Some(stored) => Ok(stored),
             None => self.estimate(ctx, id, (request, turn), parts),
         });
         match looked_at {
-            Ok(accepted) => self.append_writes(ctx, id, (request, turn.lens), accepted),
+            Ok(accepted) => self.append_writes(ctx, id, (request, turn.lens), accepted, timer.stop()),
             Err(NotAccepted::Lacks(lack)) => return Err(lack),
             Err(NotAccepted::Rejected(outcome)) => reject(ctx, request, outcome),
             Err(NotAccepted::Over) => {}
@@ -167,7 +169,9 @@ impl Tentative {
                 let drafts = action.key().map(Draft::of_repeat).map(with_basis).into_iter().collect();
                 Some(Accepted { drafts, session, reply, version: certificate.version, is_tentative: false })
             }
-            Some(known) => return Err(NotAccepted::Rejected(served_by(known, ctx.outbox.me()))),
+            Some(known) => {
+                return Err(NotAccepted::Rejected(served_by(known, ctx.outbox.me(), Execution::default())));
+            }
             None => None,
         };
         if let Some(rejection) = ctx.rejection_of(id, action) {
@@ -270,6 +274,7 @@ impl Tentative {
         id: GroupId,
         (request, lens): (&WeakRequest, Option<&Lens>),
         accepted: Accepted,
+        execution: Execution,
     ) {
         let Accepted { drafts, mut session, reply, version, is_tentative } = accepted;
         if !drafts.is_empty() {
@@ -330,8 +335,10 @@ impl Tentative {
         }
         shard.count(ctx.memory, ctx.config.planted);
         let as_of = lens.map_or(machine.last(), Lens::time);
-        let outcome =
-            Outcome::Done { reply, certificate: Certificate { version, as_of, served_by: ctx.outbox.me() } };
+        let outcome = Outcome::Done {
+            reply,
+            certificate: Certificate { version, as_of, served_by: ctx.outbox.me(), execution },
+        };
         let dot = last.or(is_tentative.then_some(Dot { origin, number: NOTHING_LOGGED }));
         let answer = request.answer(outcome, session.unwrap_or_default(), dot);
         let coordinator = request.coordinator;

@@ -217,8 +217,7 @@ impl Tentative {
         }
         let now_ms = ctx.clock.peek(ctx.now.wall_ms).wall_ms();
         let parts = action.split(now_ms, client.is_some()).map_err(Outcome::Failed)?;
-        let (version, as_of, served_by) = (Timestamp::ZERO, Timestamp::ZERO, ctx.outbox.me());
-        let certificate = Certificate { version, as_of, served_by };
+        let certificate = Certificate { served_by: ctx.outbox.me(), ..Certificate::default() };
         let ShardHints { holdings, overlays, .. } = self.hints.shards.entry(id).or_default();
         let (mut replies, mut drafts, kept) =
             (Vec::with_capacity(parts.len()), Vec::new(), KeptValues::default());

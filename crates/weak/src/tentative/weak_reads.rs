@@ -19,6 +19,7 @@ use proto::outcome::{Certificate, Outcome, State};
 use proto::peer::Message;
 use proto::session::Session;
 use proto::tentative::{Dots, Operation};
+use proto::timing::Execution;
 use shard::ShardMachine;
 use shard::arbitration::overlay::{self, OverlayWrite};
 use shard::query::{self, ReadResult};
@@ -45,8 +46,14 @@ fn expiry_wait(turn: Turn<'_>, now_ms: u64) -> MissingDependency {
     turn.lens.map_or(MissingDependency::Expiry(now), |_| MissingDependency::Cut(Session::at(now)))
 }
 
-fn reply(ctx: &mut TentativeContext<'_>, request: &WeakRequest, shown: ReadResult, as_of: Timestamp) {
-    let certificate = Certificate { version: shown.version, as_of, served_by: ctx.outbox.me() };
+fn reply(
+    ctx: &mut TentativeContext<'_>,
+    request: &WeakRequest,
+    shown: ReadResult,
+    as_of: Timestamp,
+    execution: Execution,
+) {
+    let certificate = Certificate { version: shown.version, as_of, served_by: ctx.outbox.me(), execution };
     let message = Message::ReadReply {
         incarnation: request.incarnation,
         id: request.id,
@@ -76,6 +83,7 @@ impl Tentative {
         if request.session.is_some() && turn.lens.is_none() && machine.shows_later_version(read) {
             return Err(MissingDependency::Time(machine.last()));
         }
+        let timer = ctx.config.execution_clock.start();
         let mut views = shard.views(ctx, machine, self.origin, turn.withheld);
         let source = views.source;
         let needs_keys = turn.lens.is_some() || !source.holdings.is_empty();
@@ -118,7 +126,7 @@ impl Tentative {
             let (needed, result) = (Some(safe).filter(|_| !is_plain), (&mut shown.seen, &mut shown.dots));
             self.check_dependencies((id, machine), turn, self.own(), needed, result)?;
         }
-        reply(ctx, request, shown, as_of);
+        reply(ctx, request, shown, as_of, timer.stop());
         Ok(())
     }
 
@@ -161,11 +169,12 @@ impl Tentative {
         if turn.may_wait && has_expiry && reaches_leader(ctx, id) {
             return Err(expiry_wait(turn, now_ms));
         }
+        let timer = ctx.config.execution_clock.start();
         let mut shown = query::serve_within_limit(committed, now_ms, read);
         if let Some(lens) = turn.lens {
             (shown.seen, shown.dots) = (lens.cap(shown.seen), lens.cap_dots(&shown.dots));
         }
-        reply(ctx, request, shown, time);
+        reply(ctx, request, shown, time, timer.stop());
         Ok(())
     }
 

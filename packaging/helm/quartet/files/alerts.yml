@@ -218,7 +218,7 @@ groups:
               job="quartet",
               kind!~"shard_quorum_lost|no_leader|quorum_at_risk|under_replicated|mixed_versions",
               kind!~"causal_unprotected|migrating|leaders_spread|upgrade_(not_)?held",
-              kind!~"workers_unused|writes_lost|memory_unlimited",
+              kind!~"workers_unused|writes_lost|memory_unlimited|slow_command|long_wait",
               kind!~"node_(down|not_ready|rebuilding)|memory_(low|full)|disk_(low|full|stalled)"
             }
           ) == 1

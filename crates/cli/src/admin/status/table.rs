@@ -9,6 +9,8 @@ use proto::printable::escape;
 
 /// The maximum number of leaderless shards shown without `--shards`.
 const MAX_SHOWN_SHARDS: usize = 8;
+/// The number of parts of the memory that are shown, the largest first.
+const MAX_SHOWN_PARTS: usize = 4;
 /// A link is shown as silent after this many milliseconds without traffic.
 const SILENT_AFTER_MS: u64 = 1_000;
 
@@ -83,6 +85,11 @@ fn node_summary(view: &View) -> Vec<Line> {
         Severity::Plain,
         format!("storage  {data} of data ({limit}), {log} of WAL, {} fsyncs", view.log.syncs),
     ));
+    let parts = view.memory.by_size().into_iter().take(MAX_SHOWN_PARTS);
+    let parts: Vec<String> = parts.map(|(name, bytes)| format!("{} for {name}", size(bytes))).collect();
+    if !parts.is_empty() {
+        lines.push((Severity::Plain, format!("memory   {}", parts.join(", "))));
+    }
     if !view.leader_regions.is_empty() {
         lines.push((Severity::Plain, format!("leaders  prefer {}", view.leader_regions.join(", then "))));
     }
@@ -178,7 +185,8 @@ fn shards(view: &View, all: bool, lines: &mut Vec<Line>) {
         true => view.shards.iter().collect(),
         false => view.shards.iter().filter(|shard| !is_led(shard)).take(MAX_SHOWN_SHARDS).collect(),
     };
-    let headers = ["SHARD", "SLOTS", "LEADER", "REPLICAS", "TERM", "COMMITTED", "APPLIED", "LAG", "KEYS"];
+    let headers =
+        ["SHARD", "SLOTS", "LEADER", "REPLICAS", "TERM", "COMMITTED", "APPLIED", "LAG", "KEYS", "MEMORY"];
     let rows = chosen.iter().map(|shard| shard_row(shard)).collect();
     let severities = chosen.iter().map(|shard| if is_led(shard) { Severity::Plain } else { Severity::Error });
     lines.extend(table(&headers, rows, severities));
@@ -274,6 +282,7 @@ fn shard_row(shard: &ShardView) -> Vec<String> {
         Some(numbers) => row.extend(numbers.map(|number| number.to_string())),
         None => row.extend(["-"; 5].map(str::to_owned)),
     }
+    row.push(local.map_or("-".to_owned(), |local| size(local.data_bytes)));
     row
 }
 

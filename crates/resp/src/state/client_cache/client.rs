@@ -161,7 +161,8 @@ impl Client {
             self.own.add(achieved);
         }
         let script_reads = achieved.script_reads.as_ref().map(|reads| reads.0.iter().cloned().collect());
-        request.completion = Some(Completion { as_of, level, commits, may_have_written, script_reads });
+        request.completion =
+            Some(Completion { as_of, level, commits: commits.into(), may_have_written, script_reads });
     }
 
     /// The commits of a script that may have made the cache stale and that the feed has not

@@ -344,7 +344,7 @@ fn noloop_hides_a_change_of_a_batch_only_if_no_other_client_has_written_the_key(
         let keys = [("own", 2), ("shared", 3)].map(|(key, writers)| WrittenKey { key: key.into(), writers });
         let (commits, batched_keys) = (vec![(SHARD, Timestamp(10))], keys.to_vec());
         let achieved = Achieved {
-            commits,
+            commits: commits.into(),
             is_batched: true,
             batched_keys: Vec::into_boxed_slice(batched_keys),
             ..Achieved::default()
@@ -373,7 +373,7 @@ fn a_key_that_is_read_in_the_batch_of_an_own_write_stays_tracked() {
     let (commits, batched_keys) =
         (vec![(SHARD, Timestamp(10))], vec![WrittenKey { key: "k".into(), writers: 1 }]);
     let achieved = Achieved {
-        commits,
+        commits: commits.into(),
         is_batched: true,
         batched_keys: Vec::into_boxed_slice(batched_keys),
         ..Achieved::default()

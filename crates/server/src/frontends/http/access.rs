@@ -5,6 +5,7 @@
 //! `command_of` does not know is denied to every user with restrictions. The login `metrics` is not
 //! a user and never gets a `Caller`.
 
+use super::handoff::Label;
 use super::handoff::UsersAtLogin;
 use super::kvs::{key_after, unexpected};
 use super::problem::Problem;
@@ -21,6 +22,7 @@ use proto::acl::{DEFAULT_USER, Denial, User, WatchRights};
 use proto::commands::{Row, resolve};
 use proto::database::{Database, plain};
 use proto::watch::WatchTarget;
+use resp::ForeignCommand;
 use resp::security::{
     Account, ClientCertificate, Context, Event, LOCKED, LoginError, Record, Security, UsersPhase,
 };
@@ -293,6 +295,11 @@ fn forbidden(denial: &Denial, user: &str) -> Problem {
 }
 
 impl Caller {
+    /// The label of this caller's request, which is shown as this Redis command.
+    pub(super) fn label(&self, name: &'static str, database: Database, words: &[Bytes]) -> Label {
+        Label { name, command: Some(ForeignCommand { remote: self.remote, database, words: words.to_vec() }) }
+    }
+
     /// Checks a command that a handler has built.
     pub(super) fn check_words(&self, words: &[Bytes], database: Database) -> Result<(), Problem> {
         self.check(resolve(words).map_err(unexpected)?, words, database)

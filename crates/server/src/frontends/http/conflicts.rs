@@ -13,7 +13,9 @@ use axum::Extension;
 use axum::Json;
 use axum::http::{HeaderMap, Uri};
 use axum::response::{IntoResponse, Response};
+use bytes::Bytes;
 use proto::command::Command;
+use proto::database::{Database, plain};
 use proto::ops::{KeyRead, Read};
 use proto::slots::slot_of;
 use proto::superseded::Superseded;
@@ -96,7 +98,12 @@ pub(super) async fn get(
     }
     let read = Read::Key(KeyRead::Conflicts { key: key.clone() });
     let command = Command::Read { slot: slot_of(&key), read };
-    let (reply, meta) = submit(&caller, "conflicts", command, &options).await?;
+    let label = caller.label(
+        "conflicts",
+        Database::of(&key),
+        &["CONFLICTS".into(), Bytes::copy_from_slice(plain(&key))],
+    );
+    let (reply, meta) = submit(&caller, label, command, &options).await?;
     let Some(conflicts) = Superseded::read(&reply) else { return Err(unexpected(reply)) };
     let key = String::from_utf8_lossy(&key).into_owned();
     // The certificate has the version of the key, not of this list, so the response has no ETag.

@@ -19,7 +19,7 @@ macro_rules! files {
 const FILES: &[(&str, &str)] = files![
     "activity.js" "api.js" "base.css" "chart.js" "clients.js" "cluster.js" "commands.js" "console.js"
     "diagram.js" "dom.js" "favicon.svg" "figures.js" "findings.js" "format.js" "header.js" "hot-keys.js"
-    "identity.js" "index.html" "key-list.js" "keys.js" "lessons.js" "logout.js" "main.js" "network.js"
+    "identity.js" "index.html" "key-list.js" "keys.js" "lessons.js" "logout.js" "main.js" "memory.js" "network.js"
     "nodes.js" "playground.js" "poll.js" "replicas.js" "samples.js" "shard.js" "shards.js" "slowlog.js"
     "status.js" "text.js" "theme.js" "tour.js" "views.css" "widgets.js"
 ];

@@ -8,7 +8,6 @@ use bytes::Bytes;
 use mio::Waker;
 use node::Core;
 use observe::metrics::{Metrics, OutcomeClass};
-use observe::tally::Tally;
 use proto::command::Request;
 use proto::error::{ErrorKind, Failure};
 use proto::ids::{ClusterId, ConnectionId, GroupId, NodeId, RequestId};
@@ -20,7 +19,9 @@ use proto::time::{Mono, Now};
 use resp::security::{LOCKED, Security, UsersPhase};
 use resp::support::cluster_changes::{self, Accepted, Rejected};
 use resp::support::{class_of, cluster_name, members};
-use resp::{ExchangeRequest, ExchangeResult, NodeFigures, RespFrontend, Responder, foreign_connection};
+use resp::{
+    ExchangeRequest, ExchangeResult, ForeignCommand, NodeFigures, RespFrontend, Responder, foreign_connection,
+};
 use std::cell::LazyCell;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -37,9 +38,17 @@ fn max_calls(max_clients: usize) -> usize {
 /// How a request ended, and what it achieved.
 pub(crate) type Completion = (Outcome, Achieved);
 
+/// How a data request is reported.
+pub(crate) struct Label {
+    /// Its `command` in the metrics.
+    pub name: &'static str,
+    /// What MONITOR and the slow logs show. A watch has nothing to show.
+    pub command: Option<ForeignCommand>,
+}
+
 #[allow(clippy::large_enum_variant)] // nearly all are of the large kind
 enum Call {
-    Data { name: &'static str, request: Request, responder: oneshot::Sender<Completion> },
+    Data { label: Label, request: Request, responder: oneshot::Sender<Completion> },
     Commands { request: ExchangeRequest, responder: oneshot::Sender<ExchangeResult> },
     Status { responder: oneshot::Sender<Option<String>> },
     Ready { scope: Scope, responder: oneshot::Sender<Result<&'static str, String>> },
@@ -130,7 +139,7 @@ pub(crate) struct Calls {
 }
 
 struct InFlight {
-    name: &'static str,
+    label: Label,
     level: Level,
     started: Mono,
     /// Whether it may wait for a change. That time is not the node's latency.
@@ -203,9 +212,9 @@ impl Handoff {
         Box::new(move |node, words| self.run_on(node, words, Route::Links).blocking_recv().ok())
     }
 
-    /// Hands a request to the core. `name` is its label in the metrics.
-    pub(crate) async fn data(&self, name: &'static str, request: Request) -> Completion {
-        let responder = self.call(|responder| Call::Data { name, request, responder }).await;
+    /// Hands a request to the core.
+    pub(crate) async fn data(&self, label: Label, request: Request) -> Completion {
+        let responder = self.call(|responder| Call::Data { label, request, responder }).await;
         responder.unwrap_or_else(|| failed(ErrorKind::Closed, "the node is stopping; retry on another node"))
     }
 
@@ -286,7 +295,10 @@ impl Calls {
                 {
                     self.reject(call, USERS_CHANGED)
                 }
-                Call::Data { name, request, responder } => self.submit(name, request, responder, core, now),
+                Call::Data { label, request, responder } => {
+                    label.command.iter().for_each(|command| resp.foreign_began(command));
+                    self.submit(label, request, responder, core, now)
+                }
                 Call::Commands { .. } if users.has_missed_revocation_since(login.generation) => {
                     self.reject(call, USERS_CHANGED)
                 }
@@ -349,10 +361,10 @@ impl Calls {
         }
     }
 
-    /// Submits a data request to the core. `name` is its label in the metrics.
+    /// Submits a data request to the core.
     pub(crate) fn submit(
         &mut self,
-        name: &'static str,
+        label: Label,
         mut request: Request,
         responder: oneshot::Sender<Completion>,
         core: &mut Core,
@@ -368,7 +380,7 @@ impl Calls {
         self.request_count += 1;
         let (connection, level) = (foreign_connection(self.request_count), request.ladder.strongest());
         let blocks = matches!(&request.command, proto::command::Command::Changes(watch) if watch.blocks());
-        self.in_flight.insert(connection, InFlight { name, level, started: now.mono, blocks, responder });
+        self.in_flight.insert(connection, InFlight { label, level, started: now.mono, blocks, responder });
         core.step(now, Input::Request { connection, request: RequestId(1), body: request });
     }
 
@@ -402,7 +414,7 @@ impl Calls {
     fn report_with(&mut self, core: &Core, figures: &NodeFigures) {
         let (calls, status) = (std::mem::take(&mut self.reporting), &figures.status);
         let json =
-            LazyCell::new(|| serde_json::to_string(&self.host.full_status(status, &self.security)).ok());
+            LazyCell::new(|| serde_json::to_string(&self.host.full_status(figures, &self.security)).ok());
         let members = LazyCell::new(|| members::overview(core, status).to_string());
         let metrics = LazyCell::new(|| self.text(figures));
         for call in calls {
@@ -453,7 +465,7 @@ impl Calls {
     pub(crate) fn complete(
         &mut self,
         core: &mut Core,
-        tally: &mut Tally,
+        resp: &mut RespFrontend,
         connection: ConnectionId,
         (outcome, achieved): Completion,
         now: Now,
@@ -464,7 +476,11 @@ impl Calls {
             Outcome::Done { .. } => OutcomeClass::Ok,
             Outcome::Failed(failure) => class_of(failure.kind),
         };
-        tally.count(call.name, class, now.mono - call.started);
+        if let Some(command) = &call.label.command {
+            resp.foreign_ended(command, (&outcome, &achieved), now.mono - call.started);
+        }
+        let tally = resp.http_tally();
+        tally.count(call.label.name, class, now.mono - call.started);
         match &outcome {
             Outcome::Done { .. } => {
                 tally.answered(achieved.level);
@@ -494,7 +510,8 @@ impl Calls {
     }
 
     /// Updates the metrics that come from the node's status, and encodes all metrics.
-    fn text(&self, NodeFigures { status, stats, .. }: &NodeFigures) -> String {
+    fn text(&self, figures: &NodeFigures) -> String {
+        let NodeFigures { status, stats, .. } = figures;
         self.metrics.node.update(status, stats);
         let groups = status.shards.iter().filter_map(|shard| shard.local.as_ref()).chain(&status.metadata);
         for group in groups {
@@ -505,7 +522,7 @@ impl Calls {
         received.inc_by(stats.snapshot_bytes_received.saturating_sub(received.get()));
         self.metrics.undecided.set(i64::try_from(status.undecided).unwrap_or(i64::MAX));
         self.metrics.hints.set(i64::try_from(status.hints).unwrap_or(i64::MAX));
-        crate::doctor::update_metrics(&self.host.full_status(status, &self.security), &self.metrics);
+        crate::doctor::update_metrics(&self.host.full_status(figures, &self.security), &self.metrics);
         self.metrics.text()
     }
 }

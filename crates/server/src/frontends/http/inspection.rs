@@ -81,11 +81,40 @@ struct Resources {
     disk_free_bytes: Option<u64>,
     certificates: Option<Value>,
     process: Option<Value>,
+    memory: Option<Value>,
+    #[serde(rename(deserialize = "shards"), deserialize_with = "largest_shards")]
+    largest_shards: Vec<ShardSize>,
+}
+
+/// The memory of a node's replica.
+#[derive(Serialize)]
+struct ShardSize {
+    shard: u32,
+    data_bytes: u64,
+}
+
+/// Reads the shards of a status, and keeps the node's three largest replicas.
+fn largest_shards<'de, D: serde::Deserializer<'de>>(input: D) -> Result<Vec<ShardSize>, D::Error> {
+    #[derive(Deserialize)]
+    struct Shard {
+        shard: u32,
+        local: Option<Replica>,
+    }
+    #[derive(Deserialize)]
+    struct Replica {
+        #[serde(default)]
+        data_bytes: u64,
+    }
+    let size = |Shard { shard, local }| Some(ShardSize { shard, data_bytes: local?.data_bytes });
+    let mut sizes: Vec<ShardSize> = Vec::deserialize(input)?.into_iter().filter_map(size).collect();
+    sizes.sort_by_key(|size| std::cmp::Reverse(size.data_bytes));
+    sizes.truncate(3);
+    Ok(sizes)
 }
 
 /// Returns each member's version, memory, disk, clients, certificates and latest backup.
 #[utoipa::path(get, path = "/admin/nodes", tag = "admin", responses(
-    (status = 200, description = "`nodes` has `version`, `data_bytes`, `memory_limit_bytes`, `disk`, `disk_free_bytes`, `certificates` and `process` from the status of each member, or its `error`. `process` has `uptime_s`, `resident_bytes`, `clients` and `backup_age_s`, and is null for a member of an earlier version", body = serde_json::Value, content_type = "application/json"),
+    (status = 200, description = "`nodes` has `version`, `data_bytes`, `memory_limit_bytes`, `disk`, `disk_free_bytes`, `certificates`, `process` and `memory` from the status of each member and its three `largest_shards`, or its `error`. `process` has `uptime_s`, `resident_bytes`, `clients` and `backup_age_s`, and is null for a member of an earlier version", body = serde_json::Value, content_type = "application/json"),
     (status = 503, description = "The node is starting or stopping; code `not_ready`", body = Problem, content_type = "application/problem+json"),
 ))]
 pub(super) async fn nodes(Extension(caller): Extension<Caller>) -> Result<Json<Value>, Problem> {
@@ -100,26 +129,44 @@ pub(super) async fn nodes(Extension(caller): Extension<Caller>) -> Result<Json<V
 
 /// Returns each member's request counts and latency histograms by consistency level, since its
 /// start.
-#[utoipa::path(get, path = "/admin/activity", tag = "admin", responses(
+#[utoipa::path(get, path = "/admin/activity", tag = "admin",
+    params(("history" = Option<bool>, Query, description = "Add each member's counts at every fifth second of the last five minutes")),
+    responses(
+    (status = 400, description = "The request is invalid; code `bad_parameter`", body = Problem, content_type = "application/problem+json"),
     (status = 200, description = "`nodes` has the reply of each member to QUARTET ACTIVITY, or its `error`; `bounds_s` has the upper bounds of the buckets", body = serde_json::Value, content_type = "application/json"),
     (status = 503, description = "The node is starting or stopping; code `not_ready`", body = Problem, content_type = "application/problem+json"),
 ))]
-pub(super) async fn activity(Extension(caller): Extension<Caller>) -> Result<Json<Value>, Problem> {
+pub(super) async fn activity(Extension(caller): Extension<Caller>, uri: Uri) -> Result<Json<Value>, Problem> {
+    let words = ["QUARTET", "ACTIVITY", "HISTORY"].map(Bytes::from);
+    let has_history = query::parsed(&uri, "history", "true or false")? == Some(true);
     let nodes = members(&caller, Route::Links).await?;
-    let nodes = ask(&caller, &nodes, &["QUARTET", "ACTIVITY"].map(Bytes::from), Route::Links, parsed).await;
+    let nodes = ask(&caller, &nodes, &words[..2 + usize::from(has_history)], Route::Links, parsed).await;
     Ok(Json(json!({ "bounds_s": observe::tally::bounds_s().collect::<Vec<_>>(), "nodes": nodes })))
 }
 
-/// Returns the 20 newest entries of each member's slow log.
+/// Returns the 20 newest entries of each member's slow log and wait log.
 #[utoipa::path(get, path = "/admin/slowlog", tag = "admin", responses(
-    (status = 200, description = "`nodes` has the `entries` of each member, or its `error`", body = serde_json::Value, content_type = "application/json"),
+    (status = 200, description = "`nodes` has the `entries` and the `waits` of each member, or its `error`", body = serde_json::Value, content_type = "application/json"),
     (status = 503, description = "The node is starting or stopping; code `not_ready`", body = Problem, content_type = "application/problem+json"),
 ))]
 pub(super) async fn slow_log(Extension(caller): Extension<Caller>) -> Result<Json<Value>, Problem> {
-    let entry = |fields: &Value| json!({ "id": fields[0], "time_s": fields[1], "duration_us": fields[2], "command": fields[3], "client": fields[4] });
+    let entry = |fields: &Value| {
+        let mut entry = json!({ "id": fields[0], "time_s": fields[1], "duration_us": fields[2], "command": fields[3], "client": fields[4] });
+        fields.get(6).into_iter().for_each(|cause| entry["cause"] = cause.clone());
+        entry
+    };
     let read = |reply: &Reply| json!({ "entries": json_of(reply).as_array().into_iter().flatten().map(entry).collect::<Vec<_>>() });
-    let nodes = members(&caller, Route::Links).await?;
-    let nodes = ask(&caller, &nodes, &["SLOWLOG", "GET", "20"].map(Bytes::from), Route::Links, read).await;
+    let members = members(&caller, Route::Links).await?;
+    let [slow, waits] =
+        [["SLOWLOG", "GET", "20"], ["QUARTET", "WAITS", "20"]].map(|words| words.map(Bytes::from));
+    let (mut nodes, waits) = tokio::join!(
+        ask(&caller, &members, &slow, Route::Links, read),
+        ask(&caller, &members, &waits, Route::Links, read)
+    );
+    // A node of the previous release has no wait log.
+    for (node, waits) in nodes.iter_mut().zip(waits).filter(|(node, _)| node["entries"].is_array()) {
+        node["waits"] = waits.get("entries").cloned().unwrap_or(json!([]));
+    }
     Ok(Json(json!({ "nodes": nodes })))
 }
 

@@ -86,7 +86,8 @@ impl Reader {
     async fn run(&self, words: &[Bytes]) -> Option<Reply> {
         let row = resolve(words).ok().filter(|_| self.caller.may(words, self.database))?;
         let request = self.options.request(parse_in(self.database, words).ok()?, Ladder::default());
-        match self.caller.app.handoff.data(row.name, Request { touches: false, ..request }).await {
+        let label = self.caller.label(row.name, self.database, words);
+        match self.caller.app.handoff.data(label, Request { touches: false, ..request }).await {
             (Outcome::Done { reply, .. }, _) => Some(reply),
             (Outcome::Failed(_), _) => None,
         }

@@ -5,6 +5,7 @@
 //! must be the complete, unencoded value.
 
 use super::access::Caller;
+use super::handoff::Label;
 use super::options::{KEY_IN_QUERY, Options};
 use super::parameters::{HeaderOptions, QueryOptions};
 use super::preconditions::Met;
@@ -20,6 +21,7 @@ use http_body_util::BodyExt;
 use percent_encoding::percent_decode_str;
 use proto::acl::scope_request_id;
 use proto::command::Command;
+use proto::database::Database;
 use proto::limits::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
 use proto::ops::{KeyWrite, Read, StringRead, StringWrite, Write};
 use proto::outcome::Outcome;
@@ -63,7 +65,8 @@ pub(super) async fn get(
     let options = Options::read(&headers, &uri)?;
     options.for_read()?;
     let read = Read::String(StringRead::Get { key: key.clone() });
-    let (reply, meta) = submit(&caller, "get", Command::Read { slot: slot_of(&key), read }, &options).await?;
+    let label = caller.label("get", Database::MAIN, &["GET".into(), key.clone()]);
+    let (reply, meta) = submit(&caller, label, Command::Read { slot: slot_of(&key), read }, &options).await?;
     let is_there = matches!(reply, Reply::Bulk(_));
     let response = match reply {
         Reply::Bulk(value) => match options.preconditions.for_read(meta.certificate.version) {
@@ -110,10 +113,11 @@ pub(super) async fn put(
     let options = Options::read(&headers, &uri)?;
     check_complete_and_unencoded(&headers)?;
     let (value, _held) = read_body(&caller, &headers, body, MAX_VALUE_BYTES, value_too_long).await?;
+    let label = caller.label("put", Database::MAIN, &["SET".into(), key.clone(), value.clone()]);
     let (expiry, condition) = (options.expiry, options.preconditions.for_put());
     let write = Write::String(StringWrite::Put { key: key.clone(), value, expiry, condition });
     let (reply, meta) =
-        submit(&caller, "put", Command::Write { slot: slot_of(&key), write }, &options).await?;
+        submit(&caller, label, Command::Write { slot: slot_of(&key), write }, &options).await?;
     let response = match reply {
         Reply::Int(1) => StatusCode::CREATED.into_response(),
         Reply::Int(_) => StatusCode::OK.into_response(),
@@ -151,8 +155,9 @@ pub(super) async fn delete(
     options.without_expiry()?;
     let write =
         Write::Key(KeyWrite::Delete { key: key.clone(), condition: options.preconditions.for_delete() });
+    let label = caller.label("delete", Database::MAIN, &["DEL".into(), key.clone()]);
     let (reply, meta) =
-        submit(&caller, "delete", Command::Write { slot: slot_of(&key), write }, &options).await?;
+        submit(&caller, label, Command::Write { slot: slot_of(&key), write }, &options).await?;
     let response = match reply {
         Reply::Int(1) => StatusCode::OK.into_response(),
         Reply::Int(_) => not_found().into_response(),
@@ -272,7 +277,7 @@ pub(super) async fn read_body(
 /// Submits a command to the core and waits for the reply.
 pub(super) async fn submit(
     caller: &Caller,
-    name: &'static str,
+    label: Label,
     command: Command,
     options: &Options,
 ) -> Result<(Reply, ResponseMeta), Problem> {
@@ -280,7 +285,7 @@ pub(super) async fn submit(
     if let Some(id) = &mut request.client {
         scope_request_id(caller.account.user.name(), id);
     }
-    match caller.app.handoff.data(name, request).await {
+    match caller.app.handoff.data(label, request).await {
         (Outcome::Done { reply, certificate }, achieved) => {
             Ok((reply, ResponseMeta { certificate, achieved }))
         }

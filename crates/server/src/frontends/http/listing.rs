@@ -133,7 +133,8 @@ impl Reader<'_> {
         let row = resolve(argv).map_err(unexpected)?;
         self.caller.check(row, argv, self.database)?;
         let command = parse_in(self.database, argv).map_err(unexpected)?;
-        let (mut reply, meta) = submit(self.caller, row.name, command, &self.options).await?;
+        let label = self.caller.label(row.name, self.database, argv);
+        let (mut reply, meta) = submit(self.caller, label, command, &self.options).await?;
         self.caller.account.user.rights.hide_keys(row, self.database, &mut reply);
         Ok((reply, meta.achieved.level))
     }

@@ -51,7 +51,7 @@ mod settings;
 mod watch;
 mod whoami;
 
-pub(crate) use handoff::{Calls, Completion, Handoff, channel};
+pub(crate) use handoff::{Calls, Completion, Handoff, Label, channel};
 pub(crate) use listener::HttpThread;
 
 use crate::conflicts::ConflictQueue;

@@ -5,6 +5,7 @@
 
 use super::access::Caller;
 use super::event_stream::event;
+use super::handoff::Label;
 use super::kvs::unexpected;
 use super::problem::Problem;
 use super::query;
@@ -134,7 +135,7 @@ impl Watch {
             (watch.rights, watch.stored) = (rights.clone(), None);
             request.command = Command::Changes(watch);
         }
-        match self.caller.app.handoff.data(row.name, request).await.0 {
+        match self.caller.app.handoff.data(Label { name: row.name, command: None }, request).await.0 {
             Outcome::Done { mut reply, certificate } => {
                 if let (Some(rights), "describe", Reply::Array(items)) = (&rights, row.name, &mut reply) {
                     items.iter_mut().zip(&argv[1..]).for_each(|(item, key)| restrict(item, key, rights));

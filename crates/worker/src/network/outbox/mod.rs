@@ -28,6 +28,7 @@ use proto::outcome::Outcome;
 use proto::peer::{ConsensusEntry, ConsensusMessage, Message};
 use proto::reply::Reply;
 use proto::time::{Mono, Now};
+use proto::timing::Execution;
 use proto::two_phase::TwoPhaseStep;
 use proto::versions::Versions;
 use std::collections::{BTreeSet, VecDeque};
@@ -313,8 +314,11 @@ impl Outbox {
     }
 
     #[inline]
-    fn queue(&mut self, to: NodeId, core: CoreId, message: Message) {
+    fn queue(&mut self, to: NodeId, core: CoreId, mut message: Message) {
         if to != self.me {
+            if self.version < Versions::EXECUTION_TIMES {
+                message.set_executions(Execution::default);
+            }
             self.encode((to, core), |frame| frame.push(&message));
         } else if core == self.layout.me {
             self.loopback.push_back(message);

@@ -1,0 +1,65 @@
+//! Records the requests that the HTTP API passes to the core itself, such as those of `/kvs`.
+//!
+//! Each appears as the equivalent Redis command in MONITOR, the slow logs and the statistics.
+
+use crate::commands::monitor::{self, Monitors, Origin};
+use crate::row_number;
+use crate::state::context::Shared;
+use crate::state::slow_log::{LoggedCommand, Spent};
+use bytes::Bytes;
+use core::net::SocketAddr;
+use observe::tally::Tally;
+use proto::commands::resolve;
+use proto::database::Database;
+use proto::error::ErrorKind;
+use proto::outcome::{Achieved, Outcome};
+use proto::script_calls::{Ending, abridged};
+use std::time::Duration;
+
+/// A request of a client without a Redis connection.
+#[derive(Clone, Debug)]
+pub struct ForeignCommand {
+    /// The client's address.
+    pub remote: SocketAddr,
+    /// The database of its keys.
+    pub database: Database,
+    /// The Redis command that is closest to it.
+    pub words: Vec<Bytes>,
+}
+
+impl ForeignCommand {
+    pub(crate) fn show(&self, shared: &Shared, monitors: &mut Monitors) {
+        if monitors.is_active() {
+            let words = abridged(&self.words);
+            monitors.show_inner(vec![monitor::line(
+                &*shared.host,
+                Origin::Client(self.remote),
+                self.database,
+                words,
+            )]);
+        }
+    }
+
+    /// Records that it has ended after this time.
+    pub(crate) fn record(
+        &self,
+        (outcome, achieved): (&Outcome, &Achieved),
+        total: Duration,
+        shared: &mut Shared,
+        tally: &mut Tally,
+    ) {
+        let Ok(row) = resolve(&self.words) else { return };
+        let ending = match outcome {
+            Outcome::Done { reply, .. } => Ending::of(reply),
+            Outcome::Failed(failure) if failure.kind == ErrorKind::OutOfMemory => Ending::Rejected,
+            Outcome::Failed(_) => Ending::Failed,
+        };
+        let (spent, wall_ms) =
+            (Spent::of(total, outcome.execution().duration(), achieved.waited_for), shared.host.wall_ms());
+        let command = LoggedCommand { row, words: &self.words, remote: self.remote, name: &Bytes::new() };
+        shared.command_stats.count_timed(row_number(row), ending, spent.execution);
+        shared.slow_log.record(command, spent, wall_ms);
+        shared.latency.record(spent.execution, wall_ms);
+        tally.spent(spent.execution, spent.waited, spent.cause);
+    }
+}
