@@ -54,12 +54,20 @@ def test_an_idempotency_key_applies_a_write_once(cluster):
 
 def test_a_bad_body_runs_nothing(cluster):
     write = '[["SET","http:never",1],'
-    for rest in ('["GET"', "[]]", '["GET",null]]', '["GET",["k"]]]', '"PING"]', '["PING"]] x', '["PING"],' * 1_100_000 + '["PING"]]'):
+    for rest in ('["GET"', "[]]", '"PING"]', '["PING"]] x', '["PING"],' * 1_100_000 + '["PING"]]'):
         answer = post(cluster, write + rest, "/pipeline")
         holds(answer.status in (400, 413) and answer.json["error"], f"{rest[:20]}: {answer.status}")
     same(post(cluster, write + '["PING"]]', "/pipeline", Content_Type="text/plain").status, 415)
     same(post(cluster, write + '["PING"]]', "/pipeline", Origin="https://other.test").status, 403)
     same(post(cluster, ["EXISTS", "http:never"]).json, {"result": 0})
+
+
+def test_an_invalid_argument_fails_only_its_command_in_a_pipeline(cluster):
+    body = '[["SET","http:beside",1],["GET",null],["GET",["k"]],["GET","http:beside"]]'
+    same([next(iter(each)) for each in post(cluster, body, "/pipeline").json], ["result", "error", "error", "result"])
+    same(post(cluster, body, "/multi-exec").status, 400)
+    raw = ask(cluster.http(0), "POST", "/redis", '["GET","http:beside"]', Content_Type="application/json", Upstash_Response_Format="resp2")
+    same(raw.body, b"$1\r\n1\r\n")
 
 
 def test_no_command_blocks_or_changes_the_connection(cluster):

@@ -206,6 +206,17 @@ impl Coordinator {
         session.dots.iter().any(|dot| stranded.contains(&dot.origin.node)).then_some(session.hlc)
     }
 
+    /// The token of a session that has given up its unresolved writes, if one of them is stranded.
+    pub fn without_stranded_writes(&self, token: &[u8]) -> Option<String> {
+        let session = (!self.conditions.stranded.is_empty()).then(|| self.key.open_all(token).ok())??;
+        self.token_if_stranded(&session)
+    }
+
+    fn token_if_stranded(&self, session: &Session) -> Option<String> {
+        let time = self.time_if_stranded(session)?;
+        Some(self.key.seal(&Session { is_causal: true, ..Session::at(time) }))
+    }
+
     /// Whether a strong request should not wait for its session. A client that has set a deadline
     /// or a ladder gets the wait that it has asked for.
     pub(crate) fn waits_in_vain(&self, Record { body, session, .. }: &Record) -> bool {
@@ -217,10 +228,9 @@ impl Coordinator {
     /// Names stranded writes as the cause of a request's failure, if its session has any.
     pub(super) fn explain(&self, failure: &mut Failure, session: &Session) {
         if matches!(failure.kind, ErrorKind::NoQuorum | ErrorKind::Behind)
-            && let Some(time) = self.time_if_stranded(session)
+            && let Some(token) = self.token_if_stranded(session)
         {
-            failure.message =
-                stranded_message(&self.key.seal(&Session { is_causal: true, ..Session::at(time) }));
+            failure.message = stranded_message(&token);
         }
     }
 }

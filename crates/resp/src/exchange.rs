@@ -46,6 +46,8 @@ pub struct ExchangeRequest {
     pub default_ladder: Ladder,
     /// The session that the commands belong to.
     pub session: InSession,
+    /// Whether the session gives up stranded writes, because its client cannot be told to.
+    pub gives_up_stranded_writes: bool,
     /// The ID of its only request.
     pub request_id: Option<ClientRequestId>,
 }
@@ -155,7 +157,9 @@ impl ExchangeRequest {
         let exchange = Exchange { default_ladder, request_id, served: Ok(None), responder };
         connection.begin_exchange(exchange, self.commands, now.mono);
         if let InSession::Token(token) = self.session {
-            let body = Request::new(Command::SessionResume { token });
+            let smaller =
+                self.gives_up_stranded_writes.then(|| core.without_stranded_writes(&token)).flatten();
+            let body = Request::new(Command::SessionResume { token: smaller.map_or(token, Into::into) });
             core.step(now, Input::Request { connection: id, request: RESUME, body });
             connection.await_reply(RESUME, Awaited::Attempt);
         }

@@ -15,7 +15,7 @@ pub const MAX_RESTORED_LIBRARIES: usize = 256;
 /// The highest `--max-clients`.
 pub const MAX_CONNECTIONS: usize = 1_000_000;
 /// Requests to `/redis` in progress at one node. Further ones get 503.
-pub const MAX_HTTP_EXCHANGES: usize = 4_096;
+pub const MAX_HTTP_EXCHANGES: usize = 16_384;
 /// The keys that `HOTKEYS GET` returns for each metric.
 pub const MAX_HOT_KEYS: usize = 64;
 /// The candidates that a worker keeps for each metric. Beyond this, it drops the lighter half.

@@ -2,11 +2,15 @@
 
 use proto::limits::MAX_NODES;
 
-/// Their unwritten responses. Beyond this, a large one is replaced by an error.
+/// The request bodies of all HTTP connections. Beyond this, large ones are read one at a time.
+pub const MAX_HTTP_BODY_BYTES: usize = 64 * 1024 * 1024;
+/// So much of each body does not count toward that.
+pub const MAX_UNCOUNTED_BODY_BYTES: usize = 16 * 1024;
+/// The unwritten responses to commands over HTTP. Beyond this, a large one is replaced by an error.
 pub const MAX_HTTP_RESPONSE_BYTES: usize = 256 * 1024 * 1024;
 /// A response up to this size is always sent.
 pub const MAX_UNCOUNTED_RESPONSE_BYTES: usize = 64 * 1024;
-/// HTTP connections beyond that tenth. Each gets one request, which must be a probe or a scrape.
+/// HTTP connections beyond the limit of clients. Each gets one request, which must be a probe or a scrape.
 pub const MAX_OVERFLOW_CONNECTIONS: usize = 64;
 /// Listening ports of one node that have their own default level.
 pub const MAX_LEVEL_PORTS: usize = 16;

@@ -20,7 +20,7 @@ fn get_with_tls(cluster: &TestCluster, path: &str) -> String {
 #[test]
 #[ignore = "ci: starts processes"]
 fn probes_and_scrapes_are_served_beyond_the_connection_limit() {
-    // This allows 13 HTTP connections.
+    // This allows 130 clients.
     let launcher = ["sh", "-c", "ulimit -n 300; exec \"$0\" \"$@\""].map(Into::into).to_vec();
     let cluster = TestCluster::start_with(1, |plan| {
         plan.hosts = vec![cli::dev::Host { address: "127.0.0.1".to_owned(), launcher }];
@@ -28,7 +28,8 @@ fn probes_and_scrapes_are_served_beyond_the_connection_limit() {
         plan.flags.extend(["--tls", "optional", "--shards", "2"].map(Into::into));
     });
     let http = &cluster.node(1).http;
-    let mut held = Vec::new();
+    let mut held: Vec<TcpStream> =
+        (0..130).map(|_| TcpStream::connect(http).expect("a connection")).collect();
     // Clients that send nothing, half a request, and half a TLS record.
     for start in [&b""[..], b"GET /kvs/k HTTP/1.1\r\n", b"\x16\x03\x01"] {
         for _ in 0..2 * MAX_OVERFLOW_CONNECTIONS {

@@ -346,7 +346,8 @@ impl Coordinator {
     }
 
     fn deliver(&mut self, record: &Record, outcome: Outcome, mut achieved: Achieved) {
-        let (level, is_read) = (record.schedule.level_if_any().unwrap_or(Level::Linearizable), record.plan.is_read);
+        let (level, is_read) =
+            (record.schedule.level_if_any().unwrap_or(Level::Linearizable), record.plan.is_read);
         let end = End { outcome: &outcome, level, is_read, me: self.me.node(), clock: self.clock };
         achieved.waited_for = record.waits.cause(record.state(), end);
         let reply = ClientReply { connection: record.connection, request: record.request, outcome, achieved };

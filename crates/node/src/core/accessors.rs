@@ -143,6 +143,11 @@ impl Core {
         self.env.memory.held_bytes()
     }
 
+    /// The token of a session that has given up its unresolved writes, if one of them is stranded.
+    pub fn without_stranded_writes(&self, token: &[u8]) -> Option<String> {
+        self.coordinator.without_stranded_writes(token)
+    }
+
     /// The node's stable reads. Only the first worker knows all of this.
     pub fn stable_reads(&self) -> StableReport {
         self.stable.status(self.env.now)

@@ -38,6 +38,7 @@ fn begin(node: &mut Node, user: &str, session: InSession, commands: &str) -> Inb
         consistency: Default::default(),
         default_ladder: Default::default(),
         session,
+        gives_up_stranded_writes: false,
         request_id: None,
     };
     node.0.with_frontend(0, |frontend, core, now| {

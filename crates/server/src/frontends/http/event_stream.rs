@@ -1,7 +1,7 @@
 //! Responses of server-sent events, and their limit.
 //!
-//! A stream is open for hours, so it takes the place of a Redis client instead of one of the few
-//! HTTP connections.
+//! A stream is open for hours, so it never takes one of the connections that are reserved for
+//! HTTP.
 
 use super::problem::Problem;
 use axum::body::Body;
@@ -39,6 +39,11 @@ impl EventStreams {
 
     pub(super) fn count(&self) -> usize {
         self.count.load(Ordering::Relaxed)
+    }
+
+    /// Whether the clients of all frontends have reached their limit.
+    pub(super) fn is_node_full(&self) -> bool {
+        self.clients.load(Ordering::Relaxed) >= self.max_clients
     }
 
     /// Admits a stream on an open connection.

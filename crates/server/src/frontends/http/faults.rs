@@ -108,7 +108,7 @@ pub(super) async fn heal(
 }
 
 pub(super) async fn read(body: Body) -> Result<axum::body::Bytes, Problem> {
-    let read = tokio::time::timeout(super::kvs::BODY_TIMEOUT, to_bytes(body, MAX_BODY_BYTES)).await;
+    let read = tokio::time::timeout(super::uploads::BODY_TIMEOUT, to_bytes(body, MAX_BODY_BYTES)).await;
     read.ok().and_then(Result::ok).ok_or_else(|| {
         Problem::bad_request("bad_body", "the request body timed out, was incomplete, or exceeds 4 KiB")
     })

@@ -17,7 +17,6 @@ use axum::body::Body;
 use axum::http::{HeaderMap, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use http_body_util::BodyExt;
 use percent_encoding::percent_decode_str;
 use proto::acl::scope_request_id;
 use proto::command::Command;
@@ -27,13 +26,6 @@ use proto::ops::{KeyWrite, Read, StringRead, StringWrite, Write};
 use proto::outcome::Outcome;
 use proto::reply::Reply;
 use proto::slots::slot_of;
-use std::time::Duration;
-
-/// How long a body may wait for buffer space, and how long it may take to arrive.
-pub(super) const BODY_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// So much of a body without a length is read before it counts in the budget.
-const SMALL_BODY_BYTES: usize = 16 * 1024;
 
 /// Reads a value.
 #[utoipa::path(get, path = "/kvs/{key}", operation_id = "get_key", tag = "kvs",
@@ -112,7 +104,7 @@ pub(super) async fn put(
     let key = key_after("/kvs/", &uri)?;
     let options = Options::read(&headers, &uri)?;
     check_complete_and_unencoded(&headers)?;
-    let (value, _held) = read_body(&caller, &headers, body, MAX_VALUE_BYTES, value_too_long).await?;
+    let (value, _held) = caller.app.bodies.read(&headers, body, MAX_VALUE_BYTES, value_too_long).await?;
     let label = caller.label("put", Database::MAIN, &["SET".into(), key.clone(), value.clone()]);
     let (expiry, condition) = (options.expiry, options.preconditions.for_put());
     let write = Write::String(StringWrite::Put { key: key.clone(), value, expiry, condition });
@@ -229,49 +221,6 @@ fn check_complete_and_unencoded(headers: &HeaderMap) -> Result<(), Problem> {
 fn value_too_long() -> Problem {
     let why = format!("the value is too long: the limit is {MAX_VALUE_BYTES} bytes");
     Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "value_too_long", why)
-}
-
-/// Reads a body, and returns it with its share of the frontend's body budget.
-pub(super) async fn read_body(
-    caller: &Caller,
-    headers: &HeaderMap,
-    mut body: Body,
-    limit_bytes: usize,
-    too_long: fn() -> Problem,
-) -> Result<(Bytes, tokio::sync::OwnedSemaphorePermit), Problem> {
-    let announced =
-        headers.get(header::CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse::<u64>().ok());
-    let most = announced.unwrap_or(0);
-    if most > limit_bytes as u64 {
-        return Err(too_long());
-    }
-    let kib = |bytes: usize| (bytes / 1024 + 1) as u32;
-    let slow =
-        || Problem::new(StatusCode::REQUEST_TIMEOUT, "body_too_slow", "the body did not arrive in time");
-    let busy = || {
-        Problem::new(StatusCode::SERVICE_UNAVAILABLE, "busy", "too many uploads are in progress; retry later")
-    };
-    let permit =
-        tokio::time::timeout(BODY_TIMEOUT, caller.app.bodies.clone().acquire_many_owned(kib(most as usize)))
-            .await;
-    let mut permit = permit.map_err(|_| busy())?.map_err(|_| busy())?;
-    let (until, mut chunks, mut bytes) = (tokio::time::Instant::now() + BODY_TIMEOUT, Vec::new(), 0);
-    while let Some(frame) = tokio::time::timeout_at(until, body.frame()).await.map_err(|_| slow())? {
-        let frame = frame.map_err(|_| Problem::bad_request("bad_body", "the request body is incomplete"))?;
-        let chunk = frame.into_data().unwrap_or_default();
-        bytes += chunk.len();
-        if bytes > limit_bytes {
-            return Err(too_long());
-        }
-        // A body without a length takes the largest share, but only once it is not small.
-        if bytes > SMALL_BODY_BYTES && kib(bytes) as usize > permit.num_permits() {
-            let rest = caller.app.bodies.clone().acquire_many_owned(kib(limit_bytes));
-            permit = tokio::time::timeout_at(until, rest).await.map_err(|_| busy())?.map_err(|_| busy())?;
-        }
-        chunks.extend_from_slice(&chunk);
-    }
-    drop(permit.split(permit.num_permits().saturating_sub(kib(bytes) as usize)));
-    Ok((chunks.into(), permit))
 }
 
 /// Submits a command to the core and waits for the reply.

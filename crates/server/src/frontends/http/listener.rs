@@ -3,7 +3,7 @@
 //!
 //! A connection may be idle for 75 seconds. Load balancers use less (60 seconds), so they close it
 //! first, and the node never closes it while a request is in transit. The same timeout applies to a
-//! request's headers; `kvs` has a separate one for bodies. A client may half-close after its
+//! request's headers; `uploads` has a separate one for bodies. A client may half-close after its
 //! request and still receives the response.
 
 use super::event_stream::EventStreams;
@@ -29,9 +29,11 @@ use tokio::sync::watch;
 
 /// From the end of one request to the end of the next request's headers.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(75);
-/// HTTP may use a tenth of the connection limit, even when Redis clients have reached that limit,
-/// so that administration keeps working.
-const LIMIT_DIVISOR: usize = 10;
+/// HTTP shares the limit of clients. It may use a tenth of that limit even when Redis clients have
+/// reached it, so that administration keeps working.
+const RESERVE_DIVISOR: usize = 10;
+/// What a connection buffers of its input and of its output. It holds the longest path and query.
+const BUFFER_BYTES: usize = 128 * 1024;
 const GRACE: Duration = Duration::from_secs(2);
 
 /// The thread on which HTTP runs.
@@ -70,7 +72,7 @@ impl HttpThread {
                             (listener, handshakes),
                             app,
                             streams,
-                            max_clients.div_ceil(LIMIT_DIVISOR),
+                            max_clients.div_ceil(RESERVE_DIVISOR),
                             metrics,
                             stopping,
                         )
@@ -135,7 +137,7 @@ async fn serve(
     (listener, handshakes): (TcpListener, Option<Arc<Handshakes>>),
     app: axum::Router,
     streams: Arc<EventStreams>,
-    limit: usize,
+    reserve: usize,
     metrics: Arc<Metrics>,
     mut stopping: watch::Receiver<bool>,
 ) {
@@ -156,7 +158,7 @@ async fn serve(
             }
         };
         let incoming = Incoming { stream, remote, handshakes: handshakes.clone() };
-        if connections.len() >= limit + streams.count() {
+        if streams.is_node_full() && connections.len() >= reserve + streams.count() {
             overflow.admit(incoming).await;
             continue;
         }
@@ -175,7 +177,11 @@ async fn serve(
                 service.call(request)
             });
             let mut builder = http1::Builder::new();
-            builder.timer(TokioTimer::new()).header_read_timeout(HEAD_TIMEOUT).half_close(true);
+            builder
+                .timer(TokioTimer::new())
+                .header_read_timeout(HEAD_TIMEOUT)
+                .half_close(true)
+                .max_buf_size(BUFFER_BYTES);
             let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
             tokio::select! {
                 _ = connection.as_mut() => return,

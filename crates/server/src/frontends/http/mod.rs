@@ -48,6 +48,7 @@ mod problem;
 mod query;
 mod response_headers;
 mod settings;
+mod uploads;
 mod watch;
 mod whoami;
 
@@ -70,9 +71,7 @@ use proto::level::Ladder;
 use resp::security::Security;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
-
-/// Request bodies of all connections together, in KiB.
-const BODY_BUDGET_KIB: usize = 64 * 1024;
+use uploads::Uploads;
 
 /// The settings of this frontend.
 #[derive(Clone)]
@@ -101,9 +100,8 @@ struct AppState {
     watchdog: Arc<Watchdog>,
     /// Whether the frontend listens on a loopback address.
     is_local: bool,
-    /// In KiB, so that it counts in 32 bits.
-    bodies: Arc<Semaphore>,
-    /// The same for large responses to commands.
+    bodies: Arc<Uploads>,
+    /// The room for large responses to commands, in KiB, so that it counts in 32 bits.
     responses: Arc<Semaphore>,
     streams: Arc<EventStreams>,
     conflicts: Arc<ConflictQueue>,
@@ -114,7 +112,7 @@ struct AppState {
 fn router(handoff: Handoff, settings: Settings, is_local: bool, streams: Arc<EventStreams>) -> Router {
     let Settings { security, metrics_password, ladder, watchdog, conflicts, .. } = settings;
     let conflict_readers = Arc::new(Semaphore::new(1));
-    let bodies = Arc::new(Semaphore::new(BODY_BUDGET_KIB));
+    let bodies = Arc::new(Uploads::new());
     let app = AppState {
         handoff,
         security,
@@ -165,7 +163,7 @@ fn router(handoff: Handoff, settings: Settings, is_local: bool, streams: Arc<Eve
         .merge(guarded)
         .fallback(unknown_path)
         .method_not_allowed_fallback(wrong_method)
-        .layer(DefaultBodyLimit::disable()) // `kvs` reads bodies itself, within its own limit
+        .layer(DefaultBodyLimit::disable()) // `uploads` reads bodies itself, within its own limit
         .layer(from_fn(access::require_tls))
         .layer(map_response(forbid_caching))
         .with_state(app)

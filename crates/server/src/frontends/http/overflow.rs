@@ -165,7 +165,7 @@ async fn serve_once(
 }
 
 fn too_many_connections() -> Problem {
-    let why = "this node's limit of HTTP connections is reached; retry later or use another node";
+    let why = "this node's limit of clients is reached; retry later or use another node";
     Problem::new(StatusCode::SERVICE_UNAVAILABLE, "too_many_connections", why)
 }
 

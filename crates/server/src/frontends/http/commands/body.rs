@@ -1,4 +1,7 @@
 //! Parses and checks the commands in a request body, before any of them runs.
+//!
+//! Clients merge unrelated calls into one pipeline, so an invalid argument there fails only its own
+//! command. Any other error fails the whole request.
 
 use super::Shape;
 use crate::frontends::http::problem::Problem;
@@ -19,7 +22,8 @@ const ARGUMENT_BYTES: usize = 32;
 /// The commands of one request. None is empty.
 #[derive(Debug, Default)]
 pub(super) struct Commands {
-    lines: Vec<Vec<Bytes>>,
+    /// Each command, or the error that it gets instead.
+    lines: Vec<Result<Vec<Bytes>, String>>,
     bytes: usize,
 }
 
@@ -37,27 +41,37 @@ impl Commands {
         let text = std::str::from_utf8(body).map_err(|_| malformed("the body is not UTF-8"))?;
         let (text, mut commands) = (text.trim_start_matches('\u{feff}'), Commands::default());
         match shape {
-            Shape::Single => commands.add(text, body)?,
+            Shape::Single => commands.add(text, body, shape)?,
             _ => for_each(text, r#"an array of commands, such as [["GET","key"]]"#, |line| {
-                commands.add(line, body)
+                commands.add(line, body, shape)
             })?,
         }
         if commands.lines.is_empty() { Err(malformed("the body has no command")) } else { Ok(commands) }
     }
 
-    fn add(&mut self, line: &str, body: &Bytes) -> Result<(), Problem> {
-        let (mut argv, number) = (Vec::new(), self.lines.len() + 1);
+    fn add(&mut self, line: &str, body: &Bytes, shape: Shape) -> Result<(), Problem> {
+        let (mut argv, mut error, number) = (Vec::new(), None, self.lines.len() + 1);
         if number > MAX_TRANSACTION_COMMANDS {
             return Err(too_large("a request", MAX_TRANSACTION_COMMANDS, "commands"));
         }
         for_each(line, r#"a command as an array, such as ["GET","key"]"#, |value| {
-            let word = argument(value, body).map_err(|why| {
-                malformed(format_args!("element {} of command {number} {why}", argv.len() + 1))
-            })?;
+            let word = match (argument(value, body), shape, argv.len() + 1) {
+                (Ok(word), ..) if word.len() <= MAX_ARGUMENT_BYTES => word,
+                (word, Shape::Pipeline, at) => {
+                    let why = word
+                        .map_or_else(str::to_owned, |_| format!("is longer than {MAX_ARGUMENT_BYTES} bytes"));
+                    error.get_or_insert_with(|| {
+                        format!("ERR element {at} of this command {why}; it was not run")
+                    });
+                    Bytes::new()
+                }
+                (Ok(_), ..) => return Err(too_large("an argument", MAX_ARGUMENT_BYTES, "bytes")),
+                (Err(why), _, at) => {
+                    return Err(malformed(format_args!("element {at} of command {number} {why}")));
+                }
+            };
             self.bytes += word.len() + ARGUMENT_BYTES;
-            if word.len() > MAX_ARGUMENT_BYTES {
-                return Err(too_large("an argument", MAX_ARGUMENT_BYTES, "bytes"));
-            } else if self.bytes > MAX_COMMAND_BYTES {
+            if self.bytes > MAX_COMMAND_BYTES {
                 return Err(too_large("a request", MAX_COMMAND_BYTES, "bytes, with 32 for each argument"));
             }
             argv.push(word);
@@ -75,31 +89,35 @@ impl Commands {
                 format!("ERR {name} is not available over HTTP, because it {}; nothing was run", advice(row));
             return Err(Problem::bad_request("needs_connection", why));
         }
-        self.lines.push(argv);
+        self.lines.push(error.map_or(Ok(argv), Err));
         Ok(())
     }
 
-    pub(super) fn len(&self) -> usize {
-        self.lines.len()
+    /// For each command, its error if it is not to be run.
+    pub(super) fn errors(&self) -> impl ExactSizeIterator<Item = Option<&str>> {
+        self.lines.iter().map(|line| line.as_ref().err().map(String::as_str))
     }
 
     /// Whether they become one request that `WITH … ID` would accept.
     pub(super) fn take_request_id(&self, shape: Shape, database: Database) -> bool {
-        self.lines.iter().all(|argv| match (shape, resolve(argv)) {
-            (Shape::Pipeline, _) => false,
-            // It fails without effect.
-            (_, Err(_)) => true,
-            (Shape::Single, Ok(row)) if !matches!(row.family, Family::Data(_)) => {
-                row.calls_stored_script() && StoredCall::of(row, argv).is_some()
-            }
-            (Shape::Single, Ok(_)) => {
-                matches!(parse_in(database, argv), Ok(Command::Write { .. } | Command::Script(_)) | Err(_))
-            }
-            (Shape::Transaction, Ok(row)) => {
-                !row.key_positions(argv).is_empty()
-                    && parse_in(database, argv).is_ok_and(|command| command.into_step().is_some())
-            }
-        })
+        shape != Shape::Pipeline
+            && self.lines.iter().flatten().all(|argv| match (shape, resolve(argv)) {
+                // It fails without effect.
+                (_, Err(_)) => true,
+                (Shape::Single, Ok(row)) if !matches!(row.family, Family::Data(_)) => {
+                    row.calls_stored_script() && StoredCall::of(row, argv).is_some()
+                }
+                (Shape::Single, Ok(_)) => {
+                    matches!(
+                        parse_in(database, argv),
+                        Ok(Command::Write { .. } | Command::Script(_)) | Err(_)
+                    )
+                }
+                (_, Ok(row)) => {
+                    !row.key_positions(argv).is_empty()
+                        && parse_in(database, argv).is_ok_and(|command| command.into_step().is_some())
+                }
+            })
     }
 
     /// The bytes that a Redis client would send.
@@ -107,7 +125,7 @@ impl Commands {
         let mut out = BytesMut::with_capacity(self.bytes);
         let (first, last) = if shape == Shape::Transaction { ("MULTI\r\n", "EXEC\r\n") } else { ("", "") };
         out.extend_from_slice(first.as_bytes());
-        for argv in &self.lines {
+        for argv in self.lines.iter().flatten() {
             encode(&Reply::Array(argv.iter().cloned().map(Reply::Bulk).collect()), Version::Resp2, &mut out);
         }
         out.extend_from_slice(last.as_bytes());
@@ -208,7 +226,26 @@ mod tests {
     #[test]
     fn numbers_and_booleans_keep_their_text() {
         let commands = parse(r#" ["RPUSH", "", 9007199254740993, 1.50, true, "\u00e9\n"] "#, Shape::Single);
-        assert_eq!(commands.unwrap().lines, [["RPUSH", "", "9007199254740993", "1.50", "true", "é\n"]]);
+        assert_eq!(
+            commands.unwrap().lines.remove(0).unwrap(),
+            ["RPUSH", "", "9007199254740993", "1.50", "true", "é\n"]
+        );
+    }
+
+    #[test]
+    fn an_invalid_argument_in_a_pipeline_fails_only_its_command() {
+        let long = "x".repeat(MAX_ARGUMENT_BYTES + 1);
+        let body = format!(r#"[["GET",null],["GET","a"],["GET","\ud800"],["SET","b","{long}"],["GET","c"]]"#);
+        let commands = parse(&body, Shape::Pipeline).unwrap();
+        assert_eq!(
+            commands.errors().map(|error| error.is_some()).collect::<Vec<_>>(),
+            [true, false, true, true, false]
+        );
+        assert_eq!(
+            commands.encode(Shape::Pipeline),
+            "*2\r\n$3\r\nGET\r\n$1\r\na\r\n*2\r\n$3\r\nGET\r\n$1\r\nc\r\n"
+        );
+        assert!(parse(r#"[["MULTI",null],["INCR","a"]]"#, Shape::Pipeline).is_err(), "INCR would run alone");
     }
 
     #[test]
@@ -229,7 +266,7 @@ mod tests {
             (&many, "65536 commands"),
             (&long, "an argument can have at most"),
         ] {
-            let detail = parse(body, Shape::Pipeline).unwrap_err().detail;
+            let detail = parse(body, Shape::Transaction).unwrap_err().detail;
             assert!(detail.contains(cause), "{detail}");
         }
     }

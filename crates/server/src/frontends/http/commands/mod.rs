@@ -8,7 +8,6 @@ pub(super) mod document;
 mod results;
 
 use super::access::Caller;
-use super::kvs::read_body;
 use super::options::Options;
 use super::problem::Problem;
 use super::response_headers::ResponseMeta;
@@ -93,10 +92,16 @@ async fn respond(
     token: &mut Option<HeaderValue>,
 ) -> Result<Response, Problem> {
     let ((database, shape), encoding) = (route(uri.path())?, encoding(headers)?);
+    if (shape, encoding) == (Shape::Transaction, Encoding::Resp2) {
+        return Err(Problem::bad_request(
+            "bad_header",
+            "/redis/multi-exec returns only JSON; nothing was run",
+        ));
+    }
     let options = Options::read(headers, uri)?;
     options.for_commands()?;
     let too_large = || body::too_large("a body", MAX_COMMAND_BYTES, "bytes");
-    let (body, _held) = read_body(caller, headers, body, MAX_COMMAND_BYTES, too_large).await?;
+    let (body, _held) = caller.app.bodies.read(headers, body, MAX_COMMAND_BYTES, too_large).await?;
     let commands = Commands::parse(&body, shape)?;
     if options.client.is_some() && !commands.take_request_id(shape, database) {
         let why = "Idempotency-Key requires one write whose keys are in one slot, a script, or a transaction of commands with keys; nothing was run";
@@ -113,6 +118,7 @@ async fn respond(
             consistency: Consistency { ladder, max_staleness_ms, deadline_ms, acks },
             default_ladder: caller.account.user.level.unwrap_or(caller.app.ladder),
             session,
+            gives_up_stranded_writes: options.session == InSession::Connection,
             request_id: options.client.clone(),
         })
     };
@@ -130,9 +136,9 @@ async fn respond(
         (session, _) => send(session.clone()).await,
     };
     let mut replies = result.map_err(|failure| Problem::from_failure(&failure))?;
-    let json =
-        results::body(&mut replies, shape, commands.len(), encoding).and_then(|json| hold(caller, json));
-    let response = json.map(|json| ([(header::CONTENT_TYPE, "application/json")], json)).into_response();
+    let body =
+        results::body(&mut replies, shape, commands.errors(), encoding).and_then(|body| hold(caller, body));
+    let response = body.map(|body| ([(header::CONTENT_TYPE, encoding.media_type())], body)).into_response();
     Ok(match replies.served {
         Some((certificate, achieved)) => ResponseMeta { certificate, achieved }.add_to(response, false),
         None => response,
@@ -147,11 +153,16 @@ fn encoding(headers: &HeaderMap) -> Result<Encoding, Problem> {
         let why = "send the commands with Content-Type: application/json, as curl --json does";
         return Err(Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, "not_json", why));
     }
-    match headers.get("upstash-encoding").map(HeaderValue::as_bytes) {
-        None => Ok(Encoding::Text),
-        Some(name) if name.eq_ignore_ascii_case(b"base64") => Ok(Encoding::Base64),
-        Some(_) => Err(Problem::bad_request("bad_header", "Upstash-Encoding must be base64, or absent")),
-    }
+    let value = |name: &str| headers.get(name).map(|value| value.as_bytes().to_ascii_lowercase());
+    let why = match (value("upstash-response-format").as_deref(), value("upstash-encoding").as_deref()) {
+        (None | Some(b"json"), None) => return Ok(Encoding::Text),
+        (None | Some(b"json"), Some(b"base64")) => return Ok(Encoding::Base64),
+        (Some(b"resp2"), None) => return Ok(Encoding::Resp2),
+        (None | Some(b"json"), Some(_)) => "Upstash-Encoding must be base64, or absent",
+        (Some(b"resp2"), Some(_)) => "Upstash-Encoding applies only to JSON",
+        (Some(_), _) => "Upstash-Response-Format must be json or resp2",
+    };
+    Err(Problem::bad_request("bad_header", why))
 }
 
 /// Counts a large response in the frontend's budget until it is written.

@@ -1,11 +1,12 @@
-//! Converts the replies of an exchange to JSON.
+//! Converts the replies of an exchange to JSON, or passes them on in RESP2.
 
 use super::Shape;
 use crate::frontends::http::problem::Problem;
 use axum::http::StatusCode;
 use base64::Engine;
+use bytes::BytesMut;
 use proto::reply::Reply;
-use proto::resp::ReplyDecoder;
+use proto::resp::{ReplyDecoder, Version, encode};
 use resp::Replies;
 
 const NOT_TEXT: &str =
@@ -13,20 +14,30 @@ const NOT_TEXT: &str =
 const NOT_RUN: &str = "TRYAGAIN this command was not run: the earlier replies are too large, the node is stopping, or the user was deleted";
 const INTERRUPTED: &str = "UNKNOWN this command may have run, but its reply was dropped because the replies are too large; request less at once";
 
-/// How strings are returned.
+/// How replies are returned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Encoding {
+    /// As JSON, whose strings must be UTF-8.
     Text,
+    /// As JSON, with encoded strings.
     Base64,
+    Resp2,
 }
 
-/// The body of the response to `count` commands.
-pub(super) fn body(
+impl Encoding {
+    pub(super) fn media_type(self) -> &'static str {
+        if self == Encoding::Resp2 { "application/octet-stream" } else { "application/json" }
+    }
+}
+
+/// The body of the response. `errors` has an element for each command: its error if it was not sent.
+pub(super) fn body<'a>(
     replies: &mut Replies,
     shape: Shape,
-    count: usize,
+    errors: impl ExactSizeIterator<Item = Option<&'a str>>,
     encoding: Encoding,
 ) -> Result<Vec<u8>, Problem> {
+    let count = errors.len();
     let mut out = Vec::with_capacity(replies.encoded.len() * 4 / 3 + 16 * count);
     let mut next = || match ReplyDecoder::default().decode(&mut replies.encoded) {
         Ok(Some(reply)) => reply,
@@ -37,8 +48,17 @@ pub(super) fn body(
         }
     };
     match shape {
+        _ if encoding == Encoding::Resp2 => {
+            let mut encoded = BytesMut::new();
+            errors.for_each(|error| {
+                encode(&error.map_or_else(&mut next, Reply::error), Version::Resp2, &mut encoded)
+            });
+            out = encoded.into();
+        }
         Shape::Single => put_result(&next(), encoding, &mut out).map_err(problem)?,
-        Shape::Pipeline => put_all((0..count).map(|_| next()), encoding, &mut out),
+        Shape::Pipeline => {
+            put_all(errors.map(|error| error.map_or_else(&mut next, Reply::error)), encoding, &mut out)
+        }
         Shape::Transaction => {
             // The replies of MULTI and of queueing have the cause of an abort.
             for _ in 0..=count {
@@ -127,7 +147,7 @@ fn put_value(reply: &Reply, encoding: Encoding, out: &mut Vec<u8>) -> Result<(),
 
 fn put_string(bytes: &[u8], encoding: Encoding, out: &mut Vec<u8>) -> Result<(), &'static str> {
     match encoding {
-        Encoding::Text => put_json(&std::str::from_utf8(bytes).map_err(|_| NOT_TEXT)?, out),
+        Encoding::Text | Encoding::Resp2 => put_json(&std::str::from_utf8(bytes).map_err(|_| NOT_TEXT)?, out),
         Encoding::Base64 => put_json(&base64::engine::general_purpose::STANDARD.encode(bytes), out),
     }
     Ok(())
@@ -143,7 +163,10 @@ mod tests {
 
     fn pipeline(encoded: &[u8], count: usize, encoding: Encoding) -> serde_json::Value {
         let mut replies = Replies { encoded: encoded.into(), is_interrupted: false, served: None };
-        serde_json::from_slice(&body(&mut replies, Shape::Pipeline, count, encoding).unwrap()).unwrap()
+        serde_json::from_slice(
+            &body(&mut replies, Shape::Pipeline, std::iter::repeat_n(None, count), encoding).unwrap(),
+        )
+        .unwrap()
     }
 
     #[test]
@@ -156,6 +179,18 @@ mod tests {
         let expected =
             r#"[{"result":"OK"},{"result":"T0s="},{"result":["T0s=",7,null,"ERR a"]},{"error":"ERR b"}]"#;
         assert_eq!(results.to_string(), expected);
+    }
+
+    #[test]
+    fn a_command_that_was_not_sent_keeps_its_place() {
+        let response = |encoding| {
+            let mut replies =
+                Replies { encoded: b":1\r\n$1\r\nv\r\n"[..].into(), is_interrupted: false, served: None };
+            let errors = [None, Some("ERR bad"), None].into_iter();
+            String::from_utf8(body(&mut replies, Shape::Pipeline, errors, encoding).unwrap()).unwrap()
+        };
+        assert_eq!(response(Encoding::Text), r#"[{"result":1},{"error":"ERR bad"},{"result":"v"}]"#);
+        assert_eq!(response(Encoding::Resp2), ":1\r\n-ERR bad\r\n$1\r\nv\r\n");
     }
 
     #[test]
