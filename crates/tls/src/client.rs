@@ -1,6 +1,7 @@
 //! The TLS settings of a client, and explanations of failed handshakes.
 
 use crate::files::{FileError, PemFile, identity};
+use crate::pinned::PinningVerifier;
 use rustls::pki_types::ServerName;
 use rustls::sign::SingleCertAndKey;
 use rustls::{AlertDescription, CertificateError, ClientConfig, ClientConnection, RootCertStore};
@@ -53,6 +54,17 @@ impl ClientTls {
     /// Trusts the system's CAs, and has no certificate.
     pub fn system() -> ClientTls {
         ClientTls::from_files(None, None).expect("it reads no named file")
+    }
+
+    /// Trusts the CAs in this PEM file, and also a server whose own certificate is in it.
+    ///
+    /// # Errors
+    /// The file is unreadable or malformed.
+    pub fn with_pinned(mut self, ca: &Path) -> Result<ClientTls, FileError> {
+        let file = PemFile::read(ca)?;
+        let verifier = PinningVerifier::new(file.certificates()?, file.roots()?);
+        Arc::make_mut(&mut self.config).dangerous().set_certificate_verifier(Arc::new(verifier));
+        Ok(self)
     }
 
     /// Sends this name to every server (SNI), and requires it in the certificate instead of the

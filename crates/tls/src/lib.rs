@@ -10,6 +10,7 @@
 pub mod blocking;
 mod client;
 pub mod files;
+mod pinned;
 mod sections;
 mod socket;
 

@@ -20,3 +20,11 @@ pub(crate) const MAX_MIGRATION_DIFFERENCES: usize = 100;
 pub(crate) const MAX_MIGRATION_COPIES: u32 = 3;
 /// Databases that `quartet import` tries with SELECT on a running server, or replays from an AOF.
 pub(crate) const MAX_IMPORT_DATABASES: u64 = 4_096;
+/// The keys of one feed that wait to be read again. With more, the migration stops.
+pub(crate) const MAX_MIGRATION_MARKED_KEYS: usize = 10_000;
+/// The memory for their values, and that for one command of the source.
+pub(crate) const MAX_MIGRATION_HELD_BYTES: u64 = 1024 * 1024 * 1024;
+/// The keys that `migrate finish` compares while the source rejects writes. It names the others.
+pub(crate) const MAX_MIGRATION_SWITCH_KEYS: usize = 1_000;
+/// Their memory on the source.
+pub(crate) const MAX_MIGRATION_SWITCH_BYTES: i64 = 512 * 1024;

@@ -6,7 +6,7 @@ use console::connect::reply::text_of;
 use console::connect::{self, Retry};
 use console::terminal::exit::{Exit, Failure};
 use console::terminal::{output, text};
-use proto::acl::file;
+use proto::acl::{User, file};
 use quartet_client::Reply;
 use std::path::Path;
 
@@ -26,8 +26,9 @@ fn apply(path: &Path, is_dry_run: bool, access: &Access) -> Result<Vec<String>, 
     let bytes = text::read_bytes(path)
         .map_err(|error| Failure::bad_input(format!("cannot read {}: {error}", path.display())))?;
     let contents = text::utf8(&bytes);
-    file::parse(&contents)
+    let users = file::parse(&contents)
         .map_err(|error| Failure::bad_input(format!("{}: {error}; nothing was changed", path.display())))?;
+    let removes_password = users.get("default").is_some_and(User::is_open) && has_password(access);
     let mut words: Vec<&[u8]> = vec![b"QUARTET", b"USERS", &contents];
     words.extend(is_dry_run.then_some(&b"DRYRUN"[..]));
     let changes = lines(connect::send(access, &words, Retry::Never)?);
@@ -36,12 +37,24 @@ fn apply(path: &Path, is_dry_run: bool, access: &Access) -> Result<Vec<String>, 
         warn_of_outdated_nodes(access);
     }
     let changes = changes?;
+    if removes_password {
+        output::eprint(format_args!(
+            "warning: this file removes the last password of `default`, so any client can use the cluster without a login; set one with ACL SETUSER default >PASSWORD"
+        ));
+    }
     match (changes.is_empty(), is_dry_run) {
         (true, _) => output::eprint(format_args!("the users already match {}", path.display())),
         (false, true) => output::eprint(format_args!("this is a dry run; nothing was changed")),
         (false, false) => {}
     }
     Ok(changes)
+}
+
+/// Whether a client needs a login now. It counts as true if the users cannot be read.
+fn has_password(access: &Access) -> bool {
+    let listed = connect::send(access, &[b"ACL", b"LIST"], Retry::UntilDeadline).and_then(lines);
+    let users = listed.ok().and_then(|lines| file::parse(lines.join("\n").as_bytes()).ok());
+    !users.is_some_and(|users| users.get("default").is_some_and(User::is_open))
 }
 
 /// Prints nothing if the user may not read the status.

@@ -33,9 +33,12 @@ pub(crate) struct Address {
 /// The TLS options for the server of the argument `source`.
 #[derive(Debug, Args)]
 pub(crate) struct SourceTls {
-    /// CAs of the source server, instead of the system's
+    /// CAs of the source server, instead of the system's, or its own certificate
     #[arg(long, value_name = "FILE", requires = "source")]
     source_cacert: Option<PathBuf>,
+    /// Name that the source's certificate must have, instead of the host of each address
+    #[arg(long, value_name = "NAME", requires = "source")]
+    source_sni: Option<String>,
     /// Client certificate for the source server
     #[arg(long, value_name = "FILE", requires_all = ["source", "source_key"])]
     source_cert: Option<PathBuf>,
@@ -48,10 +51,21 @@ impl SourceTls {
     pub(crate) fn apply_to(&self, address: &Address) -> Result<Address, Failure> {
         let identity = self.source_cert.as_deref().zip(self.source_key.as_deref());
         let tls = connect::client_tls(self.source_cacert.as_deref(), identity)?;
-        if tls.is_some() && address.tls.is_none() {
-            return Err(Failure::bad_input("--source-cacert and --source-cert need a rediss:// URL"));
+        if (tls.is_some() || self.source_sni.is_some()) && address.tls.is_none() {
+            return Err(Failure::bad_input(
+                "--source-cacert, --source-cert and --source-sni need a rediss:// URL",
+            ));
         }
-        Ok(Address { tls: tls.or(address.tls.clone()), ..address.clone() })
+        let Some(mut tls) = tls.or(address.tls.clone()) else { return Ok(address.clone()) };
+        if let Some(ca) = &self.source_cacert {
+            tls = tls.with_pinned(ca).map_err(|error| Failure::bad_input(error.to_string()))?;
+        }
+        if let Some(name) = &self.source_sni {
+            tls = tls
+                .with_server_name(name)
+                .map_err(|error| Failure::bad_input(format!("--source-sni: {error}")))?;
+        }
+        Ok(Address { tls: Some(tls), ..address.clone() })
     }
 }
 
@@ -68,8 +82,8 @@ impl fmt::Debug for Address {
 /// Parses a URL. The error never quotes it, because it may contain a password.
 pub(crate) fn parse(text: &str) -> Result<Address, String> {
     let address = match text.split_once("://") {
-        Some(("redis", rest)) => parse_after_scheme(rest),
-        Some(("rediss", rest)) => {
+        Some(("redis" | "valkey", rest)) => parse_after_scheme(rest),
+        Some(("rediss" | "valkeys", rest)) => {
             parse_after_scheme(rest).map(|address| Address { tls: Some(ClientTls::system()), ..address })
         }
         _ => None,
@@ -145,6 +159,7 @@ mod tests {
     #[test]
     fn parses_host_port_and_database() {
         assert_eq!(read("redis://localhost:7000"), "localhost:7000   all");
+        assert_eq!(read("valkey://localhost:7000"), "localhost:7000   all");
         assert_eq!(read("redis://localhost"), "localhost:6379   all");
         assert_eq!(read("redis://My_Host.test/3"), "My_Host.test:6379   3");
         assert_eq!(read("redis://köln:1"), "köln:1   all");

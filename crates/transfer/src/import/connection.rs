@@ -8,8 +8,9 @@ use bytes::BytesMut;
 use console::terminal::exit::{Exit, Failure};
 use proto::resp::{DecodeError, ReplyDecoder, Version, encode};
 use quartet_client::{Bytes, Reply};
+use std::collections::VecDeque;
 use std::io::{ErrorKind, Read, Write};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tls::blocking::Stream;
 
 /// The connection.
@@ -20,7 +21,20 @@ pub(crate) struct Connection {
     stream: Stream,
     inbox: BytesMut,
     decoder: ReplyDecoder,
+    reopening: Option<Reopening>,
+    /// How often it was opened again.
+    reopened: u64,
 }
+
+/// How a connection that only reads goes on after it has broken.
+pub(crate) struct Reopening {
+    /// The addresses of other servers with the same data. They take turns.
+    pub(crate) others: VecDeque<String>,
+    /// The commands that prepare a new connection.
+    pub(crate) setup: Vec<Vec<Bytes>>,
+}
+
+const REOPEN_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Why a pipeline has no replies.
 pub(crate) enum RequestError {
@@ -47,7 +61,15 @@ impl Connection {
         let stream = Stream::connect(&address.at, address.tls.as_ref(), timeout)
             .map_err(|error| connection_error(address, &error.to_string()))?;
         let (inbox, decoder) = (BytesMut::new(), ReplyDecoder::default());
-        let mut server = Connection { address: address.clone(), timeout, stream, inbox, decoder };
+        let mut server = Connection {
+            address: address.clone(),
+            timeout,
+            stream,
+            inbox,
+            decoder,
+            reopening: None,
+            reopened: 0,
+        };
         server.handshake()?;
         Ok(server)
     }
@@ -110,16 +132,49 @@ impl Connection {
 
     /// Sends a pipeline and returns the replies in order.
     pub(crate) fn send_all(&mut self, requests: &[Vec<Bytes>]) -> Result<Vec<Reply>, RequestError> {
-        self.try_all(requests).map_err(|why| match why {
-            IoFailure::TooLong => match Connection::open(&self.address, self.timeout) {
-                Ok(server) => {
-                    *self = server;
-                    RequestError::TooLong
+        let mut give_up_at = None;
+        loop {
+            let failure = match self.try_all(requests) {
+                Ok(replies) => return Ok(replies),
+                Err(IoFailure::TooLong) => {
+                    return Err(self
+                        .reopen()
+                        .map_or_else(RequestError::Connection, |()| RequestError::TooLong));
                 }
-                Err(failure) => RequestError::Connection(failure),
-            },
-            why => RequestError::Connection(connection_error(&self.address, &why.message())),
-        })
+                Err(why) => connection_error(&self.address, &why.message()),
+            };
+            let give_up_at = *give_up_at.get_or_insert_with(|| Instant::now() + self.timeout);
+            loop {
+                let Some(Reopening { others, .. }) =
+                    self.reopening.as_mut().filter(|_| Instant::now() < give_up_at)
+                else {
+                    return Err(RequestError::Connection(failure));
+                };
+                others.push_back(self.address.at.clone());
+                self.address.at = others.pop_front().expect("one was just added");
+                std::thread::sleep(REOPEN_INTERVAL);
+                if self.reopen().is_ok() {
+                    break;
+                }
+            }
+        }
+    }
+
+    /// Sets whether a pipeline is sent again on a new connection if this one breaks.
+    pub(crate) fn set_reopening(&mut self, reopening: Option<Reopening>) {
+        self.reopening = reopening;
+    }
+
+    /// How often it was opened again, which ends a `WATCH`.
+    pub(crate) fn reopened(&self) -> u64 {
+        self.reopened
+    }
+
+    fn reopen(&mut self) -> Result<(), Failure> {
+        let mut server = Connection::open(&self.address, self.timeout)?;
+        server.send_all(self.reopening.as_ref().map_or(&[], |reopening| &reopening.setup))?;
+        *self = Connection { reopening: self.reopening.take(), reopened: self.reopened + 1, ..server };
+        Ok(())
     }
 
     fn try_all(&mut self, requests: &[Vec<Bytes>]) -> Result<Vec<Reply>, IoFailure> {
@@ -162,6 +217,9 @@ impl IoFailure {
             ErrorKind::WouldBlock | ErrorKind::TimedOut => "timed out; increase --deadline".to_owned(),
             _ => match tls::explain(error) {
                 Some(why) if why.contains("specify the CA") => format!("{why} with --source-cacert FILE"),
+                Some(why) if why.contains("must name every host") => {
+                    format!("{why}; or give its name with --source-sni")
+                }
                 why => why.unwrap_or_else(|| error.to_string()),
             },
         })

@@ -49,6 +49,9 @@ pub(super) struct Check {
     /// Leave out the keys that match this glob pattern; can be repeated
     #[arg(long, value_name = "PATTERN")]
     pub(super) skip: Vec<String>,
+    /// The name for PSYNC that a hosted service has given you; it is not tried
+    #[arg(long, value_name = "NAME")]
+    pub(super) psync_command: Option<String>,
     #[command(flatten)]
     pub(super) sides: Sides,
 }

@@ -33,10 +33,10 @@ const SAMPLED_KEYS: u64 = 5_000;
 const FIELD_EXPIRY_BYTES: u64 = 64;
 const ADVISED_BACKLOG_BYTES: u64 = 64 * 1024 * 1024;
 /// Operators and replicas send these, and applications do not.
-const OPERATIONAL: &str = "acl cluster config failover latency memory migrate module psync replicaof restore-asking shutdown slaveof";
-/// The settings that Quartet has too, with their defaults.
-const SETTINGS: [(&str, &str); 5] = [
-    ("maxmemory", "0"),
+const OPERATIONAL: &str = "acl cluster config failover latency lolwut memory migrate module psync replicaof restore-asking shutdown slaveof";
+/// The settings that mean the same in Quartet, with their defaults. `maxmemory` does not: the data
+/// has another size, and may come from several primaries.
+const SETTINGS: [(&str, &str); 4] = [
     ("maxmemory-policy", "noeviction"),
     ("notify-keyspace-events", ""),
     ("timeout", "0"),
@@ -48,6 +48,7 @@ struct Report {
     problems: BTreeSet<String>,
     /// Those about keys that are not listed.
     more_problems: u64,
+    has_key_problems: bool,
     advice: BTreeSet<String>,
     keys: u64,
     /// For each database: the cluster's memory for the keys that were read in full, and the
@@ -57,7 +58,7 @@ struct Report {
     sample_bytes: (u64, u64),
 }
 
-pub(super) fn run(Check { skip, sides }: &Check) -> Result<Exit, Failure> {
+pub(super) fn run(Check { skip, psync_command, sides }: &Check) -> Result<Exit, Failure> {
     let (mut source, mut report, mut progress) =
         (Source::open(sides)?, Report::default(), Progress::new(false));
     let primaries = source.primaries()?;
@@ -71,6 +72,10 @@ pub(super) fn run(Check { skip, sides }: &Check) -> Result<Exit, Failure> {
                     .to_owned(),
             );
         }
+        if psync_command.is_none() {
+            report.problems.extend(source.psync_obstacle(&primary.at)?);
+        }
+        report.inspect_commands(reader.server(), !skip.is_empty())?;
         report.inspect_server(reader.server())?;
         let total: u64 = Info::of(reader.server(), "keyspace")?.counts("db").map(|(_, keys)| keys).sum();
         let mut scan = reader.scan()?;
@@ -103,32 +108,49 @@ pub(super) fn run(Check { skip, sides }: &Check) -> Result<Exit, Failure> {
         output::print(format_args!("problem: {} more like these", report.more_problems))?;
     }
     if !report.problems.is_empty() {
-        return Err(super::rejected(
-            "not everything would work; remove the causes, or leave keys out with --skip PATTERN",
-        ));
+        let skipping = if report.has_key_problems { ", or leave keys out with --skip PATTERN" } else { "" };
+        return Err(super::rejected(format!("not everything would work; remove the causes{skipping}")));
     }
     output::print(format_args!("no problems found; next: `quartet migrate follow`"))?;
     Ok(Exit::Done)
 }
 
 impl Report {
+    /// Adds a problem of a key.
     fn add_problem(&mut self, text: String) {
+        self.has_key_problems = true;
         match self.problems.len() < MAX_MIGRATION_DIFFERENCES {
             true => drop(self.problems.insert(text)),
             false => self.more_problems += 1,
         }
     }
 
-    fn inspect_server(&mut self, server: &mut Connection) -> Result<(), Failure> {
+    /// The statistics do not tell on which keys a command was used, or when.
+    fn inspect_commands(&mut self, server: &mut Connection, skips_keys: bool) -> Result<(), Failure> {
         for (name, calls) in Info::of(server, "commandstats")?.counts("cmdstat_") {
             let is_operational = OPERATIONAL.split(' ').any(|known| name.split('|').next() == Some(known));
             if calls > 0 && !is_operational && lookup(name.as_bytes()).is_none() {
                 let alternative = alternative_to(name).map(|text| format!("; {text}")).unwrap_or_default();
-                self.problems.insert(format!(
-                    "clients have used {}, which Quartet lacks{alternative}",
-                    name.to_uppercase().replace('|', " ")
-                ));
+                let name = name.to_uppercase().replace('|', " ");
+                let used = format!("clients have used {name}, which Quartet lacks{alternative}");
+                match skips_keys {
+                    true => {
+                        self.advice.insert(format!("note: {used}; make sure that only skipped keys need it"))
+                    }
+                    false => self.problems.insert(format!(
+                        "{used}; once they have stopped, run CONFIG RESETSTAT on the source"
+                    )),
+                };
             }
+        }
+        Ok(())
+    }
+
+    fn inspect_server(&mut self, server: &mut Connection) -> Result<(), Failure> {
+        if setting(server, "maxmemory")?.is_some_and(|limit| limit != "0") {
+            self.advice.insert(
+                "note: do not copy the source's maxmemory; choose a limit above the estimate, or keys are evicted".to_owned(),
+            );
         }
         for (name, default) in SETTINGS {
             self.advice.extend(match setting(server, name)? {
@@ -143,15 +165,22 @@ impl Report {
                 size(bytes)
             ));
         }
-        let mut list = |command: &[&[u8]]| server.send(words(command)).map(items);
-        let users: Vec<String> = list(&[b"ACL", b"USERS"])?.iter().filter_map(text_of).collect();
-        if users.len() > 1 {
+        let mut unread = Vec::new();
+        let mut list = |command: &[&[u8]], what: &'static str| {
+            let reply = server.send(words(command))?;
+            unread.extend(Some(what).filter(|_| reply.is_error()));
+            Ok::<_, Failure>(items(reply))
+        };
+        let users: Vec<String> =
+            list(&[b"ACL", b"USERS"], "users (ACL USERS)")?.iter().filter_map(text_of).collect();
+        let others: Vec<String> = users.into_iter().filter(|name| name != "default").collect();
+        if !others.is_empty() {
             self.advice.insert(format!(
-                "carry over: the users {}; give the output of ACL LIST to `quartet users apply`",
-                users.join(", ")
+                "carry over: the users {}; give their lines of ACL LIST to `quartet users apply`, without that of `default`, which would replace the cluster's password",
+                others.join(", ")
             ));
         }
-        for name in list(&[b"MODULE", b"LIST"])?
+        for name in list(&[b"MODULE", b"LIST"], "modules (MODULE LIST)")?
             .iter()
             .filter_map(|module| field(module, "name"))
             .filter(|name| name != "lua" && name != "vectorset")
@@ -161,10 +190,11 @@ impl Report {
                 String::from_utf8_lossy(&name)
             ));
         }
-        if let [Reply::Nil | Reply::NilArray] = list(&[b"COMMAND", b"INFO", b"psync"])?[..] {
-            self.advice
-                .insert("note: PSYNC is renamed or disabled, so `follow` needs --psync-command".to_owned());
-        }
+        self.advice.extend(
+            unread
+                .iter()
+                .map(|what| format!("note: the source has not listed its {what}; check them yourself")),
+        );
         Ok(())
     }
 
@@ -177,7 +207,7 @@ impl Report {
         interval: u64,
     ) -> Result<(), Failure> {
         if let (Err(why), [_, ..]) = (selectable(database), &names[..]) {
-            self.problems.insert(format!("database {database} has keys, but {why}"));
+            self.add_problem(format!("database {database} has keys, but {why}"));
         }
         let (mut whole, mut sample) = (Vec::new(), Vec::new());
         let replies = reader.each("TYPE KEY", &names)?.into_iter().zip(reader.each(SIZE, &names)?);
@@ -195,6 +225,17 @@ impl Report {
                     }
                 }
                 _ => whole.push(name),
+            }
+        }
+        for (name, length) in whole.iter().zip(reader.each("STRLEN KEY", &whole)?) {
+            if let Reply::Int(bytes) = length
+                && bytes > MAX_VALUE_BYTES as i64
+            {
+                let why = format!(
+                    "this string of {} would be copied, but one command can write only 8 MiB of it, and read 32 MiB; use SETRANGE and GETRANGE",
+                    size(bytes.unsigned_abs())
+                );
+                self.add_problem(Subject::new(database, name).issue(Exit::Rejected, &why).text);
             }
         }
         let measured_bytes = self.measure(reader, &whole)?;

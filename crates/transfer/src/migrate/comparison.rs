@@ -4,14 +4,20 @@
 //! read there, until after the feed had passed that moment and the copy was read.
 
 use super::digest::Digest;
+use super::interruption::Interruption;
 use super::reader::Reader;
 use super::records::{Key, Plan, Position};
 use super::rejected;
 use super::source::{Info, Source, require};
 use super::target::{POLL_INTERVAL, Target};
+use super::translate::Filter;
 use super::writer::check_plan;
 use crate::import::item::Subject;
-use crate::limits::{MAX_MIGRATION_DIFFERENCES, MAX_MIGRATION_UNCHECKED_KEYS};
+use crate::limits::{
+    MAX_MIGRATION_DIFFERENCES, MAX_MIGRATION_SWITCH_BYTES, MAX_MIGRATION_SWITCH_KEYS,
+    MAX_MIGRATION_UNCHECKED_KEYS,
+};
+use crate::parts::words;
 use console::terminal::exit::{Exit, Failure};
 use quartet_client::{Bytes, Reply};
 use std::collections::{BTreeMap, BTreeSet};
@@ -50,6 +56,7 @@ pub(super) struct Comparison {
     /// The primary of each feed.
     pub(super) primaries: Vec<(String, Reader)>,
     pub(super) findings: Findings,
+    pub(super) interruption: Interruption,
     copy: Reader,
     /// The keys to read again.
     doubtful: BTreeSet<Key>,
@@ -65,13 +72,13 @@ impl Comparison {
         let (addresses, timeout) = (source.primaries_of(&plan)?, source.timeout);
         let open = |at: String| Reader::open(&source.address(&at), timeout).map(|reader| (at, reader));
         let primaries = addresses.into_iter().map(open).collect::<Result<_, _>>()?;
-        let mut copy = Reader::open(&target.address(), timeout)?;
-        require(copy.server(), &[b"CONSISTENCY", b"linearizable"])?;
+        let copy = Reader::of_cluster(&target, timeout)?;
         Ok(Comparison {
             plan,
             target,
             primaries,
             findings: Findings::default(),
+            interruption: Interruption::default(),
             copy,
             doubtful: BTreeSet::new(),
             timeout,
@@ -84,6 +91,7 @@ impl Comparison {
         let (began, info) = (Instant::now(), Info::of(primary.server(), "replication")?);
         info.require_current(at)?;
         loop {
+            self.interruption.check()?;
             let position = self.target.position(feed)?;
             if position.following(&self.plan)? == info.text("master_replid")
                 && position.confirmed.offset >= info.number("master_repl_offset")
@@ -105,6 +113,18 @@ impl Comparison {
 
     pub(super) fn catch_up_all(&mut self) -> Result<Vec<Position>, Failure> {
         (0..self.primaries.len()).map(|feed| self.catch_up(feed)).collect()
+    }
+
+    /// Waits until each feed has caught up and has repaired its marked keys, or until the deadline.
+    pub(super) fn await_repairs(&mut self) -> Result<Vec<Position>, Failure> {
+        let began = Instant::now();
+        loop {
+            let positions = self.catch_up_all()?;
+            if positions.iter().all(|position| position.marked.is_empty()) || began.elapsed() > self.timeout {
+                return Ok(positions);
+            }
+            std::thread::sleep(POLL_INTERVAL);
+        }
     }
 
     /// Groups keys by their feed and database.
@@ -146,20 +166,51 @@ impl Comparison {
 
     /// Compares the unchecked keys, and stores which keys remain so after all findings.
     pub(super) fn compare_unchecked(&mut self) -> Result<(), Failure> {
-        let (mut keys, skip) =
-            (self.target.unchecked()?, super::translate::Filter::new(&self.plan.skip, None));
-        for ((feed, database), names) in
-            self.by_feed(keys.iter().filter(|key| !skip.skips(&key.name)).cloned())
-        {
-            names.chunks(KEYS_AT_ONCE).try_for_each(|names| self.compare(feed, database, names))?;
-        }
-        self.settle()?;
+        let mut keys = self.target.unchecked()?;
+        self.compare_all(self.migrated(&keys))?;
         let Findings { differences, changing, .. } = &self.findings;
         keys.retain(|key| {
             !self.findings.are_full() && !differences.contains_key(key) && !changing.contains(key)
         });
         self.target.set_unchecked(&differences.keys().chain(changing).cloned().collect::<Vec<_>>(), true)?;
         self.target.set_unchecked(&keys, false)
+    }
+
+    /// Compares as many unchecked keys as fit into a short pause, the smallest first. Returns the
+    /// others, and those that expiries keep changing.
+    pub(super) fn compare_unchecked_briefly(&mut self) -> Result<Vec<Key>, Failure> {
+        let unchecked = self.target.unchecked()?;
+        let (mut keys, mut sizes) = (self.migrated(&unchecked), Vec::new());
+        let mut left = keys.split_off(keys.len().min(MAX_MIGRATION_SWITCH_KEYS));
+        for ((feed, database), names) in self.by_feed(keys) {
+            let replies = self.primaries[feed].1.select(database.into())?.each("MEMORY USAGE KEY", &names)?;
+            let bytes = |reply| if let Reply::Int(bytes) = reply { bytes } else { 0 };
+            sizes.extend(
+                replies.into_iter().map(bytes).zip(names.into_iter().map(|name| Key { database, name })),
+            );
+        }
+        sizes.sort();
+        let (mut chosen, mut room_bytes) = (Vec::new(), MAX_MIGRATION_SWITCH_BYTES);
+        for (bytes, key) in sizes {
+            room_bytes -= bytes;
+            if room_bytes >= 0 { &mut chosen } else { &mut left }.push(key);
+        }
+        self.compare_all(chosen)?;
+        left.extend(std::mem::take(&mut self.findings.changing));
+        Ok(left)
+    }
+
+    /// Those of the keys that are not skipped.
+    fn migrated(&self, keys: &[Key]) -> Vec<Key> {
+        let filter = Filter::new(&self.plan.skip, None);
+        keys.iter().filter(|key| !filter.skips(&key.name)).cloned().collect()
+    }
+
+    fn compare_all(&mut self, keys: Vec<Key>) -> Result<(), Failure> {
+        for ((feed, database), names) in self.by_feed(keys) {
+            names.chunks(KEYS_AT_ONCE).try_for_each(|names| self.compare(feed, database, names))?;
+        }
+        self.settle()
     }
 
     /// Decides about the keys that were not equal at first sight.
@@ -204,7 +255,7 @@ impl Comparison {
         let originals = self.primaries[feed].1.select(database.into())?.digests(names)?;
         let read_at_ms =
             Info::of(self.primaries[feed].1.server(), "server")?.number("server_time_usec") / 1_000;
-        self.catch_up(feed)?;
+        let marked = self.catch_up(feed)?.marked;
         for ((name, original), copy) in
             names.iter().zip(originals).zip(self.copy.select(database.into())?.digests(names)?)
         {
@@ -214,7 +265,13 @@ impl Comparison {
             }
             if let Some(difference) = original.difference(&copy, self.primaries[feed].1.has_exact_expiries())
             {
-                unequal.insert(name.clone(), (original, difference));
+                // The source hides an expired field before it sends the deletion.
+                let key = Key { database, name: name.clone() };
+                if marked.contains(&key) || copy.has_expired_field(read_at_ms) {
+                    self.findings.changing.insert(key);
+                } else {
+                    unequal.insert(key.name, (original, difference));
+                }
             } else if let Some(warning) = original.warning(&copy) {
                 self.findings
                     .warnings
@@ -229,11 +286,16 @@ impl Comparison {
     /// Compares a key under `WATCH`, because it may change and change back.
     fn compare_watched(&mut self, feed: usize, key: Key) -> Result<(), Failure> {
         require(self.primaries[feed].1.server(), &[b"WATCH", &key.name])?;
+        let reopened = self.primaries[feed].1.server().reopened();
         let found = self.unequal(feed, key.database, std::slice::from_ref(&key.name))?.pop_first();
         let server = self.primaries[feed].1.server();
-        match (found, require(server, &[b"MULTI"]).and_then(|_| require(server, &[b"EXEC"]))?) {
+        let executed = server.send_all(&[words(&[b"MULTI"]), words(&[b"EXEC"])])?.pop();
+        if let Some(Reply::Error(text)) = &executed {
+            return Err(server.rejection(text));
+        }
+        match (found, executed.filter(|_| server.reopened() == reopened)) {
             (None, _) => {}
-            (Some((_, (_, difference))), Reply::Array(_)) => {
+            (Some((_, (_, difference))), Some(Reply::Array(_))) => {
                 drop(self.findings.differences.insert(key, difference))
             }
             (Some(_), _) => drop(self.findings.changing.insert(key)),

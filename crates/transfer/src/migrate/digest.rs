@@ -16,6 +16,8 @@ const MAX_DISTANCE: f64 = 7e7;
 pub(super) struct Digest {
     kind: Option<Kind>,
     expires_at_ms: Option<u64>,
+    /// The earliest expiry of a field.
+    field_expires_at_ms: Option<u64>,
     elements: u64,
     value: u64,
     /// What can also differ between a primary of Redis and its replica.
@@ -36,7 +38,7 @@ impl Digest {
             ImportItem::Library(_) => return,
         };
         (self.kind, self.expires_at_ms) = (Some(part.content.kind().of_key()), part.expires_at_ms);
-        let Digest { elements, value, details, .. } = self;
+        let Digest { elements, value, details, field_expires_at_ms, .. } = self;
         match &part.content {
             // The same registers have several encodings, and a cached count.
             Content::String(text) if let Some(count) = cardinality(text) => add(value, count),
@@ -47,7 +49,10 @@ impl Digest {
             }
             Content::Set(all) => all.iter().for_each(|it| add(value, it)),
             Content::Hash(all) => all.iter().for_each(|it| add(value, it)),
-            Content::Expiries(all) => all.iter().for_each(|it| add(value, it)),
+            Content::Expiries(all) => {
+                all.iter().for_each(|it| add(value, it));
+                *field_expires_at_ms = all.iter().map(|(_, at_ms)| *at_ms).chain(*field_expires_at_ms).min();
+            }
             Content::Ranges(all) => all.iter().for_each(|it| add(value, it)),
             Content::Stream(all) => all.iter().for_each(|it| add(value, it)),
             Content::SortedSet(all) => {
@@ -81,6 +86,10 @@ impl Digest {
 
     pub(super) fn has_expired(&self, now_ms: u64) -> bool {
         self.expires_at_ms.is_some_and(|at_ms| at_ms <= now_ms)
+    }
+
+    pub(super) fn has_expired_field(&self, now_ms: u64) -> bool {
+        self.field_expires_at_ms.is_some_and(|at_ms| at_ms <= now_ms)
     }
 
     /// How the cluster's copy differs from this key of the source. Before version 7, Redis

@@ -1,13 +1,17 @@
 //! Follows one primary: copies its data if necessary, applies its commands, and reconnects.
 
+use super::marks::UsedKeys;
 use super::records::{Key, Plan, StreamPoint};
-use super::source::{Info, SLOTS_MOVED, Source};
+use super::repair::{Reading, Repairs};
+use super::source::{Info, SLOTS_MOVED, Source, items};
 use super::spool::Spool;
 use super::stream::{self, Start};
 use super::target::DATABASES;
-use super::translate::{Action, Filter, selectable};
+use super::translate::{Action, Filter, failure_of, selectable};
 use super::writer::{Writer, keys_in};
 use super::{link, rejected, unreachable};
+use crate::import::collector::KeyInfo;
+use crate::import::connection::Connection;
 use crate::import::item::{ImportItem, Sink, Subject};
 use crate::import::stream_order::StreamOrder;
 use crate::import::{commands, rdb};
@@ -15,7 +19,7 @@ use crate::limits::MAX_MIGRATION_COPIES;
 use crate::parts::{Content, Part, words};
 use console::terminal::exit::{Exit, Failure};
 use console::terminal::output;
-use quartet_client::Bytes;
+use quartet_client::{Bytes, Reply};
 use std::io::BufReader;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -115,24 +119,92 @@ impl<'a> Feed<'a> {
             (Start::Continue { .. }, None) => return Err(rejected("the source has not sent its data")),
         };
         self.writer.set_replid(Some(replid.clone()), point)?;
-        self.observed.lock().replid = Some(replid);
-        let mut due = Instant::now();
+        self.observed.lock().replid = Some(replid.clone());
+        let (mut due, mut repairs) = (Instant::now(), Repairs::default());
         loop {
             self.observed.lock().applied = self.writer.position().applied.offset;
-            let is_between =
-                !self.writer.is_settled() && !self.writer.is_in_transaction() && input.buffer().is_empty();
-            if is_between && !input.get_ref().is_readable(due.saturating_duration_since(Instant::now())) {
+            let has_marks = !self.writer.marks().keys().is_empty();
+            let is_between = (has_marks || !self.writer.is_settled()) && !self.writer.is_in_transaction();
+            if has_marks && is_between {
+                self.repair(&mut repairs, &replid, point)
+                    .or_else(|failure| self.writer.settle().and(Err(failure)))?;
+            }
+            let wait = due.saturating_duration_since(Instant::now());
+            if is_between && input.buffer().is_empty() && !input.get_ref().is_readable(wait) {
                 due = Instant::now() + BATCH_INTERVAL;
-                self.writer.flush()?;
+                if !self.writer.is_settled() {
+                    self.writer.flush()?;
+                }
                 continue;
             }
             let before = point;
             match self.next_action(&mut input, &mut point) {
-                Ok(Ok(action)) => self.apply(action, before, point)?,
+                Ok(Ok(action)) => {
+                    self.apply(action, before, point).or_else(|failure| self.settle_after(failure))?
+                }
                 Ok(Err(why)) => return self.writer.settle().and_then(|()| Err(self.writer.stop(&why))),
                 Err(failure) => return self.writer.settle().and(Err(failure)),
             }
         }
+    }
+
+    /// Empties the queue if the feed will connect again after this failure.
+    fn settle_after(&mut self, failure: Failure) -> Result<(), Failure> {
+        if failure.exit == Exit::Unreachable { self.writer.settle().and(Err(failure)) } else { Err(failure) }
+    }
+
+    /// Reads the marked keys if that is due, and replaces those whose readings the stream has reached.
+    fn repair(&mut self, repairs: &mut Repairs, replid: &str, point: StreamPoint) -> Result<(), Failure> {
+        if repairs.may_read() {
+            let (server, is_cluster) = (self.server()?, self.filter().slots.is_some());
+            repairs.read(server, replid, self.writer.marks().begin_read(), is_cluster)?;
+        }
+        if !repairs.is_due(point.offset) {
+            return Ok(());
+        }
+        // The queued commands may still mark keys.
+        self.writer.flush()?;
+        let mut replaced = Vec::new();
+        while let Some(Reading { key, payload, expires_at_ms, .. }) = repairs.take_due(point.offset) {
+            if !self.writer.marks().may_replace(&key) {
+                continue;
+            }
+            self.writer.push(key.database, vec![words(&[b"DEL", &key.name])], point)?;
+            if let Some(payload) = payload.filter(|_| !self.filter().skips(&key.name)) {
+                let owner = KeyInfo { database: key.database.into(), key: key.name.clone(), expires_at_ms };
+                self.load(point, |sink| rdb::read_payload(&payload, owner, sink))?;
+            }
+            replaced.push(key);
+        }
+        self.writer.flush()?;
+        replaced.iter().for_each(|key| self.writer.marks().remove(key));
+        Ok(())
+    }
+
+    /// A new connection to the server that the feed follows.
+    fn server(&self) -> Result<Connection, Failure> {
+        let at = self.observed.lock().link.as_ref().map(|(at, _)| at.clone());
+        self.source.connect(&at.ok_or_else(|| unreachable("the link has ended"))?)
+    }
+
+    /// Marks the keys that a command writes. The source names those of a command that Quartet lacks.
+    fn mark(&mut self, database: u8, command: Vec<Bytes>) -> Result<(), Failure> {
+        let keys = match UsedKeys::of(database, &command) {
+            Some(used) => used.written,
+            None => {
+                let names =
+                    self.server()?.send([words(&[b"COMMAND", b"GETKEYS"]), command.clone()].concat())?;
+                let key =
+                    |name| if let Reply::Bulk(name) = name { Some(Key { database, name }) } else { None };
+                items(names).into_iter().filter_map(key).collect()
+            }
+        };
+        if keys.is_empty() || keys.iter().any(|key| key.database >= DATABASES) {
+            self.writer.settle()?;
+            return Err(self.writer.stop(&failure_of(database.into(), &command, "Quartet cannot run it")));
+        }
+        self.writer.marks().add(keys);
+        Ok(())
     }
 
     /// Reads a command, and moves the point past it.
@@ -154,13 +226,7 @@ impl<'a> Feed<'a> {
     fn skip_applied(&mut self, input: &mut Input) -> Result<StreamPoint, Failure> {
         let (mut point, mut keys) = (self.writer.position().confirmed, Vec::new());
         while point.offset < self.writer.position().applied.offset {
-            match self.next_action(input, &mut point)? {
-                Ok(Action::Run(database, words)) => keys.extend(keys_in(database, &words)),
-                Ok(Action::Restore(owner, _)) => {
-                    keys.push(Key { database: owner.database as u8, name: owner.key })
-                }
-                _ => {}
-            }
+            self.next_action(input, &mut point)?.into_iter().for_each(|action| add_keys(action, &mut keys));
         }
         if point != self.writer.position().applied {
             return Err(self.writer.stop("the source's replication stream has changed"));
@@ -171,7 +237,11 @@ impl<'a> Feed<'a> {
     /// An action of several commands is repeatable, and they keep the point `before` it.
     fn apply(&mut self, action: Action, before: StreamPoint, after: StreamPoint) -> Result<(), Failure> {
         match action {
-            Action::Run(database, words) => return self.writer.push(database, vec![words], after),
+            Action::Run(database, words) => return self.writer.push_streamed(database, words, after),
+            Action::Parts(parts) => {
+                parts.into_iter().try_for_each(|part| self.apply(part, before, before))?
+            }
+            Action::Repair(database, words) => self.mark(database, words)?,
             Action::Nothing | Action::Select(_) => {}
             Action::Transaction(is_open) => self.writer.set_in_transaction(is_open),
             Action::Flush(database) => self.delete_keys(database, before)?,
@@ -284,5 +354,15 @@ impl<'a> Feed<'a> {
         }
         self.observed.lock().copied_keys += u64::from(number == 1);
         steps.into_iter().try_for_each(|step| self.writer.push(database, step, point))
+    }
+}
+
+/// Adds the keys that an action has written itself.
+fn add_keys(action: Action, keys: &mut Vec<Key>) {
+    match action {
+        Action::Run(database, words) => keys.extend(keys_in(database, &words)),
+        Action::Parts(parts) => parts.into_iter().for_each(|part| add_keys(part, keys)),
+        Action::Restore(owner, _) => keys.push(Key { database: owner.database as u8, name: owner.key }),
+        _ => {}
     }
 }

@@ -4,17 +4,18 @@
 //!
 //! 1. It checks what it can while the source still accepts writes.
 //! 2. It stores the source's settings in the plan, and then makes the source reject writes.
-//! 3. It waits for the feeds, and compares the unchecked keys.
+//! 3. It waits for the feeds and their repairs, and compares unchecked keys within a fixed budget.
 //! 4. It marks the plan as finished. **This decides**: no feed writes afterwards.
 //! 5. It opens the cluster.
 //!
 //! Invariant: the two sides never both accept writes. So a command first changes the plan, which
 //! keeps a concurrent `finish` from deciding, and only then restores the settings. If the cluster
 //! fails before step 4, `finish` restores them regardless, because the source is in production.
+//! A signal counts as such a failure, and is ignored after step 4.
 
 use super::arguments::{Finish, Sides};
 use super::comparison::{Comparison, describe};
-use super::records::{Plan, Position};
+use super::records::{Key, Plan, Position};
 use super::rejected;
 use super::source::{Info, Source, require, setting};
 use super::target::Target;
@@ -30,6 +31,15 @@ const MAX_LAG: (&str, &str) = ("min-replicas-max-lag", "10");
 /// With `--writers-stopped`, no write may arrive for this long.
 const QUIET_TIME: Duration = Duration::from_millis(500);
 
+/// The number of keys that were not compared whose names are printed.
+const NAMED_KEYS: usize = 20;
+
+/// The state of the feeds after the source's last write.
+struct Drained {
+    positions: Vec<Position>,
+    not_compared: Vec<Key>,
+}
+
 pub(super) fn run(Finish { writers_stopped, sides }: &Finish) -> Result<Exit, Failure> {
     let mut target = Target::open(&sides.access)?;
     if let Some(plan) = target.plan()?.filter(|plan| plan.is_finished) {
@@ -41,6 +51,9 @@ pub(super) fn run(Finish { writers_stopped, sides }: &Finish) -> Result<Exit, Fa
     let mut comparison = Comparison::open(&mut source, target)?;
     let mut stopped = None;
     let drained = prepare(&mut comparison).and_then(|()| {
+        comparison.interruption.catch()?;
+        // A server that has restarted accepts writes again.
+        comparison.primaries.iter_mut().for_each(|(_, reader)| reader.server().set_reopening(None));
         stopped = Some(Instant::now());
         if *writers_stopped {
             return drain_quiet(&mut comparison, &mut source);
@@ -48,9 +61,12 @@ pub(super) fn run(Finish { writers_stopped, sides }: &Finish) -> Result<Exit, Fa
         stop_writes(&mut comparison)?;
         drain(&mut comparison, &mut source)
     });
-    let Comparison { mut target, plan, .. } = comparison;
-    match drained.map(|positions| decide(&mut target, &plan, &positions)) {
-        Ok(Ok(())) => open(&mut target, &plan, stopped),
+    let Comparison { mut target, plan, interruption, .. } = comparison;
+    let drained = drained.and_then(|drained| interruption.check().map(|()| drained));
+    match drained.map(|Drained { positions, not_compared }| {
+        decide(&mut target, &plan, &positions).map(|()| not_compared)
+    }) {
+        Ok(Ok(not_compared)) => open(&mut target, &plan, stopped).inspect(|_| name_keys(&not_compared)),
         Ok(Err(failure)) if failure.exit == Exit::Unreachable => {
             let why = failure.message.unwrap_or_default();
             Err(Failure::new(
@@ -69,6 +85,16 @@ pub(super) fn run(Finish { writers_stopped, sides }: &Finish) -> Result<Exit, Fa
                 ..failure
             })
         }
+    }
+}
+
+fn name_keys(not_compared: &[Key]) {
+    for key in not_compared.iter().take(NAMED_KEYS) {
+        let what = "it has followed every write, but was not compared, because it kept changing and the switch must be short";
+        output::eprint(format_args!("note: {}", describe(key, what)));
+    }
+    if let more @ 1.. = not_compared.len().saturating_sub(NAMED_KEYS) {
+        output::eprint(format_args!("note: the same holds for {more} more"));
     }
 }
 
@@ -112,7 +138,8 @@ fn prepare(comparison: &mut Comparison) -> Result<(), Failure> {
     comparison.catch_up_all()?;
     require_primaries(comparison)?;
     comparison.compare_unchecked()?;
-    require_equal(&std::mem::take(&mut comparison.findings))
+    require_equal(&std::mem::take(&mut comparison.findings))?;
+    comparison.await_repairs().map(drop)
 }
 
 fn require_primaries(comparison: &mut Comparison) -> Result<(), Failure> {
@@ -124,24 +151,46 @@ fn require_primaries(comparison: &mut Comparison) -> Result<(), Failure> {
     })
 }
 
-fn drain_quiet(comparison: &mut Comparison, source: &mut Source) -> Result<Vec<Position>, Failure> {
-    let before = write_counts(comparison)?;
+fn drain_quiet(comparison: &mut Comparison, source: &mut Source) -> Result<Drained, Failure> {
+    let counts_before = SourceCounts::of(comparison)?;
+    let sums = |positions: &[Position]| {
+        positions.iter().fold((0, 0), |sums, it| (sums.0 + it.writes, sums.1 + it.deletions))
+    };
+    let (writes_before, deletions_before) = sums(&comparison.await_repairs()?);
+    let changes_before = SourceCounts::of(comparison)?.changes;
     std::thread::sleep(QUIET_TIME);
-    let positions = drain(comparison, source);
-    match write_counts(comparison)? == before {
-        true => positions,
-        false => Err(rejected("the source still gets writes, despite --writers-stopped")),
+    let drained = drain(comparison, source);
+    let ((writes, deletions), counts) = (sums(&comparison.catch_up_all()?), SourceCounts::of(comparison)?);
+    // In the stream, a client's deletion looks like an expiry. Changes may be those of skipped keys.
+    let has_deleted = counts.changes != changes_before
+        && (comparison.plan.skip.is_empty()
+            || deletions - deletions_before > counts.expiries.saturating_sub(counts_before.expiries));
+    match writes != writes_before || has_deleted {
+        true => Err(rejected("the source still gets writes, despite --writers-stopped")),
+        false => drained,
     }
 }
 
-/// Numbers that change with a write, but not with an expiry. In the stream, a client's deletion
-/// looks like an expiry, so the primaries are asked too.
-fn write_counts(comparison: &mut Comparison) -> Result<Vec<u64>, Failure> {
-    let mut counts: Vec<u64> = comparison.catch_up_all()?.iter().map(|position| position.writes).collect();
-    for (_, reader) in &mut comparison.primaries {
-        counts.push(Info::of(reader.server(), "persistence")?.number("rdb_changes_since_last_save"));
+/// The sums over all primaries.
+#[derive(Default)]
+struct SourceCounts {
+    /// It changes with a write, but not with an expiry.
+    changes: u64,
+    /// The keys and fields that no client has deleted.
+    expiries: u64,
+}
+
+impl SourceCounts {
+    fn of(comparison: &mut Comparison) -> Result<SourceCounts, Failure> {
+        let mut counts = SourceCounts::default();
+        for (_, reader) in &mut comparison.primaries {
+            counts.changes += Info::of(reader.server(), "persistence")?.number("rdb_changes_since_last_save");
+            let stats = Info::of(reader.server(), "stats")?;
+            let names = ["expired_keys", "evicted_keys", "expired_subkeys", "expired_fields"];
+            counts.expiries += names.map(|name| stats.number(name)).iter().sum::<u64>();
+        }
+        Ok(counts)
     }
-    Ok(counts)
 }
 
 fn stop_writes(comparison: &mut Comparison) -> Result<(), Failure> {
@@ -194,26 +243,29 @@ fn unchanged(found: Option<&Plan>, plan: &Plan, next: &Plan) -> Result<Option<Pl
     }
 }
 
-fn drain(comparison: &mut Comparison, source: &mut Source) -> Result<Vec<Position>, Failure> {
-    let positions = comparison.catch_up_all()?;
-    comparison.compare_unchecked()?;
-    require_equal(&comparison.findings)?;
-    if let Some(key) = comparison.findings.changing.first() {
-        return Err(rejected(describe(key, "it still changes on the source")));
+fn drain(comparison: &mut Comparison, source: &mut Source) -> Result<Drained, Failure> {
+    let positions = comparison.await_repairs()?;
+    if let Some(key) = positions.iter().find_map(|position| position.marked.first()) {
+        return Err(rejected(describe(key, "it was not read again within --deadline; raise that")));
     }
+    let not_compared = comparison.compare_unchecked_briefly()?;
+    require_equal(&comparison.findings)?;
     compare_libraries(comparison)?;
     require_primaries(comparison)?;
     if !source.primaries_of(&comparison.plan)?.iter().eq(comparison.primaries.iter().map(|(at, _)| at)) {
         return Err(rejected("the source has just had a failover; try again"));
     }
-    Ok(positions)
+    Ok(Drained { positions, not_compared })
 }
 
 fn decide(target: &mut Target, plan: &Plan, drained: &[Position]) -> Result<(), Failure> {
     let finished = Plan { is_finished: true, ..plan.clone() };
     let decided = target.change_plan(drained.len(), |found, positions| {
         for (now, drained) in positions.iter().zip(drained) {
-            if now.following(plan)? != drained.following(plan)? || now.writes != drained.writes {
+            if now.following(plan)? != drained.following(plan)?
+                || now.writes != drained.writes
+                || !now.marked.is_empty()
+            {
                 return Err(rejected("the source has changed after its writes were stopped; try again"));
             }
         }
@@ -231,7 +283,10 @@ fn open(target: &mut Target, plan: &Plan, stopped: Option<Instant>) -> Result<Ex
     if !plan.skip.is_empty() {
         output::print(format_args!("left out by --skip: {}", plan.skip.join(" ")))?;
     }
-    output::print(format_args!("next: point the applications at the cluster, and then stop the source"))?;
+    let sentinels = if plan.source.contains(" of sentinel ") { "the sentinels, and then " } else { "" };
+    output::print(format_args!(
+        "next: point the applications at the cluster, and then stop {sentinels}the source"
+    ))?;
     Ok(Exit::Done)
 }
 

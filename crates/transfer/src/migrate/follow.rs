@@ -36,6 +36,9 @@ pub(super) fn run(arguments: &Follow) -> Result<Exit, Failure> {
         "following {}; the cluster rejects other writes until `quartet migrate finish` or `abort`",
         plan.source
     ));
+    if arguments.sides.url.as_ref().is_some_and(|url| url.database.is_some()) {
+        progress.eprint(format_args!("note: all databases are copied, although the URL names one"));
+    }
     let (ends, first_end) = sync_channel(1);
     let mut gauges = Vec::new();
     for number in 0..plan.feeds.len() {
@@ -100,6 +103,10 @@ fn join(arguments: &Follow, source: &mut Source, target: &mut Target) -> Result<
     let primaries = source.primaries()?;
     if !target.is_migrating() && target.has_keys()? {
         return Err(not_empty());
+    }
+    // Under another name, the command would start a copy.
+    for primary in primaries.iter().filter(|_| arguments.psync_command.eq_ignore_ascii_case("psync")) {
+        source.psync_obstacle(&primary.at)?.map_or(Ok(()), |why| Err(rejected(why)))?;
     }
     target.set_migrating(true)?;
     // A client has written just before. Another follower would have stored its plan first.

@@ -5,8 +5,9 @@
 
 use super::digest::Digest;
 use super::source::{Info, require};
+use super::target::Target;
 use crate::import::address::Address;
-use crate::import::connection::{Connection, RequestError};
+use crate::import::connection::{Connection, Reopening, RequestError};
 use crate::import::item::{ImportItem, Sink};
 use crate::import::live::{LiveSource, Sizes, page};
 use crate::parts::words;
@@ -25,9 +26,25 @@ pub(super) struct Scan {
 
 impl Reader {
     pub(super) fn open(address: &Address, timeout: Duration) -> Result<Reader, Failure> {
+        Reader::open_with(address, Reopening { others: Default::default(), setup: Vec::new() }, timeout)
+    }
+
+    /// A reader of the cluster, which moves to another node if its own fails.
+    pub(super) fn of_cluster(target: &Target, timeout: Duration) -> Result<Reader, Failure> {
+        let setup = vec![words(&[b"CONSISTENCY", b"linearizable"])];
+        Reader::open_with(&target.address(), Reopening { others: target.other_nodes(), setup }, timeout)
+    }
+
+    fn open_with(address: &Address, mut reopening: Reopening, timeout: Duration) -> Result<Reader, Failure> {
         let mut reader = Reader(LiveSource::open(address, timeout)?);
+        for command in &reopening.setup {
+            require(reader.server(), &command.iter().map(|word| &word[..]).collect::<Vec<_>>())?;
+        }
         // Redis has this since 7.2.
-        reader.server().send(words(&[b"CLIENT", b"NO-TOUCH", b"ON"]))?;
+        let no_touch = words(&[b"CLIENT", b"NO-TOUCH", b"ON"]);
+        reader.server().send(no_touch.clone())?;
+        reopening.setup.push(no_touch);
+        reader.server().set_reopening(Some(reopening));
         Ok(reader)
     }
 

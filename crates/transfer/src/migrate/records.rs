@@ -2,12 +2,14 @@
 
 use super::rejected;
 use super::source::Slots;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use console::terminal::exit::Failure;
 use proto::migration::Stage;
 use quartet_client::{Bytes, Reply};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The name of a record.
 #[derive(Clone, Copy, Debug)]
@@ -91,6 +93,12 @@ pub(super) struct Position {
     pub(super) confirmed: StreamPoint,
     /// The commands that cannot have come from an expiry.
     pub(super) writes: u64,
+    /// The others.
+    #[serde(default)]
+    pub(super) deletions: u64,
+    /// The keys that must be read again (`marks`).
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) marked: BTreeSet<Key>,
     /// Why the feed cannot continue.
     pub(super) stopped: Option<String>,
 }
@@ -115,7 +123,8 @@ pub(super) fn stopped(why: &str) -> Failure {
 }
 
 /// A key with its database.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(into = "String", try_from = "String")]
 pub(super) struct Key {
     pub(super) database: u8,
     pub(super) name: Bytes,
@@ -129,5 +138,20 @@ impl Key {
 
     pub(super) fn of_member(member: &Bytes) -> Option<Key> {
         Some(Key { database: *member.first()?, name: member.slice(1..) })
+    }
+}
+
+/// In JSON, a key is its member in base64.
+impl From<Key> for String {
+    fn from(key: Key) -> String {
+        STANDARD.encode(key.member())
+    }
+}
+
+impl TryFrom<String> for Key {
+    type Error = &'static str;
+
+    fn try_from(text: String) -> Result<Key, &'static str> {
+        STANDARD.decode(text).ok().and_then(|member| Key::of_member(&member.into())).ok_or("not a key")
     }
 }

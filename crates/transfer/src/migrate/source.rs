@@ -5,12 +5,13 @@ use super::records::{Plan, Position, stopped};
 use super::{rejected, unreachable};
 use crate::import::address::Address;
 use crate::import::connection::Connection;
-use crate::parts::{field, words};
+use crate::parts::{field, is_unknown_command, words};
 use console::connect::reply::text_of;
 use console::terminal::exit::{Exit, Failure};
 use proto::limits::SLOT_COUNT;
 use proto::slots::slot_of;
 use quartet_client::Reply;
+use quartet_client::core::without_arguments;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -118,6 +119,23 @@ impl Source {
 
     pub(super) fn connect(&self, at: &str) -> Result<Connection, Failure> {
         Connection::open(&self.address(at), self.timeout)
+    }
+
+    /// Why a server would reject the follower, if it would. The server starts no copy: it rejects
+    /// this form of `PSYNC` after it has checked the permission.
+    pub(super) fn psync_obstacle(&self, at: &str) -> Result<Option<String>, Failure> {
+        let probes =
+            [words(&[b"REPLCONF", b"capa", b"psync2"]), words(&[b"PSYNC", b"quartet", b"0", b"FAILOVER"])];
+        let obstacle = |reply| match reply {
+            Reply::Error(text) if text.starts_with("NOPERM") || is_unknown_command(&text) => Some(text),
+            _ => None,
+        };
+        Ok(self.connect(at)?.send_all(&probes)?.into_iter().find_map(obstacle).map(|error| {
+            format!(
+                "{at} does not allow replication ({}); grant +psync +replconf, or give PSYNC's other name with --psync-command. Otherwise stop the writers, and use `quartet import --from-redis`",
+                without_arguments(&error)
+            )
+        }))
     }
 
     /// The primaries in the order of their slots.
@@ -256,13 +274,16 @@ pub(super) struct Info(BTreeMap<String, String>);
 
 impl Info {
     pub(super) fn of(server: &mut Connection, section: &str) -> Result<Info, Failure> {
-        let text = text_of(&require(server, &[b"INFO", section.as_bytes()])?).unwrap_or_default();
-        Ok(Info(
+        Ok(Info::parse(&text_of(&require(server, &[b"INFO", section.as_bytes()])?).unwrap_or_default()))
+    }
+
+    pub(super) fn parse(text: &str) -> Info {
+        Info(
             text.lines()
                 .filter_map(|line| line.split_once(':'))
                 .map(|(name, value)| (name.into(), value.into()))
                 .collect(),
-        ))
+        )
     }
 
     pub(super) fn text(&self, name: &str) -> &str {

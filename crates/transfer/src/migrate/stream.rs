@@ -1,15 +1,16 @@
 //! Parses what a server sends after `PSYNC`: one line, perhaps an RDB file, and then commands.
 //!
-//! Invariant: memory is used only for bytes that have arrived, and for at most one command of the
-//! size that a node accepts.
+//! Invariant: memory is used only for bytes that have arrived, and for at most one command,
+//! without the values that no node accepts.
 
 use super::source::is_temporary;
 use super::{rejected, unreachable};
 use crate::import::item::Sink;
 use crate::import::rdb;
+use crate::limits::MAX_MIGRATION_HELD_BYTES;
 use console::terminal::exit::Failure;
 use proto::commands::number::parse_u64;
-use proto::limits::{MAX_ARGUMENT_BYTES, MAX_ARGUMENTS, MAX_COMMAND_BYTES, MAX_INLINE_BYTES};
+use proto::limits::{MAX_ARGUMENT_BYTES, MAX_INLINE_BYTES};
 use quartet_client::Bytes;
 use std::io::{self, BufRead, Read};
 
@@ -26,8 +27,8 @@ pub(super) enum Start {
 pub(super) struct Command {
     /// Never empty.
     pub(super) words: Vec<Bytes>,
-    /// Whether it exceeds a node's limits. It then has only its first words.
-    pub(super) is_too_large: bool,
+    /// The positions of the words that are too long for a node. They are left empty.
+    pub(super) omitted: Vec<usize>,
     /// Its length in the stream.
     pub(super) bytes: u64,
 }
@@ -46,7 +47,14 @@ fn line<'a>(from: &mut impl BufRead, buffer: &'a mut Vec<u8>, bytes: &mut u64) -
         buffer.clear();
         *bytes += from.take(MAX_INLINE_BYTES as u64).read_until(b'\n', buffer).map_err(lost)? as u64;
         if buffer != b"\n" {
-            return buffer.strip_suffix(b"\r\n").ok_or_else(|| malformed("the end of a line"));
+            let failure = || {
+                if buffer.is_empty() {
+                    lost("it closed the connection")
+                } else {
+                    malformed("the end of a line")
+                }
+            };
+            return buffer.strip_suffix(b"\r\n").ok_or_else(failure);
         }
     }
 }
@@ -70,10 +78,10 @@ pub(super) fn start(from: &mut impl BufRead) -> Result<Start, Failure> {
         }
         (_, Some(error)) if is_temporary(error) => Err(lost(error)),
         (_, Some(error)) => Err(rejected(format!(
-            "the source rejected PSYNC: {error}; its user needs +psync +replconf, and a renamed command needs --psync-command"
+            "the source rejected PSYNC: {error}; its user needs +psync +replconf, and a renamed command needs --psync-command; `quartet migrate abort` ends the migration"
         ))),
         _ if reply.starts_with('$') => Err(rejected(
-            "the source sends its data without an offset, as Redis does after rename-command; enable PSYNC under its own name",
+            "the source sends its data without an offset, as Redis does after rename-command; enable PSYNC under its own name, or run `quartet migrate abort`",
         )),
         _ => Err(malformed("a reply to PSYNC")),
     }
@@ -100,25 +108,63 @@ pub(super) fn snapshot(from: &mut impl BufRead, sink: &mut Sink<'_>) -> Result<u
 
 pub(super) fn command(from: &mut impl BufRead) -> Result<Command, Failure> {
     let (mut command, mut buffer) =
-        (Command { words: Vec::new(), is_too_large: false, bytes: 0 }, Vec::new());
+        (Command { words: Vec::new(), omitted: Vec::new(), bytes: 0 }, Vec::new());
+    let mut held_bytes = 0;
     let count = line(from, &mut buffer, &mut command.bytes)?.strip_prefix(b"*").and_then(parse_u64);
     for _ in 0..count.unwrap_or(0) {
         let length = line(from, &mut buffer, &mut command.bytes)?.strip_prefix(b"$").and_then(parse_u64);
         let length = length.ok_or_else(|| malformed("an argument"))?;
-        command.is_too_large |= length > MAX_ARGUMENT_BYTES as u64
-            || command.bytes + length > MAX_COMMAND_BYTES as u64
-            || command.words.len() >= MAX_ARGUMENTS;
-        if command.is_too_large {
+        let mut word = Vec::new();
+        if length > MAX_ARGUMENT_BYTES as u64 {
             io::copy(&mut from.take(length), &mut io::sink()).map_err(lost)?;
+            command.omitted.push(command.words.len());
         } else {
-            let mut word = Vec::with_capacity(length.min(1024) as usize);
-            from.take(length).read_to_end(&mut word).map_err(lost)?;
-            command.words.push(word.into());
+            word.reserve(length.min(1024) as usize);
+            held_bytes += from.take(length).read_to_end(&mut word).map_err(lost)? as u64;
+        }
+        command.words.push(word.into());
+        held_bytes += size_of::<Bytes>() as u64;
+        if held_bytes > MAX_MIGRATION_HELD_BYTES {
+            return Err(too_large("a command"));
         }
         expect(from, b"\r\n", "the end of an argument")?;
         command.bytes += length + 2;
     }
     if command.words.is_empty() { Err(malformed("a command")) } else { Ok(command) }
+}
+
+fn too_large(what: &str) -> Failure {
+    rejected(format!(
+        "the source has sent {what} of more than {MAX_MIGRATION_HELD_BYTES} bytes; run `quartet migrate follow --copy-again`"
+    ))
+}
+
+/// One element of a reply in RESP2.
+pub(super) enum Scalar {
+    Bulk(Bytes),
+    /// An integer that is not negative.
+    Number(u64),
+    Error(String),
+    /// Anything else, such as nil or the beginning of an array.
+    Other,
+}
+
+/// Reads one element of a reply. Unlike a client's decoder, it takes strings up to `max_bytes`.
+pub(super) fn scalar(from: &mut impl BufRead, max_bytes: u64) -> Result<Scalar, Failure> {
+    Ok(match line(from, &mut Vec::new(), &mut 0)? {
+        [b'$', length @ ..] if let Some(length) = parse_u64(length) => {
+            if length > max_bytes {
+                return Err(too_large("values"));
+            }
+            let mut content = Vec::new();
+            from.take(length).read_to_end(&mut content).map_err(lost)?;
+            expect(from, b"\r\n", "the end of a value")?;
+            Scalar::Bulk(content.into())
+        }
+        [b':', number @ ..] if let Some(number) = parse_u64(number) => Scalar::Number(number),
+        [b'-', text @ ..] => Scalar::Error(String::from_utf8_lossy(text).into_owned()),
+        _ => Scalar::Other,
+    })
 }
 
 #[cfg(test)]
@@ -153,7 +199,8 @@ mod tests {
     fn an_oversized_command_keeps_its_key_and_its_length() {
         let value = "x".repeat(MAX_ARGUMENT_BYTES + 1);
         let all = format!("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n${}\r\n{value}\r\n", value.len());
-        let expected = Command { words: words(&[b"SET", b"k"]), is_too_large: true, bytes: all.len() as u64 };
+        let expected =
+            Command { words: words(&[b"SET", b"k", b""]), omitted: vec![2], bytes: all.len() as u64 };
         assert_eq!(command(&mut all.as_bytes()).unwrap(), expected);
         for bad in ["*0\r\n", "PING\r\n", "*1\r\n$18446744073709551615\r\nx", "*1\r\n$1\r\nxy\r\n", "*9\r\n"]
         {

@@ -14,6 +14,7 @@ use console::terminal::output;
 use proto::migration::Stage;
 use quartet_client::blocking::Connection;
 use quartet_client::{Bytes, Connector, Error, ErrorKind, Reply};
+use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 pub(super) const DATABASES: u8 = 16;
@@ -81,6 +82,10 @@ impl Target {
             database: None,
             tls,
         }
+    }
+
+    pub(super) fn other_nodes(&self) -> VecDeque<String> {
+        self.nodes[1..].iter().cloned().collect()
     }
 
     pub(super) fn is_migrating(&self) -> bool {

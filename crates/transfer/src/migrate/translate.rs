@@ -1,7 +1,7 @@
 //! Decides what a command of the replication stream means for the cluster.
 //!
 //! Invariant: a command is dropped only if it changes no data, or only skipped keys. Any other that
-//! the cluster cannot run is an error.
+//! the cluster cannot run leads to a repair of its keys, or is an error if it has none.
 
 use super::source::{SLOTS_MOVED, Slots};
 use super::stream::Command;
@@ -12,9 +12,9 @@ use proto::commands::number::parse_u64;
 use proto::commands::{parse_in, resolve};
 use proto::database::Database;
 use proto::glob;
+use proto::limits::{MAX_ARGUMENTS, MAX_COMMAND_BYTES};
 use proto::ops::{References, Step};
-use quartet_client::core::without_arguments;
-use quartet_client::{Bytes, Reply};
+use quartet_client::Bytes;
 
 #[derive(Debug)]
 pub(super) enum Action {
@@ -23,6 +23,10 @@ pub(super) enum Action {
     /// A transaction of the source begins or ends.
     Transaction(bool),
     Run(u8, Vec<Bytes>),
+    /// The parts of a command that is too large, and that treats each key by itself.
+    Parts(Vec<Action>),
+    /// The cluster cannot run this command, so the keys that it writes must be read again.
+    Repair(u8, Vec<Bytes>),
     /// Replaces a key by a payload of `DUMP`.
     Restore(KeyInfo, Bytes),
     /// Deletes the feed's keys in one database, or in all.
@@ -51,9 +55,46 @@ impl<'a> Filter<'a> {
 
     /// The action, or the command with its key and why it cannot be applied.
     pub(super) fn translate(self, database: u64, command: Command) -> Result<Action, String> {
-        let mut words = numbers::plain(command.words);
-        self.action(database, &mut words, command.is_too_large)
-            .map_err(|why| failure_of(database, &words, &why))
+        let Command { words, omitted, .. } = command;
+        let name = words[0].to_ascii_lowercase();
+        let is_too_large = !omitted.is_empty() || !fits(&words);
+        let width = match &name[..] {
+            b"del" | b"unlink" if is_too_large => 1,
+            b"mset" | b"msetnx" if is_too_large => 2,
+            _ => return self.translate_whole(database, words, is_too_large),
+        };
+        // The source has sent MSETNX only because it took effect.
+        let name = Bytes::from_static(if width == 1 { b"DEL" } else { b"MSET" });
+        let (mut parts, mut part, mut bytes) = (Vec::new(), vec![name.clone()], 0);
+        for (at, unit) in (1..).step_by(width).zip(words[1..].chunks(width)) {
+            if omitted.binary_search(&(at + width - 1)).is_ok() {
+                parts.push(self.translate_whole(
+                    database,
+                    [std::slice::from_ref(&name), unit].concat(),
+                    true,
+                )?);
+                continue;
+            }
+            part.extend_from_slice(unit);
+            bytes += unit.iter().map(Bytes::len).sum::<usize>();
+            if part.len() > PART_WORDS || bytes > PART_BYTES {
+                parts.push(self.translate_whole(
+                    database,
+                    std::mem::replace(&mut part, vec![name.clone()]),
+                    false,
+                )?);
+                bytes = 0;
+            }
+        }
+        if part.len() > 1 {
+            parts.push(self.translate_whole(database, part, false)?);
+        }
+        Ok(Action::Parts(parts))
+    }
+
+    fn translate_whole(self, database: u64, words: Vec<Bytes>, is_too_large: bool) -> Result<Action, String> {
+        let mut words = numbers::plain(words);
+        self.action(database, &mut words, is_too_large).map_err(|why| failure_of(database, &words, &why))
     }
 
     fn action(self, database: u64, words: &mut Vec<Bytes>, is_too_large: bool) -> Result<Action, String> {
@@ -78,18 +119,27 @@ impl<'a> Filter<'a> {
                 return Err(SLOTS_MOVED.into());
             }
             (b"swapdb", _) => return Err("Quartet cannot swap databases".into()),
-            (b"mset" | b"msetnx" | b"msetex" | b"del" | b"unlink" | b"function", _) if is_too_large => {
-                return Err(TOO_LARGE.into());
+            (b"function", _) if is_too_large => return Err("it is longer than 8 MiB".into()),
+            (b"eval" | b"evalsha", _) => {
+                return Err(
+                    "the source must send a script's effects; set lua-replicate-commands to yes".into()
+                );
             }
             (b"function", [_, ..]) => return Ok(Action::Run(0, repeatable_function(words))),
             _ => {}
         }
-        if (self.slots.is_some() || !self.skip.is_empty()) && !self.keep_own_keys(&name, words)? {
+        let kept = match self.slots.is_some() || !self.skip.is_empty() {
+            true => self.keep_own_keys(&name, words)?,
+            false => Kept::All,
+        };
+        if kept == Kept::None {
             return Ok(Action::Nothing);
         }
         let selected = selectable(database)?;
         match (&name[..], &words[1..]) {
-            _ if is_too_large => return Err(TOO_LARGE.into()),
+            _ if is_too_large || kept == Kept::Some => {
+                return Ok(Action::Repair(selected.number(), std::mem::take(words)));
+            }
             (b"restore" | b"restore-asking", [key, ttl, payload, options @ ..]) => {
                 let from_ms = if options.iter().any(|word| word.eq_ignore_ascii_case(b"absttl")) {
                     0
@@ -105,7 +155,7 @@ impl<'a> Filter<'a> {
             }
             (b"xadd" | b"xtrim", [_, ..]) => match Trimming::of(words) {
                 Trimming { command, references: References::Keep, has_producer: false } => *words = command,
-                _ => return Err("Quartet does not support the options DELREF, ACKED and IDMP".into()),
+                _ => return Ok(Action::Repair(selected.number(), std::mem::take(words))),
             },
             // Valkey's conditions on the key. They have held, or the command would not be here.
             (b"hsetex", [_, options @ ..]) => {
@@ -121,32 +171,46 @@ impl<'a> Filter<'a> {
         match parse_in(selected, words).map(|command| command.into_step()) {
             Ok(Some(Step::Write(_))) => Ok(Action::Run(selected.number(), std::mem::take(words))),
             Ok(Some(_)) => Ok(Action::Nothing),
-            Err(Reply::Error(text)) => Err(without_arguments(&text).to_owned()),
-            _ => Err("the source must send a script's effects; set lua-replicate-commands to yes".into()),
+            _ => Ok(Action::Repair(selected.number(), std::mem::take(words))),
         }
     }
 
-    /// Removes the skipped keys from a command. Returns whether anything is left to run.
-    fn keep_own_keys(self, name: &[u8], words: &mut Vec<Bytes>) -> Result<bool, &'static str> {
+    /// Removes the skipped keys from a command, if it treats each key by itself.
+    fn keep_own_keys(self, name: &[u8], words: &mut Vec<Bytes>) -> Result<Kept, &'static str> {
         let keys = keys_of(words);
         let width = match (keys.iter().filter(|key| self.skips(key)).count(), name) {
-            (skipped @ 1.., _) if skipped == keys.len() => return Ok(false),
+            (skipped @ 1.., _) if skipped == keys.len() => return Ok(Kept::None),
             _ if resolve(words).is_ok() && !keys.iter().all(|key| self.owns(key)) => return Err(SLOTS_MOVED),
-            (0, _) => return Ok(true),
+            (0, _) => return Ok(Kept::All),
             (_, b"del" | b"unlink") => 1,
             (_, b"mset" | b"msetnx") => 2,
-            _ => return Err("it uses both skipped keys and others"),
+            _ => return Ok(Kept::Some),
         };
         *words = words[..1]
             .iter()
             .chain(words[1..].chunks(width).filter(|it| !self.skips(&it[0])).flatten())
             .cloned()
             .collect();
-        Ok(true)
+        Ok(Kept::All)
     }
 }
 
-const TOO_LARGE: &str = "it exceeds Quartet's limits of 8 MiB for a value and 32 MiB for a command";
+/// Which of the keys that a command still names are migrated.
+#[derive(Clone, Copy, PartialEq)]
+enum Kept {
+    None,
+    Some,
+    All,
+}
+
+/// The approximate size of each part of a divided command.
+const PART_WORDS: usize = 1_000;
+const PART_BYTES: usize = 1024 * 1024;
+
+/// Whether a command fits into a transaction beside others.
+fn fits(words: &[Bytes]) -> bool {
+    words.len() <= MAX_ARGUMENTS / 2 && words.iter().map(Bytes::len).sum::<usize>() <= MAX_COMMAND_BYTES / 2
+}
 
 pub(super) fn selectable(database: u64) -> Result<Database, &'static str> {
     i64::try_from(database).ok().and_then(Database::selected).ok_or("Quartet has databases 0 to 15")
@@ -190,9 +254,10 @@ mod tests {
 
     fn translated(database: u64, line: &'static str) -> String {
         let command =
-            Command { words: line.split(' ').map(Bytes::from).collect(), is_too_large: false, bytes: 0 };
+            Command { words: line.split(' ').map(Bytes::from).collect(), omitted: Vec::new(), bytes: 0 };
         match Filter::new(&["tmp:*".to_owned()], None).translate(database, command) {
             Ok(Action::Run(_, words)) => String::from_utf8(words.join(&b' ')).unwrap(),
+            Ok(Action::Repair(..)) => "Repair".to_owned(),
             Ok(other) => format!("{other:?}"),
             Err(why) => why,
         }
@@ -207,8 +272,8 @@ mod tests {
             (0, "JSON.SET tmp:1 $ 1", "Nothing"),
             (16, "SET tmp:1 1", "Nothing"),
             (0, "REPLCONF GETACK *", "Nothing"),
-            (0, "RENAME tmp:1 a", "RENAME of \"tmp:1\" in database 0: it uses both"),
-            (0, "JSON.SET a $ 1", "JSON.SET of \"a\" in database 0: ERR unknown command"),
+            (0, "RENAME tmp:1 a", "Repair"),
+            (0, "JSON.SET a $ 1", "Repair"),
             (16, "SET a 1", "SET of \"a\" in database 16: Quartet has databases"),
             (0, "EVAL x 0", "EVAL in database 0: the source must send"),
         ] {

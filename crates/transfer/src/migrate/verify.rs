@@ -15,7 +15,7 @@ use quartet_client::{Bytes, Reply};
 
 pub(super) fn run(sides: &Sides) -> Result<Exit, Failure> {
     let mut comparison = Comparison::open(&mut Source::open(sides)?, Target::open(&sides.access)?)?;
-    comparison.catch_up_all()?;
+    comparison.await_repairs()?;
     let mut progress = Progress::new(false);
     let count = compare_source_keys(&mut comparison, &mut progress)?;
     find_surplus_keys(&mut comparison, &mut progress)?;
@@ -35,7 +35,7 @@ pub(super) fn run(sides: &Sides) -> Result<Exit, Failure> {
     output::print(format_args!("{} compared, and none differs", keys(count)))?;
     if let changing @ 1.. = comparison.findings.changing.len() {
         output::print(format_args!(
-            "{} kept changing, and will be compared when the writes have stopped",
+            "{} kept changing; `finish` compares the small ones when the writes have stopped",
             keys(changing as u64)
         ))?;
     }

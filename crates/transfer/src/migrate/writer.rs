@@ -4,15 +4,16 @@
 //! failure the position tells what was applied, and neither a second follower nor a delayed
 //! transaction can apply anything again, or after the end.
 //!
-//! A command can fail inside a transaction that commits. If the replies are lost, the keys become
+//! A command can fail inside a transaction that commits. That marks its keys (`marks`). If the replies are lost, the keys become
 //! *unchecked*, and `finish` compares them.
 
+use super::marks::{Marks, UsedKeys};
 use super::records::{self, Key, Plan, Position, Record, StreamPoint};
 use super::rejected;
 use super::target::{Executed, Target, select};
 use super::translate::{failure_of, keys_of};
 use crate::import::commands::Step;
-use crate::limits::{MAX_MIGRATION_BATCH_BYTES, MAX_MIGRATION_BATCH_COMMANDS};
+use crate::limits::{MAX_MIGRATION_BATCH_BYTES, MAX_MIGRATION_BATCH_COMMANDS, MAX_MIGRATION_MARKED_KEYS};
 use console::terminal::exit::{Exit, Failure};
 use proto::limits::{MAX_COMMAND_BYTES, MAX_TRANSACTION_COMMANDS};
 use quartet_client::{Bytes, Reply};
@@ -29,6 +30,8 @@ struct Entry {
     point: StreamPoint,
     /// Whether no transaction of the source is open after them.
     is_boundary: bool,
+    /// Whether it is one command of the stream, and not a part of a copy.
+    is_streamed: bool,
 }
 
 pub(super) struct Writer {
@@ -37,6 +40,8 @@ pub(super) struct Writer {
     round: u64,
     /// As stored.
     position: Position,
+    /// The next transaction stores them.
+    marks: Marks,
     queue: Vec<Entry>,
     queued_commands: usize,
     queued_bytes: usize,
@@ -69,6 +74,7 @@ impl Writer {
             feed,
             round,
             position,
+            marks: Marks::default(),
             queue,
             queued_commands: 0,
             queued_bytes: 0,
@@ -82,6 +88,8 @@ impl Writer {
             if let Some(why) = &kept.stopped {
                 return Err(records::stopped(why));
             }
+            writer.marks = Marks::default();
+            writer.marks.add(kept.marked.clone());
             match writer.store(Position { round, owner: RandomState::new().hash_one(feed), ..kept }) {
                 Err(_) if attempts.next().is_some() => {}
                 claimed => return claimed.map(|()| writer),
@@ -97,9 +105,16 @@ impl Writer {
         &self.position
     }
 
+    pub(super) fn marks(&mut self) -> &mut Marks {
+        &mut self.marks
+    }
+
     /// Records that the feed's keys are those of this replication ID at this point, or of none.
     pub(super) fn set_replid(&mut self, replid: Option<String>, point: StreamPoint) -> Result<(), Failure> {
         assert!(self.queue.is_empty(), "commands of another history are queued");
+        if replid.is_none() {
+            self.marks = Marks::default();
+        }
         self.store(Position { replid, applied: point, confirmed: point, ..self.position.clone() })
     }
 
@@ -121,9 +136,30 @@ impl Writer {
     /// Queues commands, and applies the queue if it is full. A transaction of the source is divided
     /// only at the cluster's limits.
     pub(super) fn push(&mut self, database: u8, step: Step, point: StreamPoint) -> Result<(), Failure> {
-        self.queued_commands += step.len().max(1);
-        self.queued_bytes += step.iter().flatten().map(|word| word.len() + size_of::<Bytes>()).sum::<usize>();
-        self.queue.push(Entry { database, step, point, is_boundary: !self.is_in_transaction });
+        self.add(Entry { database, step, point, is_boundary: !self.is_in_transaction, is_streamed: false })
+    }
+
+    /// The same for a command of the stream. If it fails, its keys are repaired.
+    pub(super) fn push_streamed(
+        &mut self,
+        database: u8,
+        words: Vec<Bytes>,
+        point: StreamPoint,
+    ) -> Result<(), Failure> {
+        self.add(Entry {
+            database,
+            step: vec![words],
+            point,
+            is_boundary: !self.is_in_transaction,
+            is_streamed: true,
+        })
+    }
+
+    fn add(&mut self, entry: Entry) -> Result<(), Failure> {
+        self.queued_commands += entry.step.len().max(1);
+        self.queued_bytes +=
+            entry.step.iter().flatten().map(|word| word.len() + size_of::<Bytes>()).sum::<usize>();
+        self.queue.push(entry);
         let (mut commands, mut bytes) = (MAX_MIGRATION_BATCH_COMMANDS, MAX_MIGRATION_BATCH_BYTES);
         if self.is_in_transaction {
             (commands, bytes) = (commands + MAX_TRANSACTION_COMMANDS, bytes + MAX_COMMAND_BYTES);
@@ -133,14 +169,16 @@ impl Writer {
 
     /// Whether a flush would change nothing.
     pub(super) fn is_settled(&self) -> bool {
-        self.queue.is_empty() && self.position.confirmed == self.position.applied
+        self.queue.is_empty()
+            && self.position.confirmed == self.position.applied
+            && self.position.marked == *self.marks.keys()
     }
 
     /// Applies the queue, and confirms what was applied before.
     pub(super) fn flush(&mut self) -> Result<(), Failure> {
-        let entries = std::mem::take(&mut self.queue);
+        let mut entries = std::mem::take(&mut self.queue);
         (self.queued_commands, self.queued_bytes) = (0, 0);
-        self.apply(&entries)
+        self.apply(&mut entries)
     }
 
     /// After the stream has broken off: applies and confirms all but an incomplete transaction.
@@ -153,34 +191,70 @@ impl Writer {
         Ok(())
     }
 
-    fn apply(&mut self, entries: &[Entry]) -> Result<(), Failure> {
+    fn apply(&mut self, entries: &mut [Entry]) -> Result<(), Failure> {
+        for entry in entries.iter_mut().filter(|entry| entry.is_streamed) {
+            entry.step.retain(|words| self.marks.admit(entry.database, words));
+        }
+        if self.marks.keys().len() > MAX_MIGRATION_MARKED_KEYS {
+            self.marks = Marks::default();
+            return Err(self.stop(&format!(
+                "the cluster cannot run the commands of more than {MAX_MIGRATION_MARKED_KEYS} keys"
+            )));
+        }
         let (commands, mut next) = (with_databases(entries), self.position.clone());
         next.applied = entries.last().map_or(next.applied, |entry| entry.point);
         next.confirmed = if commands.is_empty() { next.applied } else { self.position.applied };
-        next.writes += commands.iter().filter(|(_, words)| !may_be_expiry(words)).count() as u64;
-        let (failed, why) = match self.commit(&commands, next)? {
+        for Sent { words, .. } in
+            commands.iter().filter(|sent| !sent.words[0].eq_ignore_ascii_case(b"select"))
+        {
+            *if may_be_expiry(words) { &mut next.deletions } else { &mut next.writes } += 1;
+        }
+        match self.commit(&commands, next)? {
             Executed::Done(replies) => {
-                match commands.iter().zip(replies).find(|(_, reply)| is_failure(reply)) {
-                    Some((command, Reply::Error(why))) => (command, why),
-                    _ => return Ok(()),
+                // The commands after a failure may have read its keys.
+                for (sent, reply) in commands.iter().zip(replies).skip_while(|(_, reply)| !is_failure(reply))
+                {
+                    match &reply {
+                        Reply::Error(why) if is_failure(&reply) => self.mark_failed(sent, why)?,
+                        _ if sent.is_streamed => drop(self.marks.admit(sent.database, &sent.words)),
+                        _ => {}
+                    }
                 }
+                Ok(())
             }
             Executed::Unknown => {
                 let keys: Vec<Key> =
-                    commands.iter().flat_map(|(database, words)| keys_in(*database, words)).collect();
-                return self.target.set_unchecked(&keys, true);
+                    commands.iter().flat_map(|sent| keys_in(sent.database, &sent.words)).collect();
+                self.target.set_unchecked(&keys, true)
             }
             Executed::Rejected(why) if !why.starts_with("ERR") || commands.is_empty() => {
-                return Err(not_applied(&why));
+                Err(not_applied(&why))
             }
             Executed::Rejected(_) if entries.len() > 1 => {
                 let distance = |at: &usize| (!entries[at - 1].is_boundary, at.abs_diff(entries.len() / 2));
-                let (first, second) = entries.split_at((1..entries.len()).min_by_key(distance).unwrap_or(1));
-                return self.apply(first).and_then(|()| self.apply(second));
+                let (first, second) =
+                    entries.split_at_mut((1..entries.len()).min_by_key(distance).unwrap_or(1));
+                self.apply(first).and_then(|()| self.apply(second))
             }
-            Executed::Rejected(why) => (&commands[commands.len() / 2], why),
-        };
-        Err(self.stop(&failure_of(failed.0.into(), &failed.1, &why)))
+            Executed::Rejected(why) => {
+                self.mark_failed(&commands[commands.len() / 2], &why)?;
+                entries[0].step.clear();
+                self.apply(entries)
+            }
+        }
+    }
+
+    /// Marks the keys of a command that has failed, or stops the feed if no repair can help.
+    fn mark_failed(
+        &mut self,
+        Sent { database, words, is_streamed }: &Sent,
+        why: &str,
+    ) -> Result<(), Failure> {
+        match UsedKeys::of(*database, words).filter(|used| *is_streamed && !used.written.is_empty()) {
+            Some(used) => self.marks.add(used.written),
+            None => return Err(self.stop(&failure_of((*database).into(), words, why))),
+        }
+        Ok(())
     }
 
     fn store(&mut self, next: Position) -> Result<(), Failure> {
@@ -188,9 +262,10 @@ impl Writer {
     }
 
     /// `Unknown` means here that the commands were applied, and their replies lost.
-    fn commit(&mut self, commands: &[(u8, Vec<Bytes>)], mut next: Position) -> Result<Executed, Failure> {
+    fn commit(&mut self, commands: &[Sent], mut next: Position) -> Result<Executed, Failure> {
         let (migration, own) = (self.target.migration(), Record::Position(self.feed));
         next.transactions = self.position.transactions + 1;
+        next.marked.clone_from(self.marks.keys());
         let executed = loop {
             let stored = self.target.begin(&[Record::Plan, own], &[Record::Plan, own])?;
             let Some(plan) = self.plan_if_unapplied(&stored, &next).inspect_err(|_| self.target.discard())?
@@ -205,7 +280,7 @@ impl Writer {
                 .chain(ends_following.then(|| Record::Plan.set(migration, &plan)));
             match self
                 .target
-                .execute(commands.iter().map(|(_, words)| words.clone()).chain(records).collect())?
+                .execute(commands.iter().map(|sent| sent.words.clone()).chain(records).collect())?
             {
                 Executed::Unknown => {}
                 Executed::Rejected(why) => return Ok(Executed::Rejected(why)),
@@ -226,16 +301,26 @@ impl Writer {
     }
 }
 
+/// A command of a transaction.
+struct Sent {
+    database: u8,
+    words: Vec<Bytes>,
+    is_streamed: bool,
+}
+
 /// The commands of a transaction, which begins and ends in database 0.
-fn with_databases(entries: &[Entry]) -> Vec<(u8, Vec<Bytes>)> {
+fn with_databases(entries: &[Entry]) -> Vec<Sent> {
     let (mut commands, mut selected) = (Vec::with_capacity(entries.len()), 0);
-    for Entry { database, step, .. } in entries.iter().filter(|entry| !entry.step.is_empty()) {
-        if std::mem::replace(&mut selected, *database) != *database {
-            commands.push((selected, select(selected)));
+    let selection = |database| Sent { database, words: select(database), is_streamed: false };
+    for &Entry { database, ref step, is_streamed, .. } in
+        entries.iter().filter(|entry| !entry.step.is_empty())
+    {
+        if std::mem::replace(&mut selected, database) != database {
+            commands.push(selection(database));
         }
-        commands.extend(step.iter().map(|words| (selected, words.clone())));
+        commands.extend(step.iter().map(|words| Sent { database, words: words.clone(), is_streamed }));
     }
-    commands.extend((selected != 0).then(|| (0, select(0))));
+    commands.extend((selected != 0).then(|| selection(0)));
     commands
 }
 
@@ -244,7 +329,7 @@ pub(super) fn keys_in(database: u8, words: &[Bytes]) -> impl Iterator<Item = Key
 }
 
 fn may_be_expiry(words: &[Bytes]) -> bool {
-    ["del", "unlink", "hdel", "select"].iter().any(|name| words[0].eq_ignore_ascii_case(name.as_bytes()))
+    ["del", "unlink", "hdel"].iter().any(|name| words[0].eq_ignore_ascii_case(name.as_bytes()))
 }
 
 /// Another feed may have deleted a library, and no reply is needed.

@@ -1,0 +1,146 @@
+//! Reads marked keys from the source again, each with the replication offset of that moment.
+//!
+//! One transaction returns both, so a value is exactly what the stream has made of its key at that
+//! offset. The feed skips the key's commands up to there, and then replaces its copy.
+
+use super::records::Key;
+use super::source::{SLOTS_MOVED, is_temporary};
+use super::stream::{self, Scalar};
+use super::target::select;
+use super::{records, rejected, unreachable};
+use crate::import::connection::Connection;
+use crate::limits::MAX_MIGRATION_HELD_BYTES;
+use crate::parts::{now_ms, words};
+use bytes::BytesMut;
+use console::terminal::exit::Failure;
+use proto::resp::{Version, encode};
+use proto::slots::slot_of;
+use quartet_client::{Bytes, Reply};
+use std::collections::VecDeque;
+use std::io::{BufReader, Write};
+use std::time::{Duration, Instant};
+use tls::blocking::Stream;
+
+/// After a read, the source rests for this many times as long, but for no more than `MAX_REST`.
+const REST_FACTOR: u32 = 9;
+const MAX_REST: Duration = Duration::from_secs(1);
+
+/// A key as the source had it at an offset.
+#[derive(Debug)]
+pub(super) struct Reading {
+    pub(super) key: Key,
+    /// The reply to `DUMP`; `None` if the key was absent.
+    pub(super) payload: Option<Bytes>,
+    pub(super) expires_at_ms: Option<u64>,
+    offset: u64,
+}
+
+/// The readings that the stream has not reached yet, in the order of their offsets.
+#[derive(Debug, Default)]
+pub(super) struct Repairs {
+    readings: VecDeque<Reading>,
+    held_bytes: u64,
+    rests_until: Option<Instant>,
+}
+
+impl Repairs {
+    pub(super) fn may_read(&self) -> bool {
+        self.readings.is_empty() && self.rests_until.is_none_or(|until| Instant::now() >= until)
+    }
+
+    pub(super) fn is_due(&self, offset: u64) -> bool {
+        self.readings.front().is_some_and(|reading| reading.offset <= offset)
+    }
+
+    /// Takes the next reading that the stream has reached.
+    pub(super) fn take_due(&mut self, offset: u64) -> Option<Reading> {
+        self.readings.pop_front_if(|reading| reading.offset <= offset)
+    }
+
+    /// Reads keys from the server whose history has this replication ID. A transaction of a cluster
+    /// has the keys of one slot.
+    pub(super) fn read(
+        &mut self,
+        mut server: Connection,
+        replid: &str,
+        mut keys: Vec<Key>,
+        is_cluster: bool,
+    ) -> Result<(), Failure> {
+        let began = Instant::now();
+        // Redis has this command since 7.0.
+        let has_times = !server.send(words(&[b"PEXPIRETIME", &keys[0].name]))?.is_error();
+        let slot = |key: &Key| is_cluster.then(|| slot_of(&key.name));
+        keys.sort_by_key(slot);
+        let mut server = BufReader::new(server.into_stream());
+        self.held_bytes = 0;
+        for together in keys.chunk_by(|one, next| slot(one) == slot(next)) {
+            self.read_together(&mut server, replid, together, has_times)?;
+        }
+        self.rests_until = Some(Instant::now() + (began.elapsed() * REST_FACTOR).min(MAX_REST));
+        Ok(())
+    }
+
+    fn read_together(
+        &mut self,
+        server: &mut BufReader<Stream>,
+        replid: &str,
+        keys: &[Key],
+        has_times: bool,
+    ) -> Result<(), Failure> {
+        let expiry: &[u8] = if has_times { b"PEXPIRETIME" } else { b"PTTL" };
+        let of_key =
+            |key: &Key| [select(key.database), words(&[b"DUMP", &key.name]), words(&[expiry, &key.name])];
+        let queued = [words(&[b"INFO", b"replication"])].into_iter().chain(keys.iter().flat_map(of_key));
+        let mut request = BytesMut::new();
+        for command in [words(&[b"MULTI"])].into_iter().chain(queued).chain([words(&[b"EXEC"])]) {
+            encode(
+                &Reply::Array(command.into_iter().map(Reply::Bulk).collect()),
+                Version::Resp2,
+                &mut request,
+            );
+        }
+        let sent = server.get_mut().write_all(&request).and_then(|()| server.get_mut().flush());
+        sent.map_err(|error| unreachable(error.to_string()))?;
+        let counted_from_ms = if has_times { 0 } else { now_ms() };
+
+        // MULTI, the queued commands, and the length of the reply to EXEC.
+        (0..3 + 3 * keys.len()).try_for_each(|_| self.next(server).map(drop))?;
+        let Scalar::Bulk(info) = self.next(server)? else {
+            return Err(rejected("the source has sent no INFO"));
+        };
+        let info = super::source::Info::parse(&String::from_utf8_lossy(&info));
+        if info.text("master_replid") != replid {
+            return Err(unreachable("it has begun a new replication history"));
+        }
+        for key in keys.iter().cloned() {
+            let (_, payload, expiry) = (self.next(server)?, self.next(server)?, self.next(server)?);
+            let payload = if let Scalar::Bulk(payload) = payload { Some(payload) } else { None };
+            let expires_at_ms =
+                if let Scalar::Number(ms) = expiry { Some(counted_from_ms + ms) } else { None };
+            self.readings.push_back(Reading {
+                key,
+                payload,
+                expires_at_ms,
+                offset: info.number("master_repl_offset"),
+            });
+        }
+        Ok(())
+    }
+
+    fn next(&mut self, server: &mut BufReader<Stream>) -> Result<Scalar, Failure> {
+        match stream::scalar(server, MAX_MIGRATION_HELD_BYTES - self.held_bytes)? {
+            Scalar::Error(why) if is_temporary(&why) => Err(unreachable(why)),
+            Scalar::Error(why) if why.starts_with("MOVED") || why.starts_with("ASK") => {
+                Err(records::stopped(SLOTS_MOVED))
+            }
+            Scalar::Error(why) => Err(rejected(format!(
+                "cannot read keys from the source again: {why}; allow DUMP and MULTI, and run `quartet migrate follow` again"
+            ))),
+            Scalar::Bulk(bytes) => {
+                self.held_bytes += bytes.len() as u64;
+                Ok(Scalar::Bulk(bytes))
+            }
+            other => Ok(other),
+        }
+    }
+}
