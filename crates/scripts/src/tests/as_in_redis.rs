@@ -2,12 +2,17 @@
 
 use super::*;
 
+/// Half of a worker's stack. On aarch64, the deepest JSON overflows that of a test thread.
+const STACK_BYTES: usize = 4 << 20;
+
 /// Each expression, as text, with its expected value. An error counts as its message.
 #[track_caller]
 fn check(cases: &[(&str, &str)]) {
     for (expression, expected) in cases {
         let source = format!("local _, value = pcall(function() return {expression} end) return '' .. value");
-        assert_eq!(run(&source), Reply::bulk(expected.to_string()), "{expression}");
+        let thread = std::thread::Builder::new().stack_size(STACK_BYTES).spawn(move || run(&source));
+        let reply = thread.expect("it starts").join().expect("it does not panic");
+        assert_eq!(reply, Reply::bulk(expected.to_string()), "{expression}");
     }
 }
 
@@ -30,6 +35,12 @@ fn caught_errors_are_strings() {
         // Only pcall unwraps an error reply.
         ("select(2, xpcall(function() redis.call('INCR') end, type))", "table"),
     ]);
+}
+
+/// A fused multiply-add gives -5.6e-17 (see `build.rs`). Lua computes constants while compiling.
+#[test]
+fn a_remainder_is_rounded_as_on_x86_64() {
+    check(&[("1 % 0.1", "0"), ("tonumber('1') % tonumber('0.1')", "0")]);
 }
 
 #[test]
