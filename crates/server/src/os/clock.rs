@@ -2,32 +2,43 @@
 //! `poller`, the disk threads and the HTTP thread also measure durations of their own.
 //!
 //! Monotonic time counts from process start, so it fits a `u64` and starts at zero on every
-//! machine. It uses `CLOCK_BOOTTIME` instead of `CLOCK_MONOTONIC`, because it must advance during a
-//! system suspend: otherwise a resumed leader would consider its lease valid. Two cases are not
-//! covered: a hypervisor that pauses the whole machine may pause this clock too, and systems other
-//! than Linux may have no such clock.
+//! machine. It must advance while the system sleeps: otherwise a resumed leader would consider its
+//! lease valid. Linux and macOS have such a clock. On other systems, a node reads without leases.
+//! One case is not covered: a hypervisor that pauses the whole machine may pause this clock too.
 //!
 //! Wall time before the Unix epoch reads as zero.
 
 use proto::time::{Mono, Now};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::sync::LazyLock;
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 /// A clock that started with the process. Cheap to copy; all copies show the same time.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Clock {
     origin: Duration,
+    counts_sleep: bool,
 }
 
 impl Clock {
     /// Starts the clock. There is one in a process: monotonic times of two clocks cannot be
     /// compared.
     pub(crate) fn start() -> Clock {
-        Clock { origin: since_boot() }
+        Clock::start_with(since_boot().is_some())
+    }
+
+    /// Tests use this to get the clock of a system that has none that counts sleep.
+    pub(crate) fn start_with(counts_sleep: bool) -> Clock {
+        Clock { origin: read(counts_sleep), counts_sleep }
+    }
+
+    /// Whether monotonic time advances while the system sleeps. Leases are safe only then.
+    pub(crate) fn counts_sleep(&self) -> bool {
+        self.counts_sleep
     }
 
     /// The monotonic clock alone.
     pub(crate) fn mono(&self) -> Mono {
-        Mono::default() + since_boot().saturating_sub(self.origin)
+        Mono::default() + read(self.counts_sleep).saturating_sub(self.origin)
     }
 
     /// Both clocks.
@@ -56,16 +67,27 @@ pub fn thread_cpu_time() -> Duration {
     Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
 }
 
-#[cfg(target_os = "linux")]
-fn since_boot() -> Duration {
-    let now = rustix::time::clock_gettime(rustix::time::ClockId::Boottime);
-    Duration::new(u64::try_from(now.tv_sec).unwrap_or(0), u32::try_from(now.tv_nsec).unwrap_or(0))
+fn read(counts_sleep: bool) -> Duration {
+    static START: LazyLock<Instant> = LazyLock::new(Instant::now);
+    if counts_sleep { since_boot().expect("it was read at the start") } else { START.elapsed() }
 }
 
-#[cfg(not(target_os = "linux"))]
-fn since_boot() -> Duration {
-    static START: std::sync::OnceLock<std::time::Instant> = std::sync::OnceLock::new();
-    START.get_or_init(std::time::Instant::now).elapsed()
+/// The time since boot, including sleep. `None` if the system is not known to have such a clock.
+#[cfg(target_os = "linux")]
+fn since_boot() -> Option<Duration> {
+    let now = rustix::time::clock_gettime(rustix::time::ClockId::Boottime);
+    Some(Duration::new(u64::try_from(now.tv_sec).unwrap_or(0), u32::try_from(now.tv_nsec).unwrap_or(0)))
+}
+
+/// `Instant` stops during sleep here, and `CLOCK_MONOTONIC` is derived from the wall clock.
+#[cfg(target_os = "macos")]
+fn since_boot() -> Option<Duration> {
+    nix::time::ClockId::from_raw(nix::libc::CLOCK_MONOTONIC_RAW).now().ok().map(Duration::from)
+}
+
+#[cfg(not(any(target_os = "linux", target_os = "macos")))]
+fn since_boot() -> Option<Duration> {
+    None
 }
 
 #[cfg(test)]
@@ -74,17 +96,19 @@ mod tests {
 
     #[test]
     fn monotonic_time_begins_at_zero_runs_as_fast_as_any_other_and_never_goes_back() {
-        let before = std::time::Instant::now();
-        let clock = Clock::start();
-        assert!(clock.mono() < Mono::default() + before.elapsed() + Duration::from_millis(10));
-        let (then, begun) = (clock.mono(), std::time::Instant::now());
-        let mut last = then;
-        while begun.elapsed() < Duration::from_millis(20) {
-            let now = clock.mono();
-            assert!(now >= last);
-            last = now;
+        for start in [Clock::start, || Clock::start_with(false)] {
+            let before = Instant::now();
+            let clock = start();
+            assert!(clock.mono() < Mono::default() + before.elapsed() + Duration::from_millis(10));
+            let (then, begun) = (clock.mono(), Instant::now());
+            let mut last = then;
+            while begun.elapsed() < Duration::from_millis(20) {
+                let now = clock.mono();
+                assert!(now >= last);
+                last = now;
+            }
+            last = clock.mono(); // the thread may have slept since
+            assert!(last - then >= Duration::from_millis(19), "{:?}", last - then);
         }
-        last = clock.mono(); // the thread may have slept since
-        assert!(last - then >= Duration::from_millis(19), "{:?}", last - then);
     }
 }

@@ -16,6 +16,7 @@ use crate::driver::discovery::Discovery;
 use crate::driver::runtime::{RING, Runtime};
 use crate::error::ServerError;
 use crate::links::LocalIdentity;
+use crate::os::clock::Clock;
 use crate::workers::WorkerThreads;
 use bootstrap::BootstrapResult;
 use metadata::bootstrap::{BootstrapOptions, BootstrapRound, BootstrapSet, StoredBootstrap, Welcome};
@@ -213,6 +214,21 @@ fn restart(
     Ok((identity, set, bootstrap))
 }
 
+/// The settings of the cores that do not depend on the node's options.
+fn default_settings(
+    clock: Clock,
+    identity: Identity,
+    set: BootstrapSet,
+    member: Member,
+) -> worker::config::Config {
+    let mut settings = worker::config::Config::new(identity, set, member, crate::os::random::number());
+    if !clock.counts_sleep() {
+        tracing::info!("this system has no clock that counts sleep, so linearizable reads use no leases");
+        settings.lease = false;
+    }
+    settings
+}
+
 fn start_cores(
     config: &Config,
     disk: &mut DataDirDisk,
@@ -221,7 +237,7 @@ fn start_cores(
     set: BootstrapSet,
     member: Member,
 ) -> Result<Vec<Core>, ServerError> {
-    let mut settings = worker::config::Config::new(identity, set, member, crate::os::random::number());
+    let mut settings = default_settings(runtime.clock, identity, set, member);
     // The initial members have the node ids from 1, in the order of the set.
     settings.initial_versions = (1..)
         .zip(&settings.bootstrap_set.members)
@@ -261,4 +277,35 @@ fn with_frontends(mut cores: Vec<Core>, config: &Config, runtime: &Runtime) -> V
     };
     let frontends = setup.start(&mut cores, runtime.clock.mono());
     cores.into_iter().zip(frontends).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use group::reads::LeaseTerms;
+    use metadata::bootstrap::Pattern;
+    use proto::ids::ClusterId;
+
+    fn uses_leases(clock: Clock) -> bool {
+        let (cluster, node, incarnation) = (ClusterId([1; 16]), NodeId(1), Incarnation(1));
+        let identity =
+            Identity { cluster, node, incarnation, cores: LOGS, bootstrap_record: Default::default() };
+        let set = BootstrapSet {
+            cluster,
+            token_key: [2; 32],
+            replicas: 1,
+            shards: 1,
+            members: Vec::new(),
+            pattern: Pattern::Ring,
+        };
+        let [peer, resp, http] = [7201, 7001, 7101].map(|port| Address::new("127.0.0.1", port));
+        let member = Member { node, incarnation, peer, resp, http };
+        LeaseTerms::of(&default_settings(clock, identity, set, member)).enabled
+    }
+
+    #[test]
+    fn only_a_clock_that_counts_sleep_permits_leases() {
+        assert!(!uses_leases(Clock::start_with(false)));
+        assert_eq!(uses_leases(Clock::start()), cfg!(any(target_os = "linux", target_os = "macos")));
+    }
 }
