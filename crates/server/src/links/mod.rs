@@ -78,6 +78,7 @@ const ACCEPTS_PER_TURN: usize = 64;
 /// Unauthenticated connections that are read in one turn. Each may cost a TLS signature.
 const HANDSHAKES_PER_TURN: usize = 4;
 /// The operating system closes a connection after this long without an acknowledgement.
+#[cfg(target_os = "linux")]
 const USER_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a node keeps running while peers reject it as a duplicate. After a power failure, peers
 /// consider the old process alive until its connection times out.

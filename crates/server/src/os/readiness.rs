@@ -25,6 +25,7 @@ pub(crate) fn of(event: &Event) -> Readiness {
 }
 
 #[cfg(test)]
+#[cfg(target_os = "linux")]
 mod tests {
     use super::*;
     use mio::{Events, Interest, Poll, Token};
@@ -51,7 +52,6 @@ mod tests {
     }
 
     #[test]
-    #[cfg(target_os = "linux")]
     fn with_urgent_data_a_short_read_does_not_mean_that_there_is_no_more() {
         assert!(readiness_after(b"one", b"!").is_hung_up);
         assert!(!readiness_after(b"one", b"").is_hung_up);
