@@ -3,9 +3,13 @@
 //! This process is the *holder*. One thread renews the lock, and the main thread passes deadlines
 //! and `signals` to the `guard`, which runs the command.
 
+#[cfg(target_os = "linux")]
+mod adopted;
 mod eviction;
 mod guard;
 mod signals;
+#[cfg(any(test, not(target_os = "linux")))]
+mod tracked;
 mod tree;
 
 use crate::arguments::Lock;

@@ -1,8 +1,12 @@
-//! A child process with all its descendants. This process adopts the orphans among them, and finds
-//! them in `/proc`.
+//! A child process with all its descendants. `adopted` finds them on Linux, and `tracked` on other
+//! systems.
 
 use super::POLL_INTERVAL;
-use rustix::process::{Pid, Signal, WaitOptions, WaitStatus, getpid, kill_process, wait};
+#[cfg(target_os = "linux")]
+use super::adopted as system;
+#[cfg(not(target_os = "linux"))]
+use super::tracked as system;
+use rustix::process::{Pid, Signal, WaitOptions, WaitStatus, kill_process, wait};
 use std::io;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
@@ -21,16 +25,20 @@ pub(super) fn own_program(name: &str) -> io::Result<Command> {
     Ok(command)
 }
 
-/// A field of a process's `stat`, counted from its state.
-fn stat_field(pid: Pid, place: usize) -> Option<i32> {
-    let stat = std::fs::read(format!("/proc/{}/stat", pid.as_raw_pid())).ok()?;
-    // The name before the state may contain anything.
-    String::from_utf8_lossy(&stat).rsplit_once(") ")?.1.split(' ').nth(place)?.parse().ok()
+/// `roots`, followed by their descendants among `all`, which has each process with its parent.
+pub(super) fn family(roots: Vec<Pid>, all: impl Iterator<Item = (Pid, Pid)>) -> Vec<Pid> {
+    let mut others: Vec<(Pid, Pid)> = all.filter(|(pid, _)| !roots.contains(pid)).collect();
+    let (mut family, mut next) = (roots, 0);
+    while let Some(&member) = family.get(next) {
+        family.extend(others.extract_if(.., |(_, parent)| *parent == member).map(|(pid, _)| pid));
+        next += 1;
+    }
+    family
 }
 
-/// The group of a process. It is 0 if its leader is outside this PID namespace.
+/// The process group of a process.
 pub(super) fn group_of(pid: Pid) -> Option<i32> {
-    stat_field(pid, 2)
+    system::group_of(pid)
 }
 
 /// The processes below this one.
@@ -38,13 +46,13 @@ pub(super) struct Tree {
     child: Pid,
     /// How the child has ended.
     status: Option<WaitStatus>,
+    descendants: system::Descendants,
 }
 
 impl Tree {
     pub(super) fn start(command: &mut Command) -> io::Result<Tree> {
-        #[cfg(target_os = "linux")]
-        rustix::process::set_child_subreaper(Some(getpid()))?;
-        Ok(Tree { child: Pid::from_child(&command.spawn()?), status: None })
+        let descendants = system::Descendants::of_this_process()?;
+        Ok(Tree { child: Pid::from_child(&command.spawn()?), status: None, descendants })
     }
 
     /// The child, while it runs.
@@ -60,14 +68,15 @@ impl Tree {
 
     /// Collects the processes that have exited. Returns whether none is left.
     pub(super) fn reap(&mut self) -> bool {
-        loop {
+        let has_children = loop {
             match wait(WaitOptions::NOHANG) {
                 Ok(Some((pid, status))) if pid == self.child => self.status = Some(status),
                 Ok(Some(_)) => {}
-                Ok(None) => return false,
-                Err(_) => return true,
+                Ok(None) => break true,
+                Err(_) => break false,
             }
-        }
+        };
+        !self.descendants.may_have_orphans(has_children) && !has_children
     }
 
     /// Waits for all processes until the deadline, and then kills them.
@@ -82,23 +91,12 @@ impl Tree {
         }
     }
 
-    pub(super) fn signal_all(&self, signal: Signal) {
+    pub(super) fn signal_all(&mut self, signal: Signal) {
         self.processes().into_iter().for_each(|pid| _ = kill_process(pid, signal));
     }
 
     /// The child, if it runs, and all other descendants of this process.
-    pub(super) fn processes(&self) -> Vec<Pid> {
-        let with_parent = |entry: std::fs::DirEntry| {
-            let pid = Pid::from_raw(entry.file_name().to_str()?.parse().ok()?)?;
-            Some((pid, Pid::from_raw(stat_field(pid, 1)?)?))
-        };
-        let all = std::fs::read_dir("/proc").into_iter().flatten().flatten().filter_map(with_parent);
-        let mut others: Vec<(Pid, Pid)> = all.filter(|(pid, _)| Some(*pid) != self.child()).collect();
-        let (mut family, mut next) = ([getpid()].into_iter().chain(self.child()).collect::<Vec<_>>(), 0);
-        while let Some(&member) = family.get(next) {
-            family.extend(others.extract_if(.., |(_, parent)| *parent == member).map(|(pid, _)| pid));
-            next += 1;
-        }
-        family.split_off(1)
+    pub(super) fn processes(&mut self) -> Vec<Pid> {
+        self.descendants.list(self.child())
     }
 }
