@@ -15,12 +15,14 @@ const AMPLE_BYTES: u64 = 32 << 20;
 
 pub(super) fn uneven(params: &mut Params, random: &mut Random) {
     use actor_worlds::{applications, healthy, rivals, shops, slow_commands};
-    use worlds::{backups, crashes, disks, snapshots, transactions, upgrade, weak};
+    use worlds::{Shaping, backups, crashes, disks, snapshots, transactions, upgrade, weak};
     match random.below(8) {
-        0 => random.pick(&[rivals, shops, slow_commands])(params, random),
-        1 | 2 => random.pick(&[applications, applications, healthy])(params, random),
+        0 => random.pick::<Shaping>(&[rivals, shops, slow_commands])(params, random),
+        1 | 2 => random.pick::<Shaping>(&[applications, applications, healthy])(params, random),
         3 | 4 => snapshots(params, random),
-        _ => random.pick(&[backups, crashes, disks, transactions, upgrade, weak, weak])(params, random),
+        _ => random.pick::<Shaping>(&[backups, crashes, disks, transactions, upgrade, weak, weak])(
+            params, random,
+        ),
     }
     reshape(params, AMPLE_BYTES);
     if !params.actors.requires_availability && random.chance(1, 3) {

@@ -17,6 +17,9 @@ use crate::workload::tentative_mix::WeakParams;
 use crate::world::random::Random;
 use crate::world::schedule::{MILLISECOND, SECOND};
 
+/// One of the functions of this module.
+pub(super) type Shaping = fn(&mut Params, &mut Random);
+
 /// Sizes of a history of changes. With the smallest, watchers often fall too far behind.
 const WATCH_HISTORY_BYTES: [u64; 3] = [8 << 10, 64 << 10, 256 << 10];
 
@@ -231,7 +234,7 @@ pub(super) fn origins(params: &mut Params, random: &mut Random) {
 }
 
 pub(super) fn cores(params: &mut Params, random: &mut Random) {
-    random.pick(&[origins, origins, sessions, weak])(params, random);
+    random.pick::<Shaping>(&[origins, origins, sessions, weak])(params, random);
     (params.max_cores, params.shards) = (*random.pick(&[2, 4]), 3);
 }
 
@@ -305,7 +308,7 @@ pub(super) fn cache(params: &mut Params, random: &mut Random) {
 }
 
 pub(super) fn watches(params: &mut Params, random: &mut Random) {
-    random.pick(&[transactions, transactions, weak])(params, random);
+    random.pick::<Shaping>(&[transactions, transactions, weak])(params, random);
     params.watch_history_bytes = Some(*random.pick(&WATCH_HISTORY_BYTES));
 }
 
@@ -315,7 +318,7 @@ pub(super) fn users(params: &mut Params, random: &mut Random) {
 }
 
 pub(super) fn members(params: &mut Params, random: &mut Random) {
-    random.pick(&[strong, weak, sessions, sessions])(params, random);
+    random.pick::<Shaping>(&[strong, weak, sessions, sessions])(params, random);
     (params.nodes, params.replicas) = (*random.pick(&[4, 4, 4, 5]), 3);
     params.moves = MoveParams { is_on: true, replace_after_ns: 4 * SECOND };
     params.faults.kinds[0] = *random.pick(&[Kind::Kill, Kind::PartialPartition, Kind::Clog]);
@@ -326,7 +329,7 @@ pub(super) fn members(params: &mut Params, random: &mut Random) {
 }
 
 pub(super) fn upgrade(params: &mut Params, random: &mut Random) {
-    random.pick(&[strong, weak, transactions, watches])(params, random);
+    random.pick::<Shaping>(&[strong, weak, transactions, watches])(params, random);
     params.protocol = Protocol::Upgraded { at_percent: random.between(30, 60) };
     params.faults.calm_ns *= 2;
     params.inject_faults_for(3 * SECOND);

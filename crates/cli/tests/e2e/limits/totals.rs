@@ -59,7 +59,7 @@ fn a_compressed_payload_never_becomes_an_entry_that_exceeds_a_frame() {
     let key = "k".repeat(MAX_KEY_BYTES);
     let stream =
         Content::Stream { values: vec![key.clone(); 1_030], group: "g".into(), consumer: "c".into() };
-    let reply = socket.call_words(&[b"RESTORE", key.as_bytes(), b"0", &stream.payload(false)]);
+    let reply = socket.call_words(&[&b"RESTORE"[..], key.as_bytes(), b"0", &stream.payload(false)]);
     assert_eq!(reply, Reply::OK);
     assert_eq!(socket.call_words(&["XLEN", &key]), Reply::Int(1_030));
 }
