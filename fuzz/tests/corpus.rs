@@ -2,7 +2,7 @@
 //!
 //! The process limits its address space before the first input, so a decoder that allocates for an
 //! announced length fails the test. Each test therefore needs its own process, which nextest
-//! provides.
+//! provides. Other systems than Linux run the inputs without that limit.
 
 use fuzz::mutate::mutated;
 use fuzz::{TARGETS, Target};
@@ -26,9 +26,10 @@ fn corpus(target: &Target) -> Vec<(PathBuf, Vec<u8>)> {
 }
 
 fn bound_memory() {
-    let pages = std::fs::read_to_string("/proc/self/statm").expect("this process's memory");
-    let now: u64 = pages.split(' ').next().and_then(|pages| pages.parse().ok()).expect("a number of pages");
-    let limit = Some(now * 4096 + ROOM_BYTES);
+    let status = std::fs::read_to_string("/proc/self/status").expect("this process's memory");
+    let size = status.lines().find_map(|line| line.strip_prefix("VmSize:")?.split_whitespace().next());
+    let now_kib: u64 = size.and_then(|kib| kib.parse().ok()).expect("a size");
+    let limit = Some(now_kib * 1024 + ROOM_BYTES);
     let limit = rustix::process::Rlimit { current: limit, maximum: limit };
     rustix::process::setrlimit(rustix::process::Resource::As, limit)
         .expect("a process can lower its own limit");
@@ -53,7 +54,9 @@ fn bounded(name: &str) {
 }
 
 fn run_all(target: &Target, corpus: Vec<(PathBuf, Vec<u8>)>) {
-    bound_memory();
+    if cfg!(target_os = "linux") {
+        bound_memory();
+    }
     for (path, bytes) in &corpus {
         assert!(bytes.len() <= 1 << 16, "{} is too long to be kept in the tree", path.display());
         run(target, &path.display().to_string(), bytes);

@@ -4,14 +4,15 @@ use crate::support::TIMEOUT;
 use crate::support::harness::{QUARTET, expect_exit, run, stderr};
 use crate::support::ports::Ports;
 use crate::support::process::Process;
-use crate::support::socket::{eventually, until};
+use crate::support::socket::until;
 use quartet_client::blocking::Client;
 use quartet_client::{Options, SetOptions};
-use rustix::process::{Pid, Signal, kill_process, test_kill_process};
+use rustix::process::{Pid, Signal, test_kill_process};
 use std::io::{BufRead, BufReader, Lines};
 use std::path::Path;
 use std::process::{ChildStderr, ChildStdout, Command, Stdio};
-use std::time::Duration;
+#[cfg(target_os = "linux")]
+use {crate::support::socket::eventually, rustix::process::kill_process, std::time::Duration};
 
 struct Dev {
     /// The nodes exit with it.
@@ -135,6 +136,7 @@ fn a_cluster_of_one_and_one_of_seven_serve() {
     }
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 #[ignore = "ci: starts processes"]
 fn nodes_end_with_a_dev_that_is_killed() {
@@ -154,6 +156,7 @@ fn nodes_end_with_a_dev_that_is_killed() {
     all_end(&pids(&description));
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 #[ignore = "ci: starts processes"]
 fn dev_reports_a_dead_node_with_its_restart_command_and_keeps_running() {

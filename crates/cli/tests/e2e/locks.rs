@@ -4,18 +4,20 @@ use crate::support::TIMEOUT;
 use crate::support::harness::{QUARTET, TestCluster, expect_exit, stderr, stdout};
 use crate::support::lines::Running;
 use quartet_client::{LockOptions, Options, nonblocking};
-use rustix::process::{Pid, Signal, kill_process, kill_process_group};
+use rustix::process::{Pid, Signal, kill_process, kill_process_group, test_kill_process};
 use std::io::{BufRead, BufReader, Write};
 use std::os::unix::process::CommandExt;
-use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
 /// Prints the token, and then the ID of a child that ignores SIGTERM and has its own session.
 const STUBBORN: &str = "trap '' TERM; echo $QUARTET_LOCK_TOKEN; setsid sleep 600 & echo $!; wait";
+/// macOS has no such program.
+const SETSID: &str = "setsid() { exec perl -MPOSIX -e 'setsid; exec @ARGV' \"$@\"; }";
 
 fn hold(cluster: &TestCluster, ttl: &str, script: &str) -> Running {
-    Running::start(&cluster.node(1).resp, &["lock", "job", "--ttl", ttl, "--", "sh", "-c", script])
+    let script = format!("command -v setsid >/dev/null || {SETSID}; {script}");
+    Running::start(&cluster.node(1).resp, &["lock", "job", "--ttl", ttl, "--", "sh", "-c", &script])
 }
 
 #[test]
@@ -26,9 +28,9 @@ fn a_holder_that_cannot_renew_is_fenced_and_ends_its_command() {
     let token: u64 = first.line().parse().expect("a token");
     let second = hold(&cluster, "3s", STUBBORN);
     first.signal(Signal::STOP);
-    let stubborn = first.line();
+    let stubborn = first.line().parse().ok().and_then(Pid::from_raw).expect("a process ID");
     assert!(second.line().parse::<u64>().expect("a token") > token);
-    assert!(!Path::new("/proc").join(stubborn).exists(), "two commands run at once");
+    assert!(test_kill_process(stubborn).is_err(), "two commands run at once");
     second.line();
     first.signal(Signal::CONT);
     assert_eq!(first.exit_code(), Some(3));

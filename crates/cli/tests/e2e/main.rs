@@ -47,6 +47,7 @@ mod limits;
 mod locks;
 mod long_strings;
 mod members;
+#[cfg(target_os = "linux")] // it reads `/proc`
 mod memory;
 mod monitoring;
 mod old_data_dirs;

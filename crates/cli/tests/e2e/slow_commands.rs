@@ -98,6 +98,7 @@ fn a_large_message_reaches_many_subscribers_within_the_reply_limit() {
     for mut subscriber in subscribers {
         assert!(subscriber.reply() == expected);
     }
+    #[cfg(target_os = "linux")]
     assert!(cluster.peak_resident_bytes(1) < MAX_NODE_REPLY_BYTES as u64);
 }
 

@@ -67,7 +67,10 @@ fn misbehaving_clients_do_not_affect_others() {
     http_requests_are_not_executed(&cluster);
     commands_sent_before_a_disconnect_are_executed(&cluster);
     oversized_and_malformed_input_gets_an_error(&cluster);
-    idle_clients_are_probed_and_time_out(&cluster);
+    if cfg!(target_os = "linux") {
+        idle_clients_are_probed(&cluster);
+    }
+    idle_clients_time_out(&cluster);
     excess_clients_get_an_error_and_the_node_survives(&mut cluster);
 }
 
@@ -142,7 +145,8 @@ fn oversized_and_malformed_input_gets_an_error(cluster: &TestCluster) {
     assert_prefixes(&[client.rest()], &["-ERR Protocol error: expected '$'"]);
 }
 
-fn idle_clients_are_probed_and_time_out(cluster: &TestCluster) {
+/// Only Linux shows the timers of sockets.
+fn idle_clients_are_probed(cluster: &TestCluster) {
     let mut client = Client::new(cluster);
     assert_prefixes(&client.send_commands("PING", 1), &["+PONG"]);
     let port =
@@ -156,7 +160,9 @@ fn idle_clients_are_probed_and_time_out(cluster: &TestCluster) {
         });
         socket.expect("the node's socket")[5].starts_with("02:")
     });
+}
 
+fn idle_clients_time_out(cluster: &TestCluster) {
     let mut idle = Client::new(cluster);
     assert_prefixes(
         &idle.send_commands("CONFIG SET timeout soon\nCONFIG SET timeout 1", 2),

@@ -13,10 +13,14 @@ use std::ops::{Deref, DerefMut};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use std::time::Duration;
+use sysinfo::{Pid, ProcessRefreshKind, ProcessesToUpdate, System};
 use tempfile::TempDir;
 
-/// The binary under test.
-pub(crate) const QUARTET: &str = env!("CARGO_BIN_EXE_quartet");
+/// The binary under test. A build for an emulator names a script that starts it there.
+pub(crate) const QUARTET: &str = match option_env!("QUARTET_E2E_LAUNCHER") {
+    Some(launcher) => launcher,
+    None => env!("CARGO_BIN_EXE_quartet"),
+};
 
 /// A running cluster. It stops when dropped.
 pub(crate) struct TestCluster {
@@ -129,18 +133,19 @@ impl TestCluster {
 
     /// Resident memory of a node, in bytes.
     pub(crate) fn resident_bytes(&self, id: u64) -> u64 {
-        self.memory_bytes(id, "VmRSS:")
+        let pid = Pid::from_u32(self.pid(id).expect("the node runs"));
+        let (mut system, memory) =
+            (System::new(), ProcessRefreshKind::nothing().without_tasks().with_memory());
+        system.refresh_processes_specifics(ProcessesToUpdate::Some(&[pid]), false, memory);
+        system.process(pid).expect("the system shows it").memory()
     }
 
     /// The most resident memory that a node has had, in bytes.
+    #[cfg(target_os = "linux")]
     pub(crate) fn peak_resident_bytes(&self, id: u64) -> u64 {
-        self.memory_bytes(id, "VmHWM:")
-    }
-
-    fn memory_bytes(&self, id: u64, field: &str) -> u64 {
         let pid = self.pid(id).expect("the node runs");
         let status = std::fs::read_to_string(format!("/proc/{pid}/status")).expect("Linux shows it");
-        let line = status.lines().find(|line| line.starts_with(field)).expect("a line for it");
+        let line = status.lines().find(|line| line.starts_with("VmHWM:")).expect("a line for it");
         line.split_whitespace().nth(1).and_then(|kib| kib.parse::<u64>().ok()).expect("a number") * 1024
     }
 

@@ -1,18 +1,16 @@
 //! Port ranges that no other test uses, not even in another process or of another user.
 //!
-//! A test reserves a range by binding an abstract Unix socket with its name, which the kernel
-//! releases when the process ends. All ranges are below 32,768, where Linux's ephemeral ports
-//! begin.
+//! A test reserves a range by binding a UDP socket to its first port, which the kernel releases
+//! when the process ends. All ranges are below 32,768, where Linux's ephemeral ports begin.
 
 use cli::dev::check_port;
-use std::os::linux::net::SocketAddrExt;
-use std::os::unix::net::{SocketAddr, UnixListener};
+use std::net::UdpSocket;
 
 /// Ports of one range: `base + 0..10`, and the same 100, 200 and 378 above.
 #[derive(Debug)]
 pub(crate) struct Ports {
     pub(crate) base: u16,
-    _lock: UnixListener,
+    _lock: UdpSocket,
 }
 
 impl Ports {
@@ -22,8 +20,7 @@ impl Ports {
         for step in 0..240 {
             let number = (start + step) % 240;
             let base = 20_000 + number / 10 * 500 + number % 10 * 10;
-            let name = SocketAddr::from_abstract_name(format!("quartet-test-ports-{base}")).expect("a name");
-            let Ok(lock) = UnixListener::bind_addr(&name) else { continue };
+            let Ok(lock) = UdpSocket::bind(("127.0.0.1", base)) else { continue };
             let free = |offset| check_port(([127, 0, 0, 1], base + offset).into()).is_ok();
             if (0..10).all(|node| [0, 100, 200, 378].iter().all(|front| free(node + front))) {
                 return Ports { base, _lock: lock };
