@@ -18,7 +18,7 @@ const THREE_CORES: &[(&str, &str)] = &[("QUARTET_CORES", "3")];
 
 /// Every step of the soak.
 pub(super) fn steps() -> Vec<Step> {
-    [behaviour(), test_build(), three_cores(), simulation(), release_binary()].concat()
+    [behaviour(), test_build(), three_cores(), platforms(), simulation(), release_binary()].concat()
 }
 
 fn behaviour() -> Vec<Step> {
@@ -256,6 +256,28 @@ fn three_cores() -> Vec<Step> {
             environment: THREE_CORES,
             commands: &["bash tests/redis/run.sh"],
             ..OPTIMISED
+        },
+    ]
+}
+
+/// These steps cross-compile, with builds of their own.
+fn platforms() -> Vec<Step> {
+    vec![
+        Step {
+            name: "macos-check",
+            tools: &[Tool::RustTarget("aarch64-apple-darwin"), PYTHON, Tool::PythonModule("ziglang")],
+            commands: &["bash tests/platforms/macos.sh"],
+            ..LONG
+        },
+        Step {
+            name: "aarch64",
+            tools: &[
+                Tool::RustTarget("aarch64-unknown-linux-gnu"),
+                Tool::Program("aarch64-linux-gnu-gcc"),
+                Tool::Program("qemu-aarch64"),
+            ],
+            commands: &["bash tests/platforms/aarch64.sh"],
+            ..LONG
         },
     ]
 }

@@ -1,6 +1,7 @@
 //! The tools that a step needs, and how to find out whether they are installed.
 
 use std::fmt;
+use std::path::Path;
 use std::process::{Command, Stdio};
 
 use super::context::Context;
@@ -16,6 +17,8 @@ pub(super) enum Tool {
     NodeModule(&'static str),
     /// A package that `tclsh` can require.
     TclPackage(&'static str),
+    /// The standard library for a target, in the toolchain that `tests/platforms` uses.
+    RustTarget(&'static str),
     /// A directory in `target/gate`.
     Directory(&'static str),
     /// The rights to mount file systems and create network namespaces.
@@ -87,10 +90,19 @@ impl Tool {
             Tool::TclPackage(name) => {
                 succeeds("sh", ["-c", &format!("echo 'exit [catch {{package require {name}}}]' | tclsh")])
             }
+            Tool::RustTarget(name) => has_rust_target(name),
             Tool::Directory(name) => context.tools().join(name).is_dir(),
             Tool::Root => succeeds("sh", ["-c", "test $(id -u) = 0"]),
         }
     }
+}
+
+fn has_rust_target(name: &str) -> bool {
+    let other = std::env::var_os("QUARTET_CROSS_RUST").filter(|directory| !directory.is_empty());
+    let rustc = other.map_or_else(|| "rustc".into(), |directory| Path::new(&directory).join("bin/rustc"));
+    // The compiler prints the path whether or not it exists.
+    let output = Command::new(rustc).args(["--print", "target-libdir", "--target", name]).output();
+    output.is_ok_and(|output| Path::new(String::from_utf8_lossy(&output.stdout).trim_end()).is_dir())
 }
 
 impl fmt::Display for Tool {
@@ -100,6 +112,7 @@ impl fmt::Display for Tool {
             Tool::PythonModule(name) => write!(formatter, "the Python package {name}"),
             Tool::NodeModule(name) => write!(formatter, "the npm package {name}"),
             Tool::TclPackage(name) => write!(formatter, "the Tcl package {name}"),
+            Tool::RustTarget(name) => write!(formatter, "the Rust target {name}"),
             Tool::Directory(name) => write!(formatter, "the directory target/gate/{name}"),
             Tool::Root => write!(formatter, "root"),
         }
