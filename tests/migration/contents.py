@@ -149,11 +149,12 @@ def obstacles(rig):
     assert '"big:list"' in rig.migrate("follow", source, code=3)
 
     follower = rig.follow(source, "--skip", "big:*")
-    source.pipeline([words("MSET", "big:1", 1, "small", 1), words("SET", "huge", b"x" * (9 << 20)), words("SET", "after", 1)])
+    source.pipeline([words("MSET", "big:1", 1, "small", 1), words("RPUSH", "huge", b"x" * (9 << 20))])
     for output in (rig.ended(follower, 3), *(rig.migrate(action, source, code=3) for action in ("follow", "verify", "finish"))):
-        assert 'SET of "huge"' in output, output
+        assert '"huge"' in output, output
     assert sorted(target.require("KEYS", "*").leaves()) == [b"kept", b"small"]
 
+    source.pipeline([words("DEL", "huge"), words("SET", "after", 1)])
     follower = rig.follow(source, "--copy-again")
     assert "not from" in rig.migrate("finish", rig.source(), code=3)
     target.require("QUARTET", "MIGRATION", "ATTACH")
@@ -161,15 +162,16 @@ def obstacles(rig):
     for output in (rig.migrate(action, source, code=3) for action in ("verify", "finish")):
         assert all(text in output for text in ('"kept": its value', '"small": it is missing', '"after": its expiry', '"extra"')), output
     source.require("INCR", "kept")
-    assert 'INCR of "kept"' in rig.ended(follower, 3)
+    until(lambda: target.require("GET", "kept").data == b"2", "the key of the failed command is repaired")
     rig.quartet("migrate", "abort")
+    rig.ended(follower, 3)
     rig.node(1).require("SET", "open", 1)
 
 
 def permissions(rig):
     source, target = rig.source("--rename-command", "CONFIG", ""), rig.cluster()
     renamed = rig.source("--rename-command", "PSYNC", "FEED")
-    assert "unknown command 'PSYNC'" in rig.migrate("follow", renamed, code=3)
+    assert "--psync-command" in rig.migrate("follow", renamed, code=3)
     assert "without an offset" in rig.migrate("follow", renamed, "--psync-command", "FEED", code=3)
     rig.migrate("abort", renamed)
     source.require("ACL", "SETUSER", "default", "-@all", *re.search(r"`(~\* .*)`", GUIDE)[1].replace("+config ", "").split())

@@ -3,6 +3,7 @@
 import itertools
 import json
 import os
+import signal
 import threading
 import time
 from contextlib import closing
@@ -87,6 +88,30 @@ def killed_finish(rig):
             assert source.require("CONFIG", "GET", "min-replicas-*").leaves()[1::2] == [b"0", b"0"]
         rig.ended(follower, 3 if aborts else 0)
     assert states == {(False, True), (False, False), (True, False)}
+    assert_equal(source, target)
+
+
+def interrupted_finish(rig):
+    """Sends `finish` a signal after its first request, then after its second, and so on."""
+    source, target = rig.source(), rig.cluster()
+    started, signals = threading.Lock(), itertools.cycle((signal.SIGTERM, signal.SIGINT, signal.SIGHUP))
+
+    def on_request():
+        with started:
+            if next(requests) == limit:
+                finish.send_signal(next(signals))
+
+    at_source, at_target = (tripwire(rig, server.socket.getpeername(), on_request) for server in (source, target))
+    rig.follow(source)
+    for limit in itertools.count():
+        with started:
+            requests = itertools.count()
+            finish = rig.spawn(rig.binary, "migrate", "finish", f"redis://{at_source}", "--at", at_target, *DEADLINE)
+        has_switched = finish.wait() == 0
+        writable = not target.call("DEL", "nothing").is_error, not source.pipeline(counted(limit))[3].is_error
+        assert writable == (has_switched, not has_switched), finish.log.read_text()
+        if has_switched:
+            break
     assert_equal(source, target)
 
 

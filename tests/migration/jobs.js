@@ -5,7 +5,7 @@ const { setTimeout: sleep } = require('node:timers/promises');
 const { Queue, Worker } = require('bullmq');
 
 const { hostname: host, port, password } = new URL(process.env.REDIS_URL);
-const connection = { host, port, password, family: 4, tls: { ca: fs.readFileSync(process.env.CA) } };
+const connection = { host, port, password, family: 4, tls: process.env.CA && { ca: fs.readFileSync(process.env.CA) } };
 const log = (event, name) => fs.appendFileSync(`${process.env.JOBS}/bullmq.jobs`, `${event} ${name}\n`);
 
 async function produce() {

@@ -16,7 +16,7 @@ if not __package__:
 
 from tests.lab import Results, run_suite, unwind_on_sigterm
 
-from . import contents, faults, listpacks, measure, queues, replicas
+from . import advice, contents, faults, listpacks, measure, networks, production, queues, repairs, replicas
 from .rig import PROGRAMS, Rig
 
 TESTS = [
@@ -26,6 +26,8 @@ TESTS = [
     *(contents.restored_backup, contents.copy_from_disk, contents.small_differences),
     *(replicas.followed_replica, replicas.disconnected_replica, replicas.expired_on_replica, replicas.planned_failover),
     *(listpacks.lengths_in, listpacks.lengths_out, listpacks.large_entries),
+    *(repairs.large_commands, repairs.unknown_commands, repairs.unrepaired_key, faults.interrupted_finish),
+    *(networks.broken_connections, networks.certificates, advice.hosted_service, advice.carried_over, production.busy_sentinel_group),
 ]
 CASES = {case.__name__: case for case in (*TESTS, measure.figures)}
 

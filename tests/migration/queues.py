@@ -11,6 +11,7 @@ from .rig import until
 
 HERE = Path(__file__).resolve().parent
 GUIDE = (HERE.parents[1] / "docs/guide/migration.md").read_text()
+NODE_MODULES = str(HERE.parents[1] / "target/gate/applications/node/node_modules")
 PRODUCERS = [("node", HERE / "jobs.js", "produce"), ("ruby", HERE / "jobs.rb")]
 WORKERS = [("node", HERE / "jobs.js", "work"), ("sidekiq", "-c", 4, "-r", HERE / "jobs.rb")]
 
@@ -28,7 +29,7 @@ def there_and_back(rig):
     rig.source("--tls-port", old_port, *secure)
     rig.enter_context(patch.dict(os.environ, QUARTET_REQUIREPASS="new", REDISCLI_AUTH="old", JOBS=str(rig.directory)))
     rig.start_cluster("--tls")
-    os.environ.update(QUARTET_CACERT=str(rig.data / "tls/ca.crt"), NODE_PATH=str(HERE.parents[1] / "target/gate/applications/node/node_modules"))
+    os.environ.update(QUARTET_CACERT=str(rig.data / "tls/ca.crt"), NODE_PATH=NODE_MODULES)
 
     def shell(start):
         source = f"rediss://localhost:{old_port}"

@@ -7,6 +7,7 @@ import itertools
 import os
 from contextlib import ExitStack
 from pathlib import Path
+from typing import Any
 
 from tests.lab import (
     INSTALLED_REDIS,
@@ -41,6 +42,35 @@ def until(condition, what):
 
 def url(server):
     return "redis://{}:{}".format(*server.socket.getpeername())
+
+
+def scanned(server: Connection, *command: object) -> list[bytes]:
+    found: list[bytes] = []
+    cursor = b"0"
+    while True:
+        position, items = server.require(*command, cursor, "COUNT", 5_000).items
+        found += items.leaves()
+        cursor = position.data
+        if cursor == b"0":
+            return found
+
+
+def contents(server: Connection) -> dict[bytes, Any]:
+    """All values of the selected database. It shares no code with `verify`."""
+
+    def pairs(command: str, name: bytes) -> dict[bytes, bytes]:
+        flat = scanned(server, command, name)
+        return dict(zip(flat[::2], flat[1::2], strict=True))
+
+    readers = {
+        b"string": lambda name: server.require("GET", name).data,
+        b"list": lambda name: server.require("LRANGE", name, 0, -1).leaves(),
+        b"set": lambda name: set(scanned(server, "SSCAN", name)),
+        b"hash": lambda name: pairs("HSCAN", name),
+        b"zset": lambda name: {member: float(score) for member, score in pairs("ZSCAN", name).items()},
+        b"stream": lambda name: server.require("XRANGE", name, "-", "+").leaves(),
+    }
+    return {name: readers[server.require("TYPE", name).data](name) for name in scanned(server, "SCAN")}
 
 
 class Rig(ExitStack):

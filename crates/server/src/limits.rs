@@ -10,7 +10,8 @@ pub const MAX_UNCOUNTED_BODY_BYTES: usize = 16 * 1024;
 pub const MAX_HTTP_RESPONSE_BYTES: usize = 256 * 1024 * 1024;
 /// A response up to this size is always sent.
 pub const MAX_UNCOUNTED_RESPONSE_BYTES: usize = 64 * 1024;
-/// HTTP connections beyond the limit of clients. Each gets one request, which must be a probe or a scrape.
+/// HTTP connections beyond the limit of clients. Each gets one request, which must be a probe or a
+/// scrape.
 pub const MAX_OVERFLOW_CONNECTIONS: usize = 64;
 /// Listening ports of one node that have their own default level.
 pub const MAX_LEVEL_PORTS: usize = 16;

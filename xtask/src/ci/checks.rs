@@ -130,7 +130,7 @@ fn external_tests() -> Vec<Step> {
             name: "migration",
             tools: DIFFERENTIAL,
             commands: &[
-                "python3 -m tests.migration.migrate --server redis --parallel round_trip renewed_keys_applied_late obstacles followed_replica",
+                "python3 -m tests.migration.migrate --server redis --parallel round_trip renewed_keys_applied_late obstacles followed_replica unknown_commands",
             ],
             ..Step::TEST
         },

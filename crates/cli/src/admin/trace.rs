@@ -16,6 +16,8 @@ use std::time::{Duration, Instant};
 
 /// Nodes record this much longer than requested, because the command contacts them one by one.
 const MARGIN: Duration = Duration::from_secs(10);
+/// With the margin, this is the longest trace that a node accepts.
+const MAX_SPAN: Duration = Duration::from_secs(590);
 /// A node that is killed loses its events of at most this long.
 const FETCH_INTERVAL: Duration = Duration::from_millis(100);
 /// The events that are kept of one node. Further ones are counted.
@@ -23,6 +25,9 @@ const MAX_RECORDS: usize = 50_000;
 
 pub(crate) fn run(arguments: &Trace) -> Result<Exit, Failure> {
     let Trace { span, access } = arguments;
+    if *span > MAX_SPAN {
+        return Err(Failure::bad_input("--for can be at most 590s"));
+    }
     let mut nodes = Member::all_up(access, &connect::status(access)?)?;
     let seconds = (*span + MARGIN).as_secs().to_string();
     for node in &mut nodes {

@@ -113,7 +113,7 @@ impl Fault {
 
 #[derive(Debug, Args)]
 pub(crate) struct Trace {
-    /// Duration of the trace, such as 500ms or 5s; at most 9 minutes
+    /// Duration of the trace, such as 500ms or 5s; at most 590s
     #[arg(long = "for", value_name = "TIME", default_value = "5s", value_parser = milliseconds)]
     pub(crate) span: Duration,
     #[command(flatten)]

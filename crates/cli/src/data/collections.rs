@@ -9,12 +9,14 @@ use quartet_client::{Bytes, Reply};
 
 /// Prints the collection at a key. Returns `false` if the key holds none.
 pub(super) fn print(executor: &Executor, key: &[u8], format: Format) -> Result<bool, Failure> {
-    let read = |name: &str, rest: &[&str]| {
+    let command = |name: &str, rest: &[&str]| {
         let words = [name.as_bytes(), key].into_iter().chain(rest.iter().map(|word| word.as_bytes()));
-        let answer = executor.perform(Command::from_words(words.map(Bytes::copy_from_slice).collect()))?;
-        Ok::<Reply, Failure>(answer.reply)
+        Command::from_words(words.map(Bytes::copy_from_slice).collect())
     };
-    let (rows, width) = match cells(read("TYPE", &[])?).first().map(|name| &name[..]) {
+    let read = |name: &str, rest: &[&str]| executor.perform(command(name, rest)).map(|answer| answer.reply);
+    // `--meta` describes only the read of the elements.
+    let kind = executor.client.perform(command("TYPE", &[])?)?.reply;
+    let (rows, width) = match cells(kind).first().map(|name| &name[..]) {
         Some(b"hash") => (read("HGETALL", &[])?, Some(2)),
         Some(b"list") => (read("LRANGE", &["0", "-1"])?, Some(1)),
         Some(b"set") => (read("SMEMBERS", &[])?, Some(1)),

@@ -19,7 +19,6 @@ pub(crate) fn get(arguments: &Get) -> Result<Exit, Failure> {
     let executor = Executor::of(&arguments.options)?;
     let format = Format::of_stdout(arguments.null);
     if let ([key], false) = (&arguments.keys[..], arguments.prefix) {
-        let is_wrong_type = |failure: &Failure| failure.message.iter().any(|text| text.contains("WRONGTYPE"));
         return match executor.get(key.as_bytes()) {
             Ok(Some(value)) => keys::print_value(&value).map(|()| Exit::Done),
             Ok(None) => not_found(key),
@@ -42,6 +41,13 @@ pub(crate) fn get(arguments: &Get) -> Result<Exit, Failure> {
                 Ok(None) => {
                     summary.report(Exit::NotFound, format_args!("key {:?} not found", OsStr::from_bytes(key)))
                 }
+                Err(failure) if is_wrong_type(&failure) => summary.report(
+                    Exit::Rejected,
+                    format_args!(
+                        "{:?}: WRONGTYPE it holds a collection; get this key alone",
+                        OsStr::from_bytes(key)
+                    ),
+                ),
                 Err(failure) if failure.exit == Exit::Rejected => summary.report(
                     Exit::Rejected,
                     format_args!("{:?}: {}", OsStr::from_bytes(key), failure.message.unwrap_or_default()),
@@ -53,6 +59,10 @@ pub(crate) fn get(arguments: &Get) -> Result<Exit, Failure> {
         output::print_bytes(&out)
     })?;
     summary.end(&arguments.keys)
+}
+
+fn is_wrong_type(failure: &Failure) -> bool {
+    failure.message.iter().any(|text| text.contains("WRONGTYPE"))
 }
 
 /// The outcome of an operation on several keys.

@@ -340,9 +340,10 @@ fn get_prints_each_kind_of_collection() {
     ] {
         client.call("DEL k");
         assert!(!client.call(write).is_error());
-        let output = cluster.quartet(&["get", "k"]);
+        let output = cluster.quartet(&["get", "k", "--meta"]);
         expect_exit(&output, 0);
         assert_eq!(stdout(&output), printed);
+        assert_eq!(String::from_utf8_lossy(&output.stderr).lines().count(), 1);
     }
 }
 

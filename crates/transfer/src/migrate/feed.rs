@@ -153,7 +153,8 @@ impl<'a> Feed<'a> {
         if failure.exit == Exit::Unreachable { self.writer.settle().and(Err(failure)) } else { Err(failure) }
     }
 
-    /// Reads the marked keys if that is due, and replaces those whose readings the stream has reached.
+    /// Reads the marked keys if that is due, and replaces those whose readings the stream has
+    /// reached.
     fn repair(&mut self, repairs: &mut Repairs, replid: &str, point: StreamPoint) -> Result<(), Failure> {
         if repairs.may_read() {
             let (server, is_cluster) = (self.server()?, self.filter().slots.is_some());
@@ -187,7 +188,8 @@ impl<'a> Feed<'a> {
         self.source.connect(&at.ok_or_else(|| unreachable("the link has ended"))?)
     }
 
-    /// Marks the keys that a command writes. The source names those of a command that Quartet lacks.
+    /// Marks the keys that a command writes. The source names those of a command that Quartet
+    /// lacks.
     fn mark(&mut self, database: u8, command: Vec<Bytes>) -> Result<(), Failure> {
         let keys = match UsedKeys::of(database, &command) {
             Some(used) => used.written,

@@ -161,7 +161,8 @@ fn drain_quiet(comparison: &mut Comparison, source: &mut Source) -> Result<Drain
     std::thread::sleep(QUIET_TIME);
     let drained = drain(comparison, source);
     let ((writes, deletions), counts) = (sums(&comparison.catch_up_all()?), SourceCounts::of(comparison)?);
-    // In the stream, a client's deletion looks like an expiry. Changes may be those of skipped keys.
+    // In the stream, a client's deletion looks like an expiry. Changes may be those of skipped
+    // keys.
     let has_deleted = counts.changes != changes_before
         && (comparison.plan.skip.is_empty()
             || deletions - deletions_before > counts.expiries.saturating_sub(counts_before.expiries));

@@ -1,7 +1,7 @@
 //! The *marked* keys of a feed: those whose copy may be wrong, until `repair` reads them again.
 //!
-//! A key is marked when the cluster cannot run a command that writes it. Wrong data must not spread,
-//! so a command that uses a marked key is skipped, and marks all the keys that it writes.
+//! A key is marked when the cluster cannot run a command that writes it. Wrong data must not
+//! spread, so a command that uses a marked key is skipped, and marks all the keys that it writes.
 //!
 //! Invariant: a key that is not marked has had every command of the stream applied to it.
 

@@ -4,8 +4,8 @@
 //! * Commands: `check`, `follow`, `verify`, and `finish` with `abort`.
 //! * The two sides: `source` and `target`, which has the `records`.
 //! * A `feed` follows one primary: `link` copies its socket to a `spool`, `stream` parses that,
-//!   `translate` rewrites the commands, and `writer` applies them exactly once. The keys of a command
-//!   that the cluster cannot run get `marks`, and `repair` reads them again.
+//!   `translate` rewrites the commands, and `writer` applies them exactly once. The keys of a
+//!   command that the cluster cannot run get `marks`, and `repair` reads them again.
 //! * `comparison` compares keys by the `digest` that a `reader` of each side returns.
 //!
 //! Invariants: all state is in the target, so every command can be killed and run again. Only

@@ -58,9 +58,10 @@ impl<'a> Filter<'a> {
         let Command { words, omitted, .. } = command;
         let name = words[0].to_ascii_lowercase();
         let is_too_large = !omitted.is_empty() || !fits(&words);
+        let needs_parts = is_too_large || words.len() > MAX_UNDIVIDED_WORDS;
         let width = match &name[..] {
-            b"del" | b"unlink" if is_too_large => 1,
-            b"mset" | b"msetnx" if is_too_large => 2,
+            b"del" | b"unlink" if needs_parts => 1,
+            b"mset" | b"msetnx" if needs_parts => 2,
             _ => return self.translate_whole(database, words, is_too_large),
         };
         // The source has sent MSETNX only because it took effect.
@@ -203,6 +204,8 @@ enum Kept {
     All,
 }
 
+/// A command on many keys is divided above this length, which is far below the limit of keys.
+const MAX_UNDIVIDED_WORDS: usize = 10_000;
 /// The approximate size of each part of a divided command.
 const PART_WORDS: usize = 1_000;
 const PART_BYTES: usize = 1024 * 1024;

@@ -4,8 +4,8 @@
 //! failure the position tells what was applied, and neither a second follower nor a delayed
 //! transaction can apply anything again, or after the end.
 //!
-//! A command can fail inside a transaction that commits. That marks its keys (`marks`). If the replies are lost, the keys become
-//! *unchecked*, and `finish` compares them.
+//! A command can fail inside a transaction that commits. That marks its keys (`marks`). If the
+//! replies are lost, the keys become *unchecked*, and `finish` compares them.
 
 use super::marks::{Marks, UsedKeys};
 use super::records::{self, Key, Plan, Position, Record, StreamPoint};

@@ -30,7 +30,8 @@ impl Encoding {
     }
 }
 
-/// The body of the response. `errors` has an element for each command: its error if it was not sent.
+/// The body of the response. `errors` has an element for each command: its error if it was not
+/// sent.
 pub(super) fn body<'a>(
     replies: &mut Replies,
     shape: Shape,
