@@ -346,8 +346,8 @@ NODE  STATE           RESP  HTTP  PEER  LEADING  LINKS               ROUND TRIP
 1     up              a:1   a:2   a:3   1        2 (silent for 5 s)  -
 2     silent for 5 s  b:1   b:2   b:3   0        -                   70.2 ms
 
-SHARD  SLOTS    LEADER  REPLICAS  TERM  COMMITTED  APPLIED  LAG  KEYS
-0      0-16383  1       1,2       3     9          9        0    4";
+SHARD  SLOTS    LEADER  REPLICAS  TERM  COMMITTED  APPLIED  LAG  KEYS  MEMORY
+0      0-16383  1       1,2       3     9          9        0    4     0 B";
         assert!(text(true).ends_with(expected), "{}", text(true));
     }
 
