@@ -230,7 +230,9 @@ impl Payload<'_> {
         }
         let mut message = self.runs.take(&mut self.input);
         if let Some(message) = &mut message {
-            self.runs.complete(message);
+            if !self.runs.complete(message, &mut self.input) {
+                return None;
+            }
             self.runs.follow(message);
             self.left -= 1;
         }

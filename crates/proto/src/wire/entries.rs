@@ -23,10 +23,10 @@ impl Wire for LogEntry {
 
     #[inline]
     fn take(input: &mut Reader<'_>) -> Option<LogEntry> {
-        if input.skip([WRITE]) {
+        if input.skip(WRITE) {
             let (proposed, position) = (input.take()?, input.take()?);
             Some(LogEntry::Write { proposed, position, client: input.take()?, action: input.take()? })
-        } else if input.skip([TENTATIVE]) {
+        } else if input.skip(TENTATIVE) {
             Some(LogEntry::Tentative { proposed: input.take()?, operation: input.take()? })
         } else {
             input.derived()
@@ -65,8 +65,8 @@ pub(crate) fn skip_write_header(entry: &[u8]) -> Option<&[u8]> {
         ends == 6
     })?;
     input.rest = &input.rest[last + 1..];
-    if !input.skip([0]) {
-        input.skip([1]).then(|| input.slice().zip(input.take::<u64>()))??;
+    if !input.skip(0) {
+        input.skip(1).then(|| input.slice().zip(input.take::<u64>()))??;
     }
     Some(input.rest)
 }

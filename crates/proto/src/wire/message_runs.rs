@@ -37,6 +37,8 @@ pub(crate) struct MessageRuns {
     users_revision: u32,
     /// One more than the distance of a forward's number from its series; 0 without a series.
     series_offset: u64,
+    /// Whether executions follow the message that was decoded last.
+    is_timed: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -101,29 +103,14 @@ impl MessageRuns {
     /// Decodes the next message. The caller passes it to `complete` and `follow`.
     #[inline]
     pub(crate) fn take(&mut self, input: &mut Reader<'_>) -> Option<Message> {
-        if input.skip([USERS_REVISION]) {
+        if input.skip(USERS_REVISION) {
             self.users_revision = input.take()?;
         }
-        if input.skip([SERIES_OFFSET]) {
+        if input.skip(SERIES_OFFSET) {
             self.series_offset = input.take()?;
         }
-        if !input.skip([TIMED]) {
-            return self.take_untimed(input);
-        }
-        let (mut message, mut is_whole) = (self.take_untimed(input)?, true);
-        message.set_executions(|| {
-            let execution = input.take().and_then(|both: u64| {
-                Some(Execution { us: u32::try_from(both >> 1).ok()?, met_lock: both & 1 == 1 })
-            });
-            is_whole &= execution.is_some();
-            execution.unwrap_or_default()
-        });
-        is_whole.then_some(message)
-    }
-
-    #[inline]
-    fn take_untimed(&self, input: &mut Reader<'_>) -> Option<Message> {
-        if input.skip([NEXT_FORWARD]) {
+        self.is_timed = input.skip(TIMED);
+        if input.skip(NEXT_FORWARD) {
             let (group, position) = self.forward?;
             let (deadline_ms, session) = (take_deadline_ms(input)?, input.take()?);
             let forward = ForwardedWrite {
@@ -136,7 +123,7 @@ impl MessageRuns {
                 series: Series::NONE,
             };
             Some(Message::ForwardWrite { group, forward })
-        } else if input.skip([NEXT_REPLY]) {
+        } else if input.skip(NEXT_REPLY) {
             let ReplyHeader { group, incarnation, number, at, served_by } = self.reply?;
             let certificate = Certificate { version: at, as_of: at, served_by, ..Certificate::default() };
             let (outcome, dots) = (Outcome::Done { reply: input.take()?, certificate }, Dots::NONE);
@@ -153,15 +140,29 @@ impl MessageRuns {
         }
     }
 
-    /// Gives a decoded forward the revision and the series that the frame has stated.
+    /// Gives a decoded forward the revision and the series that the frame has stated, and a reply
+    /// its executions. Returns `false` if those are invalid.
     #[inline]
-    pub(crate) fn complete(&self, message: &mut Message) {
+    pub(crate) fn complete(&self, message: &mut Message, input: &mut Reader<'_>) -> bool {
         if let Message::ForwardWrite { forward, .. } = message {
             forward.users_revision = self.users_revision;
             if let Some(distance) = self.series_offset.checked_sub(1) {
                 forward.series = Series(forward.position.number.wrapping_sub(distance) as u32);
             }
         }
+        let mut is_whole = true;
+        if self.is_timed {
+            message.set_executions(|| match input.take::<u64>() {
+                Some(both) if both >> 33 == 0 => {
+                    Execution { us: (both >> 1) as u32, met_lock: both & 1 == 1 }
+                }
+                _ => {
+                    is_whole = false;
+                    Execution::default()
+                }
+            });
+        }
+        is_whole
     }
 
     /// Records what may follow this message.

@@ -86,11 +86,11 @@ macro_rules! wire_message {
 
             #[inline]
             fn take(input: &mut Reader<'_>) -> Option<Message> {
-                if input.skip([CONSENSUS]) {
+                if input.skip(CONSENSUS) {
                     let (group, from, to) = (input.take()?, input.take()?, input.take()?);
                     return Some(Message::Consensus { group, from, to, message: take_consensus(input)? });
                 }
-                $(if input.skip([$number]) {
+                $(if input.skip($number) {
                     return Some(Message::$variant { $($field: input.take()?),* });
                 })*
                 take_other(input)
@@ -111,9 +111,9 @@ wire_message! {
 /// Out of line, so that it does not lengthen the code that every write passes through.
 #[inline(never)]
 fn take_other(input: &mut Reader<'_>) -> Option<Message> {
-    if input.skip([READ_BUNDLE]) {
+    if input.skip(READ_BUNDLE) {
         input.take().map(Message::ReadBundle)
-    } else if input.skip([BUNDLE_REPLY]) {
+    } else if input.skip(BUNDLE_REPLY) {
         input.take().map(Message::BundleReply)
     } else {
         input.derived()
@@ -133,7 +133,7 @@ impl Wire for BundleKind {
 
     #[inline]
     fn take(input: &mut Reader<'_>) -> Option<BundleKind> {
-        if input.skip([0]) { Some(BundleKind::MGet) } else { input.derived() }
+        if input.skip(0) { Some(BundleKind::MGet) } else { input.derived() }
     }
 }
 
@@ -179,9 +179,9 @@ fn take_consensus(input: &mut Reader<'_>) -> Option<ConsensusMessage> {
     *input = ahead;
     let mut message = ConsensusMessage::new(kind, term, index, commit);
     message.log_term = log_term;
-    if input.skip(UNUSED_FIELDS) {
+    if input.skip_all(UNUSED_FIELDS) {
         // The new message already has them.
-    } else if input.skip(NOTICE_FIELDS) {
+    } else if input.skip_all(NOTICE_FIELDS) {
         message.reject = true;
     } else {
         let ConsensusMessage {
@@ -189,7 +189,7 @@ fn take_consensus(input: &mut Reader<'_>) -> Option<ConsensusMessage> {
         } = &mut message;
         (*commit_term, *reject, *reject_hint, *request_snapshot, *priority, *context) = input.derived()?;
     }
-    if !input.skip([0]) {
+    if !input.skip(0) {
         message.entries = input.take()?;
     }
     Some(message)
@@ -208,9 +208,9 @@ impl Wire for ConsensusEntry {
     #[inline]
     fn take(input: &mut Reader<'_>) -> Option<ConsensusEntry> {
         let (index, term) = (input.take()?, input.take()?);
-        let kind = if input.skip([0]) { EntryKind::Normal } else { input.derived()? };
+        let kind = if input.skip(0) { EntryKind::Normal } else { input.derived()? };
         let data = input.slice().map(|data| input.share(data))?;
-        let context = if input.skip([0]) { Bytes::new() } else { input.take()? };
+        let context = if input.skip(0) { Bytes::new() } else { input.take()? };
         Some(ConsensusEntry { index, term, kind, data, context })
     }
 }
@@ -226,7 +226,7 @@ impl Wire for ReadRequirement {
 
     #[inline]
     fn take(input: &mut Reader<'_>) -> Option<ReadRequirement> {
-        if !input.skip([0]) {
+        if !input.skip(0) {
             return input.derived();
         }
         Some(ReadRequirement::Everything { after_write: input.take()?, dots: input.take()? })
@@ -241,6 +241,6 @@ impl Wire for State {
 
     #[inline]
     fn take(input: &mut Reader<'_>) -> Option<State> {
-        if input.skip([0]) { Some(State::Committed) } else { input.derived() }
+        if input.skip(0) { Some(State::Committed) } else { input.derived() }
     }
 }

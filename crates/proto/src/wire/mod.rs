@@ -62,9 +62,21 @@ impl<'a> Reader<'a> {
         T::take(self)
     }
 
-    /// Skips these bytes if they are next.
+    /// Skips this byte if it is next.
     #[inline(always)]
-    fn skip<const N: usize>(&mut self, expected: [u8; N]) -> bool {
+    fn skip(&mut self, expected: u8) -> bool {
+        match self.rest {
+            [first, rest @ ..] if *first == expected => {
+                self.rest = rest;
+                true
+            }
+            _ => false,
+        }
+    }
+
+    /// The same for several bytes.
+    #[inline(always)]
+    fn skip_all<const N: usize>(&mut self, expected: [u8; N]) -> bool {
         match self.rest.split_first_chunk() {
             Some((first, rest)) if *first == expected => {
                 self.rest = rest;

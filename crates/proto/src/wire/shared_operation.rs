@@ -135,7 +135,7 @@ impl Wire for Box<Details> {
 
     #[inline]
     fn take(input: &mut Reader<'_>) -> Option<Box<Details>> {
-        match [true, false].into_iter().find(|removes| input.skip(plain_details(*removes))) {
+        match [true, false].into_iter().find(|removes| input.skip_all(plain_details(*removes))) {
             Some(removes) => Some(Box::new(Details { removes, ..Details::default() })),
             None => input.derived(),
         }
@@ -152,12 +152,12 @@ fn plain_details(removes: bool) -> [u8; 8] {
 fn take_operation(input: &mut Reader<'_>, at_write: impl FnOnce(&[u8])) -> Option<Operation> {
     let (dot, predecessor, time, seen) = (input.take()?, input.take()?, input.take()?, input.take()?);
     let (held, dep_hlc, dots) = (input.take()?, input.take()?, input.take()?);
-    let has_heard = input.skip([WITH_HEARD]);
-    let has_details = has_heard || input.skip([WITH_DETAILS]);
+    let has_heard = input.skip(WITH_HEARD);
+    let has_details = has_heard || input.skip(WITH_DETAILS);
     let client = input.take()?;
     let mut details: Option<Box<Details>> = if has_details { Some(input.take()?) } else { None };
     if let Some(details) = details.as_mut().filter(|_| has_heard) {
-        details.heard = Some(Heard { time: input.take()?, is_live: input.skip([1]) || input.derived()? });
+        details.heard = Some(Heard { time: input.take()?, is_live: input.skip(1) || input.derived()? });
     }
     at_write(input.rest);
     Some(Operation {

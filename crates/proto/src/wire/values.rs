@@ -92,7 +92,7 @@ impl<T: Wire> Wire for Option<T> {
 
     #[inline(always)]
     fn take(input: &mut Reader<'_>) -> Option<Option<T>> {
-        if input.skip([0]) { Some(None) } else { input.skip([1]).then(|| input.take())?.map(Some) }
+        if input.skip(0) { Some(None) } else { input.skip(1).then(|| input.take())?.map(Some) }
     }
 }
 
@@ -151,7 +151,7 @@ impl Wire for Dots {
 
     #[inline]
     fn take(input: &mut Reader<'_>) -> Option<Dots> {
-        if input.skip([0]) { Some(Dots::NONE) } else { input.take().map(Dots) }
+        if input.skip(0) { Some(Dots::NONE) } else { input.take().map(Dots) }
     }
 }
 
@@ -169,9 +169,9 @@ impl Wire for Write {
     #[inline]
     fn take(input: &mut Reader<'_>) -> Option<Write> {
         let mut ahead = *input;
-        if ahead.skip(SET)
+        if ahead.skip_all(SET)
             && let (Some(key), Some(value)) = (ahead.slice(), ahead.slice())
-            && ahead.skip(NO_OPTIONS)
+            && ahead.skip_all(NO_OPTIONS)
         {
             *input = ahead;
             let (key, value) = (input.share(key), input.share(value));
@@ -199,7 +199,7 @@ impl Wire for Read {
 
     #[inline]
     fn take(input: &mut Reader<'_>) -> Option<Read> {
-        if !input.skip(GET) {
+        if !input.skip_all(GET) {
             return input.derived();
         }
         input.slice().map(|key| Read::String(StringRead::Get { key: input.share(key) }))
@@ -222,10 +222,10 @@ impl Wire for EntryAction {
 
     #[inline]
     fn take(input: &mut Reader<'_>) -> Option<EntryAction> {
-        if !input.skip([APPLY]) {
+        if !input.skip(APPLY) {
             return input.derived();
         }
-        if !input.skip(MSET) {
+        if !input.skip_all(MSET) {
             return input.take().map(EntryAction::Apply);
         }
         let count = input.take::<u64>()?;
@@ -260,7 +260,7 @@ impl Wire for Reply {
 
     #[inline]
     fn take(input: &mut Reader<'_>) -> Option<Reply> {
-        if input.skip(OK) { Some(Reply::OK) } else { resp::decode_reply_exact(input.slice()?).ok() }
+        if input.skip_all(OK) { Some(Reply::OK) } else { resp::decode_reply_exact(input.slice()?).ok() }
     }
 }
 
@@ -275,7 +275,7 @@ impl Wire for Outcome {
 
     #[inline]
     fn take(input: &mut Reader<'_>) -> Option<Outcome> {
-        if !input.skip([DONE]) {
+        if !input.skip(DONE) {
             return input.derived();
         }
         Some(Outcome::Done { reply: input.take()?, certificate: input.take()? })
