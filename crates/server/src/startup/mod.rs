@@ -40,6 +40,8 @@ const LOGS: u16 = 1;
 /// The node cannot start, or had to stop.
 pub fn run(mut config: Config) -> Result<(), ServerError> {
     config.check()?;
+    // Otherwise the first allocation of each thread would take 2 MiB.
+    crate::workers::compactor::pause_huge_pages(0);
     // The operating system releases the lock when the last thread of this process has exited. A
     // disk thread may still be writing when this function returns.
     let _lock = ManuallyDrop::new(DataDirLock::take(&config.data)?);

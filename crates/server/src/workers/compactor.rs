@@ -56,6 +56,15 @@ pub(crate) fn peak_data_bytes(now_bytes: u64) -> u64 {
     PEAK_DATA_BYTES.fetch_max(now_bytes, Relaxed).max(now_bytes)
 }
 
+/// Uses no new huge pages until the data has outgrown this size. If they were disabled from outside
+/// the process, they stay so.
+pub(crate) fn pause_huge_pages(data_bytes: u64) {
+    if memory::allow_huge_pages(false) {
+        let outgrown_bytes = data_bytes + data_bytes / 8 + OVERHEAD_BYTES;
+        HUGE_PAGES_FROM_BYTES.store(outgrown_bytes.max(MIN_DATA_BYTES_FOR_HUGE_PAGES), Relaxed);
+    }
+}
+
 /// Decides when a pass is worth its CPU time.
 #[derive(Debug, Default)]
 struct Trigger {
@@ -139,9 +148,8 @@ impl Compactor {
         peak_data_bytes(data_bytes);
         let most_data_bytes = self.trigger.most_data_bytes.max(data_bytes);
         let is_due = self.trigger.check(now, memory::anonymous_bytes(), data_bytes);
-        if (is_due || data_bytes < MIN_DATA_BYTES_FOR_HUGE_PAGES) && memory::allow_huge_pages(false) {
-            let outgrown_bytes = most_data_bytes + most_data_bytes / 8 + OVERHEAD_BYTES;
-            HUGE_PAGES_FROM_BYTES.store(outgrown_bytes.max(MIN_DATA_BYTES_FOR_HUGE_PAGES), Relaxed);
+        if is_due || data_bytes < MIN_DATA_BYTES_FOR_HUGE_PAGES {
+            pause_huge_pages(most_data_bytes);
         } else if data_bytes >= HUGE_PAGES_FROM_BYTES.load(Relaxed) {
             HUGE_PAGES_FROM_BYTES.store(u64::MAX, Relaxed);
             memory::allow_huge_pages(true);
