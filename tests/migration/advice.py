@@ -27,9 +27,9 @@ def carried_over(rig: Rig) -> None:
     source.require_all([words("ACL", "SETUSER", "shop", "on", ">secret", "~*", "+@all"), words("LOLWUT"), words("SET", "long", bytes(9 << 20))])
     rig.enter_context(patch.dict(os.environ, QUARTET_REQUIREPASS="new"))
     rig.start_cluster()
-    report = rig.migrate("check", source, code=3)
-    assert '"long"' in report and "CONFIG SET maxmemory " not in report and "lolwut" not in report.lower(), report
-    assert "without that of `default`" in rig.migrate("check", source, "--skip", "long")
+    report = rig.migrate("check", source)
+    assert 'note: "long"' in report and "CONFIG SET maxmemory " not in report and "lolwut" not in report.lower(), report
+    assert "without that of `default`" in report
 
     lines, file = source.require("ACL", "LIST").leaves(), rig.directory / "users.acl"
     file.write_bytes(b"\n".join(lines))

@@ -235,7 +235,9 @@ impl Report {
                     "this string of {} would be copied, but one command can write only 8 MiB of it, and read 32 MiB; use SETRANGE and GETRANGE",
                     size(bytes.unsigned_abs())
                 );
-                self.add_problem(Subject::new(database, name).issue(Exit::Rejected, &why).text);
+                // It migrates whole, and is no problem if it is a bitmap or is edited in parts.
+                let text = Subject::new(database, name).issue(Exit::Rejected, &why).text;
+                self.advice.insert(format!("note: {text}"));
             }
         }
         let measured_bytes = self.measure(reader, &whole)?;
