@@ -18,7 +18,7 @@ from tests.lab import Argv, Connection, Reply, Results, quartet_binary, run_suit
 
 from . import known, servers
 from .checker import Checker, Statistics
-from .clients import Client, Clients
+from .clients import Clients
 from .command import command
 from .generator import Generator
 from .normalize import normalize
@@ -30,18 +30,16 @@ ROUNDS = 300
 INCOMPLETE = 3
 LIBRARIES = command("FUNCTION", "LIST", "WITHCODE")
 CALL = "return redis.pcall(unpack(ARGV))"
-# The forms that the main test does not generate, most of them because only the import accepts them.
+# The forms that the main test does not generate: only the import accepts them, or their replies differ.
 TRIM = "(MAXLEN [= | ~] count | MINID [= | ~] id | MAXLEN ~ count LIMIT count) (KEEPREF | DELREF | ACKED)"
 EXTRA = {
     "streams": (
         f"XADD stream {TRIM} newid field value",
         f"XTRIM stream {TRIM}",
         "XADD stream (IDMP consumer member | IDMPAUTO consumer) * field value",
-        "XNACK stream group (SILENT | FAIL | FATAL) IDS #id [RETRYCOUNT count] [FORCE]",
         "XCFGSET stream IDMP-MAXSIZE positive",
         "XREADGROUP GROUP group consumer [COUNT count] CLAIM 0 STREAMS stream >",
     ),
-    "sorted-sets": ("(ZUNIONSTORE | ZINTERSTORE) zset #(zset | zset | set) [WEIGHTS =weight] AGGREGATE COUNT",),
     "strings": ("INCREX num [BYINT integer | BYFLOAT float] [EX seconds | PERSIST]",),
     "keys": ("MOVE key (0 | 1)", "COPY key key DB (0 | 1) [REPLACE]", "SWAPDB 0 1"),
 }
@@ -80,23 +78,9 @@ def rewrite(redis: Connection, has_preamble: bool) -> None:
     wait_for("Redis to rewrite its AOF", lambda: all(redis.info("persistence", each) == "0" for each in states))
 
 
-def adopt_released(client: Client, key: bytes) -> None:
-    """The import gives entries that XNACK has released to a consumer with an empty name. Does the same in Redis."""
-    for group in client.redis.call("XINFO", "GROUPS", key).items:
-        name = group.items[1].data
-        for connection in client.both:
-            connection.call("XGROUP", "CREATECONSUMER", key, name, "")
-        for entry, _, idle, deliveries in map(Reply.leaves, client.redis.require("XPENDING", key, name, "-", "+", 10_000).items):
-            # A claim drops the ID of a deleted entry, so both servers get it.
-            is_deleted = not client.redis.require("XRANGE", key, entry, entry).items
-            for connection in (client.both if is_deleted else (client.redis,)) if idle == b"-1" else ():
-                connection.require("XCLAIM", key, name, "", 0, entry, "TIME", 0, "RETRYCOUNT", deliveries)
-
-
 def is_documented(case: known.Case, redis: Reply, quartet: Reply) -> bool:
     """A consumer's active time restarts. The import computes STOREDIST itself, with Quartet's rounding."""
     if case.named("XINFO STREAM"):
-        # Only the import activates the consumer that gets a released entry with a deleted ID.
         return "~ms" in (redis.kind, quartet.kind) and Reply(":", b"-1") in (redis, quartet)
     return case.named("ZRANGE") and math.isclose(known.number(redis) or math.nan, known.number(quartet) or math.nan, rel_tol=1e-9)
 
@@ -127,8 +111,6 @@ def run_seed(seed: int, running: servers.Servers) -> list[str]:
     for database in DATABASES:
         client = clients.control(0, database)
         keys = checker.all_keys(client)
-        for key in keys:
-            adopt_released(client, key)
         for case in checker.differing(client, keys).values():
             parts = [part for part in checker.unexplained(case) if not is_documented(case, *part)]
             found += [f"database {database}, {case.command}: {redis} in Redis, {ours} in Quartet" for redis, ours in parts[:1]]

@@ -1,4 +1,4 @@
-"""Compares replies with Redis's without any normalization: the order of small collections, and strings beyond 8 MiB.
+"""Compares replies with Redis's without any normalization: the order of small collections and of claims, and strings beyond 8 MiB.
 
     QUARTET_BIN=target/debug/quartet python3 -m tests.differential.exact_replies
 """
@@ -7,7 +7,7 @@ import argparse
 from collections.abc import Iterator
 from random import Random
 
-from tests.lab import MIB, Connection, Results, run_suite
+from tests.lab import MIB, Argv, Connection, Results, run_suite, words
 
 from . import servers
 
@@ -20,6 +20,19 @@ def small_collections(random: Random) -> Iterator[str]:
         adds = [f"HSET h f{number} {random.random()}", f"SADD s {number**3}", f"ZADD z {random.randrange(9)} m{number}"]
         yield from adds if random.random() < 0.7 else [f"HDEL h f{number}", f"SREM s {number**3}", f"ZREM z m{number}"]
         yield random.choice(["HGETALL h", "HKEYS h", "HVALS h", "HSCAN h 0 COUNT 3", "SMEMBERS s", "SSCAN s 0 COUNT 3", "ZSCAN z 0 COUNT 3"])
+
+
+def released_entries(random: Random) -> Iterator[str | Argv]:
+    """Only released entries are idle for long enough. The script removes their idle time, which is the time of day."""
+    script = "local read = redis.call(unpack(ARGV)) for _, entry in ipairs(read and read[1][2] or {}) do entry[3] = 0 end return read"
+    yield "XGROUP CREATE jobs g 0 MKSTREAM"
+    for number in range(1, STEPS):
+        ids = " ".join(str(number - random.randrange(min(number, 12))) for _ in range(3))
+        yield f"XADD jobs {random.choice(('', '', '', 'MAXLEN 9 DELREF ', f'MINID {number // 2} ACKED '))}{number} f v"
+        yield f"XNACK jobs g {random.choice(('SILENT', 'FAIL'))} IDS 3 {ids}{random.choice(('', ' FORCE'))}"
+        claim = f"XREADGROUP GROUP g c{number % 3} COUNT {random.randrange(1, 4)} CLAIM 5000000 STREAMS jobs >"
+        yield words("EVAL", script, 1, "jobs", *claim.split())
+        yield random.choice([f"XACK jobs g {ids}", "XPENDING jobs g", "XRANGE jobs - +"])
 
 
 def long_strings(random: Random) -> Iterator[str]:
@@ -36,16 +49,20 @@ def long_strings(random: Random) -> Iterator[str]:
     yield from (f"SETBIT e {2**32 - 1} 1", "STRLEN e", "BITPOS e 1", f"SETBIT e {2**32} 1", f"SETRANGE e {2**29} x")
 
 
+def compare(results: Results, both: list[Connection], lines: list[str | Argv]) -> None:
+    """The reference is the first connection."""
+    reference, quartet = (connection.pipeline(lines) for connection in both)
+    different = [case for case in zip(lines, reference, quartet, strict=True) if case[1] != case[2]]
+    shown = (f"{line}\n  expected: {expected!s:.300}\n  Quartet:  {found!s:.300}" for line, expected, found in different[:3])
+    results.check(not different, "\n".join(shown))
+
+
 def main(results: Results) -> None:
     options = servers.parse_options(argparse.ArgumentParser(description=(__doc__ or "").splitlines()[0]))
     with servers.start(options.redis, 3) as running:
         both = [Connection(running.redis), Connection(running.standalone[0])]
-        for commands in (small_collections, long_strings):
-            lines = list(commands(Random(1)))
-            redis, quartet = (connection.pipeline(lines) for connection in both)
-            different = [case for case in zip(lines, redis, quartet, strict=True) if case[1] != case[2]]
-            shown = (f"{line}\n  Redis:   {expected!s:.300}\n  Quartet: {found!s:.300}" for line, expected, found in different[:3])
-            results.check(not different, "\n".join(shown))
+        for commands in (small_collections, released_entries, long_strings):
+            compare(results, both, list(commands(Random(1))))
 
 
 if __name__ == "__main__":

@@ -142,6 +142,13 @@ def new_stream_fields(case: Case, redis: Reply, quartet: Reply) -> Reply | None:
 
 
 @effect
+def forms_of_valkey(case: Case) -> bool:
+    """Quartet also has these forms of Valkey, which `valkey_forms` compares with it."""
+    is_one = case.named("HSETEX") and case.command.has("NX", "XX") or case.named("BITCOUNT") and len(case.command.argv) == 3
+    return is_one and case.redis.is_error
+
+
+@effect
 def field_expiry_syntax(case: Case) -> bool:
     """Redis 8 takes the options of HEXPIRE in any order, and words its syntax errors differently."""
     malformed = "Mandatory argument FIELDS|`numfields` parameter must match|`numFields` should be greater"
@@ -401,7 +408,7 @@ def arguments_checked_first(case: Case) -> bool:
     returns_early = "GETEX|LINDEX|[SHZ]SCAN|XACK|XDEL|XACKDEL|XDELEX|DELEX|GEORADIUSBYMEMBER(_RO)?"
     checks_key_first = (
         "LCS|LSET|RESTORE|Z(DIFF|INTER|UNION)(STORE|CARD)?|HP?(EXPIRE(AT)?|TTL|EXPIRETIME)|HPERSIST|HGET(EX|DEL)"
-        "|X(CLAIM|PENDING|READ|READGROUP|GROUP .*|INFO STREAM)|GEO(DIST|SEARCH.*|RADIUS.*)"
+        "|X(CLAIM|NACK|PENDING|READ|READGROUP|GROUP .*|INFO STREAM)|GEO(DIST|SEARCH.*|RADIUS.*)"
     )
     key_errors = "^(WRONGTYPE|NOGROUP|BUSYKEY)|no such key|requires the key|could not decode|must contain string|should be of string"
     argument_errors = (
@@ -409,7 +416,7 @@ def arguments_checked_first(case: Case) -> bool:
         "|COUNT must|need numeric|If you want both|weight value|LIMIT can|.* cannot be negative|Mandatory"
         "|The `numfields`|Number of fields|unknown subcommand or wrong|The `numids`|Number of IDs|unknown argument"
         "|invalid number of fields|wrong number of arguments( for .hgetex|$)|Only one of|FIELDS keyword|missing expire"
-        "|Wrong number of args calling)"
+        "|mode must be|numids must|number of IDs doesn|Wrong number of args calling)"
     )
     if not error(case.quartet, argument_errors):
         return False

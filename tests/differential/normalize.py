@@ -75,6 +75,14 @@ def stream_info(reply: Reply) -> Reply:
     return reply._replace(items=tuple(items))
 
 
+def claimed_entries(reply: Reply) -> Reply:
+    """Their order follows the idle times, and the two servers do not deliver in the same milliseconds."""
+    if reply.items and all(len(row.items) == 4 and row.items[2].kind == ":" for row in reply.items):
+        rows = sorted(reply.items, key=lambda row: (row.items[0].data, row.items[3].data))
+        return reply._replace(items=tuple(clock_at(row, 2) for row in rows))
+    return with_items(reply, claimed_entries)
+
+
 def normalize(command: Command, reply: Reply) -> Reply:
     match command.name:
         case name if name in UNORDERED:
@@ -97,6 +105,8 @@ def normalize(command: Command, reply: Reply) -> Reply:
             reply = clock(reply, "~s")
         case "XPENDING" if len(command.argv) > 3:
             reply = with_items(reply, lambda row: clock_at(row, 2))
+        case "XREADGROUP" if command.has("CLAIM"):
+            reply = claimed_entries(reply)
         case "XINFO STREAM":
             reply = stream_info(reply)
         case "XINFO CONSUMERS" | "XINFO GROUPS":

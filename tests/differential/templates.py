@@ -21,8 +21,10 @@ CONDITION = "[NX | XX | GT | LT]"
 SIDE = "(LEFT | RIGHT)"
 LIMIT = "[LIMIT index signed]"
 ZSETS = "#(zset | zset | zset | set)"
-COMBINE = "[WEIGHTS =weight] [AGGREGATE (SUM | MIN | MAX)]"
-TRIM = "(MAXLEN [=] (count | 10) | MINID [=] id | (MAXLEN ~ count | MINID ~ id) [LIMIT count])"
+COMBINE = "[WEIGHTS =weight] [AGGREGATE (SUM | MIN | MAX | COUNT)]"
+# With DELREF and ACKED, Redis applies LIMIT to whole nodes of a stream, whose sizes only it knows.
+THRESHOLD = "MAXLEN [=] (count | 10) | MINID [=] id"
+TRIM = f"({THRESHOLD} | (MAXLEN ~ count | MINID ~ id) [LIMIT count] | ({THRESHOLD} | MINID ~ id) (KEEPREF | DELREF | ACKED))"
 AREA = "(FROMMEMBER member | FROMLONLAT longitude latitude) (BYRADIUS distance unit | BYBOX distance distance unit)"
 NEAREST = "[COUNT positive [ANY]] [ASC | DESC]"
 DETAILS = "[WITHCOORD] [WITHDIST] [WITHHASH]"
@@ -227,6 +229,8 @@ FAMILIES = {
         XGROUP DESTROY stream (group | 'other)
         XGROUP SETID stream group (0 | id | $) [ENTRIESREAD count]
         4* XREADGROUP GROUP group consumer [COUNT count] [NOACK] STREAMS stream (> | > | > | 0 | id)
+        2* XREADGROUP GROUP group consumer CLAIM minidle [NOACK] STREAMS stream (> | > | > | 0)
+        2* XNACK stream group (SILENT | FAIL | FATAL) IDS #id [RETRYCOUNT count] [FORCE]
         XACK stream group id...
         2* XACKDEL stream group [KEEPREF | DELREF | ACKED] IDS #id
         XDELEX stream [KEEPREF | DELREF | ACKED] IDS #id

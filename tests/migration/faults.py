@@ -215,6 +215,25 @@ def sentinel_failover(rig):
     assert_equal(new, target)
 
 
+def failover_that_loses_writes(rig):
+    """The old primary keeps getting writes, so the follower and a real replica are both ahead of the new one."""
+    old, target = rig.source(), rig.cluster()
+    new, other = rig.replica(old), rig.replica(old)
+    other.require("CONFIG", "SET", "replica-priority", 0)
+    addresses = [server.socket.getpeername() for server in (new, other)]
+    sentinel = rig.connect(rig.enter_context(topologies.redis_sentinel(rig.program, old.socket.getpeername())))
+    follower = rig.follow(sentinel)
+    with rig.writing(old, counted):
+        until(lambda: not sentinel.call("SENTINEL", "FAILOVER", "mymaster").is_error, "the failover begins")
+        until(lambda: "replacing the copy" in follower.running().log.read_text(), "the follower copies again")
+    new, other = map(rig.connect, addresses)
+    until(lambda: other.info("replication", "master_replid") == new.info("replication", "master_replid"), "the replica has the new history")
+    assert int(new.info("stats", "sync_full")) >= 2 and new.info("stats", "sync_partial_ok") == "0"
+    rig.drain(new, follower)
+    rig.migrate("finish", sentinel)
+    assert_equal(new, target)
+
+
 def three_primaries(rig):
     nodes = [rig.connect(address) for address in rig.enter_context(topologies.redis_cluster(rig.program))]
     target, keys = rig.cluster(), [f"key:{number}" for number in range(900)]
@@ -232,9 +251,9 @@ def three_primaries(rig):
     rig.migrate("verify", nodes[2])
     assert int(target.require("DBSIZE").data) == sum(int(node.require("DBSIZE").data) for node in nodes) > 600
     nodes[0].require("CLUSTER", "SETSLOT", 1, "MIGRATING", nodes[1].require("CLUSTER", "MYID").data)
-    assert "slots" in rig.ended(follower, 3) and "slots" in rig.migrate("finish", nodes[0], code=3)
+    assert "slots" in rig.migrate("finish", nodes[0], code=5)
     nodes[0].require("CLUSTER", "SETSLOT", 1, "STABLE")
-    rig.follow(nodes[1])
+    assert follower.poll() is None
     increment(keys)
     rig.migrate("finish", nodes[0])
     assert target.require("MGET", *keys).leaves() == [topologies.at_owner(nodes, "GET", key).data for key in keys]

@@ -16,18 +16,19 @@ if not __package__:
 
 from tests.lab import Results, run_suite, unwind_on_sigterm
 
-from . import advice, contents, faults, listpacks, measure, networks, production, queues, repairs, replicas
+from . import advice, contents, faults, listpacks, measure, networks, production, queues, repairs, replicas, resharding
 from .rig import PROGRAMS, Rig
 
 TESTS = [
     *(contents.round_trip, contents.generated_commands, contents.renewed_keys_applied_late, contents.obstacles, contents.permissions),
     *(faults.killed_followers, faults.killed_finish, faults.failed_finish, faults.full_spool, faults.sentinel_failover),
-    *(faults.abort_during_finish, faults.mistakes_at_the_switch, faults.three_primaries, queues.there_and_back),
+    *(faults.abort_during_finish, faults.mistakes_at_the_switch, faults.three_primaries, faults.failover_that_loses_writes, queues.there_and_back),
     *(contents.restored_backup, contents.copy_from_disk, contents.small_differences),
     *(replicas.followed_replica, replicas.disconnected_replica, replicas.expired_on_replica, replicas.planned_failover),
     *(listpacks.lengths_in, listpacks.lengths_out, listpacks.large_entries),
     *(repairs.large_commands, repairs.unknown_commands, repairs.unrepaired_key, faults.interrupted_finish),
-    *(networks.broken_connections, networks.certificates, advice.hosted_service, advice.carried_over, production.busy_sentinel_group),
+    *(resharding.moved_slots, resharding.crowded_slot, resharding.atomically_moved_slots, repairs.released_entries),
+    *(networks.broken_connections, networks.killed_node, networks.certificates, advice.hosted_service, advice.carried_over, production.busy_sentinel_group),
 ]
 CASES = {case.__name__: case for case in (*TESTS, measure.figures)}
 

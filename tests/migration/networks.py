@@ -1,5 +1,7 @@
 """Cases about the way to the source: connections that end, and the certificates that servers really have."""
 
+import os
+import signal
 import socket
 import threading
 from contextlib import closing
@@ -33,6 +35,29 @@ def broken_connections(rig: Rig) -> None:
     assert "none differs" in rig.quartet(*verify) and proxy.requests > 40
     target.run(("QUARTET", "MIGRATION", "ATTACH"), ("SELECT", 2), ("SET", "key:7", "other"))
     assert '"key:7"' in rig.quartet(*verify, code=3)
+
+
+class Killing(Proxy):
+    """Kills a process at the twentieth request."""
+
+    requests, victim = 0, 0
+
+    def forward(self, data: bytes, source: socket.socket, sink: socket.socket, is_request: bool) -> None:
+        self.requests += is_request
+        if is_request and self.requests == 20:
+            os.kill(self.victim, signal.SIGKILL)
+        sink.sendall(data)
+
+
+def killed_node(rig: Rig) -> None:
+    """It is the node that `verify` reads from."""
+    source, target = rig.source(*DEBUG), rig.cluster("--nodes", "5")
+    source.require("DEBUG", "POPULATE", 10_000)
+    rig.follow(source)
+    proxy = rig.enter_context(closing(Killing(source.socket.getpeername())))
+    proxy.victim = int(target.info("server", "process_id"))
+    assert "10000 keys compared, and none differs" in rig.quartet("migrate", "verify", f"redis://{HOST}:{proxy.port}", *DEADLINE)
+    assert proxy.requests > 40
 
 
 def make_certificate(base: Path, has_extensions: bool) -> Path:

@@ -41,13 +41,35 @@ def unknown_commands(rig: Rig) -> None:
     source, target = rig.source(), rig.cluster()
     follower = rig.follow(source, "--skip", "tmp:*")
     lines = """XADD s 1-1 f a, XADD s 2-1 f b, XADD s 3-1 f c, XGROUP CREATE s g 0, XREADGROUP GROUP g c COUNT 2 STREAMS s >, XACK s g 1-1,
-        XADD s MAXLEN 1 ACKED 4-1 f d, XTRIM s MAXLEN 2 DELREF, ZADD a 1 x 2 y, ZADD b 3 x, ZUNIONSTORE c 2 a b AGGREGATE COUNT,
+        INCREX n BYINT 5, XADD s MAXLEN 1 ACKED 4-1 f d, XTRIM s MAXLEN 2 DELREF, ZADD a 1 x 2 y, ZADD b 3 x, ZUNIONSTORE c 2 a b AGGREGATE COUNT,
         ZINCRBY c 1 x, SET tmp:1 in, RENAME tmp:1 arrived, SET left out, RENAME left tmp:2"""
     source.pipeline([words(*line.split()) for line in lines.split(",")])
     rig.drain(source, follower)
     rig.migrate("finish", source)
     assert contents(target) == {name: value for name, value in contents(source).items() if name != b"tmp:2"}
     assert target.do("XPENDING", "s", "g") == source.do("XPENDING", "s", "g") and source.info("stats", "sync_full") == "1"
+
+
+def released_entries(rig: Rig) -> None:
+    """Commands that the cluster has need no repair. A server that lacks them rejects them."""
+    source, target = rig.source(), rig.cluster()
+    lines = """XGROUP CREATE KEY g 0 MKSTREAM, XADD KEY 1 f a, XADD KEY 2 f b, XADD KEY 3 f c, XADD KEY 4 f d, XADD KEY 5 f e,
+        XREADGROUP GROUP g c STREAMS KEY >, XNACK KEY g FATAL IDS 3 2 3 4, XREADGROUP GROUP g d COUNT 1 CLAIM 99999 STREAMS KEY >,
+        XTRIM KEY MINID 2 DELREF, XACK KEY g 5, XADD KEY MINID 6 ACKED 6 f g, HSETEX KEY:h NX FIELDS 1 f v, ZADD KEY:z 7 m,
+        ZUNIONSTORE KEY:z 2 KEY:z KEY:z AGGREGATE COUNT"""
+    source.pipeline([words(*line.split()) for line in lines.replace("KEY", "copied").split(",")])
+    source.require("ACL", "SETUSER", "default", "-dump")
+    follower = rig.follow(source)
+    source.pipeline([words(*line.split()) for line in lines.replace("KEY", "followed").split(",")])
+    rig.drain(source, follower)
+    # Redis 7.0 does not replicate what a group has read.
+    assert ("lag" in rig.migrate("verify", source)) == (rig.kind == "debian")
+    rig.migrate("finish", source)
+    assert contents(target) == contents(source)
+    for key in ("copied", "followed"):
+        pending = [[row[:2] + row[3:] for row in side.do("XPENDING", key, "g", "-", "+", 9)] for side in (source, target)]
+        assert pending[0] == pending[1] and target.do("XPENDING", key, "g") == source.do("XPENDING", key, "g")
+        assert len(target.do("XINFO", "CONSUMERS", key, "g")) == len(source.do("XINFO", "CONSUMERS", key, "g"))
 
 
 def unrepaired_key(rig: Rig) -> None:

@@ -24,7 +24,7 @@ export const WRITES = names(`
   hpersist hpexpire hpexpireat hset hsetex hsetnx incr incrby incrbyfloat linsert lmove lmpop lpop lpush
   lpushx lrem lset ltrim move mset msetex msetnx persist pexpire pexpireat pfadd pfmerge psetex rename
   renamenx rpop rpoplpush rpush rpushx sadd sdiffstore set setbit setex setnx setrange sinterstore smove
-  sort spop srem sunionstore unlink xack xackdel xadd xautoclaim xclaim xdel xdelex xgroup xreadgroup
+  sort spop srem sunionstore unlink xack xackdel xadd xautoclaim xclaim xdel xdelex xgroup xnack xreadgroup
   xsetid xtrim zadd zdiffstore zincrby zinterstore zmpop zpopmax zpopmin zrangestore zrem zremrangebylex
   zremrangebyrank zremrangebyscore zunionstore
 `);

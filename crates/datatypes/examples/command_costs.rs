@@ -64,7 +64,8 @@ const FIXED: &str = "
     GEORADIUSBYMEMBER @geo m# 1 m; GEORADIUSBYMEMBER_RO @geo m# 1 m
     XADD @stream * f v; XDEL @stream #-0; XDELEX @stream IDS 1 #-0; XTRIM @stream MINID 3; XLEN @stream
     XRANGE @stream # + COUNT 3; XREVRANGE @stream # - COUNT 3; XREAD COUNT 3 STREAMS @stream #; XSETID @stream 9999999-0
-    XREADGROUP GROUP fresh c COUNT 3 STREAMS @stream >; XACK @stream g #-0; XACKDEL @stream g IDS 1 #-0
+    XREADGROUP GROUP fresh c COUNT 3 STREAMS @stream >; XNACK @stream g FAIL IDS 1 #-0
+    XREADGROUP GROUP g c COUNT 3 CLAIM 0 STREAMS @stream >; XACK @stream g #-0; XACKDEL @stream g IDS 1 #-0
     XCLAIM @stream g d 0 #-0; XAUTOCLAIM @stream g d 0 # COUNT 1; XPENDING @stream g; XPENDING @stream g # + 3
     XINFO STREAM @stream; XINFO GROUPS @stream; XINFO CONSUMERS @stream g; XGROUP CREATE @stream new $
     XGROUP SETID @stream g 0; XGROUP DESTROY @stream fresh; XGROUP CREATECONSUMER @stream g new

@@ -420,7 +420,8 @@ impl Group {
         if !self.waiting_pops.is_empty()
             && let StateMachine::Shard(shard) = &self.machine
         {
-            self.waiting_pops.wake(self.id, self.view().serves, shard.state(), ctx.now.mono, ctx.outbox);
+            let now = (ctx.now.mono, ctx.clock.peek(ctx.now.wall_ms).wall_ms());
+            self.waiting_pops.wake(self.id, self.view().serves, shard.state(), now, ctx.outbox);
         }
         self.notice_poison(ctx);
         logged

@@ -184,6 +184,7 @@ scenarios! {
     getex_and_getdel_return_the_old_value
     hash_fields_hold_values_and_numbers
     hsetex_and_hgetex_change_fields_together_with_their_expiries
+    released_and_idle_entries_are_claimed_before_new_ones
     keys_of_every_type_are_copied_renamed_and_distinguished
     lists_are_pushed_trimmed_and_searched_from_both_ends
     a_digest_stands_for_the_value_in_set_and_delex

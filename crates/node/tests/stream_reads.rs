@@ -154,6 +154,24 @@ fn a_blocking_read_returns_all_streams_at_once_and_after_it_has_waited() {
 }
 
 #[test]
+fn a_blocked_claim_gets_an_entry_when_that_is_released_or_has_become_idle() {
+    let mut cluster = cluster();
+    cluster.call(0, "XREADGROUP GROUP g first STREAMS a b > >");
+    let claim = "XREADGROUP GROUP g second CLAIM 3000 BLOCK 0 STREAMS a b c > > >";
+    let blocked = cluster.send(1, claim);
+    cluster.pass(500);
+    assert!(cluster.answers.is_empty());
+    cluster.call(0, "XNACK b g FAIL IDS 2 2 1");
+    assert_eq!(shown(&cluster.reply_to(1, blocked)), "b:2,1");
+
+    cluster.call(0, "XDEL a 1");
+    let blocked = cluster.send(1, claim);
+    cluster.pass(1_500);
+    assert!(cluster.answers.is_empty());
+    assert_eq!(shown(&cluster.reply_to(1, blocked)), "a:2");
+}
+
+#[test]
 fn a_consumer_that_has_disconnected_gets_no_entries() {
     let mut cluster = cluster();
     let connection = ConnectionId(7);

@@ -107,6 +107,41 @@ fn a_replaced_node_of_the_old_version_does_not_block_an_upgrade() {
     cluster.until("the others use the next version", |cluster| protocols(cluster) == [NEW; 7]);
 }
 
+#[test]
+fn the_operations_that_the_previous_release_lacks_wait_for_the_upgrade() {
+    let lines = [
+        "XNACK s g FAIL IDS 1 1",
+        "XREADGROUP GROUP g c CLAIM 5 STREAMS s >",
+        "XREADGROUP GROUP g c CLAIM 5 BLOCK 1 STREAMS s >",
+        "XADD s ACKED MAXLEN 1 * f v",
+        "XTRIM s MINID 1 DELREF",
+        "HSETEX h NX FIELDS 1 f v",
+        "ZSCAN z 0 NOSCORES",
+        "ZUNION 2 a b AGGREGATE COUNT",
+        "ZINTERSTORE a 2 b c AGGREGATE COUNT",
+    ];
+    let mut cluster = Cluster::stopped(3, 4);
+    cluster.speaks[2] = OLD;
+    (0..3).for_each(|at| cluster.start(at));
+    cluster.ready();
+    cluster.call(0, "XGROUP CREATE s g 0 MKSTREAM");
+    for line in lines {
+        let outcome = cluster.outcome(0, line);
+        assert!(
+            matches!(&outcome, Outcome::Failed(it) if it.message.contains("upgrade")),
+            "{line}: {outcome:?}"
+        );
+    }
+    for line in ["XTRIM s MINID 1 KEEPREF", "BITCOUNT k 1"] {
+        assert_eq!(cluster.call(0, line), Reply::Int(0));
+    }
+    restart(&mut cluster, 2, NEW);
+    cluster.until("all use the newest version", |cluster| protocols(cluster) == [NEW; 3]);
+    for line in lines {
+        assert!(!cluster.call(0, line).is_error(), "{line}");
+    }
+}
+
 /// Commands that a cluster below protocol 14 could not execute.
 fn send_newer_commands(cluster: &mut Cluster, at: usize) -> Vec<u64> {
     let lines = [

@@ -96,6 +96,9 @@ pub enum Awaited {
     EntryFor(Bytes),
     /// The absence of the key.
     Absence,
+    /// Like `EntryFor`, or a pending entry of that group that has been idle for this many
+    /// milliseconds.
+    EntryOrClaim(Bytes, u64),
 }
 
 /// The keys that an operation blocks on, each with the awaited event.
@@ -112,8 +115,11 @@ pub fn awaited(step: &Step) -> Vec<(Bytes, Awaited)> {
         Step::Write(Write::SortedSet(
             SortedSetWrite::PopFirst { keys, .. } | SortedSetWrite::MultiPop { keys, .. },
         )) => all(keys, Awaited::Member),
-        Step::Write(Write::Stream(StreamWrite::ReadGroup { keys, group, .. })) => {
-            all(keys, Awaited::EntryFor(group.clone()))
+        Step::Write(Write::Stream(StreamWrite::ReadGroup { keys, group, no_ack, .. })) => {
+            match no_ack.options() {
+                Some(claim) => all(keys, Awaited::EntryOrClaim(group.clone(), claim.min_idle_ms)),
+                None => all(keys, Awaited::EntryFor(group.clone())),
+            }
         }
         Step::Read(Read::Stream(StreamRead::Read { keys, after, .. })) => {
             let behind = |place: &StreamCursor| match place {

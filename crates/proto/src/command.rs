@@ -20,7 +20,6 @@ use crate::script::Script;
 use crate::script_calls::Detail;
 use crate::slots::slot_of;
 use crate::subscribers::ToSubscribers;
-use crate::versions::Versions;
 use crate::watch::WatchRequest;
 use bytes::Bytes;
 
@@ -345,18 +344,6 @@ impl Command {
             | Command::Changes(_)
             | Command::Wait { .. } => return None,
         })
-    }
-
-    /// The oldest of this build's peer protocol versions that supports the command. Nodes on an
-    /// earlier version could not decode it in a message or a log entry, or could not apply it.
-    pub fn protocol(&self) -> u8 {
-        let oldest = Versions::OURS.oldest;
-        match self {
-            Command::Transaction { commands, .. } => {
-                commands.iter().map(Command::protocol).fold(oldest, u8::max)
-            }
-            _ => oldest,
-        }
     }
 
     /// The levels that the command supports, strongest first.

@@ -39,6 +39,8 @@ impl Versions {
     pub const MIXED_LEVELS: u8 = 15;
     /// Replicas are balanced by the fullness of nodes, and a new cluster may stripe its shards.
     pub const BALANCED_PLACEMENT: u8 = 15;
+    /// The operations that `ops/additions.rs` lists, and pending stream entries without a consumer.
+    pub const ADDED_OPERATIONS: u8 = 15;
 
     // Every peer supports the remaining versions. Logs may have entries from before them, and those
     // keep their effect.

@@ -246,7 +246,13 @@ MOVE k 1
 BITOP DIFF {k} {k}2 {k}3
 BITOP DIFF1 {k} {k}2 {k}3
 BITOP ANDOR {k} {k}2 {k}3
-BITOP ONE {k} {k}2 {k}3";
+BITOP ONE {k} {k}2 {k}3
+XNACK s g SILENT IDS 1 5-1 FORCE
+XNACK s g FAIL IDS 1 5-1 RETRYCOUNT 3
+XREADGROUP GROUP g c CLAIM 300 NOACK STREAMS s >
+XTRIM s MAXLEN ~ 3 ACKED
+HSETEX h XX FNX FIELDS 1 f v
+ZUNIONSTORE {z} 1 {z}2 AGGREGATE COUNT";
 
 fn parsed(line: &str) -> Write {
     let words: Vec<Bytes> = line.split(' ').map(|word| Bytes::copy_from_slice(word.as_bytes())).collect();
@@ -385,7 +391,14 @@ fn later_actions() -> Vec<(String, EntryAction)> {
     for (reason, name) in ReturnReason::ALL {
         all.push((format!("returned {name}"), EntryAction::Return(Return { reason, series: Series(999) })));
     }
-    for line in ["SMEMBERS s", "SUNION {s} {s}2", "SSCAN s 0", "HSCAN h 0 NOVALUES", "ZSCAN z 0 MATCH a*"] {
+    for line in [
+        "SMEMBERS s",
+        "SUNION {s} {s}2",
+        "SSCAN s 0",
+        "HSCAN h 0 NOVALUES",
+        "ZSCAN z 0 MATCH a*",
+        "ZSCAN z 0 NOSCORES",
+    ] {
         let mut command = commands::parse(&line.split(' ').map(b).collect::<Vec<_>>()).expect(line);
         command.revise(14);
         let Some(Step::Read(read)) = command.into_step() else { panic!("{line} is a read") };

@@ -39,7 +39,7 @@ impl Dialect {
             (_, 1 | 10 | 14 | 18) => Kind::List,
             (_, 2 | 11 | 20) => Kind::Set,
             (_, 3 | 5 | 12 | 17) => Kind::SortedSet,
-            (_, 4 | 9 | 13 | 16) | (Dialect::Redis, 24 | 25) | (Dialect::Valkey, 22) => Kind::Hash,
+            (_, 4 | 9 | 13 | 16) | (Dialect::Redis, 22..=25) | (Dialect::Valkey, 22) => Kind::Hash,
             (_, 7) => Kind::Module,
             (_, 15 | 19 | 21) | (Dialect::Redis, 26 | 27) => Kind::Stream,
             (Dialect::Redis, 28) => Kind::Array,

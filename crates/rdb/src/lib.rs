@@ -112,7 +112,12 @@ pub trait Elements {
 ///
 /// # Errors
 /// Those of the bytes, and of `to`.
-pub fn read<R: BufRead, E: Elements>(input: &mut Input<R>, byte: u8, to: &mut E) -> Result<(), E::Error> {
+pub fn read<R: BufRead, E: Elements>(
+    input: &mut Input<R>,
+    dialect: Dialect,
+    byte: u8,
+    to: &mut E,
+) -> Result<(), E::Error> {
     match byte {
         1 | 2 => elements(input, to),
         3 => scores_as_text(input, to),
@@ -129,9 +134,15 @@ pub fn read<R: BufRead, E: Elements>(input: &mut Input<R>, byte: u8, to: &mut E)
         21 => stream::read(input, StreamVersion::Third, to),
         26 => stream::read(input, StreamVersion::Fourth, to),
         27 => stream::read(input, StreamVersion::Fifth, to),
-        22 => valkey_expiring_pairs(input, to),
-        // Hashes with field TTLs, since Redis 7.4.
-        24 => expiring_pairs(input, to),
+        22 if dialect == Dialect::Valkey => valkey_expiring_pairs(input, to),
+        // Hashes with field TTLs. Since the release of Redis 7.4, they begin with the earliest
+        // time.
+        22 => expiring_pairs(input, 1, to),
+        23 => unpack_with(input, Encoding::Listpack, true, to),
+        24 => {
+            let first_ms = u64::from_le_bytes(input.array()?);
+            expiring_pairs(input, first_ms, to)
+        }
         25 => {
             input.skip(8)?;
             unpack_with(input, Encoding::Listpack, true, to)
@@ -152,10 +163,13 @@ fn pairs<R: BufRead, E: Elements>(input: &mut Input<R>, to: &mut E) -> Result<()
     Ok(())
 }
 
-fn expiring_pairs<R: BufRead, E: Elements>(input: &mut Input<R>, to: &mut E) -> Result<(), E::Error> {
-    let first_ms = u64::from_le_bytes(input.array()?);
+fn expiring_pairs<R: BufRead, E: Elements>(
+    input: &mut Input<R>,
+    first_ms: u64,
+    to: &mut E,
+) -> Result<(), E::Error> {
     for _ in 0..input.number()? {
-        // 0 is no expiry, and 1 the earliest of the hash.
+        // 0 is no expiry, and 1 is `first_ms`.
         let later_ms = input.number()?.checked_sub(1);
         let (field, value) = (input.string(MAX_VALUE_BYTES)?, input.string(MAX_VALUE_BYTES)?);
         if let (Some(later_ms), Text::Whole(field)) = (later_ms, &field) {

@@ -54,9 +54,34 @@ pub struct Group {
     pub last: StreamId,
     /// How many entries it has read, if that is known.
     pub read: Option<u64>,
-    /// Its consumers. Entries that `XNACK` has released belong to one with an empty name, which is
-    /// how `XPENDING` shows them.
+    /// Its consumers. Entries that `XNACK` has released belong to one with an empty name, and have
+    /// the delivery time 0. That is how `XINFO` shows them, and how older formats can store them.
     pub consumers: Vec<Consumer>,
+}
+
+impl Group {
+    /// Removes the released entries from the consumer with an empty name, and that consumer if it
+    /// exists only for them.
+    pub fn take_released(&mut self) -> Vec<Pending> {
+        let Some(at) = self.consumers.iter().position(|consumer| consumer.name.is_empty()) else {
+            return Vec::new();
+        };
+        let unnamed = &mut self.consumers[at];
+        let released: Vec<Pending> = unnamed.pending.extract_if(.., |it| it.delivered_ms == 0).collect();
+        if !released.is_empty() && unnamed.pending.is_empty() && unnamed.seen_ms == 0 {
+            self.consumers.remove(at);
+        }
+        released
+    }
+
+    /// The reverse of [`Group::take_released`].
+    pub fn add_released(&mut self, released: Vec<Pending>) {
+        match self.consumers.iter_mut().find(|consumer| consumer.name.is_empty()) {
+            Some(unnamed) => unnamed.pending.extend(released),
+            None if released.is_empty() => {}
+            None => self.consumers.push(Consumer { pending: released, ..Consumer::default() }),
+        }
+    }
 }
 
 /// A consumer of a group.
@@ -169,20 +194,16 @@ fn group<R: BufRead>(input: &mut Input<R>, form: StreamVersion) -> Result<Group,
         let active_ms = if form >= StreamVersion::Third { time(input)? } else { Some(seen_ms) };
         consumers.push(Consumer { name, seen_ms, active_ms, pending: owned(input, &mut unowned)? });
     }
+    // An unknown number of entries that were read is -1.
+    let read = read.filter(|read| i64::try_from(*read).is_ok());
+    let mut group = Group { name: group_name, last, read, consumers };
     if form >= StreamVersion::Fifth {
-        let released = owned(input, &mut unowned)?;
-        match consumers.iter_mut().find(|consumer| consumer.name.is_empty()) {
-            Some(unnamed) => unnamed.pending.extend(released),
-            None if released.is_empty() => {}
-            None => consumers.push(Consumer { pending: released, ..Consumer::default() }),
-        }
+        group.add_released(owned(input, &mut unowned)?);
     }
     if !unowned.is_empty() {
         return Err(input.damaged("a pending entry belongs to no consumer"));
     }
-    // An unknown number of entries that were read is -1.
-    let read = read.filter(|read| i64::try_from(*read).is_ok());
-    Ok(Group { name: group_name, last, read, consumers })
+    Ok(group)
 }
 
 /// Reads the IDs of one consumer, and takes their entries out of the group's pending list.

@@ -11,7 +11,7 @@ use proto::slots::slot_of;
 use proto::stream_id::StreamId;
 use rdb::output::{Listpack, Output, Payload, ValueType};
 use rdb::{BackLength, Dialect};
-use storage::state::{EntryView, Piece, Stream, Value, decode_item};
+use storage::state::{Consumer, EntryView, Group, Piece, Stream, Value, decode_item};
 
 /// Entries of a stream that are packed together.
 const NODE_ENTRIES: usize = 100;
@@ -188,17 +188,29 @@ fn encode_stream(stream: &Stream, back_length: BackLength, out: &mut dyn Output)
         out.number(group.pending().len() as u64);
         for given in group.pending().iter() {
             out.raw(&id_bytes(given.id));
-            out.raw(&given.at_ms.to_le_bytes());
+            out.raw(&given.delivered_ms().to_le_bytes());
             out.number(given.times);
         }
-        out.number(group.consumers().len() as u64);
-        for (name, consumer) in group.consumers() {
-            out.text(name.as_slice());
-            out.raw(&consumer.seen_ms.to_le_bytes());
-            out.number(consumer.pending_ids().len() as u64);
-            consumer.pending_ids().iter().for_each(|id| out.raw(&id_bytes(*id)));
-        }
+        encode_consumers(group, out);
     }
+}
+
+/// This format has no released entries, so they go to a consumer with an empty name (`rdb::Group`).
+fn encode_consumers(group: &Group, out: &mut dyn Output) {
+    let adds_unnamed = group.released() > 0 && group.consumer(b"").is_none();
+    out.number(group.consumers().len() as u64 + u64::from(adds_unnamed));
+    let mut encode = |name: &[u8], seen_ms: u64, own: Option<&Consumer>| {
+        let released = if name.is_empty() { group.released() } else { 0 };
+        out.text(name);
+        out.raw(&seen_ms.to_le_bytes());
+        out.number((own.map_or(0, |own| own.pending_ids().len()) + released) as u64);
+        let held = own.into_iter().flat_map(|own| own.pending_ids().iter().copied());
+        held.chain(group.claim_queue().take(released).map(|it| it.id)).for_each(|id| out.raw(&id_bytes(id)));
+    };
+    if adds_unnamed {
+        encode(b"", 0, None);
+    }
+    group.consumers().for_each(|(name, consumer)| encode(name.as_slice(), consumer.seen_ms, Some(consumer)));
 }
 
 /// A listpack of stream entries. Entries with the same field names as the first store only values.

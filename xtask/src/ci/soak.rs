@@ -160,7 +160,10 @@ fn behaviour() -> Vec<Step> {
                 Tool::Directory("applications"),
                 Tool::Program("sidekiq"),
             ],
-            commands: &["env SEEDS=30 python3 -m tests.migration.migrate"],
+            commands: &[
+                "python3 -m tests.differential.valkey_forms",
+                "env SEEDS=30 python3 -m tests.migration.migrate",
+            ],
             ..OPTIMISED
         },
     ]

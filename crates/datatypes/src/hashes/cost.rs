@@ -49,6 +49,7 @@ pub(crate) fn write_task(write: &HashWrite) -> Task<'_> {
         | HashWrite::Expire { .. }
         | HashWrite::Persist { .. }
         | HashWrite::SetEx { .. }
+        | HashWrite::SetExIf { .. }
         | HashWrite::GetDel { .. } => Task::Bounded,
     }
 }
@@ -58,7 +59,9 @@ pub(crate) fn addition(write: &HashWrite) -> Addition<'_> {
         HashWrite::Set { fields, .. } => Addition::Elements(fields.len()),
         HashWrite::Expire { fields, .. } => Addition::Elements(fields.len()),
         // Each may also get an expiry.
-        HashWrite::SetEx { fields, .. } => Addition::Elements(2 * fields.len()),
+        HashWrite::SetEx { fields, .. } | HashWrite::SetExIf { fields, .. } => {
+            Addition::Elements(2 * fields.len())
+        }
         HashWrite::SetNx { .. } | HashWrite::IncrBy { .. } => Addition::Elements(1),
         HashWrite::IncrByFloat { .. } => Addition::Float,
         HashWrite::Delete { .. }

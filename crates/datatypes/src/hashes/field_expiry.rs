@@ -109,12 +109,12 @@ pub(super) fn set(
     key: &[u8],
     fields: &[(Bytes, Bytes)],
     expiry: SetExpiry,
-    presence: Presence,
+    (of_key, of_fields): (Presence, Presence),
 ) -> Result<Reply, Reply> {
     let time = Time::of(state);
     let old = look::<Hash>(state, key)?;
-    if !fields.iter().all(|(field, _)| presence.allows(old.as_ref().is_some_and(|hash| hash.contains(field))))
-    {
+    let has = |field: &Bytes| old.as_ref().is_some_and(|hash| hash.contains(field));
+    if !of_key.allows(old.is_some()) || !fields.iter().all(|(field, _)| of_fields.allows(has(field))) {
         return Ok(Reply::Int(0));
     }
     let existed = old.is_some();

@@ -7,7 +7,9 @@ use std::slice::from_ref;
 pub(crate) fn footprint(write: &HashWrite) -> Footprint<'_> {
     match write {
         HashWrite::Set { fields, .. } => Footprint::of(Part::Named(Names::WithValues(fields))),
-        HashWrite::SetEx { fields, .. } => Footprint::of(Part::Named(Names::WithValues(fields))).timed(),
+        HashWrite::SetEx { fields, .. } | HashWrite::SetExIf { fields, .. } => {
+            Footprint::of(Part::Named(Names::WithValues(fields))).timed()
+        }
         HashWrite::SetNx { field, .. }
         | HashWrite::IncrBy { field, .. }
         | HashWrite::IncrByFloat { field, .. } => Footprint::of(Part::Named(Names::Plain(from_ref(field)))),

@@ -12,7 +12,7 @@ use crate::report::Event;
 use crate::writer::Writer;
 use bytes::Bytes;
 use proto::commands::number::parse_i64;
-use proto::ops::{ElementScan, HashRead, HashWrite, SetExpiry};
+use proto::ops::{ElementScan, HashRead, HashWrite, Presence, SetExpiry};
 use proto::reply::Reply;
 use storage::state::{Hash, Pair, Piece, ShardState};
 
@@ -33,7 +33,10 @@ pub(crate) fn apply(state: &mut Writer<'_>, write: &HashWrite) -> Reply {
         }
         HashWrite::Persist { key, fields } => field_expiry::persist(state, key, fields),
         HashWrite::SetEx { key, fields, expiry, presence } => {
-            field_expiry::set(state, key, fields, *expiry, *presence)
+            field_expiry::set(state, key, fields, *expiry, (Presence::Any, *presence))
+        }
+        HashWrite::SetExIf { key, fields, expiry, presence, key_presence } => {
+            field_expiry::set(state, key, fields, *expiry, (*key_presence, *presence))
         }
         HashWrite::GetEx { key, fields, expiry } => field_expiry::get(state, key, fields, *expiry),
         HashWrite::GetDel { key, fields } => field_expiry::get(state, key, fields, SetExpiry::AtMs(0)),

@@ -16,7 +16,9 @@ pub(crate) fn effort(state: &ShardState, read: &SortedSetRead) -> usize {
         SortedSetRead::Range { key, query, .. } => selected_len(state, key, query),
         SortedSetRead::RandomMember { count, .. } => drawn(count),
         SortedSetRead::Scan { scan, .. } | SortedSetRead::RevisedScan { scan, .. } => scan.count as usize,
-        SortedSetRead::WholeScan { key, scan } => scan_effort(members(state, key), scan.count),
+        SortedSetRead::WholeScan { key, scan } | SortedSetRead::ScanNames { key, scan } => {
+            scan_effort(members(state, key), scan.count)
+        }
         SortedSetRead::Combine { combination, .. } => {
             combination.keys.iter().map(|key| members(state, key)).sum()
         }
@@ -38,7 +40,8 @@ pub(crate) fn read_task(read: &SortedSetRead) -> Task<'_> {
         }
         SortedSetRead::Scan { key, scan }
         | SortedSetRead::RevisedScan { key, scan }
-        | SortedSetRead::WholeScan { key, scan } => Task::ScansElements(key, scan.count),
+        | SortedSetRead::WholeScan { key, scan }
+        | SortedSetRead::ScanNames { key, scan } => Task::ScansElements(key, scan.count),
         SortedSetRead::Score { .. }
         | SortedSetRead::Scores { .. }
         | SortedSetRead::Card { .. }

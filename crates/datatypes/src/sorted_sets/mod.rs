@@ -107,13 +107,16 @@ fn answer(state: &ShardState, read: &SortedSetRead) -> Result<Reply, Reply> {
             Ok(if *with_score { with() } else { rank })
         }
         SortedSetRead::Scan { key, scan: step } => {
-            scan_members(of(key)?.as_deref(), step, |score| score.to_string(), Small::InSteps)
+            scan_members(of(key)?.as_deref(), step, Some(|score| score.to_string()), Small::InSteps)
         }
         SortedSetRead::RevisedScan { key, scan: step } => {
-            scan_members(of(key)?.as_deref(), step, shortest_text, Small::InSteps)
+            scan_members(of(key)?.as_deref(), step, Some(shortest_text), Small::InSteps)
         }
         SortedSetRead::WholeScan { key, scan: step } => {
-            scan_members(of(key)?.as_deref(), step, shortest_text, Small::Whole)
+            scan_members(of(key)?.as_deref(), step, Some(shortest_text), Small::Whole)
+        }
+        SortedSetRead::ScanNames { key, scan: step } => {
+            scan_members(of(key)?.as_deref(), step, None, Small::Whole)
         }
         SortedSetRead::RandomMember { key, count: None, seed, .. } => {
             let sorted = of(key)?;
@@ -147,7 +150,7 @@ fn answer(state: &ShardState, read: &SortedSetRead) -> Result<Reply, Reply> {
 fn scan_members(
     sorted: Option<&SortedSet>,
     step: &ElementScan,
-    text: fn(Score) -> String,
+    score_text: Option<fn(Score) -> String>,
     small: Small,
 ) -> Result<Reply, Reply> {
     let whole = || {
@@ -161,7 +164,10 @@ fn scan_members(
         whole,
         members,
         |member| member.name,
-        |member| vec![bulk(member.name), Reply::bulk(text(member.score))],
+        |member| {
+            let score = score_text.map(|text| Reply::bulk(text(member.score)));
+            [bulk(member.name)].into_iter().chain(score).collect()
+        },
     )
 }
 

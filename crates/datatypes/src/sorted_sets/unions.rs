@@ -68,7 +68,7 @@ fn number(number: f64) -> Score {
 
 fn aggregated(how: Aggregate, a: Score, b: Score) -> Score {
     match how {
-        Aggregate::Sum => number(a.get() + b.get()),
+        Aggregate::Sum | Aggregate::Count => number(a.get() + b.get()),
         Aggregate::Min => a.min(b),
         Aggregate::Max => a.max(b),
     }
@@ -80,6 +80,7 @@ pub(crate) fn combined(state: &ShardState, combination: &Combination) -> Result<
     let inputs = Input::all(&values)?;
     check_combination_size(&sizes(&inputs), combination.operation)?;
     let weighted = |at: usize, score: f64| {
+        let score = if combination.aggregate == Aggregate::Count { 1.0 } else { score };
         number(combination.weights.get(at).map_or(score, |weight| weight.get() * score))
     };
     let sum = |a, b| aggregated(combination.aggregate, a, b);

@@ -54,6 +54,11 @@ pub(crate) fn write_task(write: &StreamWrite) -> Task<'_> {
         StreamWrite::DeleteEx { key, ids, references: References::Delete | References::Respect, .. } => {
             Task::ChecksGroups(key, ids.len())
         }
+        StreamWrite::Add { key, trim: Some(trim), .. } | StreamWrite::Trim { key, trim }
+            if trim.roughly.options().is_some() =>
+        {
+            Task::ChecksGroups(key, 1)
+        }
         StreamWrite::Add { .. }
         | StreamWrite::Delete { .. }
         | StreamWrite::Trim { .. }
@@ -69,7 +74,8 @@ pub(crate) fn write_task(write: &StreamWrite) -> Task<'_> {
         | StreamWrite::AutoClaim { .. }
         | StreamWrite::DeleteEx { .. }
         | StreamWrite::RevisedSetId { .. }
-        | StreamWrite::RevisedSetCounters { .. } => Task::Bounded,
+        | StreamWrite::RevisedSetCounters { .. }
+        | StreamWrite::Release { .. } => Task::Bounded,
     }
 }
 
@@ -82,7 +88,9 @@ pub(crate) fn addition(write: &StreamWrite) -> Addition<'_> {
         StreamWrite::ReadGroup { count, .. } => {
             Addition::Elements((*count).clamp(1, MAX_DELIVERED_ENTRIES) as usize)
         }
-        StreamWrite::Claim { ids, .. } => Addition::Elements(ids.len()),
+        StreamWrite::Claim { ids, .. } | StreamWrite::Release { ids, force: true, .. } => {
+            Addition::Elements(ids.len())
+        }
         StreamWrite::Delete { .. }
         | StreamWrite::Trim { .. }
         | StreamWrite::SetId { .. }
@@ -93,6 +101,7 @@ pub(crate) fn addition(write: &StreamWrite) -> Addition<'_> {
         | StreamWrite::AutoClaim { .. }
         | StreamWrite::DeleteEx { .. }
         | StreamWrite::RevisedSetId { .. }
-        | StreamWrite::RevisedSetCounters { .. } => Addition::Nothing,
+        | StreamWrite::RevisedSetCounters { .. }
+        | StreamWrite::Release { .. } => Addition::Nothing,
     }
 }

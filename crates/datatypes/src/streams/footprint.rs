@@ -9,7 +9,8 @@ pub(crate) fn footprint(write: &StreamWrite) -> Footprint<'_> {
         | StreamWrite::Delete { .. }
         | StreamWrite::DeleteEx { .. }
         | StreamWrite::Trim { .. }
-        | StreamWrite::Acknowledge { .. } => Footprint::of(Part::Value),
+        | StreamWrite::Acknowledge { .. }
+        | StreamWrite::Release { .. } => Footprint::of(Part::Value),
         StreamWrite::Add { .. }
         | StreamWrite::SetId { .. }
         | StreamWrite::CreateGroup { .. }

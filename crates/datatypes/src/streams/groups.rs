@@ -1,9 +1,10 @@
-//! Consumer group commands: delivering, acknowledging and claiming entries.
+//! Consumer group commands: managing groups, and delivering and acknowledging entries.
 //!
 //! As in Redis, `WATCH` ignores these changes, so they are quiet edits.
 //!
-//! A revised read or claim (`proto::ops::Flag`) records its consumer even if it finds nothing.
+//! A revised read (`proto::ops::Flag`) records its consumer even if it finds nothing.
 
+use super::info::number;
 use super::{as_many_as_fit, id_reply, quietly_if, shown};
 use crate::collection::{borrow, count};
 use crate::report::Event;
@@ -11,11 +12,10 @@ use crate::writer::Writer;
 use bytes::Bytes;
 use proto::database::plain;
 use proto::limits::MAX_POPPED_BYTES;
-use proto::ops::{ClaimOptions, Delivered, Flag, StreamCursor};
+use proto::ops::{ClaimIdle, Flag, StreamCursor};
 use proto::reply::Reply;
 use proto::stream_id::StreamId;
-use std::collections::BTreeMap;
-use storage::state::{Blob, Edited, EntryView, Group, PendingEntry, ShardState, Stream};
+use storage::state::{Blob, Edited, Group, ShardState, Stream};
 
 fn needs_stream() -> Reply {
     Reply::error(
@@ -56,7 +56,7 @@ pub(super) fn of_both<'a>(
     })
 }
 
-fn edit_group<R>(
+pub(super) fn edit_group<R>(
     state: &mut Writer<'_>,
     key: &[u8],
     group: &[u8],
@@ -69,7 +69,7 @@ fn edit_group<R>(
 }
 
 /// Changes a group for a consumer, which that may create.
-fn edit_as_consumer(
+pub(super) fn edit_as_consumer(
     state: &mut Writer<'_>,
     (key, group, consumer): (&[u8], &[u8], &[u8]),
     change: impl FnOnce(&mut Group),
@@ -242,11 +242,12 @@ pub(super) fn lag(stream: &Stream, group: &Group) -> Option<u64> {
 }
 
 /// The consumer and options of an XREADGROUP.
+#[derive(Clone, Copy)]
 pub(super) struct Reader<'a> {
     pub(super) group: &'a Bytes,
     pub(super) consumer: &'a Bytes,
     pub(super) most: usize,
-    pub(super) no_ack: Flag,
+    pub(super) no_ack: Flag<ClaimIdle>,
 }
 
 pub(super) fn read(
@@ -260,9 +261,10 @@ pub(super) fn read(
     }
     let (mut found, mut left_bytes) = (Vec::new(), MAX_POPPED_BYTES);
     for (key, after) in keys.iter().zip(after) {
-        let entries = match after {
-            Some(after) => read_held(state, key, *after, reader, left_bytes)?,
-            None => read_new(state, key, reader, left_bytes)?,
+        let entries = match (after, reader.no_ack.options()) {
+            (Some(after), _) => read_held(state, key, *after, reader, left_bytes)?,
+            (None, Some(claim)) => read_idle_and_new(state, key, reader, claim, left_bytes)?,
+            (None, None) => read_new(state, key, reader, left_bytes)?,
         };
         if let Some(entries) = entries {
             let entries = Reply::Array(entries);
@@ -271,6 +273,49 @@ pub(super) fn read(
         }
     }
     Ok(if found.is_empty() { Reply::NilArray } else { Reply::ByKey(found) })
+}
+
+/// Claims idle entries, and then delivers new ones. Each entry of the reply ends with its idle time
+/// and its number of earlier deliveries.
+fn read_idle_and_new(
+    state: &mut Writer<'_>,
+    key: &[u8],
+    reader: &Reader<'_>,
+    ClaimIdle { min_idle_ms }: ClaimIdle,
+    left_bytes: usize,
+) -> Result<Option<Vec<Reply>>, Reply> {
+    let now_ms = state.ts().wall_ms();
+    let with_history = |mut entry: Reply, idle_ms: u64, times: u64| {
+        if let Reply::Array(parts) = &mut entry {
+            parts.extend([number(idle_ms), number(times)]);
+        }
+        entry
+    };
+    let (stream, group) = of_both(state, key, reader.group, "")?;
+    let idle = group.claim_queue().take_while(|given| given.claimable_in_ms(min_idle_ms, now_ms) == 0);
+    let (mut entries, mut taken, mut bytes) = (Vec::new(), Vec::new(), 0);
+    for (given, entry) in idle.filter_map(|given| Some((given, stream.get(given.id)?))).take(reader.most) {
+        let reply = with_history(shown(entry), now_ms.saturating_sub(given.delivered_ms()), given.times);
+        bytes += reply.weight_bytes();
+        if bytes > left_bytes && (left_bytes == 0 || !entries.is_empty()) {
+            break;
+        }
+        entries.push(reply);
+        taken.push((given.id, given.times + 1));
+    }
+    if !taken.is_empty() {
+        edit_as_consumer(state, (key, reader.group, reader.consumer), |group| {
+            group.touch_consumer(reader.consumer, now_ms, true);
+            taken.iter().for_each(|(id, times)| group.deliver(*id, reader.consumer, now_ms, *times));
+        });
+    }
+    // A read delivers at least one entry, so after a claim it starts only while most room is left.
+    if taken.is_empty() || bytes < left_bytes / 2 {
+        let rest = Reader { most: reader.most - taken.len(), ..*reader };
+        let new = read_new(state, key, &rest, left_bytes.saturating_sub(bytes))?;
+        entries.extend(new.into_iter().flatten().map(|entry| with_history(entry, 0, 0)));
+    }
+    Ok((!entries.is_empty()).then_some(entries))
 }
 
 /// Delivers entries that are new to the group.
@@ -306,7 +351,7 @@ fn read_new(
     let ids: Vec<StreamId> = entries.iter().map(|entry| entry.id).collect();
     let shown: Vec<Reply> = entries.into_iter().map(shown).collect();
     edit_as_consumer(state, (key, reader.group, reader.consumer), |group| {
-        group.touch_consumer(reader.consumer, ts.wall_ms(), reader.no_ack != Flag::RevisedOn);
+        group.touch_consumer(reader.consumer, ts.wall_ms(), !(is_revised && reader.no_ack.is_on()));
         if !reader.no_ack.is_on() {
             ids.iter().for_each(|id| group.deliver(*id, reader.consumer, ts.wall_ms(), 1));
         }
@@ -344,113 +389,4 @@ fn read_held(
         again.into_iter().for_each(|(id, times)| group.deliver(id, reader.consumer, ts.wall_ms(), times));
     });
     Ok(Some(shown_entries))
-}
-
-fn claimed(entry: EntryView<'_>, only_ids: Flag) -> Reply {
-    if only_ids.is_on() { id_reply(entry.id) } else { shown(entry) }
-}
-
-fn idle_ms(given: &PendingEntry, now_ms: u64) -> u64 {
-    now_ms.saturating_sub(given.at_ms)
-}
-
-pub(super) fn claim(
-    state: &mut Writer<'_>,
-    (key, name, consumer): (&[u8], &[u8], &[u8]),
-    min_idle_ms: u64,
-    ids: &[StreamId],
-    options: &ClaimOptions,
-) -> Result<Reply, Reply> {
-    let ts = state.ts();
-    let now_ms = ts.wall_ms();
-    let (stream, group) = of_both(state, key, name, "")?;
-    let is_revised = options.only_ids.is_revised();
-    let at_ms = match options.delivered {
-        Delivered::Now => None,
-        Delivered::MsAgo(ms) => i64::try_from(now_ms).ok().and_then(|now| now.checked_sub(ms)),
-        Delivered::AtMs(ms) => Some(ms),
-    };
-    // An impossible time is replaced by the current time, because clients use their own clocks.
-    let at_ms = at_ms.and_then(|at| u64::try_from(at).ok()).filter(|at| *at <= now_ms).unwrap_or(now_ms);
-    let (mut replies, mut gone, mut taken, mut bytes) = (Vec::new(), Vec::new(), BTreeMap::new(), 0);
-    for id in ids {
-        let given = group.pending_entry(*id);
-        let Some(entry) = stream.get(*id) else {
-            gone.extend(given.map(|given| given.id));
-            continue;
-        };
-        // A repeated ID sees its earlier claim.
-        let repeated = taken.get(id).filter(|_| is_revised).map(|times| (now_ms - at_ms, *times));
-        let pending = repeated.or(given.map(|given| (idle_ms(given, now_ms), given.times)));
-        if pending.map_or(!options.force, |(idle_ms, _)| idle_ms < min_idle_ms) {
-            continue;
-        }
-        let times =
-            pending.map_or(is_revised.into(), |(_, times)| times) + u64::from(!options.only_ids.is_on());
-        let reply = claimed(entry, options.only_ids);
-        bytes += reply.weight_bytes();
-        if bytes > MAX_POPPED_BYTES {
-            return Err(Reply::error("ERR the answer would be too large; claim fewer entries at once"));
-        }
-        replies.push(reply);
-        taken.insert(*id, options.deliveries.unwrap_or(times));
-    }
-    let last = group.last.max(options.last);
-    if is_revised || !gone.is_empty() || !taken.is_empty() || last != group.last {
-        edit_as_consumer(state, (key, name, consumer), |group| {
-            group.last = last;
-            gone.iter().for_each(|id| drop(group.remove_pending(*id)));
-            if is_revised || !taken.is_empty() {
-                group.touch_consumer(consumer, now_ms, !taken.is_empty());
-            }
-            taken.iter().for_each(|(id, times)| group.deliver(*id, consumer, at_ms, *times));
-        });
-    }
-    Ok(Reply::Array(replies))
-}
-
-pub(super) fn auto_claim(
-    state: &mut Writer<'_>,
-    (key, name, consumer): (&[u8], &[u8], &[u8]),
-    min_idle_ms: u64,
-    (from, most): (StreamId, u64),
-    only_ids: Flag,
-) -> Result<Reply, Reply> {
-    let ts = state.ts();
-    /// The number of pending entries examined per requested entry.
-    const SCAN_FACTOR: u64 = 10;
-    let now_ms = ts.wall_ms();
-    let (stream, group) = of_both(state, key, name, "")?;
-    let (mut replies, mut gone, mut taken, mut bytes) = (Vec::new(), Vec::new(), Vec::new(), 0);
-    let mut next = StreamId::ZERO;
-    let is_revised = only_ids.is_revised();
-    let looked_at = usize::try_from(most.saturating_mul(SCAN_FACTOR)).unwrap_or(usize::MAX);
-    for (nth, given) in group.pending().range(group.place(from)..usize::MAX).enumerate() {
-        let is_full = (gone.len() + taken.len()) as u64 >= most || bytes > MAX_POPPED_BYTES / 2;
-        if nth >= looked_at || is_full {
-            next = given.id;
-            break;
-        }
-        let Some(entry) = stream.get(given.id) else {
-            gone.push(given.id);
-            continue;
-        };
-        if idle_ms(given, now_ms) >= min_idle_ms {
-            let reply = claimed(entry, only_ids);
-            bytes += reply.weight_bytes();
-            replies.push(reply);
-            taken.push((given.id, given.times + u64::from(!only_ids.is_on())));
-        }
-    }
-    if is_revised || !gone.is_empty() || !taken.is_empty() {
-        edit_as_consumer(state, (key, name, consumer), |group| {
-            gone.iter().for_each(|id| drop(group.remove_pending(*id)));
-            if is_revised || !taken.is_empty() {
-                group.touch_consumer(consumer, now_ms, !taken.is_empty());
-            }
-            taken.iter().for_each(|(id, times)| group.deliver(*id, consumer, now_ms, *times));
-        });
-    }
-    let gone = gone.into_iter().map(id_reply).collect();
-    Ok(Reply::Array(vec![id_reply(next), Reply::Array(replies), Reply::Array(gone)]))
 }

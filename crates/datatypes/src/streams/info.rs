@@ -83,11 +83,12 @@ pub(super) fn pending(
     count: u64,
 ) -> Result<Reply, Reply> {
     let is_wanted =
-        |given: &&PendingEntry| given.id <= *last && now_ms.saturating_sub(given.at_ms) >= min_idle_ms;
+        |given: &&PendingEntry| given.id <= *last && given.claimable_in_ms(min_idle_ms, now_ms) == 0;
     let most = usize::try_from(count).unwrap_or(usize::MAX);
     let row = |given: &PendingEntry| {
-        let idle = number(now_ms.saturating_sub(given.at_ms));
-        Reply::Array(vec![id_reply(given.id), name(&given.consumer), idle, number(given.times)])
+        let idle =
+            given.consumer().map_or(Reply::Int(-1), |_| number(now_ms.saturating_sub(given.delivered_ms())));
+        Reply::Array(vec![id_reply(given.id), consumer_of(given), idle, number(given.times)])
     };
     let Some(consumer) = consumer else {
         let given = group.pending().range(group.place(*first)..usize::MAX);
@@ -109,7 +110,12 @@ fn name(name: &Blob) -> Reply {
     Reply::Bulk(name.to_bytes())
 }
 
-fn number(number: u64) -> Reply {
+/// A released entry has an empty name.
+fn consumer_of(given: &PendingEntry) -> Reply {
+    given.consumer().map_or_else(|| word(""), name)
+}
+
+pub(super) fn number(number: u64) -> Reply {
     Reply::Int(i64::try_from(number).unwrap_or(i64::MAX))
 }
 
@@ -136,13 +142,18 @@ fn head(stream: &Stream) -> Vec<(Reply, Reply)> {
 /// A group with its consumers, and the first `most` pending entries of each.
 fn whole(group: &Group, lag: Option<u64>, most: usize) -> Reply {
     let given = group.pending().iter().take(most).map(|given| {
-        let PendingEntry { id, consumer, at_ms, times } = given;
-        Reply::Array(vec![id_reply(*id), name(consumer), number(*at_ms), number(*times)])
+        Reply::Array(vec![
+            id_reply(given.id),
+            consumer_of(given),
+            number(given.delivered_ms()),
+            number(given.times),
+        ])
     });
     let consumer = |(own, consumer): (&Blob, &Consumer)| {
         let held = consumer.pending_ids().iter().take(most).filter_map(|id| group.pending_entry(*id));
-        let held = held
-            .map(|given| Reply::Array(vec![id_reply(given.id), number(given.at_ms), number(given.times)]));
+        let held = held.map(|given| {
+            Reply::Array(vec![id_reply(given.id), number(given.delivered_ms()), number(given.times)])
+        });
         Reply::Map(vec![
             (word("name"), name(own)),
             (word("seen-time"), number(consumer.seen_ms)),

@@ -1,11 +1,14 @@
 //! Commands on stream entries.
 //!
-//! Consumer groups are in `groups`; XINFO and XPENDING are in `info`.
+//! Consumer groups are in `groups` and `claims`, trimming is in `trimming`, and XINFO and XPENDING
+//! are in `info`.
 
+mod claims;
 pub(crate) mod cost;
 pub(crate) mod footprint;
 mod groups;
 mod info;
+mod trimming;
 
 use crate::collection::{borrow, bounded, count, either};
 use crate::report::Event;
@@ -13,17 +16,14 @@ use crate::writer::Writer;
 use bytes::Bytes;
 use proto::database::plain;
 use proto::limits::MAX_COLLECTION_REPLY_BYTES;
-use proto::ops::{NewId, References, StreamCursor, StreamRead, StreamWrite, Trim, TrimStrategy};
+use proto::ops::{NewId, References, StreamCursor, StreamRead, StreamWrite, Trim};
 use proto::reply::Reply;
 use proto::stream_id::StreamId;
 use storage::state::{Edited, Entry, EntryView, Group, Piece, ShardState, Stream};
+use trimming::Cut;
 
 /// The number of entries in a Redis stream node. Approximate trimming removes whole nodes.
 pub(crate) const NODE_ENTRIES: usize = 100;
-/// The bytes at which such a node ends, however few entries it has.
-const NODE_BYTES: usize = 4_096;
-/// If more entries than this are cut off, their memory is freed later.
-const FREED_AT_ONCE: usize = 1_024;
 
 const TRIM: Event = Event::stream("xtrim");
 const DELETE: Event = Event::stream("xdel");
@@ -66,10 +66,13 @@ pub(crate) fn apply(state: &mut Writer<'_>, write: &StreamWrite) -> Reply {
         }
         StreamWrite::Acknowledge { key, group, ids } => groups::acknowledge(state, (key, group), ids),
         StreamWrite::Claim { key, group, consumer, min_idle_ms, ids, options } => {
-            groups::claim(state, (key, group, consumer), *min_idle_ms, ids, options)
+            claims::claim(state, (key, group, consumer), *min_idle_ms, ids, options)
         }
         StreamWrite::AutoClaim { key, group, consumer, min_idle_ms, from, count, only_ids } => {
-            groups::auto_claim(state, (key, group, consumer), *min_idle_ms, (*from, *count), *only_ids)
+            claims::auto_claim(state, (key, group, consumer), *min_idle_ms, (*from, *count), *only_ids)
+        }
+        StreamWrite::Release { key, group, ids, deliveries, force } => {
+            claims::release(state, (key, group), ids, *deliveries, *force)
         }
     })
 }
@@ -171,16 +174,14 @@ fn add(
     }
     let last = stream.map_or(StreamId::ZERO, |stream| stream.counters().last);
     let id = new_id(id, last, ts.wall_ms())?;
-    if let (Some(stream), Some(trim)) = (stream, trim)
-        && exact_excess(stream, trim) > FREED_AT_ONCE
-        && excess(stream, trim) > FREED_AT_ONCE
-    {
+    if stream.zip(trim).is_some_and(|(stream, trim)| trimming::is_large(stream, trim)) {
         state.keep_until_freed(key);
     }
     let trimmed = state.edit(key, &[Event::stream("xadd")], |stream: &mut Stream| {
         stream.add(Entry::new(id, fields.iter().map(|(name, value)| (&name[..], &value[..]))));
-        let trimmed = trim.map_or(0, |trim| excess(stream, trim));
-        stream.trim(trimmed);
+        let Some(cut) = trim.map(|trim| Cut::of(stream, trim)) else { return (0, true) };
+        let trimmed = cut.len();
+        cut.apply(stream);
         (trimmed, true)
     });
     if trimmed > 0 {
@@ -189,40 +190,17 @@ fn add(
     Ok(id_reply(id))
 }
 
-/// How many entries a trim cuts off if it is exact.
-fn exact_excess(stream: &Stream, trim: Trim) -> usize {
-    match trim.kept {
-        TrimStrategy::Newest(kept) => {
-            stream.len().saturating_sub(usize::try_from(kept).unwrap_or(usize::MAX))
-        }
-        TrimStrategy::From(id) => stream.place(id),
-    }
-}
-
-/// How many entries a trim cuts off. For an approximate one this reads up to a node of entries.
-fn excess(stream: &Stream, trim: Trim) -> usize {
-    let all = exact_excess(stream, trim);
-    if !trim.roughly.is_on() {
-        return all;
-    }
-    let gone = stream.counters().added.saturating_sub(stream.len() as u64);
-    let in_first_node = (gone % NODE_ENTRIES as u64) as usize;
-    let allowed = all.min(at_most(trim.limit));
-    let whole_nodes = ((in_first_node + allowed) / NODE_ENTRIES * NODE_ENTRIES).saturating_sub(in_first_node);
-    let surplus_bytes = || stream.range(whole_nodes..allowed).map(EntryView::content_bytes).sum::<usize>();
-    if trim.roughly.is_revised() && surplus_bytes() >= NODE_BYTES { allowed } else { whole_nodes }
-}
-
 fn cut(state: &mut Writer<'_>, key: &[u8], trim: Trim) -> Result<Reply, Reply> {
     let Some(stream) = borrow(state, key)? else { return Ok(Reply::Int(0)) };
-    let excess = excess(stream, trim);
-    if excess > FREED_AT_ONCE {
+    let cut = Cut::of(stream, trim);
+    let trimmed = cut.len();
+    if trimming::is_large(stream, trim) {
         state.keep_until_freed(key);
     }
-    if excess > 0 {
-        state.edit(key, &[TRIM], |stream: &mut Stream| (stream.trim(excess), true));
+    if trimmed > 0 {
+        state.edit(key, &[TRIM], |stream: &mut Stream| (cut.apply(stream), true));
     }
-    Ok(count(excess))
+    Ok(count(trimmed))
 }
 
 fn delete(state: &mut Writer<'_>, key: &[u8], ids: &[StreamId]) -> Result<Reply, Reply> {
@@ -383,18 +361,5 @@ mod tests {
         }
         assert!(new_id(NewId::NextIn(5), id(5, u64::MAX), 9).is_err());
         assert!(new_id(NewId::Next, StreamId::MAX, 9).is_err());
-    }
-
-    #[test]
-    fn an_approximate_trim_removes_whole_nodes() {
-        let mut stream = Stream::default();
-        (1..=555).for_each(|ms| stream.add(Entry::new(id(ms, 0), [].into_iter())));
-        let trim = |kept, limit| Trim { kept: TrimStrategy::Newest(kept), roughly: true.into(), limit };
-        assert_eq!((excess(&stream, trim(500, 0)), excess(&stream, trim(454, 0))), (0, 100));
-        assert_eq!((excess(&stream, trim(0, 250)), excess(&stream, trim(0, 0))), (200, 500));
-        let from = |ms| Trim { kept: TrimStrategy::From(id(ms, 0)), roughly: false.into(), limit: 0 };
-        assert_eq!(excess(&stream, from(10)), 9);
-        stream.trim(55);
-        assert_eq!((excess(&stream, trim(456, 0)), excess(&stream, trim(455, 0))), (0, 45));
     }
 }

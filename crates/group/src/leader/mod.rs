@@ -10,6 +10,7 @@ pub(crate) mod leader_state;
 pub(crate) mod proposal;
 pub(crate) mod propose;
 pub mod registration_round;
+mod supply;
 pub(crate) mod tentative_window;
 pub(crate) mod waiting_pops;
 pub(crate) mod work_limit;

@@ -4,7 +4,8 @@
 //! whenever a client registers. So a move, a script or a resolved weak write wakes clients just as
 //! a push does. It wakes as many clients as there are elements, in FIFO order. A stream entry wakes
 //! every client that reads the stream without a consumer group. An absent key wakes the first
-//! client that waits to set it.
+//! client that waits to set it. A pending stream entry becomes claimable without any entry in the
+//! log, so its key is inspected again at that time.
 //!
 //! A woken client keeps its turn until its coordinator responds, however far away that node is. The
 //! leader also wakes the next client only if the node is unreachable or silent, or after
@@ -16,6 +17,7 @@
 //! (`registration_round`).
 
 use crate::leader::registration_round::RegistrationRound;
+use crate::leader::supply::Supply;
 use bytes::Bytes;
 use proto::blocking::{Awaited, WaitingStep};
 use proto::changed_keys::Touched;
@@ -25,7 +27,7 @@ use proto::peer::Message;
 use proto::time::Mono;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use storage::state::{ShardState, Value};
+use storage::state::ShardState;
 use worker::limits::DEFAULT_DEADLINE_MS;
 use worker::network::{Outbox, ResendTimer};
 
@@ -68,6 +70,8 @@ pub(crate) struct WaitingPops {
     registrations: u64,
     next_check: Mono,
     touched: BTreeSet<Bytes>,
+    /// For awaited streams, the cluster time at which a pending entry becomes claimable.
+    claimable_at_ms: BTreeMap<Bytes, u64>,
     /// Until the queues are known to have the clients of the previous leader.
     round: Option<RegistrationRound>,
 }
@@ -143,12 +147,20 @@ impl WaitingPops {
             }
             if queues.is_empty() {
                 self.queues.remove(key);
+                self.claimable_at_ms.remove(key);
             }
         }
     }
 
     /// Releases the elements of clients that cannot respond, and repeats wake-ups.
-    fn check_turns(&mut self, group: GroupId, state: &ShardState, now: Mono, outbox: &mut Outbox) {
+    fn check_turns(
+        &mut self,
+        group: GroupId,
+        state: &ShardState,
+        now: Mono,
+        now_ms: u64,
+        outbox: &mut Outbox,
+    ) {
         self.turns.retain(|client, turn| {
             let keys = &self.waits[client].keys;
             let reserves = outbox.may_hand_to(client.0.node()) && now - turn.began < MAX_TURN;
@@ -159,7 +171,8 @@ impl WaitingPops {
             if !(turn.wake_up.is_due(now) || has_changed && reserves) {
                 return true;
             }
-            let has_element = keys.iter().any(|(key, what)| found(state, key, what) > 0);
+            let has_element =
+                keys.iter().any(|(key, what)| Supply::of(state, key, what, 1, now_ms).clients > 0);
             if has_element {
                 turn.wake_up.start(now, outbox.round_trips().request_timeout(client.0.node()));
                 send_ready(group, *client, outbox);
@@ -174,7 +187,7 @@ impl WaitingPops {
         group: GroupId,
         serves: bool,
         state: &ShardState,
-        now: Mono,
+        (now, now_ms): (Mono, u64),
         outbox: &mut Outbox,
     ) {
         self.round.take_if(|round| round.advance(group, serves, now, outbox));
@@ -183,11 +196,18 @@ impl WaitingPops {
         }
         if now >= self.next_check {
             self.next_check = now + CHECK_INTERVAL;
-            self.check_turns(group, state, now, outbox);
+            self.check_turns(group, state, now, now_ms, outbox);
+            let due = self.claimable_at_ms.extract_if(.., |_, at_ms| *at_ms <= now_ms);
+            self.touched.extend(due.map(|(key, _)| key));
         }
         for key in std::mem::take(&mut self.touched) {
             for (what, queue) in self.queues.get(&key).into_iter().flatten() {
-                let mut unreserved = found(state, &key, what);
+                let Supply { clients: mut unreserved, grows_at_ms } =
+                    Supply::of(state, &key, what, queue.len(), now_ms);
+                if let Some(at_ms) = grows_at_ms {
+                    let earliest = self.claimable_at_ms.entry(key.clone()).or_insert(at_ms);
+                    *earliest = at_ms.min(*earliest);
+                }
                 for (_, client) in queue {
                     if unreserved == 0 {
                         break;
@@ -212,28 +232,6 @@ impl WaitingPops {
 
 fn send_ready(group: GroupId, (coordinator, incarnation, wait): Client, outbox: &mut Outbox) {
     outbox.answer(coordinator, Message::Waiting { group, step: WaitingStep::Ready { incarnation, wait } });
-}
-
-/// How many clients that wait for `what` the key can serve.
-fn found(state: &ShardState, key: &[u8], what: &Awaited) -> usize {
-    match (what, state.get(key).map(|item| item.value.open()).as_deref()) {
-        (Awaited::Element, Some(Value::List(list))) => list.len(),
-        (Awaited::Member, Some(Value::SortedSet(sorted))) => sorted.len(),
-        (Awaited::Entry(after), Some(Value::Stream(stream)))
-            if stream.last_id().is_some_and(|last| last > *after) =>
-        {
-            usize::MAX
-        }
-        // A client whose consumer group was deleted must be woken.
-        (Awaited::EntryFor(group), Some(Value::Stream(stream))) => {
-            stream.group(group).map_or(usize::MAX, |group| {
-                group.last.next().map_or(0, |next| stream.len() - stream.place(next))
-            })
-        }
-        (Awaited::EntryFor(_), _) => usize::MAX,
-        (Awaited::Absence, None) => 1,
-        _ => 0,
-    }
 }
 
 #[cfg(debug_assertions)]

@@ -15,7 +15,7 @@ type ParseResult = Result<Command, Reply>;
 pub(super) const ROWS: &[Row] = &[
     Row::new("bitcount", -2, &["readonly"], Family::Data(bitcount))
         .docs("bitmap", "2.6.0", "Counts the 1 bits in a bitmap.")
-        .syntax("key [start end [BYTE | BIT]]")
+        .syntax("key [start [end [BYTE | BIT]]]")
         .keys(1, 1, 1, &["RO access"])
         .levels(Levels::All),
     Row::new("bitfield", -2, &["write", "denyoom"], Family::Data(bitfield))
@@ -109,10 +109,8 @@ fn range(arguments: &[Bytes]) -> Result<Option<BitRange>, Reply> {
 }
 
 fn bitcount(_: &Row, argv: &[Bytes]) -> ParseResult {
-    if argv.len() == 3 {
-        return Err(syntax());
-    }
-    let (key, range) = (argv[1].clone(), range(&argv[2..])?);
+    let to_last_byte = |range: BitRange| BitRange { end: range.end.or(Some(-1)), ..range };
+    let (key, range) = (argv[1].clone(), range(&argv[2..])?.map(to_last_byte));
     read(&argv[1], Read::Bitmap(BitmapRead::Count { key, range }))
 }
 

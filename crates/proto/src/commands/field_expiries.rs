@@ -69,7 +69,7 @@ pub(super) const ROWS: &[Row] = &[
     Row::new("hsetex", -6, &["write", "denyoom", "fast"], Family::Data(hsetex))
         .docs("hash", "8.0.0", "Sets hash fields, with an optional condition and TTL.")
         .syntax(
-            "key [FNX | FXX] [EX seconds | PX milliseconds | EXAT unix-time-seconds | \
+            "key [NX | XX] [FNX | FXX] [EX seconds | PX milliseconds | EXAT unix-time-seconds | \
              PXAT unix-time-milliseconds | KEEPTTL] FIELDS numfields (field value)...",
         )
         .keys(1, 1, 1, &["RW update"])
@@ -141,6 +141,7 @@ struct Options<'a> {
     words: &'a [Bytes],
     expiry: Option<SetExpiry>,
     presence: Presence,
+    key_presence: Presence,
 }
 
 fn options<'a>(row: &Row, mut rest: &'a [Bytes]) -> Result<Options<'a>, Reply> {
@@ -149,7 +150,7 @@ fn options<'a>(row: &Row, mut rest: &'a [Bytes]) -> Result<Options<'a>, Reply> {
     let sets = row.name == "hsetex";
     let (keyword, of_keyword, width) =
         if sets { ("KEEPTTL", SetExpiry::Keep, 2) } else { ("PERSIST", SetExpiry::Never, 1) };
-    let (mut words, mut expiry, mut presence) = (None, None, Presence::Any);
+    let (mut words, mut expiry, mut presence, mut key_presence) = (None, None, Presence::Any, Presence::Any);
     while let Some(word) = rest.split_off_first() {
         let unit = Unit::named(word);
         if is(word, "FIELDS") {
@@ -173,18 +174,34 @@ fn options<'a>(row: &Row, mut rest: &'a [Bytes]) -> Result<Options<'a>, Reply> {
                 return Err(only_one("FXX or FNX"));
             }
             presence = if is(word, "FNX") { Presence::Absent } else { Presence::Present };
+        } else if sets && (is(word, "NX") || is(word, "XX")) {
+            let given = if is(word, "NX") { Presence::Absent } else { Presence::Present };
+            if ![Presence::Any, given].contains(&std::mem::replace(&mut key_presence, given)) {
+                return Err(error("syntax error"));
+            }
         } else {
             return Err(error(&format!("unknown argument: {}", String::from_utf8_lossy(word))));
         }
     }
-    Ok(Options { words: words.ok_or_else(|| error("missing FIELDS argument"))?, expiry, presence })
+    Ok(Options {
+        words: words.ok_or_else(|| error("missing FIELDS argument"))?,
+        expiry,
+        presence,
+        key_presence,
+    })
 }
 
 fn hsetex(row: &Row, argv: &[Bytes]) -> ParseResult {
-    let Options { words, expiry, presence } = options(row, &argv[2..])?;
+    let Options { words, expiry, presence, key_presence } = options(row, &argv[2..])?;
     let fields = words.chunks_exact(2).map(|pair| (pair[0].clone(), pair[1].clone())).collect();
     let (key, expiry) = (argv[1].clone(), expiry.unwrap_or(SetExpiry::Never));
-    write(&argv[1], Write::Hash(HashWrite::SetEx { key, fields, expiry, presence }))
+    let set = match key_presence {
+        Presence::Any => HashWrite::SetEx { key, fields, expiry, presence },
+        Presence::Absent | Presence::Present => {
+            HashWrite::SetExIf { key, fields, expiry, presence, key_presence }
+        }
+    };
+    write(&argv[1], Write::Hash(set))
 }
 
 fn hgetex(row: &Row, argv: &[Bytes]) -> ParseResult {

@@ -2,7 +2,7 @@
 
 use super::arguments::{integer, is, read, syntax, write, wrong_number};
 use super::number::is_float;
-use super::sets::{element_scan, random_count};
+use super::sets::{element_scan_with, random_count};
 use super::{Family, Levels, Row};
 use crate::command::Command;
 use crate::ops::{HashRead, HashWrite, Read, Write};
@@ -174,19 +174,9 @@ fn hstrlen(_: &Row, argv: &[Bytes]) -> ParseResult {
 }
 
 fn hscan(_: &Row, argv: &[Bytes]) -> ParseResult {
-    let (mut others, mut has_values, mut rest) = (argv[..3].to_vec(), true, argv[3..].iter());
-    while let Some(word) = rest.next() {
-        if is(word, "NOVALUES") {
-            has_values = false;
-        } else {
-            others.extend([word].into_iter().chain(rest.next()).cloned());
-        }
-    }
-    let (key, scan) = (argv[1].clone(), element_scan(&others)?);
-    read(
-        &argv[1],
-        Read::Hash(if has_values { HashRead::Scan { key, scan } } else { HashRead::ScanNames { key, scan } }),
-    )
+    let (key, (scan, only_names)) = (argv[1].clone(), element_scan_with(argv, "NOVALUES")?);
+    let scan = if only_names { HashRead::ScanNames { key, scan } } else { HashRead::Scan { key, scan } };
+    read(&argv[1], Read::Hash(scan))
 }
 
 fn hrandfield(_: &Row, argv: &[Bytes]) -> ParseResult {

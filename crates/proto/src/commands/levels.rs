@@ -55,7 +55,8 @@ mod tests {
         zremrangebyscore z 0 1,zunionstore {z} 1 {z}2,setbit k 1 1,!setbit k 1 0,bitfield k SET u8 0 1,bitop not {k} {k}2,pfadd k a,pfmerge {k} {k}2,geoadd z 1 1 a,!geoadd z NX 1 1 a,georadius z 1 1 1 m store z,georadiusbymember z a 1 m store z,\
         geosearchstore {z} {z}2 frommember a byradius 1 m,sort k store k,xack s g 1,xadd s * a b,xautoclaim s g c 0 0,xclaim s g c 0 1,xdel s 1,xgroup create s g 0,xgroup createconsumer s g c,xgroup delconsumer s g c,\
         xgroup destroy s g,xgroup setid s g 0,xreadgroup group g c streams s >,xsetid s 1,xtrim s maxlen 1,delex k,!delex k IFEQ v,hgetdel h fields 1 f,hgetex h fields 1 f,\
-        hsetex h fields 1 f v,move k 1,msetex 1 k v,xackdel s g ids 1 1,xdelex s ids 1 1";
+        hsetex h fields 1 f v,move k 1,msetex 1 k v,xackdel s g ids 1 1,xdelex s ids 1 1,\
+        xnack s g fail ids 1 1";
     const READS: &str = "dbsize,describe a b,keys *,randomkey,scan 0,cluster countkeysinslot 1,cluster getkeysinslot 1 1,get k,mget a b,exists a b,hgetall h,smembers s,zrange z 0 1,lrange l 0 1,ttl k,eval x 0,eval_ro x 0,getbit k 1,pfcount k,geopos z a,sort_ro k,xrange s - +,xread streams s 0";
 
     #[test]

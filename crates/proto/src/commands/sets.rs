@@ -176,6 +176,19 @@ pub(super) fn element_scan(argv: &[Bytes]) -> Result<ElementScan, Reply> {
     Ok(ElementScan { cursor, count, pattern })
 }
 
+/// The same with an option that has no argument. Also returns whether that was given.
+pub(super) fn element_scan_with(argv: &[Bytes], option: &str) -> Result<(ElementScan, bool), Reply> {
+    let (mut others, mut is_given, mut rest) = (argv[..3].to_vec(), false, argv[3..].iter());
+    while let Some(word) = rest.next() {
+        if is(word, option) {
+            is_given = true;
+        } else {
+            others.extend([word].into_iter().chain(rest.next()).cloned());
+        }
+    }
+    Ok((element_scan(&others)?, is_given))
+}
+
 /// `[LIMIT n]` of SINTERCARD and ZINTERCARD.
 pub(super) fn limit(rest: &[Bytes]) -> Result<u64, Reply> {
     match rest {

@@ -93,7 +93,9 @@ pub(super) fn adds_oversized_element(write: &Write) -> bool {
     let is_long = |element: &Bytes| element.len() > MAX_VALUE_BYTES;
     match write {
         Write::Hash(write) => match write {
-            HashWrite::Set { fields, .. } | HashWrite::SetEx { fields, .. } => {
+            HashWrite::Set { fields, .. }
+            | HashWrite::SetEx { fields, .. }
+            | HashWrite::SetExIf { fields, .. } => {
                 fields.iter().any(|(field, value)| is_long(field) || is_long(value))
             }
             HashWrite::SetNx { field, value, .. } => is_long(field) || is_long(value),

@@ -4,10 +4,9 @@ use super::arguments::{integer, is, read, syntax, write, wrong_number};
 use super::blocking::first_of;
 use super::lists::pop_count;
 use super::sets::{
-    count_not_negative, counted_keys, element_scan, limit, numkeys_too_few, random_count, read_of_keys,
+    count_not_negative, counted_keys, element_scan_with, limit, numkeys_too_few, random_count, read_of_keys,
     write_to_keys,
 };
-use super::unsupported::not_supported;
 use super::{Family, Levels, Row};
 use crate::command::Command;
 use crate::ops::{
@@ -47,7 +46,7 @@ pub(super) const ROWS: &[Row] = &[
         .levels(Levels::All),
     Row::new("zinter", -3, &["readonly", "movablekeys"], Family::Data(zinter))
         .docs("sorted-set", "6.2.0", "Computes the intersection of sorted sets.")
-        .syntax("numkeys key... [WEIGHTS weight...] [AGGREGATE (SUM | MIN | MAX)] [WITHSCORES]")
+        .syntax("numkeys key... [WEIGHTS weight...] [AGGREGATE (SUM | MIN | MAX | COUNT)] [WITHSCORES]")
         .movable_keys(&["RO access"])
         .levels(Levels::All),
     Row::new("zintercard", -3, &["readonly", "movablekeys"], Family::Data(zintercard))
@@ -57,7 +56,7 @@ pub(super) const ROWS: &[Row] = &[
         .levels(Levels::All),
     Row::new("zinterstore", -4, &["write", "denyoom", "movablekeys"], Family::Data(zinterstore))
         .docs("sorted-set", "2.0.0", "Stores the result of a ZINTER.")
-        .syntax("destination numkeys key... [WEIGHTS weight...] [AGGREGATE (SUM | MIN | MAX)]")
+        .syntax("destination numkeys key... [WEIGHTS weight...] [AGGREGATE (SUM | MIN | MAX | COUNT)]")
         .keys(1, 1, 1, &["OW update", "RO access"])
         .levels(Levels::Strong),
     Row::new("zmpop", -4, &["write", "movablekeys"], Family::Data(zmpop))
@@ -102,7 +101,7 @@ pub(super) const ROWS: &[Row] = &[
         .levels(Levels::All),
     Row::new("zscan", -3, &["readonly"], Family::Data(zscan))
         .docs("sorted-set", "2.8.0", "Pages through a sorted set with a cursor.")
-        .syntax("key cursor [MATCH pattern] [COUNT count]")
+        .syntax("key cursor [MATCH pattern] [COUNT count] [NOSCORES]")
         .keys(1, 1, 1, &["RO access"])
         .levels(Levels::All),
     Row::new("zscore", 3, &["readonly", "fast"], Family::Data(zscore))
@@ -112,12 +111,12 @@ pub(super) const ROWS: &[Row] = &[
         .levels(Levels::All),
     Row::new("zunion", -3, &["readonly", "movablekeys"], Family::Data(zunion))
         .docs("sorted-set", "6.2.0", "Computes the union of sorted sets.")
-        .syntax("numkeys key... [WEIGHTS weight...] [AGGREGATE (SUM | MIN | MAX)] [WITHSCORES]")
+        .syntax("numkeys key... [WEIGHTS weight...] [AGGREGATE (SUM | MIN | MAX | COUNT)] [WITHSCORES]")
         .movable_keys(&["RO access"])
         .levels(Levels::All),
     Row::new("zunionstore", -4, &["write", "denyoom", "movablekeys"], Family::Data(zunionstore))
         .docs("sorted-set", "2.0.0", "Stores the result of a ZUNION.")
-        .syntax("destination numkeys key... [WEIGHTS weight...] [AGGREGATE (SUM | MIN | MAX)]")
+        .syntax("destination numkeys key... [WEIGHTS weight...] [AGGREGATE (SUM | MIN | MAX | COUNT)]")
         .keys(1, 1, 1, &["OW update", "RO access"])
         .levels(Levels::Strong),
 ];
@@ -205,8 +204,10 @@ fn zrevrank(row: &Row, argv: &[Bytes]) -> ParseResult {
 }
 
 fn zscan(_: &Row, argv: &[Bytes]) -> ParseResult {
-    let scan = element_scan(argv)?;
-    read(&argv[1], Read::SortedSet(SortedSetRead::Scan { key: argv[1].clone(), scan }))
+    let (key, (scan, only_names)) = (argv[1].clone(), element_scan_with(argv, "NOSCORES")?);
+    let scan =
+        if only_names { SortedSetRead::ScanNames { key, scan } } else { SortedSetRead::Scan { key, scan } };
+    read(&argv[1], Read::SortedSet(scan))
 }
 
 fn zrandmember(_: &Row, argv: &[Bytes]) -> ParseResult {
@@ -287,9 +288,7 @@ fn combination(
                     () if is(how, "SUM") => Aggregate::Sum,
                     () if is(how, "MIN") => Aggregate::Min,
                     () if is(how, "MAX") => Aggregate::Max,
-                    () if is(how, "COUNT") => {
-                        return Err(not_supported("AGGREGATE COUNT", "use SUM on plain sets"));
-                    }
+                    () if is(how, "COUNT") => Aggregate::Count,
                     () => return Err(syntax()),
                 };
                 more

@@ -5,7 +5,7 @@ use super::streams::{ReadOptions, count, first, id, last, place};
 use super::{Family, Levels, Row, ServerCommand, SizeLimit, number};
 use crate::command::Command;
 use crate::limits::MAX_KEY_BYTES;
-use crate::ops::{ClaimOptions, Delivered, Read, Step, StreamRead, StreamWrite, Write};
+use crate::ops::{ClaimOptions, Delivered, Deliveries, Flag, Read, Step, StreamRead, StreamWrite, Write};
 use crate::reply::Reply;
 use crate::stream_id::StreamId;
 use bytes::Bytes;
@@ -86,6 +86,11 @@ pub(super) const ROWS: &[Row] = &[
         "5.0.0",
         "Lists the subcommands.",
     ),
+    Row::new("xnack", -7, &["write", "fast"], Family::Data(xnack))
+        .docs("stream", "8.8.0", "Releases pending entries, so that any consumer can claim them at once.")
+        .syntax("key group (SILENT | FAIL | FATAL) IDS numids id... [RETRYCOUNT count] [FORCE]")
+        .keys(1, 1, 1, &["RW update"])
+        .levels(Levels::Strong),
     Row::new("xpending", -3, &["readonly"], Family::Data(xpending))
         .docs("stream", "5.0.0", "Lists a consumer group's unacknowledged entries.")
         .syntax("key group [[IDLE min-idle-time] start end count [consumer]]")
@@ -93,7 +98,10 @@ pub(super) const ROWS: &[Row] = &[
         .levels(Levels::All),
     Row::new("xreadgroup", -7, &["write", "blocking", "movablekeys"], Family::Data(xreadgroup))
         .docs("stream", "5.0.0", "Reads stream entries for a consumer group, and can block.")
-        .syntax("GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key... id...")
+        .syntax(
+            "GROUP group consumer [COUNT count] [BLOCK milliseconds] [CLAIM min-idle-time] [NOACK] \
+             STREAMS key... id...",
+        )
         .movable_keys(&["RO access"])
         .levels(Levels::Strong),
 ];
@@ -181,7 +189,7 @@ fn xreadgroup(_: &Row, argv: &[Bytes]) -> ParseResult {
             group: group.clone(),
             consumer: consumer.clone(),
             count: reading.count,
-            no_ack: reading.no_ack.into(),
+            no_ack: Flag::with(reading.no_ack, reading.claim),
         })))
     })
 }
@@ -190,6 +198,50 @@ fn xack(_: &Row, argv: &[Bytes]) -> ParseResult {
     let ids = argv[3..].iter().map(|argument| id(argument)).collect::<Result<_, _>>()?;
     let (key, group) = (argv[1].clone(), name(&argv[2])?);
     write(&argv[1], Write::Stream(StreamWrite::Acknowledge { key, group, ids }))
+}
+
+fn xnack(_: &Row, argv: &[Bytes]) -> ParseResult {
+    let error = |text: &str| Reply::error(format!("ERR {text}"));
+    let mut deliveries = match &argv[3] {
+        mode if is(mode, "SILENT") => Deliveries::Decrement,
+        mode if is(mode, "FAIL") => Deliveries::Keep,
+        mode if is(mode, "FATAL") => Deliveries::Set(i64::MAX.unsigned_abs()),
+        _ => return Err(error("mode must be SILENT, FAIL, or FATAL")),
+    };
+    let (mut ids, mut force, mut rest) = (None, false, &argv[4..]);
+    while let [word, after @ ..] = rest {
+        rest = match after {
+            _ if is(word, "FORCE") => {
+                force = true;
+                after
+            }
+            [times, after @ ..] if is(word, "RETRYCOUNT") => {
+                let times = u64::try_from(integer(times)?);
+                deliveries =
+                    Deliveries::Set(times.map_err(|_| error("Invalid RETRYCOUNT value, must be >= 0"))?);
+                after
+            }
+            [number, after @ ..] if is(word, "IDS") => {
+                let Ok(number @ 1..) = count(number) else {
+                    return Err(error("numids must be a positive integer"));
+                };
+                let split = after.split_at_checked(number as usize);
+                let (given, after) = split.ok_or_else(|| error("number of IDs doesn't match numids"))?;
+                ids = Some(given);
+                after
+            }
+            _ => return Err(unrecognized("XNACK", word)),
+        };
+    }
+    let ids = ids.ok_or_else(|| error("syntax error, expected IDS keyword"))?;
+    let ids = ids.iter().map(|argument| id(argument)).collect::<Result<_, _>>()?;
+    let (key, group) = (argv[1].clone(), name(&argv[2])?);
+    write(&argv[1], Write::Stream(StreamWrite::Release { key, group, ids, deliveries, force }))
+}
+
+fn unrecognized(command: &str, option: &[u8]) -> Reply {
+    let option = String::from_utf8_lossy(&option[..option.len().min(128)]);
+    Reply::error(format!("ERR Unrecognized {command} option '{option}'"))
 }
 
 fn idle(argument: &[u8], command: &str) -> Result<u64, Reply> {
@@ -239,10 +291,7 @@ fn xclaim(_: &Row, argv: &[Bytes]) -> ParseResult {
                 options.last = id(last)?;
                 after
             }
-            _ => {
-                let option = String::from_utf8_lossy(&word[..word.len().min(128)]);
-                return Err(Reply::error(format!("ERR Unrecognized XCLAIM option '{option}'")));
-            }
+            _ => return Err(unrecognized("XCLAIM", word)),
         };
     }
     let (key, group, consumer) = (argv[1].clone(), name(&argv[2])?, name(&argv[3])?);

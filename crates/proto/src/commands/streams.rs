@@ -7,7 +7,8 @@ use crate::blocking::Blocking;
 use crate::command::Command;
 use crate::limits::MAX_VALUE_BYTES;
 use crate::ops::{
-    NewId, Read, References, Step, StreamCursor, StreamRead, StreamWrite, Trim, TrimStrategy, Write,
+    ClaimIdle, Flag, NewId, Read, References, Step, StreamCursor, StreamRead, StreamWrite, Trim,
+    TrimStrategy, Write,
 };
 use crate::reply::Reply;
 use crate::slots::slot_of;
@@ -24,7 +25,10 @@ pub(super) const ROWS: &[Row] = &[
         .levels(Levels::Strong),
     Row::new("xadd", -5, &["write", "denyoom", "fast"], Family::Data(xadd))
         .docs("stream", "5.0.0", "Appends an entry to a stream, and can trim it.")
-        .syntax("key [NOMKSTREAM] [(MAXLEN | MINID) [= | ~] threshold [LIMIT count]] id (field value)...")
+        .syntax(
+            "key [NOMKSTREAM] [KEEPREF | DELREF | ACKED] [(MAXLEN | MINID) [= | ~] threshold [LIMIT count]] \
+             id (field value)...",
+        )
         .keys(1, 1, 1, &["RW update"])
         .levels(Levels::Strong),
     Row::new("xdel", -3, &["write", "fast"], Family::Data(xdel))
@@ -69,7 +73,7 @@ pub(super) const ROWS: &[Row] = &[
         .levels(Levels::Strong),
     Row::new("xtrim", -4, &["write"], Family::Data(xtrim))
         .docs("stream", "5.0.0", "Drops the oldest entries of a stream.")
-        .syntax("key (MAXLEN | MINID) [= | ~] threshold [LIMIT count]")
+        .syntax("key (MAXLEN | MINID) [= | ~] threshold [LIMIT count] [KEEPREF | DELREF | ACKED]")
         .keys(1, 1, 1, &["RW delete"])
         .levels(Levels::Strong),
 ];
@@ -131,6 +135,12 @@ fn not_negative(argument: &[u8], name: &str) -> Result<u64, Reply> {
         .map_err(|_| Reply::error(format!("ERR The {name} argument must be >= 0.")))
 }
 
+fn references_named(word: &[u8]) -> Option<References> {
+    let rules =
+        [("KEEPREF", References::Keep), ("DELREF", References::Delete), ("ACKED", References::Respect)];
+    rules.into_iter().find_map(|(name, rule)| is(word, name).then_some(rule))
+}
+
 /// The options of XADD and XTRIM.
 #[derive(Default)]
 struct Options {
@@ -138,20 +148,16 @@ struct Options {
     roughly: bool,
     limit: Option<u64>,
     only_if_present: bool,
-    has_keepref: bool,
+    references: Option<References>,
 }
 
 impl Options {
     /// Consumes one option from the start of `rest`. Returns `false` if there is none.
     fn take(&mut self, rest: &mut &[Bytes]) -> Result<bool, Reply> {
         let [word, after @ ..] = *rest else { return Ok(false) };
-        // KEEPREF names the default.
-        if is(word, "KEEPREF") && !std::mem::replace(&mut self.has_keepref, true) {
-            *rest = after;
+        if let (None, Some(rule)) = (self.references, references_named(word)) {
+            (self.references, *rest) = (Some(rule), after);
             return Ok(true);
-        }
-        if is(word, "DELREF") || is(word, "ACKED") {
-            return Err(not_supported("trimming with DELREF or ACKED", "use XDELEX"));
         }
         let (maxlen, minid) = (is(word, "MAXLEN"), is(word, "MINID"));
         if (maxlen || minid) && !after.is_empty() {
@@ -197,11 +203,9 @@ impl Options {
         let limit = if self.roughly { self.limit.unwrap_or(DEFAULT_TRIM_LIMIT) } else { 0 };
         // Approximate trimming removes whole hundreds, but programs rely on `MAXLEN ~ 0` emptying
         // the stream.
-        Ok(Some(Trim {
-            roughly: (self.roughly && (kept != TrimStrategy::Newest(0) || self.limit.is_some())).into(),
-            kept,
-            limit,
-        }))
+        let roughly = self.roughly && (kept != TrimStrategy::Newest(0) || self.limit.is_some());
+        let references = self.references.filter(|rule| *rule != References::Keep);
+        Ok(Some(Trim { roughly: Flag::with(roughly, references), kept, limit }))
     }
 }
 
@@ -256,15 +260,11 @@ fn xdel(_: &Row, argv: &[Bytes]) -> ParseResult {
 
 /// XDELEX and XACKDEL.
 fn xdelex(row: &Row, argv: &[Bytes]) -> ParseResult {
-    const RULES: [(&str, References); 3] =
-        [("KEEPREF", References::Keep), ("DELREF", References::Delete), ("ACKED", References::Respect)];
     let group = (row.name == "xackdel").then(|| argv[2].clone());
     let (mut references, mut ids, mut rest) = (None, None, &argv[2 + usize::from(group.is_some())..]);
     while let Some(word) = rest.split_off_first() {
-        if let Some((_, rule)) = RULES.iter().find(|(name, _)| is(word, name))
-            && references.is_none()
-        {
-            references = Some(*rule);
+        if let (None, Some(rule)) = (references, references_named(word)) {
+            references = Some(rule);
         } else if is(word, "IDS")
             && let Some(number) = rest.split_off_first()
         {
@@ -335,6 +335,7 @@ pub(super) struct ReadOptions {
     /// The group and the consumer.
     pub(super) group: Option<(Bytes, Bytes)>,
     pub(super) no_ack: bool,
+    pub(super) claim: Option<ClaimIdle>,
     /// The BLOCK timeout. `Some(None)` means no timeout.
     pub(super) block: Option<Option<u64>>,
     pub(super) keys: Vec<Bytes>,
@@ -379,8 +380,10 @@ impl ReadOptions {
                     reading.group = Some((group.clone(), consumer.clone()));
                     rest
                 }
-                _ if is(word, "CLAIM") && has_group => {
-                    return Err(not_supported("XREADGROUP with CLAIM", "use XAUTOCLAIM"));
+                [_, ..] if is(word, "CLAIM") && !has_group => return only_with_group("CLAIM"),
+                [ms, rest @ ..] if is(word, "CLAIM") => {
+                    reading.claim = Some(claim_idle(ms)?);
+                    rest
                 }
                 _ if is(word, "NOACK") && !has_group => return only_with_group("NOACK"),
                 rest if is(word, "NOACK") => {
@@ -411,6 +414,14 @@ impl ReadOptions {
             waited_ms: 0,
         })))
     }
+}
+
+fn claim_idle(argument: &[u8]) -> Result<ClaimIdle, Reply> {
+    let ms = super::number::parse_i64(argument)
+        .ok_or_else(|| Reply::error("ERR min-idle-time is not an integer or out of range"))?;
+    let min_idle_ms =
+        u64::try_from(ms).map_err(|_| Reply::error("ERR min-idle-time must be a positive integer"))?;
+    Ok(ClaimIdle { min_idle_ms })
 }
 
 fn timeout(argument: &[u8]) -> Result<Option<u64>, Reply> {

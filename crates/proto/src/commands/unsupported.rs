@@ -55,7 +55,6 @@ pub const UNSUPPORTED: &[(&str, &str)] = &[
         "store vectors as strings, and search them in a vector index",
     ),
     ("xcfgset xidmprecord", "use a request ID (WITH … ID) for an idempotent XADD"),
-    ("xnack", "use XCLAIM with IDLE, so that other consumers can claim the entry at once"),
 ];
 
 /// The modules that Redis 8 bundles: the prefixes of their commands, and the alternative.

@@ -35,6 +35,14 @@ pub enum HashWrite {
     GetEx { key: Bytes, fields: Vec<Bytes>, expiry: SetExpiry },
     /// HGETDEL.
     GetDel { key: Bytes, fields: Vec<Bytes> },
+    /// `SetEx` with NX or XX, which is a condition on the key.
+    SetExIf {
+        key: Bytes,
+        fields: Vec<(Bytes, Bytes)>,
+        expiry: SetExpiry,
+        presence: Presence,
+        key_presence: Presence,
+    },
 }
 
 impl HashWrite {
@@ -48,6 +56,7 @@ impl HashWrite {
             | HashWrite::Expire { key, .. }
             | HashWrite::Persist { key, .. }
             | HashWrite::SetEx { key, .. }
+            | HashWrite::SetExIf { key, .. }
             | HashWrite::GetEx { key, .. }
             | HashWrite::GetDel { key, .. } => WriteScope::Key(key),
         }
@@ -55,9 +64,9 @@ impl HashWrite {
 
     pub(super) fn payload_bytes(&self) -> usize {
         match self {
-            HashWrite::Set { key, fields, .. } | HashWrite::SetEx { key, fields, .. } => {
-                key.len() + pairs(fields)
-            }
+            HashWrite::Set { key, fields, .. }
+            | HashWrite::SetEx { key, fields, .. }
+            | HashWrite::SetExIf { key, fields, .. } => key.len() + pairs(fields),
             HashWrite::SetNx { key, field, value } | HashWrite::IncrByFloat { key, field, delta: value } => {
                 key.len() + field.len() + value.len()
             }
@@ -79,7 +88,8 @@ impl HashWrite {
             | HashWrite::IncrByFloat { .. }
             | HashWrite::Expire { .. }
             | HashWrite::Persist { .. }
-            | HashWrite::SetEx { .. } => true,
+            | HashWrite::SetEx { .. }
+            | HashWrite::SetExIf { .. } => true,
             HashWrite::GetEx { .. } | HashWrite::GetDel { .. } => false,
         }
     }
@@ -97,6 +107,7 @@ impl HashWrite {
             | HashWrite::Expire { .. }
             | HashWrite::Persist { .. }
             | HashWrite::SetEx { .. }
+            | HashWrite::SetExIf { .. }
             | HashWrite::GetEx { .. }
             | HashWrite::GetDel { .. } => None,
         }

@@ -29,6 +29,7 @@ macro_rules! for_type {
 }
 
 #[deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
+mod additions;
 mod bitmaps;
 mod effects;
 #[deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
@@ -59,7 +60,7 @@ pub use effects::WeakSemantics;
 pub use hashes::{HashRead, HashWrite};
 pub use keys::{ExpireCondition, ItemPart, KeyRead, KeySpaceRead, KeyWrite, TtlUnit, TypeFilter};
 pub use lists::{End, ListRead, ListWrite};
-pub use revisions::Flag;
+pub use revisions::{Flag, NoOptions};
 pub use scope::{
     ReadScope, WriteScope, has_keys, keys_of_read, keys_of_step, keys_of_write, scope_of, single_key,
 };
@@ -70,7 +71,8 @@ pub use sorted_sets::{
     SortedSetWrite,
 };
 pub use streams::{
-    ClaimOptions, Delivered, NewId, References, StreamCursor, StreamRead, StreamWrite, Trim, TrimStrategy,
+    ClaimIdle, ClaimOptions, Delivered, Deliveries, NewId, References, StreamCursor, StreamRead, StreamWrite,
+    Trim, TrimStrategy,
 };
 pub use strings::{Condition, Presence, SetExpiry, StringRead, StringWrite};
 pub use transaction::{ScriptResult, Step, Transaction, Watch};

@@ -19,9 +19,9 @@ use serde::{Deserialize, Serialize};
 use std::mem::take;
 
 /// A boolean option, together with the form of the operation that has it. The first two variants
-/// have the encoding of a `bool`.
+/// have the encoding of a `bool`. `T` has the options that were added to a released operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Flag {
+pub enum Flag<T = NoOptions> {
     /// Not given, in the original form.
     Off,
     /// Given, in the original form.
@@ -30,26 +30,44 @@ pub enum Flag {
     RevisedOff,
     /// Given, in the revised form.
     RevisedOn,
+    /// Whether it was given, in the revised form with added options.
+    Extended(bool, T),
 }
 
-impl Flag {
+/// The added options of an operation that has none.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum NoOptions {}
+
+impl<T: Copy> Flag<T> {
+    /// The flag of a parsed command, in the original form unless it has added options.
+    pub fn with(is_on: bool, options: Option<T>) -> Flag<T> {
+        options.map_or(is_on.into(), |options| Flag::Extended(is_on, options))
+    }
+
     /// Whether the option was given.
     pub fn is_on(self) -> bool {
-        matches!(self, Flag::On | Flag::RevisedOn)
+        matches!(self, Flag::On | Flag::RevisedOn | Flag::Extended(true, _))
     }
 
     /// Whether the operation has the revised form.
     pub fn is_revised(self) -> bool {
-        matches!(self, Flag::RevisedOff | Flag::RevisedOn)
+        !matches!(self, Flag::Off | Flag::On)
+    }
+
+    /// The added options, if any were given.
+    pub fn options(self) -> Option<T> {
+        if let Flag::Extended(_, options) = self { Some(options) } else { None }
     }
 
     fn revise(&mut self) {
-        *self = if self.is_on() { Flag::RevisedOn } else { Flag::RevisedOff };
+        if !self.is_revised() {
+            *self = if self.is_on() { Flag::RevisedOn } else { Flag::RevisedOff };
+        }
     }
 }
 
-impl From<bool> for Flag {
-    fn from(is_on: bool) -> Flag {
+impl<T> From<bool> for Flag<T> {
+    fn from(is_on: bool) -> Flag<T> {
         if is_on { Flag::On } else { Flag::Off }
     }
 }

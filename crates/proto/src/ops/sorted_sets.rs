@@ -102,6 +102,8 @@ pub enum Aggregate {
     Sum,
     Min,
     Max,
+    /// The sum of the weights of the sets that have the member.
+    Count,
 }
 
 /// How ZUNION, ZINTER, ZDIFF and their STORE forms combine several sets, sorted or not. All keys
@@ -240,6 +242,8 @@ pub enum SortedSetRead {
     RevisedScan { key: Bytes, scan: ElementScan },
     /// `RevisedScan` that returns a small sorted set whole, in the order of scores.
     WholeScan { key: Bytes, scan: ElementScan },
+    /// `WholeScan` with NOSCORES.
+    ScanNames { key: Bytes, scan: ElementScan },
 }
 
 impl SortedSetRead {
@@ -254,6 +258,7 @@ impl SortedSetRead {
             | SortedSetRead::Scan { key, .. }
             | SortedSetRead::RevisedScan { key, .. }
             | SortedSetRead::WholeScan { key, .. }
+            | SortedSetRead::ScanNames { key, .. }
             | SortedSetRead::RandomMember { key, .. } => ReadScope::one(key),
             SortedSetRead::Combine { combination, .. } => ReadScope::Keys(&combination.keys),
             SortedSetRead::InterCard { keys, .. } => ReadScope::Keys(keys),
@@ -271,7 +276,8 @@ impl SortedSetRead {
             SortedSetRead::Range { key, query, .. } => key.len() + query.range.payload_bytes(),
             SortedSetRead::Scan { key, scan: step }
             | SortedSetRead::RevisedScan { key, scan: step }
-            | SortedSetRead::WholeScan { key, scan: step } => key.len() + step.payload_bytes(),
+            | SortedSetRead::WholeScan { key, scan: step }
+            | SortedSetRead::ScanNames { key, scan: step } => key.len() + step.payload_bytes(),
             SortedSetRead::Combine { combination, .. } => {
                 all(&combination.keys) + combination.weights.len() * 8
             }
@@ -292,7 +298,8 @@ impl SortedSetRead {
             | SortedSetRead::Combine { .. }
             | SortedSetRead::InterCard { .. }
             | SortedSetRead::RevisedScan { .. }
-            | SortedSetRead::WholeScan { .. } => false,
+            | SortedSetRead::WholeScan { .. }
+            | SortedSetRead::ScanNames { .. } => false,
         }
     }
 }

@@ -36,7 +36,8 @@ pub enum TrimStrategy {
 pub struct Trim {
     pub kept: TrimStrategy,
     /// `~`: approximate trimming, which can keep more. Revised, it bounds the bytes of the surplus.
-    pub roughly: Flag,
+    /// The added option is DELREF or ACKED.
+    pub roughly: Flag<References>,
     /// LIMIT: the maximum number of entries to remove. 0 means no limit.
     pub limit: u64,
 }
@@ -74,6 +75,23 @@ pub struct ClaimOptions {
     pub only_ids: Flag,
     /// LASTID: advances the group's last delivered ID to this.
     pub last: StreamId,
+}
+
+/// CLAIM in XREADGROUP: it first delivers the pending entries that have been idle for this long.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClaimIdle {
+    pub min_idle_ms: u64,
+}
+
+/// What XNACK does to a delivery count.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Deliveries {
+    /// SILENT: the last delivery does not count.
+    Decrement,
+    /// FAIL.
+    Keep,
+    /// RETRYCOUNT, and FATAL with the highest count.
+    Set(u64),
 }
 
 /// How a deletion treats the consumer groups that still need an entry.
@@ -116,7 +134,7 @@ pub enum StreamWrite {
         group: Bytes,
         consumer: Bytes,
         count: u64,
-        no_ack: Flag,
+        no_ack: Flag<ClaimIdle>,
     },
     /// XACK.
     Acknowledge { key: Bytes, group: Bytes, ids: Vec<StreamId> },
@@ -145,6 +163,8 @@ pub enum StreamWrite {
     RevisedSetId { key: Bytes, last: StreamId, newest_deleted: Option<StreamId> },
     /// The same with ENTRIESADDED, from `Versions::REVISED_XSETID` on.
     RevisedSetCounters { key: Bytes, last: StreamId, added: u64, newest_deleted: Option<StreamId> },
+    /// XNACK. With `force`, it also releases entries that are not pending.
+    Release { key: Bytes, group: Bytes, ids: Vec<StreamId>, deliveries: Deliveries, force: bool },
 }
 
 impl StreamWrite {
@@ -160,6 +180,7 @@ impl StreamWrite {
             | StreamWrite::CreateConsumer { key, .. }
             | StreamWrite::DeleteConsumer { key, .. }
             | StreamWrite::Acknowledge { key, .. }
+            | StreamWrite::Release { key, .. }
             | StreamWrite::Claim { key, .. }
             | StreamWrite::AutoClaim { key, .. }
             | StreamWrite::DeleteEx { key, .. }
@@ -192,7 +213,9 @@ impl StreamWrite {
             StreamWrite::ReadGroup { keys, after, group, consumer, .. } => {
                 all(keys) + after.len() * ID_BYTES + group.len() + consumer.len()
             }
-            StreamWrite::Acknowledge { group, ids, .. } => group.len() + ids.len() * ID_BYTES,
+            StreamWrite::Acknowledge { group, ids, .. } | StreamWrite::Release { group, ids, .. } => {
+                group.len() + ids.len() * ID_BYTES
+            }
             StreamWrite::Claim { group, consumer, ids, .. } => {
                 group.len() + consumer.len() + ids.len() * ID_BYTES
             }
@@ -216,6 +239,7 @@ impl StreamWrite {
             | StreamWrite::ReadGroup { .. }
             | StreamWrite::Claim { .. }
             | StreamWrite::AutoClaim { .. }
+            | StreamWrite::Release { .. }
             | StreamWrite::RevisedSetId { .. }
             | StreamWrite::RevisedSetCounters { .. } => false,
         }
@@ -239,7 +263,8 @@ impl StreamWrite {
             | StreamWrite::AutoClaim { .. }
             | StreamWrite::DeleteEx { .. }
             | StreamWrite::RevisedSetId { .. }
-            | StreamWrite::RevisedSetCounters { .. } => None,
+            | StreamWrite::RevisedSetCounters { .. }
+            | StreamWrite::Release { .. } => None,
         }
     }
 }

@@ -181,7 +181,7 @@ fn hash(write: &HashWrite, after: Option<KeyState>) -> &'static str {
         HashWrite::Delete { .. } | HashWrite::GetDel { .. } => "hdel",
         HashWrite::Expire { ms, is_relative: true, .. } => of_expiry(SetExpiry::AfterMs(*ms), "hexpire"),
         HashWrite::Expire { ms, .. } => of_expiry(SetExpiry::AtMs(*ms), "hexpire"),
-        HashWrite::SetEx { expiry, .. } => of_expiry(*expiry, "hset"),
+        HashWrite::SetEx { expiry, .. } | HashWrite::SetExIf { expiry, .. } => of_expiry(*expiry, "hset"),
         HashWrite::GetEx { expiry, .. } => of_expiry(*expiry, "hpersist"),
         HashWrite::Persist { .. } => "hpersist",
         HashWrite::IncrBy { .. } => "hincrby",
@@ -252,6 +252,7 @@ fn stream(write: &StreamWrite, before: Option<KeyState>, after: Option<KeyState>
         | StreamWrite::Acknowledge { .. }
         | StreamWrite::DeleteEx { .. }
         | StreamWrite::Claim { .. }
-        | StreamWrite::AutoClaim { .. } => return None,
+        | StreamWrite::AutoClaim { .. }
+        | StreamWrite::Release { .. } => return None,
     })
 }

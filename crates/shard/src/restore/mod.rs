@@ -152,6 +152,7 @@ fn commands(
     key: &Bytes,
     payload: &[u8],
     max_bytes: usize,
+    protocol: u8,
 ) -> Result<Vec<Command>, Reply> {
     let (dialect, value) = rdb::open_payload(payload)
         .ok_or_else(|| Reply::error("ERR DUMP payload version or checksum are wrong"))?;
@@ -165,7 +166,7 @@ fn commands(
         key,
         commands: Vec::new(),
         expiries: Vec::new(),
-        stream: RestoredStream::default(),
+        stream: RestoredStream::new(protocol),
         bytes: 0,
         max_bytes,
     };
@@ -177,7 +178,7 @@ fn commands(
             Text::Whole(content) => builder.command("SET", [content]),
             Text::TooLong(_) => return Err(SizeLimit::RestoredString.error()),
         },
-        _ => rdb::read(&mut input, byte, &mut builder).map_err(|Rejected(error)| error)?,
+        _ => rdb::read(&mut input, dialect, byte, &mut builder).map_err(|Rejected(error)| error)?,
     }
     if (builder.commands.is_empty() && kind != Kind::Stream) || input.byte().is_ok() {
         return Err(none());
@@ -200,8 +201,8 @@ fn commands(
 }
 
 /// Parses `RESTORE key ttl payload [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]`.
-/// `max_bytes` limits the size of the commands in the log.
-pub fn parse(database: Database, argv: &[Bytes], max_bytes: usize) -> Result<Restore, Reply> {
+/// `max_bytes` limits the size of the commands in the log, and `protocol` is the cluster's version.
+pub fn parse(database: Database, argv: &[Bytes], max_bytes: usize, protocol: u8) -> Result<Restore, Reply> {
     check_key(&argv[1], database)?;
     let (key, ttl_ms, payload) = (&argv[1], parse_i64(&argv[2]), &argv[3]);
     let (mut replaces, mut is_absolute, mut words) = (false, false, argv[4..].iter());
@@ -219,7 +220,7 @@ pub fn parse(database: Database, argv: &[Bytes], max_bytes: usize) -> Result<Res
         return Err(Reply::error("ERR Invalid TTL value, must be >= 0"));
     }
     let absent = (!replaces).then(|| database.stored(key));
-    let mut commands = match commands(database, key, payload, max_bytes) {
+    let mut commands = match commands(database, key, payload, max_bytes, protocol) {
         Ok(commands) => commands,
         invalid => return Ok(Restore { absent, commands: invalid }),
     };
@@ -236,6 +237,7 @@ pub fn parse(database: Database, argv: &[Bytes], max_bytes: usize) -> Result<Res
 #[cfg(test)]
 mod tests {
     use super::*;
+    use proto::versions::Versions;
 
     #[test]
     fn a_string_beyond_the_limit_is_rejected_with_that_limit() {
@@ -245,6 +247,7 @@ mod tests {
                 &"k".into(),
                 &rdb::output::Payload::string(&vec![7; len]).end(),
                 MAX_REPLICATED_BYTES,
+                Versions::OURS.newest,
             )
         };
         assert!(restore(MAX_VALUE_BYTES).is_ok());

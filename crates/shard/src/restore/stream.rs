@@ -10,6 +10,7 @@ use proto::commands::SizeLimit;
 use proto::hlc::Timestamp;
 use proto::limits::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
 use proto::stream_id::StreamId;
+use proto::versions::Versions;
 use rdb::Damaged;
 use storage::state::{Blob, Collection, Entry, Group, Item, Stream, encode_item};
 
@@ -25,6 +26,9 @@ pub(crate) struct RestoredStream {
     pub(crate) counters: Option<rdb::Counters>,
     /// A payload is compressed, so its size says little about that of the stream.
     bytes: usize,
+    /// Whether every node can store an entry that XNACK has released. Otherwise it keeps a
+    /// consumer.
+    has_released_entries: bool,
 }
 
 fn require(holds: bool, otherwise: &str) -> Result<(), Damaged> {
@@ -32,6 +36,14 @@ fn require(holds: bool, otherwise: &str) -> Result<(), Damaged> {
 }
 
 impl RestoredStream {
+    /// For a cluster with this peer protocol version.
+    pub(crate) fn new(protocol: u8) -> RestoredStream {
+        RestoredStream {
+            has_released_entries: protocol >= Versions::ADDED_OPERATIONS,
+            ..RestoredStream::default()
+        }
+    }
+
     fn count(&mut self, bytes: usize) -> Result<(), Rejected> {
         self.bytes += PART_BYTES + bytes;
         within(self.bytes <= MAX_RESTORED_STREAM_BYTES, SizeLimit::RestoredValue)
@@ -46,7 +58,7 @@ impl RestoredStream {
         Ok(())
     }
 
-    pub(crate) fn add_group(&mut self, read: rdb::Group) -> Result<(), Rejected> {
+    pub(crate) fn add_group(&mut self, mut read: rdb::Group) -> Result<(), Rejected> {
         within(read.name.len() <= MAX_KEY_BYTES, SizeLimit::ConsumerName)?;
         require(self.stream.group(&read.name).is_none(), "two consumer groups have the same name")?;
         self.count(read.name.len())?;
@@ -55,6 +67,10 @@ impl RestoredStream {
         let delivered = || read.last.next().map_or(self.stream.len(), |next| self.stream.place(next)) as u64;
         let entries_read = read.read.or_else(|| has_no_counters.then(delivered));
         let mut group = Group::new(Blob::from(&read.name[..]), read.last, entries_read);
+        for entry in if self.has_released_entries { read.take_released() } else { Vec::new() } {
+            self.count(read.name.len())?;
+            group.release(entry.id, entry.deliveries.min(MAX_COUNTER));
+        }
         for rdb::Consumer { name, seen_ms, active_ms, pending } in read.consumers {
             within(name.len() <= MAX_KEY_BYTES, SizeLimit::ConsumerName)?;
             require(group.consumer(&name).is_none(), "two consumers have the same name")?;

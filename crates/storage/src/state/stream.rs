@@ -157,7 +157,12 @@ impl Stream {
 
     /// Removes the oldest `count` entries. It reads only those in the first leaf that remains.
     pub fn trim(&mut self, count: usize) {
-        self.entries.remove(0..count.min(self.len()));
+        self.trim_range(0..count.min(self.len()));
+    }
+
+    /// Removes the entries with these indexes. Unlike `remove`, this does not count as a deletion.
+    pub fn trim_range(&mut self, range: Range<usize>) {
+        self.entries.remove(range);
     }
 
     /// The groups, by name.
@@ -299,7 +304,7 @@ impl Stream {
 mod tests {
     use super::*;
     use crate::state::packed_tests::random_content;
-    use crate::state::{PendingEntry, weight};
+    use crate::state::{Holder, PendingEntry, weight};
     use bytes::BytesMut;
     use seeded::Random;
     use xxhash_rust::xxh3::xxh3_128;
@@ -349,6 +354,10 @@ mod tests {
             assert!(group.remove_pending(id(2_010)).is_some() && group.remove_pending(id(2_010)).is_none());
             group.deliver(id(2_011), b"bob", 9_000, 2);
             assert_eq!(group.remove_consumer(b"cy"), Some(100 - 1));
+            [2_013, 2_001, 2_012, 2_013].into_iter().for_each(|ms| group.release(id(ms), 3));
+            let queue: Vec<u64> = group.claim_queue().map(|pending| pending.id.ms).collect();
+            assert_eq!(queue[..5], [2_001, 2_012, 2_013, 2_000, 2_003]);
+            assert_eq!((queue.last(), queue.len()), (Some(&2_011), group.pending().len()));
         });
         for size in [1, 2, 100, 1_000_000] {
             let copy = rebuilt(&stream, size);
@@ -434,7 +443,8 @@ mod tests {
         assert!(stream.push(Part::Entry(entry(5))) && !stream.push(Part::Entry(entry(5))));
         assert!(!stream.push(Part::Entry(entry(10))), "greater than the last ID");
         let group = || Blob::from(&b"g"[..]);
-        let pending = PendingEntry { id: id(5), consumer: Blob::from(&b"c"[..]), at_ms: 1, times: 1 };
+        let holder = Holder::Consumer { name: Blob::from(&b"c"[..]), since_ms: 1 };
+        let pending = PendingEntry { id: id(5), holder, times: 1 };
         assert!(!stream.push(Part::PendingEntry { group: group(), pending: pending.clone() }));
         assert!(stream.push(Part::Group { name: group(), last: id(5), read: None }));
         assert!(!stream.push(Part::PendingEntry { group: group(), pending }), "there is no such consumer");

@@ -1,6 +1,7 @@
 //! A consumer group: its last delivered ID, its consumers, and its pending entries list (PEL).
 //!
-//! Invariant: an ID is in a consumer's list exactly if the group's PEL assigns it to that consumer.
+//! Invariants: an ID is in a consumer's list exactly if the group's PEL assigns it to that
+//! consumer. The claim queue has the IDs of the PEL.
 
 use super::blob::Blob;
 use super::lazy_free::IncrementalFree;
@@ -15,12 +16,61 @@ use std::collections::BTreeMap;
 pub struct PendingEntry {
     /// The ID of the entry, which may have been deleted since.
     pub id: StreamId,
-    /// The consumer that owns it.
-    pub consumer: Blob,
-    /// The time of the last delivery, in milliseconds since the Unix epoch.
-    pub at_ms: u64,
+    /// Who has it.
+    pub holder: Holder,
     /// The delivery count.
     pub times: u64,
+}
+
+/// Who has a pending entry.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Holder {
+    /// The consumer that received it last.
+    Consumer {
+        /// Its name.
+        name: Blob,
+        /// The time of that delivery, in milliseconds since the Unix epoch.
+        since_ms: u64,
+    },
+    /// XNACK has released it.
+    Nobody {
+        /// It is above that of every entry that was released earlier and has not been claimed.
+        turn: u64,
+    },
+}
+
+/// A position in the claim queue: a rank, and the ID of the entry.
+type QueuePosition = (u64, StreamId);
+/// The ranks from this one on are those of entries that a consumer has.
+const FIRST_HELD_RANK: u64 = 1 << 63;
+
+impl PendingEntry {
+    /// The name of its consumer; `None` if it was released.
+    pub fn consumer(&self) -> Option<&Blob> {
+        if let Holder::Consumer { name, .. } = &self.holder { Some(name) } else { None }
+    }
+
+    /// The time of its last delivery, in milliseconds since the Unix epoch; 0 if it was released.
+    pub fn delivered_ms(&self) -> u64 {
+        if let Holder::Consumer { since_ms, .. } = self.holder { since_ms } else { 0 }
+    }
+
+    /// For how much longer it must be idle, until it has been so for `min_idle_ms`. A released
+    /// entry can be claimed at once.
+    pub fn claimable_in_ms(&self, min_idle_ms: u64, now_ms: u64) -> u64 {
+        match self.holder {
+            Holder::Consumer { since_ms, .. } => min_idle_ms.saturating_sub(now_ms.saturating_sub(since_ms)),
+            Holder::Nobody { .. } => 0,
+        }
+    }
+
+    fn queue_position(&self) -> QueuePosition {
+        let rank = match self.holder {
+            Holder::Consumer { since_ms, .. } => FIRST_HELD_RANK.saturating_add(since_ms),
+            Holder::Nobody { turn } => turn.min(FIRST_HELD_RANK - 1),
+        };
+        (rank, self.id)
+    }
 }
 
 /// A consumer of a group.
@@ -54,6 +104,7 @@ pub struct Group {
     pub read: Option<u64>,
     consumers: BTreeMap<Blob, Consumer>,
     pending: Sequence<PendingEntry>,
+    claim_queue: Sequence<QueuePosition>,
     /// The sum of the digests of the consumers and pending entries.
     sum: u128,
     bytes: u64,
@@ -63,7 +114,8 @@ impl Group {
     /// A group without consumers.
     pub fn new(name: Blob, last: StreamId, read: Option<u64>) -> Group {
         let bytes = weight::GROUP_OR_CONSUMER + 2 * name.weight();
-        Group { name, last, read, consumers: BTreeMap::new(), pending: Sequence::default(), sum: 0, bytes }
+        let (pending, claim_queue) = Default::default();
+        Group { name, last, read, consumers: BTreeMap::new(), pending, claim_queue, sum: 0, bytes }
     }
 
     /// Its name.
@@ -84,6 +136,17 @@ impl Group {
     /// The pending entries, ordered by ID.
     pub fn pending(&self) -> &Sequence<PendingEntry> {
         &self.pending
+    }
+
+    /// The pending entries in the order of claims: the released ones as they were released, and
+    /// then the others, the longest idle first.
+    pub fn claim_queue(&self) -> impl Iterator<Item = &PendingEntry> {
+        self.claim_queue.iter().filter_map(|(_, id)| self.pending_entry(*id))
+    }
+
+    /// The number of released entries.
+    pub fn released(&self) -> usize {
+        self.claim_queue.partition_point(|(rank, _)| *rank < FIRST_HELD_RANK)
     }
 
     /// The number of pending entries before this ID.
@@ -135,18 +198,35 @@ impl Group {
     /// # Panics
     /// If the consumer does not exist.
     pub fn deliver(&mut self, id: StreamId, consumer: &[u8], at_ms: u64, times: u64) {
-        self.remove_pending(id);
-        let pending = PendingEntry { id, consumer: Blob::from(consumer), at_ms, times };
-        let place = self.place(id);
-        self.insert(place, pending);
+        let holder = Holder::Consumer { name: Blob::from(consumer), since_ms: at_ms };
+        self.replace(PendingEntry { id, holder, times });
+    }
+
+    /// Makes an entry pending without a consumer, as the last of the released ones.
+    pub fn release(&mut self, id: StreamId, times: u64) {
+        let last = self.released().checked_sub(1).and_then(|last| self.claim_queue.get(last));
+        let holder = Holder::Nobody { turn: last.map_or(0, |(rank, _)| rank + 1) };
+        self.replace(PendingEntry { id, holder, times });
+    }
+
+    fn replace(&mut self, pending: PendingEntry) {
+        self.remove_pending(pending.id);
+        self.insert(self.place(pending.id), pending);
+    }
+
+    /// The list of the consumer that has this entry.
+    fn list_of(&mut self, pending: &PendingEntry) -> Option<&mut Sequence<StreamId>> {
+        Some(&mut self.consumers.get_mut(pending.consumer()?).expect("the consumer exists").pending_ids)
     }
 
     fn insert(&mut self, place: usize, pending: PendingEntry) {
         self.sum = self.sum.wrapping_add(self.digest_of_pending(&pending));
         self.bytes += bytes_of(&pending);
-        let pending_ids =
-            &mut self.consumers.get_mut(&pending.consumer).expect("the consumer exists").pending_ids;
-        pending_ids.insert(pending_ids.partition_point(|id| *id < pending.id), pending.id);
+        if let Some(ids) = self.list_of(&pending) {
+            ids.insert(ids.partition_point(|id| *id < pending.id), pending.id);
+        }
+        let position = pending.queue_position();
+        self.claim_queue.insert(self.claim_queue.partition_point(|other| *other < position), position);
         self.pending.insert(place, pending);
     }
 
@@ -157,9 +237,12 @@ impl Group {
         let pending = self.pending.remove(place);
         self.sum = self.sum.wrapping_sub(self.digest_of_pending(&pending));
         self.bytes -= bytes_of(&pending);
-        let pending_ids =
-            &mut self.consumers.get_mut(&pending.consumer).expect("the consumer exists").pending_ids;
-        pending_ids.remove(pending_ids.partition_point(|other| *other < id));
+        if let Some(ids) = self.list_of(&pending) {
+            ids.remove(ids.partition_point(|other| *other < id));
+        }
+        let position = pending.queue_position();
+        let removed = self.claim_queue.remove(self.claim_queue.partition_point(|other| *other < position));
+        debug_assert_eq!(removed, position, "the claim queue lacks a pending entry");
         Some(pending)
     }
 
@@ -217,8 +300,8 @@ impl Group {
 
     pub(super) fn push_pending(&mut self, pending: PendingEntry) -> bool {
         let last = self.pending.len().checked_sub(1).and_then(|last| self.pending.get(last));
-        let is_next =
-            last.is_none_or(|last| last.id < pending.id) && self.consumers.contains_key(&pending.consumer);
+        let is_next = last.is_none_or(|last| last.id < pending.id)
+            && pending.consumer().is_none_or(|name| self.consumers.contains_key(name));
         if is_next {
             self.insert(self.pending.len(), pending);
         }
@@ -226,7 +309,8 @@ impl Group {
     }
 
     pub(super) fn into_nodes(self) -> Vec<Box<dyn IncrementalFree>> {
-        let mut nodes: Vec<Box<dyn IncrementalFree>> = vec![Box::new(self.pending.into_nodes())];
+        let mut nodes: Vec<Box<dyn IncrementalFree>> =
+            vec![Box::new(self.pending.into_nodes()), Box::new(self.claim_queue.into_nodes())];
         nodes.extend(
             self.consumers.into_values().map(|consumer| Box::new(consumer.pending_ids.into_nodes()) as _),
         );
@@ -235,5 +319,5 @@ impl Group {
 }
 
 fn bytes_of(pending: &PendingEntry) -> u64 {
-    weight::PENDING_ENTRY + pending.consumer.weight()
+    weight::PENDING_ENTRY + pending.consumer().map_or(0, Blob::weight)
 }

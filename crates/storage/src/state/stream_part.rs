@@ -11,6 +11,7 @@
 //! group     | 3  | name | last delivered id | entries read u64 le, u64::MAX if unknown
 //! consumer  | 4  | group | name | last seen ms u64 le | last active ms u64 le, 0 if never
 //! pending   | 5  | group | consumer | id | delivered at ms u64 le | delivery count u64 le
+//! released  | 7  | group | id | turn u64 le | delivery count u64 le             since peer protocol 15
 //! ```
 
 use super::blob::Blob;
@@ -18,7 +19,7 @@ use super::item_decoding::{ItemError, number, piece};
 use super::item_encoding::put_piece;
 use super::stream::Counters;
 use super::stream_entry::{ENTRY_TAG, Entry};
-use super::stream_group::PendingEntry;
+use super::stream_group::{Holder, PendingEntry};
 use bytes::{BufMut, BytesMut};
 use proto::hlc::Timestamp;
 use proto::stream_id::StreamId;
@@ -75,11 +76,15 @@ impl Part {
                 out.put_u64_le(active_ms.unwrap_or(0));
             }
             Part::PendingEntry { group, pending } => {
-                out.put_u8(5);
+                let (Holder::Consumer { since_ms: number, .. } | Holder::Nobody { turn: number }) =
+                    pending.holder;
+                out.put_u8(if pending.consumer().is_some() { 5 } else { 7 });
                 put_piece(out, group.as_slice());
-                put_piece(out, pending.consumer.as_slice());
+                if let Some(name) = pending.consumer() {
+                    put_piece(out, name.as_slice());
+                }
                 put_id(out, pending.id);
-                out.put_u64_le(pending.at_ms);
+                out.put_u64_le(number);
                 out.put_u64_le(pending.times);
             }
         }
@@ -109,8 +114,13 @@ impl Part {
             },
             5 => {
                 let (group, consumer, id) = (name(input)?, name(input)?, take_id(input)?);
-                let (at_ms, times) = (number::<8>(input)?, number::<8>(input)?);
-                Part::PendingEntry { group, pending: PendingEntry { id, consumer, at_ms, times } }
+                let holder = Holder::Consumer { name: consumer, since_ms: number::<8>(input)? };
+                Part::PendingEntry { group, pending: PendingEntry { id, holder, times: number::<8>(input)? } }
+            }
+            7 => {
+                let (group, id) = (name(input)?, take_id(input)?);
+                let holder = Holder::Nobody { turn: number::<8>(input)? };
+                Part::PendingEntry { group, pending: PendingEntry { id, holder, times: number::<8>(input)? } }
             }
             _ => return Err(ItemError::Flags),
         })

@@ -114,30 +114,42 @@ fn expire_fields(key: &Bytes, mut fields: Vec<(Bytes, u64)>) -> Vec<Step> {
 }
 
 /// Makes a group in a stream that has no entries.
-fn make_group(key: &Bytes, group: rdb::Group) -> Vec<Step> {
+fn make_group(key: &Bytes, mut group: rdb::Group) -> Vec<Step> {
+    let (name, released) = (group.name.clone(), group.take_released());
     let xgroup = |verb, arguments: Vec<Bytes>| {
-        vec![[vec![word("XGROUP"), word(verb), key.clone(), group.name.clone()], arguments].concat()]
+        vec![[vec![word("XGROUP"), word(verb), key.clone(), name.clone()], arguments].concat()]
     };
     let read = group.read.map_or_else(|| word("-1"), text);
     let mut steps =
         vec![xgroup("CREATE", vec![text(group.last), word("MKSTREAM"), word("ENTRIESREAD"), read])];
-    for mut consumer in group.consumers {
+    for consumer in group.consumers {
         steps.push(xgroup("CREATECONSUMER", vec![consumer.name.clone()]));
-        consumer.pending.sort_by_key(|pending| pending.id);
-        for chunk in consumer.pending.chunks(STEP_PENDING) {
-            let mut step = Vec::new();
-            for &Pending { id, delivered_ms, deliveries } in chunk {
-                let claim = [group.name.clone(), consumer.name.clone(), word("0"), text(id)];
-                let options = [word("TIME"), text(delivered_ms), word("RETRYCOUNT"), text(deliveries)];
-                let flags = [word("FORCE"), word("JUSTID")];
-                step.push(command("XADD", key, [text(id), word(""), word("")]));
-                step.push(command("XCLAIM", key, claim.into_iter().chain(options).chain(flags)));
-            }
-            step.extend(reset(key));
-            steps.push(step);
-        }
+        steps.extend(make_pending(key, consumer.pending, |Pending { id, delivered_ms, deliveries }| {
+            let claim = [name.clone(), consumer.name.clone(), word("0"), text(id)];
+            let options = [word("TIME"), text(delivered_ms), word("RETRYCOUNT"), text(deliveries)];
+            command("XCLAIM", key, claim.into_iter().chain(options).chain(["FORCE", "JUSTID"].map(word)))
+        }));
     }
+    steps.extend(make_pending(key, released, |Pending { id, deliveries, .. }| {
+        let release = [name.clone(), word("FAIL"), word("IDS"), word("1"), text(id)];
+        command(
+            "XNACK",
+            key,
+            release.into_iter().chain([word("RETRYCOUNT"), text(deliveries), word("FORCE")]),
+        )
+    }));
     steps
+}
+
+/// Runs a command for each pending entry, while the stream has a placeholder with its ID.
+fn make_pending(key: &Bytes, mut pending: Vec<Pending>, make: impl Fn(Pending) -> Vec<Bytes>) -> Vec<Step> {
+    pending.sort_by_key(|pending| pending.id);
+    let of_entry =
+        |entry: &Pending| [command("XADD", key, [text(entry.id), word(""), word("")]), make(*entry)];
+    pending
+        .chunks(STEP_PENDING)
+        .map(|chunk| chunk.iter().flat_map(of_entry).chain(reset(key)).collect())
+        .collect()
 }
 
 /// Removes the placeholders, and their traces in the counters.

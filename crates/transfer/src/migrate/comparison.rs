@@ -120,7 +120,12 @@ impl Comparison {
         let began = Instant::now();
         loop {
             let positions = self.catch_up_all()?;
-            if positions.iter().all(|position| position.marked.is_empty()) || began.elapsed() > self.timeout {
+            let is_late = began.elapsed() > self.timeout;
+            if is_late && positions.iter().any(|position| !position.stale_slots.is_empty()) {
+                return Err(rejected(
+                    "the keys of slots that have moved on the source are still being read; wait until `quartet migrate follow` has caught up again",
+                ));
+            } else if is_late || positions.iter().all(Position::is_repaired) {
                 return Ok(positions);
             }
             std::thread::sleep(POLL_INTERVAL);

@@ -22,6 +22,8 @@ pub(super) struct Digest {
     value: u64,
     /// What can also differ between a primary of Redis and its replica.
     details: u64,
+    /// The entries that the consumer groups have read, from which their lag follows.
+    entries_read: u64,
     /// Why the key could not be read.
     problem: Option<String>,
 }
@@ -38,7 +40,7 @@ impl Digest {
             ImportItem::Library(_) => return,
         };
         (self.kind, self.expires_at_ms) = (Some(part.content.kind().of_key()), part.expires_at_ms);
-        let Digest { elements, value, details, field_expires_at_ms, .. } = self;
+        let Digest { elements, value, details, entries_read, field_expires_at_ms, .. } = self;
         match &part.content {
             // The same registers have several encodings, and a cached count.
             Content::String(text) if let Some(count) = cardinality(text) => add(value, count),
@@ -67,6 +69,7 @@ impl Digest {
             Content::Groups(all) => {
                 for group in all.iter().filter_map(groups::parse) {
                     add(value, (&group.name, group.last));
+                    add(entries_read, (&group.name, group.read));
                     for consumer in &group.consumers {
                         add(details, (&group.name, &consumer.name));
                         for pending in &consumer.pending {
@@ -112,10 +115,14 @@ impl Digest {
 
     /// A difference that replication in Redis has too.
     pub(super) fn warning(&self, copy: &Digest) -> Option<&'static str> {
-        (self.details != copy.details).then_some(match self.kind {
-            Some(Kind::Stream) => "idle consumers or delivery counts differ",
-            _ => "scores differ in their last digits",
-        })
+        match self.kind {
+            _ if self.entries_read != copy.entries_read => {
+                Some("the lag and entries-read of a consumer group differ")
+            }
+            _ if self.details == copy.details => None,
+            Some(Kind::Stream) => Some("idle consumers or delivery counts differ"),
+            _ => Some("scores differ in their last digits"),
+        }
     }
 }
 

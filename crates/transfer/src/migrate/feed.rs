@@ -3,7 +3,8 @@
 use super::marks::UsedKeys;
 use super::records::{Key, Plan, StreamPoint};
 use super::repair::{Reading, Repairs};
-use super::source::{Info, SLOTS_MOVED, Source, items};
+use super::resharding::Listing;
+use super::source::{Info, Source, items};
 use super::spool::Spool;
 use super::stream::{self, Start};
 use super::target::DATABASES;
@@ -47,11 +48,22 @@ pub(super) struct Observations {
     pub(super) copied_keys: u64,
     /// The copies since the feed was last seen to have caught up.
     pub(super) copies: u32,
+    /// The numbers of marked keys and of stale slots.
+    pub(super) unrepaired: (usize, usize),
+    /// Set when another plan replaces that of the feed, which must then end.
+    is_retired: bool,
 }
 
 impl Observed {
     pub(super) fn lock(&self) -> MutexGuard<'_, Observations> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Makes the feed end, once it has applied what it has received.
+    pub(super) fn retire(&self) {
+        let mut observed = self.lock();
+        observed.is_retired = true;
+        observed.link.iter().for_each(|(_, spool)| spool.close("the plan has changed"));
     }
 }
 
@@ -71,7 +83,7 @@ impl<'a> Feed<'a> {
         loop {
             let Err(failure) = self.connect().and_then(|input| self.read(input));
             self.observed.lock().link.take().into_iter().for_each(|(_, spool)| spool.close(""));
-            if failure.exit != Exit::Unreachable {
+            if failure.exit != Exit::Unreachable || self.observed.lock().is_retired {
                 return failure;
             }
             self.observed.lock().outage = failure.message;
@@ -120,14 +132,17 @@ impl<'a> Feed<'a> {
         };
         self.writer.set_replid(Some(replid.clone()), point)?;
         self.observed.lock().replid = Some(replid.clone());
-        let (mut due, mut repairs) = (Instant::now(), Repairs::default());
+        let (mut due, mut repairs, mut listing) = (Instant::now(), Repairs::default(), None);
         loop {
-            self.observed.lock().applied = self.writer.position().applied.offset;
-            let has_marks = !self.writer.marks().keys().is_empty();
+            self.observe_position();
+            let has_marks = !self.writer.marks().is_empty();
             let is_between = (has_marks || !self.writer.is_settled()) && !self.writer.is_in_transaction();
             if has_marks && is_between {
-                self.repair(&mut repairs, &replid, point)
-                    .or_else(|failure| self.writer.settle().and(Err(failure)))?;
+                let repaired = match listing.is_some() || self.writer.marks().keys().is_empty() {
+                    true => self.list_stale_slots(&mut listing, &replid, point),
+                    false => self.repair(&mut repairs, &replid, point),
+                };
+                repaired.or_else(|failure| self.writer.settle().and(Err(failure)))?;
             }
             let wait = due.saturating_duration_since(Instant::now());
             if is_between && input.buffer().is_empty() && !input.get_ref().is_readable(wait) {
@@ -146,6 +161,33 @@ impl<'a> Feed<'a> {
                 Err(failure) => return self.writer.settle().and(Err(failure)),
             }
         }
+    }
+
+    fn observe_position(&self) {
+        let (mut observed, position) = (self.observed.lock(), self.writer.position());
+        observed.applied = position.applied.offset;
+        observed.unrepaired = (position.marked.len(), position.stale_slots.len());
+    }
+
+    /// Lists some stale slots, and marks their keys once the stream has reached that listing.
+    fn list_stale_slots(
+        &mut self,
+        listing: &mut Option<Listing>,
+        replid: &str,
+        point: StreamPoint,
+    ) -> Result<(), Failure> {
+        if listing.is_none() {
+            *listing = Some(Listing::read(self.server()?, replid, self.writer.marks().stale_slots())?);
+        }
+        let Some(listing) = listing.take_if(|listing| listing.offset <= point.offset) else { return Ok(()) };
+        self.writer.flush()?;
+        let Some(keys) = listing.keys_of_both_sides(self.writer.target())? else {
+            self.writer.set_replid(None, StreamPoint::default())?;
+            return Err(unreachable("the slots that have moved need a copy of their whole primary"));
+        };
+        self.writer.marks().add(keys);
+        self.writer.marks().set_stale(&listing.slots, false);
+        Ok(())
     }
 
     /// Empties the queue if the feed will connect again after this failure.
@@ -205,7 +247,8 @@ impl<'a> Feed<'a> {
             self.writer.settle()?;
             return Err(self.writer.stop(&failure_of(database.into(), &command, "Quartet cannot run it")));
         }
-        self.writer.marks().add(keys);
+        let filter = self.filter();
+        self.writer.marks().add(keys.into_iter().filter(|key| filter.owns(&key.name)));
         Ok(())
     }
 
@@ -247,6 +290,7 @@ impl<'a> Feed<'a> {
             Action::Nothing | Action::Select(_) => {}
             Action::Transaction(is_open) => self.writer.set_in_transaction(is_open),
             Action::Flush(database) => self.delete_keys(database, before)?,
+            Action::Drop(slots) => self.writer.marks().set_stale(&slots, true),
             Action::Restore(owner, payload) => {
                 self.writer.push(owner.database as u8, vec![words(&[b"DEL", &owner.key])], before)?;
                 self.load(before, |sink| rdb::read_payload(&payload, owner, sink))?;
@@ -326,7 +370,7 @@ impl<'a> Feed<'a> {
     ) -> Result<T, Failure> {
         let (mut order, filter) = (StreamOrder::default(), self.filter());
         let result = read(&mut |item| match item {
-            ImportItem::Part(part) if filter.skips(&part.key) => Ok(()),
+            ImportItem::Part(part) if filter.skips(&part.key) || !filter.owns(&part.key) => Ok(()),
             ImportItem::Part(part) => order.add(part, &mut |part| self.write(part, point)),
             ImportItem::Library(source) => {
                 self.writer.push(0, vec![words(&[b"FUNCTION", b"LOAD", b"REPLACE", &source])], point)
@@ -340,9 +384,9 @@ impl<'a> Feed<'a> {
     fn write(&mut self, part: Part, point: StreamPoint) -> Result<(), Failure> {
         let Part { database, key, number, expires_at_ms, content, .. } = part;
         let subject = Subject::new(database, &key);
-        let database = if self.filter().owns(&key) { selectable(database) } else { Err(SLOTS_MOVED) };
-        let database =
-            database.map_err(|why| self.writer.stop(&subject.issue(Exit::Rejected, why).text))?.number();
+        let database = selectable(database)
+            .map_err(|why| self.writer.stop(&subject.issue(Exit::Rejected, why).text))?
+            .number();
         let is_string = matches!(content, Content::String(_));
         let (mut steps, too_long) = commands::of(&key, content, number == 1);
         if too_long > 0 {

@@ -265,7 +265,7 @@ fn decide(target: &mut Target, plan: &Plan, drained: &[Position]) -> Result<(), 
         for (now, drained) in positions.iter().zip(drained) {
             if now.following(plan)? != drained.following(plan)?
                 || now.writes != drained.writes
-                || !now.marked.is_empty()
+                || !now.is_repaired()
             {
                 return Err(rejected("the source has changed after its writes were stopped; try again"));
             }

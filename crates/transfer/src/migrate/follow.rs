@@ -2,18 +2,19 @@
 
 use super::arguments::Follow;
 use super::feed::{Feed, Observed};
+use super::lag::{CAUGHT_UP, LagGauge, describe};
 use super::records::Plan;
-use super::rejected;
-use super::source::{Info, Source};
+use super::source::{Info, Primary, Source, are_slots_moving};
 use super::target::Target;
 use super::writer::{Writer, check_plan};
-use crate::import::connection::Connection;
+use super::{rejected, resharding};
 use crate::parts::words;
 use console::terminal::exit::{Exit, Failure};
-use console::terminal::progress::{Progress, keys};
-use std::collections::VecDeque;
+use console::terminal::progress::Progress;
 use std::io::{self, IsTerminal};
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::time::{Duration, Instant};
 
@@ -21,8 +22,8 @@ const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
 const TOPOLOGY_INTERVAL: Duration = Duration::from_secs(1);
 /// How often a line is printed if stderr is not a terminal.
 const LOG_INTERVAL: Duration = Duration::from_secs(5);
-const CAUGHT_UP: Duration = Duration::from_secs(1);
-const MAX_SAMPLES: usize = 1024;
+/// A resharding moves slot after slot, so it has ended only after this many equal checks.
+const STEADY_CHECKS: u32 = 2;
 const MIN_SPOOL_BYTES: u64 = 64 * 1024;
 
 pub(super) fn run(arguments: &Follow) -> Result<Exit, Failure> {
@@ -30,7 +31,7 @@ pub(super) fn run(arguments: &Follow) -> Result<Exit, Failure> {
         return Err(Failure::bad_input("--spool-size must be at least 64k"));
     }
     let (mut source, mut target) = (Source::open(&arguments.sides)?, Target::open(&arguments.sides.access)?);
-    let plan = join(arguments, &mut source, &mut target)?;
+    let mut plan = join(arguments, &mut source, &mut target)?;
     let mut progress = Progress::new(false);
     progress.eprint(format_args!(
         "following {}; the cluster rejects other writes until `quartet migrate finish` or `abort`",
@@ -39,37 +40,62 @@ pub(super) fn run(arguments: &Follow) -> Result<Exit, Failure> {
     if arguments.sides.url.as_ref().is_some_and(|url| url.database.is_some()) {
         progress.eprint(format_args!("note: all databases are copied, although the URL names one"));
     }
+    // From here on, the command outlasts any outage of the cluster.
+    let mut target = target.patient();
+    loop {
+        follow(arguments, &plan, (&source, &target), &mut progress)?;
+        progress.eprint(format_args!("slots have moved on the source; reading their keys again"));
+        plan = loop {
+            // Another follower or an `abort` may have come first.
+            let stored = check_plan(target.plan()?, plan.round)?;
+            match with_current_slots(&mut source, &mut target, stored) {
+                Err(failure) if failure.exit == Exit::Unreachable => std::thread::sleep(TOPOLOGY_INTERVAL),
+                next => break next?,
+            }
+        };
+    }
+}
+
+/// Runs the feeds of a plan. It succeeds, and ends them, when the source has other slots than that.
+fn follow(
+    arguments: &Follow,
+    plan: &Plan,
+    (source, target): (&Source, &Target),
+    progress: &mut Progress,
+) -> Result<(), Failure> {
     let (ends, first_end) = sync_channel(1);
     let mut gauges = Vec::new();
     for number in 0..plan.feeds.len() {
         let (writer, observed) = (Writer::claim(target.patient(), number, plan.round)?, Observed::default());
-        gauges.push(LagGauge {
-            observed: observed.clone(),
-            server: None,
-            samples: VecDeque::new(),
-            reached: None,
-            stale: None,
-        });
+        gauges.push(LagGauge::new(observed.clone()));
         let (plan, source, spool_bytes, psync) =
             (plan.clone(), source.clone(), arguments.spool_size, arguments.psync_command.clone());
         spawn(&ends, move || {
-            Feed { plan: &plan, number, source, writer, observed, spool_bytes, psync }.run()
+            Err(Feed { plan: &plan, number, source, writer, observed, spool_bytes, psync }.run())
         });
     }
     let ((reports, reported), reporter, round) = (sync_channel(0), target.patient(), plan.round);
     spawn(&ends, move || report(reporter, round, &reported));
-    let (watched, feeds) =
-        (source.clone(), gauges.iter().map(|gauge| gauge.observed.clone()).collect::<Vec<_>>());
-    spawn(&ends, move || watch_primaries(watched, &plan, &feeds));
+    let feeds: Vec<Observed> = gauges.iter().map(|gauge| gauge.observed.clone()).collect();
+    let are_slots_moving = Arc::new(AtomicBool::new(false));
+    let (watched, plan, is_moving) = (source.clone(), plan.clone(), are_slots_moving.clone());
+    spawn(&ends, move || watch_primaries(watched, &plan, &feeds, &is_moving));
     let (mut logged, mut was_caught_up) = (None::<Instant>, false);
     loop {
         if let Ok(end) = first_end.recv_timeout(SAMPLE_INTERVAL) {
-            return Err(end);
+            gauges.iter().for_each(|gauge| gauge.observed.retire());
+            return end;
         }
-        let reached = gauges.iter_mut().map(|gauge| gauge.measure(&source)).min().flatten();
+        let is_moving = are_slots_moving.load(Ordering::Relaxed);
+        let reached =
+            gauges.iter_mut().map(|gauge| gauge.measure(source)).min().flatten().filter(|_| !is_moving);
         let _busy = reports.try_send(reached);
-        let (line, is_caught_up) =
-            (describe(&gauges, reached), reached.is_some_and(|at| at.elapsed() < CAUGHT_UP));
+        let line = if is_moving {
+            "waiting until no slot of the source moves".to_owned()
+        } else {
+            describe(&gauges, reached)
+        };
+        let is_caught_up = reached.is_some_and(|at| at.elapsed() < CAUGHT_UP);
         if is_caught_up && !was_caught_up {
             progress.eprint(format_args!(
                 "caught up; keep this running, and next run `quartet migrate verify`, then `finish`"
@@ -85,11 +111,13 @@ pub(super) fn run(arguments: &Follow) -> Result<Exit, Failure> {
     }
 }
 
-/// Starts a thread whose end is the end of the command.
-fn spawn(ends: &SyncSender<Failure>, run: impl FnOnce() -> Failure + Send + 'static) {
+/// Starts a thread whose end is the end of all feeds.
+fn spawn(ends: &SyncSender<Result<(), Failure>>, run: impl FnOnce() -> Result<(), Failure> + Send + 'static) {
     let ends = ends.clone();
     std::thread::spawn(move || {
-        ends.send(catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|_| rejected("a thread has panicked")))
+        ends.send(
+            catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|_| Err(rejected("a thread has panicked"))),
+        )
     });
 }
 
@@ -120,7 +148,7 @@ fn join(arguments: &Follow, source: &mut Source, target: &mut Target) -> Result<
     }
     if let Some(stored) =
         stored.as_ref().filter(|stored| stored.source != plan.source && !arguments.copy_again)
-        && !Info::of(&mut source.connect(&primaries[0].at)?, "replication")?.continues(&target.position(0)?)
+        && !continues_first_feed(source, &primaries, target)?
     {
         return Err(rejected(format!(
             "the cluster follows another source, {}; --copy-again replaces its data",
@@ -140,12 +168,34 @@ fn join(arguments: &Follow, source: &mut Source, target: &mut Target) -> Result<
         true => Ok(Some(plan.clone())),
         false => Err(rejected("another `quartet migrate` has just changed the migration; try again")),
     })?;
-    Ok(plan)
+    with_current_slots(source, target, plan)
+}
+
+/// Whether one of the primaries has the history that the cluster has followed.
+fn continues_first_feed(
+    source: &Source,
+    primaries: &[Primary],
+    target: &mut Target,
+) -> Result<bool, Failure> {
+    let position = target.position(0)?;
+    primaries.iter().try_fold(false, |found, primary| {
+        Ok(found || Info::of(&mut source.connect(&primary.at)?, "replication")?.continues(&position))
+    })
+}
+
+/// The plan, after it was adapted to slots that have moved.
+fn with_current_slots(source: &mut Source, target: &mut Target, plan: Plan) -> Result<Plan, Failure> {
+    let primaries = source.primaries()?;
+    if plan.has_same_slots(&primaries)? {
+        Ok(plan)
+    } else {
+        resharding::replan(source, target, &plan, &primaries)
+    }
 }
 
 /// Tells the nodes the lag, and notices the end of the migration while no feed writes.
-fn report(mut target: Target, round: u64, reached: &Receiver<Option<Instant>>) -> Failure {
-    let failed = reached.iter().try_for_each(|reached| {
+fn report(mut target: Target, round: u64, reached: &Receiver<Option<Instant>>) -> Result<(), Failure> {
+    reached.iter().try_for_each(|reached| {
         if let Some(at) = reached {
             target.call(words(&[
                 b"QUARTET",
@@ -155,94 +205,42 @@ fn report(mut target: Target, round: u64, reached: &Receiver<Option<Instant>>) -
             ]))?;
         }
         check_plan(target.plan()?, round).map(drop)
-    });
-    failed.err().unwrap_or(Failure { exit: Exit::Done, message: None })
+    })
 }
 
-/// Ends the links to former primaries, which may be frozen.
-fn watch_primaries(mut source: Source, plan: &Plan, feeds: &[Observed]) -> Failure {
-    loop {
+/// Ends the links to former primaries, which may be frozen. Succeeds when slots have moved, and
+/// have then stayed where they are for a few checks.
+fn watch_primaries(
+    mut source: Source,
+    plan: &Plan,
+    feeds: &[Observed],
+    is_moving: &AtomicBool,
+) -> Result<(), Failure> {
+    let (mut latest, mut steady_checks) = (Vec::new(), 0);
+    while steady_checks < STEADY_CHECKS {
         std::thread::sleep(TOPOLOGY_INTERVAL);
         let links: Vec<_> = feeds.iter().map(|feed| feed.lock().link.clone()).collect();
-        match source.primaries_of(plan) {
-            Ok(primaries) => {
+        match source.primaries() {
+            Ok(primaries) if plan.has_same_slots(&primaries)? => {
                 let former = links
                     .iter()
                     .zip(primaries)
-                    .filter_map(|(link, now)| link.as_ref().filter(|(at, _)| *at != now));
+                    .filter_map(|(link, now)| link.as_ref().filter(|(at, _)| *at != now.at));
                 former.for_each(|(_, spool)| spool.close("it is no longer the primary"));
+                is_moving.store(false, Ordering::Relaxed);
+                steady_checks = 0;
             }
-            Err(failure) if failure.exit == Exit::Rejected => return failure,
-            Err(_) => {}
+            Ok(primaries) => {
+                is_moving.store(true, Ordering::Relaxed);
+                steady_checks = if primaries == latest { steady_checks + 1 } else { 0 };
+                latest = primaries;
+            }
+            Err(failure) if failure.exit == Exit::Rejected => return Err(failure),
+            Err(failure) => {
+                is_moving.fetch_or(are_slots_moving(&failure), Ordering::Relaxed);
+                steady_checks = 0;
+            }
         }
     }
-}
-
-fn describe(gauges: &[LagGauge], reached: Option<Instant>) -> String {
-    if let Some(why) = gauges.iter().find_map(|gauge| gauge.stale.as_ref()) {
-        return format!("waiting for the source: {why}");
-    }
-    let copied = gauges.iter().map(|gauge| gauge.observed.lock().copied_keys).sum();
-    let is_copying = gauges.iter().any(|gauge| gauge.observed.lock().replid.is_none());
-    match (gauges.iter().find_map(|gauge| gauge.observed.lock().outage.clone()), reached) {
-        (Some(why), _) => format!("reconnecting to the source: {why}"),
-        (None, Some(at)) => format!("following: lag {:.1} s", at.elapsed().as_secs_f32()),
-        (None, None) if is_copying && copied == 0 => "waiting for the source's data".to_owned(),
-        (None, None) if is_copying => format!("copying: {}", keys(copied)),
-        (None, None) => format!(
-            "catching up: {} MiB behind",
-            gauges.iter().map(LagGauge::behind_bytes).sum::<u64>() >> 20
-        ),
-    }
-}
-
-/// Measures a feed's lag from samples of its primary's offset.
-struct LagGauge {
-    observed: Observed,
-    server: Option<(String, Connection)>,
-    /// The offsets that the feed has not reached, with their times.
-    samples: VecDeque<(Instant, u64)>,
-    reached: Option<Instant>,
-    /// Why the offset of the server, a replica, does not show the latest writes.
-    stale: Option<String>,
-}
-
-impl LagGauge {
-    /// A time up to which the feed has applied all writes.
-    fn measure(&mut self, source: &Source) -> Option<Instant> {
-        let (asked, at) = (Instant::now(), self.observed.lock().link.as_ref().map(|(at, _)| at.clone()));
-        self.stale = None;
-        let info = at.and_then(|at| {
-            let known = self.server.take().filter(|(known, _)| *known == at).map(|(_, server)| server);
-            let mut server = known.or_else(|| source.connect(&at).ok())?;
-            let info = Info::of(&mut server, "replication").ok()?;
-            self.stale = info.require_current(&at).err().and_then(|failure| failure.message);
-            self.server = Some((at, server));
-            self.stale.is_none().then_some(info)
-        });
-        let mut observed = self.observed.lock();
-        let Some(replid) = &observed.replid else {
-            (self.samples, self.reached) = Default::default();
-            return None;
-        };
-        if self.samples.len() >= MAX_SAMPLES {
-            self.samples = self.samples.iter().copied().step_by(2).collect();
-        }
-        self.samples.extend(
-            info.filter(|info| info.text("master_replid") == replid)
-                .map(|info| (asked, info.number("master_repl_offset"))),
-        );
-        // The offset falls if a failover loses writes.
-        if let Some(last) = self.samples.iter().rposition(|(_, offset)| *offset <= observed.applied) {
-            self.reached = self.samples.drain(..=last).next_back().map(|(at, _)| at);
-        }
-        if self.reached.is_some_and(|at| at.elapsed() < CAUGHT_UP) {
-            observed.copies = 0;
-        }
-        self.reached
-    }
-
-    fn behind_bytes(&self) -> u64 {
-        self.samples.back().map_or(0, |(_, offset)| offset.saturating_sub(self.observed.lock().applied))
-    }
+    Ok(())
 }

@@ -3,9 +3,12 @@
 //! A key is marked when the cluster cannot run a command that writes it. Wrong data must not
 //! spread, so a command that uses a marked key is skipped, and marks all the keys that it writes.
 //!
-//! Invariant: a key that is not marked has had every command of the stream applied to it.
+//! All keys of a *stale* slot count as marked, without being named (`resharding`).
+//!
+//! Invariant: any other key has had every command of the stream applied to it.
 
-use super::records::Key;
+use super::records::{Key, Position};
+use super::slots::Slots;
 use super::source::items;
 use console::connect::reply::text_of;
 use proto::commands::command_getkeysandflags;
@@ -48,9 +51,27 @@ pub(super) struct Marks {
     /// Those that a command has written together with a newly marked key, since the last read. They
     /// stay marked, because two keys that keep marking each other can only be repaired together.
     entangled: BTreeSet<Key>,
+    stale_slots: Slots,
 }
 
 impl Marks {
+    pub(super) fn of(position: &Position) -> Marks {
+        Marks { keys: position.marked.clone(), stale_slots: position.stale_slots.clone(), ..Marks::default() }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.keys.is_empty() && self.stale_slots.is_empty()
+    }
+
+    pub(super) fn stale_slots(&self) -> &Slots {
+        &self.stale_slots
+    }
+
+    pub(super) fn set_stale(&mut self, slots: &Slots, are_stale: bool) {
+        self.stale_slots =
+            Slots::matching(|slot| if slots.has(slot) { are_stale } else { self.stale_slots.has(slot) });
+    }
+
     pub(super) fn keys(&self) -> &BTreeSet<Key> {
         &self.keys
     }
@@ -67,12 +88,17 @@ impl Marks {
     pub(super) fn admit(&mut self, database: u8, words: &[Bytes]) -> bool {
         let is = |name: &&str| words[0].eq_ignore_ascii_case(name.as_bytes());
         // These treat each key by itself, and a marked key is replaced anyway.
-        if self.keys.is_empty() || ["del", "unlink", "mset"].iter().any(is) {
+        if self.is_empty() || ["del", "unlink", "mset"].iter().any(is) {
             return true;
         }
         let UsedKeys { written, only_read } = UsedKeys::of(database, words).unwrap_or_default();
+        // The keys of a command are in one slot.
+        if written.iter().any(|key| self.stale_slots.has_key(&key.name)) {
+            return false;
+        }
         // SORT can read keys that it does not name.
-        let is_affected = is(&"sort") || written.iter().chain(&only_read).any(|key| self.keys.contains(key));
+        let is_affected = is(&"sort") && !self.keys.is_empty()
+            || written.iter().chain(&only_read).any(|key| self.keys.contains(key));
         if is_affected {
             self.add(written);
         }

@@ -1,11 +1,12 @@
 //! `migrate`: moves the data of a running Redis or Valkey into an empty cluster
 //! (`docs/internals/migration.md`).
 //!
-//! * Commands: `check`, `follow`, `verify`, and `finish` with `abort`.
+//! * Commands: `check`, `follow` with its `lag`, `verify`, and `finish` with `abort`.
 //! * The two sides: `source` and `target`, which has the `records`.
 //! * A `feed` follows one primary: `link` copies its socket to a `spool`, `stream` parses that,
 //!   `translate` rewrites the commands, and `writer` applies them exactly once. The keys of a
 //!   command that the cluster cannot run get `marks`, and `repair` reads them again.
+//! * `resharding` follows the `slots` of a source cluster to other primaries.
 //! * `comparison` compares keys by the `digest` that a `reader` of each side returns.
 //!
 //! Invariants: all state is in the target, so every command can be killed and run again. Only
@@ -19,11 +20,14 @@ mod feed;
 mod finish;
 mod follow;
 mod interruption;
+mod lag;
 mod link;
 mod marks;
 mod reader;
 mod records;
 mod repair;
+mod resharding;
+mod slots;
 mod source;
 mod spool;
 mod stream;

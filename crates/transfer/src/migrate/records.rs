@@ -1,7 +1,8 @@
 //! What a migration stores in its target, as JSON.
 
 use super::rejected;
-use super::source::Slots;
+use super::slots::Slots;
+use super::source::Primary;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use console::terminal::exit::Failure;
@@ -55,7 +56,8 @@ pub(super) fn parse<T: DeserializeOwned>(reply: &Reply) -> Result<Option<T>, Fai
 pub(super) struct Plan {
     /// The source's address, without credentials.
     pub(super) source: String,
-    /// Counts the copies that the user has asked for. The positions of earlier ones are void.
+    /// Counts the copies that the user has asked for, and the changes of `feeds`. The positions of
+    /// earlier ones are void.
     pub(super) round: u64,
     /// The slots of each primary; `None` outside a cluster.
     pub(super) feeds: Vec<Option<Slots>>,
@@ -68,6 +70,19 @@ pub(super) struct Plan {
     pub(super) is_aborted: bool,
     /// No feed writes once this is set.
     pub(super) is_finished: bool,
+}
+
+impl Plan {
+    /// Whether its feeds have the slots of these primaries. Fails if only one side has slots.
+    pub(super) fn has_same_slots(&self, primaries: &[Primary]) -> Result<bool, Failure> {
+        let slots = primaries.iter().map(|primary| &primary.slots);
+        match slots.clone().eq(&self.feeds) {
+            false if slots.chain(&self.feeds).any(Option::is_none) => {
+                Err(rejected(format!("the cluster follows another source, {}", self.source)))
+            }
+            is_same => Ok(is_same),
+        }
+    }
 }
 
 /// A place between two commands of a replication stream.
@@ -99,11 +114,19 @@ pub(super) struct Position {
     /// The keys that must be read again (`marks`).
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(super) marked: BTreeSet<Key>,
+    /// The slots whose keys must be listed again (`resharding`).
+    #[serde(default, skip_serializing_if = "Slots::is_empty")]
+    pub(super) stale_slots: Slots,
     /// Why the feed cannot continue.
     pub(super) stopped: Option<String>,
 }
 
 impl Position {
+    /// Whether nothing must be read again.
+    pub(super) fn is_repaired(&self) -> bool {
+        self.marked.is_empty() && self.stale_slots.is_empty()
+    }
+
     /// The replication ID, or why the feed's keys are not a copy of the source's.
     pub(super) fn following(&self, plan: &Plan) -> Result<&str, Failure> {
         match (&self.stopped, &self.replid) {

@@ -4,10 +4,10 @@
 //! offset. The feed skips the key's commands up to there, and then replaces its copy.
 
 use super::records::Key;
-use super::source::{SLOTS_MOVED, is_temporary};
+use super::source::is_temporary;
 use super::stream::{self, Scalar};
 use super::target::select;
-use super::{records, rejected, unreachable};
+use super::{rejected, unreachable};
 use crate::import::connection::Connection;
 use crate::limits::MAX_MIGRATION_HELD_BYTES;
 use crate::parts::{now_ms, words};
@@ -24,6 +24,9 @@ use tls::blocking::Stream;
 /// After a read, the source rests for this many times as long, but for no more than `MAX_REST`.
 const REST_FACTOR: u32 = 9;
 const MAX_REST: Duration = Duration::from_secs(1);
+/// With this many bytes, the keys of further slots wait for the next read.
+const ENOUGH_BYTES: u64 = 64 * 1024 * 1024;
+const REDIRECTED: &str = "the slot of a key is moving";
 
 /// A key as the source had it at an offset.
 #[derive(Debug)]
@@ -68,13 +71,25 @@ impl Repairs {
     ) -> Result<(), Failure> {
         let began = Instant::now();
         // Redis has this command since 7.0.
-        let has_times = !server.send(words(&[b"PEXPIRETIME", &keys[0].name]))?.is_error();
+        let probe = server.send(words(&[b"PEXPIRETIME", &keys[0].name]))?;
+        let has_times =
+            !matches!(probe, Reply::Error(why) if why.starts_with("ERR") || why.starts_with("NOPERM"));
         let slot = |key: &Key| is_cluster.then(|| slot_of(&key.name));
         keys.sort_by_key(slot);
         let mut server = BufReader::new(server.into_stream());
         self.held_bytes = 0;
         for together in keys.chunk_by(|one, next| slot(one) == slot(next)) {
-            self.read_together(&mut server, replid, together, has_times)?;
+            match self.read_together(&mut server, replid, together, has_times) {
+                // The slot's keys stay marked until it returns, or another feed takes it over.
+                Err(Failure { message: Some(why), .. }) if why == REDIRECTED => {
+                    self.rests_until = Some(Instant::now() + MAX_REST);
+                    return Ok(());
+                }
+                read => read?,
+            }
+            if self.held_bytes > ENOUGH_BYTES {
+                break;
+            }
         }
         self.rests_until = Some(Instant::now() + (began.elapsed() * REST_FACTOR).min(MAX_REST));
         Ok(())
@@ -129,10 +144,10 @@ impl Repairs {
 
     fn next(&mut self, server: &mut BufReader<Stream>) -> Result<Scalar, Failure> {
         match stream::scalar(server, MAX_MIGRATION_HELD_BYTES - self.held_bytes)? {
-            Scalar::Error(why) if is_temporary(&why) => Err(unreachable(why)),
-            Scalar::Error(why) if why.starts_with("MOVED") || why.starts_with("ASK") => {
-                Err(records::stopped(SLOTS_MOVED))
+            Scalar::Error(why) if ["MOVED", "ASK", "TRYAGAIN"].iter().any(|code| why.starts_with(code)) => {
+                Err(unreachable(REDIRECTED))
             }
+            Scalar::Error(why) if is_temporary(&why) => Err(unreachable(why)),
             Scalar::Error(why) => Err(rejected(format!(
                 "cannot read keys from the source again: {why}; allow DUMP and MULTI, and run `quartet migrate follow` again"
             ))),

@@ -1,7 +1,8 @@
 //! Finds the current primaries of the source: one server, a Sentinel group or a cluster.
 
 use super::arguments::Sides;
-use super::records::{Plan, Position, stopped};
+use super::records::{Plan, Position};
+use super::slots::Slots;
 use super::{rejected, unreachable};
 use crate::import::address::Address;
 use crate::import::connection::Connection;
@@ -9,26 +10,16 @@ use crate::parts::{field, is_unknown_command, words};
 use console::connect::reply::text_of;
 use console::terminal::exit::{Exit, Failure};
 use proto::limits::SLOT_COUNT;
-use proto::slots::slot_of;
 use quartet_client::Reply;
 use quartet_client::core::without_arguments;
-use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 const SENTINEL_PASSWORD: &str = "QUARTET_SENTINEL_AUTH";
-pub(super) const SLOTS_MOVED: &str = "slots of the source cluster are moving or have moved";
-
-/// Ranges of slots, in order.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(super) struct Slots(Vec<(u16, u16)>);
-
-impl Slots {
-    pub(super) fn has_key(&self, key: &[u8]) -> bool {
-        let slot = slot_of(key).0;
-        self.0.get(self.0.partition_point(|(_, last)| *last < slot)).is_some_and(|(first, _)| *first <= slot)
-    }
-}
+const SLOTS_MOVING: &str =
+    "slots of the source cluster are moving; let that end, or complete it with `redis-cli --cluster fix`";
+const SLOTS_MOVED: &str =
+    "slots of the source cluster have moved; wait until `quartet migrate follow` has caught up again";
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Primary {
@@ -156,12 +147,10 @@ impl Source {
 
     /// The address of each feed's primary.
     pub(super) fn primaries_of(&mut self, plan: &Plan) -> Result<Vec<String>, Failure> {
-        let (slots, addresses): (Vec<_>, _) =
-            self.primaries()?.into_iter().map(|it| (it.slots, it.at)).unzip();
-        match slots == plan.feeds {
-            true => Ok(addresses),
-            false if slots.iter().chain(&plan.feeds).all(Option::is_some) => Err(stopped(SLOTS_MOVED)),
-            false => Err(rejected(format!("the cluster follows another source, {}", plan.source))),
+        let primaries = self.primaries()?;
+        match plan.has_same_slots(&primaries)? {
+            true => Ok(primaries.into_iter().map(|primary| primary.at).collect()),
+            false => Err(unreachable(SLOTS_MOVED)),
         }
     }
 
@@ -230,7 +219,7 @@ fn cluster_nodes(text: &str, guide: &str) -> Result<(Vec<Primary>, Vec<String>),
             first.parse().ok().zip(last.parse().ok())
         };
         let ranges: Vec<(u16, u16)> =
-            ranges.iter().map(range).collect::<Option<_>>().ok_or_else(|| stopped(SLOTS_MOVED))?;
+            ranges.iter().map(range).collect::<Option<_>>().ok_or_else(|| unreachable(SLOTS_MOVING))?;
         count += ranges.iter().map(|(first, last)| (*first..=*last).len()).sum::<usize>();
         others.extend((!flags.contains("myself")).then(|| at.clone()));
         primaries.extend((!ranges.is_empty()).then_some(Primary { slots: Some(Slots(ranges)), at }));
@@ -240,6 +229,11 @@ fn cluster_nodes(text: &str, guide: &str) -> Result<(Vec<Primary>, Vec<String>),
         return Err(unreachable(format!("{guide} knows a primary for only {count} of {SLOT_COUNT} slots")));
     }
     Ok((primaries, others))
+}
+
+/// Whether [`Source::primaries`] has failed because slots are moving.
+pub(super) fn are_slots_moving(failure: &Failure) -> bool {
+    failure.message.as_deref() == Some(SLOTS_MOVING)
 }
 
 /// The elements of a reply; none if it is not a collection.
@@ -353,7 +347,10 @@ mod tests {
             Primary { slots: Some(Slots(vec![(0, 100), (16_383, 16_383)])), at: "one:7".into() }
         );
         assert_eq!((primaries.len(), others.join(" ")), (2, "two.test:7 10.0.0.3:7".into()));
-        assert_eq!(cluster_nodes(&format!("{nodes} [5->-b]"), "").unwrap_err().exit, Exit::Rejected);
+        assert_eq!(
+            cluster_nodes(&format!("{nodes} [5->-b]"), "").unwrap_err().message.unwrap(),
+            SLOTS_MOVING
+        );
         assert_eq!(cluster_nodes(&nodes.replace("0-100", "0-99"), "").unwrap_err().exit, Exit::Unreachable);
     }
 

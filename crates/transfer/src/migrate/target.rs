@@ -129,7 +129,8 @@ impl Target {
         Ok(())
     }
 
-    fn repeat(&mut self, commands: &[Vec<Bytes>]) -> Result<Vec<Reply>, Failure> {
+    /// Runs repeatable commands that must succeed.
+    pub(super) fn repeat(&mut self, commands: &[Vec<Bytes>]) -> Result<Vec<Reply>, Failure> {
         loop {
             match self.send(commands).and_then(checked) {
                 Ok(replies) => return Ok(replies),
@@ -225,6 +226,38 @@ impl Target {
             };
             match self.execute(vec![write])? {
                 Executed::Done(replies) => return Ok(checked(replies).map(|_| plan)?),
+                Executed::Unknown => {}
+                Executed::Rejected(why) => return Err(rejected(why)),
+            }
+        }
+    }
+
+    /// Replaces the plan, and in the same transaction the positions of its feeds.
+    pub(super) fn replace_plan(
+        &mut self,
+        plan: &Plan,
+        next: &Plan,
+        change: impl Fn(&[Position]) -> Vec<Position>,
+    ) -> Result<(), Failure> {
+        let all: Vec<Record> =
+            [Record::Plan].into_iter().chain((0..plan.feeds.len()).map(Record::Position)).collect();
+        let migration = self.migration();
+        let writes = |stored: Vec<Reply>| match records::parse::<Plan>(&stored[0])? {
+            Some(found) if found == *next => Ok(Vec::new()),
+            Some(found) if found == *plan => {
+                let positions =
+                    stored[1..].iter().map(|it| records::parse(it).map(Option::unwrap_or_default));
+                let changed = change(&positions.collect::<Result<Vec<_>, _>>()?);
+                let sets =
+                    changed.iter().enumerate().map(|(feed, it)| Record::Position(feed).set(migration, it));
+                Ok(sets.chain([Record::Plan.set(migration, next)]).collect())
+            }
+            _ => Err(rejected("another `quartet migrate` has just changed the migration; try again")),
+        };
+        loop {
+            let writes = writes(self.begin(&all, &all)?).inspect_err(|_| self.discard())?;
+            match self.execute(writes)? {
+                Executed::Done(replies) => return Ok(checked(replies).map(drop)?),
                 Executed::Unknown => {}
                 Executed::Rejected(why) => return Err(rejected(why)),
             }

@@ -1,9 +1,10 @@
 //! Decides what a command of the replication stream means for the cluster.
 //!
-//! Invariant: a command is dropped only if it changes no data, or only skipped keys. Any other that
-//! the cluster cannot run leads to a repair of its keys, or is an error if it has none.
+//! Invariant: a command is dropped only if it changes no data, or only keys that are skipped or
+//! belong to another feed. Any other that the cluster cannot run leads to a repair of its keys, or
+//! is an error if it has none.
 
-use super::source::{SLOTS_MOVED, Slots};
+use super::slots::Slots;
 use super::stream::Command;
 use crate::import::aof::{numbers, streams::Trimming};
 use crate::import::collector::KeyInfo;
@@ -13,7 +14,7 @@ use proto::commands::{parse_in, resolve};
 use proto::database::Database;
 use proto::glob;
 use proto::limits::{MAX_ARGUMENTS, MAX_COMMAND_BYTES};
-use proto::ops::{References, Step};
+use proto::ops::{References, Step, StreamWrite, TrimStrategy, Write};
 use quartet_client::Bytes;
 
 #[derive(Debug)]
@@ -31,6 +32,8 @@ pub(super) enum Action {
     Restore(KeyInfo, Bytes),
     /// Deletes the feed's keys in one database, or in all.
     Flush(Option<u8>),
+    /// The source has dropped the keys of these slots of the feed, without naming them.
+    Drop(Slots),
 }
 
 /// Which keys a feed has.
@@ -116,9 +119,11 @@ impl<'a> Filter<'a> {
                     selectable(database).map_or(Action::Nothing, |it| Action::Flush(Some(it.number())))
                 );
             }
-            (b"restore-asking" | b"cluster" | b"trimslots", _) if self.slots.is_some() => {
-                return Err(SLOTS_MOVED.into());
+            (b"trimslots", [_, _, ranges @ ..]) | (b"sflush", ranges) => return Ok(self.drop_slots(ranges)),
+            (b"cluster", [verb, slot, ..]) if verb.eq_ignore_ascii_case(b"flushslot") => {
+                return Ok(self.drop_slots(&[slot.clone(), slot.clone()]));
             }
+            (b"cluster", _) => return Ok(Action::Nothing),
             (b"swapdb", _) => return Err("Quartet cannot swap databases".into()),
             (b"function", _) if is_too_large => return Err("it is longer than 8 MiB".into()),
             (b"eval" | b"evalsha", _) => {
@@ -130,7 +135,7 @@ impl<'a> Filter<'a> {
             _ => {}
         }
         let kept = match self.slots.is_some() || !self.skip.is_empty() {
-            true => self.keep_own_keys(&name, words)?,
+            true => self.keep_own_keys(&name, words),
             false => Kept::All,
         };
         if kept == Kept::None {
@@ -155,44 +160,47 @@ impl<'a> Filter<'a> {
                 ));
             }
             (b"xadd" | b"xtrim", [_, ..]) => match Trimming::of(words) {
-                Trimming { command, references: References::Keep, has_producer: false } => *words = command,
+                Trimming { command, has_producer: false } => *words = command,
                 _ => return Ok(Action::Repair(selected.number(), std::mem::take(words))),
             },
-            // Valkey's conditions on the key. They have held, or the command would not be here.
-            (b"hsetex", [_, options @ ..]) => {
-                let end = 2 + options.iter().take_while(|word| !word.eq_ignore_ascii_case(b"fields")).count();
-                words
-                    .extract_if(2..end, |word| {
-                        word.eq_ignore_ascii_case(b"nx") || word.eq_ignore_ascii_case(b"xx")
-                    })
-                    .for_each(drop);
-            }
             _ => {}
         }
         match parse_in(selected, words).map(|command| command.into_step()) {
-            Ok(Some(Step::Write(_))) => Ok(Action::Run(selected.number(), std::mem::take(words))),
-            Ok(Some(_)) => Ok(Action::Nothing),
+            Ok(Some(Step::Write(write))) if !depends_on_layout(&write) => {
+                Ok(Action::Run(selected.number(), std::mem::take(words)))
+            }
+            Ok(Some(Step::Read(_) | Step::Publish(_))) => Ok(Action::Nothing),
             _ => Ok(Action::Repair(selected.number(), std::mem::take(words))),
         }
     }
 
+    fn drop_slots(self, ranges: &[Bytes]) -> Action {
+        let named = Slots::of_arguments(ranges);
+        Action::Drop(Slots::matching(|slot| named.has(slot) && self.slots.is_some_and(|own| own.has(slot))))
+    }
+
     /// Removes the skipped keys from a command, if it treats each key by itself.
-    fn keep_own_keys(self, name: &[u8], words: &mut Vec<Bytes>) -> Result<Kept, &'static str> {
+    fn keep_own_keys(self, name: &[u8], words: &mut Vec<Bytes>) -> Kept {
         let keys = keys_of(words);
         let width = match (keys.iter().filter(|key| self.skips(key)).count(), name) {
-            (skipped @ 1.., _) if skipped == keys.len() => return Ok(Kept::None),
-            _ if resolve(words).is_ok() && !keys.iter().all(|key| self.owns(key)) => return Err(SLOTS_MOVED),
-            (0, _) => return Ok(Kept::All),
+            (skipped @ 1.., _) if skipped == keys.len() => return Kept::None,
+            // The keys of a command are in one slot.
+            _ if (resolve(words).is_ok() || name == b"restore-asking")
+                && !keys.iter().all(|key| self.owns(key)) =>
+            {
+                return Kept::None;
+            }
+            (0, _) => return Kept::All,
             (_, b"del" | b"unlink") => 1,
             (_, b"mset" | b"msetnx") => 2,
-            _ => return Ok(Kept::Some),
+            _ => return Kept::Some,
         };
         *words = words[..1]
             .iter()
             .chain(words[1..].chunks(width).filter(|it| !self.skips(&it[0])).flatten())
             .cloned()
             .collect();
-        Ok(Kept::All)
+        Kept::All
     }
 }
 
@@ -209,6 +217,16 @@ const MAX_UNDIVIDED_WORDS: usize = 10_000;
 /// The approximate size of each part of a divided command.
 const PART_WORDS: usize = 1_000;
 const PART_BYTES: usize = 1024 * 1024;
+
+/// Whether Redis may have removed fewer entries than the command asks for. With MAXLEN and ACKED,
+/// it stops at the end of one of its nodes, and only it knows where those end.
+fn depends_on_layout(write: &Write) -> bool {
+    let Write::Stream(StreamWrite::Add { trim: Some(trim), .. } | StreamWrite::Trim { trim, .. }) = write
+    else {
+        return false;
+    };
+    matches!((trim.kept, trim.roughly.options()), (TrimStrategy::Newest(_), Some(References::Respect)))
+}
 
 /// Whether a command fits into a transaction beside others.
 fn fits(words: &[Bytes]) -> bool {
@@ -267,10 +285,28 @@ mod tests {
     }
 
     #[test]
+    fn a_feed_ignores_the_slots_of_others() {
+        // The slot of `b` is 3300.
+        let own = Slots(vec![(0, 4_000)]);
+        let translated = |line: &'static str| {
+            let command =
+                Command { words: line.split(' ').map(Bytes::from).collect(), omitted: Vec::new(), bytes: 0 };
+            format!("{:?}", Filter::new(&[], Some(&own)).translate(0, command).unwrap())
+        };
+        assert_eq!(
+            ["DEL a", "RESTORE-ASKING a 0 x", "CLUSTER SETSLOT 1 STABLE"].map(translated),
+            ["Nothing"; 3]
+        );
+        assert!(translated("RESTORE-ASKING b 0 x").starts_with("Restore"));
+        assert_eq!(translated("TRIMSLOTS RANGES 2 1 2 3999 5000"), "Drop(Slots([(1, 2), (3999, 4000)]))");
+    }
+
+    #[test]
     fn a_command_is_rewritten_dropped_or_named_with_its_key() {
         for (database, line, expected) in [
             (0, "XADD s MAXLEN = 5 LIMIT 100 1-1 a b", "XADD s MAXLEN = 5 1-1 a b"),
-            (0, "HSETEX nx NX FIELDS 1 nx xx", "HSETEX nx FIELDS 1 nx xx"),
+            (0, "XTRIM s MINID = 5 LIMIT 100 ACKED", "XTRIM s MINID = 5 ACKED"),
+            (0, "XTRIM s MAXLEN = 5 ACKED", "Repair"),
             (0, "MSET a tmp:1 tmp:2 b", "MSET a tmp:1"),
             (0, "JSON.SET tmp:1 $ 1", "Nothing"),
             (16, "SET tmp:1 1", "Nothing"),

@@ -88,8 +88,7 @@ impl Writer {
             if let Some(why) = &kept.stopped {
                 return Err(records::stopped(why));
             }
-            writer.marks = Marks::default();
-            writer.marks.add(kept.marked.clone());
+            writer.marks = Marks::of(&kept);
             match writer.store(Position { round, owner: RandomState::new().hash_one(feed), ..kept }) {
                 Err(_) if attempts.next().is_some() => {}
                 claimed => return claimed.map(|()| writer),
@@ -172,6 +171,7 @@ impl Writer {
         self.queue.is_empty()
             && self.position.confirmed == self.position.applied
             && self.position.marked == *self.marks.keys()
+            && self.position.stale_slots == *self.marks.stale_slots()
     }
 
     /// Applies the queue, and confirms what was applied before.
@@ -266,6 +266,7 @@ impl Writer {
         let (migration, own) = (self.target.migration(), Record::Position(self.feed));
         next.transactions = self.position.transactions + 1;
         next.marked.clone_from(self.marks.keys());
+        next.stale_slots.clone_from(self.marks.stale_slots());
         let executed = loop {
             let stored = self.target.begin(&[Record::Plan, own], &[Record::Plan, own])?;
             let Some(plan) = self.plan_if_unapplied(&stored, &next).inspect_err(|_| self.target.discard())?

@@ -27,7 +27,7 @@ WRITES = _names("""
     lpush lpushx lrem lset ltrim move mset msetex msetnx persist pexpire pexpireat pfadd pfmerge psetex
     rename renamenx rpop rpoplpush rpush rpushx sadd sdiffstore set setbit setex setnx setrange
     sinterstore smove sort spop srem sunionstore unlink xack xackdel xadd xautoclaim xclaim xdel xdelex
-    xgroup xreadgroup xsetid xtrim zadd zdiffstore zincrby zinterstore zmpop zpopmax zpopmin zrangestore
+    xgroup xnack xreadgroup xsetid xtrim zadd zdiffstore zincrby zinterstore zmpop zpopmax zpopmin zrangestore
     zrem zremrangebylex zremrangebyrank zremrangebyscore zunionstore
 """)
 # Reads that WITH does not accept.

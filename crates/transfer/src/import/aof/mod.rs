@@ -6,7 +6,6 @@
 //!
 //! As in Redis, a truncated last command or transaction is not applied. It is reported.
 
-mod combine;
 pub(super) mod manifest;
 pub(crate) mod numbers;
 mod replay;

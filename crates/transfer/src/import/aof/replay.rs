@@ -18,7 +18,7 @@ use proto::commands::number::parse_u64;
 use proto::hlc::Timestamp;
 use proto::ids::Slot;
 use proto::limits::SLOT_COUNT;
-use proto::ops::{Delivered, NewId, References, Step, StreamWrite, Write};
+use proto::ops::{Delivered, NewId, Step, StreamWrite, Write};
 use proto::versions::Versions;
 use quartet_client::{Bytes, Reply};
 use std::collections::{BTreeMap, BTreeSet};
@@ -94,7 +94,6 @@ impl Replay {
             (b"pfdebug" | b"xcfgset", _) => {}
             (b"xidmprecord", [key, ..]) => drop(self.with_producers.insert(key.to_vec())),
             (b"xadd" | b"xtrim", [key, ..]) => self.add_or_trim(database, key, Trimming::of(command))?,
-            (b"xnack", arguments) => streams::release(self.state(database)?, arguments)?,
             (b"flushall", _) => self.databases.clear(),
             (b"flushdb", _) => drop(self.databases.remove(&database)),
             (b"swapdb", [one, other]) => {
@@ -167,21 +166,10 @@ impl Replay {
         if logged.has_producer {
             self.with_producers.insert(key.to_vec());
         }
-        let trim = match &mut write {
-            Write::Stream(StreamWrite::Add { id: NewId::Next, .. }) if logged.has_producer => return Ok(()),
-            _ if logged.references == References::Keep => None,
-            Write::Stream(StreamWrite::Add { trim, .. }) => trim.take(),
-            Write::Stream(StreamWrite::Trim { trim, .. }) => {
-                streams::trim(self.state(database)?, key, trim.kept, logged.references);
-                return Ok(());
-            }
-            _ => unreachable!("the command is XADD or XTRIM"),
-        };
-        self.apply(database, &mut write)?;
-        if let Some(trim) = trim {
-            streams::trim(self.state(database)?, key, trim.kept, logged.references);
+        match write {
+            Write::Stream(StreamWrite::Add { id: NewId::Next, .. }) if logged.has_producer => Ok(()),
+            _ => self.apply(database, &mut write),
         }
-        Ok(())
     }
 
     /// Applies a command that Quartet supports.
@@ -252,7 +240,9 @@ fn correct_delivery_time(state: &mut ShardState, write: &StreamWrite) {
     };
     let correct = |group: &mut Group| {
         for id in ids {
-            let claimed = group.pending_entry(*id).filter(|given| given.consumer.as_slice() == &consumer[..]);
+            let claimed = group
+                .pending_entry(*id)
+                .filter(|given| given.consumer().is_some_and(|name| name.as_slice() == &consumer[..]));
             if let Some(times) = claimed.map(|given| given.times) {
                 group.deliver(*id, consumer, at_ms, times);
             }

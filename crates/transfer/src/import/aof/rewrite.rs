@@ -2,7 +2,6 @@
 //!
 //! An AOF has only commands that took effect, so their conditions (NX, FXX) are dropped.
 
-use super::combine;
 use super::replay::is;
 use crate::parts::words;
 use proto::commands::number::parse_u64;
@@ -26,8 +25,6 @@ pub(super) fn newer_command(command: &[Bytes], state: &ShardState) -> Option<Vec
             let set = |pair: &[Bytes]| [&words(&[b"SET"])[..], pair, &options[..]].concat();
             Some(pairs.chunks_exact(2).map(set).collect())
         }
-        [name, rest @ ..] if is(name, "zunionstore") => combine::counts(rest, false, state),
-        [name, rest @ ..] if is(name, "zinterstore") => combine::counts(rest, true, state),
         _ => None,
     }
 }

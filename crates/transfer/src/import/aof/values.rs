@@ -7,7 +7,7 @@ use console::terminal::exit::Failure;
 use proto::limits::MAX_VALUE_BYTES;
 use quartet_client::Bytes;
 use rdb::{Consumer, Counters, Elements, Pending, Text};
-use storage::state::{Group, ItemRef, Piece, Value};
+use storage::state::{Group, ItemRef, PendingEntry, Piece, Value};
 
 fn text(piece: Piece<'_>) -> Text {
     Text::Whole(piece.to_bytes())
@@ -65,16 +65,18 @@ pub(super) fn emit(database: u64, key: &[u8], item: ItemRef<'_>, sink: &mut Sink
 }
 
 fn of_group(group: &Group) -> rdb::Group {
+    // A count above this limit is shown as the limit, and no command accepts it.
+    let pending = |given: &PendingEntry| Pending {
+        id: given.id,
+        delivered_ms: given.delivered_ms(),
+        deliveries: given.times.min(i64::MAX.unsigned_abs()),
+    };
     let consumers = group.consumers().map(|(name, consumer)| {
         let given = consumer.pending_ids().iter().filter_map(|id| group.pending_entry(*id));
-        let pending =
-            given.map(|given| Pending { id: given.id, delivered_ms: given.at_ms, deliveries: given.times });
-        Consumer { name: name.to_bytes(), pending: pending.collect(), ..Consumer::default() }
+        Consumer { name: name.to_bytes(), pending: given.map(pending).collect(), ..Consumer::default() }
     });
-    rdb::Group {
-        name: group.name().to_bytes(),
-        last: group.last,
-        read: group.read,
-        consumers: consumers.collect(),
-    }
+    let (name, last, read) = (group.name().to_bytes(), group.last, group.read);
+    let mut converted = rdb::Group { name, last, read, consumers: consumers.collect() };
+    converted.add_released(group.claim_queue().take(group.released()).map(pending).collect());
+    converted
 }

@@ -150,6 +150,8 @@ impl<R: BufRead> Reader<'_, '_, R> {
                 // LFU frequency and LRU idle time of the next key.
                 0xf9 => self.input.skip(1)?,
                 0xf8 => self.numbers(1)?,
+                // The same for Redis Enterprise, among the keys in its memory.
+                0x6b => self.numbers(1)?,
                 // Auxiliary module data.
                 0xf7 => {
                     let module = foreign::module_type(self.input.number()?);
@@ -239,7 +241,7 @@ impl<R: BufRead> Reader<'_, '_, R> {
             }
         };
         let mut collector = Collector::new(owner, kind, &mut *self.sink);
-        rdb::read(&mut self.input, byte, &mut collector)?;
+        rdb::read(&mut self.input, self.dialect, byte, &mut collector)?;
         collector.end()
     }
 

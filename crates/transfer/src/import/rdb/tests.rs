@@ -265,3 +265,22 @@ fn a_large_collection_is_split_and_oversized_elements_are_counted() {
     assert_eq!(parts.iter().map(|part| part.content.len()).sum::<usize>(), 10_000);
     assert!(read.issues[0].contains("skipped 1 elements"), "{:?}", read.issues);
 }
+
+#[test]
+fn the_hashes_of_a_release_candidate_and_the_hints_of_redis_enterprise_are_read() {
+    let late = [&[0x81][..], &LATE_MS.to_be_bytes()].concat();
+    let table = [b"\x16\x05table\x02", &late[..], b"\x01a\x011\x00\x01b\x012"].concat();
+    let listpack = [
+        &b"\x17\x06packed\x17\x17\0\0\0\x03\0\x81a\x02\x81x\x02\xf4"[..],
+        &LATE_MS.to_le_bytes(),
+        b"\x09\xff",
+    ];
+    let file = [b"REDIS0012\x6b\x40\x43", &table[..], &listpack.concat(), b"\xff", &[0; 8]].concat();
+    let read = read_all(&file, None);
+    assert!(read.end.is_ok() && read.issues.is_empty(), "{:?}", read.end);
+    for (key, fields) in [("table", 2), ("packed", 1)] {
+        let contents: Vec<&Content> = read.keys[key].iter().map(|part| &part.content).collect();
+        let [Content::Hash(all), Content::Expiries(expiries)] = contents[..] else { panic!("{contents:?}") };
+        assert_eq!((all.len(), &expiries[..]), (fields, &[(Bytes::from("a"), LATE_MS)][..]));
+    }
+}
