@@ -184,3 +184,22 @@ impl QueueEntry {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::state::{Collection, Ranked, SortedSet};
+    use proto::score::Score;
+
+    #[test]
+    fn an_earlier_version_of_a_large_value_costs_only_what_has_changed_since() {
+        let names: Vec<String> = (0..100_000).map(|number| format!("m{number}")).collect();
+        let ranked =
+            names.iter().map(|name| Ranked { name: name.as_bytes().into(), score: Score::default() });
+        let (mut set, mut queue) = (SortedSet::of_distinct(ranked), LazyFree::default());
+        queue.take_value(&set.clone().into_value());
+        set.remove(b"m7");
+        queue.free(1_000);
+        assert!(queue.is_empty(), "{queue:?}");
+    }
+}

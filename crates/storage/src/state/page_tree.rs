@@ -391,6 +391,7 @@ impl<H: Clone> Pages<H> {
     /// left. Nodes that are shared with another tree are kept.
     pub(super) fn free_one(&mut self) -> Option<(usize, Vec<H>)> {
         match self.0.pop()? {
+            Node::Page(page) if page.is_shared() => Some((1, Vec::new())),
             Node::Page(page) => Some((page.len(), page.into_held())),
             Node::Inner(below) => {
                 let children = Arc::try_unwrap(below).unwrap_or_default();

@@ -33,7 +33,7 @@ pub enum Holder {
         since_ms: u64,
     },
     /// XNACK has released it.
-    Nobody {
+    Released {
         /// It is above that of every entry that was released earlier and has not been claimed.
         turn: u64,
     },
@@ -60,14 +60,14 @@ impl PendingEntry {
     pub fn claimable_in_ms(&self, min_idle_ms: u64, now_ms: u64) -> u64 {
         match self.holder {
             Holder::Consumer { since_ms, .. } => min_idle_ms.saturating_sub(now_ms.saturating_sub(since_ms)),
-            Holder::Nobody { .. } => 0,
+            Holder::Released { .. } => 0,
         }
     }
 
     fn queue_position(&self) -> QueuePosition {
         let rank = match self.holder {
             Holder::Consumer { since_ms, .. } => FIRST_HELD_RANK.saturating_add(since_ms),
-            Holder::Nobody { turn } => turn.min(FIRST_HELD_RANK - 1),
+            Holder::Released { turn } => turn.min(FIRST_HELD_RANK - 1),
         };
         (rank, self.id)
     }
@@ -205,7 +205,7 @@ impl Group {
     /// Makes an entry pending without a consumer, as the last of the released ones.
     pub fn release(&mut self, id: StreamId, times: u64) {
         let last = self.released().checked_sub(1).and_then(|last| self.claim_queue.get(last));
-        let holder = Holder::Nobody { turn: last.map_or(0, |(rank, _)| rank + 1) };
+        let holder = Holder::Released { turn: last.map_or(0, |(rank, _)| rank + 1) };
         self.replace(PendingEntry { id, holder, times });
     }
 

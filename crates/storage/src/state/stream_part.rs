@@ -76,7 +76,7 @@ impl Part {
                 out.put_u64_le(active_ms.unwrap_or(0));
             }
             Part::PendingEntry { group, pending } => {
-                let (Holder::Consumer { since_ms: number, .. } | Holder::Nobody { turn: number }) =
+                let (Holder::Consumer { since_ms: number, .. } | Holder::Released { turn: number }) =
                     pending.holder;
                 out.put_u8(if pending.consumer().is_some() { 5 } else { 7 });
                 put_piece(out, group.as_slice());
@@ -119,7 +119,7 @@ impl Part {
             }
             7 => {
                 let (group, id) = (name(input)?, take_id(input)?);
-                let holder = Holder::Nobody { turn: number::<8>(input)? };
+                let holder = Holder::Released { turn: number::<8>(input)? };
                 Part::PendingEntry { group, pending: PendingEntry { id, holder, times: number::<8>(input)? } }
             }
             _ => return Err(ItemError::Flags),
