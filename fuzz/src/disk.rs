@@ -134,6 +134,24 @@ pub fn conflict_files(bytes: &[u8]) {
     server::fuzz_entry::conflict_file(&mut MemoryDisk::default(), bytes);
 }
 
+/// An object of an archive.
+pub fn archive_objects(bytes: &[u8]) {
+    server::fuzz_entry::archive_object(bytes);
+}
+
+/// Such an object, without its checksum.
+pub(crate) fn valid_archive_object() -> Vec<u8> {
+    let end = proto::archive::LogPosition { index: LogIndex(9), last: Timestamp(5) };
+    let entries = vec![vec![7; 100].into(), Default::default()];
+    let mut builder = server::backup::archive::ObjectBuilder::default();
+    builder.add(
+        proto::ids::ShardId(1),
+        &proto::archive::LogPage { entries, end, safe_time: end.last, flushes: vec![end.last] },
+    );
+    let bytes = builder.finish("cluster".to_owned(), end.last).encode();
+    bytes[..bytes.len() - size_of::<u128>()].to_vec()
+}
+
 fn valid_slot() -> SlotState {
     let mut state = SlotState::default();
     for at in 0..5 {

@@ -66,6 +66,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "snapshot_files", run: disk::snapshot_files, rounds: 400_000, longest_bytes: 16_384 },
     Target { name: "snapshot_damage", run: disk::snapshot_damage, rounds: 400_000, longest_bytes: 256 },
     Target { name: "snapshot_pieces", run: disk::snapshot_pieces, rounds: 480_000, longest_bytes: 8192 },
+    Target { name: "archive_objects", run: disk::archive_objects, rounds: 10_000, longest_bytes: 4096 },
     Target { name: "conflict_files", run: disk::conflict_files, rounds: 10_000, longest_bytes: 4096 },
     Target { name: "identity_files", run: disk::identity_files, rounds: 480_000, longest_bytes: 4096 },
     Target { name: "histories", run: files::histories, rounds: 120_000, longest_bytes: 4096 },

@@ -42,6 +42,7 @@ pub fn of(target: &str) -> Vec<Vec<u8>> {
         "log_payloads" => log_payloads(),
         "snapshot_files" => disk::valid_snapshot().iter().map(|(_, bytes)| bytes.clone()).collect(),
         "snapshot_pieces" => vec![disk::pieces()],
+        "archive_objects" => vec![disk::valid_archive_object()],
         "conflict_files" => {
             vec![include_bytes!("../../crates/server/src/conflicts/fixtures/version-1.qc").to_vec()]
         }

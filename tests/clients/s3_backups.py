@@ -21,7 +21,7 @@ LARGE = [b"{large}" + str(number).encode() for number in range(3)]
 def server():
     """The folder in which the server keeps its objects, and the environment that leads to it."""
     with tempfile.TemporaryDirectory(prefix="quartet-s3-") as folder:
-        process = subprocess.Popen(["node", "s3_server.js", folder], stdout=subprocess.PIPE, text=True)
+        process = subprocess.Popen(["node", pathlib.Path(__file__).with_name("s3_server.js"), folder], stdout=subprocess.PIPE, text=True)
         try:
             port = int(process.stdout.readline())
             login = {"AWS_ACCESS_KEY_ID": "S3RVER", "AWS_SECRET_ACCESS_KEY": "S3RVER"}

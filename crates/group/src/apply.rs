@@ -11,16 +11,19 @@ use crate::{Group, GroupContext};
 use bytes::Bytes;
 use instruments::Planted;
 use instruments::marks::{Mark, reached};
+use proto::archive::LogPosition;
 use proto::changed_keys::{Cause, Touched};
 use proto::entry_run;
-use proto::ids::{CoordinatorId, LogIndex, Term};
+use proto::ids::{CoordinatorId, GroupId, LogIndex, Term};
 use proto::log_entry::LogEntry;
 use proto::outcome::Lookups;
 use proto::peer::{ConsensusEntry, EntryKind, Message, RejectReason, RejectedRequest};
 use proto::timing::Execution;
 use proto::two_phase::TwoPhaseStep;
 use shard::{Applied, BatchProgress, ShardMachine, StateMachine};
+use std::any::Any;
 use std::ops::Range;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use worker::config::Config;
 use worker::outcomes::served_by;
 
@@ -38,6 +41,16 @@ struct Place {
     term: Term,
     /// Its position in its run.
     offset: u32,
+}
+
+/// Such an entry stops every replica, and again at each start. So the message names the way out.
+#[cold]
+fn report_panic(group: GroupId, index: LogIndex, cause: &(dyn Any + Send)) -> ! {
+    let cause = cause.downcast_ref::<String>().map(String::as_str).or(cause.downcast_ref::<&str>().copied());
+    panic!(
+        "cannot apply entry {index} of group {group}: {}; this is a bug, please report it. If the nodes no longer start, stop them all, and create a new cluster with everything before that entry: `quartet restore OLD_DATA_DIR... --data NEW_DATA_DIR`",
+        cause.unwrap_or("see above")
+    )
 }
 
 impl Group {
@@ -64,10 +77,18 @@ impl Group {
             let change = (entry.kind != EntryKind::Normal).then(|| entry.clone());
             let source = if change.is_none() { entry.data.clone() } else { Bytes::new() };
             let mut place = Place { index, term, offset: 0 };
-            entry_run::entries(&source).for_each(|mut entry| {
-                self.apply_entry(place, entry.as_mut(), ctx);
-                place.offset += 1;
-            });
+            let before = LogPosition { index: last.0, last: self.machine.last() };
+            let applied = catch_unwind(AssertUnwindSafe(|| {
+                entry_run::entries(&source).for_each(|mut entry| {
+                    self.apply_entry(place, entry.as_mut(), ctx);
+                    place.offset += 1;
+                });
+            }));
+            applied.unwrap_or_else(|cause| report_panic(self.id, index, &*cause));
+            if let Some(shard) = self.id.shard().filter(|_| ctx.archive.is_on()) {
+                ctx.archive.push(shard, before, &source, &self.machine);
+                ctx.archive.fit(ctx.memory.spare_bytes(), ctx.config.cores.into());
+            }
             if let StateMachine::Shard(shard) = &mut self.machine {
                 self.applied_work = self.applied_work.saturating_add(shard.take_work());
                 shard.lazy_free().keep_pace(source.len() as u64 * WORK_PER_ENTRY_BYTE);
@@ -134,12 +155,21 @@ impl Group {
         let data = self.recorded.is_some().then(|| {
             (AppliedEntry::encode(entry.as_deref()), self.machine.keys_changed_by(entry.as_deref()))
         });
+        let may_flush = ctx.archive.is_on() && self.machine.is_flushed_by(entry.as_deref());
         // Followers rarely reply. One that does has lost its leader's reply, which had the time.
         let timer = ctx.config.execution_clock.only_if(self.led.is_some()).start();
         let applied = self.machine.apply_decoded(entry.as_deref_mut());
         let execution = timer.stop();
         if is_watched {
             self.report_touched(&applied, is_followed, ctx);
+        }
+        match applied {
+            _ if !may_flush => {}
+            Applied::Batch(BatchProgress::Applied(_, committed)) => ctx.archive.note_flush(committed),
+            Applied::Write { fresh: true, .. } | Applied::Finished { .. } => {
+                ctx.archive.note_flush(self.machine.last())
+            }
+            _ => {}
         }
         self.count_missing_write(entry.as_deref(), &applied);
         if let Applied::Batch(progress) = applied {

@@ -13,6 +13,7 @@
 
 mod applied_entry;
 mod apply;
+pub mod archive_buffer;
 pub mod balancing;
 mod batch;
 mod catch_up;
@@ -110,6 +111,8 @@ pub struct GroupContext<'a> {
     pub shards: usize,
     /// Records for the conflict file.
     pub conflict_records: &'a mut Vec<ConflictRecord>,
+    /// The applied entries that an archiver has yet to read.
+    pub archive: &'a mut archive_buffer::ArchiveBuffer,
     /// The effort that this flush has left for large reads.
     pub effort: &'a mut usize,
     /// The memory of all groups, for the memory limit.
@@ -313,6 +316,11 @@ impl Group {
     /// The last entry that the state machine has applied.
     pub fn applied(&self) -> LogIndex {
         self.applied.0
+    }
+
+    /// The same with its time, for an archiver.
+    pub fn log_position(&self) -> proto::archive::LogPosition {
+        proto::archive::LogPosition { index: self.applied.0, last: self.machine.last() }
     }
 
     /// The log position of a snapshot taken now.

@@ -43,3 +43,12 @@ pub(crate) const MAX_REPORTED_ACCESSES: usize = 32_768;
 /// The pulls that the leader of one shard holds. It ignores further ones, whose watches get
 /// `BEHIND`.
 pub(crate) const MAX_HELD_PULLS: usize = 65_536;
+
+/// The memory of a node for the entries that an archiver has yet to read.
+pub const MAX_ARCHIVE_BUFFER_BYTES: u64 = 64 * 1024 * 1024;
+/// The part of that memory which they get even if the memory limit leaves none.
+pub const MIN_ARCHIVE_BUFFER_BYTES: u64 = 4 * 1024 * 1024;
+/// How long a node keeps entries after an archiver's last call.
+pub const ARCHIVE_LEASE: std::time::Duration = std::time::Duration::from_secs(600);
+/// The archivers for which a node keeps entries.
+pub const MAX_ARCHIVERS: usize = 8;

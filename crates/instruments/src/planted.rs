@@ -100,6 +100,12 @@ planted! {
     PredecessorNotChecked,
     /// The state machine forgets deletions as soon as it has applied them.
     TombstonesDropped,
+    /// Applying the entry of a tentative write panics.
+    EntryPanics,
+    /// The base of an archive is the state of a backup, which lacks the staged values of a part.
+    BaseWithoutStaged,
+    /// A replay ends at its time, without the outcome of the part that waits then.
+    ReplayDropsPart,
     /// The state machine applies an assignment whose `seen` is below the gc floor.
     FloorNotEnforced,
     /// The overlay follows other rules than the log: strong writes do not win there.

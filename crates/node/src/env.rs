@@ -55,6 +55,7 @@ pub(crate) struct Env {
     pub(crate) log: SharedLog,
     pub(crate) memory: Memory,
     pub(crate) removals: Removals,
+    pub(crate) archive: group::archive_buffer::ArchiveBuffer,
     pub(crate) disk_health: DiskHealth,
     /// Deleted data of groups, snapshots and transfers that is not freed yet.
     pub(crate) remains: LazyFree,

@@ -45,8 +45,8 @@ mod watches;
 
 pub use crate::core::{Core, CoreFigures};
 pub use compaction::CompactionCursor;
-pub use disk::restore;
 pub use disk::start_error::StartError;
+pub use disk::{restore, salvage};
 pub use inspect::info_stats::{InfoStats, WatchStats, WorkCounts};
 pub use inspect::replica::ReplicaKey;
 pub use inspect::whole_node::{Probe, WholeNode};

@@ -4,6 +4,7 @@ mod cluster;
 
 mod abridged_appends;
 mod arbitration;
+mod archives;
 mod batches;
 mod blocking;
 mod busy;

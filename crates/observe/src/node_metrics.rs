@@ -326,6 +326,8 @@ pub struct NodeMetrics {
     build: Family<BuildLabels, Gauge>,
     start_time_s: Gauge,
     last_backup_s: Gauge,
+    restorable_s: Gauge,
+    archive_buffer_bytes: Gauge,
     /// The Unix time up to which a migration has applied its source's writes.
     migrated_ms: Gauge,
     migration_lag_ms: Gauge,
@@ -371,6 +373,10 @@ impl NodeMetrics {
         r.register("start_time_seconds", "Unix time at which the node started", self.start_time_s.clone());
         let help = "Unix time of the latest backup that completed while this process ran; 0 if there is none";
         r.register("last_backup_timestamp_seconds", help, self.last_backup_s.clone());
+        let help = "Unix time up to which an archive can be restored; 0 if no archiver has reported one to this process";
+        r.register("restorable_timestamp_seconds", help, self.restorable_s.clone());
+        let help = "Memory of the applied entries that archivers had yet to read, at the latest call of one";
+        r.register("archive_buffer_bytes", help, self.archive_buffer_bytes.clone());
         let help = "How far a migration is at most behind its source; 0 if there is none";
         r.register("migration_lag_milliseconds", help, self.migration_lag_ms.clone());
         r.register("resident_memory_bytes", "Resident memory of the process", self.resident_bytes.clone());
@@ -393,6 +399,19 @@ impl NodeMetrics {
     /// Records a complete backup of the state at this Unix time.
     pub fn backed_up(&self, at_s: u64) {
         set(&self.last_backup_s, at_s.max(self.last_backup_s.get().unsigned_abs()));
+    }
+
+    /// An archiver has called, and its archive can be restored up to this Unix time, or to none if
+    /// that is 0. The archive counts as a backup of that time.
+    pub fn archived(&self, at_s: u64, buffer_bytes: u64) {
+        self.backed_up(at_s);
+        set(&self.restorable_s, at_s.max(self.restorable_s.get().unsigned_abs()));
+        set(&self.archive_buffer_bytes, buffer_bytes);
+    }
+
+    /// The latest such time.
+    pub fn restorable_at_s(&self) -> Option<u64> {
+        Some(self.restorable_s.get().unsigned_abs()).filter(|at_s| *at_s > 0)
     }
 
     /// Records that a migration has applied its source's writes up to this Unix time.

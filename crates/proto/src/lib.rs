@@ -8,6 +8,7 @@
 pub mod abridged;
 pub mod acl;
 pub mod admin;
+pub mod archive;
 pub mod batch;
 pub mod blocking;
 pub mod changed_keys;

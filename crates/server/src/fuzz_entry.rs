@@ -37,3 +37,13 @@ pub fn fault_order(bytes: &[u8]) {
         assert_eq!(FaultMessage::take(&mut again), Ok(Some(message)));
     }
 }
+
+/// An object of an archive, without its checksum.
+pub fn archive_object(bytes: &[u8]) {
+    use crate::backup::archive::Object;
+    let checksum = xxhash_rust::xxh3::xxh3_128(bytes).to_le_bytes();
+    if let Ok(object) = Object::decode(&[bytes, &checksum].concat()) {
+        let _either = object.has_valid_sections();
+        assert_eq!(Object::decode(&object.encode()), Ok(object));
+    }
+}

@@ -34,6 +34,9 @@ pub(crate) struct ProcessStatus {
     clients: u64,
     /// The age of the latest backup that completed while this process ran.
     backup_age_s: Option<u64>,
+    /// The age of the latest time that an archiver has reported as restorable.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    restorable_age_s: Option<u64>,
     /// During a migration, how far the cluster is at most behind its source.
     #[serde(skip_serializing_if = "Option::is_none")]
     migration_lag_ms: Option<u64>,
@@ -49,6 +52,7 @@ impl ProcessStatus {
             resident_bytes: Some(memory::resident().now_bytes).filter(|bytes| *bytes > 0),
             clients: metrics.connected_clients.get().try_into().unwrap_or(0),
             backup_age_s: metrics.node.backed_up_at_s().map(age_s),
+            restorable_age_s: metrics.node.restorable_at_s().map(age_s),
             migration_lag_ms: metrics.node.update_migration_lag(migration, clock::wall_us() / 1_000),
             surroundings,
         }

@@ -55,6 +55,13 @@ impl StateMachine {
         }
     }
 
+    /// Whether the next entry may flush a database.
+    pub fn is_flushed_by(&self, entry: Option<&LogEntry>) -> bool {
+        self.as_shard()
+            .zip(entry)
+            .is_some_and(|(shard, entry)| empties(entry, &shard.two_phase, &shard.batches))
+    }
+
     /// The keys that the next entry may write or evict.
     pub fn keys_changed_by(&self, entry: Option<&LogEntry>) -> Vec<Bytes> {
         let (Some(shard), Some(entry)) = (self.as_shard(), entry) else { return Vec::new() };
@@ -166,6 +173,9 @@ impl ShardMachine {
         match entry {
             LogEntry::Write { position, client, action, .. } => {
                 return self.write(at, *position, client.as_ref(), action);
+            }
+            LogEntry::Tentative { .. } if self.arbitration.planted.is(Planted::EntryPanics) => {
+                panic!("a planted bug")
             }
             LogEntry::Tentative { operation, .. } => return self.resolve(at, operation),
             LogEntry::Decided { id, committed, .. } => return self.decided(at, *id, *committed),

@@ -12,7 +12,7 @@
 //!
 //! `entries` dispatches each entry, and `frozen` takes and restores snapshots. [`query`] serves
 //! reads, and [`arbitration`] also shows unresolved writes on top of them. [`split`], [`dump`] and
-//! [`restore`] work on values outside any shard.
+//! [`restore`] work on values outside any shard. [`replay`] finds the state as of a time.
 //!
 //! Invariants:
 //! * Only entries and snapshots change replicated state.
@@ -41,6 +41,7 @@ mod origin_filters;
 mod origins;
 pub mod query;
 mod rebuilds;
+pub mod replay;
 pub mod restore;
 mod safe_time;
 mod sizes;

@@ -86,6 +86,7 @@ macro_rules! caught {
                 include_str!("../../node/tests/rules/stable.rs"),
                 include_str!("../../node/tests/rules/late_renewals.rs"),
                 include_str!("../../node/tests/rules/replaced_origin.rs"),
+                include_str!("../../node/tests/archives.rs"),
                 include_str!("../../node/tests/busy.rs"),
                 include_str!("../../node/tests/request_ids.rs"),
                 include_str!("frontend/connections.rs"),

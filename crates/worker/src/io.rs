@@ -136,6 +136,8 @@ pub enum Input {
         /// The time.
         at: Timestamp,
     },
+    /// Keeps or releases what an archiver needs.
+    Archive(Box<proto::archive::ArchiveOrder>),
     /// The backup as of this time has ended.
     ReleasePointInTime {
         /// The time.

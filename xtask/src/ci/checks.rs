@@ -127,6 +127,12 @@ fn external_tests() -> Vec<Step> {
             ..Step::TEST
         },
         Step {
+            name: "archive",
+            tools: &[PYTHON],
+            commands: &["python3 -m tests.archive.run flush stopped_nodes stored"],
+            ..Step::TEST
+        },
+        Step {
             name: "migration",
             tools: DIFFERENTIAL,
             commands: &[

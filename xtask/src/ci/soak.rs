@@ -152,6 +152,12 @@ fn behaviour() -> Vec<Step> {
         },
         Step { name: "scale", tools: DIFFERENTIAL, commands: &["python3 -m tests.scale.run"], ..OPTIMISED },
         Step {
+            name: "archives",
+            tools: &[PYTHON, Tool::Program("node"), Tool::NodeModule("s3rver")],
+            commands: &["env LARGE_MIB=1024 LIMIT_S=900 python3 -m tests.archive.run"],
+            ..OPTIMISED
+        },
+        Step {
             name: "migration",
             tools: &[
                 PYTHON,

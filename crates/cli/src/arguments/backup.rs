@@ -2,12 +2,14 @@
 
 use clap::Args;
 use console::connect::access::Access;
-use console::terminal::values::bytes;
+use console::terminal::values::{bytes, seconds};
+use proto::hlc::Timestamp;
 use proto::limits::{MAX_SHARDS, SLOT_COUNT};
 use std::ffi::OsString;
 use std::num::NonZeroUsize;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
+use std::time::Duration;
 
 #[derive(Debug, Args)]
 pub(crate) struct Export {
@@ -38,9 +40,18 @@ pub(crate) struct Backup {
     /// Directory or s3://BUCKET/PREFIX; each backup gets a subdirectory named after its time
     #[arg(value_name = "TO")]
     pub(crate) location: PathBuf,
-    /// Verify the newest backup instead of creating one (exit 3 if it is damaged)
+    /// Verify the newest backup and the archive instead of creating one (exit 3 if damaged)
     #[arg(long)]
     pub(crate) verify: bool,
+    /// Archive all changes until stopped, so that any time can be restored
+    #[arg(long, conflicts_with_all = ["verify", "keep"])]
+    pub(crate) follow: bool,
+    /// With --follow, keep at least this much history, such as 7d [default: all]
+    #[arg(long, value_name = "TIME", value_parser = seconds, requires = "follow")]
+    pub(crate) keep_for: Option<Duration>,
+    /// List the backups, the restorable times and the flushes instead of creating a backup
+    #[arg(long, conflicts_with_all = ["verify", "follow", "keep"])]
+    pub(crate) list: bool,
     /// After the backup, delete all but the newest N backups of this cluster
     #[arg(long, value_name = "N")]
     pub(crate) keep: Option<NonZeroUsize>,
@@ -53,9 +64,19 @@ pub(crate) struct Backup {
 
 #[derive(Debug, Args)]
 pub(crate) struct Restore {
-    /// A backup, or a directory or s3://BUCKET/PREFIX from which the newest backup is used
-    #[arg(value_name = "FROM")]
-    pub(crate) location: PathBuf,
+    /// A backup; a directory or s3://BUCKET/PREFIX with backups or an archive; or the data
+    /// directories of stopped nodes
+    #[arg(value_name = "FROM", required = true)]
+    pub(crate) locations: Vec<PathBuf>,
+    /// Restore the state as of this time, such as 2027-01-01T14:03:00Z [default: the latest]
+    #[arg(long, value_name = "TIME", value_parser = console::terminal::time::parse)]
+    pub(crate) time: Option<Timestamp>,
+    /// The ID of the cluster, if the location has the archives of several
+    #[arg(long, value_name = "ID")]
+    pub(crate) cluster: Option<String>,
+    /// Restore from data directories although shards or writes may be missing
+    #[arg(long)]
+    pub(crate) accept_partial: bool,
     /// Data directory to create; an existing one must be empty, and keeps its owner and mode
     #[arg(long, value_name = "DIR")]
     pub(crate) data: PathBuf,

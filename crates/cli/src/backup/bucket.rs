@@ -41,7 +41,7 @@ pub(super) struct Bucket {
 type Contents = BTreeMap<String, Object>;
 
 /// A temporary directory that only this user can read.
-fn staging() -> Result<TempDir, Failure> {
+pub(super) fn staging() -> Result<TempDir, Failure> {
     let made = tempfile::Builder::new().permissions(Permissions::from_mode(0o700)).tempdir();
     made.map_err(|error| failed(&std::env::temp_dir(), &error))
 }

@@ -2,32 +2,36 @@
 //! bucket, and create a new cluster from it.
 //!
 //! `server::backup` fetches and reads the files, and a `repository` (`local` or `bucket`) stores
-//! them. `rdb_export` converts them for Redis.
+//! them. `rdb_export` converts them for Redis. `archive` adds the entries between such snapshots, and
+//! `restore` chooses what to restore from.
 
+mod archive;
 mod bucket;
 mod local;
 mod location;
 pub(crate) mod rdb_export;
 mod repository;
+mod restore;
 mod s3;
 #[cfg(test)]
 mod tests;
 
-use crate::admin::settings;
-use crate::arguments::{Backup, Restore};
+pub(crate) use restore::restore;
+
+use crate::arguments::Backup;
 use console::connect::access::Access;
+use console::connect::view::View;
 use console::connect::{self, Member};
 use console::terminal::exit::{Exit, Failure};
 use console::terminal::output;
 use console::terminal::progress::{Progress, keys};
 use console::terminal::time;
-use metadata::Change;
 use proto::hlc::Timestamp;
 use quartet_client::Reply;
 use repository::{Repository, Reuse};
 use server::backup::member::Link;
 use server::backup::source::{Place, Source, SourceError};
-use server::backup::{self, Options, ShardFile};
+use server::backup::{self, ShardFile};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -35,9 +39,13 @@ use std::time::{Duration, Instant};
 const REPLY_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(crate) fn run(arguments: &Backup) -> Result<Exit, Failure> {
-    let Backup { location, verify, keep, rate, access } = arguments;
+    let Backup { location, verify, keep, rate, access, follow, list, .. } = arguments;
     if *verify {
         return verified(location);
+    } else if *follow {
+        return archive::follow(arguments);
+    } else if *list {
+        return archive::list(location);
     }
     let mut repository = repository::open(location)?;
     let earlier = repository.names()?;
@@ -116,11 +124,15 @@ pub(crate) fn run(arguments: &Backup) -> Result<Exit, Failure> {
 /// Has all nodes that are up take a snapshot as of one time.
 fn snapshot(access: &Access) -> Result<Source, Failure> {
     let view = connect::status(access)?;
-    let pairs = Member::all_up(access, &view)?.into_iter().zip(Member::all_up(access, &view)?);
-    let links = pairs.map(|(one, other)| -> [Box<dyn Link>; 2] {
-        [Box::new(MemberLink(one)), Box::new(MemberLink(other))]
-    });
-    Source::begin(view.cluster, links.collect()).map_err(source_failure)
+    let links = links(access, &view)?;
+    Source::begin(view.cluster, links).map_err(source_failure)
+}
+
+/// Two links to each node that is up.
+fn links(access: &Access, view: &View) -> Result<Vec<[Box<dyn Link>; 2]>, Failure> {
+    let pairs = Member::all_up(access, view)?.into_iter().zip(Member::all_up(access, view)?);
+    let boxed = |member| -> Box<dyn Link> { Box::new(MemberLink(member)) };
+    Ok(pairs.map(|(one, other)| [boxed(one), boxed(other)]).collect())
 }
 
 /// A member as the source of a backup.
@@ -168,7 +180,11 @@ fn reused(repository: &mut dyn Repository, from: &str, file: &ShardFile, progres
 }
 
 fn verified(location: &Path) -> Result<Exit, Failure> {
-    let (mut files, location) = repository::find(location)?;
+    let has_archive = archive::verify(location)?;
+    let (mut files, location) = match repository::find(location) {
+        Err(failure) if has_archive && failure.exit == Exit::BadInput => return Ok(Exit::Done),
+        found => found?,
+    };
     let mut progress = Progress::new(false);
     let each = |file: &ShardFile| progress.show(format_args!("verifying shard {}", file.shard));
     let manifest =
@@ -183,42 +199,8 @@ fn verified(location: &Path) -> Result<Exit, Failure> {
     Ok(Exit::Done)
 }
 
-pub(crate) fn restore(arguments: &Restore) -> Result<Exit, Failure> {
-    let Restore { location, data, shards, replicas } = arguments;
-    let (mut files, location) = repository::find(location)?;
-    let mut progress = Progress::new(false);
-    let each = |shard| progress.show(format_args!("restoring shard {shard}"));
-    let manifest = backup::restore(&mut *files, data, Options { shards: *shards, replicas: *replicas }, each)
-        .map_err(|why| Failure::new(Exit::Rejected, why.to_string()))?;
-    let found: u64 = manifest.shards.iter().map(|file| file.keys).sum();
-    progress.eprint(format_args!("{} as of {}", keys(found), time::utc(Timestamp(manifest.at))));
-    let settings: String = manifest
-        .settings
-        .iter()
-        .map(|(name, value)| format!(", {name}={}", settings::shown(name, value)))
-        .collect();
-    progress.eprint(format_args!(
-        "restored from {location}, a backup of cluster {}; settings: replicas={}{settings}",
-        manifest.cluster, manifest.replicas
-    ));
-    if let Change::Setting { name, value } = metadata::moves::pause(true)
-        && manifest.settings.get(&name) == Some(&value)
-    {
-        progress.eprint(format_args!(
-            "warning: replica moves are paused, so nodes that join get no data until you run `quartet plan --resume`"
-        ));
-    }
-    if !manifest.users.contains_key(proto::acl::DEFAULT_USER) {
-        progress.eprint(format_args!(
-            "{}the backup has no password for the user `default`; add --requirepass-file, or any client can connect",
-            if manifest.users.is_empty() { "" } else { "warning: " }
-        ));
-    }
-    output::print(format_args!("quartet start --data {}", data.display()))?;
-    output::eprint(format_args!(
-        "this command starts the new cluster; add nodes with --join and empty data directories"
-    ));
-    Ok(Exit::Done)
+fn rejected(why: impl ToString) -> Failure {
+    Failure::new(Exit::Rejected, why.to_string())
 }
 
 fn failed(path: &Path, error: &std::io::Error) -> Failure {

@@ -60,6 +60,14 @@ pub(super) fn open(location: &Path) -> Result<Box<dyn Repository>, Failure> {
     })
 }
 
+/// The names of the backups at a location, which is not created if it is missing.
+pub(super) fn existing_names(location: &Path) -> Result<Vec<String>, Failure> {
+    match Location::parse(location)? {
+        Location::Local(path) if !path.is_dir() => Ok(Vec::new()),
+        _ => open(location)?.names(),
+    }
+}
+
 /// Opens the backup at this location, or the newest one below it, and returns it with its location.
 /// Warns about newer incomplete backups.
 pub(super) fn find(location: &Path) -> Result<(Box<dyn Files>, String), Failure> {

@@ -16,6 +16,21 @@ pub fn utc_ms(ms: u64) -> String {
     format_after_year(ms, "-%m-%d %H:%M:%S%.3f UTC")
 }
 
+/// Formats a timestamp as `2026-11-28T19:25:18.007000012Z`, which [`parse`] reads back exactly. The
+/// last six digits count the events within the millisecond.
+pub fn exact(at: Timestamp) -> String {
+    format!("{}{:06}Z", format_after_year(at.wall_ms(), "-%m-%dT%H:%M:%S%.3f"), at.counter())
+}
+
+/// Reads a time with its zone, as in RFC 3339 or as [`utc`] formats it.
+pub fn parse(text: &str) -> Result<Timestamp, &'static str> {
+    let expected = "expected a time with its zone, such as 2027-01-01T14:03:00Z or 2027-01-01T15:03:00+01:00";
+    let time: jiff::Timestamp = text.replace(" UTC", "Z").parse().map_err(|_| expected)?;
+    let ms = u64::try_from(time.as_millisecond()).map_err(|_| expected)?;
+    let counter = u16::try_from(time.subsec_nanosecond() % 1_000_000).unwrap_or(u16::MAX);
+    Ok(Timestamp(Timestamp::from_wall_ms(ms).0 + u64::from(counter)))
+}
+
 /// Formats a timestamp for a file name, as `2026-11-28T19-25-18.007Z`. Such names sort by time.
 pub fn file_name(at: Timestamp) -> String {
     format_after_year(at.wall_ms(), "-%m-%dT%H-%M-%S%.3fZ")

@@ -5,8 +5,7 @@
 //! few hundred pointers; data that changes afterwards uses memory twice until the snapshot is
 //! released, or moved to a file.
 //!
-//! The part of a batch that waits at that moment belongs in the snapshot if the batch was committed
-//! by the requested time. Its keys are locked, so the replica adds them when it has the outcome.
+//! `shard::replay` has the rule for what belongs in it.
 //!
 //! The server's backup commands read it, and `node/disk/point_in_time.rs` controls its lifetime.
 
@@ -17,7 +16,8 @@ use proto::hlc::Timestamp;
 use proto::ids::LogIndex;
 use proto::log_entry::LogEntry;
 use proto::peer::SnapshotPoint;
-use shard::arbitration::{Verdict, keys_of};
+use shard::arbitration::Verdict;
+use shard::replay::{PendingPart, ends_before};
 use shard::{Applied, BatchProgress, Frozen};
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -34,15 +34,6 @@ pub enum PointInTimeSnapshot {
     AwaitsOutcome(Box<CapturedState>, PendingPart),
     /// The state as of the time.
     Kept(Box<CapturedState>),
-}
-
-/// The part of a batch that was waiting when a state was captured.
-#[derive(Clone, Debug)]
-pub struct PendingPart {
-    /// The keys that it writes; `None` if it has locked the whole shard.
-    keys: Option<Vec<Bytes>>,
-    /// The time of the captured state.
-    last: Timestamp,
 }
 
 /// The state of a group as of one time.
@@ -131,13 +122,12 @@ impl Group {
                 true => Timestamp::from_wall_ms(ctx.now.wall_ms),
                 false => self.machine.time_of(entry),
             };
-            // A prepared part belongs in the snapshot if its transaction committed by that time.
-            if comes > at && !self.machine.awaits_outcome(entry, at) {
+            if ends_before(&self.machine, entry, comes, at) {
                 let index = LogIndex(next.0 - 1);
                 let point = SnapshotPoint { index, ..self.point() };
                 let content = self.machine.freeze_for_backup();
                 let kept = Box::new(CapturedState { at, point, content, stored: None, resolved_later: 0 });
-                self.point_in_time_snapshots[position] = match self.pending_part() {
+                self.point_in_time_snapshots[position] = match PendingPart::of(&self.machine) {
                     Some(part) => PointInTimeSnapshot::AwaitsOutcome(kept, part),
                     None => PointInTimeSnapshot::Kept(kept),
                 };
@@ -145,30 +135,33 @@ impl Group {
         }
     }
 
-    fn pending_part(&self) -> Option<PendingPart> {
-        let prepared = self.machine.as_shard()?.batches().prepared()?;
-        let keys = || prepared.part.writes().flat_map(keys_of).cloned().collect();
-        Some(PendingPart { keys: (!prepared.locks.is_whole_shard()).then(keys), last: self.machine.last() })
+    /// Keeps the whole current state under the name `at`, as the base of an archive. Unlike the state
+    /// as of a time, the next Raft entry can be applied to it.
+    pub fn keep_base(&mut self, at: Timestamp, planted: Planted) {
+        if self.point_in_time_snapshots.iter().all(|snapshot| snapshot.at() != at) {
+            let content = if planted.is(Planted::BaseWithoutStaged) {
+                self.machine.freeze_for_backup()
+            } else {
+                self.machine.freeze()
+            };
+            let kept = CapturedState { at, point: self.point(), content, stored: None, resolved_later: 0 };
+            self.point_in_time_snapshots.push(PointInTimeSnapshot::Kept(Box::new(kept)));
+        }
     }
 
     /// Completes the snapshots that wait for the outcome of the part, if this was it.
     pub(crate) fn complete_point_in_time(&mut self, progress: BatchProgress) {
-        let committed = match progress {
-            BatchProgress::Prepared => return,
-            BatchProgress::Applied(_, committed) => Some(committed),
-            BatchProgress::Dropped(_) => None,
-        };
+        if progress == BatchProgress::Prepared {
+            return;
+        }
         for position in 0..self.point_in_time_snapshots.len() {
             let PointInTimeSnapshot::AwaitsOutcome(kept, part) = &self.point_in_time_snapshots[position]
             else {
                 continue;
             };
             let mut kept = kept.clone();
-            match (&part.keys, self.machine.as_shard()) {
-                _ if committed.is_none_or(|committed| committed > kept.at) => {}
-                (Some(keys), Some(shard)) => kept.content.copy_keys(shard.state(), keys, part.last),
-                // No other write has passed the lock.
-                _ => (kept.point, kept.content) = (self.point(), self.machine.freeze_for_backup()),
+            if part.complete(&mut kept.content, kept.at, progress, &self.machine) {
+                kept.point = self.point();
             }
             self.point_in_time_snapshots[position] = PointInTimeSnapshot::Kept(kept);
         }

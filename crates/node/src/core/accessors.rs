@@ -19,6 +19,7 @@ use metadata::bootstrap::BootstrapSet;
 use metadata::moves::{Planned, Situation};
 use metadata::routing::Routing;
 use metadata::state::MetadataState;
+use proto::archive::{LogPosition, ShardLog};
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex, NodeId, ReplicaId, ShardId};
 use proto::migration::Stage;
@@ -380,6 +381,26 @@ impl Core {
     /// The point-in-time snapshot of a local shard at this time.
     pub fn point_in_time_of(&self, shard: ShardId, at: Timestamp) -> Option<&PointInTimeSnapshot> {
         self.env.groups.get(&shard.group())?.points_in_time().iter().find(|snapshot| snapshot.at() == at)
+    }
+
+    /// What the local replica of a shard has for an archiver: about `max_bytes` of entries after a
+    /// position.
+    pub fn shard_log(
+        &self,
+        shard: ShardId,
+        after: Option<LogPosition>,
+        max_bytes: usize,
+    ) -> Option<ShardLog> {
+        let group = self.env.groups.get(&shard.group())?;
+        let applied = group.log_position();
+        let page = after
+            .and_then(|after| self.env.archive.read(shard, (group.machine(), applied), after, max_bytes));
+        Some(ShardLog { shard, applied, page })
+    }
+
+    /// The memory of the entries that it keeps for archivers.
+    pub fn archive_buffer_bytes(&self) -> u64 {
+        self.env.archive.bytes()
     }
 
     /// Whether the node has caught up since its start. Ask the first worker.

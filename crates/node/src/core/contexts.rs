@@ -37,6 +37,7 @@ impl Core {
             effort: self.agenda.effort(),
             memory: &mut env.memory,
             removals: &mut env.removals,
+            archive: &mut env.archive,
             takes_entries: !env.disk_health.is_out(),
             knows_time: env.time.is_known_for_logs(),
             step: env.time.newest_step(),

@@ -190,6 +190,10 @@ impl Core {
                 env.outbox.post_to_all(|| WorkerMessage::KeepPointInTime(at));
                 self.backups.keep(env, at);
             }
+            Input::Archive(order) => {
+                env.outbox.post_to_all(|| WorkerMessage::Archive(order.clone()));
+                self.backups.archive(env, *order);
+            }
             Input::ReleasePointInTime { at } => {
                 env.outbox.post_to_all(|| WorkerMessage::ReleasePointInTime(at));
                 self.backups.release(env, at);

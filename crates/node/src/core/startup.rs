@@ -88,6 +88,7 @@ impl Core {
         let stable = StableReads::recover(worker, (seed, config.planted), cut, &mut groups, now.mono);
         let env = Env {
             removals: Default::default(),
+            archive: Default::default(),
             me,
             layout,
             now,

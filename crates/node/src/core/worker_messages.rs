@@ -60,6 +60,7 @@ impl Core {
                 }
                 WorkerMessage::KeepPointInTime(at) => self.backups.keep(env, at),
                 WorkerMessage::ReleasePointInTime(at) => self.backups.release(env, at),
+                WorkerMessage::Archive(order) => self.backups.archive(env, *order),
                 WorkerMessage::Follows(is_on) => self.tracking.follow_changes(env, from, is_on),
                 WorkerMessage::FollowedSince(times) => self.tracking.followed_at_sibling(times),
                 WorkerMessage::ChangedUpTo(times) => self.tracking.reported(times),

@@ -13,6 +13,7 @@ pub(crate) mod jobs;
 pub(crate) mod point_in_time;
 pub(crate) mod recovery;
 pub mod restore;
+pub mod salvage;
 pub(crate) mod sealing;
 pub(crate) mod snapshot_files;
 pub(crate) mod start_error;

@@ -2,10 +2,11 @@
 //!
 //! The core asks the leaders for a later entry, so that an idle shard does not delay a backup. Each
 //! backup has its own snapshot, identified by its time. A snapshot is released when its backup ends
-//! or stops renewing it.
+//! or stops renewing it. The base of an archive is kept in the same way.
 
 use crate::env::Env;
 use group::snapshots::{CapturedState, PointInTimeSnapshot};
+use proto::archive::{ArchiveLease, ArchiveOrder};
 use proto::hlc::Timestamp;
 use proto::ids::GroupId;
 use proto::peer::Message;
@@ -13,6 +14,20 @@ use proto::time::Mono;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use worker::limits::{BACKUP_LEASE_MS, MAX_BACKUPS};
+
+/// For an archiver that wants the time, a shard is idle after this long without an entry.
+const IDLE_MS: u64 = 1_000;
+
+/// Starts or renews an archiver's lease, and gives idle shards an entry if it asks for that.
+fn keep_entries(env: &mut Env, lease: ArchiveLease) {
+    let at = Timestamp::from_wall_ms(env.now.wall_ms);
+    for (id, group) in env.groups.iter().filter(|(id, _)| lease.wants_time && id.shard().is_some()) {
+        if group.view().leads && group.machine().last().wall_ms() + IDLE_MS < at.wall_ms() {
+            env.outbox.send(env.me, Message::TimeWanted { group: *id, at });
+        }
+    }
+    env.archive.renew(lease, env.now.mono);
+}
 
 /// The backups in progress.
 #[derive(Default)]
@@ -36,6 +51,21 @@ impl Backups {
         }
     }
 
+    /// Keeps or releases what an archiver needs.
+    pub(crate) fn archive(&mut self, env: &mut Env, order: ArchiveOrder) {
+        match order {
+            ArchiveOrder::KeepBase(at) => {
+                let shards = env.groups.iter_mut().filter(|(id, _)| **id != GroupId::METADATA);
+                shards.for_each(|(_, group)| group.keep_base(at, env.config.planted));
+                self.keep(env, at);
+            }
+            ArchiveOrder::KeepEntries(lease) => keep_entries(env, lease),
+            ArchiveOrder::Release(archiver) => env.archive.release(archiver),
+        }
+        #[cfg(debug_assertions)]
+        env.archive.check_invariants();
+    }
+
     /// Releases the state as of this time.
     pub(crate) fn release(&mut self, env: &mut Env, at: Timestamp) {
         self.leases.remove(&at);
@@ -55,6 +85,7 @@ impl Backups {
     /// Releases expired snapshots, and asks the leaders of idle shards for an entry after the time
     /// of a pending one.
     pub(crate) fn tick(&mut self, env: &mut Env) {
+        env.archive.expire(env.now.mono);
         if self.leases.is_empty() {
             return;
         }

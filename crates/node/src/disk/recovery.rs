@@ -352,7 +352,7 @@ fn recover_tentative(
 
 /// Restores the group's durable snapshot. Returns its position in the log, or the initial position
 /// if there is none.
-fn newest_point(
+pub(super) fn newest_point(
     disk: &mut dyn Disk,
     id: GroupId,
     initial_members: Vec<NodeId>,

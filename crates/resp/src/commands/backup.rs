@@ -9,11 +9,15 @@
 //! Command lines of earlier versions start with BEGIN and send no timestamp afterwards: such
 //! commands refer to the latest BEGIN, which also ends the one before it. DONE reports a
 //! backup as stored, for the metrics.
+//!
+//! An archiver starts or renews its base with BASE, gets entries with LOG (`archive_log`), and ends
+//! with LEAVE.
 
 use crate::state::context::Context;
 use crate::support::backups::{self, next_bytes};
 use bytes::Bytes;
 use group::snapshots::{CapturedState, PointInTimeSnapshot};
+use proto::archive::ArchiveOrder;
 use proto::hlc::Timestamp;
 use proto::ids::ShardId;
 use proto::reply::Reply;
@@ -29,7 +33,7 @@ use worker::limits::{BACKUP_LEASE_MS, MAX_BACKUPS};
 const LEAD_TIME: Duration = Duration::from_millis(500);
 /// The approximate size of one reply. The worker does nothing else while it encodes one.
 const CHUNK_BYTES: usize = 1024 * 1024;
-const USAGE: &str = "ERR use QUARTET BACKUP KEEP [time], BEGIN [time], STATE [time], READ shard offset [time], END [time] or DONE time";
+const USAGE: &str = "ERR use QUARTET BACKUP KEEP [time], BEGIN [time], STATE [time], READ shard offset [time], END [time], DONE time, BASE [time], LOG … or LEAVE archiver";
 const NOT_KEPT: &str =
     "ERR this node has no snapshot for this backup: it restarted, or the backup was not renewed in time";
 
@@ -85,14 +89,26 @@ pub(crate) fn run(argv: &[Bytes], context: &mut Context<'_>) -> Reply {
     let meant = |time: &[u64]| named(time).or(begun).unwrap_or_default();
     match (&what[..], numbers.as_deref()) {
         (b"keep", Some(time @ ([] | [_]))) => {
-            keep(named(time).unwrap_or_else(|| unused_time(context)), context)
+            let at = named(time).unwrap_or_else(|| unused_time(context));
+            keep(at, Input::KeepPointInTime { at }, context)
+        }
+        (b"base", Some(time @ ([] | [_]))) => {
+            let at = named(time).unwrap_or_else(|| unused_time(context));
+            keep(at, Input::Archive(Box::new(ArchiveOrder::KeepBase(at))), context)
+        }
+        (b"log", Some(numbers)) => {
+            super::archive_log::run(numbers, context).unwrap_or_else(|| Reply::error(USAGE))
+        }
+        (b"leave", Some(&[archiver])) => {
+            context.shared.core_inputs.push(Input::Archive(Box::new(ArchiveOrder::Release(archiver))));
+            Reply::OK
         }
         (b"begin", Some(time @ ([] | [_]))) => {
             let at = named(time).unwrap_or_else(|| unused_time(context));
             if let Some(before) = context.shared.backups.begun.replace(at).filter(|before| *before != at) {
                 end(before, context);
             }
-            keep(at, context)
+            keep(at, Input::KeepPointInTime { at }, context)
         }
         (b"state", Some(time @ ([] | [_]))) => state(meant(time), context),
         (b"read", Some([shard, offset, time @ ..])) if time.len() <= 1 => {
@@ -120,7 +136,7 @@ fn unused_time(context: &Context<'_>) -> Timestamp {
 }
 
 /// Starts or renews the backup as of this time, and returns the time.
-fn keep(at: Timestamp, context: &mut Context<'_>) -> Reply {
+fn keep(at: Timestamp, input: Input, context: &mut Context<'_>) -> Reply {
     let leases = &mut context.shared.backups.leases;
     if leases.len() >= MAX_BACKUPS && !leases.contains_key(&at) {
         return Reply::error(format!(
@@ -129,7 +145,7 @@ fn keep(at: Timestamp, context: &mut Context<'_>) -> Reply {
         ));
     }
     leases.entry(at).or_default().until = context.now.mono + Duration::from_millis(BACKUP_LEASE_MS);
-    context.shared.core_inputs.push(Input::KeepPointInTime { at });
+    context.shared.core_inputs.push(input);
     Reply::Int(i64::try_from(at.0).unwrap_or(i64::MAX))
 }
 

@@ -11,6 +11,7 @@
 
 pub(super) mod acl;
 pub(super) mod admin;
+mod archive_log;
 pub(super) mod backup;
 pub(super) mod change_log;
 pub(super) mod client_kill;

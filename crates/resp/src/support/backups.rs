@@ -10,8 +10,8 @@ use storage::snapshot::SnapshotWriter;
 /// The first peer protocol version that backups record.
 const FIRST_RECORDED_PROTOCOL: u8 = 15;
 
-/// The settings for a backup of this cluster.
-pub(crate) fn settings(metadata: &MetadataState) -> BTreeMap<String, String> {
+/// The settings for a backup or an archive of this cluster.
+pub fn settings(metadata: &MetadataState) -> BTreeMap<String, String> {
     let mut settings = metadata.settings.clone();
     if protocol(&settings).is_none() {
         settings.remove(PROTOCOL_SETTING);

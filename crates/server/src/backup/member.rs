@@ -89,10 +89,14 @@ impl Node {
     }
 
     /// Has the node hold a snapshot as of this time, or a time that it chooses, until
-    /// [`Node::release`]. Returns the time.
-    pub(super) fn keep(&mut self, at: Option<Timestamp>) -> Result<Timestamp, SourceError> {
+    /// [`Node::release`]. Returns the time. `verb` is KEEP, or BASE for the base of an archive.
+    pub(super) fn keep(
+        &mut self,
+        verb: &'static str,
+        at: Option<Timestamp>,
+    ) -> Result<Timestamp, SourceError> {
         let time: Vec<u64> = at.iter().map(|at| at.0).collect();
-        let reply = self.command("KEEP", &time);
+        let reply = self.command(verb, &time);
         let with_node = |text: String| format!("node {}: {text}", self.id());
         let at = match reply {
             Ok(Reply::Int(at)) => Timestamp(at.unsigned_abs()),
@@ -107,7 +111,7 @@ impl Node {
         let thread = std::thread::spawn(move || {
             let mut lease_connection = lease_connection.lock().expect("no thread has panicked");
             while stopped.recv_timeout(RENEW_INTERVAL) == Err(RecvTimeoutError::Timeout) {
-                let _best_effort = lease_connection.command_at("KEEP", &[], at);
+                let _best_effort = lease_connection.command_at(verb, &[], at);
             }
             // If this fails, the lease expires.
             let _best_effort = lease_connection.command_at("END", &[], at);

@@ -1,31 +1,32 @@
 //! Backups on disk: their manifest, verification and restore.
 //!
 //! A backup has one snapshot file per shard (`docs/internals/formats/snapshot.md`), all of the same
-//! point in time, and `manifest.json`, which is written last. [`restore()`] creates one node's data
+//! point in time, and `manifest.json`, which is written last. `new_cluster` creates one node's data
 //! directory from it. That node is a new cluster with a new id, which other nodes then join.
 //!
 //! [`Files`] locates the files. `source` fetches them from each `member` of a running cluster.
 //! `rdb_export` converts them to an RDB file, and `rdb_jobs` does that for `SYNC`.
-//! `versions` decides which releases can read a backup.
+//! `versions` decides which releases can read a backup. A restore can also take its shards from an
+//! `archive`, or from `stopped` nodes.
 
+pub mod archive;
 pub mod member;
+mod new_cluster;
 pub mod rdb_export;
 pub(crate) mod rdb_jobs;
 pub mod source;
+pub mod stopped;
 pub(crate) mod versions;
 
-use crate::disk::DataDirDisk;
-use crate::disk::restore_target::Target;
+pub use new_cluster::{Options, Restored, restore};
+
 use crate::error::ServerError;
-use crate::startup::bootstrap;
 use bytes::Bytes;
-use metadata::bootstrap::{BootstrapNode, BootstrapSet, Pattern};
 use metadata::map::{ShardMap, ShardPlacement};
-use metadata::state::PROTOCOL_SETTING;
-use metadata::users::{Rules, UserChange};
-use metadata::{Address, Change, ChangeOutcome, MetadataState};
-use node::restore::{self, RestoreError};
-use proto::ids::{ClusterId, GroupId, LogIndex, NodeId, ShardId, Slot};
+use metadata::users::Rules;
+use new_cluster::{bootstrap_set, setting_changes};
+use proto::hlc::Timestamp;
+use proto::ids::{GroupId, LogIndex, NodeId, ShardId, Slot};
 use proto::limits::{MAX_REPLICAS, MAX_SHARDS};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -37,7 +38,6 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use storage::disk::{Disk, DiskError};
-use storage::log::SegmentSizes;
 use storage::snapshot::{self, SnapshotError};
 
 /// The name of the manifest file.
@@ -72,7 +72,7 @@ pub struct Manifest {
 }
 
 /// The file of one shard.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ShardFile {
     /// The shard.
     pub shard: u32,
@@ -109,22 +109,23 @@ impl ShardFile {
     /// The file is missing or damaged.
     pub fn check(&self, dir: &Path) -> Result<(), String> {
         self.compare_checksum(dir)?;
-        self.check_content(&self.open(dir)?)
+        self.check_content(&self.open(dir)?).map(drop)
     }
 
-    fn check_content(&self, file: &File) -> Result<(), String> {
+    /// Returns the time of its state.
+    fn check_content(&self, file: &File) -> Result<Timestamp, String> {
         let emptied =
             snapshot::visit_slots(&mut ReadOnly(file), self.group(), LogIndex(self.index), &mut |_| ());
-        self.machine(emptied.map_err(described)?).map(drop)
+        self.machine(emptied.map_err(described)?).map(|machine| machine.last())
     }
 
     /// The state machine with this content.
     fn machine(&self, content: snapshot::Snapshot) -> Result<StateMachine, String> {
-        let mut machine = restore::empty_shard(&ShardPlacement {
+        let mut machine = node::restore::empty_shard(&ShardPlacement {
             shard: ShardId(self.shard),
             first_slot: Slot(self.first_slot),
             last_slot: Slot(self.last_slot),
-            replicas: vec![restore::NODE],
+            replicas: vec![node::restore::NODE],
         });
         let slots = content.slots.into_iter().map(|(slot, state)| (slot, Arc::new(state))).collect();
         if machine.restore(slots, &content.tables) {
@@ -202,10 +203,22 @@ impl Manifest {
     /// # Errors
     /// The manifest is damaged or has a newer format.
     pub fn parse(bytes: &[u8], place: &str) -> Result<Manifest, ServerError> {
+        Manifest::parse_up_to(versions::FORMAT_WITH_PROTOCOL, bytes, place)
+    }
+
+    /// The same for the base of an archive.
+    ///
+    /// # Errors
+    /// The manifest is damaged or has a newer format.
+    pub fn parse_base(bytes: &[u8], place: &str) -> Result<Manifest, ServerError> {
+        Manifest::parse_up_to(versions::FORMAT_OF_BASE, bytes, place)
+    }
+
+    fn parse_up_to(newest_format: u32, bytes: &[u8], place: &str) -> Result<Manifest, ServerError> {
         let rejected = |why: String| ServerError::new(format!("{place}: {why}"));
         let damaged = |error| rejected(format!("it is damaged: {error}"));
         let mut fields: Map<String, Value> = serde_json::from_slice(bytes).map_err(damaged)?;
-        versions::check_format(&fields).map_err(rejected)?;
+        versions::check_format(&fields, newest_format).map_err(rejected)?;
         let manifest: Manifest = serde_json::from_slice(bytes).map_err(damaged)?;
         if fields.remove(CHECKSUM_FIELD).is_some_and(|written| written != content_checksum(fields.into())) {
             return Err(rejected(
@@ -238,7 +251,7 @@ impl Manifest {
     /// # Errors
     /// The error that the restore would return.
     pub fn check(&self) -> Result<(), ServerError> {
-        let read = Manifest::parse(self.text().as_bytes(), MANIFEST)?;
+        let read = Manifest::parse_base(self.text().as_bytes(), MANIFEST)?;
         setting_changes(&read, &bootstrap_set(0, &read, Options::default())).map(drop)
     }
 
@@ -346,119 +359,6 @@ fn read(from: &mut dyn Files, file: &ShardFile) -> Result<StateMachine, ServerEr
         .map_err(described)
         .and_then(|content| file.machine(content))
         .map_err(rejected)
-}
-
-/// How a restored cluster differs from the one in the backup.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Options {
-    /// Another number of shards, from 1 to `MAX_SHARDS`.
-    pub shards: Option<u32>,
-    /// Another number of replicas for each shard, from 1 to `MAX_REPLICAS`.
-    pub replicas: Option<u32>,
-}
-
-/// Fills the data directory of a new one-node cluster from a backup. `each` is called before each
-/// shard. Returns the manifest, with the settings and the replica count of the new cluster.
-///
-/// # Errors
-/// The directory is not empty, the backup is damaged, or the disk failed. Nothing is left in the
-/// directory then.
-pub fn restore(
-    from: &mut dyn Files,
-    data: &Path,
-    options: Options,
-    mut each: impl FnMut(u32),
-) -> Result<Manifest, ServerError> {
-    let mut manifest = versions::supported_manifest(from)?;
-    let target = Target::begin(data)?;
-    let mut disk = DataDirDisk::new(data);
-    let set = bootstrap_set(bootstrap::data_dir_id(&mut disk)?, &manifest, options);
-    let (changes, metadata) = setting_changes(&manifest, &set)?;
-    let mut old = OldShards { from, files: &manifest.shards, read: None };
-    let state_of = |place: &ShardPlacement| {
-        each(place.shard.0);
-        old.slots(place)
-    };
-    let restored = restore::restore(&mut disk, set, &changes, SegmentSizes::default(), state_of);
-    drop(disk);
-    restored.map_err(|error| match error {
-        RestoreError::DataDir(why) => {
-            ServerError::new(format!("cannot restore into {}: {why}", data.display()))
-        }
-        RestoreError::State(error) => error,
-    })?;
-    target.finish()?;
-    (manifest.replicas, manifest.settings) = (metadata.map.replication_factor, metadata.settings);
-    Ok(manifest)
-}
-
-/// The changes that give a new cluster the backup's settings and users, and the resulting metadata.
-/// The new cluster has regions of its own, and is not the target of a migration.
-fn setting_changes(
-    manifest: &Manifest,
-    set: &BootstrapSet,
-) -> Result<(Vec<Change>, MetadataState), ServerError> {
-    let (mut changes, mut metadata) = (Vec::new(), MetadataState::genesis(set));
-    let is_restored = |name: &str| {
-        ![PROTOCOL_SETTING, metadata::settings::VOTER_REGIONS, proto::migration::SETTING].contains(&name)
-    };
-    for (name, value) in manifest.settings.iter().filter(|(name, _)| is_restored(name)) {
-        let change = Change::Setting { name: name.clone(), value: value.clone() };
-        if let ChangeOutcome::Rejected(why) = metadata.apply(&change) {
-            return Err(ServerError::new(format!("the backup's setting `{name}` is invalid: {why}")));
-        }
-        changes.push(change);
-    }
-    if !manifest.users.is_empty() {
-        let users = manifest.users.iter().map(|(name, rules)| (name.clone(), Some(rules.clone()))).collect();
-        let change = Change::Users(UserChange { revision: 0, id: 0, users });
-        if let ChangeOutcome::Rejected(why) = metadata.apply(&change) {
-            return Err(ServerError::new(format!("the backup's users are invalid: {why}")));
-        }
-        changes.push(change);
-    }
-    changes.extend(versions::protocol_change(manifest));
-    Ok((changes, metadata))
-}
-
-/// The shards of the backup. Each is read once: both maps are in the order of the slots.
-struct OldShards<'a> {
-    from: &'a mut dyn Files,
-    files: &'a [ShardFile],
-    /// The shard that was read last, and its index in the list.
-    read: Option<(usize, StateMachine)>,
-}
-
-impl OldShards<'_> {
-    /// The state with which a shard of the new cluster begins.
-    fn slots(&mut self, place: &ShardPlacement) -> Result<StateMachine, ServerError> {
-        let mut new = restore::empty_shard(place);
-        let overlap =
-            |file: &ShardFile| file.first_slot <= place.last_slot.0 && file.last_slot >= place.first_slot.0;
-        for (at, file) in self.files.iter().enumerate().filter(|(_, file)| overlap(file)) {
-            if self.read.as_ref().is_none_or(|(last, _)| *last != at) {
-                self.read = None; // only one is in memory at a time
-                self.read = Some((at, read(self.from, file)?));
-            }
-            new.take_over(&self.read.as_ref().expect("just read").1);
-        }
-        Ok(new)
-    }
-}
-
-/// The bootstrap set of the new one-node cluster.
-fn bootstrap_set(id: u128, manifest: &Manifest, options: Options) -> BootstrapSet {
-    // Placeholder addresses, which the first start replaces. No process listens on these ports.
-    let at = |port| Address::new("127.0.0.1", port);
-    let count = u32::try_from(manifest.shards.len()).expect("as many as a map has");
-    BootstrapSet {
-        cluster: ClusterId(crate::os::random::bytes()),
-        token_key: crate::os::random::bytes(),
-        members: vec![BootstrapNode { id, peer: at(1), resp: at(2), http: at(3) }],
-        replicas: options.replicas.unwrap_or(manifest.replicas),
-        shards: options.shards.unwrap_or(count),
-        pattern: Pattern::Ring,
-    }
 }
 
 /// A read-only `Disk` with one file, under any name.

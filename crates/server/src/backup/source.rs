@@ -45,6 +45,10 @@ pub struct Source {
     states: Vec<State>,
     /// The error of the last unreachable node.
     unreachable: Option<String>,
+    /// For the base of an archive: the lowest index that each shard's state may have.
+    lowest_indexes: Option<Vec<u64>>,
+    /// The latest time of a state that was fetched.
+    newest: Timestamp,
 }
 
 impl std::fmt::Debug for Source {
@@ -59,9 +63,30 @@ impl Source {
     /// # Errors
     /// Some shard has no snapshot.
     pub fn begin(cluster: String, links: Vec<[Box<dyn Link>; 2]>) -> Result<Source, SourceError> {
-        let nodes = links.into_iter().map(Node::new).collect();
+        Source::begin_with(cluster, links, None)
+    }
+
+    /// Has all nodes keep their current states, for the base of an archive that has the entries after
+    /// these indexes of the shards.
+    ///
+    /// # Errors
+    /// No node has some shard at its index or a later one.
+    pub fn begin_base(
+        cluster: String,
+        links: Vec<[Box<dyn Link>; 2]>,
+        indexes: Vec<u64>,
+    ) -> Result<Source, SourceError> {
+        Source::begin_with(cluster, links, Some(indexes))
+    }
+
+    fn begin_with(
+        cluster: String,
+        links: Vec<[Box<dyn Link>; 2]>,
+        lowest_indexes: Option<Vec<u64>>,
+    ) -> Result<Source, SourceError> {
+        let (nodes, [at, newest]) = (links.into_iter().map(Node::new).collect(), [Timestamp::ZERO; 2]);
         let mut source =
-            Source { cluster, at: Timestamp::ZERO, nodes, states: Vec::new(), unreachable: None };
+            Source { cluster, at, nodes, states: Vec::new(), unreachable: None, lowest_indexes, newest };
         for _ in 0..MAX_ATTEMPTS {
             if source.take_snapshot()? && source.is_settled() {
                 return Ok(source);
@@ -78,6 +103,7 @@ impl Source {
     fn take_snapshot(&mut self) -> Result<bool, SourceError> {
         self.nodes.iter_mut().for_each(Node::release);
         self.unreachable = None;
+        let verb = if self.lowest_indexes.is_some() { "BASE" } else { "KEEP" };
         let mut note = |kept| match kept {
             Ok(at) => Ok(Some(at)),
             Err(SourceError::Rejected(why)) => Err(SourceError::Rejected(why)),
@@ -89,12 +115,12 @@ impl Source {
         let mut nodes = self.nodes.iter_mut();
         let at = loop {
             let Some(node) = nodes.next() else { return Ok(false) };
-            if let Some(at) = note(node.keep(None))? {
+            if let Some(at) = note(node.keep(verb, None))? {
                 break at;
             }
         };
         std::thread::scope(|scope| {
-            let threads: Vec<_> = nodes.map(|node| scope.spawn(move || node.keep(Some(at)))).collect();
+            let threads: Vec<_> = nodes.map(|node| scope.spawn(move || node.keep(verb, Some(at)))).collect();
             threads
                 .into_iter()
                 .try_for_each(|thread| note(thread.join().expect("it does not panic")).map(drop))
@@ -110,6 +136,12 @@ impl Source {
             let state =
                 |node: &mut Node| if node.is_reachable { node.state(self.at) } else { State::default() };
             self.states = self.nodes.iter_mut().map(state).collect();
+            if let Some(lowest) = &self.lowest_indexes {
+                let is_recent = |kept: &ShardSnapshot| {
+                    lowest.get(kept.shard as usize).is_some_and(|it| kept.index >= *it)
+                };
+                self.states.iter_mut().for_each(|state| state.shards.retain(is_recent));
+            }
             let count = self.states.iter().map(|state| state.count).max().unwrap_or_default();
             if self.shards().len() == count && count > 0 {
                 return true;
@@ -149,6 +181,18 @@ impl Source {
         }
     }
 
+    /// The manifest of a base, after all its files were fetched. It is restorable from the latest of
+    /// their times.
+    pub fn base_manifest(&self, shards: Vec<ShardFile>) -> Manifest {
+        Manifest {
+            format: super::versions::FORMAT_OF_BASE,
+            at: self.newest.0,
+            undecided: 0,
+            shards,
+            ..self.manifest()
+        }
+    }
+
     /// Writes and verifies the file of a shard. Calls `progress` with the size of each chunk.
     ///
     /// # Errors
@@ -175,7 +219,10 @@ impl Source {
                 ShardFile { shard, first_slot, last_slot, index, keys, bytes: 0, checksum, digest };
             let node = &mut self.nodes[node];
             match read(node, self.at, &mut file, place, &mut progress) {
-                Ok(opened) => return Ok((file, opened)),
+                Ok((opened, time)) => {
+                    self.newest = self.newest.max(time);
+                    return Ok((file, opened));
+                }
                 Err(ReadError::Local(failure)) => return Err(failure),
                 Err(ReadError::Remote(text)) => {
                     why = format!("node {}: {text}", node.id());
@@ -209,14 +256,15 @@ enum ReadError {
     Remote(String),
 }
 
-/// Reads a shard's file from one node, and sets its length and checksum.
+/// Reads a shard's file from one node, and sets its length and checksum. Also returns the time of its
+/// state.
 fn read(
     node: &mut Node,
     at: Timestamp,
     file: &mut ShardFile,
     place: Place<'_>,
     progress: &mut impl FnMut(u64),
-) -> Result<File, ReadError> {
+) -> Result<(File, Timestamp), ReadError> {
     let (Place::Named(dir) | Place::Unnamed(dir)) = place;
     let path = dir.join(file.name());
     let here = |error| ReadError::Local(SourceError::Rejected(format!("{}: {error}", path.display())));
@@ -238,7 +286,8 @@ fn read(
     if matches!(place, Place::Named(_)) {
         (file.checksum, _) = out.sync_all().and_then(|()| checksum(&path)).map_err(here)?;
     }
-    file.check_content(&out)
+    let time = file
+        .check_content(&out)
         .map_err(|why| ReadError::Remote(format!("its file failed verification: {why}")))?;
-    Ok(out)
+    Ok((out, time))
 }

@@ -17,7 +17,9 @@ use std::collections::BTreeMap;
 const FIRST_FORMAT: u32 = 1;
 /// Releases without users reject it, so they cannot restore an open cluster.
 const FORMAT_WITH_USERS: u32 = 2;
-const FORMAT_WITH_PROTOCOL: u32 = 3;
+pub(super) const FORMAT_WITH_PROTOCOL: u32 = 3;
+/// The base of an archive, whose shards have no common time. It is no backup by itself.
+pub(super) const FORMAT_OF_BASE: u32 = 4;
 
 /// The lowest format that a manifest with this content can have.
 pub(super) fn format(settings: &BTreeMap<String, String>, has_users: bool) -> u32 {
@@ -29,9 +31,9 @@ pub(super) fn format(settings: &BTreeMap<String, String>, has_users: bool) -> u3
 }
 
 /// Rejects a newer format before the other fields are read, because it may have changed them.
-pub(super) fn check_format(fields: &Map<String, Value>) -> Result<(), String> {
+pub(super) fn check_format(fields: &Map<String, Value>, newest: u32) -> Result<(), String> {
     match fields.get("format").and_then(Value::as_u64) {
-        Some(format) if format > u64::from(FORMAT_WITH_PROTOCOL) => {
+        Some(format) if format > u64::from(newest) => {
             Err(format!("format {format} is newer than this version supports; upgrade Quartet"))
         }
         _ => Ok(()),
@@ -40,7 +42,11 @@ pub(super) fn check_format(fields: &Map<String, Value>) -> Result<(), String> {
 
 /// The manifest of a backup, if this build can decode its files.
 pub(super) fn supported_manifest(from: &mut dyn Files) -> Result<Manifest, ServerError> {
-    let manifest = from.manifest()?;
+    supported(from.manifest()?)
+}
+
+/// The same for a manifest that was read.
+pub(super) fn supported(manifest: Manifest) -> Result<Manifest, ServerError> {
     match protocol(&manifest.settings) {
         Some(version) if version > Versions::OURS.newest => Err(ServerError::new(format!(
             "cannot read the backup: its cluster used peer protocol {version}, which is newer than this version supports; upgrade Quartet"

@@ -132,6 +132,7 @@ kinds! {
     UserBlocked "user_blocked" Warning,
     AuditLogFailing "audit_log_failing" Warning,
     MovesPaused "moves_paused" Warning,
+    ArchiveBehind "archive_behind" Warning,
     MixedVersions "mixed_versions" Info,
     UpgradeHeld "upgrade_held" Info,
     UpgradeNotHeld "upgrade_not_held" Info,

@@ -12,6 +12,7 @@
 //! Invariant: there are no findings only if every member was inspected, and every group keeps its
 //! quorum when any one node or zone fails.
 
+mod archive;
 mod capacity;
 mod delays;
 mod finding;
@@ -54,6 +55,7 @@ impl Survey {
             .chain(capacity::unused_workers(self))
             .chain(capacity::unlimited_memory(self))
             .chain(migration::check(self))
+            .chain(archive::check(self))
             .chain(versions::hold(self))
             .collect();
         Report { node: self.first().node, findings, notes }

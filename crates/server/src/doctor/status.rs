@@ -281,6 +281,7 @@ impl Shard {
 #[derive(Clone, Debug, Default, Deserialize)]
 pub(super) struct Process {
     pub migration_lag_ms: Option<u64>,
+    pub restorable_age_s: Option<u64>,
     pub container_memory_bytes: Option<u64>,
     pub disk_reserve_bytes: Option<u64>,
 }

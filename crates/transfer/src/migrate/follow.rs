@@ -91,7 +91,8 @@ fn follow(
             gauges.iter_mut().map(|gauge| gauge.measure(source)).min().flatten().filter(|_| !is_moving);
         let _busy = reports.try_send(reached);
         let line = if is_moving {
-            "waiting until no slot of the source moves".to_owned()
+            "waiting until no slot of the source moves; `redis-cli --cluster check` names open ones"
+                .to_owned()
         } else {
             describe(&gauges, reached)
         };

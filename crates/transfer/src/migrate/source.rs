@@ -226,7 +226,9 @@ fn cluster_nodes(text: &str, guide: &str) -> Result<(Vec<Primary>, Vec<String>),
     }
     primaries.sort();
     if count != usize::from(SLOT_COUNT) {
-        return Err(unreachable(format!("{guide} knows a primary for only {count} of {SLOT_COUNT} slots")));
+        return Err(unreachable(format!(
+            "{guide} knows a primary for only {count} of {SLOT_COUNT} slots; if it has left its cluster, name another node in the URL"
+        )));
     }
     Ok((primaries, others))
 }

@@ -143,6 +143,8 @@ pub enum WorkerMessage {
     KeepPointInTime(Timestamp),
     /// The backup no longer needs the snapshot.
     ReleasePointInTime(Timestamp),
+    /// What an archiver needs.
+    Archive(Box<proto::archive::ArchiveOrder>),
     /// Whether any client of the sender tracks changed keys.
     Follows(bool),
     /// The sender will report all changes of these shards after these times.

@@ -63,7 +63,7 @@ pub(super) struct Transport {
     region: String,
     has_responded: Cell<bool>,
     /// Waits between attempts. Tests replace it.
-    pub(super) sleep: Box<dyn Fn(Duration)>,
+    pub(super) sleep: Box<dyn Fn(Duration) + Send>,
 }
 
 impl Transport {

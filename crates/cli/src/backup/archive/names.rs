@@ -1,0 +1,40 @@
+//! The names of the files in an archive: `CLUSTER/CHAIN/FILE`.
+
+use proto::hlc::Timestamp;
+
+/// What the name of an object tells, so that a listing needs no download.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct ObjectName {
+    /// It counts from 1 in each chain.
+    pub(super) number: u64,
+    pub(super) restorable: Timestamp,
+    pub(super) has_flush: bool,
+}
+
+impl ObjectName {
+    pub(super) fn parse(file: &str) -> Option<ObjectName> {
+        let mut parts = file.strip_prefix("entries-")?.strip_suffix(".qa")?.split('-');
+        let (number, restorable) = (parts.next()?.parse().ok()?, Timestamp(parts.next()?.parse().ok()?));
+        Some(ObjectName { number, restorable, has_flush: parts.next().is_some() })
+            .filter(|name| name.file() == file)
+    }
+
+    pub(super) fn file(self) -> String {
+        format!(
+            "entries-{:08}-{}{}.qa",
+            self.number,
+            self.restorable.0,
+            if self.has_flush { "-flush" } else { "" }
+        )
+    }
+}
+
+/// The directory of a new chain. The random number keeps two archivers apart.
+pub(super) fn chain(cluster: &str, begun: Timestamp, random: u32) -> String {
+    format!("{cluster}/{}-{random:08x}", console::terminal::time::file_name(begun))
+}
+
+/// Whether the last part of a directory is the name of a chain.
+pub(super) fn is_chain(name: &str) -> bool {
+    name.rsplit_once('-').is_some_and(|(time, random)| server::backup::is_name(time) && random.len() == 8)
+}

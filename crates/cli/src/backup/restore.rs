@@ -1,0 +1,163 @@
+//! `restore`: chooses among a backup, an archive and the data directories of stopped nodes, and
+//! reports what the new cluster has.
+
+use super::archive::Catalog;
+use super::{rejected, repository};
+use crate::admin::settings;
+use crate::arguments::Restore;
+use console::terminal::exit::{Exit, Failure};
+use console::terminal::progress::{Progress, counted, keys};
+use console::terminal::{output, time};
+use metadata::Change;
+use proto::hlc::Timestamp;
+use server::backup::stopped::{DataDirs, Findings, SalvageError, is_data_dir};
+use server::backup::{self, Options, Restored};
+use std::collections::BTreeMap;
+use std::path::Path;
+
+pub(crate) fn restore(arguments: &Restore) -> Result<Exit, Failure> {
+    let Restore { locations, data, shards, replicas, .. } = arguments;
+    let (options, mut progress) = (Options { shards: *shards, replicas: *replicas }, Progress::new(false));
+    let (restored, origin) = match (&locations[..], locations.iter().find(|path| !is_data_dir(path))) {
+        (_, None) => of_data_dirs(arguments, options, &mut progress)?,
+        ([location], _) => of_repository(location, arguments, options, &mut progress)?,
+        (_, Some(other)) => {
+            return Err(Failure::bad_input(format!(
+                "{} is not the data directory of a node, and only those can be combined",
+                other.display()
+            )));
+        }
+    };
+    report(&restored, &origin, data, &mut progress)
+}
+
+/// Without a time, the archive is used if it is newer than every backup.
+fn of_repository(
+    location: &Path,
+    arguments: &Restore,
+    options: Options,
+    progress: &mut Progress,
+) -> Result<(Restored, String), Failure> {
+    let Restore { data, time, cluster, .. } = arguments;
+    let catalog = Catalog::open(location, cluster.as_deref())?;
+    let needs_archive = time.is_some() || cluster.is_some();
+    let backup = match (!needs_archive).then(|| repository::find(location)) {
+        Some(Err(failure)) if failure.exit == Exit::BadInput && catalog.latest().is_some() => None,
+        found => found.transpose()?,
+    };
+    if let Some((mut files, location)) = backup
+        && catalog
+            .latest()
+            .is_none_or(|latest| files.manifest().is_ok_and(|manifest| manifest.at >= latest.0))
+    {
+        let each = |shard| progress.show(format_args!("restoring shard {shard}"));
+        let restored = backup::restore(&mut *files, data, options, each).map_err(rejected)?;
+        return Ok((restored, format!("{location}, a backup")));
+    }
+    let restored = catalog.restore(*time, data, options, progress)?;
+    Ok((restored, format!("{}, an archive", location.display())))
+}
+
+fn of_data_dirs(
+    arguments: &Restore,
+    options: Options,
+    progress: &mut Progress,
+) -> Result<(Restored, String), Failure> {
+    let Restore { locations, data, time, accept_partial, .. } = arguments;
+    let is_inside = |old: &Path| {
+        let [old, new] = [old, data].map(|path| path.ancestors().find_map(|it| it.canonicalize().ok()));
+        old.zip(new).is_some_and(|(old, new)| new.starts_with(old))
+    };
+    if locations.iter().any(|old| is_inside(old)) {
+        return Err(Failure::bad_input("--data must be outside the directories that are restored from"));
+    }
+    let mut directories = DataDirs::new(locations);
+    let inspected = directories.inspect(*time, |shard| progress.show(format_args!("reading shard {shard}")));
+    let inspected = inspected.map_err(rejected)?.map_err(|error| match error {
+        SalvageError::SeveralClusters => Failure::bad_input("the directories belong to different clusters"),
+        SalvageError::TooEarly(earliest) => rejected(format!(
+            "the snapshots in the directories are newer than the state to restore; their earliest time is {}. Use other nodes' directories, a backup or an archive",
+            time::exact(earliest)
+        )),
+    })?;
+    warnings(inspected.findings())
+        .iter()
+        .for_each(|warning| progress.eprint(format_args!("warning: {warning}")));
+    if !inspected.findings().is_complete() && !accept_partial {
+        return Err(rejected(
+            "the data may be incomplete, so nothing was restored; add the directories of other nodes, or accept that with --accept-partial",
+        ));
+    }
+    let each = |shard| progress.show(format_args!("restoring shard {shard}"));
+    let restored = inspected.restore(data, options, each).map_err(rejected)?;
+    let names: Vec<String> = locations.iter().map(|path| path.display().to_string()).collect();
+    Ok((restored, format!("{}, the data", names.join(", "))))
+}
+
+/// What may be missing.
+fn warnings(findings: &Findings) -> Vec<String> {
+    let mut by_reason: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+    findings
+        .missing_shards
+        .iter()
+        .for_each(|(shard, why)| by_reason.entry(why).or_default().push(shard.to_string()));
+    let shards = by_reason
+        .iter()
+        .map(|(why, shards)| format!("the keys of these shards are missing: {}; {why}", shards.join(", ")));
+    let end = time::exact(findings.at);
+    let entry = findings.bad_entry.map(|(shard, bad)| {
+        let what = if bad.has_panicked { "applied" } else { "decoded" };
+        format!("an entry of shard {shard} cannot be {what}, so all writes after {end} are missing")
+    });
+    let transaction = findings
+        .ends_before_transaction
+        .then(|| format!("a shard lacks its part of a transaction, so all writes after {end} are missing"));
+    let commits =
+        findings.certain_until.map(|at| format!("other nodes may have commits after {}", time::utc(at)));
+    let unresolved = match findings.unresolved {
+        Some(0) => None,
+        Some(count) => Some(format!(
+            "unresolved writes are missing: at least {}",
+            counted(count, "causal or eventual write")
+        )),
+        None => Some("unresolved causal or eventual writes may be missing".to_owned()),
+    };
+    shards.chain(entry).chain(transaction).chain(commits).chain(unresolved).collect()
+}
+
+fn report(restored: &Restored, origin: &str, data: &Path, progress: &mut Progress) -> Result<Exit, Failure> {
+    let Restored { manifest, keys: count, expired_keys } = restored;
+    progress.eprint(format_args!("{} as of {}", keys(*count), time::utc(Timestamp(manifest.at))));
+    if *expired_keys > 0 {
+        progress.eprint(format_args!(
+            "{expired_keys} of them have expired since then, and disappear when the node starts"
+        ));
+    }
+    let settings: String = manifest
+        .settings
+        .iter()
+        .map(|(name, value)| format!(", {name}={}", settings::shown(name, value)))
+        .collect();
+    progress.eprint(format_args!(
+        "restored from {origin} of cluster {}; settings: replicas={}{settings}",
+        manifest.cluster, manifest.replicas
+    ));
+    if let Change::Setting { name, value } = metadata::moves::pause(true)
+        && manifest.settings.get(&name) == Some(&value)
+    {
+        progress.eprint(format_args!(
+            "warning: replica moves are paused, so nodes that join get no data until you run `quartet plan --resume`"
+        ));
+    }
+    if !manifest.users.contains_key(proto::acl::DEFAULT_USER) {
+        progress.eprint(format_args!(
+            "{}the backup has no password for the user `default`; add --requirepass-file, or any client can connect",
+            if manifest.users.is_empty() { "" } else { "warning: " }
+        ));
+    }
+    output::print(format_args!("quartet start --data {}", data.display()))?;
+    output::eprint(format_args!(
+        "this command starts the new cluster; add nodes with --join and empty data directories"
+    ));
+    Ok(Exit::Done)
+}
