@@ -40,7 +40,7 @@ runs() {
 # The files that every package has, below its prefix.
 has() {
   local prefix=$1 file
-  for file in bin/quartet lib/systemd/system/quartet.service share/man/man1/quartet.1 share/doc/quartet/copyright \
+  for file in bin/quartet lib/systemd/system/quartet{,-archiver}.service share/man/man1/quartet.1 share/doc/quartet/copyright \
     share/doc/quartet/quartet.env.example share/bash-completion/completions/quartet; do
     [ -s "$prefix/$file" ] || fail "$prefix lacks $file"
   done

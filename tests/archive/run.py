@@ -21,10 +21,10 @@ LARGE_MIB = int(os.environ.get("LARGE_MIB", "64"))
 
 
 def use_bucket(rig: Rig) -> Path:
-    folder, environment = rig.enter_context(s3_backups.server())
+    directory, environment = rig.enter_context(s3_backups.server())
     rig.environment |= {name: value for name, value in environment.items() if name.startswith("AWS_")}
     rig.location = "s3://backups/shop"
-    return Path(folder)
+    return Path(directory)
 
 
 def flush(rig: Rig) -> None:

@@ -108,8 +108,10 @@ fn files(root: &Path, program: &Path) -> Result<Vec<Packed>> {
         files.push(Packed { debian: debian.to_owned(), tar: tar.to_owned(), contents, is_program });
     };
     add("usr/bin/quartet", "bin/quartet", std::fs::read(program)?);
-    let unit = read("packaging/quartet.service")?;
-    add("usr/lib/systemd/system/quartet.service", "lib/systemd/system/quartet.service", unit);
+    for unit in ["quartet.service", "quartet-archiver.service"] {
+        let contents = read(&format!("packaging/{unit}"))?;
+        add(&format!("usr/lib/systemd/system/{unit}"), &format!("lib/systemd/system/{unit}"), contents);
+    }
     for (shell, debian, tar) in [
         ("bash", "bash-completion/completions/quartet", "bash-completion/completions/quartet"),
         ("zsh", "zsh/vendor-completions/_quartet", "zsh/site-functions/_quartet"),

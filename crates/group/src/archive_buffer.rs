@@ -1,7 +1,8 @@
 //! The Raft entries that a worker's replicas have applied, and that an archiver has yet to read.
 //!
-//! Applied entries are final and whole, so an archive needs no knowledge of terms or of the WAL. The
-//! buffer exists only while an archiver holds a lease, and drops what all archivers have received.
+//! Applied entries are final and whole, so an archive needs no knowledge of terms or of the WAL.
+//! The buffer exists only while an archiver holds a lease, and drops what all archivers have
+//! received.
 //!
 //! Invariants:
 //! * A shard's entries are consecutive.
@@ -154,8 +155,9 @@ impl ArchiveBuffer {
         }
     }
 
-    /// The entries after a position, for a replica whose machine is at `applied`. They end once they
-    /// have `max_bytes`. `None` if the replica has not reached the position, or lacks what follows.
+    /// The entries after a position, for a replica whose machine is at `applied`. They end once
+    /// they have `max_bytes`. `None` if the replica has not reached the position, or lacks what
+    /// follows.
     pub fn read(
         &self,
         shard: ShardId,

@@ -8,14 +8,15 @@ import { members } from './status.js';
 const figure = (name, value, rest, title) =>
   h('div', { title }, h('dt', name), h('dd', value, rest && h('small', ` ${rest}`)));
 
-/** A node remembers a backup only until it restarts. @param {Resources[]} resources */
+/** @param {Resources[]} resources */
 function backup(resources) {
   const processes = resources.flatMap(({ process }) => process ?? []);
   const ages = processes.flatMap((process) => process.backup_age_s ?? []);
-  if (ages.length > 0) return figure('Last backup', age(Math.min(...ages)), 'ago');
-  if (processes.length === 0) return figure('Last backup', '–');
+  const name = processes.some((it) => 'restorable_age_s' in it) ? 'Restorable to' : 'Last backup';
+  if (ages.length) return figure(name, age(Math.min(...ages)), 'ago');
+  if (!processes.length) return figure(name, '–');
   const uptime = age(Math.max(...processes.map((process) => process.uptime_s)));
-  return figure('Last backup', 'None', `in ${uptime}`, 'Nodes know only the backups since their start');
+  return figure(name, 'None', `in ${uptime}`, 'A restart forgets earlier backups');
 }
 
 /** The certificate that expires first. @param {Resources[]} resources */

@@ -1,8 +1,8 @@
 //! The state of a shard as of a time, for backups and restores.
 //!
-//! That state is captured before the first entry after the time, which may be inside a run. The part
-//! of a batch that waits at that moment belongs to it if the batch was committed by that time. Its
-//! keys are locked, so they are added when the part has its outcome.
+//! That state is captured before the first entry after the time, which may be inside a run. The
+//! part of a batch that waits at that moment belongs to it if the batch was committed by that time.
+//! Its keys are locked, so they are added when the part has its outcome.
 //!
 //! A running replica applies that rule to its own entries. [`Replay`] applies it to stored ones.
 
@@ -194,8 +194,8 @@ impl Replay {
         Ok(())
     }
 
-    /// The state as of its time, or as far as the entries have gone. A part without an outcome is not
-    /// in its keys.
+    /// The state as of its time, or as far as the entries have gone. A part without an outcome is
+    /// not in its keys.
     pub fn finish(mut self) -> StateMachine {
         if let Stage::Captured(captured) | Stage::AwaitsOutcome(captured, _) = self.stage {
             let is_restored = self.machine.restore(captured.slots.into_iter().collect(), &captured.tables);

@@ -172,6 +172,10 @@ backup:
     # A Secret whose keys become variables: AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, and optionally
     # AWS_REGION and AWS_ENDPOINT_URL.
     existingSecret: ""
+  # Runs an archiver, so that any time can be restored. It needs s3.url, and not `enabled` above.
+  follow:
+    enabled: false
+    keepFor: 7d
   # Also used by the other jobs.
   resources:
     requests:
@@ -184,6 +188,8 @@ restore:
   enabled: false
   # The name of a backup in that location. Empty selects the newest.
   name: ""
+  # A time to restore from the archive in that location, such as "2027-01-01T14:03:00Z".
+  time: ""
 
 # For the Prometheus Operator. The job is named quartet, as the alerts in packaging/monitoring
 # expect.

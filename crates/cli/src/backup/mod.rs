@@ -2,8 +2,8 @@
 //! bucket, and create a new cluster from it.
 //!
 //! `server::backup` fetches and reads the files, and a `repository` (`local` or `bucket`) stores
-//! them. `rdb_export` converts them for Redis. `archive` adds the entries between such snapshots, and
-//! `restore` chooses what to restore from.
+//! them. `rdb_export` converts them for Redis. `archive` adds the entries between such snapshots,
+//! and `restore` chooses what to restore from.
 
 mod archive;
 mod bucket;
@@ -180,8 +180,10 @@ fn reused(repository: &mut dyn Repository, from: &str, file: &ShardFile, progres
 }
 
 fn verified(location: &Path) -> Result<Exit, Failure> {
-    let has_archive = archive::verify(location)?;
-    let (mut files, location) = match repository::find(location) {
+    let backup = repository::find(location);
+    let is_named = matches!(&backup, Ok((_, found)) if Path::new(found) == location);
+    let has_archive = !is_named && archive::verify(location)?;
+    let (mut files, location) = match backup {
         Err(failure) if has_archive && failure.exit == Exit::BadInput => return Ok(Exit::Done),
         found => found?,
     };

@@ -39,22 +39,24 @@ fn of_repository(
     progress: &mut Progress,
 ) -> Result<(Restored, String), Failure> {
     let Restore { data, time, cluster, .. } = arguments;
-    let catalog = Catalog::open(location, cluster.as_deref())?;
-    let needs_archive = time.is_some() || cluster.is_some();
-    let backup = match (!needs_archive).then(|| repository::find(location)) {
-        Some(Err(failure)) if failure.exit == Exit::BadInput && catalog.latest().is_some() => None,
+    let backup = (time.is_none() && cluster.is_none()).then(|| repository::find(location));
+    // A backup that is named needs no permission to list its bucket.
+    let is_named = matches!(&backup, Some(Ok((_, found))) if Path::new(found) == location);
+    let catalog = (!is_named).then(|| Catalog::open(location, cluster.as_deref())).transpose()?;
+    let latest = catalog.as_ref().and_then(Catalog::latest);
+    let backup = match backup {
+        Some(Err(failure)) if failure.exit == Exit::BadInput && latest.is_some() => None,
         found => found.transpose()?,
     };
     if let Some((mut files, location)) = backup
-        && catalog
-            .latest()
-            .is_none_or(|latest| files.manifest().is_ok_and(|manifest| manifest.at >= latest.0))
+        && latest.is_none_or(|latest| files.manifest().is_ok_and(|manifest| manifest.at >= latest.0))
     {
         let each = |shard| progress.show(format_args!("restoring shard {shard}"));
         let restored = backup::restore(&mut *files, data, options, each).map_err(rejected)?;
         return Ok((restored, format!("{location}, a backup")));
     }
-    let restored = catalog.restore(*time, data, options, progress)?;
+    let restored =
+        catalog.expect("a backup that is named was restored").restore(*time, data, options, progress)?;
     Ok((restored, format!("{}, an archive", location.display())))
 }
 

@@ -135,8 +135,8 @@ impl Group {
         }
     }
 
-    /// Keeps the whole current state under the name `at`, as the base of an archive. Unlike the state
-    /// as of a time, the next Raft entry can be applied to it.
+    /// Keeps the whole current state under the name `at`, as the base of an archive. Unlike the
+    /// state as of a time, the next Raft entry can be applied to it.
     pub fn keep_base(&mut self, at: Timestamp, planted: Planted) {
         if self.point_in_time_snapshots.iter().all(|snapshot| snapshot.at() != at) {
             let content = if planted.is(Planted::BaseWithoutStaged) {

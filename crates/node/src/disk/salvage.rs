@@ -1,9 +1,9 @@
 //! Reads the shards in the data directories of stopped nodes, for `quartet restore`.
 //!
-//! Each shard comes from the directory with its longest log, and is replayed twice. The first replay
-//! finds the latest time that can be restored: it is before any entry that cannot be applied, and
-//! before any cross-shard transaction of which some shard lacks its part. The second replay stops
-//! there.
+//! Each shard comes from the directory with its longest log, and is replayed twice. The first
+//! replay finds the latest time that can be restored: it is before any entry that cannot be
+//! applied, and before any cross-shard transaction of which some shard lacks its part. The second
+//! replay stops there.
 //!
 //! Entries beyond the commit index are applied too, as in a forced recovery: a node records that
 //! index lazily, so they are nearly always acknowledged writes.
@@ -202,7 +202,8 @@ pub struct Findings {
 }
 
 impl Findings {
-    /// Whether the state is certain to have every acknowledged write, or all up to a requested time.
+    /// Whether the state is certain to have every acknowledged write, or all up to a requested
+    /// time.
     pub fn is_complete(&self) -> bool {
         self.missing_shards.is_empty()
             && self.bad_entry.is_none()

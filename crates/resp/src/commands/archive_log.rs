@@ -4,8 +4,9 @@
 //! LOG archiver restorable-time wants-time metadata-index (shard index last is-wanted)...
 //! ```
 //!
-//! The archiver names its position in every shard, so that all nodes can drop what it has, and wants
-//! each shard's entries from only one of them. The reply is a `proto::archive::LogReply` in postcard.
+//! The archiver names its position in every shard, so that all nodes can drop what it has, and
+//! wants each shard's entries from only one of them. The reply is a `proto::archive::LogReply` in
+//! postcard.
 
 use crate::state::context::Context;
 use crate::support::backups;

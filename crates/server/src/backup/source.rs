@@ -66,8 +66,8 @@ impl Source {
         Source::begin_with(cluster, links, None)
     }
 
-    /// Has all nodes keep their current states, for the base of an archive that has the entries after
-    /// these indexes of the shards.
+    /// Has all nodes keep their current states, for the base of an archive that has the entries
+    /// after these indexes of the shards.
     ///
     /// # Errors
     /// No node has some shard at its index or a later one.
@@ -181,8 +181,8 @@ impl Source {
         }
     }
 
-    /// The manifest of a base, after all its files were fetched. It is restorable from the latest of
-    /// their times.
+    /// The manifest of a base, after all its files were fetched. It is restorable from the latest
+    /// of their times.
     pub fn base_manifest(&self, shards: Vec<ShardFile>) -> Manifest {
         Manifest {
             format: super::versions::FORMAT_OF_BASE,
@@ -256,8 +256,8 @@ enum ReadError {
     Remote(String),
 }
 
-/// Reads a shard's file from one node, and sets its length and checksum. Also returns the time of its
-/// state.
+/// Reads a shard's file from one node, and sets its length and checksum. Also returns the time of
+/// its state.
 fn read(
     node: &mut Node,
     at: Timestamp,

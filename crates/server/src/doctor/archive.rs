@@ -13,6 +13,6 @@ pub(super) fn check(survey: &Survey) -> Option<Finding> {
     }
     let message =
         format!("the archive's latest restorable time is {age_s} s old; later writes could not be restored");
-    let action = "check that `quartet backup --follow` is running, and read its output; if you have stopped it for good, this warning ends when the nodes have restarted";
+    let action = "check that `quartet backup --follow` is running, and read its output; if you have stopped it permanently, this warning ends when the nodes have restarted";
     Some(Kind::ArchiveBehind.finding(Vec::new(), message, action))
 }

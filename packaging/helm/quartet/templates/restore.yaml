@@ -33,6 +33,9 @@ spec:
             - restore
             - {{ list (include "quartet.backupLocation" .) .Values.restore.name | compact | join "/" | quote }}
             - --data=/var/lib/quartet
+            {{- with .Values.restore.time }}
+            - --time={{ . }}
+            {{- end }}
           {{- include "quartet.backupContainer" . | nindent 10 }}
             - name: data
               mountPath: /var/lib/quartet

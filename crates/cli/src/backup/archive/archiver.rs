@@ -1,8 +1,8 @@
 //! `backup --follow`: writes chains of a base and its objects, until it is stopped.
 //!
-//! It keeps no state between runs, and begins a new chain at each start. So two archivers never write
-//! to the same chain. A planned chain gets the same objects as the one before it, until its base is
-//! restorable.
+//! It keeps no state between runs, and begins a new chain at each start. So two archivers never
+//! write to the same chain. A planned chain gets the same objects as the one before it, until its
+//! base is restorable.
 //!
 //! Invariant: a chain's objects have every entry from its start on. If entries are lost, all chains
 //! end.

@@ -217,15 +217,17 @@ impl Catalog {
         Ok((replay, Base { store: &self.store, dir: &chain.dir, manifest, staging: None }))
     }
 
-    /// Removes the chains that no time from `cutoff` on needs, and those that were abandoned. A chain
-    /// stays until a later one has a base.
+    /// Removes the chains that no time from `cutoff` on needs, and those that were abandoned. A
+    /// chain stays until a later one has a base.
     pub(super) fn remove_before(&self, cutoff: Timestamp, now: Timestamp) -> Result<(), Failure> {
+        let abandoned = Timestamp::from_wall_ms(now.wall_ms().saturating_sub(ABANDONED_AFTER_MS));
         for (at, chain) in self.chains.iter().enumerate() {
-            let later = || self.chains[at + 1..].iter().filter_map(Chain::range);
-            let is_abandoned =
-                chain.base.is_none() && chain.end().wall_ms() + ABANDONED_AFTER_MS < now.wall_ms();
-            if later().next().is_some() && (chain.end() < cutoff || is_abandoned && !chain.objects.is_empty())
-            {
+            let is_old = match &chain.base {
+                Some(_) => chain.start().unwrap_or_default().max(chain.end()) < cutoff,
+                // Another archiver may still be copying its base.
+                None => chain.end() < abandoned && chain.dir < names::chain(&chain.cluster, abandoned, 0),
+            };
+            if is_old && self.chains[at + 1..].iter().any(|later| later.range().is_some()) {
                 // A chain that lacks files must not look complete.
                 let files = [BASE_MANIFEST].into_iter().chain(chain.files.iter().map(String::as_str));
                 files.into_iter().try_for_each(|file| self.store.remove(&format!("{}/{file}", chain.dir)))?;

@@ -1,7 +1,8 @@
 //! Reads the applied entries of all shards from the nodes.
 //!
-//! Every node is polled, so that each keeps the entries that the reader lacks. A shard's entries come
-//! from the most advanced replica that has them, so the reader continues at another one if that fails.
+//! Every node is polled, so that each keeps the entries that the reader lacks. A shard's entries
+//! come from the most advanced replica that has them, so the reader continues at another one if
+//! that fails.
 //!
 //! Invariant: the entries that it returns for a shard are consecutive, until it reports a gap.
 
@@ -25,11 +26,12 @@ const MEMBERS_INTERVAL: Duration = Duration::from_secs(5);
 const PAUSE: Duration = Duration::from_secs(5);
 /// The timeout for a node of which no entries are wanted.
 const BRIEF_TIMEOUT: Duration = Duration::from_secs(2);
-/// A shard's next entry is lost if the replicas that reply have lacked it for this long. Until then,
-/// one that has it may return.
+/// A shard's next entry is lost if the replicas that reply have lacked it for this long. Until
+/// then, one that has it may return.
 const LOST_AFTER: Duration = Duration::from_secs(15);
 
-/// The reader is behind if a replica has entries that are this many milliseconds newer than its own.
+/// The reader is behind if a replica has entries that are this many milliseconds newer than its
+/// own.
 const BEHIND_MS: u64 = 100;
 
 /// How far the reader has come in a shard.
@@ -133,8 +135,8 @@ impl LogReader {
         Ok(())
     }
 
-    /// Adds the next entries and changes of the metadata to an object. The nodes learn the restorable
-    /// time that was `reported`.
+    /// Adds the next entries and changes of the metadata to an object. The nodes learn the
+    /// restorable time that was `reported`.
     pub(super) fn poll(
         &mut self,
         object: &mut ObjectBuilder,
@@ -178,7 +180,8 @@ impl LogReader {
                 }
                 (cursor.position, cursor.safe_time) = (page.end, cursor.safe_time.max(page.safe_time));
             }
-            // Replicas differ by a few entries under load, which is no reason to poll again at once.
+            // Replicas differ by a few entries under load, which is no reason to poll again at
+            // once.
             let is_behind = applied.last.wall_ms() > cursor.position.last.wall_ms() + BEHIND_MS;
             if is_behind && polled == Polled::CaughtUp {
                 polled = Polled::Behind;

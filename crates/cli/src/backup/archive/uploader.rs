@@ -1,4 +1,5 @@
-//! Stores objects in their order, from a thread. While the store is unreachable, they wait in files.
+//! Stores objects in their order, from a thread. While the store is unreachable, they wait in
+//! files.
 
 use super::store::{Store, staging};
 use crate::backup::failed;

@@ -114,7 +114,7 @@ fn largest_shards<'de, D: serde::Deserializer<'de>>(input: D) -> Result<Vec<Shar
 
 /// Returns each member's version, memory, disk, clients, certificates and latest backup.
 #[utoipa::path(get, path = "/admin/nodes", tag = "admin", responses(
-    (status = 200, description = "`nodes` has `version`, `data_bytes`, `memory_limit_bytes`, `disk`, `disk_free_bytes`, `certificates`, `process` and `memory` from the status of each member and its three `largest_shards`, or its `error`. `process` has `uptime_s`, `resident_bytes`, `clients` and `backup_age_s`, and is null for a member of an earlier version", body = serde_json::Value, content_type = "application/json"),
+    (status = 200, description = "`nodes` has `version`, `data_bytes`, `memory_limit_bytes`, `disk`, `disk_free_bytes`, `certificates`, `process` and `memory` from the status of each member and its three `largest_shards`, or its `error`. `process` has `uptime_s`, `resident_bytes`, `clients`, `backup_age_s` and perhaps `restorable_age_s`, and is null for a member of an earlier version", body = serde_json::Value, content_type = "application/json"),
     (status = 503, description = "The node is starting or stopping; code `not_ready`", body = Problem, content_type = "application/problem+json"),
 ))]
 pub(super) async fn nodes(Extension(caller): Extension<Caller>) -> Result<Json<Value>, Problem> {
