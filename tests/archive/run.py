@@ -82,9 +82,12 @@ def failures(rig: Rig) -> None:
     assert last[0] in rig.quartet("restore", rig.location, "--time", between, "--data", rig.new_directory(), code=3)
     assert known <= rig.transfers_in(rig.location) and rig.transfers_in(rig.location, "--time", last[0]) < known
 
-    rig.follow("--keep-for", "1s")
-    wait_for("the old chains to be removed", lambda: len(list(Path(str(rig.location)).glob("archive/*/*"))) <= 2, LIMIT_S)
-    assert known <= rig.transfers_in(rig.location)
+    [cluster] = Path(str(rig.location)).glob("archive/*")
+    (abandoned := cluster / "2020-01-01T00-00-00.000Z-00000000").mkdir()
+    (abandoned / "snapshot-1-1.qs").touch()
+    rig.follow("--keep-for", "1h")
+    wait_for("the abandoned chain to be removed", lambda: not abandoned.exists(), LIMIT_S)
+    assert len(rig.ranges()) >= 3 and "1h" in rig.quartet("backup", rig.location, "--follow", "--keep-for", 7, code=2)
 
 
 def damage(rig: Rig) -> None:
@@ -102,6 +105,27 @@ def damage(rig: Rig) -> None:
     assert "lacks object" in rig.quartet("restore", rig.location, "--data", data, code=3) and not data.exists()
     [(_, end)] = rig.ranges(code=3)
     assert end in message and rig.transfers_in(rig.location, "--time", end) < set(rig.acknowledged)
+    victim.write_bytes(content)
+    victim.with_name("base.json").unlink()
+    for command in (("backup", rig.location, "--verify"), ("restore", rig.location, "--data", data)):
+        assert "base.json is missing" in rig.quartet(*command, code=3)
+
+
+def backlog(rig: Rig) -> None:
+    """An archiver that is stopped while it lags stores everything, or does not exit with 0."""
+    node = rig.start(1)[0]
+    archiver = rig.follow()
+    with frozen(archiver.pid):
+        node.run(("ACL", "SETUSER", "late"), *[("SET", f"key:{number}", os.urandom(150_000)) for number in range(200)])
+        archiver.terminate()
+    assert archiver.wait(LIMIT_S) == 0, archiver.log.read_text()
+    with rig.restored(rig.location) as client:
+        assert len(client.require("KEYS", "key:*").items) == 200 and b"late" in client.require("ACL", "USERS").leaves()
+    archiver = rig.follow()
+    node.run(("SET", "last", 1))
+    node.kill()
+    archiver.terminate()
+    assert archiver.wait(LIMIT_S) == 3 and "not archived" in archiver.log.read_text()
 
 
 def stalled(rig: Rig) -> None:
@@ -162,7 +186,12 @@ def stopped_nodes(rig: Rig) -> None:
     assert "shards are missing" in message and "--accept-partial" in message and not data.exists()
     assert "other nodes may have commits" in rig.quartet("restore", directories[0], "--data", data, "--accept-partial")
     rig.quartet("restore", directories[0], "--data", directories[0] / "new", "--accept-partial", code=2)
+    for time in ("2020-01-01T00:00:00Z", "2200-01-01T00:00:00Z"):
+        rig.quartet("restore", *directories, "--time", time, "--data", rig.new_directory(), code=3)
     assert list(map(digest, directories)) == before
+    for segment in directories[0].glob("*.seg"):
+        segment.write_bytes(b"damaged" * 1_000)
+    assert known <= rig.transfers_in(*directories, "--accept-partial")
 
 
 def stored(rig: Rig) -> None:
@@ -174,7 +203,7 @@ def stored(rig: Rig) -> None:
         assert client.require("KEYS", "*").leaves() == [b"after"]
 
 
-CASES = {case.__name__: case for case in (flush, stopped_nodes, stored, flush_in_bucket, failures, damage, stalled, large)}
+CASES = {case.__name__: case for case in (flush, stopped_nodes, stored, flush_in_bucket, failures, damage, backlog, stalled, large)}
 
 
 def main(results: Results) -> None:

@@ -73,16 +73,21 @@ fn of_data_dirs(
     if locations.iter().any(|old| is_inside(old)) {
         return Err(Failure::bad_input("--data must be outside the directories that are restored from"));
     }
-    let mut directories = DataDirs::new(locations);
-    let inspected = directories.inspect(*time, |shard| progress.show(format_args!("reading shard {shard}")));
+    if time.is_some_and(|at| i128::from(at.wall_ms()) > jiff::Timestamp::now().as_millisecond().into()) {
+        return Err(rejected("cannot restore a time in the future; omit --time for the latest state"));
+    }
+    let (mut directories, mut skipped) = (DataDirs::new(locations), Vec::new());
+    let inspected = directories
+        .inspect(*time, &mut skipped, |shard| progress.show(format_args!("reading shard {shard}")));
     let inspected = inspected.map_err(rejected)?.map_err(|error| match error {
         SalvageError::SeveralClusters => Failure::bad_input("the directories belong to different clusters"),
         SalvageError::TooEarly(earliest) => rejected(format!(
-            "the snapshots in the directories are newer than the state to restore; their earliest time is {}. Use other nodes' directories, a backup or an archive",
+            "the directories have no state that is as old as the one to restore; their earliest time is {}. Use other nodes' directories, a backup or an archive",
             time::exact(earliest)
         )),
     })?;
-    warnings(inspected.findings())
+    [skipped, warnings(inspected.findings())]
+        .concat()
         .iter()
         .for_each(|warning| progress.eprint(format_args!("warning: {warning}")));
     if !inspected.findings().is_complete() && !accept_partial {

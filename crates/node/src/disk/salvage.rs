@@ -16,6 +16,7 @@ use instruments::Planted;
 use metadata::bootstrap::StoredBootstrap;
 use metadata::state::MetadataState;
 use proto::batch::BatchId;
+use proto::entry_run;
 use proto::hlc::Timestamp;
 use proto::ids::{ClusterId, GroupId, Incarnation, LogIndex, NodeId, ReplicaNumber, ShardId, Term};
 use proto::peer::EntryKind;
@@ -32,6 +33,13 @@ use weak::Tentative;
 use worker::disk::JOURNAL;
 
 const END_OF_TIME: Timestamp = Timestamp(u64::MAX);
+
+/// The first clause of an error. The rest advises to rebuild the node, which would empty its
+/// directory.
+fn without_advice(error: impl ToString) -> String {
+    let text = error.to_string();
+    text.split("; ").flat_map(|clause| clause.split(". ")).next().unwrap_or_default().to_owned()
+}
 
 /// Drops every change. Opening a log repairs its tail, which must not reach the directory.
 struct Unchanged<'a>(&'a mut dyn Disk);
@@ -111,7 +119,7 @@ impl<'a> StoppedNode<'a> {
         }
         let (cluster, node) = (identity.cluster, identity.node);
         let owner = LogOwner { cluster, node, incarnation: Incarnation(identity.incarnation.0 + 1), core: 0 };
-        let (_, recovered) = Log::open(&mut disk, &owner).map_err(|error| error.to_string())?;
+        let (_, recovered) = Log::open(&mut disk, &owner).map_err(without_advice)?;
         Ok(StoppedNode { disk, cluster, node, genesis, metadata, groups: recovered.groups })
     }
 
@@ -123,12 +131,22 @@ impl<'a> StoppedNode<'a> {
         last.map(|(index, term)| (term, index)).or(is_initial.then_some((Term(0), LogIndex(0))))
     }
 
+    /// The time of the cluster's first entry, if it still has a shard's whole log.
+    fn bootstrapped(&self) -> Option<Timestamp> {
+        let whole_logs = self.groups.iter().filter(|(id, found)| **id != JOURNAL && found.mark.is_none());
+        let first = |(_, found): (_, &RecoveredGroup)| {
+            let entries = found.entries.iter().flat_map(|entry| entry_run::entries(&entry.data)).flatten();
+            entries.map(|entry| entry.proposed()).find(|at| at.wall_ms() > 0)
+        };
+        whole_logs.filter_map(first).min()
+    }
+
     /// The state of a shard in its snapshot.
     fn load(&mut self, shard: ShardId, planted: Planted) -> Result<StateMachine, String> {
         let (id, found) = (shard.group(), &self.groups[&shard.group()]);
         let mut machine = empty_machine(id, &self.genesis, planted);
         let point = newest_point(&mut self.disk, id, vec![self.node], &mut machine, found.mark);
-        let point = point.map_err(|error| error.to_string())?;
+        let point = point.map_err(without_advice)?;
         match found.entries.first() {
             Some(first) if first.index.0 != point.index.0 + 1 => {
                 Err("its log does not follow its snapshot".to_owned())
@@ -329,6 +347,10 @@ impl<'a> Salvage<'a> {
         }
         let times = |time: fn(&ShardEnd) -> Timestamp| self.ends.values().map(time);
         let (earliest, safe_time) = (times(|end| end.first).max(), times(|end| end.safe_time).min());
+        // Without snapshots, any earlier time would give an empty state.
+        let bootstrapped = self.nodes.iter().filter_map(StoppedNode::bootstrapped).min();
+        let earliest =
+            if earliest == Some(Timestamp::ZERO) && until.is_some() { bootstrapped } else { earliest };
         if let Some(earliest) = earliest.filter(|earliest| *earliest > self.findings.at) {
             return Err(SalvageError::TooEarly(earliest));
         }

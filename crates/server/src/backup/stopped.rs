@@ -31,29 +31,38 @@ impl std::fmt::Debug for DataDirs {
 impl DataDirs {
     /// There must be at least one.
     pub fn new(paths: &[PathBuf]) -> DataDirs {
-        DataDirs(paths.iter().map(|path| (path.clone(), DataDirDisk::new(path))).collect())
+        DataDirs(paths.iter().map(|path| (path.clone(), DataDirDisk::read_only(path))).collect())
     }
 
     /// Reads their logs, and finds what they have up to a time. `each` is called before each shard.
+    /// `skipped` gets the reason for each directory that cannot be read.
     ///
     /// # Errors
-    /// The outer error: a directory is in use, or cannot be read.
+    /// The outer error: a directory is in use, or none can be read.
     pub fn inspect(
         &mut self,
         until: Option<Timestamp>,
+        skipped: &mut Vec<String>,
         mut each: impl FnMut(u32),
     ) -> Result<Result<Inspected<'_>, SalvageError>, ServerError> {
         let mut nodes = Vec::new();
         for (path, disk) in &mut self.0 {
-            let opened = match holder(path) {
-                Some(_) => Err("its node is running; stop it, or use `quartet backup`".to_owned()),
-                None => StoppedNode::open(disk),
-            };
-            nodes.push(
-                opened.map_err(|why| {
-                    ServerError::new(format!("cannot restore from {}: {why}", path.display()))
-                })?,
-            );
+            let place = path.display();
+            if holder(path).is_some() {
+                return Err(ServerError::new(format!(
+                    "the node of {place} is running; stop it, or use `quartet backup`"
+                )));
+            }
+            match StoppedNode::open(disk) {
+                Ok(node) => nodes.push(node),
+                Err(why) => skipped.push(format!("cannot read {place}: {why}")),
+            }
+        }
+        if nodes.is_empty() {
+            return Err(ServerError::new(format!(
+                "{}; use the directories of other nodes",
+                skipped.join("; ")
+            )));
         }
         Ok(Salvage::inspect(nodes, until, Default::default(), &mut |shard| each(shard.0)).map(Inspected))
     }

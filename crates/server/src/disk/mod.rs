@@ -64,6 +64,7 @@ pub struct DataDirDisk {
     /// `NAME_CHANGES` when the open files were opened.
     opened_at: u64,
     is_blocking: bool,
+    is_writable: bool,
 }
 
 #[derive(Debug)]
@@ -77,7 +78,18 @@ impl DataDirDisk {
     /// A view of the directory, which must exist. Several views may coexist if they do not work on
     /// the same file at the same time.
     pub fn new(dir: &Path) -> DataDirDisk {
-        DataDirDisk { dir: dir.to_owned(), open: HashMap::new(), opened_at: 0, is_blocking: false }
+        DataDirDisk {
+            dir: dir.to_owned(),
+            open: HashMap::new(),
+            opened_at: 0,
+            is_blocking: false,
+            is_writable: true,
+        }
+    }
+
+    /// A view that opens files only for reading, so it works on a volume that is mounted read-only.
+    pub(crate) fn read_only(dir: &Path) -> DataDirDisk {
+        DataDirDisk { is_writable: false, ..DataDirDisk::new(dir) }
     }
 
     /// A view for a thread that may block. It waits while no file descriptor is free.
@@ -103,7 +115,8 @@ impl DataDirDisk {
         }
         if !self.open.contains_key(file) {
             let path = self.path(file);
-            let opened = self.open_with(|| OpenOptions::new().read(true).write(true).open(&path))?;
+            let opened =
+                self.open_with(|| OpenOptions::new().read(true).write(self.is_writable).open(&path))?;
             self.keep(file, opened);
         }
         Ok(self.open.get_mut(file).expect("just opened"))

@@ -36,13 +36,19 @@ const TIME_LEAD: Duration = Duration::from_secs(1);
 /// A new chain begins after this time, or when the entries outgrow both the base and these bytes.
 const CHAIN_INTERVAL: Duration = Duration::from_secs(24 * 3600);
 const MIN_CHAIN_BYTES: u64 = 256 * 1024 * 1024;
-const BASE_RETRY_INTERVAL: Duration = Duration::from_secs(10);
+/// The archiver warns if an object is this late.
+const STALL_TIME: Duration = Duration::from_secs(15);
+/// The pause after a base has failed doubles, from the first to the second.
+const BASE_RETRY_INTERVALS: [Duration; 2] = [Duration::from_secs(10), Duration::from_secs(600)];
+/// With less, an archiver could remove the chain of another one that is only late.
+const MIN_KEEP_FOR: Duration = Duration::from_secs(3600);
 const RETENTION_INTERVAL: Duration = Duration::from_secs(3600);
 /// How long a stopping archiver waits for its last entries to be stored.
 const STOP_TIMEOUT: Duration = Duration::from_secs(20);
 
 enum Base {
-    Copying(JoinHandle<Result<Manifest, Failure>>),
+    /// The copy ends when the second part is dropped.
+    Copying(JoinHandle<Result<Manifest, Failure>>, #[expect(dead_code)] Arc<()>),
     /// With its time and its size.
     Stored(Timestamp, u64),
 }
@@ -80,12 +86,16 @@ struct Archiver<'a> {
     /// The latest time that the stored files can restore.
     restorable: Timestamp,
     next_base: Instant,
+    base_retry_interval: Duration,
     next_retention: Instant,
     /// The warning that was printed last, while it holds.
     warning: Option<String>,
 }
 
 pub(in crate::backup) fn follow(arguments: &Backup) -> Result<Exit, Failure> {
+    if arguments.keep_for.is_some_and(|keep_for| keep_for < MIN_KEEP_FOR) {
+        return Err(Failure::bad_input("--keep-for must be at least 1h; give it a unit, as in 7d"));
+    }
     // A wrong location or login fails now, instead of being retried.
     crate::backup::repository::open(&arguments.location)?.names()?;
     let is_stopping = Arc::new(AtomicBool::new(false));
@@ -101,6 +111,7 @@ pub(in crate::backup) fn follow(arguments: &Backup) -> Result<Exit, Failure> {
         last_object: (Instant::now(), Timestamp::ZERO),
         restorable: Timestamp::ZERO,
         next_base: Instant::now(),
+        base_retry_interval: BASE_RETRY_INTERVALS[0],
         next_retention: Instant::now(),
         warning: None,
     };
@@ -133,8 +144,15 @@ impl Archiver<'_> {
         };
         let age = self.last_object.0.elapsed();
         let polled = self.reader.poll(&mut self.object, self.restorable, age + TIME_LEAD >= interval);
-        self.warn(if let Polled::Stalled(why) = &polled { Some(why.clone()) } else { None });
         let has_advanced = self.reader.restorable() > self.last_object.1 || interval == TIME_LEAD;
+        match &polled {
+            Polled::Gap(_) => {}
+            Polled::Stalled(why) => self.warn(Some(why.clone())),
+            _ if !has_advanced && age > interval + STALL_TIME => {
+                self.warn(Some("some shard applies no entries; check `quartet doctor`".to_owned()))
+            }
+            _ => self.warn(None),
+        }
         if let Polled::Gap(shard) = polled {
             self.queue_object();
             self.end_chains(&format!("no replica has the next entry of shard {shard}"));
@@ -185,7 +203,9 @@ impl Archiver<'_> {
             indexes,
             rate: *rate,
         };
-        let base = Base::Copying(std::thread::spawn(move || job.run()));
+        let is_wanted = Arc::new(());
+        let weak = Arc::downgrade(&is_wanted);
+        let base = Base::Copying(std::thread::spawn(move || job.run(&weak)), is_wanted);
         self.chains.push(OpenChain {
             dir,
             base,
@@ -204,8 +224,12 @@ impl Archiver<'_> {
         let object = builder.finish(self.reader.cluster.clone(), restorable);
         let name_in = |chain: &mut OpenChain| {
             (chain.objects, chain.entry_bytes) = (chain.objects + 1, chain.entry_bytes + bytes);
-            let name =
-                ObjectName { number: chain.objects, restorable, has_flush: !object.flushes.is_empty() };
+            let name = ObjectName {
+                number: chain.objects,
+                has_base: matches!(chain.base, Base::Stored(..)),
+                restorable,
+                has_flush: !object.flushes.is_empty(),
+            };
             format!("{}/{}", chain.dir, name.file())
         };
         let names = self.chains.iter_mut().map(name_in).collect();
@@ -237,18 +261,20 @@ impl Archiver<'_> {
             self.chains.iter_mut().filter(has_it).for_each(|chain| chain.stored = upload.restorable);
         }
         if let Some(chain) =
-            self.chains.pop_if(|chain| matches!(&chain.base, Base::Copying(job) if job.is_finished()))
-            && let Base::Copying(job) = chain.base
+            self.chains.pop_if(|chain| matches!(&chain.base, Base::Copying(job, _) if job.is_finished()))
+            && let Base::Copying(job, _) = chain.base
         {
             match job.join().unwrap_or_else(|_| Err(rejected("its thread has panicked"))) {
                 Ok(Manifest { at, shards, .. }) => {
                     let base = Base::Stored(Timestamp(at), shards.iter().map(|file| file.bytes).sum());
                     self.chains.push(OpenChain { base, ..chain });
+                    self.base_retry_interval = BASE_RETRY_INTERVALS[0];
                 }
                 Err(failure) => {
                     let why = failure.message.unwrap_or_default();
                     output::eprint(format_args!("warning: cannot copy a base: {why}; trying again"));
-                    self.next_base = Instant::now() + BASE_RETRY_INTERVAL;
+                    self.next_base = Instant::now() + self.base_retry_interval;
+                    self.base_retry_interval = (2 * self.base_retry_interval).min(BASE_RETRY_INTERVALS[1]);
                 }
             }
         }
@@ -290,18 +316,24 @@ impl Archiver<'_> {
         });
     }
 
-    /// Stores the entries up to now.
+    /// Stores the entries up to now. Only the shards' safe times prove that none is missing.
     fn stop(mut self) -> Result<Exit, Failure> {
-        let end = Instant::now() + STOP_TIMEOUT;
-        self.reader.poll(&mut self.object, self.restorable, false);
-        let wanted = self.reader.written_at;
+        let (end, mut wanted) = (Instant::now() + STOP_TIMEOUT, None);
         while !self.chains.is_empty()
-            && self.reader.restorable() < wanted
+            && wanted.is_none_or(|wanted| self.reader.restorable() < wanted)
             && Instant::now() < end - STOP_TIMEOUT / 2
         {
-            std::thread::sleep(POLL_INTERVAL / 5);
-            self.reader.poll(&mut self.object, self.restorable, true);
+            let polled = self.reader.poll(&mut self.object, self.restorable, true);
+            if matches!(polled, Polled::Behind | Polled::CaughtUp) {
+                wanted.get_or_insert(self.reader.now);
+            }
+            if self.object.bytes() >= OBJECT_BYTES {
+                self.queue_object();
+            } else if polled != Polled::Behind {
+                std::thread::sleep(POLL_INTERVAL / 5);
+            }
         }
+        self.collect_results();
         self.queue_object();
         self.reader.leave();
         while self.uploader.waiting_bytes() > 0 && Instant::now() < end {
@@ -313,8 +345,8 @@ impl Archiver<'_> {
             Timestamp::ZERO => {
                 Err(rejected("stopped before a base was complete, so this run has archived nothing"))
             }
-            at if at < wanted => {
-                Err(rejected(format!("stopped before the writes after {until} were archived")))
+            at if wanted.is_none_or(|wanted| at < wanted) => {
+                Err(rejected(format!("stopped, and any writes after {until} are not archived")))
             }
             _ => {
                 output::eprint(format_args!("stopped; the archive can be restored up to {until}"));

@@ -10,6 +10,7 @@ use server::backup::Manifest;
 use server::backup::archive::BASE_MANIFEST;
 use server::backup::source::{Place, Source};
 use std::path::PathBuf;
+use std::sync::Weak;
 use std::time::{Duration, Instant};
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
@@ -27,8 +28,9 @@ pub(super) struct BaseJob {
 }
 
 impl BaseJob {
-    /// Decodes and stores one shard after the other, and the manifest last.
-    pub(super) fn run(self) -> Result<Manifest, Failure> {
+    /// Decodes and stores one shard after the other, and the manifest last. It gives up when
+    /// nothing holds `is_wanted` any more.
+    pub(super) fn run(self, is_wanted: &Weak<()>) -> Result<Manifest, Failure> {
         let (store, staging, view) =
             (Store::open(&self.location)?, staging()?, connect::status(&self.access)?);
         if view.cluster != self.cluster {
@@ -45,6 +47,7 @@ impl BaseJob {
         let (mut limiter, mut files, mut shown) = (RateLimiter::new(self.rate), Vec::new(), Instant::now());
         let shards = source.shards();
         for shard in &shards {
+            is_wanted.upgrade().ok_or_else(|| rejected("its chain has ended"))?;
             let fetched = source.fetch(shard.shard, Place::Named(staging.path()), |bytes| {
                 limiter.sent(bytes);
                 if shown.elapsed() >= PROGRESS_INTERVAL {

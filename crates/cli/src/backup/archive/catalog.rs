@@ -24,13 +24,33 @@ pub(super) struct Chain {
     pub(super) cluster: String,
     /// `CLUSTER/NAME`.
     pub(super) dir: String,
-    /// `None` if it is incomplete or was removed; an error if it is damaged.
+    /// `None` if it was never completed; an error if it is damaged or lost.
     pub(super) base: Option<Result<Manifest, String>>,
     pub(super) objects: BTreeSet<ObjectName>,
     files: Vec<String>,
 }
 
 impl Chain {
+    fn read(store: &Store, cluster: String, dir: String, files: Vec<String>) -> Result<Chain, Failure> {
+        let objects: BTreeSet<ObjectName> = files.iter().filter_map(|file| ObjectName::parse(file)).collect();
+        let missing = |file: &str| {
+            format!("{} is missing, so its chain cannot be restored", store.place(&format!("{dir}/{file}")))
+        };
+        let name = format!("{dir}/{BASE_MANIFEST}");
+        let checked = |bytes: Vec<u8>| {
+            let manifest =
+                Manifest::parse_base(&bytes, &store.place(&name)).map_err(|why| why.to_string())?;
+            let lost = manifest.shards.iter().map(ShardFile::name).find(|file| !files.contains(file));
+            lost.map_or(Ok(manifest), |file| Err(missing(&file)))
+        };
+        // A base that is completed after the listing has files that the listing lacks.
+        let stored = if files.iter().any(|file| file == BASE_MANIFEST) { store.read(&name)? } else { None };
+        let base = stored
+            .map(checked)
+            .or_else(|| objects.iter().any(|it| it.has_base).then(|| Err(missing(BASE_MANIFEST))));
+        Ok(Chain { cluster, dir, base, objects, files })
+    }
+
     /// The time of its base.
     pub(super) fn start(&self) -> Option<Timestamp> {
         Some(Timestamp(self.base.as_ref()?.as_ref().ok()?.at))
@@ -70,24 +90,24 @@ impl Catalog {
     pub(in crate::backup) fn open(location: &Path, cluster: Option<&str>) -> Result<Catalog, Failure> {
         let store = Store::open(location)?;
         let mut files: BTreeMap<(String, String), Vec<String>> = BTreeMap::new();
+        let mut others = BTreeSet::new();
         for path in store.list()? {
-            if let [owner, name, file] = path.split('/').collect::<Vec<_>>()[..]
-                && names::is_chain(name)
-                && cluster.is_none_or(|cluster| cluster == owner)
-            {
+            let [owner, name, file] = path.split('/').collect::<Vec<_>>()[..] else { continue };
+            if cluster.is_some_and(|cluster| cluster != owner) {
+                others.insert(owner.to_owned());
+            } else if names::is_chain(name) {
                 files.entry((owner.to_owned(), format!("{owner}/{name}"))).or_default().push(file.to_owned());
             }
         }
-        let mut chains = Vec::new();
-        for ((cluster, dir), files) in files {
-            let name = format!("{dir}/{BASE_MANIFEST}");
-            let parse = |bytes: Vec<u8>| {
-                Manifest::parse_base(&bytes, &store.place(&name)).map_err(|why| why.to_string())
-            };
-            let objects = files.iter().filter_map(|file| ObjectName::parse(file)).collect();
-            chains.push(Chain { cluster, dir, base: store.read(&name)?.map(parse), objects, files });
+        if let Some(cluster) = cluster.filter(|_| files.is_empty() && !others.is_empty()) {
+            let others = others.into_iter().collect::<Vec<_>>().join(", ");
+            return Err(Failure::bad_input(format!(
+                "there is no archive of cluster {cluster}, only of {others}"
+            )));
         }
-        Ok(Catalog { store, chains })
+        let chains =
+            files.into_iter().map(|((cluster, dir), files)| Chain::read(&store, cluster, dir, files));
+        Ok(Catalog { chains: chains.collect::<Result<_, _>>()?, store })
     }
 
     /// The latest time for which a chain has had a base and an object, even if it is damaged now.
@@ -149,15 +169,24 @@ impl Catalog {
                 "the archives of {clusters} both have that time; choose one with --cluster"
             )));
         }
-        for chain in self.chains.iter().filter(|chain| chain.base.is_none() && chain.end() > at) {
+        if let Some(chosen) = chains.first()
+            && let Some(other) = self.chains.iter().find(|other| other.cluster != chosen.cluster)
+        {
             progress.eprint(format_args!(
-                "warning: {} has later entries, but no complete base",
-                self.store.place(&chain.dir)
+                "note: using the archive of cluster {}; --cluster {} chooses another",
+                chosen.cluster, other.cluster
             ));
         }
         let mut first_failure = None;
         for chain in chains {
             let restored = self.replay(chain, at, progress).and_then(|(replay, mut base)| {
+                if let Some((from, to)) = replay.unobserved_change() {
+                    progress.eprint(format_args!(
+                        "warning: users or settings changed between {} and {}, while the archiver was held up; the new cluster has the earlier ones",
+                        time::utc(from),
+                        time::utc(to)
+                    ));
+                }
                 let each = |shard| progress.show(format_args!("restoring shard {shard}"));
                 replay.restore(&mut base, data, options, each).map_err(rejected)
             });
@@ -228,9 +257,11 @@ impl Catalog {
                 None => chain.end() < abandoned && chain.dir < names::chain(&chain.cluster, abandoned, 0),
             };
             if is_old && self.chains[at + 1..].iter().any(|later| later.range().is_some()) {
-                // A chain that lacks files must not look complete.
-                let files = [BASE_MANIFEST].into_iter().chain(chain.files.iter().map(String::as_str));
-                files.into_iter().try_for_each(|file| self.store.remove(&format!("{}/{file}", chain.dir)))?;
+                // In this order, a chain never offers a time that it cannot restore.
+                let objects = chain.objects.iter().rev().map(|name| name.file());
+                let rest = chain.files.iter().filter(|file| ObjectName::parse(file).is_none()).cloned();
+                let mut files = objects.chain([BASE_MANIFEST.to_owned()]).chain(rest);
+                files.try_for_each(|file| self.store.remove(&format!("{}/{file}", chain.dir)))?;
             }
         }
         Ok(())
@@ -269,5 +300,34 @@ impl Files for Base<'_> {
 
     fn place(&self, file: &ShardFile) -> String {
         self.store.place(&format!("{}/{}", self.dir, file.name()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_chain_is_removed_only_when_it_is_old_and_a_later_one_can_be_restored() {
+        let stored =
+            Catalog::open(&Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/stored/archive-1"), None)
+                .unwrap();
+        let (chain, location) = (&stored.chains[0], tempfile::tempdir().unwrap());
+        let (end, store) = (chain.end(), Store::open(location.path()).unwrap());
+        // The second has a snapshot of a base that is being copied.
+        for number in 0..3 {
+            for file in chain.files.iter().filter(|file| number != 1 || file.starts_with("snapshot-1")) {
+                let name = format!("{}/{file}", names::chain(&chain.cluster, end, number));
+                store.put(&name, Path::new(&stored.store.place(&format!("{}/{file}", chain.dir)))).unwrap();
+            }
+        }
+        let left_after = |cutoff, now_ms| {
+            let catalog = || Catalog::open(location.path(), None).unwrap();
+            catalog().remove_before(cutoff, Timestamp::from_wall_ms(end.wall_ms() + now_ms)).unwrap();
+            catalog().chains.iter().map(|chain| chain.dir.chars().last().unwrap()).collect::<String>()
+        };
+        assert_eq!(left_after(end, 1), "012");
+        assert_eq!(left_after(end.next(), 1), "12");
+        assert_eq!(left_after(end.next(), 2 * ABANDONED_AFTER_MS), "2");
     }
 }

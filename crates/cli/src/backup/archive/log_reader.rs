@@ -143,12 +143,12 @@ impl LogReader {
         reported: Timestamp,
         wants_time: bool,
     ) -> Polled {
-        let listed = self.list_members();
+        let (before, listed) = (self.now, self.list_members());
         let (mut replies, mut polled) = (self.call(reported, wants_time), Polled::CaughtUp);
         for (_, reply) in &mut replies {
             if let Some(json) = reply.metadata.take().filter(|_| reply.metadata_index >= self.metadata.0) {
                 if json != self.metadata.1 {
-                    object.add_metadata(reply.now, json.clone());
+                    object.add_metadata(before..reply.now, json.clone());
                 }
                 self.metadata = (reply.metadata_index, json);
             }

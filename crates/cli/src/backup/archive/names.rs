@@ -9,23 +9,28 @@ pub(super) struct ObjectName {
     pub(super) number: u64,
     pub(super) restorable: Timestamp,
     pub(super) has_flush: bool,
+    /// Whether the chain's base was complete when it was written. That tells a base which was lost
+    /// from one which was never finished.
+    pub(super) has_base: bool,
 }
 
 impl ObjectName {
     pub(super) fn parse(file: &str) -> Option<ObjectName> {
         let mut parts = file.strip_prefix("entries-")?.strip_suffix(".qa")?.split('-');
         let (number, restorable) = (parts.next()?.parse().ok()?, Timestamp(parts.next()?.parse().ok()?));
-        Some(ObjectName { number, restorable, has_flush: parts.next().is_some() })
-            .filter(|name| name.file() == file)
+        let name = ObjectName {
+            number,
+            restorable,
+            has_flush: file.contains("-flush"),
+            has_base: !file.contains("-early"),
+        };
+        (name.file() == file).then_some(name)
     }
 
     pub(super) fn file(self) -> String {
-        format!(
-            "entries-{:08}-{}{}.qa",
-            self.number,
-            self.restorable.0,
-            if self.has_flush { "-flush" } else { "" }
-        )
+        let (early, flush) =
+            (if self.has_base { "" } else { "-early" }, if self.has_flush { "-flush" } else { "" });
+        format!("entries-{:08}-{}{early}{flush}.qa", self.number, self.restorable.0)
     }
 }
 

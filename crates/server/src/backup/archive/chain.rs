@@ -21,6 +21,9 @@ use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
+/// Users and settings may be this many milliseconds older than the data.
+const PRECISION_MS: u64 = 1_000;
+
 /// The cluster metadata in an object.
 #[derive(Deserialize)]
 struct Metadata {
@@ -38,6 +41,7 @@ pub struct ChainReplay {
     file_bytes: u64,
     /// By shard: the index of the next entry, and where its sections are in the file.
     shards: Vec<(u64, Vec<Range<u64>>)>,
+    unobserved_change: Option<(Timestamp, Timestamp)>,
 }
 
 fn temporary(error: std::io::Error) -> ServerError {
@@ -54,7 +58,13 @@ impl ChainReplay {
     pub fn new(base: Manifest, at: Timestamp) -> Result<ChainReplay, ServerError> {
         let shards = base.shards.iter().map(|file| (file.index + 1, Vec::new())).collect();
         let manifest = versions::supported(Manifest { at: at.0, ..base })?;
-        Ok(ChainReplay { manifest, file: tempfile::tempfile().map_err(temporary)?, file_bytes: 0, shards })
+        Ok(ChainReplay {
+            manifest,
+            file: tempfile::tempfile().map_err(temporary)?,
+            file_bytes: 0,
+            shards,
+            unobserved_change: None,
+        })
     }
 
     /// Adds the next object. `place` is where it was found.
@@ -66,7 +76,7 @@ impl ChainReplay {
         if object.cluster != self.manifest.cluster {
             return Err(rejected(format!("it belongs to cluster {}", object.cluster)));
         }
-        for (seen, json) in object.metadata {
+        for (between, json) in object.metadata {
             let Metadata { replicas, settings, users } = serde_json::from_str(&json)
                 .map_err(|error| rejected(format!("its settings are invalid: {error}")))?;
             let manifest = &mut self.manifest;
@@ -75,8 +85,10 @@ impl ChainReplay {
                 .get_key_value(PROTOCOL_SETTING)
                 .or(manifest.settings.get_key_value(PROTOCOL_SETTING));
             let protocol = protocol.map(|(name, value)| (name.clone(), value.clone()));
-            if seen.0 <= manifest.at {
+            if between.end.0 <= manifest.at {
                 (manifest.replicas, manifest.settings, manifest.users) = (replicas, settings, users);
+            } else if between.start.wall_ms() + PRECISION_MS < Timestamp(manifest.at).wall_ms() {
+                self.unobserved_change = Some((between.start, between.end));
             }
             manifest.settings.extend(protocol);
             self.manifest = versions::supported(self.manifest.clone())?;
@@ -97,6 +109,12 @@ impl ChainReplay {
             self.file_bytes += bytes.len() as u64;
         }
         Ok(())
+    }
+
+    /// If users or settings may have changed well before the time: the times between which they
+    /// did.
+    pub fn unobserved_change(&self) -> Option<(Timestamp, Timestamp)> {
+        self.unobserved_change
     }
 
     /// The state of a shard as of the time. `visit` sees the whole state after each Raft entry.

@@ -12,6 +12,7 @@ use proto::hlc::Timestamp;
 use proto::ids::{LogIndex, ShardId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::ops::Range;
 use xxhash_rust::xxh3::xxh3_128;
 
 const MAGIC: &[u8] = b"QARC";
@@ -28,8 +29,9 @@ pub struct Object {
     pub restorable: Timestamp,
     /// When the shards applied flushes.
     pub flushes: Vec<Timestamp>,
-    /// New replica counts, settings and users in JSON, each with the time at which a node had them.
-    pub(super) metadata: Vec<(Timestamp, String)>,
+    /// New replica counts, settings and users in JSON, each with the times between which they have
+    /// changed.
+    pub(super) metadata: Vec<(Range<Timestamp>, String)>,
     pub(super) sections: Vec<Section>,
 }
 
@@ -104,7 +106,7 @@ pub struct ObjectBuilder {
     /// By shard: the index of its first entry, their number, and the entries with their lengths.
     shards: BTreeMap<ShardId, (LogIndex, u64, Vec<u8>)>,
     flushes: Vec<Timestamp>,
-    metadata: Vec<(Timestamp, String)>,
+    metadata: Vec<(Range<Timestamp>, String)>,
     bytes: usize,
 }
 
@@ -134,9 +136,9 @@ impl ObjectBuilder {
         self.flushes.extend(&page.flushes);
     }
 
-    /// Adds the cluster metadata that a node had at this time.
-    pub fn add_metadata(&mut self, at: Timestamp, json: String) {
-        self.metadata.push((at, json));
+    /// Adds the cluster metadata that has changed between these times.
+    pub fn add_metadata(&mut self, between: Range<Timestamp>, json: String) {
+        self.metadata.push((between, json));
     }
 
     /// Compresses the entries.
