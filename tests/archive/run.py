@@ -8,6 +8,7 @@ import hashlib
 import os
 import re
 import shutil
+import time
 from pathlib import Path
 
 from tests.clients import s3_backups
@@ -18,6 +19,8 @@ from .rig import LIMIT_S, Rig
 FIXTURE = ROOT / "crates/cli/tests/stored/archive-1"
 # The data of `large`, in MiB.
 LARGE_MIB = int(os.environ.get("LARGE_MIB", "64"))
+# How long the store of `stalled` stays unusable after the archiver has noticed it.
+OUTAGE_S = int(os.environ.get("OUTAGE_S", "0"))
 
 
 def use_bucket(rig: Rig) -> Path:
@@ -39,8 +42,8 @@ def flush(rig: Rig) -> None:
     assert node.metric("restorable_timestamp_seconds") > 0
     rig.stop(archiver)
     listing = rig.quartet("backup", rig.location, "--list")
-    [time] = re.findall(r"flush at .* use --time (\S+)", listing)
-    assert before <= rig.transfers_in(rig.location, "--time", time) and listing.startswith("backup 2")
+    [moment] = re.findall(r"flush at .* use --time (\S+)", listing)
+    assert before <= rig.transfers_in(rig.location, "--time", moment) and listing.startswith("backup 2")
     with rig.restored(rig.location) as client:
         assert client.do("SCARD", "transfers") == node.run(("SCARD", "transfers"))
     assert rig.quartet("backup", rig.location, "--verify").count("is intact") == 2
@@ -90,6 +93,17 @@ def failures(rig: Rig) -> None:
     assert len(rig.ranges()) >= 3 and "1h" in rig.quartet("backup", rig.location, "--follow", "--keep-for", 7, code=2)
 
 
+def frozen_node(rig: Rig) -> None:
+    """A node that does not reply holds up neither the archive nor its archiver's stop."""
+    nodes = rig.start(3)
+    archiver = rig.follow()
+    with frozen(nodes[2].process.pid):
+        with rig.transferring(nodes[0]):
+            known = rig.await_transfers()
+        rig.stop(archiver)
+    assert known <= rig.transfers_in(rig.location)
+
+
 def damage(rig: Rig) -> None:
     node = rig.start(1)[0]
     archiver = rig.follow()
@@ -137,6 +151,7 @@ def stalled(rig: Rig) -> None:
     chain.touch()
     with rig.transferring(node):
         rig.await_output(archiver, "cannot store entries")
+        time.sleep(OUTAGE_S)
         known = rig.await_transfers()
     chain.unlink()
     # The archiver may already have made the directory again.
@@ -186,8 +201,8 @@ def stopped_nodes(rig: Rig) -> None:
     assert "shards are missing" in message and "--accept-partial" in message and not data.exists()
     assert "other nodes may have commits" in rig.quartet("restore", directories[0], "--data", data, "--accept-partial")
     rig.quartet("restore", directories[0], "--data", directories[0] / "new", "--accept-partial", code=2)
-    for time in ("2020-01-01T00:00:00Z", "2200-01-01T00:00:00Z"):
-        rig.quartet("restore", *directories, "--time", time, "--data", rig.new_directory(), code=3)
+    for moment in ("2020-01-01T00:00:00Z", "2200-01-01T00:00:00Z"):
+        rig.quartet("restore", *directories, "--time", moment, "--data", rig.new_directory(), code=3)
     assert list(map(digest, directories)) == before
     for segment in directories[0].glob("*.seg"):
         segment.write_bytes(b"damaged" * 1_000)
@@ -196,14 +211,14 @@ def stopped_nodes(rig: Rig) -> None:
 
 def stored(rig: Rig) -> None:
     """An archive of format 1 stays readable."""
-    [time] = re.findall(r"use --time (\S+)", rig.quartet("backup", FIXTURE, "--list"))
-    with rig.restored(FIXTURE, "--time", time) as client:
+    [moment] = re.findall(r"use --time (\S+)", rig.quartet("backup", FIXTURE, "--list"))
+    with rig.restored(FIXTURE, "--time", moment) as client:
         assert client.require("MGET", "in-base", "a", "b", "after").leaves()[:3] == [b"1", b"2", b"3"] and client.do("DBSIZE") == 3
     with rig.restored(FIXTURE) as client:
         assert client.require("KEYS", "*").leaves() == [b"after"]
 
 
-CASES = {case.__name__: case for case in (flush, stopped_nodes, stored, flush_in_bucket, failures, damage, backlog, stalled, large)}
+CASES = {case.__name__: case for case in (flush, stopped_nodes, stored, flush_in_bucket, failures, frozen_node, damage, backlog, stalled, large)}
 
 
 def main(results: Results) -> None:

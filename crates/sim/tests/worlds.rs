@@ -40,3 +40,8 @@ fn changes_of_users_are_acknowledged_under_faults() {
 fn watchers_receive_the_committed_changes_under_faults() {
     assert_some_world(Aim::Watches, |result| result.faults > 0 && result.evidence.watched_changes >= 100);
 }
+
+#[test]
+fn an_archive_equals_the_backups_under_faults() {
+    assert_some_world(Aim::Archives, |result| result.faults > 0 && result.evidence.replayed_shards >= 6);
+}

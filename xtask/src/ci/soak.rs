@@ -154,7 +154,7 @@ fn behaviour() -> Vec<Step> {
         Step {
             name: "archives",
             tools: &[PYTHON, Tool::Program("node"), Tool::NodeModule("s3rver")],
-            commands: &["env LARGE_MIB=1024 LIMIT_S=900 python3 -m tests.archive.run"],
+            commands: &["env LARGE_MIB=1024 OUTAGE_S=600 LIMIT_S=900 python3 -m tests.archive.run"],
             ..OPTIMISED
         },
         Step {
@@ -309,6 +309,11 @@ fn simulation() -> Vec<Step> {
         Step {
             name: "long-seeds",
             commands: &["{target}/soak/sim --from {seed} --minutes 10 --aim long"],
+            ..OPTIMISED
+        },
+        Step {
+            name: "archive-seeds",
+            commands: &["{target}/soak/sim --from {seed} --minutes 3 --aim archives"],
             ..OPTIMISED
         },
         Step {

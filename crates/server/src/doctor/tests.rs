@@ -594,3 +594,10 @@ fn a_container_without_a_memory_limit_is_a_note() {
     assert_contains(&limited(2_048), "memory_unlimited");
     assert_eq!(limited(256), "");
 }
+
+#[test]
+fn an_archive_is_behind_if_no_node_knows_a_recent_restorable_time() {
+    let stale = Cluster::of(3).all(|status| status["process"] = json!({ "restorable_age_s": 400 }));
+    assert_contains(&stale.finds(&["archive_behind"]), "400 s old");
+    stale.at(2, |status| status["process"]["restorable_age_s"] = json!(70)).finds(&[]);
+}

@@ -94,6 +94,7 @@ pub struct Checkers {
     pub(crate) users: users::UserHistory,
     pub(crate) writes: watches::CommittedWrites,
     pub(crate) watched_changes: u64,
+    pub(crate) replayed_shards: u64,
     availability: Option<availability::Availability>,
 }
 
@@ -112,6 +113,8 @@ pub struct Evidence {
     pub user_changes: u64,
     /// Changes that watchers received and that were compared with the log.
     pub watched_changes: u64,
+    /// Shards that were restored from an archive and compared with a backup.
+    pub replayed_shards: u64,
     /// Verdicts on tentative writes.
     pub verdicts: Verdicts,
 }
@@ -135,6 +138,7 @@ impl Checkers {
             users: users::UserHistory::default(),
             writes: watches::CommittedWrites::default(),
             watched_changes: 0,
+            replayed_shards: 0,
             availability: None,
         }
     }
@@ -199,6 +203,7 @@ impl Checkers {
             contents: self.contents.compared(),
             user_changes: self.users.acknowledged_count(),
             watched_changes: self.watched_changes,
+            replayed_shards: self.replayed_shards,
             verdicts: self.fates.verdicts(),
         }
     }

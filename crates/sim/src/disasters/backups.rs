@@ -45,7 +45,7 @@ const MAX_KEYS: usize = 60;
 pub(super) struct Backup {
     /// Its time.
     pub(super) at: Timestamp,
-    shards: BTreeMap<ShardId, (ShardPlacement, CapturedState)>,
+    pub(super) shards: BTreeMap<ShardId, (ShardPlacement, CapturedState)>,
 }
 
 /// A backup that is being taken.
@@ -115,6 +115,12 @@ impl World {
     /// Starts a backup, or polls the one in progress.
     pub(crate) fn backs_up(&mut self) {
         let mut wait_ns = POLL_INTERVAL_NS;
+        if self.params.disasters.has_archive {
+            if self.backups.in_progress.is_none() {
+                self.maybe_renew_base();
+            }
+            self.follow_logs();
+        }
         match self.backups.in_progress.take() {
             None => self.begin_backup(),
             Some(mut in_progress) => match self.gather(&mut in_progress) {
@@ -123,6 +129,9 @@ impl World {
                     let is_over = is_whole || self.now() >= in_progress.begun.after(TIMEOUT_NS);
                     let at = in_progress.backup.at;
                     if is_whole {
+                        if let Err(failure) = self.compare_with_archive(&in_progress.backup) {
+                            return self.fail(failure);
+                        }
                         self.read_backup(&in_progress);
                         self.backups.newest = Some(in_progress.backup);
                     } else if !is_over {
@@ -142,15 +151,24 @@ impl World {
         self.schedule.after(wait_ns, Event::BacksUp);
     }
 
+    /// Gives an input to each node that is running.
+    pub(super) fn send_to_serving_nodes(&mut self, input: impl Fn() -> Input) {
+        for node in 0..self.nodes() {
+            if self.machines[node].core().is_some() {
+                self.enqueue(node, input());
+            }
+        }
+    }
+
     fn begin_backup(&mut self) {
-        let serving: Vec<usize> =
-            (0..self.nodes()).filter(|node| self.machines[*node].core().is_some()).collect();
-        let Some(first) = serving.first() else { return };
-        let core = self.machines[*first].core().expect("it serves");
+        let Some(first) = (0..self.nodes()).find(|node| self.machines[*node].core().is_some()) else {
+            return;
+        };
+        let core = self.machines[first].core().expect("it serves");
         let (at, count) = (core.first().next_point_in_time(LEAD), core.first().metadata().map.shards.len());
-        self.note(*first, "backup", || format!("as of {at}"));
+        self.note(first, "backup", || format!("as of {at}"));
         self.offline_clients_see_time(at.wall_ms());
-        serving.into_iter().for_each(|node| self.enqueue(node, Input::KeepPointInTime { at }));
+        self.send_to_serving_nodes(|| Input::KeepPointInTime { at });
         let backup = Backup { at, shards: BTreeMap::new() };
         let compared = BTreeSet::new();
         self.backups.in_progress = Some(PendingBackup { backup, count, begun: self.now(), compared });

@@ -7,6 +7,7 @@
 //!
 //! Not here: disk faults that a cluster repairs by itself (`faults::disk`).
 
+mod archives;
 mod backups;
 mod quorum_loss;
 mod restored;
@@ -19,6 +20,7 @@ use crate::world::random::Random;
 use crate::world::schedule::{MILLISECOND, SECOND};
 use std::fmt;
 
+pub(crate) use archives::Archive;
 pub(crate) use backups::Backups;
 
 /// How long clients write after a disaster, in nanoseconds.
@@ -42,13 +44,16 @@ pub enum Disaster {
 pub struct DisasterParams {
     /// Whether backups are taken while clients write.
     pub has_backups: bool,
+    /// Whether an archive follows the logs, and is compared with those backups.
+    pub has_archive: bool,
     /// What happens at the end.
     pub at_end: Disaster,
 }
 
 impl DisasterParams {
     /// No backups and no disaster.
-    pub const NONE: DisasterParams = DisasterParams { has_backups: false, at_end: Disaster::None };
+    pub const NONE: DisasterParams =
+        DisasterParams { has_backups: false, has_archive: false, at_end: Disaster::None };
 
     /// Draws them for a cluster of this many nodes.
     pub fn draw(random: &mut Random, nodes: usize) -> DisasterParams {
@@ -58,13 +63,14 @@ impl DisasterParams {
             1..=4 if has_backups => Disaster::AllLost,
             _ => Disaster::None,
         };
-        DisasterParams { has_backups, at_end }
+        DisasterParams { has_backups, has_archive: false, at_end }
     }
 }
 
 impl fmt::Display for DisasterParams {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(if self.has_backups { ", backups" } else { "" })?;
+        f.write_str(if self.has_archive { ", an archive" } else { "" })?;
         f.write_str(match self.at_end {
             Disaster::None => "",
             Disaster::AllLost => ", all nodes lost at the end",

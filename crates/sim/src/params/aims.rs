@@ -139,6 +139,8 @@ aims! {
     Upgrade: "upgrade", 3, worlds::upgrade;
     /// Backups while clients write.
     Backups: "backups", 2, worlds::backups;
+    /// An archive that follows the logs in one of eight other kinds of world.
+    Archives: "archives", 0, worlds::archives;
     /// The permanent loss of a majority or of all nodes.
     Disasters: "disasters", 2, worlds::disasters;
     /// Links with a rate, and round trips of up to 600 ms.

@@ -342,12 +342,20 @@ pub(super) fn backups(params: &mut Params, random: &mut Random) {
     params.faults.calm_ns *= 2;
 }
 
+pub(super) fn archives(params: &mut Params, random: &mut Random) {
+    let others: [Shaping; 6] = [crashes, disks, snapshots, members, cores, collections];
+    let shapes: &[Shaping] = if random.chance(1, 2) { &[transactions, sequencers] } else { &others };
+    random.pick(shapes)(params, random);
+    params.disasters = DisasterParams { has_backups: true, has_archive: true, at_end: Disaster::None };
+}
+
 pub(super) fn disasters(params: &mut Params, random: &mut Random) {
     params.nodes = *random.pick(&[3, 3, 4, 5]);
     params.use_weak_levels(random);
     params.workload.think_ns = 120 * MILLISECOND;
     let at_end = *random.pick(&[Disaster::MajorityLost, Disaster::MajorityLost, Disaster::AllLost]);
-    params.disasters = DisasterParams { has_backups: at_end == Disaster::AllLost, at_end };
+    params.disasters =
+        DisasterParams { has_backups: at_end == Disaster::AllLost, has_archive: false, at_end };
 }
 
 pub(super) fn wan(params: &mut Params, random: &mut Random) {

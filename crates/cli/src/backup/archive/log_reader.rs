@@ -6,26 +6,18 @@
 //!
 //! Invariant: the entries that it returns for a shard are consecutive, until it reports a gap.
 
-use crate::backup::{REPLY_TIMEOUT, rejected};
+use super::calls::{Answer, Calls};
+use crate::backup::rejected;
 use console::connect::access::Access;
-use console::connect::{self, Member};
 use console::terminal::exit::Failure;
 use proto::archive::{LogPosition, LogReply};
 use proto::entry_run::count_awaited;
 use proto::hlc::Timestamp;
 use proto::ids::ShardId;
-use quartet_client::Reply;
-use server::backup::archive::{ObjectBuilder, log_reply};
-use std::collections::BTreeMap;
+use server::backup::archive::ObjectBuilder;
 use std::hash::{BuildHasher, RandomState};
 use std::time::{Duration, Instant};
 
-/// How often the members are listed.
-const MEMBERS_INTERVAL: Duration = Duration::from_secs(5);
-/// A node that has not replied is left alone for this long.
-const PAUSE: Duration = Duration::from_secs(5);
-/// The timeout for a node of which no entries are wanted.
-const BRIEF_TIMEOUT: Duration = Duration::from_secs(2);
 /// A shard's next entry is lost if the replicas that reply have lacked it for this long. Until
 /// then, one that has it may return.
 const LOST_AFTER: Duration = Duration::from_secs(15);
@@ -57,13 +49,10 @@ pub(super) enum Polled {
 }
 
 pub(super) struct LogReader {
-    access: Access,
+    /// Each call remembers the positions after which it has asked for entries.
+    calls: Calls<Vec<LogPosition>>,
     pub(super) cluster: String,
     id: u64,
-    members: Vec<Member>,
-    listed: Instant,
-    /// By node: when its last call has failed, and why.
-    failures: BTreeMap<u64, (Instant, String)>,
     /// Empty until the reader has started.
     cursors: Vec<Cursor>,
     metadata: (u64, String),
@@ -76,14 +65,11 @@ pub(super) struct LogReader {
 impl LogReader {
     /// Fails if no node accepts the archiver.
     pub(super) fn connect(access: &Access) -> Result<LogReader, Failure> {
-        let view = connect::status(access)?;
+        let calls = Calls::connect(access)?;
         let mut reader = LogReader {
-            access: access.clone(),
-            members: Member::all_up(access, &view)?,
-            cluster: view.cluster,
+            cluster: calls.cluster().to_owned(),
+            calls,
             id: RandomState::new().hash_one(0),
-            listed: Instant::now(),
-            failures: BTreeMap::new(),
             cursors: Vec::new(),
             metadata: Default::default(),
             now: Timestamp::ZERO,
@@ -115,7 +101,7 @@ impl LogReader {
     /// # Errors
     /// Why some shard has no replica that replies.
     pub(super) fn start(&mut self, reported: Timestamp) -> Result<(), String> {
-        self.list_members()?;
+        self.calls.list_members()?;
         // The nodes keep only the entries that they apply after the first call.
         self.call(reported, false);
         let replies = self.call(reported, false);
@@ -143,17 +129,17 @@ impl LogReader {
         reported: Timestamp,
         wants_time: bool,
     ) -> Polled {
-        let (before, listed) = (self.now, self.list_members());
+        let before = self.now;
         let (mut replies, mut polled) = (self.call(reported, wants_time), Polled::CaughtUp);
         for (_, reply) in &mut replies {
             if let Some(json) = reply.metadata.take().filter(|_| reply.metadata_index >= self.metadata.0) {
                 if json != self.metadata.1 {
-                    object.add_metadata(before..reply.now, json.clone());
+                    object.add_metadata(before.min(reply.now)..reply.now, json.clone());
                 }
                 self.metadata = (reply.metadata_index, json);
             }
         }
-        let reason = listed.err().unwrap_or_else(|| self.reason());
+        let reason = self.calls.list_members().err().unwrap_or_else(|| self.reason());
         for (cursor, shard) in self.cursors.iter_mut().zip((0..).map(ShardId)) {
             let replicas = replies.iter().filter_map(|(node, reply)| {
                 Some((&reply.shards[reply.shards.binary_search_by_key(&shard, |log| log.shard).ok()?], *node))
@@ -170,7 +156,10 @@ impl LogReader {
                 if since.is_some_and(|since| since.elapsed() >= LOST_AFTER) {
                     return Polled::Gap(shard);
                 }
-                polled = Polled::Stalled(format!("no replica of shard {shard} has its next entry: {reason}"));
+                if !self.calls.expects_reply() {
+                    polled =
+                        Polled::Stalled(format!("no replica of shard {shard} has its next entry: {reason}"));
+                }
                 continue;
             };
             if let Some((_, _, page)) = continuing.max_by_key(|(_, _, page)| (page.end, page.safe_time)) {
@@ -194,86 +183,29 @@ impl LogReader {
     /// Ends its leases.
     pub(super) fn leave(&mut self) {
         let id = self.id.to_string();
-        let words = ["QUARTET", "BACKUP", "LEAVE", &id].map(str::as_bytes);
-        connect::in_parallel(&mut self.members, |member| member.call(&words, BRIEF_TIMEOUT).is_ok());
+        self.calls.notify(&["QUARTET", "BACKUP", "LEAVE", &id].map(str::as_bytes));
     }
 
     fn reason(&self) -> String {
-        let first = self.failures.first_key_value();
-        first.map_or("the nodes have dropped it".to_owned(), |(node, (_, why))| format!("node {node}: {why}"))
-    }
-
-    /// Adds the members that have joined, and drops those that were removed.
-    fn list_members(&mut self) -> Result<(), String> {
-        if self.listed.elapsed() < MEMBERS_INTERVAL {
-            return Ok(());
-        }
-        self.listed = Instant::now();
-        let mut answering = self.members.iter_mut().filter(|member| !self.failures.contains_key(&member.id));
-        let view = match answering.find_map(|member| member.view(BRIEF_TIMEOUT).ok()) {
-            Some(view) => view,
-            None => connect::status(&self.access).map_err(|failure| failure.message.unwrap_or_default())?,
-        };
-        if view.cluster != self.cluster {
-            return Err(format!(
-                "--at now leads to another cluster, {}; restart the archiver to archive that",
-                view.cluster
-            ));
-        }
-        let is_member = |id: u64| view.nodes.iter().any(|node| node.id == id);
-        self.failures.retain(|id, _| is_member(*id));
-        // A node that has failed may have a new address.
-        self.members.retain(|member| is_member(member.id) && !self.failures.contains_key(&member.id));
-        for node in view.nodes.iter().filter(|node| node.state == "up") {
-            if self.members.iter().all(|member| member.id != node.id) {
-                self.members.extend(Member::new(&self.access, &view, node).ok());
-            }
-        }
-        Ok(())
+        self.calls.failure().unwrap_or_else(|| "the nodes have dropped it".to_owned())
     }
 
     /// The replies of the nodes to `QUARTET BACKUP LOG`.
     fn call(&mut self, reported: Timestamp, wants_time: bool) -> Vec<(u64, LogReply)> {
         let head = [self.id, reported.0, wants_time.into(), self.metadata.0];
-        let (cursors, failures) = (&self.cursors, &self.failures);
-        let results = connect::in_parallel(&mut self.members, |member| {
-            let node = member.id;
-            if failures.get(&node).is_some_and(|(at, _)| at.elapsed() < PAUSE) {
-                return None;
-            }
+        let positions: Vec<LogPosition> = self.cursors.iter().map(|cursor| cursor.position).collect();
+        let answers = self.calls.round(&positions, |node| {
             let of_shard = |(shard, it): (u64, &Cursor)| {
                 [shard, it.position.index.0, it.position.last.0, (it.source == node).into()]
             };
-            let numbers =
-                head.into_iter().chain((0..).zip(cursors).flat_map(of_shard)).map(|it| it.to_string());
-            let words: Vec<String> =
-                ["QUARTET", "BACKUP", "LOG"].map(str::to_owned).into_iter().chain(numbers).collect();
-            let timeout =
-                if cursors.iter().any(|it| it.source == node) { REPLY_TIMEOUT } else { BRIEF_TIMEOUT };
-            let reply = match member.call(&words.iter().map(String::as_bytes).collect::<Vec<_>>(), timeout) {
-                Ok(Reply::Bulk(bytes)) => {
-                    log_reply(&bytes).ok_or_else(|| "its reply is malformed".to_owned())
-                }
-                Ok(Reply::Error(text)) if text.contains("use QUARTET BACKUP") => {
-                    Err("its version has no archives; upgrade it".to_owned())
-                }
-                Ok(Reply::Error(text)) => Err(text),
-                Ok(_) => Err("its reply is malformed".to_owned()),
-                Err(error) => Err(error.message),
-            };
-            Some((node, reply))
+            head.into_iter().chain((0..).zip(&self.cursors).flat_map(of_shard)).collect()
         });
-        let mut replies = Vec::new();
-        for (node, result) in results.into_iter().flatten() {
-            match result {
-                Ok(reply) => {
-                    self.failures.remove(&node);
-                    self.now = self.now.max(reply.now);
-                    replies.push((node, reply));
-                }
-                Err(why) => drop(self.failures.insert(node, (Instant::now(), why))),
-            }
-        }
-        replies
+        let current = |Answer { node, asked, mut reply }: Answer<Vec<LogPosition>>| {
+            // A late reply may begin at a position that the reader has left.
+            reply.shards.retain(|log| asked.get(log.shard.0 as usize) == positions.get(log.shard.0 as usize));
+            self.now = self.now.max(reply.now);
+            (node, reply)
+        };
+        answers.into_iter().map(current).collect()
     }
 }

@@ -8,6 +8,7 @@
 
 mod archiver;
 mod base;
+mod calls;
 mod catalog;
 mod listing;
 mod log_reader;

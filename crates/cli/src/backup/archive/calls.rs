@@ -1,0 +1,164 @@
+//! Calls `QUARTET BACKUP LOG` at all members, so that none of them can hold up the others.
+//!
+//! Each call has its own thread. One that takes long continues in the background, and a later round
+//! returns its reply.
+//!
+//! Invariant: a member has at most one call in progress.
+
+use crate::backup::REPLY_TIMEOUT;
+use console::connect::access::Access;
+use console::connect::{self, Member};
+use console::terminal::exit::Failure;
+use proto::archive::LogReply;
+use quartet_client::Reply;
+use server::backup::archive::log_reply;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::mpsc::{Receiver, Sender, channel};
+use std::time::{Duration, Instant};
+
+/// How often the members are listed.
+const MEMBERS_INTERVAL: Duration = Duration::from_secs(5);
+/// A node whose call has failed is left alone for this long.
+const PAUSE: Duration = Duration::from_secs(1);
+/// How long a round that has a reply waits for the others. It is also the timeout of short calls.
+const PATIENCE: Duration = Duration::from_secs(2);
+
+/// A node's reply to the call that had these arguments.
+pub(super) struct Answer<T> {
+    pub(super) node: u64,
+    pub(super) asked: T,
+    pub(super) reply: LogReply,
+}
+
+type Ended<T> = (Member, T, Result<LogReply, String>);
+
+/// The members of a cluster, and the calls in progress.
+pub(super) struct Calls<T> {
+    access: Access,
+    cluster: String,
+    idle: Vec<Member>,
+    busy: BTreeSet<u64>,
+    ended: (Sender<Ended<T>>, Receiver<Ended<T>>),
+    listed: Instant,
+    /// By node: when its last call has failed, and why.
+    failures: BTreeMap<u64, (Instant, String)>,
+}
+
+fn call(member: &mut Member, numbers: &[u64]) -> Result<LogReply, String> {
+    let numbers: Vec<String> = numbers.iter().map(u64::to_string).collect();
+    let words = ["QUARTET", "BACKUP", "LOG"].into_iter().chain(numbers.iter().map(String::as_str));
+    let reply = member.call(&words.map(str::as_bytes).collect::<Vec<_>>(), REPLY_TIMEOUT);
+    let decoded = match reply.map_err(|error| error.message)? {
+        Reply::Bulk(bytes) => log_reply(&bytes),
+        Reply::Error(text) if text.contains("use QUARTET BACKUP") => {
+            return Err("its version has no archives; upgrade it".to_owned());
+        }
+        Reply::Error(text) => return Err(text),
+        _ => None,
+    };
+    decoded.ok_or_else(|| "its reply is malformed".to_owned())
+}
+
+impl<T: Clone + Send + 'static> Calls<T> {
+    pub(super) fn connect(access: &Access) -> Result<Calls<T>, Failure> {
+        let view = connect::status(access)?;
+        Ok(Calls {
+            access: access.clone(),
+            idle: Member::all_up(access, &view)?,
+            cluster: view.cluster,
+            busy: BTreeSet::new(),
+            ended: channel(),
+            listed: Instant::now(),
+            failures: BTreeMap::new(),
+        })
+    }
+
+    pub(super) fn cluster(&self) -> &str {
+        &self.cluster
+    }
+
+    /// The error of some node whose last call has failed.
+    pub(super) fn failure(&self) -> Option<String> {
+        self.failures.first_key_value().map(|(node, (_, why))| format!("node {node}: {why}"))
+    }
+
+    /// Whether a node is late, but has not failed yet.
+    pub(super) fn expects_reply(&self) -> bool {
+        self.busy.iter().any(|node| !self.failures.contains_key(node))
+    }
+
+    /// Calls each idle member with its arguments, and returns all replies that have arrived.
+    pub(super) fn round(&mut self, asked: &T, numbers_for: impl Fn(u64) -> Vec<u64>) -> Vec<Answer<T>> {
+        let is_due =
+            |member: &mut Member| self.failures.get(&member.id).is_none_or(|(at, _)| at.elapsed() >= PAUSE);
+        let mut awaited = BTreeSet::new();
+        for mut member in self.idle.extract_if(.., is_due) {
+            self.busy.insert(member.id);
+            awaited.extend(Some(member.id).filter(|node| !self.failures.contains_key(node)));
+            let (numbers, asked, ended) = (numbers_for(member.id), asked.clone(), self.ended.0.clone());
+            std::thread::spawn(move || {
+                let result = call(&mut member, &numbers);
+                let _stopped = ended.send((member, asked, result));
+            });
+        }
+        let (end, mut answers) = (Instant::now() + PATIENCE, Vec::new());
+        loop {
+            let next = match (awaited.is_empty(), answers.is_empty()) {
+                (true, _) => self.ended.1.try_recv().ok(),
+                (false, true) => self.ended.1.recv().ok(),
+                (false, false) => {
+                    self.ended.1.recv_timeout(end.saturating_duration_since(Instant::now())).ok()
+                }
+            };
+            let Some((member, asked, result)) = next else { return answers };
+            let node = member.id;
+            awaited.remove(&node);
+            self.busy.remove(&node);
+            self.idle.push(member);
+            match result {
+                Ok(reply) => {
+                    self.failures.remove(&node);
+                    answers.push(Answer { node, asked, reply });
+                }
+                Err(why) => drop(self.failures.insert(node, (Instant::now(), why))),
+            }
+        }
+    }
+
+    /// Sends a command to the members that have replied to their last call.
+    pub(super) fn notify(&mut self, words: &[&[u8]]) {
+        connect::in_parallel(&mut self.idle, |member| {
+            !self.failures.contains_key(&member.id) && member.call(words, PATIENCE).is_ok()
+        });
+    }
+
+    /// From time to time, adds the members that have joined, and drops those that were removed.
+    pub(super) fn list_members(&mut self) -> Result<(), String> {
+        if self.listed.elapsed() < MEMBERS_INTERVAL {
+            return Ok(());
+        }
+        self.listed = Instant::now();
+        let mut answering = self.idle.iter_mut().filter(|member| !self.failures.contains_key(&member.id));
+        let view = match answering.find_map(|member| member.view(PATIENCE).ok()) {
+            Some(view) => view,
+            None => connect::status(&self.access).map_err(|failure| failure.message.unwrap_or_default())?,
+        };
+        if view.cluster != self.cluster {
+            return Err(format!(
+                "--at now leads to another cluster, {}; restart the archiver to archive that",
+                view.cluster
+            ));
+        }
+        let is_member = |id: u64| view.nodes.iter().any(|node| node.id == id);
+        self.failures.retain(|id, _| is_member(*id));
+        self.idle.retain(|member| is_member(member.id));
+        for node in view.nodes.iter().filter(|node| node.state == "up" && !self.busy.contains(&node.id)) {
+            // A node that has failed may have a new address.
+            self.idle.retain(|member| member.id != node.id || !self.failures.contains_key(&node.id));
+            if self.idle.iter().all(|member| member.id != node.id) {
+                self.idle.extend(Member::new(&self.access, &view, node).ok());
+            }
+        }
+        Ok(())
+    }
+}
