@@ -7,10 +7,11 @@
 
 use super::backups::Backup;
 use crate::runner::verdict::Failure;
-use crate::world::World;
+use crate::world::cores::Node;
 use crate::world::random::Random;
 use bytes::Bytes;
 use group::snapshots::{CapturedState, PointInTimeSnapshot};
+use instruments::Planted;
 use metadata::map::ShardPlacement;
 use node::restore::empty_shard;
 use proto::archive::{ArchiveLease, ArchiveOrder, LogPosition};
@@ -19,7 +20,6 @@ use proto::ids::ShardId;
 use shard::StateMachine;
 use shard::replay::Replay;
 use std::collections::BTreeMap;
-use worker::io::Input;
 
 /// The archive begins again with a base before one in this many backups.
 const BACKUPS_PER_BASE: u64 = 3;
@@ -34,7 +34,7 @@ struct Chain {
 }
 
 /// The archive of a world.
-pub(crate) struct Archive {
+pub(super) struct Archive {
     random: Random,
     /// The name under which the nodes keep the base. It is earlier than the time of any backup.
     name: Timestamp,
@@ -50,16 +50,13 @@ fn machine_of(place: &ShardPlacement, base: &CapturedState) -> StateMachine {
 
 impl Archive {
     /// An archive without a base.
-    pub(crate) fn new(random: Random) -> Archive {
+    pub(super) fn new(random: Random) -> Archive {
         Archive { random, name: Timestamp(1), chains: BTreeMap::new() }
     }
-}
 
-impl World {
-    /// Fetches what the nodes have, and renews the lease.
-    pub(super) fn follow_logs(&mut self) {
-        let Archive { random, name, chains } = &mut self.archive;
-        let mut cores: Vec<_> = self.machines.iter().filter_map(|machine| machine.core()).collect();
+    /// Fetches what the running nodes have, and returns the orders that each of them must get.
+    pub(super) fn follow(&mut self, mut cores: Vec<&Node>) -> Vec<ArchiveOrder> {
+        let Archive { random, name, chains } = self;
         random.shuffle(&mut cores);
         let mut lacks_base = false;
         for core in &cores {
@@ -87,30 +84,27 @@ impl World {
             }
         }
         let received = chains.iter().map(|(shard, chain)| (*shard, chain.end.index)).collect();
-        let (lease, name) = (ArchiveLease { archiver: 1, received, wants_time: false }, *name);
-        self.send_to_serving_nodes(|| Input::Archive(Box::new(ArchiveOrder::KeepEntries(lease.clone()))));
-        if lacks_base {
-            self.send_to_serving_nodes(|| Input::Archive(Box::new(ArchiveOrder::KeepBase(name))));
-        }
+        let lease = ArchiveLease { archiver: 1, received, wants_time: false };
+        let base = lacks_base.then_some(ArchiveOrder::KeepBase(*name));
+        [ArchiveOrder::KeepEntries(lease)].into_iter().chain(base).collect()
     }
 
-    /// Sometimes drops the chains, so that the next poll asks for a new base.
-    pub(super) fn maybe_renew_base(&mut self) {
-        if self.archive.random.chance(1, BACKUPS_PER_BASE) {
-            let at = self.archive.name;
-            self.archive.name = at.next();
-            self.archive.chains.clear();
-            self.send_to_serving_nodes(|| Input::ReleasePointInTime { at });
-        }
+    /// Sometimes drops the chains, and returns the name of the base that the nodes may release.
+    pub(super) fn maybe_renew_base(&mut self) -> Option<Timestamp> {
+        let name = self.name;
+        self.random.chance(1, BACKUPS_PER_BASE).then(|| {
+            self.name = name.next();
+            self.chains.clear();
+            name
+        })
     }
 
-    /// Compares the backup with each shard whose chain covers its time.
-    pub(super) fn compare_with_archive(&mut self, backup: &Backup) -> Result<(), Failure> {
+    /// Compares the backup with each shard whose chain covers its time, and returns their number.
+    pub(super) fn compare(&self, backup: &Backup, planted: Planted) -> Result<u64, Failure> {
+        let mut count = 0;
         for (shard, (place, kept)) in &backup.shards {
-            let Some(chain) = self.archive.chains.get(shard) else { continue };
-            let machine = machine_of(place, &chain.base);
-            #[cfg(feature = "planted")]
-            let machine = machine.with_planted(self.planted);
+            let Some(chain) = self.chains.get(shard) else { continue };
+            let machine = machine_of(place, &chain.base).with_planted(planted);
             let Some(mut replay) = Replay::new(machine, backup.at) else { continue };
             let failure = |why: String| {
                 let (base, end) = (chain.base.point.index, chain.end.index);
@@ -127,11 +121,11 @@ impl World {
             if !replay.is_complete() {
                 continue;
             }
-            self.checkers.replayed_shards += 1;
+            count += 1;
             if replay.finish().freeze().digest() != kept.content.digest() {
                 return Err(failure("the states differ".to_owned()));
             }
         }
-        Ok(())
+        Ok(count)
     }
 }

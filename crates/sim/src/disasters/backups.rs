@@ -8,6 +8,7 @@
 //!
 //! Not here: backup files and their transfer (`server::backup`, the command `backup`).
 
+use super::archives::Archive;
 use crate::coverage::Incident;
 use crate::runner::verdict::Failure;
 use crate::workload::transacting::State;
@@ -64,6 +65,7 @@ pub(crate) struct Backups {
     /// The newest whole one.
     newest: Option<Backup>,
     taken: u64,
+    archive: Archive,
     /// The history records of the reads from backups.
     records: Vec<Record>,
     /// Whether a shard has lost all its replicas, and with them its part of every transaction.
@@ -86,6 +88,7 @@ impl Backups {
     /// No backups yet.
     pub(crate) fn new(random: Random) -> Backups {
         Backups {
+            archive: Archive::new(random.fork("archive", 0)),
             random,
             in_progress: None,
             newest: None,
@@ -116,9 +119,6 @@ impl World {
     pub(crate) fn backs_up(&mut self) {
         let mut wait_ns = POLL_INTERVAL_NS;
         if self.params.disasters.has_archive {
-            if self.backups.in_progress.is_none() {
-                self.maybe_renew_base();
-            }
             self.follow_logs();
         }
         match self.backups.in_progress.take() {
@@ -151,8 +151,29 @@ impl World {
         self.schedule.after(wait_ns, Event::BacksUp);
     }
 
+    fn follow_logs(&mut self) {
+        if self.backups.in_progress.is_none()
+            && let Some(at) = self.backups.archive.maybe_renew_base()
+        {
+            self.send_to_serving_nodes(|| Input::ReleasePointInTime { at });
+        }
+        let cores = self.machines.iter().filter_map(|machine| machine.core()).collect();
+        for order in self.backups.archive.follow(cores) {
+            self.send_to_serving_nodes(|| Input::Archive(Box::new(order.clone())));
+        }
+    }
+
+    fn compare_with_archive(&mut self, backup: &Backup) -> Result<(), Failure> {
+        #[cfg(feature = "planted")]
+        let planted = self.planted;
+        #[cfg(not(feature = "planted"))]
+        let planted = instruments::Planted::default();
+        self.checkers.replayed_shards += self.backups.archive.compare(backup, planted)?;
+        Ok(())
+    }
+
     /// Gives an input to each node that is running.
-    pub(super) fn send_to_serving_nodes(&mut self, input: impl Fn() -> Input) {
+    fn send_to_serving_nodes(&mut self, input: impl Fn() -> Input) {
         for node in 0..self.nodes() {
             if self.machines[node].core().is_some() {
                 self.enqueue(node, input());

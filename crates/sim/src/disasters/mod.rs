@@ -20,7 +20,6 @@ use crate::world::random::Random;
 use crate::world::schedule::{MILLISECOND, SECOND};
 use std::fmt;
 
-pub(crate) use archives::Archive;
 pub(crate) use backups::Backups;
 
 /// How long clients write after a disaster, in nanoseconds.

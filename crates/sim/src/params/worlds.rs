@@ -346,6 +346,7 @@ pub(super) fn archives(params: &mut Params, random: &mut Random) {
     let others: [Shaping; 6] = [crashes, disks, snapshots, members, cores, collections];
     let shapes: &[Shaping] = if random.chance(1, 2) { &[transactions, sequencers] } else { &others };
     random.pick(shapes)(params, random);
+    params.chunks_all_values = true;
     params.disasters = DisasterParams { has_backups: true, has_archive: true, at_end: Disaster::None };
 }
 

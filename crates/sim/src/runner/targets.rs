@@ -89,6 +89,7 @@ const TARGETS: &[(Planted, Aim, u64)] = &[
     (Planted::CoverageInSnapshot, Aim::Members, 500),
     (Planted::CaptureTooLate, Aim::Backups, 500),
     (Planted::CaptureByOwnClock, Aim::Backups, 200),
+    (Planted::ReplayDropsPart, Aim::Archives, 200),
     (Planted::RecoveredWithoutLog, Aim::Disasters, 200),
 ];
 

@@ -42,7 +42,7 @@ use crate::checkers::Checkers;
 use crate::clients::sockets::{SocketId, Sockets};
 use crate::clients::tasks::Tasks;
 use crate::coverage::Coverage;
-use crate::disasters::{Archive, Backups};
+use crate::disasters::Backups;
 use crate::faults::membership::Operator;
 use crate::faults::outages::{Outages, Stage};
 use crate::faults::silent_links::SilentLinkFaults;
@@ -203,7 +203,6 @@ pub struct World {
     /// When the sequencer last began to transfer its leadership.
     pub(crate) sequencer_handover_at: Option<Instant>,
     pub(crate) backups: Backups,
-    pub(crate) archive: Archive,
     pub(crate) operator: Operator,
     /// How many of the plan's faults were due.
     pub(crate) faults_due: u64,
@@ -261,7 +260,6 @@ impl World {
             atomic: AtomicWrapper::default(),
             plan: Some(Plan::new(params.faults.clone(), nodes, plan)),
             backups: Backups::new(seed.fork("backups", 0)),
-            archive: Archive::new(seed.fork("archive", 0)),
             operator: Operator::new(seed.fork("operator", 0), &params, now),
             faults_due: 0,
             outages: Outages::default(),

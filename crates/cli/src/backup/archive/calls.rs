@@ -21,7 +21,7 @@ const MEMBERS_INTERVAL: Duration = Duration::from_secs(5);
 /// A node whose call has failed is left alone for this long.
 const PAUSE: Duration = Duration::from_secs(1);
 /// How long a round that has a reply waits for the others. It is also the timeout of short calls.
-const PATIENCE: Duration = Duration::from_secs(2);
+const BRIEF_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A node's reply to the call that had these arguments.
 pub(super) struct Answer<T> {
@@ -101,7 +101,7 @@ impl<T: Clone + Send + 'static> Calls<T> {
                 let _stopped = ended.send((member, asked, result));
             });
         }
-        let (end, mut answers) = (Instant::now() + PATIENCE, Vec::new());
+        let (end, mut answers) = (Instant::now() + BRIEF_TIMEOUT, Vec::new());
         loop {
             let next = match (awaited.is_empty(), answers.is_empty()) {
                 (true, _) => self.ended.1.try_recv().ok(),
@@ -128,7 +128,7 @@ impl<T: Clone + Send + 'static> Calls<T> {
     /// Sends a command to the members that have replied to their last call.
     pub(super) fn notify(&mut self, words: &[&[u8]]) {
         connect::in_parallel(&mut self.idle, |member| {
-            !self.failures.contains_key(&member.id) && member.call(words, PATIENCE).is_ok()
+            !self.failures.contains_key(&member.id) && member.call(words, BRIEF_TIMEOUT).is_ok()
         });
     }
 
@@ -139,7 +139,7 @@ impl<T: Clone + Send + 'static> Calls<T> {
         }
         self.listed = Instant::now();
         let mut answering = self.idle.iter_mut().filter(|member| !self.failures.contains_key(&member.id));
-        let view = match answering.find_map(|member| member.view(PATIENCE).ok()) {
+        let view = match answering.find_map(|member| member.view(BRIEF_TIMEOUT).ok()) {
             Some(view) => view,
             None => connect::status(&self.access).map_err(|failure| failure.message.unwrap_or_default())?,
         };
