@@ -157,6 +157,10 @@ def stalled(rig: Rig) -> None:
     # The archiver may already have made the directory again.
     shutil.copytree(aside, chain, dirs_exist_ok=True)
     rig.await_output(archiver, "accepts entries again")
+    assert "cannot be restored" not in archiver.log.read_text(), archiver.log.read_text()
+    now = time.time()
+    node.run(("SET", "after", 1))
+    wait_for("the archive to cover the transfers", lambda: node.metric("restorable_timestamp_seconds") > now, LIMIT_S)
     with frozen(archiver.pid):
         node.run(*[("SET", "large", bytes(MIB))] * 40)
     rig.await_output(archiver, "the base is complete", 2)

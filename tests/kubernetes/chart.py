@@ -32,6 +32,8 @@ VARIANTS = [
     S3,
     f"{S3},backup.volume.retain=true",
     f"{S3},restore.enabled=true,restore.name=older",
+    f"{S3},backup.follow.enabled=true,networkPolicy.enabled=true",
+    f"{S3},backup.follow.enabled=true,restore.enabled=true,restore.time=2027-01-01T14:03:00Z",
     "restore.enabled=true,backup.volume.existingClaim=backups,persistence.storageClass=fast",
     "replicaCount=1,tls.enabled=false,backup.enabled=true,serviceMonitor.enabled=true,listen=::",
     "tls.certManager.issuerRef.name=ca,serviceMonitor.enabled=true,serviceMonitor.existingSecret=login",
@@ -54,6 +56,8 @@ BAD_VALUES = {
     "resources.limits=null": "limits",
     "stopDelaySeconds=50": "terminationGracePeriodSeconds",
     "backup.enabled=true,backup.s3.url=s3://bucket": "backup.s3.existingSecret",
+    "backup.follow.enabled=true": "needs a bucket",
+    f"{S3},backup.follow.keepFor=week": "keepFor",
     "backup.volume.retain=always": "retain",
     "backup.s3.url=https://bucket": "url",
     "tls.existingSecret=a,tls.certManager.issuerRef.name=b": "only one source",
@@ -100,6 +104,12 @@ def test_the_sentinel_port_yields_to_earlier_values() -> None:
         text = render(f"{MANIFEST_VALUES},networkPolicy.enabled=true,{values}")
         for part in ("QUARTET_SENTINEL_PORT", "name: sentinel", "port: sentinel"):
             expect((part in text) == is_open, f"{part!r} is wrong with {values}")
+
+
+def test_the_archiver_pauses_for_a_restore() -> None:
+    for values, replicas in {"restore.enabled=false": 1, "restore.enabled=true": 0}.items():
+        text = render(f"{MANIFEST_VALUES},{S3},backup.follow.enabled=true,{values}", "--show-only=templates/archiver.yaml")
+        expect(f"replicas: {replicas}\n" in text and "--keep-for=7d\n" in text, f"the archiver is wrong with {values}")
 
 
 def test_alerts_link_to_their_runbooks() -> None:
