@@ -12,20 +12,20 @@ import time
 from pathlib import Path
 
 from tests.clients import s3_backups
-from tests.lab import MIB, ROOT, Results, frozen, run_suite, wait_for, words
+from tests.lab import MIB, ROOT, Node, Results, frozen, run_suite, wait_for, words
 
 from .rig import LIMIT_S, Rig
 
 FIXTURE = ROOT / "crates/cli/tests/stored/archive-1"
 # The data of `large`, in MiB.
 LARGE_MIB = int(os.environ.get("LARGE_MIB", "64"))
-# How long the store of `stalled` stays unusable after the archiver has noticed it.
+# How long its store is frozen, beyond ten seconds.
 OUTAGE_S = int(os.environ.get("OUTAGE_S", "0"))
 
 
 def use_bucket(rig: Rig) -> Path:
     directory, environment = rig.enter_context(s3_backups.server())
-    rig.environment |= {name: value for name, value in environment.items() if name.startswith("AWS_")}
+    rig.environment |= {name: value for name, value in environment.items() if name.startswith(("AWS_", "S3_"))}
     rig.location = "s3://backups/shop"
     return Path(directory)
 
@@ -151,16 +151,13 @@ def stalled(rig: Rig) -> None:
     chain.touch()
     with rig.transferring(node):
         rig.await_output(archiver, "cannot store entries")
-        time.sleep(OUTAGE_S)
         known = rig.await_transfers()
     chain.unlink()
     # The archiver may already have made the directory again.
     shutil.copytree(aside, chain, dirs_exist_ok=True)
     rig.await_output(archiver, "accepts entries again")
     assert "cannot be restored" not in archiver.log.read_text(), archiver.log.read_text()
-    now = time.time()
-    node.run(("SET", "after", 1))
-    wait_for("the archive to cover the transfers", lambda: node.metric("restorable_timestamp_seconds") > now, LIMIT_S)
+    await_archived(node)
     with frozen(archiver.pid):
         node.run(*[("SET", "large", bytes(MIB))] * 40)
     rig.await_output(archiver, "the base is complete", 2)
@@ -169,22 +166,44 @@ def stalled(rig: Rig) -> None:
     assert known <= rig.transfers_in(rig.location, "--time", rig.ranges()[0][1])
 
 
+def await_archived(node: Node) -> None:
+    """Waits until everything that was acknowledged can be restored."""
+    now = time.time()
+    node.run(("SET", "after", 1))
+    wait_for("the archive to reach this time", lambda: node.metric("restorable_timestamp_seconds") > now, LIMIT_S)
+
+
 def large(rig: Rig) -> None:
-    """It prints the archiver's memory. The entries outgrow the first base, so a second chain overlaps it."""
-    nodes = rig.start(5)
+    """Uneven data in a bucket, through every kind of failure. It prints the archiver's memory."""
+    store, nodes = use_bucket(rig), rig.start(5)
     archiver, value = rig.follow(), os.urandom(MIB // 16)
-    with nodes[0].session() as client, rig.transferring(nodes[1]):
+    with nodes[0].session() as client, rig.transferring(nodes[0]):
         for mib in range(LARGE_MIB):
             # A third of the data is in one shard.
             client.require_all([words("SET", f"{{hot}}{mib}:{at}" if at < 5 else f"{mib}:{at}", value) for at in range(16)])
         if LARGE_MIB > 300:
+            # The entries outgrow the first base, so a second chain overlaps it.
             rig.await_output(archiver, "the base is complete", 2)
-    print(re.findall("VmHWM.*", Path(f"/proc/{archiver.pid}/status").read_text())[0], flush=True)
-    rig.stop(archiver)
-    for node in nodes:
+        nodes[1].kill()
+        rig.await_transfers()
+        rig.cluster.resume(nodes[1])
+        rig.cluster.join("")
+        rig.cluster.wait_for_replicas()
+    with frozen(int(rig.environment["S3_SERVER_PID"])):
+        for _ in range(1 + OUTAGE_S // 10):
+            with rig.transferring(nodes[0]):
+                rig.await_transfers()
+            time.sleep(10)
+    await_archived(nodes[0])
+    print(f"the archiver's peak memory is {archiver.memory_bytes('VmHWM') // MIB} MiB", flush=True)
+    archiver.kill()
+    for node in rig.cluster.nodes:
         node.kill()
     assert len(rig.ranges()) == 1 and "is intact" in rig.quartet("backup", rig.location, "--verify"), archiver.log.read_text()
     assert rig.transfers_in(rig.location) == set(rig.acknowledged)
+    for victim in store.rglob("entries-00000002-*_object"):
+        victim.write_bytes(victim.read_bytes()[::-1])
+    assert "entries-00000002-" in rig.quartet("restore", rig.location, "--data", rig.new_directory(), code=3)
 
 
 def digest(directory: Path) -> dict[str, tuple[int, bytes]]:

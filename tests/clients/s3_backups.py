@@ -25,7 +25,7 @@ def server():
         try:
             port = int(process.stdout.readline())
             login = {"AWS_ACCESS_KEY_ID": "S3RVER", "AWS_SECRET_ACCESS_KEY": "S3RVER"}
-            yield pathlib.Path(folder), {**os.environ, **login, "AWS_ENDPOINT_URL": f"http://127.0.0.1:{port}"}
+            yield pathlib.Path(folder), {**os.environ, **login, "AWS_ENDPOINT_URL": f"http://127.0.0.1:{port}", "S3_SERVER_PID": str(process.pid)}
         finally:
             process.kill()
             process.wait()
