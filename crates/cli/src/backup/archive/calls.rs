@@ -13,7 +13,7 @@ use proto::archive::LogReply;
 use quartet_client::Reply;
 use server::backup::archive::log_reply;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::mpsc::{Receiver, Sender, channel};
+use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::time::{Duration, Instant};
 
 /// How often the members are listed.
@@ -38,7 +38,7 @@ pub(super) struct Calls<T> {
     cluster: String,
     idle: Vec<Member>,
     busy: BTreeSet<u64>,
-    ended: (Sender<Ended<T>>, Receiver<Ended<T>>),
+    ended: (SyncSender<Ended<T>>, Receiver<Ended<T>>),
     listed: Instant,
     /// By node: when its last call has failed, and why.
     failures: BTreeMap<u64, (Instant, String)>,
@@ -67,7 +67,7 @@ impl<T: Clone + Send + 'static> Calls<T> {
             idle: Member::all_up(access, &view)?,
             cluster: view.cluster,
             busy: BTreeSet::new(),
-            ended: channel(),
+            ended: sync_channel(0),
             listed: Instant::now(),
             failures: BTreeMap::new(),
         })
