@@ -16,10 +16,10 @@ CHUNK = 10_000
 
 
 def fill(source: Connection) -> bool:
-    """Returns whether fields expire. They do so one after another, over half an hour."""
+    """Returns whether fields expire. They do so one after another, over half an hour times the scale."""
     for first in range(0, MEMBERS, CHUNK):
         source.require("ZADD", "ranking", *(word for member in range(first, first + CHUNK) for word in (member % 997, member)))
-    commands = [words("HSETEX", "sessions", "PX", 1 + field * 1_800_000 // FIELDS, "FIELDS", 1, field, "v") for field in range(FIELDS)]
+    commands = [words("HSETEX", "sessions", "PX", 1 + field * 1_800_000 * SCALE // FIELDS, "FIELDS", 1, field, "v") for field in range(FIELDS)]
     return not any(reply.is_error for first in range(0, FIELDS, CHUNK) for reply in source.pipeline(commands[first : first + CHUNK]))
 
 
@@ -55,7 +55,7 @@ def busy_sentinel_group(rig: Rig) -> None:
     now_ms = int(time.time() * 1000)
     copy, original = contents(target), contents(source)
     if has_expiring_fields:
-        # The reads of both sides end within ten minutes, and the fields that outlive them must be equal.
+        # The reads of both sides end within two thirds of that time, and the fields that outlive them must be equal.
         lasting = [field for field in original[b"sessions"] if int(field) >= FIELDS * 2 // 3]
         for first in range(0, len(lasting), CHUNK):
             command = ("HPEXPIRETIME", "sessions", "FIELDS", len(lasting[first : first + CHUNK]), *lasting[first : first + CHUNK])

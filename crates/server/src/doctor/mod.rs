@@ -46,6 +46,7 @@ impl Survey {
         capacity::check(self, &mut findings);
         request_ids::check(self, &mut findings);
         weak_writes::check(self, &mut findings);
+        findings.extend(archive::check(self));
         findings.sort_by_key(|finding| finding.severity);
         let notes = weak_writes::lost_writes(self)
             .into_iter()
@@ -55,7 +56,6 @@ impl Survey {
             .chain(capacity::unused_workers(self))
             .chain(capacity::unlimited_memory(self))
             .chain(migration::check(self))
-            .chain(archive::check(self))
             .chain(versions::hold(self))
             .collect();
         Report { node: self.first().node, findings, notes }
