@@ -57,7 +57,7 @@ def test_command_finds_the_keys(cluster):
 
 
 def test_no_other_command_of_redis_is_half_there(cluster):
-    names = ["VADD", "ARGET", "DEBUG", "SWAPDB", "MIGRATE", "XNACK"]
+    names = ["VADD", "ARGET", "DEBUG", "SWAPDB", "MIGRATE"]
     with Connection(cluster.resp(0)) as wire:
         wire.socket.sendall(b"".join(encode([name, "a", "b", "c"]) for name in names))
         for name in names:

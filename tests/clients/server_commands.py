@@ -188,13 +188,7 @@ def test_a_flush_or_an_expiry_ends_a_blocked_group_read(cluster: DevCluster) -> 
 
 def test_missing_options_and_modules_name_an_alternative(cluster: DevCluster) -> None:
     with Connection(cluster.resp(0)) as wire:
-        for line in (
-            "XADD s ACKED MAXLEN 9 * a 1",
-            "XADD s IDMP p i * a 1",
-            "XREADGROUP GROUP g c CLAIM 1 STREAMS s 0",
-            "ZUNION 1 z AGGREGATE COUNT",
-        ):
-            is_error(wire.do(*line.split()), "ERR not supported yet")
+        is_error(wire.do(*"XADD s IDMP p i * a 1".split()), "ERR not supported yet")
         is_error(wire.do("JSON.GET", "k"), "ERR unknown command 'JSON.GET', because modules are not supported; use")
         same(wire.do("XTRIM", "no stream", "MAXLEN", 9, "KEEPREF"), 0)
 
