@@ -7,7 +7,9 @@ use crate::cluster::lines::{script, transaction};
 use crate::cluster::{Cluster, text};
 use instruments::Planted;
 use proto::command::Request;
+use proto::conflict_record::Loss;
 use proto::hlc::Timestamp;
+use proto::ops::{SetExpiry, StringWrite, Write};
 use proto::outcome::Outcome;
 use proto::reply::Reply;
 use shard::ShardMachine;
@@ -169,6 +171,22 @@ fn a_renewal_supersedes_no_older_value_and_keeps_its_expiry() {
             && cluster.call(HOME, "MGET timed plain again") == Reply::Array(["b", "b", "c"].map(text).into())
             && ["LLEN list", "HLEN cart"].map(|line| cluster.call(HOME, line)) == [2, 2].map(Reply::Int)
     });
+}
+
+#[test]
+fn the_record_of_a_lost_value_has_its_own_expiry_and_not_a_later_renewal() {
+    let cluster = &mut two_shards(Planted::Nothing);
+    cluster.call(HOME, "SET session a");
+    cut_off(cluster);
+    cluster.call(AWAY, "SET@eventual session b EX 60");
+    cluster.pass(10);
+    run(cluster, HOME, "SET session strong; EXPIRE@eventual session 950");
+    heal(cluster);
+    assert_eq!(cluster.call(HOME, "GET session"), text("strong"));
+    let (_, record) = cluster.conflicts.first().expect("a record");
+    let Loss::Superseded(writes, _) = &record.loss else { panic!("{record:?}") };
+    let [Write::String(StringWrite::Set { expiry, .. })] = writes[..] else { panic!("{record:?}") };
+    assert_eq!(expiry, SetExpiry::AtMs(record.time.wall_ms() + 60_000));
 }
 
 #[test]

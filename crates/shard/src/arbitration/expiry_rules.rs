@@ -279,7 +279,8 @@ impl Resolver<'_> {
         let is_renewed = self.contest().replaces_renewed_value(lifetime);
         let renewed = is_renewed.then(|| self.state.get(key)).flatten().filter(|item| !item.past.is_open());
         let newer_expiry = renewed.map(ItemRef::expires_at_ms);
-        let lifetime = Lifetime { until_ms: newer_expiry.unwrap_or(lifetime.until_ms), ..lifetime };
+        let own_until_ms = lifetime.until_ms;
+        let lifetime = Lifetime { until_ms: newer_expiry.unwrap_or(own_until_ms), ..lifetime };
         let mut is_open = copy.is_some() || self.state.get(key).is_some_and(|item| item.past.is_open());
         let (mut sets_expiry, mut is_new) = (copy.is_some(), false);
         if let Some(copy) = copy {
@@ -293,6 +294,11 @@ impl Resolver<'_> {
                 true => self.assign_expiry(lifetime),
                 false => self.resolve_part(&with_expiry(write, lifetime.until_ms)),
             };
+            if let (Some(_), Verdict::Superseded(why)) = (newer_expiry, part.verdict) {
+                // The record has what the client wrote, and not the expiry that it would have kept.
+                part.losses =
+                    vec![Loss::Superseded(vec![with_expiry(write, own_until_ms).into_owned()], why)];
+            }
             result.losses.append(&mut part.losses);
             if part.verdict != Verdict::Applied && !is_transaction {
                 return Resolution { losses: result.losses, ..part };
