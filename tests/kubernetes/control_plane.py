@@ -13,7 +13,7 @@ from tests.lab import Process, expect, stdout_of, wait_for
 from .support import API_PORT, BINARY, ETCD_PEER_PORT, ETCD_PORT, TOOLS, WAIT_LIMIT_S, Json, Result, attempt, wait_until
 
 # Without the CronJob controller, the time of day cannot start a backup.
-CONTROLLERS = "statefulset,job,disruption,serviceaccount,pvc-protection,garbagecollector"
+CONTROLLERS = "statefulset,deployment,replicaset,job,disruption,serviceaccount,pvc-protection,garbagecollector"
 
 
 class ControlPlane:

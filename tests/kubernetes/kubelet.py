@@ -176,6 +176,8 @@ class Kubelet(threading.Thread):
             if not pod.is_lost:
                 pod.process = Process(pod.container, pod.arguments, self.directory / f"{pod.name}.log")
                 pod.restarts += 1
+        elif "startupProbe" not in pod.manifest["spec"]["containers"][0]:
+            pod.has_started = pod.is_ready = True
         elif not pod.has_started:
             pod.has_started = pod.probe("startupProbe") == 200
         else:

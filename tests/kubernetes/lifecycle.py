@@ -2,8 +2,10 @@
 
 import json
 import secrets
+import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from datetime import UTC, datetime
 from pathlib import Path
 
 from tests.lab import Process, expect, is_listening, stdout_of
@@ -15,6 +17,7 @@ from .support import CHART, NODE_PORTS, S3_PORT, Json, Result, wait_until
 
 # One worker and few shards, so that five nodes fit on a small machine.
 VALUES = ",".join(["cores=1", "shards=8", *(f"ports.{name}={port}" for name, port in NODE_PORTS.items())])
+S3_VALUES = "backup.s3.url=s3://backups/shop,backup.s3.existingSecret=s3"
 S3_SERVER = """
 const S3rver = require('s3rver');
 const [directory, port] = process.argv.slice(1);
@@ -249,14 +252,17 @@ def s3_server(directory: Path) -> Iterator[None]:
         yield
 
 
+def create_s3_secret(release: Release) -> None:
+    variables = ["AWS_ACCESS_KEY_ID=S3RVER", "AWS_SECRET_ACCESS_KEY=S3RVER", f"AWS_ENDPOINT_URL=http://127.0.0.1:{S3_PORT}"]
+    release.kubectl("create", "secret", "generic", "s3", *(f"--from-literal={it}" for it in variables))
+
+
 def test_an_s3_backup_restores_elsewhere(plane: ControlPlane, directory: Path) -> None:
     """Also covers a cluster without TLS that starts with one node, and Secrets that the user made."""
-    values = "backup.enabled=true,backup.s3.url=s3://backups/shop,backup.s3.existingSecret=s3"
-    variables = ["AWS_ACCESS_KEY_ID=S3RVER", "AWS_SECRET_ACCESS_KEY=S3RVER", f"AWS_ENDPOINT_URL=http://127.0.0.1:{S3_PORT}"]
-    create_secret = ["create", "secret", "generic", "s3", *(f"--from-literal={it}" for it in variables)]
+    values = f"backup.enabled=true,{S3_VALUES}"
     with s3_server(directory / "s3"):
         with new_release(plane, directory, "source") as source:
-            source.kubectl(*create_secret)
+            create_s3_secret(source)
             source.install(f"{values},replicaCount=1,tls.enabled=false")
             with Load(source.target()) as load:
                 source.wait_for_rollout()
@@ -267,7 +273,36 @@ def test_an_s3_backup_restores_elsewhere(plane: ControlPlane, directory: Path) -
                 backed_up = load.acknowledged.copy()
                 source.back_up("manual")
         with new_release(plane, directory, "copy") as copy:
-            copy.kubectl(*create_secret)
+            create_s3_secret(copy)
             copy.namespace.create_secrets(directory / "tls")
             copy.restore(f"{values},auth.existingSecret=quartet-auth,tls.existingSecret=quartet-tls")
             check_keys(copy.target(), backed_up)
+
+
+def test_the_archiver_allows_a_restore_to_before_a_flush(plane: ControlPlane, directory: Path) -> None:
+    values = f"backup.follow.enabled=true,{S3_VALUES}"
+    with s3_server(directory / "s3"):
+        with new_release(plane, directory, "source") as source:
+
+            def archiver_output() -> str:
+                source.kubelet.check()
+                return "".join(log.read_text() for log in source.kubelet.directory.glob("quartet-archiver-*.log"))
+
+            create_s3_secret(source)
+            source.install(values)
+            source.wait_for_rollout()
+            wait_until("the archiver's base", lambda: "the base is complete" in archiver_output())
+            keys, target = source.write_keys(), source.target()
+            with target.connect(target.addresses()[0]) as connection:
+                connection.require("AUTH", target.password)
+                # Separates the chosen time from the commit timestamps on both sides.
+                time.sleep(1)
+                before_flush = datetime.now(UTC).isoformat()
+                time.sleep(1)
+                connection.require("FLUSHALL")
+            source.upgrade("backup.follow.enabled=false")
+            wait_until("the archiver to stop", lambda: len(source.kubelet.pods) == 3)
+        with new_release(plane, directory, "copy") as copy:
+            create_s3_secret(copy)
+            copy.restore(f"{values},restore.time={before_flush}")
+            check_keys(copy.target(), keys)
