@@ -21,6 +21,7 @@
 pub mod clients;
 pub mod disk;
 pub mod files;
+pub mod json;
 pub mod lua;
 pub mod mutate;
 pub mod peers;
@@ -80,5 +81,7 @@ pub const TARGETS: &[Target] = &[
         longest_bytes: 2048,
     },
     Target { name: "acl_files", run: files::acl_files, rounds: 20_000, longest_bytes: 1024 },
+    Target { name: "json_values", run: json::json_values, rounds: 4_000, longest_bytes: 512 },
+    Target { name: "json_paths", run: json::json_paths, rounds: 20_000, longest_bytes: 128 },
     Target { name: "lua_scripts", run: lua::lua_scripts, rounds: 1_000, longest_bytes: 512 },
 ];

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use proto::database::Database;
 use proto::limits::{MAX_SCRIPT_REPLY_BYTES, MIN_SCRIPT_BUDGET};
 use proto::reply::Reply;
+use proto::resp::Version;
 use proto::resp::{decode_reply_exact, encode_for_peer};
 use proto::script::{Budget, Data, Exceeded, Interpreter, Script};
 use scripts::LuaScripts;
@@ -170,7 +171,7 @@ fn program(mut choices: &[u8]) -> String {
 struct Mirror(Budget);
 
 impl Data for Mirror {
-    fn call(&mut self, argv: &[Bytes]) -> Reply {
+    fn call(&mut self, argv: &[Bytes], _: Version) -> Reply {
         assert_eq!(self.0.exceeded, None, "the script continued after it has exceeded a limit");
         Reply::Array(argv.iter().cloned().map(Reply::Bulk).collect())
     }

@@ -46,6 +46,8 @@ pub fn of(target: &str) -> Vec<Vec<u8>> {
         "conflict_files" => {
             vec![include_bytes!("../../crates/server/src/conflicts/fixtures/version-1.qc").to_vec()]
         }
+        "json_values" => crate::json::valid_values(),
+        "json_paths" => crate::json::valid_paths(),
         "identity_files" => vec![disk::valid_identity()],
         "histories" => histories(),
         "config_files" => lines(&[

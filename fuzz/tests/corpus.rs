@@ -92,7 +92,8 @@ targets! {
     resp_requests resp_replies http_requests session_tokens peer_frames log_entries core_frames bootstrap_messages handshakes
     fault_orders log_files log_damage log_payloads snapshot_files snapshot_damage snapshot_pieces
     archive_objects conflict_files
-    identity_files histories config_files request_files import_files replication_streams acl_files lua_scripts
+    identity_files histories config_files request_files import_files replication_streams acl_files
+    json_values json_paths lua_scripts
 }
 
 #[test]

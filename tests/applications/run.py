@@ -65,13 +65,15 @@ def under_kills(results, cluster, command):
 
 
 def redis_py(results, cluster, version):
-    """Its tests of commands, pipelines, locks and scripts. Those of SORT look keys up by patterns, which takes a numbered database."""
+    """Its tests of commands, pipelines, locks, scripts and JSON. Those of SORT look keys up by patterns, which takes a numbered database."""
     environment = {**os.environ, "PYTHONPATH": os.pathsep.join([os.environ["PYTHONPATH"], str(HERE)])}
-    files = [f"tests/test_{name}.py" for name in ["commands", "pipeline", "lock", "scripting"]]
-    options = ["-q", "--tb=short", "--disable-warnings", "-p", "redis_py_plugin", "-m", "not (onlycluster or redismod or replica)"]
-    for database, names in [(0, "not test_sort_"), (1, "test_sort_")]:
+    options = ["-q", "--tb=short", "--disable-warnings", "-p", "redis_py_plugin"]
+    core = ["-m", "not (onlycluster or redismod or replica)", *(f"tests/test_{name}.py" for name in ["commands", "pipeline", "lock", "scripting"])]
+    runs = [(0, ["-k", "not test_sort_", *core]), (1, ["-k", "test_sort_", *core])]
+    runs += [(0, ["--protocol", protocol, "tests/test_json.py"]) for protocol in "23"]
+    for database, chosen in runs:
         url = f"redis://{cluster.nodes[0]['resp']}/{database}"
-        command = [sys.executable, "-B", "-m", "pytest", *options, "-k", names, "--redis-url", url, "--redis-mod-url", url, *files]
+        command = [sys.executable, "-B", "-m", "pytest", *options, "--redis-url", url, "--redis-mod-url", url, *chosen]
         ran = subprocess.run(command, cwd=PACKAGES / f"redis-{version}", env=environment, capture_output=True, text=True, timeout=LIMIT_S)
         print(ran.stdout, ran.stderr, flush=True)
         results.passed += sum(map(int, re.findall(r"(\d+) passed", ran.stdout)))

@@ -29,6 +29,14 @@ run({
     same(await other.multi().decr('up:a').incr('up:b').exec(), [1, 1]);
     same(await redis.createScript('return redis.call("INCRBY", KEYS[1], ARGV[1])').exec(['up:b'], ['4']), 5);
   },
+  '@upstash/redis: documents': async () => {
+    same(await redis.json.set('up:document', '$', { name: 'Zoë', visits: 1, tags: [] }), 'OK');
+    same(await other.json.numincrby('up:document', '$.visits', 2), [3]);
+    same(await other.json.arrappend('up:document', '$.tags', { id: 1 }), [1]);
+    same(await other.json.type('up:document', '$.tags'), ['array']);
+    same(await redis.json.get('up:document'), { name: 'Zoë', visits: 3, tags: [{ id: 1 }] });
+    same(await redis.json.mget(['up:document', 'up:none'], '$.name'), [['Zoë'], null]);
+  },
   '@upstash/ratelimit: fixed window': admitsFiveOfNine('fixed', Ratelimit.fixedWindow(5, '3650 d')),
   '@upstash/ratelimit: sliding window': admitsFiveOfNine('sliding', Ratelimit.slidingWindow(5, '3650 d')),
   '@upstash/ratelimit: token bucket': admitsFiveOfNine('bucket', Ratelimit.tokenBucket(5, '1 d', 5)),

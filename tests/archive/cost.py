@@ -10,7 +10,7 @@ from tests.lab import Node, attempt, repeating
 
 from .rig import LIMIT_S, Rig
 
-ROUNDS = 7
+ROUNDS = 25
 WRITES = 200_000
 
 

@@ -16,7 +16,7 @@ TRANSFER = "SYNC"
 def documented():
     with open(TABLE) as page:
         table = page.read().split("<!-- generated: commands -->")[1].split("<!-- end generated -->")[0]
-    return re.findall(r"^\| `([A-Z_ ]+)` \|", table, re.MULTILINE)
+    return re.findall(r"^\| `([A-Z_. ]+)` \|", table, re.MULTILINE)
 
 
 def test_every_documented_command_is_there(cluster):

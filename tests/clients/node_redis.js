@@ -27,7 +27,26 @@ const plain = (RESP) => async () => {
   await client.close();
 };
 
+const documents = (RESP) => async () => {
+  const client = createClient({ url: url(nodes[RESP % nodes.length]), RESP });
+  client.on('error', () => {});
+  await client.connect();
+  const key = `nr:document:${RESP}`;
+  same(await client.json.set(key, '$', { name: 'Zoë', visits: 1, tags: [] }), 'OK');
+  same(await client.json.arrAppend(key, '$.tags', 'new', { nested: true }), [2]);
+  same(await client.json.numIncrBy(key, '$.visits', 1.5), [2.5]);
+  same(await client.json.merge(key, '$', { name: null, city: 'Oslo' }), 'OK');
+  same(await client.json.type(key, { path: '$.visits' }), ['number']);
+  same(await client.json.arrPop(key, { path: '$.tags' }), [{ nested: true }]);
+  same(await client.json.get(key), { visits: 2.5, tags: ['new'], city: 'Oslo' });
+  same(await client.json.mGet([key, 'nr:absent'], '$.city'), [['Oslo'], null]);
+  same(await client.multi().json.del(key, { path: '$.city' }).json.objLen(key).exec(), [1, 2]);
+  await client.close();
+};
+
 run({
+  'documents, RESP2': documents(2),
+  'documents, RESP3': documents(3),
   'plain, RESP2': plain(2),
   'plain, RESP3': plain(3),
   'cluster': async () => {

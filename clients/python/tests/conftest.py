@@ -10,6 +10,7 @@ from contextlib import ExitStack
 import pytest
 import redis.asyncio
 from redis.commands.core import AsyncScript
+from redis.commands.json import AsyncJSON
 from support import HOST, LIMIT_S, PORTS, LossyProxy
 
 from quartet_client import AsyncPipeline, AsyncQuartet, Quartet
@@ -24,7 +25,7 @@ def resolved(value):
 
     if inspect.isawaitable(value) and not isinstance(value, AsyncPipeline):
         value = asyncio.run_coroutine_threadsafe(wait(), LOOP).result(2 * LIMIT_S)
-    is_async = hasattr(value, "__aenter__") or hasattr(value, "__anext__") or isinstance(value, AsyncScript)
+    is_async = hasattr(value, "__aenter__") or hasattr(value, "__anext__") or isinstance(value, AsyncScript | AsyncJSON)
     return Blocking(value) if is_async or inspect.ismethod(value) else value
 
 

@@ -31,6 +31,19 @@ def test_level_and_session_apply(db, key, form):
         assert session.token
 
 
+def test_documents_are_edited_at_a_level(db, key):
+    documents, weak = db.json(), db.at("causal").json()
+    assert weak.set(key, "$", {"total": 0, "items": []})
+    assert weak.numincrby(key, "$.total", 2.5) == [2.5]
+    with pytest.raises(LevelError):
+        weak.arrpop(key, "$.items")
+    assert weak.pipeline().arrappend(key, "$.items", {"n": 1}).get(key, ".items").execute() == [[1], [{"n": 1}]]
+    pipeline = db.pipeline()
+    pipeline.json().set(key, "$.note", "x")
+    assert pipeline.expire(key, 60).execute() == [True, True]
+    assert documents.mget([key, f"{key}2"], ".") == [{"total": 2.5, "items": [{"n": 1}], "note": "x"}, None]
+
+
 def test_weak_writes_of_several_keys(db, key):
     causal, keys = db.at("causal", acks=2), [f"{{{key}}}a", f"{{{key}}}b"]
     assert causal.mset(dict.fromkeys(keys, 1))

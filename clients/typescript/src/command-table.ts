@@ -15,6 +15,8 @@ export const READS = names(`
   smembers smismember sort_ro srandmember sscan strlen substr sunion touch ttl type xinfo xlen xpending
   xrange xread xrevrange zcard zcount zdiff zinter zintercard zlexcount zmscore zrandmember zrange
   zrangebylex zrangebyscore zrank zrevrange zrevrangebylex zrevrangebyscore zrevrank zscan zscore zunion
+  json.arrindex json.arrlen json.debug json.get json.mget json.objkeys json.objlen json.resp json.strlen
+  json.type
 `);
 /** The writes that WITH accepts. */
 export const WRITES = names(`
@@ -27,6 +29,8 @@ export const WRITES = names(`
   sort spop srem sunionstore unlink xack xackdel xadd xautoclaim xclaim xdel xdelex xgroup xnack xreadgroup
   xsetid xtrim zadd zdiffstore zincrby zinterstore zmpop zpopmax zpopmin zrangestore zrem zremrangebylex
   zremrangebyrank zremrangebyscore zunionstore
+  json.arrappend json.arrinsert json.arrpop json.arrtrim json.clear json.del json.forget json.merge
+  json.mset json.numincrby json.nummultby json.set json.strappend json.toggle
 `);
 export const OTHER_READS = names('dbsize dump keys randomkey scan wait waitaof watch');
 export const BLOCKING = names(`
@@ -42,7 +46,15 @@ export const REJECTED = names(`
   auth consistency discard exec hello monitor multi psubscribe punsubscribe quit reset select session
   ssubscribe subscribe sunsubscribe unsubscribe unwatch watch with
 `);
-/** The number of leading keys of the commands that ioredis does not know. */
-export const KEY_COUNTS = new Map(
-  Object.entries({ bsetnx: 1, conflicts: 1, delifeq: 1, describe: Infinity }),
-);
+
+type IsKey = (index: number, count: number) => boolean;
+const isFirst: IsKey = (at) => at === 0;
+const JSON_COMMANDS = [...READS, ...WRITES].filter((name) => name.startsWith('json.'));
+/** Which arguments are keys, for the commands that ioredis does not know. */
+export const KEY_POSITIONS = new Map<string, IsKey>([
+  ...['bsetnx', 'conflicts', 'delifeq', ...JSON_COMMANDS].map((name) => [name, isFirst] as const),
+  ['describe', () => true],
+  ['json.debug', (at) => at === 1],
+  ['json.mget', (at, count) => at < count - 1],
+  ['json.mset', (at) => at % 3 === 0],
+]);

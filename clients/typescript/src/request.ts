@@ -1,7 +1,7 @@
 /** A command as it is sent: its words, its key and its class. */
 
 import type { Command, RedisKey } from 'ioredis';
-import { BLOCKING, KEY_COUNTS, OTHER_READS, READS, REJECTED, WRITES } from './command-table';
+import { BLOCKING, KEY_POSITIONS, OTHER_READS, READS, REJECTED, WRITES } from './command-table';
 import { QuartetError } from './errors';
 
 export type Word = string | Buffer | number;
@@ -35,8 +35,9 @@ export function requestOf(command: Command, prefix: RedisKey): Request {
   const args = command.args as RedisKey[];
   const [key] = command.getKeys();
   if (key !== undefined) return request([name, ...args], key);
-  const keys = args.slice(0, KEY_COUNTS.get(name) ?? 0).map((own) => concat(prefix, own));
-  return request([name, ...keys, ...args.slice(keys.length)], keys[0]);
+  const isKey = (_: unknown, at: number) => KEY_POSITIONS.get(name)?.(at, args.length) ?? false;
+  const prefixed = args.map((word, at) => (isKey(word, at) ? concat(prefix, word) : word));
+  return request([name, ...prefixed], prefixed.find(isKey));
 }
 
 /** Turns EVALSHA into EVAL. */

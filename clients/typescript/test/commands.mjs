@@ -6,7 +6,7 @@ import { createRequire } from 'node:module';
 import { promisify } from 'node:util';
 import { Command } from 'ioredis';
 import { LevelError, Quartet } from 'quartet-client';
-import { KEY_COUNTS, READS, WRITES } from '../node_modules/quartet-client/dist/command-table.js';
+import { KEY_POSITIONS, READS, WRITES } from '../node_modules/quartet-client/dist/command-table.js';
 import { connect, isUsedAt, PORTS, test, testBoth, until } from './support.mjs';
 
 const first = ([[error, result]]) => (error ? Promise.reject(error) : result);
@@ -31,6 +31,17 @@ for (const [name, form] of Object.entries(FORMS)) {
     });
   });
 }
+
+testBoth('documents are edited at a level, with the key prefix', async (key, cluster) => {
+  const db = connect({ cluster, keyPrefix: 'shop:' });
+  const causal = db.at('causal');
+  await db.call('JSON.MSET', key, '$', '{"items":[]}', `${key}2`, '$', '2');
+  assert.deepEqual(await causal.call('JSON.ARRAPPEND', key, '$.items', '"apple"'), [1]);
+  await assert.rejects(causal.call('JSON.ARRPOP', key, '$.items'), LevelError);
+  assert.deepEqual(await causal.call('JSON.MGET', key, `${key}2`, '.'), ['{"items":["apple"]}', '2']);
+  assert.equal(await db.call('JSON.DEBUG', 'MEMORY', `${key}2`), 1);
+  assert.equal(await connect({ cluster }).call('JSON.GET', `shop:${key}2`), '2');
+});
 
 testBoth('weak forms for sessions, limits and leaderboards', async (key, cluster) => {
   const db = connect({ cluster });
@@ -120,7 +131,7 @@ test('the command table matches the node', async () => {
     const [name, ...subcommand] = fullName.replace('@linearizable', '').split('|');
     (flags.includes('readonly') ? reads : writes).add(name);
     const keys = new Command(name, [...subcommand, '1', '1', '1', 'STREAMS', 'k', '0']).getKeys();
-    assert.ok(keys.length > 0 || KEY_COUNTS.has(name), `${fullName} would get no key prefix`);
+    assert.ok(keys.length > 0 || KEY_POSITIONS.has(name), `${fullName} would get no key prefix`);
   }
   assert.deepEqual([READS, WRITES], [reads, writes]);
 });

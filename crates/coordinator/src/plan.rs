@@ -14,7 +14,7 @@ use proto::database::Database;
 use proto::error::{ErrorKind, Failure};
 use proto::ids::{GroupId, Slot};
 use proto::log_entry::{ClientRequestId, EntryAction};
-use proto::ops::{KeyRead, KeyWrite, Read, Step, StringRead, StringWrite, Transaction, Write};
+use proto::ops::{JsonRead, KeyRead, KeyWrite, Read, Step, StringRead, StringWrite, Transaction, Write};
 use proto::outcome::{Certificate, Outcome};
 use proto::reply::Reply;
 use proto::slots::{slot_of, slot_of_pattern};
@@ -171,6 +171,9 @@ pub fn plan(
             in_places(keys, &|keys| Read::Key(KeyRead::Items { keys, part: part.clone() }))
         }
         Command::Across(across) if across.reads_streams() => stream_reads::split(across, routing),
+        Command::Across(across) if let Some((keys, path)) = across.step.as_json_mget() => {
+            in_places(keys, &|keys| Read::Json(JsonRead::MGet { keys, path: Box::new(path.clone()) }))
+        }
         Command::Across(across) => {
             // With several groups it runs on copies of its keys, and only the groups matter here.
             let mut groups: BTreeSet<GroupId> =

@@ -18,7 +18,10 @@ use storage::state::ShardState;
 
 /// Commands whose reply or result has the size of their values, or that examine a whole database.
 const WHOLE: &str = "bitop digest flushall flushdb get getdel getex getset hgetall hkeys hvals keys lcs mget \
-    pfmerge sdiffstore sinterstore smembers sort sort_ro sunion sunionstore zdiffstore zinterstore zunion zunionstore";
+    pfmerge sdiffstore sinterstore smembers sort sort_ro sunion sunionstore zdiffstore zinterstore zunion zunionstore \
+    json.arrappend json.arrindex json.arrinsert json.arrlen json.arrpop json.arrtrim json.clear json.debug|memory \
+    json.forget json.merge json.mget json.mset json.numincrby json.nummultby json.objkeys json.objlen json.resp \
+    json.strappend json.strlen json.toggle json.type";
 
 /// Commands that touch no stored value themselves.
 const WITHOUT_VALUE: &str = "bsetnx conflicts eval eval_ro evalsha evalsha_ro fcall fcall_ro publish pubsub|channels pubsub|numpat pubsub|numsub \
@@ -69,7 +72,8 @@ const FIXED: &str = "
     XCLAIM @stream g d 0 #-0; XAUTOCLAIM @stream g d 0 # COUNT 1; XPENDING @stream g; XPENDING @stream g # + 3
     XINFO STREAM @stream; XINFO GROUPS @stream; XINFO CONSUMERS @stream g; XGROUP CREATE @stream new $
     XGROUP SETID @stream g 0; XGROUP DESTROY @stream fresh; XGROUP CREATECONSUMER @stream g new
-    XGROUP DELCONSUMER @stream g absent";
+    XGROUP DELCONSUMER @stream g absent
+    JSON.SET @document $ 1; JSON.GET @document; JSON.DEL @document; EXPIRE @document 9; COPY @document @new";
 
 /// Filling in order leaves pages full. The first insertion makes room for many later ones, so it is
 /// not the one that is measured.
@@ -133,6 +137,7 @@ fn filled(size: usize) -> ShardState {
     fill_expiries(&mut state, size);
     (1..=size).for_each(|number| run(&mut state, &format!("XADD @stream {number}-0 f v")));
     let text = "x".repeat(50 * size);
+    run(&mut state, &format!("JSON.SET @document $ \"{text}\""));
     let rest = format!(
         "SET @text {text}; SETRANGE @bits 0 {text}; SADD @few m1 m2 other; PFCOUNT @sketch; XGROUP CREATE @stream g 0
         XGROUP CREATE @stream fresh 0; XREADGROUP GROUP g c STREAMS @stream >"

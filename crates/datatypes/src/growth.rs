@@ -7,12 +7,15 @@
 //! size. The caller adds the writes that are in flight.
 
 use crate::collection::bytes_of;
+use crate::json;
 use crate::selections::sort;
 use crate::sorted_sets::{self, unions};
 use crate::strings::content_of;
 use crate::strings::edits::max_len;
 use bytes::Bytes;
-use proto::ops::{BitOperation, BitmapWrite, RangeQuery, SetOperation, SortQuery, Write, single_key};
+use proto::ops::{
+    BitOperation, BitmapWrite, JsonWrite, RangeQuery, SetOperation, SortQuery, Write, single_key,
+};
 use storage::state::{CHUNK_BYTES, ShardState, TextEditor, TextRef};
 
 /// The maximum overhead of a key beyond its name and value: its index entry, its expiry, a
@@ -32,6 +35,8 @@ pub(crate) enum Addition<'a> {
     Float,
     /// Its argument, at the end of a string.
     Appended,
+    /// Its arguments, at each match of its paths.
+    AtPaths(&'a JsonWrite),
     /// A new value of `to`, which is made from the values of `from`.
     Made {
         size: Size<'a>,
@@ -94,7 +99,11 @@ fn addition(write: &Write) -> Addition<'_> {
 #[inline]
 pub fn grows(write: &Write) -> bool {
     match addition(write) {
-        Addition::Elements(_) | Addition::Float | Addition::Appended | Addition::Made { .. } => true,
+        Addition::Elements(_)
+        | Addition::Float
+        | Addition::Appended
+        | Addition::AtPaths(_)
+        | Addition::Made { .. } => true,
         Addition::Nothing | Addition::Moved { .. } => false,
     }
 }
@@ -148,6 +157,9 @@ fn estimate<'a>(state: &ShardState, write: &'a Write, measure: impl Fn(&Bytes) -
             let chunks = if is_long { TextEditor::growth_bytes(text, 1, 0) } else { 0 };
             Growth::Arguments(arguments(1) + chunks)
         }
+        Addition::AtPaths(paths) => Growth::Arguments(
+            arguments(2 * write.scope().keys().len()) + json::cost::repeated_bytes(state, paths),
+        ),
         Addition::Float => Growth::Arguments(arguments(1) + NUMBER_BYTES),
         Addition::Made { size, from, to } => {
             let bytes = size.bytes(state, from, to, &measure).saturating_sub(measure(to)) + arguments(1);

@@ -1,8 +1,9 @@
 //! The data types: what each operation (`proto::ops`) does to a shard's values, and what it costs.
 //!
 //! Each type is a directory: `strings`, `hashes`, `lists`, `sets`, `sorted_sets`, `streams`,
-//! `bitmaps` (with HyperLogLog), `selections` (geospatial and SORT), and `keys` for keys of any
-//! type. They share `collection`, `compact`, `long_double` and `random`. Each has the same parts:
+//! `bitmaps` (with HyperLogLog), `selections` (geospatial and SORT), `json`, and `keys` for keys of
+//! any type. They share `collection`, `compact`, `long_double` and `random`. Each has the same
+//! parts:
 //!
 //! * `apply` and `read` execute its operations on a [`ShardState`](storage::state::ShardState).
 //!   `apply` changes it only through a `writer`, which fills a [`Report`].
@@ -60,6 +61,10 @@ macro_rules! for_type {
                 use crate::selections as $module;
                 $body
             }
+            $kind::Json($inner) => {
+                use crate::json as $module;
+                $body
+            }
         }
     };
 }
@@ -72,6 +77,7 @@ pub mod effort;
 pub mod footprint;
 pub mod growth;
 mod hashes;
+pub mod json;
 pub mod keys;
 pub mod limits;
 mod lists;

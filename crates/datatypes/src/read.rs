@@ -1,6 +1,6 @@
 //! Serves a read from a shard's values.
 
-use crate::{bitmaps, hashes, keys, lists, selections, sets, sorted_sets, streams, strings};
+use crate::{bitmaps, hashes, json, keys, lists, selections, sets, sorted_sets, streams, strings};
 use proto::ops::Read;
 use proto::reply::Reply;
 use storage::state::ShardState;
@@ -18,5 +18,6 @@ pub fn read(state: &ShardState, now_ms: u64, read: &Read) -> Reply {
         Read::Stream(read) => streams::read(state, now_ms, read),
         Read::Bitmap(read) => bitmaps::read(state, read),
         Read::Selection(read) => selections::read(state, read),
+        Read::Json(read) => json::read(state, read),
     }
 }

@@ -3,7 +3,7 @@
 //! A key's *main* event names the write. Others accompany it, such as `new`, or the `del` after the
 //! last element. Watches store the names of main events, so these are part of the log's semantics.
 
-use crate::{bitmaps, keys, selections, sets, sorted_sets};
+use crate::{bitmaps, json, keys, selections, sets, sorted_sets};
 use bytes::Bytes;
 use proto::key_events::KeyEvents;
 use proto::ops::Write;
@@ -53,6 +53,10 @@ impl Event {
 
     pub(crate) const fn stream(name: &'static str) -> Event {
         Event { class: KeyEvents::STREAM, name }
+    }
+
+    pub(crate) const fn module(name: &'static str) -> Event {
+        Event { class: KeyEvents::MODULE, name }
     }
 }
 
@@ -166,6 +170,7 @@ impl Report {
             Write::SortedSet(write) => sorted_sets::transfer(write),
             Write::Bitmap(write) => bitmaps::transfer(write),
             Write::Selection(write) => Some(Transfer::of_result(selections::event(write))),
+            Write::Json(write) => json::transfer(write),
             // Their results are writes of elements, with the same events.
             Write::String(_) | Write::Hash(_) | Write::List(_) | Write::Stream(_) => None,
         };

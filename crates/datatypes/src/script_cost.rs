@@ -30,6 +30,8 @@ const HYPERLOGLOG_UNITS: u64 = 4_000;
 const BYTES_PER_UNIT: u64 = 32;
 /// Converts the estimates of `work`, which are pessimistic.
 const NS_PER_UNIT: u64 = 20;
+/// The same for those that are not.
+const NS_PER_EXACT_UNIT: u64 = 5;
 
 /// The cost of a command, as far as it is known before the command runs.
 #[derive(Debug, Default)]
@@ -103,6 +105,7 @@ pub(crate) fn price(state: &ShardState, task: &Task<'_>, write: Option<&Write>) 
         }
         Task::AddsFloat => WRITE_UNITS,
         Task::Hashes(_) | Task::ChecksGroups(..) => task.work(state) / NS_PER_UNIT,
+        Task::ScansDocuments(..) => task.work(state) / NS_PER_EXACT_UNIT,
         Task::Rewrites(key) => copying(copied_by_edit(state, key)),
         Task::Copies(key) => copying(bytes_of(state, key)),
         Task::CombinesBits(keys, _) => copying(bytes(state, keys)),

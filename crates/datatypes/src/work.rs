@@ -10,11 +10,11 @@
 use crate::collection::{bytes_of, expanded_bytes_of, look};
 use crate::growth::bits_bytes;
 use crate::limits::{MAX_COMBINED_ELEMENTS, MAX_LCS_CELLS};
-use crate::lists;
 use crate::selections::{geo, sort};
 use crate::sorted_sets::selected_len;
 use crate::sorted_sets::unions::members;
 use crate::strings::content_of;
+use crate::{json, lists};
 use bytes::Bytes;
 use proto::database::Database;
 use proto::limits::{MAX_COMMAND_WORK, MAX_POPPED_BYTES, MAX_STRING_BYTES, MAX_VALUE_BYTES};
@@ -87,6 +87,8 @@ pub(crate) enum Task<'a> {
         query: &'a SortQuery,
         stores: bool,
     },
+    /// It scans each of these JSON documents about this many times.
+    ScansDocuments(&'a [Bytes], u64),
     /// A write returns a string and leaves it stored, so every step of a transaction can do so.
     ReturnsString(&'a Bytes),
     /// The same for fields of a hash.
@@ -235,6 +237,9 @@ impl Task<'_> {
             }
             Task::Locates { key, query, stores } => located(state, key, query, stores),
             Task::Sorts { key, query, stores } => sorted(state, key, query, stores),
+            Task::ScansDocuments(keys, passes) => {
+                json::cost::work(keys.iter().map(|key| bytes_of(state, key)).sum(), passes)
+            }
             // Such a reply is kept with the shard's state, and travels with snapshots.
             Task::ReturnsString(key) => expanded(key).min(MAX_POPPED_BYTES as u64) * DUPLICATED_BYTE,
             Task::ReturnsFields(key, fields) => {
@@ -261,6 +266,7 @@ impl Task<'_> {
             Task::Hashes(_) | Task::CountsBits(..) => MAX_STRING_BYTES as u64 / BYTES_AT_ONCE,
             Task::Compares(..) | Task::StoresRange(..) | Task::Locates { .. } => MAX_COMMAND_WORK / 2,
             Task::Searches { .. } => LARGE_COLLECTION,
+            Task::ScansDocuments(keys, passes) => json::cost::work(keys.len() as u64 * LARGE_STRING, passes),
             Task::Combines(keys, ..) => keys.len() as u64 * LARGE_COLLECTION * VISITED,
             Task::CombinesBits(keys, _) => keys.len() as u64 * MAX_STRING_BYTES as u64,
             // With patterns, every element can name the same large value.

@@ -117,6 +117,8 @@ fn the_operations_that_the_previous_release_lacks_wait_for_the_upgrade() {
         "XTRIM s MINID 1 DELREF",
         "HSETEX h NX FIELDS 1 f v",
         "ZSCAN z 0 NOSCORES",
+        "JSON.SET j $ 1",
+        "JSON.MGET j k $",
         "ZUNION 2 a b AGGREGATE COUNT",
         "ZINTERSTORE a 2 b c AGGREGATE COUNT",
     ];

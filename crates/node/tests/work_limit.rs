@@ -95,7 +95,7 @@ struct Panicking;
 
 impl Interpreter for Panicking {
     fn run(&mut self, _: &Script, data: &mut dyn Data) -> Result<Reply, Reply> {
-        data.call(&words("SET k 1"));
+        data.call(&words("SET k 1"), proto::resp::Version::Resp2);
         panic!("a bug in the interpreter");
     }
 }

@@ -113,8 +113,8 @@ pub enum Command {
     /// PUBLISH and PUBSUB. They start after all earlier commands have completed.
     ToSubscribers(ToSubscribers),
     /// A command that needs all its keys at once, although they are in several slots. If they are
-    /// also in several shards, the sequencer runs it on copies of the keys. Stream reads are split
-    /// instead ([`Across::reads_streams`]).
+    /// also in several shards, the sequencer runs it on copies of the keys. Some reads are split
+    /// instead ([`Across::is_divisible`]).
     Across(Box<Across>),
     /// SESSION TOKEN: the connection's session as a token, after all earlier commands have
     /// completed.
@@ -150,8 +150,13 @@ impl Across {
         self.step.sort_with_lookups().is_some()
     }
 
-    /// Whether it reads streams, with or without a group. Each stream is independent of the others,
-    /// so the coordinator sends every shard its part and copies no values.
+    /// Whether each key is independent of the others, so that the coordinator sends every shard its
+    /// part and copies no values.
+    pub fn is_divisible(&self) -> bool {
+        self.reads_streams() || self.step.as_json_mget().is_some()
+    }
+
+    /// Whether it reads streams, with or without a group.
     pub fn reads_streams(&self) -> bool {
         matches!(
             self.step,
@@ -196,7 +201,7 @@ impl Command {
     pub fn has(&self, level: Level) -> bool {
         match self {
             Command::Write { write, .. } => !level.is_weak() || write.supports_weak_levels(),
-            Command::Across(across) if matches!(across.step, Step::Read(Read::Stream(_))) => true,
+            Command::Across(across) if across.is_divisible() && matches!(across.step, Step::Read(_)) => true,
             Command::Transaction { commands, watches, .. } => {
                 !level.is_weak() || watches.is_empty() && are_weak_steps(commands)
             }

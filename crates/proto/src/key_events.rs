@@ -47,7 +47,7 @@ impl KeyEvents {
     pub const EVICTED: KeyEvents = KeyEvents(1 << 7);
     /// Writes to streams.
     pub const STREAM: KeyEvents = KeyEvents(1 << 8);
-    /// Module events. Quartet has no modules.
+    /// Writes to JSON documents, which are module events in Redis.
     pub const MODULE: KeyEvents = KeyEvents(1 << 9);
     /// Newly created keys.
     pub const NEW: KeyEvents = KeyEvents(1 << 10);

@@ -24,6 +24,7 @@ pub mod geo;
 pub mod glob;
 pub mod hlc;
 pub mod ids;
+pub mod json;
 pub mod key_events;
 pub mod level;
 pub mod lifetime;

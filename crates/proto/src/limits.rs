@@ -58,6 +58,12 @@ pub const MAX_ORDERED_FIELDS: usize = 512;
 /// the semantics of entries and cannot be changed.
 pub const MAX_FIELDS_EXPIRED_AT_ONCE: usize = 1_024;
 
+/// The arrays and objects within each other in a JSON document, as in Redis. The number is part of
+/// the semantics of entries and cannot be changed.
+pub const MAX_JSON_DEPTH: usize = 127;
+/// A path into a JSON document.
+pub const MAX_JSON_PATH_BYTES: usize = 4 * 1024;
+
 /// Bytes of memory of a value that is encoded whole, as for DUMP.
 pub const MAX_COPIED_BYTES: usize = 32 * 1024 * 1024;
 /// The sequencer sends and fetches larger values in chunks of about this size.

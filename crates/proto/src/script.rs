@@ -13,6 +13,7 @@ use crate::limits::{
 };
 use crate::ops::{Step, Watch};
 use crate::reply::Reply;
+use crate::resp::Version;
 use crate::script_calls::Detail;
 use crate::script_header::{ALLOW_OOM, Header};
 use bytes::Bytes;
@@ -272,8 +273,9 @@ impl Budget {
 
 /// The data of one shard, as a script sees it.
 pub trait Data {
-    /// Executes a command, with its name as the first word.
-    fn call(&mut self, argv: &[Bytes]) -> Reply;
+    /// Executes a command, with its name as the first word. `version` is the protocol in whose form
+    /// the script wants the reply.
+    fn call(&mut self, argv: &[Bytes], version: Version) -> Reply;
 
     /// The time in milliseconds since the Unix epoch. It is frozen while a script runs.
     fn time_ms(&self) -> u64;

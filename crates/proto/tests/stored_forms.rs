@@ -252,7 +252,20 @@ XNACK s g FAIL IDS 1 5-1 RETRYCOUNT 3
 XREADGROUP GROUP g c CLAIM 300 NOACK STREAMS s >
 XTRIM s MAXLEN ~ 3 ACKED
 HSETEX h XX FNX FIELDS 1 f v
-ZUNIONSTORE {z} 1 {z}2 AGGREGATE COUNT";
+ZUNIONSTORE {z} 1 {z}2 AGGREGATE COUNT
+JSON.SET k $ {\"a\":[1.0]} NX
+JSON.MSET {k} .a 1 {k}2 $..*[-1,1:,'b'] 2
+JSON.MERGE k $[?(@.a&&!($[0]==1)||@!=2||@<3||@<=4||@>5||@>='6')] {}
+JSON.DEL k
+JSON.CLEAR k
+JSON.TOGGLE k
+JSON.NUMINCRBY k a 1
+JSON.NUMMULTBY k a 2
+JSON.STRAPPEND k \"a\"
+JSON.ARRAPPEND k $ 1 2
+JSON.ARRINSERT k $ -1 2
+JSON.ARRPOP k
+JSON.ARRTRIM k $ 1 2";
 
 fn parsed(line: &str) -> Write {
     let words: Vec<Bytes> = line.split(' ').map(|word| Bytes::copy_from_slice(word.as_bytes())).collect();
@@ -279,6 +292,7 @@ fn samples() -> Vec<(String, LogEntry)> {
         .collect();
     let watermark = Watermark { origin: Origin::first_of(NodeId(2)), number: 77, at: at(1_699_999_999_999) };
     let victims = Victims { keys: vec![(b("k"), at(5))], max_history_bytes: Some(9) };
+    let put_document = proto::ops::JsonWrite::Put { key: b("k"), value: b("[]"), expires_at_ms: Some(5) };
     let others = [
         ("empty", LogEntry::Empty { proposed }),
         ("numbered", write(client, EntryAction::Nothing)),
@@ -330,6 +344,7 @@ fn samples() -> Vec<(String, LogEntry)> {
         ("migration", LogEntry::Migration { proposed, stage: proto::migration::Stage(501) }),
         ("rules", LogEntry::Rules { proposed, version: 15 }),
         ("hint origins", LogEntry::HintOrigins { proposed, nodes: vec![NodeId(4), NodeId(5)] }),
+        ("put document", write(None, EntryAction::Apply(Write::Json(put_document)))),
     ];
     all.extend(others.into_iter().map(|(name, entry)| (name.to_owned(), entry)));
     all.extend(

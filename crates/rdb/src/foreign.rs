@@ -5,17 +5,30 @@ use crate::Damaged;
 use crate::input::Input;
 use std::io::BufRead;
 
+/// The tag that ends a module value, and that of a string in it.
+pub(crate) const END: u64 = 0;
+pub(crate) const STRING: u64 = 5;
+/// The letters of a type's name, in the order of their codes.
+const LETTERS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+
 /// Skips a module value, in which each piece is tagged with its type.
 pub fn skip_module<R: BufRead>(input: &mut Input<R>) -> Result<(), Damaged> {
+    let tag = input.number()?;
+    skip_module_from(input, tag)
+}
+
+/// The same, after the tag of a piece has been read.
+pub(crate) fn skip_module_from<R: BufRead>(input: &mut Input<R>, mut tag: u64) -> Result<(), Damaged> {
     loop {
-        match input.number()? {
-            0 => return Ok(()),
+        match tag {
+            END => return Ok(()),
             1 | 2 => drop(input.number()?),
             3 => input.skip(4)?,
             4 => input.skip(8)?,
-            5 => input.skip_string()?,
+            STRING => input.skip_string()?,
             _ => return Err(input.damaged("a module value has an unknown encoding")),
         }
+        tag = input.number()?;
     }
 }
 
@@ -51,7 +64,20 @@ pub fn skip_array<R: BufRead>(input: &mut Input<R>) -> Result<(), Damaged> {
 
 /// The name of a module's type: nine letters of six bits each, above ten bits for its version.
 pub fn module_type(id: u64) -> String {
-    const LETTERS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
     let letter = |at: u32| char::from(LETTERS[(id >> (10 + 6 * at) & 63) as usize]);
     (0..9).rev().map(letter).collect()
+}
+
+/// The inverse of [`module_type`].
+pub(crate) fn module_id(name: &str, version: u64) -> u64 {
+    let codes = name.bytes().filter_map(|letter| LETTERS.iter().position(|known| *known == letter));
+    codes.fold(0, |id, code| id << 6 | code as u64) << 10 | version
+}
+
+/// Names a module's type in a message.
+pub fn describe(id: u64) -> String {
+    match module_type(id) {
+        name if name == proto::json::TYPE_NAME => format!("{name} in encoding {}", id & 1_023),
+        name => format!("{name} (of a module)"),
+    }
 }

@@ -1,8 +1,8 @@
 //! Reads and writes values in the format of Redis's RDB files and `DUMP` payloads.
 //!
 //! * `input` reads numbers and strings and computes the checksum, `packed` decodes compact
-//!   encodings, `stream` reads streams, `foreign` skips types that Quartet lacks, `output` writes
-//!   payloads, and `file` whole files.
+//!   encodings, `stream` reads streams, `document` has JSON documents, `foreign` skips types that
+//!   Quartet lacks, `output` writes payloads, and `file` whole files.
 //! * `dialect` has the supported versions, and what a type byte means in each. `back_length` has
 //!   a difference between servers that those versions do not show.
 //! * [`read`] decodes a collection and passes each element to an [`Elements`] sink.
@@ -18,6 +18,7 @@
 
 mod back_length;
 mod dialect;
+pub mod document;
 pub mod file;
 pub mod foreign;
 mod input;
@@ -57,7 +58,7 @@ pub enum Kind {
     SortedSet,
     /// A stream.
     Stream,
-    /// A module value, which can only be skipped.
+    /// A module value, which can only be skipped unless it is a JSON document.
     Module,
     /// An array of Redis 8.8, which can only be skipped.
     Array,

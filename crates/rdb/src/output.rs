@@ -24,6 +24,8 @@ pub enum ValueType {
     Hash = 4,
     /// A text and a score for each member.
     SortedSet = 5,
+    /// The value of a module, such as a JSON document (`document`).
+    Module = 7,
     /// For each node, a text with an ID and one with a [`Listpack`]; then counters and groups.
     Stream = 19,
     /// Eight bytes follow each field: its expiry, or -1.

@@ -10,6 +10,7 @@ use crate::{BudgetSetting, CpuClock, LuaScripts};
 use bytes::Bytes;
 use proto::database::Database;
 use proto::reply::Reply;
+use proto::resp::Version;
 use proto::script::{Budget, Data, Exceeded, Interpreter, Script};
 use proto::script_header::{CALL_OPTION, Header, NO_WRITES};
 
@@ -54,7 +55,7 @@ impl Library {
 struct NoData(Budget);
 
 impl Data for NoData {
-    fn call(&mut self, _: &[Bytes]) -> Reply {
+    fn call(&mut self, _: &[Bytes], _: Version) -> Reply {
         Reply::error("ERR a library cannot run commands while it is loading")
     }
 

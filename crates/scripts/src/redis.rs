@@ -81,7 +81,7 @@ impl Session {
         let reply = match arguments::of(arguments, meter)? {
             Ok(words) => {
                 *data.budget() = meter.get();
-                let reply = data.call(&words);
+                let reply = data.call(&words, self.version());
                 self.follow_select(&words, &reply);
                 meter.set(*data.budget());
                 meter.check()?;

@@ -18,11 +18,13 @@ const REASONS = {
   value: 'The value, on which the command failed',
 };
 
+const TEXTS = ['string', 'ReJSON-RL'];
+
 /** @param {Value | null} value */
 const rowIds = (value) =>
   value?.items.map((row, index) => JSON.stringify([value.type, value.type === 'list' && index, row])) ?? [];
 
-/** Equal for equal values. @param {Value | null} value */
+/** @param {Value | null} value */
 const fingerprint = (value) => JSON.stringify(value && [value.length, value.expires_at_ms, rowIds(value).sort()]);
 
 /** @param {Replica[]} answers */
@@ -46,19 +48,18 @@ export function hasConverged({ replicas }) {
 function valueBox(label, value, reference) {
   if (!value) return h('div.value', h(reference ? 'mark' : 'span', h('i', 'no such key')));
   const [own, expected] = [rowIds(value), new Set(rowIds(reference))];
-  const isString = value.type === 'string';
-  const shown = value.items.length;
+  const isText = TEXTS.includes(value.type);
   const rows = value.items.map((row, index) => {
     const cells = row.map((cell) => h(expected.has(own[index]) ? 'span' : 'mark', text(cell)));
-    if (isString) return cells;
+    if (isText) return cells;
     const [first, ...rest] = value.type === 'list' ? [h('small', index), ...cells] : cells;
     return h('tr', h('td', first), rest.length > 0 && h('td',
       rest.map((cell, at) => [at > 0 && (at % 2 ? h('small', ' = ') : h('br')), cell])));
   });
-  const lacking = !isString && reference?.type === value.type ? reference.length - value.length : 0;
+  const lacking = !isText && reference?.type === value.type ? reference.length - value.length : 0;
   return h('div.value',
-    scroller(label, isString ? rows : h('table', h('tbody', rows))),
-    !isString && shown < value.length && h('p.note', `The first ${shown} of ${integer(value.length)}`),
+    scroller(label, isText ? rows : h('table', h('tbody', rows))),
+    !isText && rows.length < value.length && h('p.note', `The first ${rows.length} of ${integer(value.length)}`),
     lacking > 0 && h('p.note', h('mark', `${integer(lacking)} fewer than the newest replica`)));
 }
 
@@ -68,7 +69,7 @@ function replicaCard(replica, newest, leader) {
   let [tone, label] = standing(replica, newest);
   // Without the leader's answer, a newer value may exist.
   if (tone === 'good' && leader === null) [tone, label] = ['info', 'unconfirmed'];
-  const size = visible && (visible.type === 'string' ? bytes(visible.length) : count(visible.length, 'element'));
+  const size = visible && (TEXTS.includes(visible.type) ? bytes(visible.length) : count(visible.length, 'element'));
   return h(`li.replica.${tone}`,
     h('header', h('h3', `Node ${node}`), node === leader && h('small', 'leader'), badge(tone, label)),
     valueBox(`Value on node ${node}`, visible, newest.committed),

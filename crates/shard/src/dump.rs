@@ -80,6 +80,7 @@ pub fn type_of(value: &Value, dialect: Dialect) -> ValueType {
         (Value::Set(_), _) => ValueType::Set,
         (Value::SortedSet(_), _) => ValueType::SortedSet,
         (Value::Stream(_), _) => ValueType::Stream,
+        (Value::Document(_), _) => ValueType::Module,
         (Value::Hash(hash), _) if hash.first_expiry_ms().is_none() => ValueType::Hash,
         (Value::Hash(_), Dialect::Redis) => ValueType::RedisExpiringHash,
         (Value::Hash(_), Dialect::Valkey) => ValueType::ValkeyExpiringHash,
@@ -136,6 +137,7 @@ pub fn encode(value: &Value, kind: ValueType, back_length: BackLength, out: &mut
             }
         }
         Value::Stream(stream) => encode_stream(stream, back_length, out),
+        Value::Document(document) => rdb::document::write(document.view().text(), out),
     }
 }
 

@@ -45,3 +45,8 @@ fn watchers_receive_the_committed_changes_under_faults() {
 fn an_archive_equals_the_backups_under_faults() {
     assert_some_world(Aim::Archives, |result| result.faults > 0 && result.evidence.replayed_shards >= 6);
 }
+
+#[test]
+fn documents_keep_every_uncontested_edit_under_faults() {
+    assert_some_world(Aim::Documents, |result| result.faults > 1);
+}

@@ -317,6 +317,11 @@ fn simulation() -> Vec<Step> {
             ..OPTIMISED
         },
         Step {
+            name: "document-seeds",
+            commands: &["{target}/soak/sim --from {seed} --minutes 3 --aim documents"],
+            ..OPTIMISED
+        },
+        Step {
             name: "endurance-seeds",
             commands: &["{target}/soak/sim --case all --from {seed} --seeds 20"],
             ..OPTIMISED

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import AsyncIterator, Callable
+from json import JSONDecoder, JSONEncoder
 from typing import Any, Literal, Self, cast
 
 from redis.asyncio import Redis, RedisCluster
@@ -15,6 +16,7 @@ from ._core.events import Change, Status
 from ._core.session import ResetCause
 from ._core.transport import Transport
 from ._core.watch import Follower
+from ._documents import AsyncDocuments
 from ._locks import AsyncLockHandle, LockOptions
 from ._pipeline import AsyncPipeline
 from ._view import View
@@ -55,7 +57,11 @@ class AsyncQuartet(View, AsyncCoreCommands):  # type: ignore[misc]  # The bases 
 
     def pipeline(self, transaction: bool = True, shard_hint: str | None = None) -> AsyncPipeline:
         """As in redis-py, with keys in any slots. A transaction needs a strong level."""
-        return AsyncPipeline(self._context, self._encoder, transaction)
+        return AsyncPipeline(self._context, self.client, transaction)
+
+    def json(self, encoder: JSONEncoder | None = None, decoder: JSONDecoder | None = None) -> AsyncDocuments:
+        """As in redis-py. The commands on JSON documents run at this view's level."""
+        return AsyncDocuments(self, encoder or JSONEncoder(), decoder or JSONDecoder())
 
     async def transaction(self, func: Callable[[AsyncPipeline], Any], *watches: KeyT, **options: Any) -> Any:
         """As in redis-py: repeats `func` until no watched key changes before EXEC."""

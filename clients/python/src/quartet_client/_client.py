@@ -2,6 +2,7 @@
 
 import threading
 from collections.abc import Callable, Iterator
+from json import JSONDecoder, JSONEncoder
 from typing import Any, Literal, Self, cast
 
 from redis import Redis, RedisCluster
@@ -14,6 +15,7 @@ from ._core.events import Change, Status
 from ._core.session import ResetCause
 from ._core.transport import Transport
 from ._core.watch import Follower
+from ._documents import Documents
 from ._driver import BlockingDriver, run
 from ._locks import LockHandle, LockOptions
 from ._pipeline import Pipeline
@@ -55,7 +57,11 @@ class Quartet(View, CoreCommands):
 
     def pipeline(self, transaction: bool = True, shard_hint: str | None = None) -> Pipeline:
         """As in redis-py, with keys in any slots. A transaction needs a strong level."""
-        return Pipeline(self._context, self._encoder, transaction)
+        return Pipeline(self._context, self.client, transaction)
+
+    def json(self, encoder: JSONEncoder | None = None, decoder: JSONDecoder | None = None) -> Documents:
+        """As in redis-py. The commands on JSON documents run at this view's level."""
+        return Documents(self, encoder or JSONEncoder(), decoder or JSONDecoder())
 
     def transaction(self, func: Callable[[Pipeline], Any], *watches: KeyT, **options: Any) -> Any:
         """As in redis-py: repeats `func` until no watched key changes before EXEC."""

@@ -1,6 +1,7 @@
 """The driver for `redis.Redis` and `redis.RedisCluster`. Its coroutines block and never suspend."""
 
 import threading
+from collections import ChainMap
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from contextlib import suppress
 from typing import Any, TypeVar, cast
@@ -106,7 +107,9 @@ class BlockingDriver:
     def callbacks(self) -> Callbacks:
         client = self._client
         if isinstance(client, RedisCluster):
-            client = client.get_redis_connection(client.get_nodes()[0])
+            # Those of the JSON commands are registered with the cluster, and not with its nodes.
+            node = client.get_redis_connection(client.get_nodes()[0])
+            return ChainMap(node.response_callbacks, client.cluster_response_callbacks)
         return cast(Callbacks, client.response_callbacks)
 
     def flag(self) -> Flag:

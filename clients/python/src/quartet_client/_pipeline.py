@@ -24,13 +24,19 @@ class _Batched:
     watching: bool
     explicit_transaction: bool
 
-    def __init__(self, context: Callable[[], Context], encoder: Encoder, transaction: bool) -> None:
+    def __init__(self, context: Callable[[], Context], client: Any, transaction: bool) -> None:
         cast(Any, super()).__init__(None, {}, transaction, None)
-        self._context, self._encoder, self._is_atomic = context, encoder, transaction
+        self._context, self._client, self._is_atomic = context, client, transaction
         self._batch: Batch | None = None
 
     def get_encoder(self) -> Encoder:
-        return self._encoder
+        return cast(Encoder, self._client.get_encoder())
+
+    def json(self, *arguments: Any, **options: Any) -> Any:
+        """As in redis-py: the commands on JSON documents, which this pipeline queues."""
+        documents = self._client.json(*arguments, **options)
+        documents.execute_command = cast(Any, self).execute_command
+        return documents
 
     async def _run_now(self, command: Command) -> Any:
         [result] = await self._run([command], atomic=False)

@@ -1,4 +1,4 @@
-//! `get` of one key that holds a collection. It prints a line for each element.
+//! `get` of one key that holds a collection or a JSON document. It prints a line for each element.
 
 use crate::data::executor::Executor;
 use crate::data::keys::Format;
@@ -22,6 +22,7 @@ pub(super) fn print(executor: &Executor, key: &[u8], format: Format) -> Result<b
         Some(b"set") => (read("SMEMBERS", &[])?, Some(1)),
         Some(b"zset") => (read("ZRANGE", &["0", "-1", "WITHSCORES"])?, Some(2)),
         Some(b"stream") => (read("XRANGE", &["-", "+"])?, None),
+        Some(name) if name == proto::json::TYPE_NAME.as_bytes() => (read("JSON.GET", &[])?, Some(1)),
         _ => return Ok(false),
     };
     let mut out = Vec::new();

@@ -59,7 +59,7 @@ impl RequestPlan {
             }
         }
         let only_reads = operations.iter().all(|(_, operation)| matches!(operation, Operation::Read(_)));
-        let needs_all_keys = matches!(&body.command, Command::Across(across) if !across.reads_streams());
+        let needs_all_keys = matches!(&body.command, Command::Across(across) if !across.is_divisible());
         // `atomic_reads` handles the reads that can be split.
         let spans_shards = operations.len() > 1
             && (!only_reads || needs_all_keys)

@@ -134,7 +134,7 @@ fn of_steps(replies: StepReplies, watches: Vec<Watch>, steps: Vec<(GroupId, Step
 
 /// Turns the plan of any command into one for the sequencer.
 pub(crate) fn of_plan(command: &Command, (gather, mut operations): Plan) -> Result<Plan, Failure> {
-    let is_whole = matches!(command, Command::Across(across) if !across.reads_streams());
+    let is_whole = matches!(command, Command::Across(across) if !across.is_divisible());
     let program =
         |step| Program { watches: Vec::new(), parts: vec![Part::Step(step)], is_transaction: false };
     let last = operations

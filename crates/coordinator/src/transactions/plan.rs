@@ -40,7 +40,7 @@ pub(crate) fn plan(
             }
             _ if let Some(own) = command.slots() => {
                 let is_indivisible = match command {
-                    Command::Across(across) => !across.reads_streams(),
+                    Command::Across(across) => !across.is_divisible(),
                     _ => matches!(command, Command::Blocking(_)),
                 };
                 needs_copies |= is_indivisible && !is_one_group(&own);

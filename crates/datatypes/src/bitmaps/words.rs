@@ -129,7 +129,10 @@ mod tests {
         let mut random = SeededRandom::new(1);
         for len in 0..400 {
             let bytes: Vec<u8> = (0..len).map(|_| random.below(256) as u8).collect();
-            assert_eq!(count_ones(&bytes), bytes.iter().map(|byte| u64::from(byte.count_ones())).sum());
+            assert_eq!(
+                count_ones(&bytes),
+                bytes.iter().map(|byte| u64::from(byte.count_ones())).sum::<u64>()
+            );
             assert_eq!(count_ones(&vec![0xff; len]), 8 * len as u64);
         }
     }

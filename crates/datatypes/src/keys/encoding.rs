@@ -36,6 +36,7 @@ pub(super) fn name(item: ItemRef<'_>) -> &'static str {
         Value::Set(_) | Value::Hash(_) => "hashtable",
         Value::List(_) => "quicklist",
         Value::Stream(_) => "stream",
+        Value::Document(_) => "raw",
         Value::SortedSet(sorted) if compact::fits_sorted_set(sorted) => "listpack",
         Value::SortedSet(_) => "skiplist",
     }

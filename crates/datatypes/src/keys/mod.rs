@@ -147,7 +147,9 @@ pub(crate) fn read(state: &ShardState, now_ms: u64, read: &KeyRead) -> Reply {
 
 /// What a watch reports about an item.
 pub fn summary_of(item: ItemRef<'_>) -> ItemSummary {
-    let value = item.value.text().and_then(|text| text.to_bytes(MAX_WATCH_VALUE_BYTES));
+    let document = item.value.document().filter(|it| it.text().len() <= MAX_WATCH_VALUE_BYTES);
+    let string = item.value.text().and_then(|text| text.to_bytes(MAX_WATCH_VALUE_BYTES));
+    let value = string.or_else(|| document.map(|it| it.to_bytes()));
     ItemSummary { type_name: item.value.type_name().into(), expires_at_ms: item.expires_at_ms(), value }
 }
 
@@ -220,7 +222,9 @@ pub fn excerpt_of(item: ItemRef<'_>, Excerpt { ends, members }: &Excerpt) -> Ite
             named.chain(set.iter().take(members.len() + 1)).for_each(|member| _ = some.insert(member));
             some.into_value()
         }
-        Value::String(_) | Value::Hash(_) | Value::SortedSet(_) | Value::Stream(_) => Value::string(b""),
+        Value::String(_) | Value::Hash(_) | Value::SortedSet(_) | Value::Stream(_) | Value::Document(_) => {
+            Value::string(b"")
+        }
     };
     Item::new(value, item.version, item.expires_at_ms())
 }

@@ -134,7 +134,9 @@ fn elements(value: Option<&Value>) -> Result<Vec<Piece<'_>>, Reply> {
         Some(Value::List(list)) => list.iter().collect(),
         Some(Value::Set(set)) => set.iter().collect(),
         Some(Value::SortedSet(sorted)) => sorted.iter().map(|ranked| ranked.name).collect(),
-        Some(Value::String(_) | Value::Hash(_) | Value::Stream(_)) => return Err(Reply::wrong_type()),
+        Some(Value::String(_) | Value::Hash(_) | Value::Stream(_) | Value::Document(_)) => {
+            return Err(Reply::wrong_type());
+        }
     })
 }
 

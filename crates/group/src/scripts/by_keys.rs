@@ -4,8 +4,8 @@
 use super::Run;
 use bytes::Bytes;
 use proto::ops::{
-    KeyRead, KeyWrite, ListRead, ListWrite, Presence, Read, SetExpiry, SetRead, SetWrite, SortedSetWrite,
-    Step, StringRead, StringWrite, Write,
+    JsonRead, KeyRead, KeyWrite, ListRead, ListWrite, Presence, Read, SetExpiry, SetRead, SetWrite,
+    SortedSetWrite, Step, StringRead, StringWrite, Write,
 };
 use proto::reply::Reply;
 
@@ -25,6 +25,10 @@ impl Run<'_> {
                 return Some(self.read_each(keys, |key| {
                     Read::Key(KeyRead::Items { keys: one(key), part: part.clone() })
                 }));
+            }
+            Step::Read(Read::Json(JsonRead::MGet { keys, path })) => {
+                let read = |key: &Bytes| Read::Json(JsonRead::MGet { keys: one(key), path: path.clone() });
+                return Some(self.read_each(keys, read));
             }
             Step::Read(_) | Step::Publish(_) => return None,
         };

@@ -9,6 +9,7 @@ use proto::commands::{Family, Row, lookup, parse_in, resolve};
 use proto::database::Database;
 use proto::ops::Step;
 use proto::reply::Reply;
+use proto::resp::Version;
 use proto::script::{Budget, Data, Exceeded, NODE_COMMAND, Script};
 use proto::script_calls::Ending;
 use proto::subscribers::ToSubscribers;
@@ -43,7 +44,7 @@ impl<'a, 'b> ScriptData<'a, 'b> {
     }
 
     /// Executes a command that the script's user may run.
-    fn execute(&mut self, row: &Row, argv: &[Bytes]) -> Reply {
+    fn execute(&mut self, row: &Row, argv: &[Bytes], version: Version) -> Reply {
         if let Some(reply) = self.own(row, argv) {
             return reply;
         }
@@ -52,7 +53,8 @@ impl<'a, 'b> ScriptData<'a, 'b> {
             Ok(Command::Wait { .. }) if argv.len() == 3 => Reply::Int(0),
             Ok(Command::Wait { .. }) => Reply::Array(vec![Reply::Int(0); 2]),
             Ok(Command::ToSubscribers(request)) => self.pubsub(request),
-            Ok(command) => {
+            Ok(mut command) => {
+                command.reply_in(version);
                 let placeholders = self.run.placeholders;
                 let reply = self.run_command(command);
                 self.run.sandbox.improve_placeholder(&argv[0], reply, self.run.placeholders > placeholders)
@@ -175,7 +177,7 @@ fn with_alternative(error: &'static str, rejection: &Reply) -> Reply {
 }
 
 impl Data for ScriptData<'_, '_> {
-    fn call(&mut self, argv: &[Bytes]) -> Reply {
+    fn call(&mut self, argv: &[Bytes], version: Version) -> Reply {
         let row = match resolve(argv) {
             Ok(row) => row,
             Err(rejection) if lookup(&argv[0]).is_none() => {
@@ -186,7 +188,7 @@ impl Data for ScriptData<'_, '_> {
         let (rights, database) = (self.script.rights.as_deref(), self.database);
         let denial = rights.and_then(|it| Some(it.check(row, argv, database).err()?.script_reply(it.user())));
         let is_denied = denial.is_some();
-        let mut reply = denial.unwrap_or_else(|| self.execute(row, argv));
+        let mut reply = denial.unwrap_or_else(|| self.execute(row, argv, version));
         rights.into_iter().for_each(|rights| rights.hide_keys(row, database, &mut reply));
         // The node's own scripts maintain the stored ones.
         if let Some(recorder) = self.run.recorder.as_mut().filter(|_| database != Database::SCRIPTS) {

@@ -7,6 +7,7 @@
 mod batches;
 mod blocked_clients;
 mod bundles;
+mod documents;
 mod fields;
 mod large_values;
 mod late_renewals;

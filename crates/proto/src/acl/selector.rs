@@ -14,8 +14,8 @@ use serde::{Deserialize, Serialize};
 
 const UNKNOWN_NAME: &str = "Unknown command or category name in ACL";
 /// Categories of Redis that have only commands which Quartet lacks. A rule for one has no effect.
-const EMPTY_CATEGORIES: [&str; 9] =
-    ["@array", "@bloom", "@cms", "@cuckoo", "@json", "@search", "@tdigest", "@timeseries", "@topk"];
+const EMPTY_CATEGORIES: [&str; 8] =
+    ["@array", "@bloom", "@cms", "@cuckoo", "@search", "@tdigest", "@timeseries", "@topk"];
 /// A bit for each database that clients can select.
 const ALL_DATABASES: u16 = u16::MAX;
 

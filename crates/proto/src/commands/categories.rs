@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 pub struct Categories(u32);
 
 /// The names in the order of their bits, which are part of the peer protocol.
-const NAMES: [&str; 21] = [
+const NAMES: [&str; 22] = [
     "@keyspace",
     "@read",
     "@write",
@@ -33,10 +33,11 @@ const NAMES: [&str; 21] = [
     "@connection",
     "@transaction",
     "@scripting",
+    "@json",
 ];
 
 /// The categories of a group's commands, unless a row names its own.
-const OF_GROUP: [(&str, Categories); 15] = [
+const OF_GROUP: [(&str, Categories); 16] = [
     ("bitmap", Categories::of(&["@bitmap"])),
     ("cluster", Categories::of(&[])),
     ("connection", Categories::of(&["@connection"])),
@@ -44,6 +45,7 @@ const OF_GROUP: [(&str, Categories); 15] = [
     ("geo", Categories::of(&["@geo"])),
     ("hash", Categories::of(&["@hash"])),
     ("hyperloglog", Categories::of(&["@hyperloglog"])),
+    ("json", Categories::of(&["@json"])),
     ("list", Categories::of(&["@list"])),
     ("pubsub", Categories::of(&[])),
     ("scripting", Categories::SCRIPTING),

@@ -60,7 +60,7 @@ pub fn command_list(arguments: &[Bytes], matches: impl Fn(&[u8], &[u8]) -> bool)
         [] => all().collect(),
         [word, kind, argument] if is(word, "FILTERBY") => {
             if is(kind, "MODULE") {
-                Vec::new()
+                all().filter(|row| row.group == "json" && is(argument, crate::json::MODULE.0)).collect()
             } else if is(kind, "ACLCAT") {
                 let category = Categories::named(argument).unwrap_or_default();
                 all().filter(|row| row.categories().intersects(category)).collect()

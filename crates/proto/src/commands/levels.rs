@@ -56,8 +56,10 @@ mod tests {
         geosearchstore {z} {z}2 frommember a byradius 1 m,sort k store k,xack s g 1,xadd s * a b,xautoclaim s g c 0 0,xclaim s g c 0 1,xdel s 1,xgroup create s g 0,xgroup createconsumer s g c,xgroup delconsumer s g c,\
         xgroup destroy s g,xgroup setid s g 0,xreadgroup group g c streams s >,xsetid s 1,xtrim s maxlen 1,delex k,!delex k IFEQ v,hgetdel h fields 1 f,hgetex h fields 1 f,\
         hsetex h fields 1 f v,move k 1,msetex 1 k v,xackdel s g ids 1 1,xdelex s ids 1 1,\
-        xnack s g fail ids 1 1";
-    const READS: &str = "dbsize,describe a b,keys *,randomkey,scan 0,cluster countkeysinslot 1,cluster getkeysinslot 1 1,get k,mget a b,exists a b,hgetall h,smembers s,zrange z 0 1,lrange l 0 1,ttl k,eval x 0,eval_ro x 0,getbit k 1,pfcount k,geopos z a,sort_ro k,xrange s - +,xread streams s 0";
+        xnack s g fail ids 1 1,json.arrappend k $.a.b 1,!json.arrappend k $.a[0] 1,json.arrinsert k $ 0 1,json.arrpop k,json.arrtrim k $ 0 1,json.clear k,\
+        json.del k,json.del k $.a,!json.del k $.a.b,json.forget k .a,!json.forget k $..a,json.merge k $ 1,json.mset k $ 1,json.numincrby k $ 1,!json.numincrby k $.* 1,\
+        json.nummultby k $ 1,json.set k $ 1,json.set k $.a 1,!json.set k $.a.b 1,!json.set k $ 1 NX,json.strappend k \"a\",!json.strappend k $[0] \"a\",json.toggle k";
+    const READS: &str = "dbsize,describe a b,keys *,randomkey,scan 0,cluster countkeysinslot 1,cluster getkeysinslot 1 1,get k,mget a b,exists a b,hgetall h,smembers s,zrange z 0 1,lrange l 0 1,ttl k,eval x 0,eval_ro x 0,getbit k 1,pfcount k,geopos z a,sort_ro k,xrange s - +,xread streams s 0,json.get k,json.mget a b $";
 
     #[test]
     fn row_levels_match_parsed_commands() {

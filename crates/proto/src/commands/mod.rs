@@ -5,7 +5,7 @@
 //! and sorts them at compile time. `CONTRIBUTING.md` lists the steps for adding a command.
 //!
 //! * `strings`, `keys`, `sets`, `hashes`, `field_expiries`, `lists`, `sorted_sets`,
-//!   `sorted_set_ranges`, `streams`, `stream_groups`, `bitmaps`, `geo`, `sort`, `blocking`,
+//!   `sorted_set_ranges`, `streams`, `stream_groups`, `bitmaps`, `geo`, `sort`, `json`, `blocking`,
 //!   `scripts`, `pubsub`, `wait`: data commands, parsed into [`Command`]s with Redis's error texts.
 //! * `consistency`, `with`: the level and other options of a connection or a request.
 //! * `connection`, `transactions`, `server`, `cluster`, `acl`: commands that the frontend executes.
@@ -33,6 +33,7 @@ mod geo;
 mod hashes;
 mod help;
 mod index;
+mod json;
 mod key_positions;
 mod key_specs;
 mod keys;

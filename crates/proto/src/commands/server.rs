@@ -183,7 +183,7 @@ pub(super) const ROWS: &[Row] = &[
     Row::new("module|list", 2, &["admin", "noscript"], Family::Server(ServerCommand::ModuleList)).docs(
         "server",
         "4.0.0",
-        "Returns an empty list: Quartet has no modules.",
+        "Lists ReJSON, whose commands are built in.",
     ),
     Row::new(
         "monitor",

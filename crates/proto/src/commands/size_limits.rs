@@ -4,7 +4,10 @@
 //! Unlike an invalid option, such an error therefore aborts the transaction of the command.
 
 use crate::database::TAG_BYTES;
-use crate::limits::{MAX_KEY_BYTES, MAX_KEYS_PER_COMMAND, MAX_SCRIPT_EFFECT_BYTES, MAX_VALUE_BYTES};
+use crate::json::JsonError;
+use crate::limits::{
+    MAX_JSON_DEPTH, MAX_KEY_BYTES, MAX_KEYS_PER_COMMAND, MAX_SCRIPT_EFFECT_BYTES, MAX_VALUE_BYTES,
+};
 use crate::ops::{HashWrite, ListWrite, SetWrite, SortedSetWrite, Write};
 use crate::reply::Reply;
 use bytes::Bytes;
@@ -32,10 +35,16 @@ pub enum SizeLimit {
     Library,
     /// The size of all libraries of a command.
     Libraries,
+    /// The size of a JSON document.
+    Document,
+    /// The depth of a JSON document.
+    DocumentDepth,
+    /// The length of a path into a JSON document.
+    JsonPath,
 }
 
 impl SizeLimit {
-    const ALL: [SizeLimit; 10] = [
+    const ALL: [SizeLimit; 13] = [
         Self::Key,
         Self::TaggedKey,
         Self::Keys,
@@ -46,6 +55,9 @@ impl SizeLimit {
         Self::RestoredValue,
         Self::Library,
         Self::Libraries,
+        Self::Document,
+        Self::DocumentDepth,
+        Self::JsonPath,
     ];
 
     /// The reply to a command that exceeds it.
@@ -77,6 +89,17 @@ impl SizeLimit {
             Self::Libraries => format!(
                 "ERR the libraries take more than {MAX_SCRIPT_EFFECT_BYTES} bytes with one copy for each function; load fewer or smaller ones"
             ),
+            // Replicas store the next two as the replies of edits, so their text must not change.
+            Self::Document => format!(
+                "ERR the document would be larger than {} MiB; nothing was changed: split it across several keys",
+                MAX_VALUE_BYTES >> 20
+            ),
+            Self::DocumentDepth => {
+                format!(
+                    "ERR the document would be nested more than {MAX_JSON_DEPTH} levels deep; nothing was changed"
+                )
+            }
+            Self::JsonPath => format!("ERR {}", JsonError::PathTooLong),
         })
     }
 
@@ -133,7 +156,12 @@ pub(super) fn adds_oversized_element(write: &Write) -> bool {
             | SortedSetWrite::Store { .. }
             | SortedSetWrite::PopFirst { .. } => false,
         },
-        // The parsers of stream commands check their own, lower limits.
-        Write::String(_) | Write::Key(_) | Write::Stream(_) | Write::Bitmap(_) | Write::Selection(_) => false,
+        // The parsers of stream and JSON commands check their own limits.
+        Write::String(_)
+        | Write::Key(_)
+        | Write::Stream(_)
+        | Write::Json(_)
+        | Write::Bitmap(_)
+        | Write::Selection(_) => false,
     }
 }

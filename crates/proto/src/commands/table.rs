@@ -5,9 +5,9 @@
 //! build.
 
 use super::{
-    Row, acl, bitmaps, blocking, cluster, connection, consistency, field_expiries, geo, hashes, keys, lists,
-    pubsub, scripts, sentinel, server, sets, sort, sorted_set_ranges, sorted_sets, stream_groups, streams,
-    strings, transactions, wait, with,
+    Row, acl, bitmaps, blocking, cluster, connection, consistency, field_expiries, geo, hashes, json, keys,
+    lists, pubsub, scripts, sentinel, server, sets, sort, sorted_set_ranges, sorted_sets, stream_groups,
+    streams, strings, transactions, wait, with,
 };
 
 const MODULES: &[&[Row]] = &[
@@ -20,6 +20,7 @@ const MODULES: &[&[Row]] = &[
     field_expiries::ROWS,
     geo::ROWS,
     hashes::ROWS,
+    json::ROWS,
     keys::ROWS,
     lists::ROWS,
     pubsub::ROWS,

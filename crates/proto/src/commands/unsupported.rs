@@ -57,12 +57,11 @@ pub const UNSUPPORTED: &[(&str, &str)] = &[
     ("xcfgset xidmprecord", "use a request ID (WITH … ID) for an idempotent XADD"),
 ];
 
-/// The modules that Redis 8 bundles: the prefixes of their commands, and the alternative.
+/// The modules of Redis 8 that Quartet lacks: the prefixes of their commands, and the alternative.
 pub const UNSUPPORTED_MODULES: &[(&str, &str)] = &[
     ("bf cf", "use a set, or a Bloom filter on a bitmap"),
     ("cms tdigest topk", "use a sorted set"),
     ("ft", "keep indexes in sets or sorted sets, or use a search engine"),
-    ("json", "use a hash, or a string with cjson in a script"),
     ("ts", "use a stream or a sorted set"),
 ];
 
@@ -103,7 +102,7 @@ pub(super) fn unknown(argv: &[Bytes]) -> Reply {
     if let Some(alternative) = name.split_once('.').and_then(|(prefix, _)| find(UNSUPPORTED_MODULES, prefix))
     {
         return Reply::error(format!(
-            "ERR unknown command '{name}', because modules are not supported; {alternative}"
+            "ERR unknown command '{name}', because its module is not supported; {alternative}"
         ));
     }
     let mut arguments = String::new();

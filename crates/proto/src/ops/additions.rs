@@ -39,7 +39,7 @@ fn is_added_step(step: &Step) -> bool {
 
 fn is_added_read(read: &Read) -> bool {
     match read {
-        Read::SortedSet(SortedSetRead::ScanNames { .. }) => true,
+        Read::Json(_) | Read::SortedSet(SortedSetRead::ScanNames { .. }) => true,
         Read::SortedSet(SortedSetRead::Combine { combination, .. }) => {
             combination.aggregate == Aggregate::Count
         }
@@ -49,7 +49,8 @@ fn is_added_read(read: &Read) -> bool {
 
 fn is_added_write(write: &Write) -> bool {
     match write {
-        Write::Hash(HashWrite::SetExIf { .. })
+        Write::Json(_)
+        | Write::Hash(HashWrite::SetExIf { .. })
         | Write::Stream(
             StreamWrite::Release { .. } | StreamWrite::ReadGroup { no_ack: Flag::Extended(..), .. },
         ) => true,

@@ -11,8 +11,9 @@
 
 use super::keys::ExpireCondition;
 use super::strings::{Condition, SetExpiry};
-use super::{KeyWrite, SortedSetWrite, StringWrite, Write};
+use super::{HashWrite, JsonChange, JsonWrite, KeyWrite, SortedSetWrite, StringWrite, Write};
 use bytes::Bytes;
+use std::borrow::Cow;
 
 /// The semantics of a write at the weak levels.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -90,7 +91,12 @@ impl Write {
     /// Whether the origin replaces this write by its result on the value that it sees: a plain
     /// change of the expiry, a removal of named members, or nothing.
     pub fn is_decided_by_origin(&self) -> bool {
-        self.is_expire_nx() || self.reads_at_origin()
+        self.is_expire_nx()
+            || matches!(
+                self,
+                Write::String(StringWrite::GetEx { .. })
+                    | Write::SortedSet(SortedSetWrite::RemoveRange { .. })
+            )
     }
 
     /// Whether this is `EXPIRE … NX`. An origin that finds no key leaves its condition to the log.
@@ -103,12 +109,22 @@ impl Write {
         }
     }
 
-    /// Whether only a node that has the value can accept this write.
+    /// Whether only a node that has the value can accept this write. A write of a document needs
+    /// its expiry, or a path that exists.
     pub fn reads_at_origin(&self) -> bool {
-        matches!(
-            self,
-            Write::String(StringWrite::GetEx { .. }) | Write::SortedSet(SortedSetWrite::RemoveRange { .. })
-        )
+        matches!(self, Write::Json(_)) || self.is_decided_by_origin() && !self.is_expire_nx()
+    }
+
+    /// Whether this tentative write can create its key.
+    pub fn may_create_key(&self) -> bool {
+        !matches!(self, Write::Key(_) | Write::Json(JsonWrite::Edit { .. })) && !self.removes_elements()
+    }
+
+    /// Whether this tentative write only removes elements.
+    pub fn removes_elements(&self) -> bool {
+        matches!(self, Write::Hash(HashWrite::Delete { .. }))
+            || matches!(self, Write::Json(JsonWrite::Edit { edit, .. }) if edit.change == JsonChange::Delete)
+            || matches!(self.weak_semantics(), Some(WeakSemantics::RemovesElements(_) | WeakSemantics::Caps))
     }
 
     /// Whether this write only adds to its value, so that it never loses.
@@ -122,13 +138,38 @@ impl Write {
         matches!(self, Write::Key(KeyWrite::ExpireAt { .. } | KeyWrite::Persist { .. }))
     }
 
-    /// Whether this tentative write is SET or DEL, which leave nothing of the earlier value.
+    /// Whether this tentative write leaves nothing of the earlier value, as SET and DEL do.
     pub fn replaces_value(&self) -> bool {
         matches!(
             self,
             Write::String(StringWrite::Set { .. } | StringWrite::Put { .. })
                 | Write::Key(KeyWrite::Del { .. } | KeyWrite::Delete { .. })
+                | Write::Json(JsonWrite::Put { .. })
         )
+    }
+
+    /// This tentative write with another expiry, if it stores a value together with one.
+    pub fn with_expiry(&self, until_ms: Option<u64>) -> Cow<'_, Write> {
+        let wanted = until_ms.map_or(SetExpiry::Never, SetExpiry::AtMs);
+        let differs = match self {
+            Write::String(StringWrite::Set { expiry, .. } | StringWrite::Put { expiry, .. }) => {
+                *expiry != wanted
+            }
+            Write::Json(JsonWrite::Put { expires_at_ms, .. }) => *expires_at_ms != until_ms,
+            _ => false,
+        };
+        if !differs {
+            return Cow::Borrowed(self);
+        }
+        let mut changed = self.clone();
+        match &mut changed {
+            Write::String(StringWrite::Set { expiry, .. } | StringWrite::Put { expiry, .. }) => {
+                *expiry = wanted
+            }
+            Write::Json(JsonWrite::Put { expires_at_ms, .. }) => *expires_at_ms = until_ms,
+            _ => {}
+        }
+        Cow::Owned(changed)
     }
 
     /// The write that gives a key this expiry, or none.

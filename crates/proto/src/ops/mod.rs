@@ -24,6 +24,7 @@ macro_rules! for_type {
             $kind::Stream($inner) => $body,
             $kind::Bitmap($inner) => $body,
             $kind::Selection($inner) => $body,
+            $kind::Json($inner) => $body,
         }
     };
 }
@@ -34,6 +35,8 @@ mod bitmaps;
 mod effects;
 #[deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
 mod hashes;
+#[deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
+mod json;
 #[deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
 mod keys;
 #[deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
@@ -58,6 +61,7 @@ mod weight;
 pub use bitmaps::{BitField, BitOperation, BitRange, BitStep, BitmapRead, BitmapWrite, Overflow};
 pub use effects::WeakSemantics;
 pub use hashes::{HashRead, HashWrite};
+pub use json::{JsonChange, JsonEdit, JsonFormat, JsonProperty, JsonRead, JsonWrite};
 pub use keys::{ExpireCondition, ItemPart, KeyRead, KeySpaceRead, KeyWrite, TtlUnit, TypeFilter};
 pub use lists::{End, ListRead, ListWrite};
 pub use revisions::{Flag, NoOptions};
@@ -102,6 +106,8 @@ pub enum Write {
     Bitmap(BitmapWrite),
     /// Stores the result of a geospatial search or of SORT.
     Selection(SelectionWrite),
+    /// On JSON documents.
+    Json(JsonWrite),
 }
 
 /// An operation that changes nothing.
@@ -125,6 +131,8 @@ pub enum Read {
     Bitmap(BitmapRead),
     /// Geospatial reads and SORT.
     Selection(SelectionRead),
+    /// On JSON documents.
+    Json(JsonRead),
 }
 
 impl Write {

@@ -144,6 +144,13 @@ fn fields(section: &str, node: &NodeFigures, context: &Context<'_>) -> Vec<Field
             first.into_iter().chain(others).collect()
         }
         "quartet" => weak_writes(status, context),
+        "modules" => {
+            let (name, version) = proto::json::MODULE;
+            vec![field(
+                "module",
+                format!("name={name},ver={version},api=1,filters=0,usedby=[],using=[],options=[]"),
+            )]
+        }
         "cpu" => cpu(node.cpu_s(&*context.shared.host)),
         _ => Vec::new(),
     }

@@ -8,6 +8,7 @@ use node::Core;
 use proto::command::Command;
 use proto::commands::parse_in;
 use proto::database::{Database, plain};
+use proto::json::TYPE_NAME as DOCUMENT;
 use proto::ops::Read;
 use proto::reply::Reply;
 use proto::superseded::Superseded;
@@ -73,9 +74,15 @@ impl Reader<'_> {
                 Reply::Array(entries) => ("XLEN", entries.iter().map(words).collect()),
                 _ => ("XLEN", Vec::new()),
             },
+            DOCUMENT => ("", rows(words(&self.run("JSON.GET", "")), 1)),
             _ => return None,
         };
-        let limit = if kind == "string" { MAX_SHOWN_VALUE_BYTES } else { MAX_ELEMENT_BYTES };
+        let length = match length {
+            "" => json!(items.iter().flatten().map(Bytes::len).sum::<usize>()),
+            command => json_of(&self.run(command, "")),
+        };
+        let limit =
+            if kind == "string" || kind == DOCUMENT { MAX_SHOWN_VALUE_BYTES } else { MAX_ELEMENT_BYTES };
         let mut room = 3 * MAX_SHOWN_VALUE_BYTES;
         let mut fits =
             |word: &&Bytes| room.checked_sub(word.len().min(limit) + 16).map(|left| room = left).is_some();
@@ -88,7 +95,7 @@ impl Reader<'_> {
             "type": kind,
             "version": version,
             "expires_at_ms": json_of(&self.run("PEXPIRETIME", "")).as_u64(),
-            "length": json_of(&self.run(length, "")),
+            "length": length,
             "items": shown.collect::<Vec<_>>(),
         }))
     }

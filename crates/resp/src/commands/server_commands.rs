@@ -72,7 +72,7 @@ pub(crate) fn run(row: &Row, argv: &[Bytes], context: &mut Context<'_>) -> Reply
         ServerCommand::BgRewriteAof => Reply::Simple("No rewrite needed: the log is compacted automatically"),
         ServerCommand::LastSave => Reply::Int((context.shared.host.wall_us() / 1_000_000) as i64),
         ServerCommand::MemoryStats => super::memory::stats(context),
-        ServerCommand::ModuleList => Reply::Array(Vec::new()),
+        ServerCommand::ModuleList => modules(),
         ServerCommand::Time => time(context.shared.host.wall_us()),
         ServerCommand::QuartetStatus => {
             encoded(context.shared.host.status(&context.figures(), &context.shared.security))
@@ -166,4 +166,16 @@ fn encoded(json: serde_json::Result<Vec<u8>>) -> Reply {
         Ok(text) => Reply::bulk(text),
         Err(error) => Reply::error(format!("ERR cannot encode the reply as JSON: {error}")),
     }
+}
+
+/// The reply to MODULE LIST. Clients look for the JSON commands there.
+pub(super) fn modules() -> Reply {
+    let (name, version) = proto::json::MODULE;
+    let fields = [
+        ("name", Reply::bulk(name)),
+        ("ver", Reply::Int(version)),
+        ("path", Reply::bulk("")),
+        ("args", Reply::Array(Vec::new())),
+    ];
+    Reply::Array(vec![Reply::Map(fields.map(|(name, value)| (Reply::bulk(name), value)).into())])
 }

@@ -358,6 +358,7 @@ impl Connection {
     pub(crate) fn fill(&mut self, request: &mut Request, now: Mono) {
         self.usage.record(request, now);
         self.session.consistency.fill(request);
+        request.command.reply_in(self.session.version);
         if let Some(exchange) = &mut self.exchange {
             exchange.fill(request);
         }

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use proto::acl::{DEFAULT_USER, Denial};
 use proto::commands::lookup;
 use proto::reply::Reply;
+use proto::resp::Version;
 use proto::script::{Budget, Data, Interpreter, Script};
 use std::sync::Arc;
 
@@ -40,8 +41,8 @@ struct Observed<'a> {
 }
 
 impl Data for Observed<'_> {
-    fn call(&mut self, argv: &[Bytes]) -> Reply {
-        let reply = self.data.call(argv);
+    fn call(&mut self, argv: &[Bytes], version: Version) -> Reply {
+        let reply = self.data.call(argv, version);
         match (&reply, lookup(&argv[0])) {
             (Reply::Error(text), Some(row)) => {
                 if let Some(denial) = Denial::in_script_error(text) {

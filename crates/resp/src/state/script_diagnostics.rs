@@ -7,6 +7,7 @@ use crate::commands::memory;
 use bytes::Bytes;
 use proto::commands::{Family, ServerCommand, resolve};
 use proto::reply::Reply;
+use proto::resp::Version;
 use proto::script::{Budget, Data, Interpreter, NODE_COMMAND, Script};
 use std::sync::Arc;
 
@@ -30,9 +31,9 @@ struct Calls<'a> {
 }
 
 impl Data for Calls<'_> {
-    fn call(&mut self, argv: &[Bytes]) -> Reply {
+    fn call(&mut self, argv: &[Bytes], version: Version) -> Reply {
         // The core checks the user's permissions before it returns this error.
-        let reply = self.data.call(argv);
+        let reply = self.data.call(argv, version);
         if !matches!(&reply, Reply::Error(text) if text.ends_with(NODE_COMMAND)) {
             return reply;
         }

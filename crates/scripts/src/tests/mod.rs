@@ -8,6 +8,7 @@ mod patterns;
 use super::*;
 use bytes::Bytes;
 use proto::database::Database;
+use proto::resp::Version;
 use proto::script::{Budget, Exceeded};
 use std::time::Duration;
 
@@ -29,7 +30,7 @@ const UNITS: u64 = 10_000_000;
 struct Echo(Budget);
 
 impl Data for Echo {
-    fn call(&mut self, argv: &[Bytes]) -> Reply {
+    fn call(&mut self, argv: &[Bytes], _: Version) -> Reply {
         match &argv[0][..] {
             b"ECHO" => Reply::Bulk(argv[1].clone()),
             b"PAIRS" => Reply::Map(vec![(Reply::bulk("f"), Reply::Double(1.5))]),

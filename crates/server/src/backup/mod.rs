@@ -287,7 +287,7 @@ pub fn newest(dir: &Path) -> Result<PathBuf, ServerError> {
     }
     all(dir).pop().or_else(|| with_manifest(dir).pop()).ok_or_else(|| {
         ServerError::new(format!(
-            "{} has no backup: specify a directory created by `quartet backup`",
+            "{} has no backup: specify a directory created by `quartet backup`, or the data directory of each stopped node",
             dir.display()
         ))
     })

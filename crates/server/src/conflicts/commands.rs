@@ -8,7 +8,8 @@ use proto::conflict_record::{ConflictRecord, Loss};
 use proto::database::plain;
 use proto::limits::MAX_VALUE_BYTES;
 use proto::ops::{
-    BitmapWrite, End, HashWrite, KeyWrite, ListWrite, SetExpiry, SetWrite, SortedSetWrite, StringWrite, Write,
+    BitmapWrite, End, HashWrite, JsonChange, JsonEdit, JsonWrite, KeyWrite, ListWrite, SetExpiry, SetWrite,
+    SortedSetWrite, StringWrite, Write,
 };
 use proto::reply::Reply;
 use shard::dump;
@@ -86,8 +87,22 @@ fn repeating(write: &Write) -> Option<Command> {
             ("SETBIT", vec![text(offset), text(u8::from(*bit))])
         }
         Write::Bitmap(BitmapWrite::HyperLogLogAdd { elements, .. }) => ("PFADD", elements.clone()),
+        Write::Json(JsonWrite::Put { value, .. }) => ("JSON.SET", vec![text("$"), value.clone()]),
+        Write::Json(JsonWrite::Edit { edit, .. }) => editing(edit)?,
         _ => return None,
     })
+}
+
+fn editing(JsonEdit { path, change, .. }: &JsonEdit) -> Option<Command> {
+    let name = match change {
+        JsonChange::Set(..) => "JSON.SET",
+        JsonChange::Delete => "JSON.DEL",
+        JsonChange::Increment(_) => "JSON.NUMINCRBY",
+        JsonChange::Concatenate(_) => "JSON.STRAPPEND",
+        JsonChange::Append(_) => "JSON.ARRAPPEND",
+        _ => return None,
+    };
+    Some((name, [&path.text].into_iter().chain(change.values()).cloned().collect()))
 }
 
 /// The shortest text that parses to the same number.
@@ -123,6 +138,7 @@ fn restoring(encoded: &Bytes) -> Option<Vec<Command>> {
         Value::SortedSet(set) => {
             divided("ZADD", set.iter().map(|it| [score(it.score.get()), word(it.name.as_slice())]))
         }
+        Value::Document(document) => vec![("JSON.SET", vec![text("$"), document.view().to_bytes()])],
         // No other command recreates the consumer groups.
         Value::Stream(_) => {
             match dump::dumped(Reply::Array(vec![Reply::Array(vec![Reply::Bulk(encoded.clone())])])) {

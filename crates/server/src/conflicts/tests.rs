@@ -244,7 +244,8 @@ fn every_weak_write_is_shown_as_the_command_that_repeats_it() {
     let lines = "SET k v;SET k v PXAT 5;DEL k;PEXPIREAT k 5;PEXPIREAT k 5 NX;PERSIST k;APPEND k v;INCRBY k -2;\
         INCRBYFLOAT k 0.5;HSET k f v g w;HDEL k f g;HINCRBY k f 2;HINCRBYFLOAT k f 0.5;SADD k a b;SREM k a;\
         ZADD k 10 a -inf b 1e300 c 0.1 d;ZADD k GT 1 a;ZADD k LT 1 a;ZADD k INCR 1 a;ZREM k a;LPUSH k a b;\
-        RPUSH k a;LTRIM k -5 -1;SETBIT k 7 1;PFADD k a b";
+        RPUSH k a;LTRIM k -5 -1;SETBIT k 7 1;PFADD k a b;JSON.SET k $.a {};JSON.DEL k a;\
+        JSON.NUMINCRBY k $.a.b 1;JSON.STRAPPEND k . \"a\";JSON.ARRAPPEND k $ 1 2";
     let database = Database::selected(3).expect("a database");
     for line in lines.split(';') {
         let key = database.stored(&"k".into());
@@ -267,9 +268,14 @@ fn a_value_is_shown_as_the_commands_that_restore_it() {
         commands::of(&record(1, Loss::NotRestored(item))).expect("commands")
     };
     let long_list = format!("RPUSH k{};RPUSH k b", " a".repeat(1_000));
-    for lines in
-        ["SET k v", "SADD k a", "ZADD k 1 a 2.5 b", "HSET k f v;HPEXPIREAT k 9999 FIELDS 1 f", &long_list]
-    {
+    for lines in [
+        "SET k v",
+        "JSON.SET k $ [1]",
+        "SADD k a",
+        "ZADD k 1 a 2.5 b",
+        "HSET k f v;HPEXPIREAT k 9999 FIELDS 1 f",
+        &long_list,
+    ] {
         assert_eq!(shown(lines), lines.split(';').map(words).collect::<Vec<_>>());
     }
     assert_eq!(shown("XADD k 1-1 f v")[0][..3], words("RESTORE k 0"));

@@ -5,12 +5,13 @@ use bytes::Bytes;
 use proto::ops::{HashWrite, SetWrite, SortedSetWrite, Write};
 use storage::state::{ShardState, Value};
 
-/// Whether a key's collection has this element.
+/// Whether a key's collection has this element, or its document this top-level member.
 pub fn is_there(state: &ShardState, key: &[u8], name: &[u8]) -> bool {
     state.get(key).is_some_and(|item| match &*item.value.open() {
         Value::Set(set) => set.contains(name),
         Value::Hash(hash) => hash.contains(name),
         Value::SortedSet(sorted) => sorted.score(name).is_some(),
+        Value::Document(document) => datatypes::json::members(document.view()).any(|member| member == name),
         Value::String(_) | Value::List(_) | Value::Stream(_) => false,
     })
 }

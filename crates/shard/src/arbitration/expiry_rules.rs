@@ -21,9 +21,8 @@ use instruments::marks::Mark;
 use proto::conflict_record::Loss;
 use proto::hlc::Timestamp;
 use proto::lifetime::{Lifetime, ValueCopy};
-use proto::ops::{HashWrite, SetExpiry, StringWrite, WeakSemantics, Write, single_key};
+use proto::ops::{Write, single_key};
 use proto::tentative::{Operation, Stamp, SupersedeReason};
-use std::borrow::Cow;
 use storage::state::{Item, ItemRef, Past, ShardState, encode_item};
 
 /// The answer when a write needs a copy of its value.
@@ -95,25 +94,6 @@ fn split(operation: &Operation) -> (impl Iterator<Item = &Write> + Clone, Option
     (body, expiry)
 }
 
-/// Whether a write can create its key.
-fn can_create(write: &Write) -> bool {
-    !matches!(write, Write::Key(_) | Write::Hash(HashWrite::Delete { .. }))
-        && !matches!(write.weak_semantics(), Some(WeakSemantics::RemovesElements(_) | WeakSemantics::Caps))
-}
-
-/// The write with this expiry instead of its own, if it sets one.
-fn with_expiry(write: &Write, until_ms: Option<u64>) -> Cow<'_, Write> {
-    let wanted = until_ms.map_or(SetExpiry::Never, SetExpiry::AtMs);
-    let mut write = Cow::Borrowed(write);
-    if matches!(&*write, Write::String(StringWrite::Set { expiry, .. } | StringWrite::Put { expiry, .. }) if *expiry != wanted)
-        && let Write::String(StringWrite::Set { expiry, .. } | StringWrite::Put { expiry, .. }) =
-            write.to_mut()
-    {
-        *expiry = wanted;
-    }
-    write
-}
-
 impl Contest<'_> {
     fn plan(&self, lifetime: Lifetime) -> Plan {
         let (operation, now_ms) = (self.operation, self.place.at().wall_ms());
@@ -135,7 +115,8 @@ impl Contest<'_> {
         let (body, expiry) = split(operation);
         let is_transaction = operation.writes().nth(1).is_some();
         let is_atomic = is_transaction && !self.arbitration.planted.is(Planted::TransactionInParts);
-        let is_open = item.map_or_else(|| body.clone().any(can_create), |item| item.past.is_open());
+        let is_open =
+            item.map_or_else(|| body.clone().any(Write::may_create_key), |item| item.past.is_open());
         let loses = |write: &Write| match write.changes_only_expiry() {
             true => self.expiry_loses(lifetime, is_open),
             false => self.supersession_of(write).filter(|it| it.is_whole || is_atomic).map(|it| it.why),
@@ -150,7 +131,7 @@ impl Contest<'_> {
         match expiry_loses {
             Some(why) if !is_transaction => Plan::Superseded(why),
             _ if item.is_some() => Plan::Apply { wants_copy: false, expiry_loses },
-            _ if body.clone().any(can_create) && self.has_missed_expiry(lifetime) => {
+            _ if body.clone().any(Write::may_create_key) && self.has_missed_expiry(lifetime) => {
                 self.place.reached(Mark::ExpiryMissed);
                 Plan::Superseded(SupersedeReason::MissedExpiry)
             }
@@ -292,12 +273,11 @@ impl Resolver<'_> {
             let creates = write.replaces_value() || self.state.get(key).is_none();
             let mut part = match write.changes_only_expiry() {
                 true => self.assign_expiry(lifetime),
-                false => self.resolve_part(&with_expiry(write, lifetime.until_ms)),
+                false => self.resolve_part(&write.with_expiry(lifetime.until_ms)),
             };
             if let (Some(_), Verdict::Superseded(why)) = (newer_expiry, part.verdict) {
                 // The record has what the client wrote, and not the expiry that it would have kept.
-                part.losses =
-                    vec![Loss::Superseded(vec![with_expiry(write, own_until_ms).into_owned()], why)];
+                part.losses = vec![Loss::Superseded(vec![write.with_expiry(own_until_ms).into_owned()], why)];
             }
             result.losses.append(&mut part.losses);
             if part.verdict != Verdict::Applied && !is_transaction {

@@ -19,6 +19,7 @@ use crate::origin_filters::{OriginFilters, Trace};
 use crate::{Committed, ShardMachine};
 use bytes::Bytes;
 use datatypes::Report;
+use datatypes::json::members;
 use instruments::Planted;
 use proto::hlc::Timestamp;
 use proto::lifetime::ValueCopy;
@@ -259,7 +260,7 @@ impl KeptValue {
         let Some(history) = history.filter(|it| it.whole > renewal.seen) else { return false };
         // Taking the last element of a later value leaves the same history as a deletion.
         let may_be_emptied = match item.value {
-            Value::String(_) => false,
+            Value::String(_) | Value::Document(_) => false,
             Value::Hash(_) if arbitration.mixes_levels() && history.whole > arbitration.mixed_since => false,
             _ => renewal
                 .found()
@@ -276,9 +277,10 @@ impl KeptValue {
         Some(ValueCopy { item, as_of: self.as_of, includes: self.includes, dots, folded })
     }
 
-    /// Whether another item has all elements of an item. Another string must have the same birth,
-    /// and begin with this one.
+    /// Whether another item has all elements of an item. Another string or document must have
+    /// the same birth, and begin with this one or have its members.
     pub fn is_contained_in(item: &Item, other: &Item) -> bool {
+        let has_same_birth = item.past.born_ms() == other.past.born_ms();
         match (&item.value, &other.value) {
             (Value::Set(own), Value::Set(other)) => own.iter().all(|it| other.contains(it.as_slice())),
             (Value::Hash(own), Value::Hash(other)) => own.iter().all(|it| other.contains(it.name.as_slice())),
@@ -289,8 +291,12 @@ impl KeptValue {
                 let mut rest = other.iter();
                 own.iter().all(|element| rest.any(|it| it == element))
             }
+            (Value::Document(own), Value::Document(other)) => {
+                let names: BTreeSet<&[u8]> = members(other.view()).collect();
+                has_same_birth && members(own.view()).all(|name| names.contains(name))
+            }
             (Value::String(own), Value::String(text)) if !text.view().starts_with(own.view()) => false,
-            _ => item.past.born_ms() == other.past.born_ms(),
+            _ => has_same_birth,
         }
     }
 

@@ -117,6 +117,8 @@ fn name(
     after: Option<KeyState>,
 ) -> Option<&'static str> {
     Some(match write {
+        // Only a shard that has not applied its first quota yet can get here.
+        Write::Json(_) => "json.set",
         Write::String(write) => match write {
             StringWrite::Set { .. } | StringWrite::Put { .. } => "set",
             StringWrite::MSet { .. } | StringWrite::MSetNx { .. } | StringWrite::MSetEx { .. } => "set",

@@ -171,8 +171,16 @@ fn commands(
         max_bytes,
     };
     match kind {
+        Kind::Module if rdb::document::is_document(input.number().map_err(bad)?) => {
+            match rdb::document::read(&mut input).map_err(bad)? {
+                Some(Text::Whole(text)) => builder.command("JSON.SET", [word("$"), text]),
+                Some(Text::TooLong(_)) => return Err(SizeLimit::Document.error()),
+                None => return Err(none()),
+            }
+        }
         Kind::Module | Kind::Array => {
-            return Err(bad(Damaged("Quartet does not support arrays or module types".to_owned())));
+            let why = "Quartet does not support arrays, or module types other than JSON documents";
+            return Err(bad(Damaged(why.to_owned())));
         }
         Kind::String => match input.string(MAX_VALUE_BYTES).map_err(bad)? {
             Text::Whole(content) => builder.command("SET", [content]),

@@ -18,6 +18,7 @@ mod document;
 mod editor;
 mod lock;
 mod meter;
+mod profile;
 mod queue;
 mod report;
 mod session;
@@ -64,6 +65,8 @@ pub enum Actor {
     Audit,
     /// Large files, most of them in database 1.
     Archive,
+    /// JSON documents whose members, counters and arrays are edited at several levels and nodes.
+    Profile,
 }
 
 /// The actors of a world.
@@ -183,6 +186,7 @@ impl World {
                 Actor::Courier => courier::launch,
                 Actor::Audit => audit::launch,
                 Actor::Archive => archive::launch,
+                Actor::Profile => profile::launch,
             };
             launch(&mut Launcher { world: self, random, deployment, common });
         }

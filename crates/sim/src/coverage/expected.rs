@@ -258,6 +258,8 @@ fn is_asked(name: &str) -> bool {
         "blocking pop" | "read of a stream" | "write of a stream" => false,
         "read of a bitmap" | "write of a bitmap" => false,
         "read of a selection" | "write of a selection" => false,
+        // Only the aim `documents` has them.
+        "read of a document" | "write of a document" => false,
         "change stream" | "flushdb" | "watch" | "publish" | "items" | "command over several shards" => false,
         "del of several" | "exists" | "scan" | "randomkey" | "flushall" | "session token" | "wait" => false,
         // A session is imported at one level only: the others would mean nothing.

@@ -10,12 +10,22 @@ use crate::world::schedule::{MILLISECOND, SECOND};
 const APPLICATIONS: [Actor; 7] =
     [Actor::Cart, Actor::Session, Actor::Queue, Actor::Bank, Actor::Lock, Actor::Cache, Actor::Meter];
 
-pub(super) fn applications(params: &mut Params, random: &mut Random) {
-    // Actors rely on wall clocks for expiries and for the order of weak writes, as users do.
+/// Actors rely on wall clocks for expiries and for the order of weak writes, as users do.
+fn spare_clocks(params: &mut Params) {
     for kind in params.faults.kinds.iter_mut().filter(|it| matches!(it, Kind::ClockJump | Kind::WallFarAhead))
     {
         *kind = Kind::CutOff;
     }
+}
+
+pub(super) fn documents(params: &mut Params, random: &mut Random) {
+    spare_clocks(params);
+    params.faults.kinds.extend([Kind::Partition, Kind::CutOff]);
+    use_actors(params, &[Actor::Profile], 120, random);
+}
+
+pub(super) fn applications(params: &mut Params, random: &mut Random) {
+    spare_clocks(params);
     let actor = if random.chance(1, 6) { Actor::Editor } else { *random.pick(&APPLICATIONS) };
     use_actors(params, &[actor], if actor == Actor::Editor { 300 } else { 60 }, random);
 }

@@ -141,6 +141,8 @@ aims! {
     Backups: "backups", 2, worlds::backups;
     /// An archive that follows the logs in one of eight other kinds of world.
     Archives: "archives", 0, worlds::archives;
+    /// Edits of JSON documents at mixed levels, through partitions and any other faults.
+    Documents: "documents", 0, actor_worlds::documents;
     /// The permanent loss of a majority or of all nodes.
     Disasters: "disasters", 2, worlds::disasters;
     /// Links with a rate, and round trips of up to 600 ms.

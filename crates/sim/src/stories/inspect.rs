@@ -249,6 +249,7 @@ fn reading(kind: &Reply, key: &str) -> Vec<String> {
         "set" => &["SMEMBERS", key],
         "list" => &["LRANGE", key, "0", "-1"],
         "zset" => &["ZRANGE", key, "0", "-1"],
+        proto::json::TYPE_NAME => &["JSON.GET", key],
         _ => &["GET", key],
     };
     words.iter().map(|word| (*word).to_owned()).collect()

@@ -17,6 +17,7 @@ use proto::commands::number::parse_u64;
 use proto::level::milliseconds;
 use proto::limits::MAX_BUSY_MS;
 use proto::reply::Reply;
+use proto::resp::Version;
 use proto::script::{Budget, Data, Interpreter, Script};
 use proto::time::Mono;
 use std::sync::Arc;
@@ -51,13 +52,13 @@ impl Interpreter for Timed {
 struct Charged<'a>(&'a mut dyn Data);
 
 impl Data for Charged<'_> {
-    fn call(&mut self, argv: &[Bytes]) -> Reply {
+    fn call(&mut self, argv: &[Bytes], version: Version) -> Reply {
         match argv.get(1).and_then(|key| parse_u64(key.strip_prefix(b"work:")?)) {
             Some(units) if argv[0] == "EXISTS" => {
                 self.0.budget().spend(units);
                 self.0.budget().error().unwrap_or(Reply::Int(0))
             }
-            _ => self.0.call(argv),
+            _ => self.0.call(argv, version),
         }
     }
 

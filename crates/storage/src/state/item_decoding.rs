@@ -4,6 +4,7 @@
 //! a key or an element; the limits are checked when a command is parsed.
 
 use super::chunks::{CHUNK_BYTES, Chunks};
+use super::document::Document;
 use super::elements::Pair;
 use super::hash::Hash;
 use super::item::Item;
@@ -95,7 +96,7 @@ pub fn decode_record(input: &mut &[u8]) -> Result<Record, ItemError> {
     let kind = number::<1>(&mut rest)? as u8;
     let flag = match kind {
         KIND_STRING => FLAG_EDITED,
-        KIND_FLAT_STRING => 0,
+        KIND_FLAT_STRING | KIND_DOCUMENT => 0,
         KIND_CHUNKED_STRING => FLAG_CONTINUES | FLAG_EDITED,
         KIND_STREAM => FLAG_CONTINUES | FLAG_QUIET,
         KIND_SET..=KIND_ORDERED_EXPIRING_HASH => FLAG_CONTINUES,
@@ -131,6 +132,7 @@ pub fn decode_record(input: &mut &[u8]) -> Result<Record, ItemError> {
         KIND_STREAM => decode_stream(&mut rest, flags & FLAG_CONTINUES != 0)?,
         KIND_FLAT_STRING => decode_flat(&mut rest)?,
         KIND_CHUNKED_STRING => decode_chunked(&mut rest, flags)?,
+        KIND_DOCUMENT => Value::Document(Document::new(piece(&mut rest)?.to_vec())),
         _ => Value::string(piece(&mut rest)?),
     };
     let mut item = Item::new(value, version, expires_at_ms);

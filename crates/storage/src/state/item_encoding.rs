@@ -14,19 +14,20 @@
 //! Kind 1 is a string, 2 a set, 3 a hash, 4 a list, 5 a sorted set, and 6 a stream. Kind 7 is a
 //! hash with expiring fields: each field is followed by its expiry (u64 le), or 0. Kinds 8 and 9
 //! are 3 and 7 with the fields in their insertion order. Kinds 10 and 11 are the flat and the
-//! chunked form of a long string (`text`). Chunks of zeros are left out.
+//! chunked form of a long string (`text`). Chunks of zeros are left out. Kind 12 is a JSON
+//! document, whose value is encoded like that of a string.
 //!
 //! Flag 1: the item has an expiry. Flag 2: the value was edited in place (`TextRef::is_edited`).
 //! Flag 4: the record continues the value of the previous record. The other flags hold the item's
 //! `Past`. Flag 8: the time of birth follows. Flag 16: it is the time of the version. Flag 32: the
 //! key is open. Flag 64: its history was compacted. Flag 128: the stream's version is quiet.
 //!
-//! The format version is 1. Kinds 2 to 11 and the flags from 4 on were added later, and builds
+//! The format version is 1. Kinds 2 to 12 and the flags from 4 on were added later, and builds
 //! without them reject them.
 //!
-//! A string in one piece is one record. Another value takes as many as it needs: a record ends with
-//! the element or chunk that brings its size to `RECORD_BYTES`. An item therefore has exactly one
-//! encoding, and a record exceeds that size by at most its key and one element.
+//! A document or a string in one piece is one record. Another value takes as many as it needs: a
+//! record ends with the element or chunk that brings its size to `RECORD_BYTES`. An item therefore
+//! has exactly one encoding, and a record exceeds that size by at most its key and one element.
 //!
 //! The digest of a plain string is the hash of its encoding. That of another value is the hash of
 //! its header, its length or element count, and the sum of hashes that the value maintains.
@@ -52,6 +53,7 @@ pub(super) const KIND_ORDERED_HASH: u8 = 8;
 pub(super) const KIND_ORDERED_EXPIRING_HASH: u8 = 9;
 pub(super) const KIND_FLAT_STRING: u8 = 10;
 pub(super) const KIND_CHUNKED_STRING: u8 = 11;
+pub(super) const KIND_DOCUMENT: u8 = 12;
 pub(super) const FLAG_EXPIRES: u8 = 1;
 pub(super) const FLAG_EDITED: u8 = 2;
 pub(super) const FLAG_CONTINUES: u8 = 4;
@@ -82,6 +84,7 @@ fn kind_of(value: &Value) -> u8 {
         Value::List(_) => KIND_LIST,
         Value::SortedSet(_) => KIND_SORTED_SET,
         Value::Stream(_) => KIND_STREAM,
+        Value::Document(_) => KIND_DOCUMENT,
     }
 }
 
@@ -249,6 +252,10 @@ fn encode_view(out: &mut BytesMut, key: &[u8], item: ItemRef<'_>, from: usize) -
         }),
         Value::Stream(stream) => {
             encode_run(out, from, stream.parts_from(from), |part: Part, out| part.encode(out))
+        }
+        Value::Document(document) => {
+            put_piece(out, document.view().text());
+            None
         }
     }
 }

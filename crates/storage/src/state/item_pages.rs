@@ -5,7 +5,7 @@
 //! | length u8 | key | flags u8 | version u64 | (expiry u64) | (past) | (names u8) | (value) |
 //! ```
 //!
-//! A record has the bytes of a short string or of a short packed collection, and holds any other
+//! A record has the bytes of a short string, document or packed collection, and holds any other
 //! value outside of its page. A long key is held too. Its record has the length 255, and the
 //! position in place of the key. The flags name the form of the value and the optional fields.
 //! `names` is the index of a hash's shared names in the slot's table.

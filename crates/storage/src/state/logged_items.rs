@@ -30,8 +30,8 @@ impl Item {
             Value::Hash(hash) => hash.iter().any(|it| is_oversized(it.name) || is_oversized(it.value)),
             Value::List(list) => list.iter().any(is_oversized),
             Value::SortedSet(sorted) => sorted.iter().any(|member| is_oversized(member.name)),
-            // Every release has checked the size of entries.
-            Value::Stream(_) => false,
+            // Every release has checked the size of entries and documents.
+            Value::Stream(_) | Value::Document(_) => false,
         }
     }
 }

@@ -50,6 +50,12 @@ fn is_dense(len: usize, stored: usize) -> bool {
     len <= MAX_VALUE_BYTES && 8 * stored >= 7 * len.div_ceil(CHUNK_BYTES)
 }
 
+/// See [`Text::summary`].
+fn summary_of(bytes: &[u8]) -> (usize, u128) {
+    let hashes = bytes.chunks(CHUNK_BYTES).enumerate().filter_map(|(index, it)| hash_of(index, it));
+    hashes.fold((0, 0), |(stored, sum), hash| (stored + 1, sum.wrapping_add(hash)))
+}
+
 impl Default for Text {
     fn default() -> Text {
         Text::from(Blob::from(&[][..]))
@@ -75,12 +81,19 @@ impl Text {
         if is_long { Text::long(content) } else { Text::from(Blob::from(content)) }
     }
 
+    /// Content that is plain or flat, whatever its bytes are.
+    pub(super) fn in_one_piece(content: Vec<u8>) -> Text {
+        if content.len() <= CHUNK_BYTES {
+            return Text::from(Blob::from(content));
+        }
+        let (stored, sum) = summary_of(&content);
+        Text::flat(content.into(), stored, sum)
+    }
+
     /// A long string that was not edited.
     pub(super) fn long(content: impl AsRef<[u8]> + Into<Box<[u8]>>) -> Text {
         let bytes = content.as_ref();
-        let hashes = bytes.chunks(CHUNK_BYTES).enumerate().filter_map(|(index, it)| hash_of(index, it));
-        let (stored, sum) =
-            hashes.fold((0, 0_u128), |(stored, sum), hash| (stored + 1, sum.wrapping_add(hash)));
+        let (stored, sum) = summary_of(bytes);
         if is_dense(bytes.len(), stored) {
             Text::flat(content.into(), stored, sum)
         } else {

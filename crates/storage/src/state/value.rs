@@ -1,4 +1,4 @@
-//! The value of a key: a string, or one of five collection types.
+//! The value of a key: a string, a JSON document, or one of five collection types.
 //!
 //! A collection is one shared pointer. Copying a slot that a snapshot holds copies only pointers,
 //! and a change then copies one packed string (`packed`), or the root and one path of a tree. A
@@ -8,6 +8,7 @@
 use super::allocation;
 use super::blob::Blob;
 use super::compaction::Effort;
+use super::document::Document;
 use super::hash::Hash;
 use super::lazy_free::IncrementalFree;
 use super::list::List;
@@ -34,6 +35,8 @@ pub enum Value {
     SortedSet(SortedSet),
     /// Entries with IDs, and consumer groups.
     Stream(Arc<Stream>),
+    /// JSON text.
+    Document(Document),
 }
 
 impl Value {
@@ -51,18 +54,19 @@ impl Value {
             Value::List(_) => "list",
             Value::SortedSet(_) => "zset",
             Value::Stream(_) => "stream",
+            Value::Document(_) => proto::json::TYPE_NAME,
         }
     }
 
     /// Whether this is a collection without elements, which no key may have.
     pub(super) fn is_empty_collection(&self) -> bool {
-        !matches!(self, Value::String(_)) && self.elements() == 0
+        !matches!(self, Value::String(_) | Value::Document(_)) && self.elements() == 0
     }
 
-    /// The number of elements of a collection. A string has none.
+    /// The number of elements of a collection. A string or document has none.
     pub fn elements(&self) -> usize {
         match self {
-            Value::String(_) => 0,
+            Value::String(_) | Value::Document(_) => 0,
             Value::Set(set) => set.len(),
             Value::Hash(hash) => hash.len(),
             Value::List(list) => list.len(),
@@ -81,8 +85,8 @@ impl Value {
         }
     }
 
-    /// The contribution of a collection's elements or a long string's chunks to the digest of its
-    /// item.
+    /// The contribution of a collection's elements, a long string's chunks or a document to the
+    /// digest of its item.
     pub(super) fn sum(&self) -> u128 {
         match self {
             Value::String(text) => text.summary().map_or(0, |(_, sum)| sum),
@@ -91,6 +95,7 @@ impl Value {
             Value::List(list) => list.sum(),
             Value::SortedSet(sorted) => sorted.sum(),
             Value::Stream(stream) => stream.sum(),
+            Value::Document(document) => document.sum(),
         }
     }
 
@@ -98,6 +103,7 @@ impl Value {
     pub(super) fn weight(&self) -> u64 {
         let elements = match self {
             Value::String(content) => return content.weight(),
+            Value::Document(document) => return document.weight(),
             Value::Set(set) => set.0.weight(),
             Value::Hash(hash) => hash.weight(),
             Value::List(list) => list.weight(),
@@ -117,6 +123,7 @@ impl Value {
             Value::List(list) => allocation::of_arc::<List>() + list.allocated_bytes(),
             Value::SortedSet(sorted) => sorted.allocated_bytes(),
             Value::Stream(stream) => allocation::of_arc::<Stream>() + stream.allocated_bytes(),
+            Value::Document(document) => document.allocated_bytes(),
         }
     }
 
@@ -127,6 +134,7 @@ impl Value {
             Value::Set(set) => set.0.packed().is_some(),
             Value::Hash(hash) => hash.fields().packed().is_some(),
             Value::SortedSet(sorted) => sorted.packed().is_some(),
+            Value::Document(_) => true,
             Value::List(_) | Value::Stream(_) => false,
         }
     }
@@ -138,7 +146,7 @@ impl Value {
             Value::Set(set) => set.0.packed().map_or(0, |packed| packed.unpacking_bytes(elements, bytes)),
             Value::Hash(hash) => hash.unpacking_bytes(elements, bytes),
             Value::SortedSet(sorted) => sorted.unpacking_bytes(elements, bytes),
-            Value::String(_) | Value::List(_) | Value::Stream(_) => 0,
+            Value::String(_) | Value::List(_) | Value::Stream(_) | Value::Document(_) => 0,
         }
     }
 
@@ -148,7 +156,7 @@ impl Value {
             Value::Set(set) => set.0.pack(),
             Value::Hash(hash) => hash.fields_mut().pack(),
             Value::SortedSet(sorted) => sorted.pack(),
-            Value::String(_) | Value::List(_) | Value::Stream(_) => {}
+            Value::String(_) | Value::List(_) | Value::Stream(_) | Value::Document(_) => {}
         }
     }
 
@@ -162,6 +170,10 @@ impl Value {
             Value::SortedSet(sorted) => sorted.relocate(from, effort),
             Value::List(list) => effort.relocated(list, from)?.relocate(from, effort),
             Value::Stream(stream) => effort.relocated(stream, from)?.relocate(from, effort),
+            Value::Document(document) => {
+                document.relocate(effort);
+                None
+            }
         }
     }
 
@@ -175,6 +187,7 @@ impl Value {
             Value::List(list) => list.check_invariants(),
             Value::Stream(stream) => stream.check_invariants(),
             Value::String(text) => text.check_invariants(),
+            Value::Document(_) => {}
         }
     }
 
@@ -187,6 +200,7 @@ impl Value {
             Value::List(list) => Arc::into_inner(list).map(List::into_nodes).into_iter().collect(),
             Value::SortedSet(sorted) => sorted.into_nodes(),
             Value::Stream(stream) => Arc::into_inner(stream).map(Stream::into_nodes).unwrap_or_default(),
+            Value::Document(_) => Vec::new(),
         }
     }
 }

@@ -1,9 +1,10 @@
 //! A view of a value, however its slot stores it.
 //!
-//! A page has the bytes of a short string or collection (`item_pages`), so there may be no
-//! [`Value`] to borrow. A string is read in place. A collection is copied out of its page, which
-//! takes at most two allocations of a few hundred bytes.
+//! A page has the bytes of a short string, document or collection (`item_pages`), so there may be
+//! no [`Value`] to borrow. A string or document is read in place. A collection is copied out of its
+//! page, which takes at most two allocations of a few hundred bytes.
 
+use super::document::{Document, DocumentRef};
 use super::hash::Hash;
 use super::list::List;
 use super::packed::{Names, Packed};
@@ -26,6 +27,7 @@ pub(super) enum Inline {
     OrderedHash,
     SortedSet,
     List,
+    Document,
 }
 
 impl Inline {
@@ -39,7 +41,8 @@ impl Inline {
             3 => Inline::Hash,
             4 => Inline::OrderedHash,
             5 => Inline::SortedSet,
-            _ => Inline::List,
+            6 => Inline::List,
+            _ => Inline::Document,
         }
     }
 }
@@ -84,6 +87,7 @@ impl<'a> ValueRef<'a> {
                 Value::SortedSet(SortedSet::of_packed(Packed::from_bytes(bytes, None, false)))
             }
             Inline::List => List::of_cells(bytes).into_value(),
+            Inline::Document => Value::Document(Document::new(bytes.to_vec())),
         })
     }
 
@@ -111,6 +115,18 @@ impl<'a> ValueRef<'a> {
         }
     }
 
+    /// The content, if it is a document.
+    #[inline]
+    pub fn document(self) -> Option<DocumentRef<'a>> {
+        match self.0 {
+            Form::Inline { form: Inline::Document, bytes, .. } => {
+                Some(DocumentRef(TextRef::plain(bytes, false)))
+            }
+            Form::Whole(Value::Document(document)) => Some(document.view()),
+            Form::Inline { .. } | Form::Whole(_) => None,
+        }
+    }
+
     /// Whether it is a string.
     #[inline]
     pub fn is_string(self) -> bool {
@@ -134,10 +150,11 @@ impl<'a> ValueRef<'a> {
             Form::Inline { form: Inline::Hash | Inline::OrderedHash, .. } => "hash",
             Form::Inline { form: Inline::SortedSet, .. } => "zset",
             Form::Inline { form: Inline::List, .. } => "list",
+            Form::Inline { form: Inline::Document, .. } => proto::json::TYPE_NAME,
         }
     }
 
-    /// The number of elements of a collection. A string has none.
+    /// The number of elements of a collection. A string or document has none.
     pub fn elements(self) -> usize {
         if self.is_string() { 0 } else { self.open().elements() }
     }
@@ -147,7 +164,7 @@ impl<'a> ValueRef<'a> {
     pub(super) fn weight(self) -> u64 {
         match self.0 {
             Form::Whole(value) => value.weight(),
-            Form::Inline { form: Inline::Text | Inline::EditedText, bytes, .. } => {
+            Form::Inline { form: Inline::Text | Inline::EditedText | Inline::Document, bytes, .. } => {
                 weight::of_content(bytes.len())
             }
             Form::Inline { .. } => self.open().weight(),
@@ -174,6 +191,7 @@ impl<'a> ValueRef<'a> {
                 Some((Inline::SortedSet, sorted.packed()?.as_bytes()?, None))
             }
             Form::Whole(Value::List(list)) => Some((Inline::List, list.few_cells()?, None)),
+            Form::Whole(Value::Document(document)) => Some((Inline::Document, document.short_text()?, None)),
             Form::Whole(Value::Stream(_)) => None,
         }
     }

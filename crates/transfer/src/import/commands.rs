@@ -32,6 +32,7 @@ pub(crate) fn of(key: &Bytes, content: Content, is_first: bool) -> (Vec<Step>, u
             return fill("ZADD", key, all.into_iter().map(|(member, score)| (text(score), Some(member))));
         }
         Content::String(value) => vec![vec![command("SET", key, [value])]],
+        Content::Document(text) => vec![vec![command("JSON.SET", key, [word("$"), text])]],
         Content::Ranges(ranges) => {
             let step = |(offset, bytes)| vec![command("SETRANGE", key, [text(offset), bytes])];
             ranges.into_iter().map(step).collect()

@@ -444,7 +444,7 @@ mod tests {
             "SCAN 0 COUNT 512" => page(&["s", "gone", "h", "x"]),
             "TYPE s" => Reply::Status("string".to_owned()),
             "TYPE h" => Reply::Status("hash".to_owned()),
-            "TYPE x" => Reply::Status("ReJSON-RL".to_owned()),
+            "TYPE x" => Reply::Status("MBbloom--".to_owned()),
             "TYPE gone" => Reply::Status("none".to_owned()),
             "PTTL h" => Reply::Int(60_000),
             "PTTL gone" => Reply::Int(-2),
@@ -517,7 +517,21 @@ mod tests {
         assert!(hash.expires_at_ms.is_some_and(|at| at > now_ms() && at <= now_ms() + 60_000));
         assert_eq!((&string.content, string.expires_at_ms), (&Content::String("v".into()), None));
         assert_eq!(issues.len(), 1, "{issues:?}");
-        assert!(issues[0].contains("type ReJSON-RL"));
+        assert!(issues[0].contains("type MBbloom--"));
+    }
+
+    #[test]
+    fn a_document_is_read_in_normal_text() {
+        let (parts, issues) = read(|request| match request {
+            "TYPE x" => Reply::Status("ReJSON-RL".to_owned()),
+            "JSON.GET x" => Reply::bulk(r#"{"a": 1E2}"#),
+            _ => reply_to(request),
+        });
+        assert!(
+            parts.iter().any(|part| part.content == Content::Document(r#"{"a":100.0}"#.into())),
+            "{parts:?}"
+        );
+        assert_eq!(issues, [""; 0]);
     }
 
     #[test]

@@ -183,10 +183,10 @@ impl Report {
         for name in list(&[b"MODULE", b"LIST"], "modules (MODULE LIST)")?
             .iter()
             .filter_map(|module| field(module, "name"))
-            .filter(|name| name != "lua" && name != "vectorset")
+            .filter(|name| ![&b"lua"[..], b"vectorset", b"ReJSON", b"json"].contains(&&name[..]))
         {
             self.advice.insert(format!(
-                "note: the source has the module {}, and Quartet has none",
+                "note: the source has the module {}, which Quartet does not have",
                 String::from_utf8_lossy(&name)
             ));
         }

@@ -44,7 +44,7 @@ impl Digest {
         match &part.content {
             // The same registers have several encodings, and a cached count.
             Content::String(text) if let Some(count) = cardinality(text) => add(value, count),
-            Content::String(text) => add(value, text),
+            Content::String(text) | Content::Document(text) => add(value, text),
             Content::List(all) => {
                 (*elements..).zip(all).for_each(|it| add(value, it));
                 *elements += all.len() as u64;

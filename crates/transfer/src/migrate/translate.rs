@@ -9,12 +9,12 @@ use super::stream::Command;
 use crate::import::aof::{numbers, streams::Trimming};
 use crate::import::collector::KeyInfo;
 use crate::parts::{now_ms, quoted};
-use proto::commands::number::parse_u64;
+use proto::commands::number::{parse_i64, parse_u64};
 use proto::commands::{parse_in, resolve};
 use proto::database::Database;
 use proto::glob;
 use proto::limits::{MAX_ARGUMENTS, MAX_COMMAND_BYTES};
-use proto::ops::{References, Step, StreamWrite, TrimStrategy, Write};
+use proto::ops::{JsonChange, JsonWrite, References, Step, StreamWrite, TrimStrategy, Write};
 use quartet_client::Bytes;
 
 #[derive(Debug)]
@@ -166,7 +166,7 @@ impl<'a> Filter<'a> {
             _ => {}
         }
         match parse_in(selected, words).map(|command| command.into_step()) {
-            Ok(Some(Step::Write(write))) if !depends_on_layout(&write) => {
+            Ok(Some(Step::Write(write))) if !depends_on_layout(&write) && !depends_on_server(&write) => {
                 Ok(Action::Run(selected.number(), std::mem::take(words)))
             }
             Ok(Some(Step::Read(_) | Step::Publish(_))) => Ok(Action::Nothing),
@@ -226,6 +226,25 @@ fn depends_on_layout(write: &Write) -> bool {
         return false;
     };
     matches!((trim.kept, trim.roughly.options()), (TrimStrategy::Newest(_), Some(References::Respect)))
+}
+
+/// Whether a write of a document may have had another effect on the source. Redis and Valkey differ
+/// in what `JSON.CLEAR` resets, in how they print computed numbers, and in the details of paths
+/// with several matches.
+fn depends_on_server(write: &Write) -> bool {
+    match write {
+        Write::Json(JsonWrite::Edit { edit, .. }) => match &edit.change {
+            _ if !edit.path.is_singular() => true,
+            JsonChange::Set(..) | JsonChange::Append(_) | JsonChange::Concatenate(_) | JsonChange::Toggle => {
+                false
+            }
+            JsonChange::Increment(operand) => parse_i64(operand).is_none(),
+            JsonChange::Delete => !edit.path.is_root(),
+            _ => true,
+        },
+        Write::Json(JsonWrite::MSet { values, .. }) => values.iter().any(|(path, _)| !path.is_root()),
+        _ => false,
+    }
 }
 
 /// Whether a command fits into a transaction beside others.
@@ -312,7 +331,13 @@ mod tests {
             (16, "SET tmp:1 1", "Nothing"),
             (0, "REPLCONF GETACK *", "Nothing"),
             (0, "RENAME tmp:1 a", "Repair"),
-            (0, "JSON.SET a $ 1", "Repair"),
+            (0, "BF.ADD a 1", "Repair"),
+            (0, "JSON.SET a $.b 1", "JSON.SET a $.b 1"),
+            (0, "JSON.NUMINCRBY a .b 1", "JSON.NUMINCRBY a .b 1"),
+            (0, "JSON.NUMINCRBY a .b 0.5", "Repair"),
+            (0, "JSON.SET a $..b 1", "Repair"),
+            (0, "JSON.SET a $[?(@.b=~'c')] 1", "Repair"),
+            (0, "JSON.CLEAR a $.b", "Repair"),
             (16, "SET a 1", "SET of \"a\" in database 16: Quartet has databases"),
             (0, "EVAL x 0", "EVAL in database 0: the source must send"),
         ] {

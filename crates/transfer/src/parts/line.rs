@@ -9,7 +9,8 @@
 //! a separate line of type `groups` (`super::groups` describes the lists). A line of type
 //! `counters` ends a stream. A line of type `expiries` has the field expiries of the preceding
 //! hash. A line of type `ranges` has offsets of the preceding string with their bytes. A line of
-//! type `library` has no key: its value is a function library. `db` is omitted for database 0.
+//! type `library` has no key: its value is a function library. The value of a document,
+//! whose type is `ReJSON-RL`, is a string with its JSON text. `db` is omitted for database 0.
 //! `"more":true` marks each line of a key but its last.
 //!
 //! A key that is not UTF-8 is written as base64 in `key_base64`. Likewise for `value_base64`, in
@@ -88,7 +89,7 @@ impl Serialize for OutputLine<'_> {
         }
         let is_text = match content {
             Content::String(value) => is_text(value),
-            Content::Counters(_) => true,
+            Content::Document(_) | Content::Counters(_) => true,
             Content::Ranges(ranges) => ranges.iter().all(|(_, bytes)| is_text(bytes) && !bytes.contains(&0)),
             Content::Expiries(pairs) => pairs.iter().all(|(field, _)| is_text(field)),
             Content::List(elements) | Content::Set(elements) => elements.iter().all(is_text),
@@ -116,7 +117,7 @@ impl Serialize for OutputValue<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let shown = |bytes| shown(bytes, self.is_text);
         match self.content {
-            Content::String(value) => serializer.serialize_str(&shown(value)),
+            Content::String(value) | Content::Document(value) => serializer.serialize_str(&shown(value)),
             Content::List(elements) | Content::Set(elements) => {
                 serializer.collect_seq(elements.iter().map(shown))
             }
@@ -199,12 +200,16 @@ pub(crate) fn read_marked(line: &[u8]) -> Result<(Line, bool), String> {
         _ => return Err("expected exactly one of key and key_base64".to_owned()),
     };
     let kind = Kind::named(&read.kind).ok_or_else(|| {
-        let types = "string, list, set, hash, zset, stream, groups, counters, expiries, ranges or library";
+        let types =
+            "string, list, set, hash, zset, stream, ReJSON-RL, groups, counters, expiries, ranges or library";
         format!("unknown type {:?}; expected {types}", read.kind)
     })?;
     let number = read.part.unwrap_or(1);
     if number == 0 || number > 1 && kind == Kind::String {
         return Err("part numbers start from 1, and a string continues with ranges".to_owned());
+    }
+    if number > 1 && kind == Kind::Document {
+        return Err("a document has only one part".to_owned());
     }
     if number == 1 && kind == Kind::Expiries {
         return Err("expiries must follow their hash, with a part number above 1".to_owned());
@@ -297,6 +302,7 @@ fn content(kind: Kind, value: Value, is_text: bool) -> Result<Content, String> {
     let all = |elements: Vec<String>| elements.into_iter().map(bytes).collect::<Result<Vec<_>, _>>();
     Ok(match (kind, value) {
         (Kind::String, Value::Text(value)) => Content::String(bytes(value)?),
+        (Kind::Document, Value::Text(text)) => Content::of_document(&bytes(text)?)?,
         (Kind::List, Value::Elements(elements)) => Content::List(all(elements)?),
         (Kind::Set, Value::Elements(elements)) => Content::Set(all(elements)?),
         (Kind::Hash, Value::Pairs(pairs)) => {
@@ -365,6 +371,9 @@ fn content(kind: Kind, value: Value, is_text: bool) -> Result<Content, String> {
             Content::Expiries(pairs.into_iter().map(pair).collect::<Result<_, _>>()?)
         }
         (Kind::String, _) => return Err("the value of a string key must be a string".to_owned()),
+        (Kind::Document, _) => {
+            return Err("the value of a document must be a string with its JSON text".to_owned());
+        }
         (Kind::List | Kind::Set, _) => {
             return Err(format!("the value of a {} must be an array of strings", kind.name()));
         }

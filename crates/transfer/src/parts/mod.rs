@@ -61,6 +61,7 @@ pub(crate) enum Kind {
     Hash,
     SortedSet,
     Stream,
+    Document,
     /// A pseudo-type: the consumer groups of a stream, after its entries.
     Groups,
     /// A pseudo-type: the last ID and the counters of a stream, as its last part.
@@ -72,13 +73,14 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
-    const ALL: [Kind; 10] = [
+    const ALL: [Kind; 11] = [
         Kind::String,
         Kind::List,
         Kind::Set,
         Kind::Hash,
         Kind::SortedSet,
         Kind::Stream,
+        Kind::Document,
         Kind::Groups,
         Kind::Counters,
         Kind::Expiries,
@@ -94,6 +96,7 @@ impl Kind {
             Kind::Hash => "hash",
             Kind::SortedSet => "zset",
             Kind::Stream => "stream",
+            Kind::Document => proto::json::TYPE_NAME,
             Kind::Groups => "groups",
             Kind::Counters => "counters",
             Kind::Expiries => "expiries",
@@ -132,6 +135,8 @@ pub(crate) enum Content {
     SortedSet(Vec<(Bytes, Score)>),
     /// IDs, each with alternating field names and values.
     Stream(Vec<(Bytes, Vec<Bytes>)>),
+    /// JSON in normal text, so that equal documents have equal bytes.
+    Document(Bytes),
     /// The names of groups, each with its list.
     Groups(Vec<groups::Group>),
     Counters(rdb::Counters),
@@ -142,6 +147,11 @@ pub(crate) enum Content {
 }
 
 impl Content {
+    /// A document with this text, in any spelling. The error says why Quartet cannot store it.
+    pub(crate) fn of_document(text: &[u8]) -> Result<Content, String> {
+        proto::json::normalize(text).map(Content::Document).map_err(|error| error.to_string())
+    }
+
     /// Builds content from a flat list of alternating fields and values, or members and scores. A
     /// stream entry is its ID, the number of its names and values, and those. Returns `None` if a
     /// pair is incomplete or a score is invalid.
@@ -162,7 +172,7 @@ impl Content {
                 let scored = |(member, score): (Bytes, Bytes)| Some((member, Score::parse(&score)?));
                 Content::SortedSet(pairs(&mut flat).into_iter().map(scored).collect::<Option<_>>()?)
             }
-            Kind::Expiries | Kind::Counters | Kind::Ranges => return None,
+            Kind::Document | Kind::Expiries | Kind::Counters | Kind::Ranges => return None,
             Kind::Stream | Kind::Groups => {
                 let mut entries = Vec::new();
                 while let Some(id) = flat.next() {
@@ -183,6 +193,7 @@ impl Content {
             Content::Hash(_) => Kind::Hash,
             Content::SortedSet(_) => Kind::SortedSet,
             Content::Stream(_) => Kind::Stream,
+            Content::Document(_) => Kind::Document,
             Content::Groups(_) => Kind::Groups,
             Content::Counters(_) => Kind::Counters,
             Content::Expiries(_) => Kind::Expiries,
@@ -190,10 +201,10 @@ impl Content {
         }
     }
 
-    /// How many elements it has; a string is one.
+    /// How many elements it has; a string or document is one.
     pub(crate) fn len(&self) -> usize {
         match self {
-            Content::String(_) | Content::Counters(_) => 1,
+            Content::String(_) | Content::Document(_) | Content::Counters(_) => 1,
             Content::List(elements) | Content::Set(elements) => elements.len(),
             Content::Hash(pairs) => pairs.len(),
             Content::Expiries(pairs) => pairs.len(),
@@ -207,7 +218,7 @@ impl Content {
     pub(crate) fn weight_bytes(&self) -> usize {
         const PER_ELEMENT: usize = 64;
         let content: usize = match self {
-            Content::String(value) => value.len(),
+            Content::String(value) | Content::Document(value) => value.len(),
             Content::Ranges(ranges) => ranges.iter().map(|(_, bytes)| bytes.len()).sum(),
             Content::Counters(_) => 0,
             Content::Expiries(pairs) => pairs.iter().map(|(field, _)| field.len()).sum(),

@@ -32,6 +32,8 @@ pub(crate) struct Pages {
 enum Position {
     /// A string, which is one part unless it turns out to be long.
     Whole,
+    /// A document, which is always one part.
+    Document,
     /// The length of a long string, before and after its first part.
     Length {
         has_begun: bool,
@@ -54,6 +56,7 @@ impl Pages {
     pub(crate) fn of(key: Bytes, kind: Kind) -> Pages {
         let position = match kind {
             Kind::String => Position::Whole,
+            Kind::Document => Position::Document,
             Kind::List => Position::Index(0),
             Kind::Stream | Kind::Groups => Position::Entry(StreamId::ZERO),
             Kind::Expiries | Kind::Counters => Position::End,
@@ -71,6 +74,7 @@ impl Pages {
         Some(match &self.position {
             Position::End => return None,
             Position::Whole => vec![word("GET"), key],
+            Position::Document => vec![word("JSON.GET"), key],
             Position::Length { .. } => vec![word("STRLEN"), key],
             Position::Search(from) => vec![word("BITPOS"), key, word("1"), number(*from)],
             Position::Window(from) => {
@@ -132,6 +136,13 @@ impl Pages {
             (&mut Position::Window(from), Reply::Bulk(bytes)) => {
                 self.position = Position::Search(from + ranges::WINDOW_BYTES);
                 return Ok(ranges::within(from, &bytes));
+            }
+            (Position::Document, reply) => {
+                self.position = Position::End;
+                return match reply {
+                    Reply::Nil => Ok(None),
+                    reply => Content::of_document(&bytes_of(reply).ok_or_else(unexpected)?).map(Some),
+                };
             }
             (Position::Whole, reply) => {
                 self.position = Position::End;

@@ -6,6 +6,7 @@
 //! * GETEX and EXPIRE NX become a plain change of the expiry, or nothing. If EXPIRE NX finds no
 //!   key, it keeps its condition, because the key may be on its way to this replica.
 //! * ZREMRANGEBYSCORE and its siblings become a ZREM of the members that the origin saw.
+//! * A write of a JSON document takes the form that `datatypes::json::tentative_form` describes.
 //! * An expiry in the past becomes a DEL.
 //! * A transaction becomes one tentative write, without its reads and without the writes that
 //!   failed.
@@ -23,8 +24,7 @@ use proto::lifetime::{Details, Found, Lifetime};
 use proto::limits::{MAX_COLLECTION_REPLY_BYTES, MAX_COMMAND_BYTES};
 use proto::log_entry::ClientRequestId;
 use proto::ops::{
-    HashWrite, KeyWrite, RangeQuery, Read, SortedSetRead, SortedSetWrite, Step, StringWrite, WeakSemantics,
-    Write,
+    KeyWrite, RangeQuery, Read, SortedSetRead, SortedSetWrite, Step, StringWrite, WeakSemantics, Write,
 };
 use proto::reply::Reply;
 use proto::session::Session;
@@ -121,7 +121,11 @@ impl<'a> Trial<'a> {
     /// Tries a write that has absolute times, and returns its reply.
     pub(super) fn write(&mut self, write: Write) -> Reply {
         let is_range = matches!(write, Write::SortedSet(SortedSetWrite::RemoveRange { .. }));
-        let write = match self.with_named_members(write) {
+        let logged_form = match write {
+            Write::Json(write) => datatypes::json::tentative_form(&self.state, write),
+            other => self.with_named_members(other),
+        };
+        let write = match logged_form {
             Ok(write) => write,
             Err(reply) => return reply,
         };
@@ -160,7 +164,7 @@ impl<'a> Trial<'a> {
         let shortens = before
             .zip(after)
             .is_some_and(|(before, after)| after.unwrap_or(u64::MAX) < before.unwrap_or(u64::MAX));
-        self.removes |= replaces_element || shortens || logged.replaces_value() || removes_elements(&logged);
+        self.removes |= replaces_element || shortens || logged.replaces_value() || logged.removes_elements();
         // The log sets every expiry of a transaction to its final lifetime. An expiry of a value
         // that has ended must not apply to the next one.
         if before.is_none() || after.is_none() {
@@ -247,11 +251,6 @@ impl Draft {
 
 fn is_set(write: &Write) -> bool {
     write.replaces_value() && matches!(write, Write::String(_))
-}
-
-fn removes_elements(write: &Write) -> bool {
-    matches!(write, Write::Hash(HashWrite::Delete { .. }))
-        || matches!(write.weak_semantics(), Some(WeakSemantics::RemovesElements(_) | WeakSemantics::Caps))
 }
 
 /// The result of a write on the visible value of its key.

@@ -18,6 +18,8 @@ READS = _names("""
     xpending xrange xread xrevrange zcard zcount zdiff zinter zintercard zlexcount zmscore zrandmember
     zrange zrangebylex zrangebyscore zrank zrevrange zrevrangebylex zrevrangebyscore zrevrank zscan
     zscore zunion
+    json.arrindex json.arrlen json.debug json.get json.mget json.objkeys json.objlen json.resp json.strlen
+    json.type
 """)
 WRITES = _names("""
     append bitfield bitop blmove blmpop blpop brpop brpoplpush bsetnx bzmpop bzpopmax bzpopmin copy decr
@@ -29,6 +31,8 @@ WRITES = _names("""
     sinterstore smove sort spop srem sunionstore unlink xack xackdel xadd xautoclaim xclaim xdel xdelex
     xgroup xnack xreadgroup xsetid xtrim zadd zdiffstore zincrby zinterstore zmpop zpopmax zpopmin zrangestore
     zrem zremrangebylex zremrangebyrank zremrangebyscore zunionstore
+    json.arrappend json.arrinsert json.arrpop json.arrtrim json.clear json.del json.forget json.merge
+    json.mset json.numincrby json.nummultby json.set json.strappend json.toggle
 """)
 # Reads that WITH does not accept.
 OTHER_READS = _names("dbsize dump keys randomkey scan unwatch wait waitaof watch")
@@ -44,6 +48,6 @@ REJECTED = _names("""
     ssubscribe subscribe sunsubscribe unsubscribe with
 """)
 
-KEY_IS_SECOND = _names("bitop memory object xgroup xinfo")
+KEY_IS_SECOND = _names("bitop json.debug memory object xgroup xinfo")
 KEY_COUNT_IS_FIRST = _names("lmpop msetex sintercard zdiff zinter zintercard zmpop zunion")
 KEY_COUNT_IS_SECOND = _names("blmpop bzmpop eval eval_ro evalsha evalsha_ro fcall fcall_ro")

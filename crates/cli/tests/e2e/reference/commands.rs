@@ -15,6 +15,7 @@ const GROUPS: &[(&str, &str)] = &[
     ("bitmap", "Bitmaps"),
     ("hyperloglog", "HyperLogLog"),
     ("geo", "Geospatial"),
+    ("json", "JSON"),
     ("generic", "Generic"),
     ("transactions", "Transactions"),
     ("scripting", "Scripting and functions"),

@@ -125,10 +125,9 @@ fn the_forms_that_only_redis_accepts_have_the_effect_of_their_equivalents() {
 
 #[test]
 fn unapplied_commands_are_reported() {
-    let (lines, issues) =
-        piped(&aof("SET a 1; FLUSHALL; JSON.SET doc $ 1; EVAL x 0; SET k v; INCR k")).unwrap();
+    let (lines, issues) = piped(&aof("SET a 1; FLUSHALL; BF.ADD seen 1; EVAL x 0; SET k v; INCR k")).unwrap();
     assert_eq!(lines, [string("k", "null", "v")]);
-    let commands = [r#""JSON.SET" "doc""#, r#""EVAL""#, r#""INCR" "k""#];
+    let commands = [r#""BF.ADD" "seen""#, r#""EVAL""#, r#""INCR" "k""#];
     assert_eq!(issues.len(), commands.len(), "{issues:?}");
     for ((exit, text), command) in issues.iter().zip(commands) {
         assert!(*exit == Exit::Rejected && text.contains(command), "{text}");

@@ -25,6 +25,9 @@ pub(super) fn emit(database: u64, key: &[u8], item: ItemRef<'_>, sink: &mut Sink
                 None => owner.emit_long(text.len(), text.runs(0..text.len()), sink),
             };
         }
+        Value::Document(document) => {
+            return sink(owner.part(1, Content::Document(document.view().to_bytes())));
+        }
         Value::List(list) => {
             collector = Collector::new(Some(owner), Kind::List, sink);
             list.iter().try_for_each(|element| collector.add(text(element), None))?;

@@ -11,8 +11,9 @@ use super::item::{ImportItem, Issue, Sink};
 use crate::parts::{Content, Kind};
 use console::terminal::exit::Failure;
 use proto::commands::number::parse_u64;
+use proto::json::{JsonError, TYPE_NAME};
 use proto::limits::{MAX_KEY_BYTES, MAX_STRING_BYTES, MAX_VALUE_BYTES};
-use rdb::{Dialect, Input, SUPPORTED, Text, foreign};
+use rdb::{Dialect, Input, SUPPORTED, Text, document, foreign};
 use std::io::BufRead;
 
 /// The length of the header: a name and the version.
@@ -158,7 +159,7 @@ impl<R: BufRead> Reader<'_, '_, R> {
                     self.numbers(2)?;
                     foreign::skip_module(&mut self.input)?;
                     let issue = Issue::unsupported(format!(
-                        "skipped data of module {module}: Quartet does not support modules"
+                        "skipped data of module {module}: Quartet does not support that module"
                     ));
                     (self.sink)(ImportItem::Issue(Issue { name: Some(module.into()), ..issue }))?;
                 }
@@ -226,7 +227,10 @@ impl<R: BufRead> Reader<'_, '_, R> {
             Some(rdb::Kind::String) => return self.string(owner),
             Some(rdb::Kind::Module) => {
                 let id = self.input.number()?;
-                self.foreign(owner, &format!("{} (of a module)", foreign::module_type(id)))?;
+                if document::is_document(id) {
+                    return self.document(owner);
+                }
+                self.foreign(owner, &foreign::describe(id))?;
                 return Ok(foreign::skip_module(&mut self.input)?);
             }
             Some(rdb::Kind::Array) => {
@@ -257,6 +261,20 @@ impl<R: BufRead> Reader<'_, '_, R> {
             Text::TooLong(length) => owner
                 .subject()
                 .skipped(&format!("skipped: its value has {length} bytes (the limit is {MAX_STRING_BYTES})")),
+        })
+    }
+
+    fn document(&mut self, owner: Option<KeyInfo>) -> Result<(), Failure> {
+        let text = document::read(&mut self.input)?;
+        let Some(owner) = owner else { return Ok(()) };
+        let content = match text {
+            Some(Text::Whole(text)) => Content::of_document(&text),
+            Some(Text::TooLong(_)) => Err(JsonError::TooLarge.to_string()),
+            None => Err(format!("Quartet does not support type {TYPE_NAME} in this encoding")),
+        };
+        (self.sink)(match content {
+            Ok(content) => owner.part(1, content),
+            Err(why) => owner.subject().skipped(&format!("skipped: {why}")),
         })
     }
 

@@ -1,0 +1,154 @@
+//! JSON documents.
+//!
+//! A document is stored as its normal text (`proto::json`), and has no tree. A path selects ranges
+//! of that text (`node`, `selection`, `filter`). A read copies them (`reads`, `printing`), and a
+//! write replaces them (`edits`, `merge`, `splices`). So a document takes the memory of a string,
+//! and an edit takes time in proportion to the whole document. `budget` bounds that time.
+
+mod budget;
+pub(crate) mod cost;
+mod edits;
+mod errors;
+mod filter;
+pub(crate) mod footprint;
+mod merge;
+#[cfg(test)]
+#[allow(clippy::wildcard_enum_match_arm)]
+mod model;
+mod node;
+mod printing;
+mod reads;
+mod selection;
+mod splices;
+#[cfg(test)]
+#[allow(clippy::wildcard_enum_match_arm)]
+mod tests;
+
+pub(crate) use reads::read;
+
+use crate::collection::too_large;
+use crate::report::{Event, Transfer};
+use crate::writer::Writer;
+use budget::Budget;
+use bytes::Bytes;
+use node::{Kind, Node};
+use proto::json::Path;
+use proto::limits::MAX_POPPED_BYTES;
+use proto::ops::{JsonChange, JsonEdit, JsonWrite, KeyWrite, Presence, Write};
+use proto::reply::Reply;
+use std::collections::BTreeMap;
+use storage::state::{Document, DocumentRef, Item, ItemRef, ShardState, Value};
+
+const SET: Event = Event::module("json.set");
+const MSET: Event = Event::module("json.mset");
+
+/// The document of a key; `None` if the key is absent, and an error if it holds something else.
+fn look<'a>(state: &'a ShardState, key: &[u8]) -> Result<Option<DocumentRef<'a>>, Reply> {
+    state.get(key).map(|item| item.value.document().ok_or_else(Reply::wrong_type)).transpose()
+}
+
+pub(crate) fn apply(state: &mut Writer<'_>, write: &JsonWrite) -> Reply {
+    let reply = match write {
+        JsonWrite::Edit { key, edit } => apply_edit(state, key, edit),
+        JsonWrite::MSet { keys, values } => set_all(state, keys, values),
+        JsonWrite::Put { key, expires_at_ms: Some(at_ms), .. } if *at_ms <= state.ts().wall_ms() => {
+            state.remove(key, Event::DEL);
+            Ok(Reply::OK)
+        }
+        JsonWrite::Put { key, value, expires_at_ms } => {
+            let value = Value::Document(Document::new(value.to_vec()));
+            state.put(key, Item::new(value, state.ts(), *expires_at_ms), &[SET]);
+            Ok(Reply::OK)
+        }
+    };
+    reply.unwrap_or_else(|error| error)
+}
+
+fn apply_edit(state: &mut Writer<'_>, key: &[u8], edit: &JsonEdit) -> Result<Reply, Reply> {
+    let text = look(state, key)?.map(DocumentRef::text);
+    if edit.change == JsonChange::Delete && edit.path.is_root() {
+        return Ok(Reply::Int(state.remove(key, event_of(&edit.change)).is_some().into()));
+    }
+    let (reply, changed) = edits::edit(text, edit, &mut Budget::new())?;
+    // Replicas keep the reply of a write.
+    if reply.weight_bytes() > MAX_POPPED_BYTES {
+        return Err(too_large(MAX_POPPED_BYTES));
+    }
+    if let Some(text) = changed {
+        store(state, key, text, event_of(&edit.change));
+    }
+    Ok(reply)
+}
+
+/// Each value is set in the result of the one before. If one fails, none is stored.
+fn set_all(state: &mut Writer<'_>, keys: &[Bytes], values: &[(Path, Bytes)]) -> Result<Reply, Reply> {
+    let (mut changed, mut budget) = (BTreeMap::<&Bytes, Vec<u8>>::new(), Budget::new());
+    for (key, (path, value)) in keys.iter().zip(values) {
+        let stored = look(state, key)?.map(DocumentRef::text);
+        let text = changed.get(key).map(Vec::as_slice).or(stored);
+        let (_, text) = edits::set(text, path, (value, Presence::Any), &mut budget)?;
+        let text = text.ok_or_else(|| errors::missing_path(path))?;
+        budget.charge(text.len())?;
+        changed.insert(key, text);
+    }
+    for key in keys {
+        if let Some(text) = changed.remove(key) {
+            store(state, key, text, MSET);
+        }
+    }
+    Ok(Reply::OK)
+}
+
+/// Stores the next version of a document, which keeps the key's expiry.
+fn store(state: &mut Writer<'_>, key: &[u8], text: Vec<u8>, event: Event) {
+    let expires_at_ms = state.get(key).and_then(ItemRef::expires_at_ms);
+    state.put_changed(key, Item::new(Value::Document(Document::new(text)), state.ts(), expires_at_ms), event);
+}
+
+fn event_of(change: &JsonChange) -> Event {
+    Event::module(match change {
+        JsonChange::Set(..) => return SET,
+        JsonChange::Merge(_) => "json.merge",
+        JsonChange::Delete => "json.del",
+        JsonChange::Clear => "json.clear",
+        JsonChange::Toggle => "json.toggle",
+        JsonChange::Increment(_) => "json.numincrby",
+        JsonChange::Multiply(_) => "json.nummultby",
+        JsonChange::Concatenate(_) => "json.strappend",
+        JsonChange::Append(_) => "json.arrappend",
+        JsonChange::Insert(..) => "json.arrinsert",
+        JsonChange::Pop(_) => "json.arrpop",
+        JsonChange::Trim(..) => "json.arrtrim",
+    })
+}
+
+/// The events of a write of several shards.
+pub(crate) fn transfer(write: &JsonWrite) -> Option<Transfer> {
+    matches!(write, JsonWrite::MSet { .. }).then(|| Transfer::of_result(MSET))
+}
+
+/// The write that an origin logs in place of a tentative one, given the state that it sees.
+///
+/// A write of the root checks the key's type now, and then replaces the key as SET and DEL do. Any
+/// other write must fail in the log if its path has gone, so that it is recorded as lost.
+///
+/// # Errors
+/// If the key holds something else.
+pub fn tentative_form(state: &ShardState, write: JsonWrite) -> Result<Write, Reply> {
+    let JsonWrite::Edit { key, mut edit } = write else { return Ok(Write::Json(write)) };
+    look(state, &key)?;
+    edit.needs_match = true;
+    Ok(match (&edit.change, edit.path.is_root()) {
+        (JsonChange::Delete, true) => Write::Key(KeyWrite::Del { keys: vec![key] }),
+        (JsonChange::Set(value, _), true) => {
+            let expires_at_ms = state.get(&key).and_then(ItemRef::expires_at_ms);
+            Write::Json(JsonWrite::Put { key, value: value.clone(), expires_at_ms })
+        }
+        _ => Write::Json(JsonWrite::Edit { key, edit }),
+    })
+}
+
+/// The names of a document's top-level members, as `Path::member` returns them.
+pub fn members(document: DocumentRef<'_>) -> impl Iterator<Item = &[u8]> {
+    Node::root(document.text()).of(Kind::Object).into_iter().flat_map(Node::children).map(Node::name)
+}

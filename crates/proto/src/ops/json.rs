@@ -1,0 +1,242 @@
+//! Operations on JSON documents. `datatypes::json` executes them.
+//!
+//! Every value in them is in normal text (`crate::json`). At the weak levels, each top-level member
+//! of a document acts like a field of a hash.
+
+#![allow(missing_docs)] // the fields are the arguments of the commands that the variants name
+
+use super::effects::WeakSemantics;
+use super::scope::{ReadScope, WriteScope};
+use super::strings::Presence;
+use super::weight::all;
+use super::{Read, Step, Write};
+use crate::command::Command;
+use crate::json::Path;
+use crate::resp::Version;
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+/// A write to documents.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub enum JsonWrite {
+    /// A command that changes what a path selects.
+    Edit { key: Bytes, edit: Box<JsonEdit> },
+    /// JSON.MSET, with a path and a value for each key.
+    MSet { keys: Vec<Bytes>, values: Vec<(Path, Bytes)> },
+    /// The tentative form of setting the root, with the expiry that its origin saw. Like SET, it
+    /// replaces a value of any type.
+    Put { key: Bytes, value: Bytes, expires_at_ms: Option<u64> },
+}
+
+/// A change of all values that a path selects.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct JsonEdit {
+    pub path: Path,
+    pub change: JsonChange,
+    /// Whether a path that selects nothing to change is an error. A tentative write needs that,
+    /// because arbitration records only the writes that fail with one.
+    pub needs_match: bool,
+    /// Whether the reply has the form of RESP3.
+    pub is_resp3: bool,
+}
+
+/// What happens to a selected value.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub enum JsonChange {
+    /// JSON.SET.
+    Set(Bytes, Presence),
+    /// JSON.MERGE.
+    Merge(Bytes),
+    /// JSON.DEL and JSON.FORGET.
+    Delete,
+    /// JSON.CLEAR.
+    Clear,
+    /// JSON.TOGGLE.
+    Toggle,
+    /// JSON.NUMINCRBY.
+    Increment(Bytes),
+    /// JSON.NUMMULTBY.
+    Multiply(Bytes),
+    /// JSON.STRAPPEND.
+    Concatenate(Bytes),
+    /// JSON.ARRAPPEND.
+    Append(Vec<Bytes>),
+    /// JSON.ARRINSERT, before an index.
+    Insert(i64, Vec<Bytes>),
+    /// JSON.ARRPOP.
+    Pop(i64),
+    /// JSON.ARRTRIM, with the first and last index to keep.
+    Trim(i64, i64),
+}
+
+impl JsonChange {
+    /// The values that it carries.
+    pub fn values(&self) -> &[Bytes] {
+        match self {
+            JsonChange::Set(value, _)
+            | JsonChange::Merge(value)
+            | JsonChange::Increment(value)
+            | JsonChange::Multiply(value)
+            | JsonChange::Concatenate(value) => std::slice::from_ref(value),
+            JsonChange::Append(values) | JsonChange::Insert(_, values) => values,
+            JsonChange::Delete
+            | JsonChange::Clear
+            | JsonChange::Toggle
+            | JsonChange::Pop(_)
+            | JsonChange::Trim(..) => &[],
+        }
+    }
+}
+
+impl JsonEdit {
+    /// Only paths of names are supported, because an index may select another element by the time
+    /// the write is resolved. Two assignments below one member would share its mark, so one would
+    /// lose without a conflict.
+    fn weak_semantics(&self) -> Option<WeakSemantics<'_>> {
+        let names = self.path.segments.iter().map(|segment| segment.name()).collect::<Option<Vec<_>>>()?;
+        match (&self.change, &names[..]) {
+            (JsonChange::Set(_, Presence::Any) | JsonChange::Delete, []) => Some(WeakSemantics::Assigns),
+            (JsonChange::Set(_, Presence::Any) | JsonChange::Delete, [_]) => {
+                Some(WeakSemantics::AssignsElements(names))
+            }
+            (JsonChange::Increment(_) | JsonChange::Concatenate(_) | JsonChange::Append(_), _) => {
+                Some(names.first().map_or(WeakSemantics::Adds, |member| WeakSemantics::AddsToElement(member)))
+            }
+            _ => None,
+        }
+    }
+}
+
+impl JsonWrite {
+    pub(super) fn scope(&self) -> WriteScope<'_> {
+        match self {
+            JsonWrite::Edit { key, .. } | JsonWrite::Put { key, .. } => WriteScope::Key(key),
+            JsonWrite::MSet { keys, .. } => WriteScope::Each(keys),
+        }
+    }
+
+    pub(super) fn payload_bytes(&self) -> usize {
+        match self {
+            JsonWrite::Edit { key, edit } => key.len() + edit.path.weight_bytes() + all(edit.change.values()),
+            JsonWrite::MSet { keys, values } => {
+                all(keys)
+                    + values.iter().map(|(path, value)| path.weight_bytes() + value.len()).sum::<usize>()
+            }
+            JsonWrite::Put { key, value, .. } => key.len() + value.len(),
+        }
+    }
+
+    pub(super) fn has_small_reply(&self) -> bool {
+        match self {
+            JsonWrite::Edit { edit, .. } => {
+                edit.path.is_singular() && !matches!(edit.change, JsonChange::Pop(_))
+            }
+            JsonWrite::MSet { .. } | JsonWrite::Put { .. } => true,
+        }
+    }
+
+    pub(super) fn weak_semantics(&self) -> Option<WeakSemantics<'_>> {
+        match self {
+            JsonWrite::Edit { edit, .. } => edit.weak_semantics(),
+            JsonWrite::MSet { .. } => None,
+            JsonWrite::Put { .. } => Some(WeakSemantics::Assigns),
+        }
+    }
+}
+
+/// A read of documents.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub enum JsonRead {
+    /// JSON.GET, with at least one path.
+    Get { key: Bytes, paths: Vec<Path>, format: Option<Box<JsonFormat>> },
+    /// JSON.MGET.
+    MGet { keys: Vec<Bytes>, path: Box<Path> },
+    /// A command that returns something about each value that a path selects.
+    Inspect { key: Bytes, path: Box<Path>, property: JsonProperty },
+}
+
+/// The white space in the reply of JSON.GET.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct JsonFormat {
+    pub indent: Bytes,
+    pub newline: Bytes,
+    pub space: Bytes,
+}
+
+/// What a read returns about a value.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub enum JsonProperty {
+    /// JSON.TYPE.
+    Type { is_resp3: bool },
+    /// JSON.STRLEN.
+    StringLength,
+    /// JSON.ARRLEN.
+    ArrayLength,
+    /// JSON.ARRINDEX. A `stop` of 0 is the end.
+    Position { value: Bytes, start: i64, stop: i64 },
+    /// JSON.OBJLEN.
+    ObjectLength,
+    /// JSON.OBJKEYS.
+    Names,
+    /// JSON.RESP.
+    Resp,
+    /// JSON.DEBUG MEMORY.
+    Memory,
+}
+
+impl JsonRead {
+    pub(super) fn scope(&self) -> ReadScope<'_> {
+        match self {
+            JsonRead::Get { key, .. } | JsonRead::Inspect { key, .. } => ReadScope::one(key),
+            JsonRead::MGet { keys, .. } => ReadScope::Keys(keys),
+        }
+    }
+
+    pub(super) fn payload_bytes(&self) -> usize {
+        match self {
+            JsonRead::Get { key, paths, format } => {
+                let format =
+                    format.as_ref().map_or(0, |it| it.indent.len() + it.newline.len() + it.space.len());
+                key.len() + format + paths.iter().map(Path::weight_bytes).sum::<usize>()
+            }
+            JsonRead::MGet { keys, path } => all(keys) + path.weight_bytes(),
+            JsonRead::Inspect { key, path, property } => {
+                let value = if let JsonProperty::Position { value, .. } = property { value.len() } else { 0 };
+                key.len() + path.weight_bytes() + value
+            }
+        }
+    }
+
+    pub(super) fn has_small_reply(&self) -> bool {
+        matches!(self, JsonRead::Inspect { path, property, .. }
+            if path.is_singular() && !matches!(property, JsonProperty::Names | JsonProperty::Resp))
+    }
+}
+
+impl Command {
+    /// Requests the replies for a client of this protocol. Encoding a reply adapts it to either
+    /// one, except for JSON.TYPE, JSON.NUMINCRBY and JSON.NUMMULTBY, which differ in content.
+    #[inline]
+    pub fn reply_in(&mut self, version: Version) {
+        if let Command::Write { write: Write::Json(JsonWrite::Edit { edit, .. }), .. } = self {
+            edit.is_resp3 = version == Version::Resp3;
+        } else if let Command::Read { read: Read::Json(JsonRead::Inspect { property, .. }), .. } = self
+            && let JsonProperty::Type { is_resp3 } = property
+        {
+            *is_resp3 = version == Version::Resp3;
+        } else if let Command::Transaction { commands, .. } = self {
+            commands.iter_mut().for_each(|command| command.reply_in(version));
+        }
+    }
+}
+
+impl Step {
+    /// The keys and the path of a JSON.MGET.
+    pub fn as_json_mget(&self) -> Option<(&[Bytes], &Path)> {
+        if let Step::Read(Read::Json(JsonRead::MGet { keys, path })) = self {
+            Some((keys, path))
+        } else {
+            None
+        }
+    }
+}

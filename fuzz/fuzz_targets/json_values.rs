@@ -1,0 +1,4 @@
+//! `fuzz::json::json_values` under libFuzzer.
+#![no_main]
+
+libfuzzer_sys::fuzz_target!(|bytes: &[u8]| fuzz::json::json_values(bytes));
