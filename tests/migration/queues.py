@@ -10,7 +10,7 @@ from tests.lab import free_port, output
 from .rig import until
 
 HERE = Path(__file__).resolve().parent
-GUIDE = (HERE.parents[1] / "docs/guide/migration.md").read_text()
+GUIDE = (HERE.parents[1] / "docs/operations/migration.md").read_text()
 NODE_MODULES = str(HERE.parents[1] / "target/gate/applications/node/node_modules")
 PRODUCERS = [("node", HERE / "jobs.js", "produce"), ("ruby", HERE / "jobs.rb")]
 WORKERS = [("node", HERE / "jobs.js", "work"), ("sidekiq", "-c", 4, "-r", HERE / "jobs.rb")]

@@ -1,4 +1,4 @@
-"""Checks the contract for mixed levels (docs/guide/consistency.md) on real processes with two workers each.
+"""Checks the contract for mixed levels (docs/reference/guarantees.md) on real processes with two workers each.
 
 Needs QUARTET_BIN. Cases whose outcome depends on timing are stories of the simulator instead.
 """

@@ -1,6 +1,6 @@
 //! Consistency levels, and ladders of them.
 //!
-//! Each level is a precisely defined guarantee (`docs/guide/consistency.md`). An unknown level name
+//! Each level is a precisely defined guarantee (`docs/reference/guarantees.md`). An unknown level name
 //! is an error, never a silent downgrade.
 //!
 //! A ladder lists the levels to try, in order, and how long each step may take: `linearizable;50ms,

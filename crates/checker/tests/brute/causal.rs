@@ -1,4 +1,4 @@
-//! The guarantees of `causal` (`docs/guide/consistency.md`), checked by trying every replica state.
+//! The guarantees of `causal` (`docs/reference/guarantees.md`), checked by trying every replica state.
 //! They are read your writes, monotonic reads, monotonic writes, writes follow reads, and causal
 //! order between sessions, through reads or a token. Writes that were superseded or lost are
 //! exempt.

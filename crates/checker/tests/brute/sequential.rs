@@ -1,4 +1,4 @@
-//! The guarantee of `sequential` (`docs/guide/consistency.md`), checked by trying every order.
+//! The guarantee of `sequential` (`docs/reference/guarantees.md`), checked by trying every order.
 //!
 //! All committed writes and all sequential reads of the cluster have one legal total order. Every
 //! session's strong writes and sequential reads are in the session's order. The order by timestamps

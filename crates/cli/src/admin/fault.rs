@@ -1,7 +1,7 @@
 //! `fault`: injects, heals and lists faults: cut or delayed links, and paused nodes.
 //!
 //! The command sends `QUARTET FAULT` to one node, which forwards it to all others
-//! (`docs/operations/fault-injection.md`). It never retries, because a five-second pause must not
+//! (`docs/guide/fault-injection.md`). It never retries, because a five-second pause must not
 //! become a ten-second one.
 
 use crate::admin::status;

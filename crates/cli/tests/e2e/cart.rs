@@ -49,7 +49,7 @@ fn settles(cluster: &TestCluster, name: &str, shape: Shape, expected: &[&str]) {
 }
 
 /// Waits until this cart is committed on each node, and a new session depends on nothing tentative.
-/// A node that is isolated earlier may return `BEHIND` (`docs/guide/consistency.md`, *Stable
+/// A node that is isolated earlier may return `BEHIND` (`docs/reference/guarantees.md`, *Stable
 /// reads*).
 fn wait_until_resolved(cluster: &TestCluster, name: &str, shape: Shape) {
     /// The length of a token without dots.

@@ -1,4 +1,4 @@
-//! The table of `docs/guide/consistency.md`, *In a partition*: one test per row, with real
+//! The table of `docs/reference/guarantees.md`, *In a partition*: one test per row, with real
 //! processes and a real partition, through both frontends.
 //!
 //! Node 3 is isolated, and node 1 has a quorum. `quartet demo levels` shows the same, and is also

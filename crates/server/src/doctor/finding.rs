@@ -60,7 +60,7 @@ pub enum Severity {
 
 macro_rules! kinds {
     ($($kind:ident $name:literal $severity:ident,)*) => {
-        /// The kinds of findings. `docs/operations/doctor.md` describes them.
+        /// The kinds of findings. `docs/reference/doctor.md` describes them.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub(super) enum Kind {
             $($kind,)*

@@ -557,7 +557,7 @@ fn causal_requests_without_stable_reads_get_a_note_and_no_finding() {
 
 #[test]
 fn the_documentation_lists_every_kind_with_its_severity() {
-    let page = include_str!("../../../../docs/operations/doctor.md");
+    let page = include_str!("../../../../docs/reference/doctor.md");
     for kind in Kind::ALL {
         let severity = json!(kind.severity());
         assert_contains(page, &format!("| `{}` | {} |", kind.name(), severity.as_str().expect("a name")));

@@ -11,7 +11,7 @@
 use std::cell::RefCell;
 use std::fmt;
 
-const CONSISTENCY: &str = "guide/consistency.md";
+const CONSISTENCY: &str = "reference/guarantees.md";
 const LIMITS: &str = "reference/limits.md";
 
 macro_rules! excuses {

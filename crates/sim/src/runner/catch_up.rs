@@ -1,4 +1,4 @@
-//! The one case in which the liveness phase waits for clocks (`docs/guide/consistency.md`,
+//! The one case in which the liveness phase waits for clocks (`docs/reference/guarantees.md`,
 //! "Clocks").
 //!
 //! A shard with one replica may have been written by a clock that was ahead. Other nodes do not

@@ -1,4 +1,4 @@
-//! Checks the contract for mixed levels (`docs/guide/consistency.md`) on one key, whose requests
+//! Checks the contract for mixed levels (`docs/reference/guarantees.md`) on one key, whose requests
 //! were sent one after another:
 //!
 //! * Writes through one node take effect in order. On a healthy cluster, a write through any node
