@@ -32,6 +32,7 @@ from .costs import background, idle, size
 from .counts import counts, shards
 from .cpu import cpu
 from .disk import disk
+from .documents import documents
 from .encryption import encryption
 from .failover import failover
 from .levels import levels
@@ -110,7 +111,7 @@ def cores(options):
 
 
 def main():
-    questions = {question.__name__: question for question in (speed, counts, shards, encryption, cache, watches, cores, transactions, applications, levels, idle, size, disk, memory, cpu, limit, background, bigset, overload, failover, recovery)}
+    questions = {question.__name__: question for question in (speed, counts, shards, encryption, cache, watches, cores, transactions, applications, levels, idle, size, disk, memory, cpu, documents, limit, background, bigset, overload, failover, recovery)}
     everyday = list(questions)
     questions |= {"profile": profile, "partitions": partitions, "regions": regions}
     parser = argparse.ArgumentParser(prog="python3 benches/compare", description=__doc__)

@@ -1,7 +1,7 @@
 //! `cargo xtask docs`: builds the manual into a searchable site with mdBook.
 //!
-//! The tables of the README are the table of contents, so there is no second list of pages. Files
-//! keep their paths, so that links work both in the repository and on the site.
+//! The lists of `docs/README.md` are the table of contents, so there is no second list of pages.
+//! Files keep their paths, so that links work both in the repository and on the site.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -12,6 +12,8 @@ use anyhow::{Context, Result};
 
 use crate::files::{self, Files};
 use crate::package::succeed;
+
+const CONTENTS: &str = "docs/README.md";
 
 /// The default preprocessors would rename each README, and break the links to it.
 const SETTINGS: &str = r#"[book]
@@ -53,26 +55,25 @@ fn links(text: &str) -> impl Iterator<Item = &str> {
     text.split("](").skip(1).filter_map(|rest| rest.split([')', '#']).next())
 }
 
-/// Lists every page once: where the README has it, below the README of its directory, or last.
+/// Lists every page once: where the contents have it, below the README of its directory, or last.
 fn summary(files: &Files) -> String {
     let mut unlisted: BTreeSet<&str> = files
         .keys()
         .map(String::as_str)
-        .filter(|path| path.ends_with(".md") && *path != "README.md")
+        .filter(|path| path.ends_with(".md") && !["README.md", CONTENTS].contains(path))
         .collect();
     let entry = |path: &str| {
         let title = files[path].lines().find_map(|line| line.strip_prefix("# ")).unwrap_or(path);
         format!("- [{title}]({path})\n")
     };
-    let mut summary = "[Quartet](README.md)\n".to_owned();
-    for row in files["README.md"].lines().skip_while(|line| *line != "## Documentation") {
-        if let Some((first, rest)) =
-            row.strip_prefix("| ").and_then(|row| row.strip_suffix(" | |")?.split_at_checked(1))
-        {
-            summary += &format!("\n# {}{rest}\n\n", first.to_uppercase());
+    let mut summary = format!("[Quartet](README.md)\n[Contents]({CONTENTS})\n");
+    for line in files[CONTENTS].lines().skip_while(|line| !line.starts_with("## ")) {
+        if let Some(part) = line.strip_prefix("## ") {
+            summary += &format!("\n# {part}\n\n");
         }
-        for path in links(row) {
-            summary.extend(unlisted.take(path).map(entry));
+        for link in links(line) {
+            let path = link.strip_prefix("../").map_or_else(|| format!("docs/{link}"), str::to_owned);
+            summary.extend(unlisted.take(path.as_str()).map(entry));
             if let Some(directory) = path.strip_suffix("README.md") {
                 summary.extend(
                     unlisted
@@ -82,7 +83,7 @@ fn summary(files: &Files) -> String {
             }
         }
     }
-    summary + "\n# Project\n\n" + &unlisted.into_iter().map(entry).collect::<String>()
+    summary + &unlisted.into_iter().map(entry).collect::<String>()
 }
 
 #[cfg(test)]
@@ -91,15 +92,16 @@ mod tests {
 
     #[test]
     fn every_page_is_listed_once() {
-        let readme = "[early](z.md)\n## Documentation\n| guide | |\n| [b](b.md#top), [again](b.md) | [d](d/README.md) |";
+        let contents = "[early](z.md)\n## Start\n| [b](b.md#top), [again](b.md) | [d](../d/README.md) |";
         let pages = [
-            ("README.md", readme),
-            ("b.md", "# B"),
+            ("README.md", ""),
+            (CONTENTS, contents),
+            ("docs/b.md", "# B"),
             ("d/README.md", "# D"),
             ("d/1.md", "# One"),
-            ("z.md", "# Z"),
+            ("docs/z.md", "# Z"),
         ];
-        let expected = "[Quartet](README.md)\n\n# Guide\n\n- [B](b.md)\n- [D](d/README.md)\n  - [One](d/1.md)\n\n# Project\n\n- [Z](z.md)\n";
+        let expected = "[Quartet](README.md)\n[Contents](docs/README.md)\n\n# Start\n\n- [B](docs/b.md)\n- [D](d/README.md)\n  - [One](d/1.md)\n- [Z](docs/z.md)\n";
         assert_eq!(summary(&files::of(&pages)), expected);
     }
 }

@@ -224,6 +224,13 @@ fn test_build() -> Vec<Step> {
             ],
             ..TEST
         },
+        // The pages wait for fixed times, as a reader does.
+        Step {
+            name: "manual",
+            tools: &[PYTHON, Tool::Root, Tool::Program("ip"), Tool::Program("redis-cli"), Tool::Program("curl")],
+            commands: &["python3 -m tests.manual.run"],
+            ..TEST
+        },
         Step {
             name: "command-costs",
             tools: &[PYTHON, Tool::Program("valgrind")],
