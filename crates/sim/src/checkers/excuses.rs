@@ -50,7 +50,7 @@ excuses! {
     /// A first attempt was taken for a retry.
     MistakenId "mistaken-id" = CONSISTENCY => "A false match supersedes or rejects a first attempt",
     /// A renewed value above 16 KiB was recorded instead of restored.
-    LargeValue "large-value" = LIMITS => "32 MiB; 16 KiB if its origin fails while it returns",
+    LargeValue "large-value" = LIMITS => "32 MiB; 16 KiB if the renewing node fails while it returns",
     /// A renewed value was recorded, because another write had brought its key back first.
     KeyCreatedAgain "key-created-again" = CONSISTENCY =>
         "only the first node to bring it back restores its old content, and none does once it was created again",
@@ -59,10 +59,10 @@ excuses! {
         "or if the node had missed the removal of an element or a shortened expiry",
     /// A renewed value was recorded, because an unseen write of another origin was compacted.
     CompactedRival "compacted-rival" = CONSISTENCY =>
-        "After compaction, an assignment loses to an unseen write of the same key or field by others",
+        "After bookkeeping is summarized, an assignment loses to an unseen write of the same key or field",
     /// The same for a write that its origin had seen, because filters keep only coarse times.
     RecentRival "recent-rival" = CONSISTENCY =>
-        "After compaction, a write by others in the last second before the partition counts as unseen",
+        "summarized, a write by others in the last second before the partition counts as unseen",
     /// The first writes of a private key had expired in the log, and its origin lost its replica.
     FirstWritesExpired "first-writes-expired" = CONSISTENCY =>
         "they can remain only in the conflict file: when the node's replica moves away",
@@ -74,11 +74,11 @@ excuses! {
     RenewalExpired "renewal-expired" = CONSISTENCY => "A write expires with the value that it changed",
     /// A write of several fields may have lost some of them to compacted writes.
     CompactedFields "compacted-fields" = CONSISTENCY =>
-        "After compaction, an assignment loses to an unseen write of the same key or field by others",
+        "After bookkeeping is summarized, an assignment loses to an unseen write of the same key or field",
     /// Another origin accepted a write of a private key or the expiry of a limiter.
     SecondOrigin "second-origin" = CONSISTENCY => "A key that is written through only one node",
     /// A pinned session was ahead, or got `BEHIND`, after its node had lacked a complete cut.
-    NoCut "no-cut" = CONSISTENCY => "its cut has not reached every shard",
+    NoCut "no-cut" = CONSISTENCY => "its stable state has not reached every shard",
     /// A pinned session got `BEHIND` while a node of its region was unreachable.
     RegionPeerDown "region-peer-down" = CONSISTENCY => "a node of its region is down or has lost its disk",
     /// The liveness timeout waited for the clocks to reach the time of a shard with one replica.
@@ -109,7 +109,7 @@ excuses! {
         "A restart forgets the node's replies and the weak writes that it had forwarded",
     /// During a fault, a request did not follow a weak write that its node had forwarded.
     LastOriginLost "last-origin-lost" = CONSISTENCY =>
-        "A node without a replica keeps the order only while its last origin is reachable",
+        "It keeps their order only while the node that accepted its last write is reachable",
     /// A weak write took its condition or its expiry from an outdated value.
     ReplicaState "replica-state" = CONSISTENCY =>
         "use the replica's state, which can lag",
