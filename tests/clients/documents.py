@@ -80,6 +80,7 @@ def test_a_document_is_read_over_http_and_by_the_command_line(cluster):
     same(post(cluster, ["JSON.SET", "doc:shown", "$", json.dumps(CART, indent=2)]).json, {"result": "OK"})
     same(post(cluster, ["JSON.GET", "doc:shown", "$.items[*].name"], node=1).json, {"result": '["tea"]'})
     same(output(quartet_binary(), "get", "doc:shown", "--at", cluster.nodes[0]["resp"]).strip(), TEXT)
+    same(output(quartet_binary(), "get", "--prefix", "doc:shown", "--at", cluster.nodes[0]["resp"]), f"doc:shown\t{TEXT}\n")
 
 
 def test_a_document_survives_every_way_of_copying_it(cluster):

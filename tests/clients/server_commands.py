@@ -189,7 +189,7 @@ def test_a_flush_or_an_expiry_ends_a_blocked_group_read(cluster: DevCluster) -> 
 def test_missing_options_and_modules_name_an_alternative(cluster: DevCluster) -> None:
     with Connection(cluster.resp(0)) as wire:
         is_error(wire.do(*"XADD s IDMP p i * a 1".split()), "ERR not supported yet")
-        is_error(wire.do("JSON.GET", "k"), "ERR unknown command 'JSON.GET', because modules are not supported; use")
+        is_error(wire.do("BF.ADD", "k", "a"), "ERR unknown command 'BF.ADD', because its module is not supported; use")
         same(wire.do("XTRIM", "no stream", "MAXLEN", 9, "KEEPREF"), 0)
 
 

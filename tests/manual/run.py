@@ -19,6 +19,8 @@ from .transcript import Step, steps
 
 LIMIT_S = 300
 END = "end of a step: "
+# A line that shows progress, up to the sequence that erases it.
+ERASED = re.compile(r".*\r\x1b\[K")
 
 
 class Page(NamedTuple):
@@ -50,7 +52,7 @@ def run_in_terminal(script: Path) -> str:
         with suppress(OSError), open(reader, "rb", buffering=0) as output:
             while piece := output.read(4096):
                 printed += piece
-    return printed.decode().replace("\r\n", "\n")
+    return ERASED.sub("", printed.decode().replace("\r\n", "\n"))
 
 
 def check(page: Page) -> None:

@@ -25,7 +25,8 @@ def resolved(value):
 
     if inspect.isawaitable(value) and not isinstance(value, AsyncPipeline):
         value = asyncio.run_coroutine_threadsafe(wait(), LOOP).result(2 * LIMIT_S)
-    is_async = hasattr(value, "__aenter__") or hasattr(value, "__anext__") or isinstance(value, AsyncScript | AsyncJSON)
+    is_async = hasattr(value, "__aenter__") or hasattr(value, "__anext__")
+    is_async |= isinstance(value, AsyncScript | AsyncJSON)
     return Blocking(value) if is_async or inspect.ismethod(value) else value
 
 

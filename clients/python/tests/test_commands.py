@@ -37,7 +37,8 @@ def test_documents_are_edited_at_a_level(db, key):
     assert weak.numincrby(key, "$.total", 2.5) == [2.5]
     with pytest.raises(LevelError):
         weak.arrpop(key, "$.items")
-    assert weak.pipeline().arrappend(key, "$.items", {"n": 1}).get(key, ".items").execute() == [[1], [{"n": 1}]]
+    replies = weak.pipeline().arrappend(key, "$.items", {"n": 1}).get(key, ".items").execute()
+    assert replies == [[1], [{"n": 1}]]
     pipeline = db.pipeline()
     pipeline.json().set(key, "$.note", "x")
     assert pipeline.expire(key, 60).execute() == [True, True]

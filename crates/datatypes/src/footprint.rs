@@ -3,6 +3,7 @@
 //! Arbitration records strong writes by this, and batches repeat those that depend on the time. So
 //! the footprint of a released operation is part of the log's semantics, and must not change.
 
+use crate::json;
 use bytes::Bytes;
 use proto::ops::Write;
 use proto::score::Score;
@@ -41,6 +42,8 @@ pub enum Names<'a> {
     WithValues(&'a [(Bytes, Bytes)]),
     /// Members with their scores.
     WithScores(&'a [(Score, Bytes)]),
+    /// The members of a JSON object, in normal text.
+    InObject(&'a Bytes),
 }
 
 /// What the reply of a write that changed nothing asserts.
@@ -79,21 +82,26 @@ impl<'a> Footprint<'a> {
     }
 }
 
-impl<'a> Names<'a> {
+impl Names<'_> {
     pub(crate) fn count(self) -> usize {
         match self {
             Names::Plain(names) => names.len(),
             Names::WithValues(fields) => fields.len(),
             Names::WithScores(members) => members.len(),
+            Names::InObject(object) => json::member_names(object).count(),
         }
     }
 
-    /// The names, in the order of the write.
-    pub fn to_vec(self) -> Vec<&'a Bytes> {
+    /// Visits the names in the order of the write.
+    #[inline]
+    pub fn for_each(self, mut visit: impl FnMut(&Bytes)) {
         match self {
-            Names::Plain(names) => names.iter().collect(),
-            Names::WithValues(fields) => fields.iter().map(|(field, _)| field).collect(),
-            Names::WithScores(members) => members.iter().map(|(_, member)| member).collect(),
+            Names::Plain(names) => names.iter().for_each(visit),
+            Names::WithValues(fields) => fields.iter().for_each(|(field, _)| visit(field)),
+            Names::WithScores(members) => members.iter().for_each(|(_, member)| visit(member)),
+            Names::InObject(object) => {
+                json::member_names(object).for_each(|name| visit(&object.slice_ref(name)));
+            }
         }
     }
 }

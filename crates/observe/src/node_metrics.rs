@@ -123,25 +123,23 @@ const GAUGES: [Reading; 36] = [
     }),
     (
         "stable_reads",
-        "1 if this node serves causal requests from a cut that all its shards have reached, else 0",
+        "1 if this node serves causal requests from a stable state that all its shards have reached, else 0",
         |status, _| u64::from(status.stable_reads.status == StableStatus::On),
     ),
     (
         "stable_cut_age_milliseconds",
-        "Age of that cut; it also grows while nothing is written",
+        "Age of the stable state; it also grows while nothing is written",
         |status, _| status.stable_reads.age_ms,
     ),
     (
         "stable_cut_lag_milliseconds",
-        "How far that cut is behind the newest entry of this node's shards",
+        "How far the stable state is behind the newest entry of this node's shards",
         |status, _| status.stable_reads.lag_ms,
     ),
-    (
-        "stable_image_bytes",
-        "Memory of the earlier versions of keys that reads at that cut need",
-        |status, _| status.stable_reads.version_bytes,
-    ),
-    ("watch_history_bytes", "Memory of the histories of changes in this node's replicas", |_, stats| {
+    ("stable_image_bytes", "Memory of the earlier versions of keys that stable reads need", |status, _| {
+        status.stable_reads.version_bytes
+    }),
+    ("watch_history_bytes", "Memory of the change histories in this node's replicas", |_, stats| {
         stats.watches.history_bytes
     }),
     (
@@ -209,7 +207,7 @@ const COUNTERS: [Reading; 12] = [
     }),
     (
         "stable_restarts",
-        "Times that this node dropped its cut, because it had stood still or needed too much memory",
+        "Times that this node dropped its stable state, because it had stood still or needed too much memory",
         |status, _| status.stable_reads.restarts,
     ),
 ];

@@ -1,7 +1,7 @@
 //! Consistency levels, and ladders of them.
 //!
-//! Each level is a precisely defined guarantee (`docs/reference/guarantees.md`). An unknown level name
-//! is an error, never a silent downgrade.
+//! Each level is a precisely defined guarantee (`docs/reference/guarantees.md`). An unknown level
+//! name is an error, never a silent downgrade.
 //!
 //! A ladder lists the levels to try, in order, and how long each step may take: `linearizable;50ms,
 //! sequential`. It guarantees only its last step, and the reply reports the level that was

@@ -86,7 +86,7 @@ export const LESSONS = [
     title: 'The network heals',
     text: () =>
       'The replicas converge on “banana”, because a tentative write loses to a strong write that it had ' +
-      'not seen. The conflict log below records “cherry”. Counters and sets merge instead: try one with ' +
+      'not seen. The conflict record below has “cherry”. Counters and sets merge instead: try one with ' +
       'the clients.',
     async run({ far, ask, inject, converge }) {
       await inject('heal');

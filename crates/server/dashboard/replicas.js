@@ -98,8 +98,8 @@ function conflictLog(answers) {
     time(entry.taken_ms),
     time(entry.decided_ms),
   ]);
-  return rows.length > 0 && h('div.conflicts', h('h3', 'Conflict log'),
-    table('Conflict log', ['Superseded write', 'Lost to', 'Dot', 'Accepted', 'Resolved'], rows));
+  return rows.length > 0 && h('div.conflicts', h('h3', 'Conflict records'),
+    table('Conflict records', ['Superseded write', 'Lost to', 'Write ID', 'Accepted', 'Resolved'], rows));
 }
 
 /** @param {KeyReplicas} found */

@@ -6,8 +6,8 @@
 //! back as an input. The jobs of one lane run sequentially, and the two lanes are independent.
 //!
 //! Invariants: a job stops at its first failed operation. If a `Sync` fails or may have failed, the
-//! driver stops the node and never retries it (`docs/operations/disks.md`). File names are plain
-//! names within the directory, never paths.
+//! driver stops the node and never retries it (`docs/operations/troubleshooting.md`, *Disk
+//! failures*). File names are plain names within the directory, never paths.
 
 #![allow(missing_docs)] // the fields of the operations are self-explanatory
 

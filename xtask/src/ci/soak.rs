@@ -227,7 +227,13 @@ fn test_build() -> Vec<Step> {
         // The pages wait for fixed times, as a reader does.
         Step {
             name: "manual",
-            tools: &[PYTHON, Tool::Root, Tool::Program("ip"), Tool::Program("redis-cli"), Tool::Program("curl")],
+            tools: &[
+                PYTHON,
+                Tool::Root,
+                Tool::Program("ip"),
+                Tool::Program("redis-cli"),
+                Tool::Program("curl"),
+            ],
             commands: &["python3 -m tests.manual.run"],
             ..TEST
         },

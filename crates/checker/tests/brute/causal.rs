@@ -1,6 +1,6 @@
-//! The guarantees of `causal` (`docs/reference/guarantees.md`), checked by trying every replica state.
-//! They are read your writes, monotonic reads, monotonic writes, writes follow reads, and causal
-//! order between sessions, through reads or a token. Writes that were superseded or lost are
+//! The guarantees of `causal` (`docs/reference/guarantees.md`), checked by trying every replica
+//! state. They are read your writes, monotonic reads, monotonic writes, writes follow reads, and
+//! causal order between sessions, through reads or a token. Writes that were superseded or lost are
 //! exempt.
 //!
 //! *Happened before* is a matrix. It begins with each session's order, with tokens, and with each

@@ -80,7 +80,7 @@ Examples:
       Print one JSON object per line, then the report, and never fail over to
       another node.
   quartet run --record seen.jsonl alice.txt bob.txt; quartet check seen.jsonl
-      Record the history and check its consistency.
+      Record the operations and check their consistency.
   quartet run '1, 1, color ::: red' '4, 2, color'
       Send requests from the command line in one session.
   quartet run --each '4, 2, color'
@@ -133,7 +133,7 @@ pub(super) const CONFLICTS: &str = "Examples:
       List causal and eventual writes that were acknowledged but superseded.
       A strong write wins; otherwise the newest write does.
   quartet conflicts --consistency eventual --json lock
-      Print the nearest replica's conflict log as JSON.
+      Print the nearest replica's conflict records as JSON.
   quartet conflicts --all --skip-routine
       Print every lost write and value as complete commands, oldest first.";
 
@@ -241,7 +241,7 @@ pub(super) const BACKUP: &str = "Examples:
   quartet backup /backups --verify
   AWS_ACCESS_KEY_ID=… AWS_SECRET_ACCESS_KEY=… quartet backup s3://my-bucket/shop
 
-A backup includes cluster settings, functions, the request IDs of idempotent writes, and the conflict log. Causal and eventual writes that were unresolved at the time of the backup are omitted and counted.";
+A backup includes cluster settings, functions, the request IDs of idempotent writes, and each key's recent conflict records. Causal and eventual writes that were unresolved at the time of the backup are omitted and counted.";
 
 pub(super) const RESTORE: &str = "Example:
   quartet restore /backups --data d1 && quartet start --data d1

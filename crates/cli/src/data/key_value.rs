@@ -9,6 +9,7 @@ use crate::data::keys::{self, Format};
 use console::connect::scan;
 use console::terminal::exit::{Exit, Failure};
 use console::terminal::output;
+use quartet_client::core::Command;
 use quartet_client::{Bytes, SetOptions, operations};
 use std::borrow::Cow;
 use std::ffi::{OsStr, OsString};
@@ -33,7 +34,7 @@ pub(crate) fn get(arguments: &Get) -> Result<Exit, Failure> {
     let mut summary = Summary::default();
     for_each_batch(&executor, &arguments.keys, arguments.prefix, |keys, are_named| {
         let mut out = Vec::new();
-        for (key, value) in keys.iter().zip(scan::for_each_key(keys, |key| executor.get(key))) {
+        for (key, value) in keys.iter().zip(scan::for_each_key(keys, |key| text_of(&executor, key))) {
             match value {
                 Ok(Some(value)) => format.add_pair(key, &value, &mut out),
                 // The key matched the prefix, but was deleted after the scan.
@@ -59,6 +60,18 @@ pub(crate) fn get(arguments: &Get) -> Result<Exit, Failure> {
         output::print_bytes(&out)
     })?;
     summary.end(&arguments.keys)
+}
+
+/// The value of a string, or the text of a JSON document.
+fn text_of(executor: &Executor, key: &[u8]) -> Result<Option<Bytes>, Failure> {
+    executor.get(key).or_else(|failure| {
+        if !is_wrong_type(&failure) {
+            return Err(failure);
+        }
+        let command = Command::from_words(vec![Bytes::from_static(b"JSON.GET"), Bytes::copy_from_slice(key)]);
+        // A collection is rejected again, and a node of an earlier release lacks the command.
+        executor.perform(command).ok().and_then(|answer| answer.value().ok()).ok_or(failure)
+    })
 }
 
 fn is_wrong_type(failure: &Failure) -> bool {

@@ -1,10 +1,10 @@
 //! `demo levels`: shows how each level behaves on both sides of a partition, and the outcome of the
 //! writes after it heals.
 //!
-//! The table is that of `docs/reference/guarantees.md`, *In a partition*, from live nodes. Nodes 1 and
-//! 2 have a quorum (*left*), and node 3 is isolated (*right*). Each level has a key that both sides
-//! write. Three more keys show which writes merge and which are superseded. An end-to-end test
-//! compares the output with the page.
+//! The table is that of `docs/reference/guarantees.md`, *In a partition*, from live nodes. Nodes 1
+//! and 2 have a quorum (*left*), and node 3 is isolated (*right*). Each level has a key that both
+//! sides write. Three more keys show which writes merge and which are superseded. An end-to-end
+//! test compares the output with the page.
 //!
 //! Each row is a plain line, printed as its replies arrive, so the demo needs no terminal.
 

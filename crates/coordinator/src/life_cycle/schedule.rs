@@ -9,7 +9,7 @@ use proto::command::{Command, Request};
 use proto::error::{ErrorKind, Failure};
 use proto::level::{Ladder, LadderStep, Level, MAX_LADDER_STEPS};
 use proto::limits::MAX_DEADLINE_MS;
-use proto::ops::{BitmapWrite, KeyWrite, ListWrite, SortedSetWrite, Write};
+use proto::ops::{BitmapWrite, JsonWrite, KeyWrite, ListWrite, SortedSetWrite, Write};
 use proto::time::Mono;
 use smallvec::SmallVec;
 use std::time::Duration;
@@ -235,7 +235,7 @@ fn has_weak_forms(write: &Write) -> bool {
             | Write::List(ListWrite::Trim { .. })
             | Write::SortedSet(SortedSetWrite::Add { .. })
             | Write::Key(KeyWrite::ExpireAt { .. } | KeyWrite::ExpireAfter { .. })
-    )
+    ) || matches!(write, Write::Json(JsonWrite::Edit { edit, .. }) if edit.change.has_weak_forms())
 }
 
 /// Formats `a, b or c`.

@@ -10,6 +10,12 @@ pub(crate) fn footprint(write: &JsonWrite) -> Footprint<'_> {
         JsonWrite::MSet { .. } => return Footprint::of(Part::Value),
         JsonWrite::Put { .. } => return Footprint::of(Part::Replaced).timed(),
     };
+    if let JsonChange::Merge(patch) = &edit.change
+        && edit.path.is_root()
+        && patch.starts_with(b"{")
+    {
+        return Footprint::of(Part::Named(Names::InObject(patch)));
+    }
     let member = edit.path.member();
     let part = member.map_or(Part::Value, |name| Part::Named(Names::Plain(from_ref(name))));
     Footprint::of(part).asserting(match (&edit.change, &edit.path.segments[..]) {

@@ -150,5 +150,10 @@ pub fn tentative_form(state: &ShardState, write: JsonWrite) -> Result<Write, Rep
 
 /// The names of a document's top-level members, as `Path::member` returns them.
 pub fn members(document: DocumentRef<'_>) -> impl Iterator<Item = &[u8]> {
-    Node::root(document.text()).of(Kind::Object).into_iter().flat_map(Node::children).map(Node::name)
+    member_names(document.text())
+}
+
+/// The same for any normal text.
+pub(crate) fn member_names(text: &[u8]) -> impl Iterator<Item = &[u8]> {
+    Node::root(text).of(Kind::Object).into_iter().flat_map(Node::children).map(Node::name)
 }

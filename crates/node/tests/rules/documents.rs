@@ -54,6 +54,16 @@ fn members_counters_and_arrays_of_both_sides_are_kept() {
 }
 
 #[test]
+fn a_merge_at_the_root_writes_only_the_members_that_it_names() {
+    let cluster = &mut with_cart();
+    run(cluster, AWAY, "JSON.SET@causal cart $.note 2; JSON.SET@causal cart $.old 2");
+    run(cluster, HOME, r#"JSON.MERGE cart $ {"sum":{"n":1},"old":null}"#);
+    heal(cluster);
+    assert_eq!(cluster.call(HOME, "JSON.GET cart"), text(r#"{"note":2,"sum":{"n":1},"items":[]}"#));
+    assert_eq!(reasons(cluster).len(), 1);
+}
+
+#[test]
 fn an_edit_that_has_a_rival_or_has_lost_its_path_is_recorded() {
     let cluster = &mut with_cart();
     run(cluster, AWAY, "JSON.SET@causal cart $.note 2; JSON.ARRAPPEND@causal cart $.items 2");
@@ -74,6 +84,7 @@ fn a_weak_write_checks_its_path_and_type_at_its_origin() {
         ("JSON.NUMINCRBY@causal cart $.absent 1", "ERR Path '$.absent' does not exist"),
         ("JSON.ARRAPPEND@causal cart $.note 1", "WRONGTYPE wrong type of path value"),
         ("JSON.SET@causal absent $.a 1", "ERR new objects must be created at the root"),
+        ("JSON.SET@causal cart $.sum.n 1", "LEVEL this command does not support level 'causal': with these"),
         ("JSON.SET@causal plain $ 1", "WRONGTYPE Operation"),
         ("JSON.DEL@causal plain", "WRONGTYPE Operation"),
     ] {

@@ -24,7 +24,7 @@ pub(super) const ROWS: &[Row] = &[
         .syntax("slot count")
         .levels(Levels::AllButCausal),
     Row::new("conflicts", 2, &["readonly"], Family::Data(conflicts))
-        .docs("quartet", "quartet", "Lists a key's recent superseded writes from the conflict log.")
+        .docs("quartet", "quartet", "Lists a key's recent superseded writes.")
         .syntax("key")
         .keys(1, 1, 1, &["RO access"])
         .levels(Levels::All)

@@ -70,6 +70,12 @@ pub enum JsonChange {
 }
 
 impl JsonChange {
+    /// Whether its command supports the weak levels with some paths and options.
+    pub fn has_weak_forms(&self) -> bool {
+        use JsonChange::{Append, Concatenate, Delete, Increment, Set};
+        matches!(self, Set(..) | Delete | Increment(_) | Concatenate(_) | Append(_))
+    }
+
     /// The values that it carries.
     pub fn values(&self) -> &[Bytes] {
         match self {

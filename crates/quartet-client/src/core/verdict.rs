@@ -1,6 +1,6 @@
 //! Classifies a reply: final, retryable at the same or another node, or of unknown outcome.
 //!
-//! `docs/reference/redis-protocol.md` lists the error codes. Any other code ends the call as
+//! `docs/reference/errors.md` lists the error codes. Any other code ends the call as
 //! `Refused`, because a retry may not help.
 
 use crate::answer::Answer;

@@ -4,6 +4,7 @@
 //! the connection: the new session starts when all earlier commands have completed.
 
 use super::pubsub;
+use super::server_commands::modules;
 use crate::access::login::authenticate;
 use crate::connection::dispatch::{Dispatch, misrouted};
 use crate::connection::{Connection, ReplyMode, Session};
@@ -200,8 +201,11 @@ fn hello(connection: &mut Connection, argv: &[Bytes], context: &Context<'_>) -> 
         pair("id", Reply::Int(connection.peer().id as i64)),
         pair("mode", Reply::bulk(connection.peer().port.mode_name())),
     ];
-    fields.extend((!connection.peer().port.is_sentinel()).then(|| pair("role", Reply::bulk("master"))));
-    fields.push(pair("modules", Reply::Array(Vec::new())));
+    if connection.peer().port.is_sentinel() {
+        fields.push(pair("modules", Reply::Array(Vec::new())));
+    } else {
+        fields.extend([pair("role", Reply::bulk("master")), pair("modules", modules())]);
+    }
     Reply::Map(fields)
 }
 

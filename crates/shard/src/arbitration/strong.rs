@@ -303,11 +303,11 @@ impl StrongWrite<'_> {
         history.advance(at, is_modified);
         let part = footprint(self.write).part;
         if let Part::Named(names) = part {
-            for name in names.to_vec() {
+            names.for_each(|name| {
                 // An origin that has seen this write has seen all earlier adds of the element.
                 history.elements.put(name, ElementMark::strongly(at));
                 history.elements.forget_some(name, gc_floor);
-            }
+            });
         } else {
             history.whole = at;
             if !matches!(part, Part::Unnamed) || self.state.get(key).is_none() {
@@ -435,12 +435,7 @@ impl StrongWrite<'_> {
         self.arbitration.keys.write_strongly(key, located, |history| {
             history.strong = at;
             history.advance(at, is_modified);
-            let mut mark = |name: &Bytes| history.elements.put_strong(name, at, gc_floor, seed);
-            match names {
-                Names::Plain(names) => names.iter().for_each(mark),
-                Names::WithValues(fields) => fields.iter().for_each(|(field, _)| mark(field)),
-                Names::WithScores(members) => members.iter().for_each(|(_, member)| mark(member)),
-            }
+            names.for_each(|name| history.elements.put_strong(name, at, gc_floor, seed));
         });
     }
 

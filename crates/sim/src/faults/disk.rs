@@ -7,7 +7,8 @@
 //! snapshots: its WAL may have the only copy of those writes.
 //!
 //! Bits flip anywhere except in the node's identity files and in the newest WAL batch. With nothing
-//! after it, a corrupt batch cannot be distinguished from a torn one (`docs/operations/disks.md`).
+//! after it, a corrupt batch cannot be distinguished from a torn one
+//! (`docs/operations/troubleshooting.md`, *Disk failures*).
 
 use crate::coverage::Incident;
 use crate::faults::Kind;

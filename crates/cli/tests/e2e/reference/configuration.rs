@@ -62,9 +62,9 @@ fn cluster_settings_are_documented() {
          | `replace-after` | `5m` | `{min_seconds}s` to `{max_days}d` | Time after which the replicas of an \
          unreachable node are replaced on other nodes |\n\
          | `stable-reads` | `auto` | `auto`, `on`, `off` | Whether nodes use \
-         [stable reads](../reference/guarantees.md#stable-reads) for causal requests |\n\
+         [stable reads](guarantees.md#stable-reads) for causal requests |\n\
          | `watch-history` | `4mb` | `64kb` to `256mb` | Size of each shard's \
-         [history of changes](../guide/watches.md#history) |\n\
+         [change history](../guide/watches.md#history) |\n\
          | `voter-regions` | `auto` | regions, separated by commas | The [regions](../operations/regions.md) \
          that get votes, in the order in which leaders prefer them |\n"
     );

@@ -32,7 +32,7 @@ pub(super) const HEADERS: [(&str, &str); 10] = [
         "State",
         "`committed`: the result is final. `tentative`: it depends on unresolved writes and may still change",
     ),
-    ("Dot", "The ID of a tentative write, as used in the conflict log; absent for other requests"),
+    ("Dot", "The ID of a tentative write, as used in conflict records; absent for other requests"),
     (
         "Dots",
         "The IDs of the possibly unresolved tentative writes that the response depends on; absent if there are none",

@@ -15,7 +15,7 @@ run 200ms
 1 receives INFO cluster → "# Cluster\r\ncluster_enabled:1\r\n"
 1 receives SLOWLOG LEN → 0
 1 receives LATENCY LATEST → []
-1 receives MODULE LIST → []
+1 receives MODULE LIST → [["name", "ReJSON", "ver", 20800, "path", "", "args", []]]
 1 receives CLIENT TRACKING on → OK
 
 run 3s
