@@ -21,7 +21,7 @@ ROUNDS = 15
 def document(size: int) -> str:
     """An order of about `size` bytes. It has no spaces, so it is one word of a command."""
     items = [{"sku": text(n, 12), "name": text(-n, 24), "count": n % 9, "price": mix(n) % 10**4 / 100, "tags": ["new", "sale"]} for n in range(size // 103)]
-    return json.dumps({"customer": text(size, 16), "paid": False, "visits": 0, "items": items}, separators=(",", ":"))
+    return json.dumps({"customer": text(size, 16), "paid": False, "items": items, "visits": 0}, separators=(",", ":"))
 
 
 def cases(size: int) -> list[Case]:

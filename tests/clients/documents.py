@@ -4,7 +4,7 @@ import json
 import tempfile
 from contextlib import contextmanager
 
-from tests.lab import output, quartet_binary
+from tests.lab import Connection, output, quartet_binary
 
 from .expect import holds, refused, same
 from .http_commands import post
@@ -34,6 +34,12 @@ def test_clients_detect_the_commands(cluster):
     same([(it["name"], it["ver"]) for it in client.module_list()], [("ReJSON", 20800)])
     same([(it["name"], it["ver"]) for it in client.info("modules")["modules"]], [("ReJSON", 20800)])
     holds("json.set" in client.acl_cat("json"), "the category lacks JSON.SET")
+    with Connection(cluster.resp(0)) as wire:
+        same(wire.do("HELLO", 3)[b"modules"], wire.do("MODULE", "LIST"))
+
+
+def test_a_level_error_blames_the_path(cluster):
+    refused("with these arguments", connect(cluster, 0).execute_command, "JSON.SET@causal", "doc:deep", "$.a.b", 1)
 
 
 def test_documents_of_several_shards_are_set_together(cluster):

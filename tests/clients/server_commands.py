@@ -72,7 +72,6 @@ def test_persistence_commands_report_that_writes_are_on_disk(cluster: DevCluster
         same(wire.do("SAVE"), OK)
         holds(wire.do("BGSAVE", "SCHEDULE").startswith("No save needed"), "BGSAVE claims to write a file")
         holds(begun <= wire.do("LASTSAVE") <= time.time(), "LASTSAVE is not the current time")
-        same(wire.do("MODULE", "LIST"), [])
         wire.do("HELLO", 3)
         stats = wire.do("MEMORY", "STATS")
         holds(1000 < stats[b"dataset.bytes"] < stats[b"total.allocated"], str(stats))

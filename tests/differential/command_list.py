@@ -10,6 +10,8 @@ from .templates import FAMILIES
 DATA_CATEGORIES = {b"@read", b"@write", b"@keyspace", b"@pubsub", b"@scripting", b"@transaction", b"@blocking"}
 # Commands in these categories that a single Redis server has no counterpart for.
 NOT_COMPARABLE = frozenset(("BSETNX", "CLUSTER COUNTKEYSINSLOT", "CLUSTER GETKEYSINSLOT", "CONFLICTS", "DESCRIBE", "QUARTET REPLICA", "WAIT", "WAITAOF", "WITH"))
+# No packaged Redis has the JSON module. A model in `datatypes` and the tests of redis-py check these commands.
+MODULE_PREFIX = "JSON."
 
 
 def listed(quartet: Connection) -> dict[str, bool]:
@@ -22,7 +24,7 @@ def listed(quartet: Connection) -> dict[str, bool]:
             visit(subcommand)
         if not subcommands and "@" not in name:
             uses_data = int(entry.items[3].data) != 0 or not DATA_CATEGORIES.isdisjoint(entry.items[6].leaves())
-            found[name] = uses_data and name not in NOT_COMPARABLE and not name.endswith(" HELP")
+            found[name] = uses_data and name not in NOT_COMPARABLE and not name.startswith(MODULE_PREFIX) and not name.endswith(" HELP")
 
     for entry in quartet.require("COMMAND").items:
         visit(entry)

@@ -84,7 +84,6 @@ fn a_weak_write_checks_its_path_and_type_at_its_origin() {
         ("JSON.NUMINCRBY@causal cart $.absent 1", "ERR Path '$.absent' does not exist"),
         ("JSON.ARRAPPEND@causal cart $.note 1", "WRONGTYPE wrong type of path value"),
         ("JSON.SET@causal absent $.a 1", "ERR new objects must be created at the root"),
-        ("JSON.SET@causal cart $.sum.n 1", "LEVEL this command does not support level 'causal': with these"),
         ("JSON.SET@causal plain $ 1", "WRONGTYPE Operation"),
         ("JSON.DEL@causal plain", "WRONGTYPE Operation"),
     ] {

@@ -36,7 +36,7 @@ pub fn normalize(input: &[u8]) -> Result<Bytes, JsonError> {
     if normalizer.next_token().is_some() {
         return Err(normalizer.error("unexpected text after the value"));
     }
-    Ok(normalizer.out.into())
+    Ok(normalizer.finish())
 }
 
 /// Reads a string, number, `true`, `false` or `null` of a path. There, a string may be in single
@@ -44,10 +44,11 @@ pub fn normalize(input: &[u8]) -> Result<Bytes, JsonError> {
 pub(super) fn scalar_at(input: &str, at: usize) -> Result<(Bytes, usize), JsonError> {
     let mut normalizer = Normalizer::new(input.as_bytes(), at, 0);
     match normalizer.peek() {
-        Some(quote @ (b'"' | b'\'')) => normalizer.string(quote)?,
+        Some(quote @ (b'"' | b'\'')) => normalizer.any_string(quote)?,
         _ => normalizer.bare_scalar()?,
     }
-    Ok((normalizer.out.into(), normalizer.at))
+    let end = normalizer.at;
+    Ok((normalizer.finish(), end))
 }
 
 /// The content of a string, given its normal text between the quotes.
@@ -76,6 +77,24 @@ fn hex(digits: &[u8]) -> Option<u32> {
     digits.iter().try_fold(0, |sum, digit| Some(sum * 16 + char::from(*digit).to_digit(16)?))
 }
 
+/// The number of bytes before the first quote, backslash or control character.
+#[inline(always)]
+fn plain_bytes(text: &[u8], quote: u8) -> usize {
+    const ONES: u64 = u64::from_le_bytes([1; 8]);
+    // The lowest set bit is in the first byte that is below the limit, which is at most 128.
+    let below = |word: u64, limit: u8| word.wrapping_sub(ONES * u64::from(limit)) & !word & (ONES << 7);
+    let equal = |word: u64, byte: u8| below(word ^ (ONES * u64::from(byte)), 1);
+    let (words, tail) = text.as_chunks();
+    for (index, word) in words.iter().map(|bytes| u64::from_le_bytes(*bytes)).enumerate() {
+        let special = below(word, b' ') | equal(word, b'"') | equal(word, b'\\') | equal(word, quote);
+        if special != 0 {
+            return 8 * index + special.trailing_zeros() as usize / 8;
+        }
+    }
+    let is_plain = |byte: &&u8| **byte >= b' ' && ![b'"', b'\\', quote].contains(byte);
+    8 * words.len() + tail.iter().take_while(is_plain).count()
+}
+
 /// Where a member is in the output.
 struct Member {
     name: Range<usize>,
@@ -85,14 +104,38 @@ struct Member {
 struct Normalizer<'a> {
     input: &'a [u8],
     at: usize,
+    /// The output is `out`, followed by the input from `copied` to `at`. Most input is normal
+    /// already, and is so copied in long pieces.
     out: Vec<u8>,
+    copied: usize,
     /// The members so far of all objects that are open.
     members: Vec<Member>,
 }
 
 impl<'a> Normalizer<'a> {
     fn new(input: &'a [u8], at: usize, capacity: usize) -> Normalizer<'a> {
-        Normalizer { input, at, out: Vec::with_capacity(capacity), members: Vec::new() }
+        Normalizer { input, at, out: Vec::with_capacity(capacity), copied: at, members: Vec::new() }
+    }
+
+    fn output_bytes(&self) -> usize {
+        self.out.len() + (self.at - self.copied)
+    }
+
+    /// Makes `out` the whole output so far.
+    fn flush(&mut self) {
+        self.replace(self.at, b"");
+    }
+
+    /// Outputs `normal` in place of the input from `start` to the current position.
+    fn replace(&mut self, start: usize, normal: &[u8]) {
+        self.out.extend_from_slice(&self.input[self.copied..start]);
+        self.out.extend_from_slice(normal);
+        self.copied = self.at;
+    }
+
+    fn finish(mut self) -> Bytes {
+        self.flush();
+        self.out.into()
     }
 
     fn error(&self, what: &'static str) -> JsonError {
@@ -115,7 +158,17 @@ impl<'a> Normalizer<'a> {
     /// Skips white space, and returns the byte after it.
     #[inline]
     fn next_token(&mut self) -> Option<u8> {
+        match self.peek() {
+            Some(..=b' ') => self.skip_white_space(),
+            token => token,
+        }
+    }
+
+    #[inline(never)]
+    fn skip_white_space(&mut self) -> Option<u8> {
+        let start = self.at;
         self.take_while(|byte| matches!(byte, b' ' | b'\t' | b'\n' | b'\r'));
+        self.replace(start, b"");
         self.peek()
     }
 
@@ -123,10 +176,7 @@ impl<'a> Normalizer<'a> {
     #[inline]
     fn copies(&mut self, byte: u8) -> bool {
         let is_next = self.next_token() == Some(byte);
-        if is_next {
-            self.out.push(byte);
-            self.at += 1;
-        }
+        self.at += usize::from(is_next);
         is_next
     }
 
@@ -136,10 +186,10 @@ impl<'a> Normalizer<'a> {
             Some(b'{' | b'[') if depth == MAX_JSON_DEPTH => return Err(JsonError::TooDeep),
             Some(b'{') => self.object(depth + 1)?,
             Some(b'[') => self.array(depth + 1)?,
-            Some(b'"') => self.string(b'"')?,
+            Some(b'"') => self.string()?,
             _ => self.bare_scalar()?,
         }
-        if self.out.len() > MAX_VALUE_BYTES { Err(JsonError::TooLarge) } else { Ok(()) }
+        if self.output_bytes() > MAX_VALUE_BYTES { Err(JsonError::TooLarge) } else { Ok(()) }
     }
 
     fn array(&mut self, depth: usize) -> Result<(), JsonError> {
@@ -165,18 +215,19 @@ impl<'a> Normalizer<'a> {
             if self.next_token() != Some(b'"') {
                 return Err(self.error("expected a name in double quotes"));
             }
-            let start = self.out.len();
-            self.string(b'"')?;
-            let name = start..self.out.len();
+            let start = self.output_bytes();
+            self.string()?;
+            let name = start..self.output_bytes();
             if !self.copies(b':') {
                 return Err(self.error("expected ':'"));
             }
             self.value(depth)?;
-            self.members.push(Member { name, end: self.out.len() });
+            self.members.push(Member { name, end: self.output_bytes() });
             if !self.copies(b',') {
                 break;
             }
         }
+        self.flush();
         if self.has_repeated_name(first) {
             self.drop_repetitions(first);
         }
@@ -188,8 +239,14 @@ impl<'a> Normalizer<'a> {
     fn has_repeated_name(&self, first: usize) -> bool {
         let (members, name) = (&self.members[first..], |member: &Member| &self.out[member.name.clone()]);
         if members.len() <= FEW_MEMBERS {
-            return (1..members.len())
-                .any(|at| members[..at].iter().any(|it| name(it) == name(&members[at])));
+            // A name is compared only if an earlier one has the same bit.
+            let mut seen = 0_u64;
+            return members.iter().map(name).enumerate().any(|(at, own)| {
+                let bit = 1 << ((own.len() + 3 * usize::from(own[own.len() - 2])) % 64);
+                let may_repeat = seen & bit != 0;
+                seen |= bit;
+                may_repeat && members[..at].iter().any(|it| name(it) == own)
+            });
         }
         let mut names: Vec<&[u8]> = members.iter().map(name).collect();
         names.sort_unstable();
@@ -210,13 +267,23 @@ impl<'a> Normalizer<'a> {
         self.out.extend(joined);
     }
 
-    fn string(&mut self, quote: u8) -> Result<(), JsonError> {
-        self.at += 1;
-        self.out.push(b'"');
+    /// Reads a string in double quotes. Most have no escapes, and need no call.
+    #[inline(always)]
+    fn string(&mut self) -> Result<(), JsonError> {
+        let content = &self.input[self.at + 1..];
+        let bytes = plain_bytes(content, b'"');
+        if content.get(bytes) != Some(&b'"') {
+            return self.any_string(b'"');
+        }
+        self.at += bytes + 2;
+        Ok(())
+    }
+
+    fn any_string(&mut self, quote: u8) -> Result<(), JsonError> {
+        self.quote(quote);
         loop {
-            let plain =
-                self.take_while(|byte| byte >= b' ' && byte != b'"' && byte != b'\\' && byte != quote);
-            self.out.extend_from_slice(plain);
+            self.at += plain_bytes(&self.input[self.at..], quote);
+            let start = self.at;
             let character = match self.peek() {
                 None => return Err(self.error("unterminated string")),
                 Some(byte) if byte == quote => break,
@@ -225,11 +292,19 @@ impl<'a> Normalizer<'a> {
                 Some(_) => return Err(self.error("unescaped control character")),
             };
             self.at += 1;
-            self.put_character(character);
+            self.replace_by_character(start, character);
         }
-        self.at += 1;
-        self.out.push(b'"');
+        self.quote(quote);
         Ok(())
+    }
+
+    /// Passes a quote, which is always a double one in the output.
+    #[inline]
+    fn quote(&mut self, quote: u8) {
+        self.at += 1;
+        if quote != b'"' {
+            self.replace(self.at - 1, b"\"");
+        }
     }
 
     /// Decodes an escape, and stops at its last byte.
@@ -252,11 +327,13 @@ impl<'a> Normalizer<'a> {
         Some(character)
     }
 
-    fn put_character(&mut self, character: char) {
+    fn replace_by_character(&mut self, start: usize, character: char) {
         match SHORT_ESCAPES.iter().find(|(byte, _)| char::from(*byte) == character) {
-            Some((_, letter)) => self.out.extend([b'\\', *letter]),
-            None if character < ' ' => self.out.extend(format!("\\u{:04x}", u32::from(character)).bytes()),
-            None => self.out.extend(character.encode_utf8(&mut [0; 4]).bytes()),
+            Some((_, letter)) => self.replace(start, &[b'\\', *letter]),
+            None if character < ' ' => {
+                self.replace(start, format!("\\u{:04x}", u32::from(character)).as_bytes())
+            }
+            None => self.replace(start, character.encode_utf8(&mut [0; 4]).as_bytes()),
         }
     }
 
@@ -268,7 +345,6 @@ impl<'a> Normalizer<'a> {
         let words = [&b"true"[..], b"false", b"null"];
         let word = words.into_iter().find(|word| self.input[self.at..].starts_with(word));
         let word = word.ok_or_else(|| self.error("expected a value"))?;
-        self.out.extend_from_slice(word);
         self.at += word.len();
         Ok(())
     }
@@ -308,12 +384,10 @@ impl<'a> Normalizer<'a> {
                         && !fraction.starts_with(b"00000")
                 }
             };
-        let text = &self.input[start..self.at];
-        if is_normal {
-            self.out.extend_from_slice(text);
-        } else {
-            let number = Number::parse(text).ok_or(JsonError::Value("a number out of range", start))?;
-            self.out.extend(number.to_string().bytes());
+        if !is_normal {
+            let number = Number::parse(&self.input[start..self.at]);
+            let number = number.ok_or(JsonError::Value("a number out of range", start))?;
+            self.replace(start, number.to_string().as_bytes());
         }
         Ok(())
     }
@@ -367,6 +441,12 @@ mod tests {
     }
 
     proptest! {
+        #[test]
+        fn a_string_is_scanned_by_words_as_by_bytes(text in r#"[ !#a\x7fé]{0,20}["'\\\x00\x1f]?[ -~]{0,9}"#) {
+            let expected = text.bytes().take_while(|byte| *byte >= b' ' && !br#""'\"#.contains(byte)).count();
+            prop_assert_eq!(plain_bytes(text.as_bytes(), b'\''), expected);
+        }
+
         #[test]
         fn the_shortcut_for_numbers_agrees_with_their_conversion(
             text in r"-?(0|[1-9][0-9]{0,19})(\.0{0,7}[0-9]{1,15})?",
