@@ -25,7 +25,7 @@ run 4s quietly
 ---
 b is in shard 0, at 1 2 3
 c is in shard 1, at 2 3 1
-1.ann: HELLO 3 → {"server": "redis", "version": "7.4.0", "proto": 3, "id": 131073, "mode": "cluster", "role": "master", "modules": []}
+1.ann: HELLO 3 → {"server": "redis", "version": "7.4.0", "proto": 3, "id": 131073, "mode": "cluster", "role": "master", "modules": [{"name": "ReJSON", "ver": 20800, "path": "", "args": []}]}
 1.ann: SUBSCRIBE news → ["subscribe", "news", 1]
 1.ann: SUBSCRIBE news → ["subscribe", "news", 1]
 1.ann: PSUBSCRIBE n* → ["psubscribe", "n*", 2]
