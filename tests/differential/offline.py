@@ -17,6 +17,7 @@ from contextlib import ExitStack
 from tests.lab import DEADLINE_MS, Argv, Cluster, Connection, Node, Reply, Results, run_suite, show, start_cluster, start_redis, words
 
 from . import servers, weak_commands
+from .command_list import MODULE_PREFIX
 from .normalize import sort_items, sort_pairs
 from .weak_commands import KINDS, LONG_MS, Generator, Key, Schedule
 
@@ -168,7 +169,7 @@ def is_read(command: Argv, key: Key) -> bool:
 def check_coverage(quartet: Connection) -> None:
     rows = [row.items for row in quartet.require("COMMAND").items]
     weak = {row[0].data.decode().upper() for row in rows if row[0].data.endswith(b"@causal") and b"write" in row[2].leaves()}
-    if missing := {name.removesuffix("@CAUSAL") for name in weak} - weak_commands.names():
+    if missing := {name.removesuffix("@CAUSAL") for name in weak if not name.startswith(MODULE_PREFIX)} - weak_commands.names():
         raise Difference(f"weak_commands.py does not generate {', '.join(sorted(missing))}")
 
 
