@@ -9,7 +9,7 @@ use proto::command::{Command, Request};
 use proto::error::{ErrorKind, Failure};
 use proto::level::{Ladder, LadderStep, Level, MAX_LADDER_STEPS};
 use proto::limits::MAX_DEADLINE_MS;
-use proto::ops::{BitmapWrite, JsonWrite, KeyWrite, ListWrite, SortedSetWrite, Write};
+use proto::ops::{BitmapWrite, JsonWrite, KeyWrite, ListWrite, SortedSetWrite, Step, Write};
 use proto::time::Mono;
 use smallvec::SmallVec;
 use std::time::Duration;
@@ -214,6 +214,9 @@ pub(crate) fn unsupported_level(command: &Command, ladder: &Ladder) -> Failure {
         Command::Write { write, .. } if has_weak_forms(write) => {
             "with these arguments, its result must be determined by the shard's Raft log"
         }
+        Command::Across(across) if matches!(across.step, Step::Read(_)) => {
+            "it combines keys of different hash slots"
+        }
         Command::Write { .. }
         | Command::FlushAll
         | Command::FlushMain
@@ -311,5 +314,13 @@ mod tests {
         assert!(rejected.message.ends_with("use linearizable or sequential"), "{}", rejected.message);
         let rejected = unsupported_level(&command("DBSIZE"), &ladder("causal"));
         assert!(rejected.message.ends_with("use linearizable, sequential or eventual"));
+    }
+
+    #[test]
+    fn a_read_that_is_rejected_only_because_of_its_keys_says_so() {
+        let reason = |line| unsupported_level(&command(line), &ladder("causal")).message;
+        assert!(command("SUNION {a}1 {a}2").has(Causal));
+        assert!(reason("SUNION a b").contains("keys of different hash slots"));
+        assert!(reason("SUNIONSTORE c a b").contains("Raft log"));
     }
 }
