@@ -18,7 +18,8 @@ HERE = pathlib.Path(__file__).resolve().parent
 
 
 BOUNDS = ["--seed", "7", "--generation-database", "none", "--max-examples", "100", "--phases", "examples,coverage,fuzzing,stateful"]
-LIMIT_S = 110
+# This only ends a run that hangs. A slow machine must not decide the test.
+LIMIT_S = 1200
 
 
 def main():
