@@ -1,7 +1,7 @@
 """Drives a running cluster of three nodes with the clients that people use, and by hand where the very bytes matter.
 
 Every function `test_…` of the modules below is a test and gets the cluster; a script for node reports its tests as lines `ok NAME` and `not ok NAME: WHY`.
-A test uses keys of its own, so their order does not matter. The cluster with a password gets the tests of `password.py` alone.
+A test uses keys of its own, so their order does not matter. `one_leader.py` and `password.py` have clusters of their own.
 
 Needs QUARTET_BIN, and the packages that .ci/run installs. `python3 -m tests.clients.run WORD` runs the tests whose name contains WORD.
 """
@@ -47,6 +47,9 @@ def main(results):
         run_module(results, word, "lost_majority", cluster)
         # It kills a node, so it comes last.
         run_module(results, word, "sentinel", cluster)
+
+    with results.case("the cluster with one shard starts and stops cleanly"), DevCluster("--shards", 1) as cluster:
+        run_module(results, word, "one_leader", cluster)
 
     with results.case("the cluster with a password starts and stops cleanly"), DevCluster(QUARTET_REQUIREPASS="open sesame") as cluster:
         run_module(results, word, "password", cluster)

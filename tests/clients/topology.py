@@ -16,9 +16,10 @@ def slots_of(ranges):
 
 def by_slots(wire):
     found = {}
-    for first, last, *nodes in wire.do("CLUSTER", "SLOTS"):
-        same(len(nodes), 1)
-        host, port, node_id = nodes[0][:3]
+    rows = wire.do("CLUSTER", "SLOTS")
+    for first, last, primary, *replicas in rows:
+        same([row for row in rows if row[2] in replicas], [])
+        host, port, node_id = primary[:3]
         found.setdefault((host.decode(), port, node_id.decode()), []).append((first, last))
     return found
 

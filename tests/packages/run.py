@@ -15,8 +15,8 @@ from tests.lab import DevCluster
 from .archives import install_python, install_typescript, node_modules, run
 
 
-def run_on_cluster(directory: Path, *command: str | Path) -> None:
-    with DevCluster("--shards", 3) as cluster:
+def run_on_cluster(directory: Path, *command: str | Path, shards: int = 3) -> None:
+    with DevCluster("--shards", shards) as cluster:
         run(directory, *command, QUARTET_NODES=json.dumps(cluster.nodes))
 
 
@@ -29,6 +29,8 @@ def test_typescript(scratch: Path, slow: bool) -> None:
     user = install_typescript(scratch)
     run(user, node_modules() / ".bin/tsc", "--project", "test")
     run_on_cluster(user, "node", "--test-reporter=spec", "test/slow.mjs" if slow else "test/index.mjs")
+    if slow:
+        run_on_cluster(user, "node", "--test-reporter=spec", "test/one-leader.mjs", shards=1)
 
 
 def main() -> None:

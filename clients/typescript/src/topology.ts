@@ -20,6 +20,8 @@ export interface Topology {
   nodes(): Promise<string[]>;
   /** The node that should get a request, if it works. */
   preferred(key: Word | undefined): string | undefined;
+  /** Whether the slot map lists the node as a replica. It may be in a distant region. */
+  isStandby?(node: string): boolean;
   optionsOf(node: string): RedisOptions;
   /** Reloads the list of nodes in the background. */
   refresh(): void;
@@ -62,6 +64,10 @@ class ClusterNodes implements Topology {
     const slot = key === undefined ? null : new RawCommand(['with', key]).getSlot();
     const name = slot === null ? undefined : this.client.slots[slot]?.[0];
     return name !== undefined && (this.#known.has(name) || this.#update().has(name)) ? name : undefined;
+  }
+
+  isStandby(node: string): boolean {
+    return this.#known.get(node)?.readOnly === true;
   }
 
   optionsOf(node: string): RedisOptions {

@@ -36,8 +36,9 @@ export class Transport {
     const names = await this.#topology.nodes();
     this.#checkOpen();
     this.#forgetAllBut(names);
-    const first = Math.floor(this.#offset * names.length);
-    const nodes = [...names.slice(first), ...names.slice(0, first)].map((name) => this.#node(name));
+    const standbys = names.filter((name) => this.#topology.isStandby?.(name));
+    const others = names.filter((name) => !standbys.includes(name));
+    const nodes = [...this.#rotated(others), ...this.#rotated(standbys)].map((name) => this.#node(name));
     if (nodes.length === 0) throw new ConnectionError('no node of the cluster is reachable');
     return nodes.reduce((best, node) => (node.failedAt < best.failedAt ? node : best));
   }
@@ -65,6 +66,11 @@ export class Transport {
     this.#isClosed = true;
     for (const node of this.#nodes.values()) node.close();
     this.client.disconnect();
+  }
+
+  #rotated(names: string[]): string[] {
+    const first = Math.floor(this.#offset * names.length);
+    return [...names.slice(first), ...names.slice(0, first)];
   }
 
   #node(name: string): Node {

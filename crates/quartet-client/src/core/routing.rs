@@ -4,6 +4,9 @@
 //! one hop and never a wrong result. The client therefore pipelines map refreshes with other
 //! commands and never waits for one.
 //!
+//! A node that the map has named only as a replica is a *standby*. It may be in a distant region,
+//! so the client uses it only when no other node is usable.
+//!
 //! After a failure, the client avoids a node for 100 ms. The backoff doubles with each failure, up
 //! to 5 s, until the node replies. If all nodes are in backoff, the client waits for the earliest
 //! one.
@@ -33,6 +36,7 @@ struct Node {
     failures: u32,
     /// Ignored while `failures` is 0.
     backoff_until: Mono,
+    is_standby: bool,
 }
 
 /// A range of slots with one leader. `node` is an index into `Routing::nodes`.
@@ -125,10 +129,8 @@ impl Routing {
         self.turn = self.turn.wrapping_add(1);
         let count = self.nodes.len();
         let in_turn = || (0..count).map(|step| &self.nodes[self.turn.wrapping_add(step) % count]);
-        if let Some(node) = in_turn().find(|node| usable(node) && !avoided(node)) {
-            return Choice::Node(node.address.clone());
-        }
-        if let Some(node) = in_turn().find(|node| usable(node)) {
+        let best = in_turn().filter(|node| usable(node)).min_by_key(|node| (avoided(node), node.is_standby));
+        if let Some(node) = best {
             return Choice::Node(node.address.clone());
         }
         let until = self.nodes.iter().map(|node| node.backoff_until).min().expect("there is always a node");
@@ -183,7 +185,10 @@ impl Routing {
         let Some((from_host, _)) = split(from) else { return };
         let mut ranges = Vec::with_capacity(rows.len());
         for row in rows {
-            let Some((first, last, address)) = slots_row(row, from_host) else { return };
+            let Some((first, last, address, replicas)) = slots_row(row, from_host) else { return };
+            for replica in replicas.iter().filter_map(|replica| address_of(replica, from_host)) {
+                self.add_standby(&replica);
+            }
             if self.may_use(&address) {
                 let node = self.index_of(&address);
                 ranges.push(SlotRange { first, last, node });
@@ -207,13 +212,23 @@ impl Routing {
         self.nodes.iter().position(|node| &*node.address == address)
     }
 
-    /// Returns the index of an address, adding it if it is new. Addresses are untrusted input, so
-    /// the table is bounded: when it is full, a new address replaces the last one.
+    fn add_standby(&mut self, address: &str) {
+        if !self.is_restricted && self.nodes.len() < MAX_NODES && self.find(address).is_none() {
+            let node = self.index_of(address);
+            self.nodes[node].is_standby = true;
+        }
+    }
+
+    /// Returns the index of an address in regular use, adding it if it is new. Addresses are
+    /// untrusted input, so the table is bounded: when it is full, a new address replaces the last
+    /// one.
     fn index_of(&mut self, address: &str) -> usize {
         if let Some(node) = self.find(address) {
+            self.nodes[node].is_standby = false;
             return node;
         }
-        let node = Node { address: address.into(), failures: 0, backoff_until: Mono::default() };
+        let node =
+            Node { address: address.into(), failures: 0, backoff_until: Mono::default(), is_standby: false };
         if self.nodes.len() == MAX_NODES {
             self.nodes.pop();
         }
@@ -231,11 +246,18 @@ pub(crate) fn split(address: &str) -> Option<(&str, u16)> {
         .then_some((host, port))
 }
 
-/// Parses `[first, last, [host, port, id, …], …]`. An empty host means the node that replied.
-fn slots_row(row: &Reply, from_host: &str) -> Option<(u16, u16, String)> {
+/// Parses `[first, last, leader, replica, …]`, except for the replicas.
+fn slots_row<'a>(row: &'a Reply, from_host: &str) -> Option<(u16, u16, String, &'a [Reply])> {
     let Reply::Array(row) = row else { return None };
-    let [Reply::Int(first), Reply::Int(last), Reply::Array(leader), ..] = &row[..] else { return None };
-    let [host, Reply::Int(port), ..] = &leader[..] else { return None };
+    let [Reply::Int(first), Reply::Int(last), leader, replicas @ ..] = &row[..] else { return None };
+    let slot = |slot: i64| u16::try_from(slot).ok().filter(|&slot| slot < SLOT_COUNT);
+    Some((slot(*first)?, slot(*last)?, address_of(leader, from_host)?, replicas))
+}
+
+/// Parses `[host, port, id, …]`. An empty host means the node that replied.
+fn address_of(node: &Reply, from_host: &str) -> Option<String> {
+    let Reply::Array(node) = node else { return None };
+    let [host, Reply::Int(port), ..] = &node[..] else { return None };
     let host = match host {
         Reply::Bulk(host) => std::str::from_utf8(host).ok()?,
         Reply::Nil => "",
@@ -246,10 +268,9 @@ fn slots_row(row: &Reply, from_host: &str) -> Option<(u16, u16, String)> {
         host if host.contains(':') && !host.starts_with('[') => format!("[{host}]"),
         host => host.to_owned(),
     };
-    let slot = |slot: i64| u16::try_from(slot).ok().filter(|&slot| slot < SLOT_COUNT);
     let address = format!("{host}:{port}");
     split(&address)?;
-    Some((slot(*first)?, slot(*last)?, address))
+    Some(address)
 }
 
 /// The command that fetches the slot map for `learn`.
@@ -292,6 +313,24 @@ mod tests {
         routing.failed(Mono(0), "h:2");
         assert_eq!(at(routing.choose(Mono(1), Some(Slot(9000)), None)), "h:1");
         assert_eq!(at(routing.choose(Mono(100 * MS), Some(Slot(9000)), None)), "h:2");
+    }
+
+    #[test]
+    fn a_replica_is_used_only_when_the_others_have_failed_or_once_it_has_led() {
+        let mut routing = Routing::new(&["h:1".to_owned()]).unwrap();
+        let with_replica = Reply::Array(vec![Reply::Int(0), Reply::Int(16383), node(1), node(2)]);
+        routing.learn("h:1", &Reply::Array(vec![with_replica]));
+        let two_turns = |routing: &mut Routing| {
+            let mut nodes = [(); 2].map(|()| at(routing.choose(Mono(0), None, None)));
+            nodes.sort();
+            nodes
+        };
+        assert_eq!(two_turns(&mut routing), ["h:1", "h:1"]);
+        routing.failed(Mono(0), "h:1");
+        assert_eq!(at(routing.choose(Mono(0), Some(Slot(0)), None)), "h:2");
+        routing.answered("h:1");
+        routing.learn("h:2", &Reply::Array(vec![row(0, 16383, 2)]));
+        assert_eq!(two_turns(&mut routing), ["h:1", "h:2"]);
     }
 
     #[test]

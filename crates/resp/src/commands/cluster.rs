@@ -1,8 +1,12 @@
 //! CLUSTER: the slot map as Redis's cluster clients read it.
 //!
-//! Each node is listed only as the primary of the slots that it leads: clients that find one
-//! address in two roles silently skip data. All slots are covered at all times. While a shard
-//! elects, its last leader stays listed (`metadata::routing`), and any node forwards anyway.
+//! A node that leads slots is listed only as their primary, because clients that find one address
+//! in two roles silently skip data. All slots are covered at all times. While a shard elects, its
+//! last leader stays listed (`metadata::routing`), and any node forwards anyway.
+//!
+//! Many clients forget every address that `CLUSTER SLOTS` omits, so they could not find the
+//! successor of a node that led all shards. That reply therefore lists the other voters as
+//! replicas.
 
 use crate::state::context::Context;
 use bytes::Bytes;
@@ -10,11 +14,11 @@ use metadata::Member;
 use metadata::routing::SlotRange;
 use node::Core;
 use proto::commands::{ClusterCommand, help};
-use proto::ids::{ClusterId, NodeId};
+use proto::ids::{ClusterId, NodeId, Slot};
 use proto::limits::SLOT_COUNT;
 use proto::reply::Reply;
 use proto::slots::slot_of;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
 /// Runs a command of [`proto::commands::Family::Cluster`].
@@ -42,17 +46,35 @@ fn int(number: impl Into<i64>) -> Reply {
 
 fn slots(core: &Core) -> Reply {
     let cluster = core.metadata().cluster;
-    let entry = |range: SlotRange| {
-        let Member { node, resp, .. } = range.leader;
-        let primary = Reply::Array(vec![
-            Reply::bulk(resp.host),
-            int(resp.port),
-            Reply::bulk(id_of(cluster, node)),
+    let describe = |member: &Member| {
+        Reply::Array(vec![
+            Reply::bulk(member.resp.host.clone()),
+            int(member.resp.port),
+            Reply::bulk(id_of(cluster, member.node)),
             Reply::Map(Vec::new()),
-        ]);
-        Reply::Array(vec![int(range.first_slot.0), int(range.last_slot.0), primary])
+        ])
     };
-    Reply::Array(core.routing().cluster_slots().into_iter().map(entry).collect())
+    let ranges = core.routing().cluster_slots();
+    let standbys = standbys(core, &ranges);
+    let entry = |range: &SlotRange| {
+        let slots = range.first_slot..=range.last_slot;
+        let replicas = standbys.iter().filter(|(slot, _)| slots.contains(slot));
+        let head = [int(range.first_slot.0), int(range.last_slot.0), describe(&range.leader)];
+        Reply::Array(head.into_iter().chain(replicas.map(|(_, member)| describe(member))).collect())
+    };
+    Reply::Array(ranges.iter().map(entry).collect())
+}
+
+/// The reachable voters that lead none of the `ranges`, each with one slot that it replicates.
+fn standbys<'a>(core: &'a Core, ranges: &[SlotRange]) -> Vec<(Slot, &'a Member)> {
+    let routing = core.routing();
+    let mut seen: BTreeSet<NodeId> = ranges.iter().map(|range| range.leader.node).collect();
+    let shards = routing.voting_map().shards.iter();
+    shards
+        .flat_map(|shard| shard.replicas.iter().map(|node| (shard.first_slot, *node)))
+        .filter(|(_, node)| seen.insert(*node) && core.answers(*node))
+        .filter_map(|(slot, node)| Some((slot, routing.members().get(&node)?)))
+        .collect()
 }
 
 /// The slot ranges of each node. A node that leads no shard has no entry.

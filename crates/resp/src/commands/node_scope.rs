@@ -33,7 +33,7 @@ pub(crate) fn applies(connection: &Connection, core: &Core) -> bool {
         && core.metadata().settings.get(SETTING).is_some_and(|value| value == "yes")
 }
 
-/// The numbers of this node's shards; none if `CLUSTER SLOTS` does not list it.
+/// The numbers of this node's shards; none if it is not a primary in `CLUSTER SLOTS`.
 fn share(core: &Core) -> Range<u16> {
     let primaries: BTreeSet<NodeId> =
         core.routing().cluster_slots().iter().map(|range| range.leader.node).collect();

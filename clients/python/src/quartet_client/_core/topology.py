@@ -4,6 +4,7 @@ from contextlib import suppress
 from typing import Any, Protocol
 
 from redis import RedisError, exceptions
+from redis.cluster import REPLICA
 
 from .driver import SILENCE, Driver
 from .endpoints import Endpoint
@@ -15,6 +16,9 @@ class Topology(Protocol):
 
     def preferred(self, key: Any) -> str | None:
         """The node that should get a request, if it works. The key can be `None`."""
+
+    def is_standby(self, node: str) -> bool:
+        """Whether the slot map lists the node as a replica. It may be in a distant region."""
 
     def endpoint(self, node: str) -> Endpoint: ...
 
@@ -40,6 +44,9 @@ class _OneAddress:
     def preferred(self, key: Any) -> str | None:
         return ""
 
+    def is_standby(self, node: str) -> bool:
+        return False
+
     def endpoint(self, node: str) -> Endpoint:
         return Endpoint.like(self._client.connection_pool)
 
@@ -59,6 +66,10 @@ class _Cluster:
             None if key is None else self._client.nodes_manager.slots_cache.get(self._client.keyslot(key))
         )
         return replicas[0].name if replicas else None
+
+    def is_standby(self, node: str) -> bool:
+        found = self._client.get_node(node_name=node)
+        return found is not None and found.server_type == REPLICA
 
     def endpoint(self, node: str) -> Endpoint:
         found = self._client.get_node(node_name=node)
@@ -87,6 +98,9 @@ class _Sentinels:
 
     def preferred(self, key: Any) -> str | None:
         return self._nodes[0] if self._nodes and self._pool.is_master else None
+
+    def is_standby(self, node: str) -> bool:
+        return False
 
     def endpoint(self, node: str) -> Endpoint:
         host, _, port = node.rpartition(":")

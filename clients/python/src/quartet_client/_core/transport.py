@@ -36,8 +36,7 @@ class Transport:
             self._pid, self._nodes, self._next_refresh = os.getpid(), {}, -math.inf
         if (preferred := self._topology.preferred(key)) is not None and self._works(preferred):
             return preferred
-        # String hashes differ between processes, which spreads them over the nodes.
-        return min(await self._topology.nodes(), key=lambda name: (self._failed_at(name), hash(name)))
+        return min(await self._topology.nodes(), key=self._rank)
 
     async def connect(self, name: str, *, is_counted: bool = False) -> Link:
         if (node := self._nodes.get(name)) is None:
@@ -64,8 +63,10 @@ class Transport:
             await node.close()
         await self.driver.close()
 
-    def _failed_at(self, name: str) -> float:
-        return node.failed_at if (node := self._nodes.get(name)) else -math.inf
+    def _rank(self, name: str) -> tuple[float, bool, int]:
+        failed_at = node.failed_at if (node := self._nodes.get(name)) else -math.inf
+        # String hashes differ between processes, which spreads them over the nodes.
+        return failed_at, self._topology.is_standby(name), hash(name)
 
     def _works(self, name: str) -> bool:
         """A node that has failed is used again once it has answered a probe, after a pause."""
