@@ -174,6 +174,22 @@ fn a_renewal_supersedes_no_older_value_and_keeps_its_expiry() {
 }
 
 #[test]
+fn a_renewal_whose_value_has_expired_leaves_later_values_their_own_expiry() {
+    let cluster = &mut two_shards(Planted::Nothing);
+    run(cluster, HOME, "SET timed a EX 150; SET plain a EX 150");
+    cut_off(cluster);
+    run(cluster, AWAY, "APPEND@eventual timed x; SET@eventual timed b EX 950");
+    run(cluster, AWAY, "APPEND@eventual plain x; SET@eventual plain b");
+    cluster.pass(10);
+    run(cluster, HOME, "PEXPIRE@eventual timed 50; PEXPIRE@eventual plain 50");
+    cluster.pass(1_000);
+    heal(cluster);
+    assert_eq!(cluster.call(HOME, "MGET timed plain"), Reply::Array(["b", "b"].map(text).into()));
+    assert!(matches!(cluster.call(HOME, "TTL timed"), Reply::Int(900..=950)));
+    assert_eq!(cluster.call(HOME, "TTL plain"), Reply::Int(-1));
+}
+
+#[test]
 fn the_record_of_a_lost_value_has_its_own_expiry_and_not_a_later_renewal() {
     let cluster = &mut two_shards(Planted::Nothing);
     cluster.call(HOME, "SET session a");

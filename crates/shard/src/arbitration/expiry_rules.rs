@@ -158,13 +158,16 @@ impl Contest<'_> {
         if is_open { None } else { self.strong_wins().or_else(newer) }
     }
 
+    /// The tentative write that has last set the key's expiry, from protocol 15 on.
+    fn renewal(&self) -> Option<Winner> {
+        let applies = self.arbitration.mixes_levels() || self.operation.heard().is_some();
+        self.known.expiry_winner.filter(|_| applies)
+    }
+
     /// Whether the write replaces a value whose expiry a newer tentative write has set.
     fn replaces_renewed_value(&self, lifetime: Lifetime) -> bool {
-        self.known
-            .expiry_winner
-            .is_some_and(|winner| winner.supersedes(self.expiry_stamp(lifetime)).is_some())
+        self.renewal().is_some_and(|winner| winner.supersedes(self.expiry_stamp(lifetime)).is_some())
             && self.operation.replaces_value()
-            && (self.arbitration.mixes_levels() || self.operation.heard().is_some())
     }
 
     /// Whether the write found a permanent value, which got an expiry that its origin had not seen.
@@ -258,6 +261,7 @@ impl Resolver<'_> {
             self.known.reads_filters = false;
         }
         let is_renewed = self.contest().replaces_renewed_value(lifetime);
+        let is_renewed_value_gone = self.contest().renewal().is_some() && self.state.get(key).is_none();
         let renewed = is_renewed.then(|| self.state.get(key)).flatten().filter(|item| !item.past.is_open());
         let newer_expiry = renewed.map(ItemRef::expires_at_ms);
         let own_until_ms = lifetime.until_ms;
@@ -292,11 +296,14 @@ impl Resolver<'_> {
         result
             .losses
             .extend(expiry.zip(expiry_loses).map(|(lost, why)| Loss::Superseded(vec![lost.clone()], why)));
-        if is_renewed && (newer_expiry.is_none() || self.state.get(key).is_none()) {
-            // The newer expiry has gone with its value, so the next value has its own.
+        let is_present = self.state.get(key).is_some();
+        let is_next_value = is_renewed_value_gone && is_present;
+        if is_next_value || is_renewed && (newer_expiry.is_none() || !is_present) {
+            // The renewal has gone with its value, so the next value has its own expiry.
             self.update_history(|history, _| history.weak_writes().expiry_winner = None);
         }
-        if result.replaces && lifetime.renewed_by.is_some() {
+        let has_assigned_expiry = expiry.is_some() && expiry_loses.is_none();
+        if result.replaces && lifetime.renewed_by.is_some() || is_next_value && has_assigned_expiry {
             let stamp = self.contest().expiry_stamp(lifetime);
             self.update_history(|history, at| newest(&mut history.weak_writes().expiry_winner, stamp, at));
         }
