@@ -49,10 +49,23 @@ impl Dialect {
 }
 
 /// The dialect of a `DUMP` payload, and its bytes before the version and checksum. `None` if the
-/// version is not supported or the checksum does not match.
+/// version is not supported or the checksum does not match. A checksum of zero means that there is
+/// none, as in the commands with which Redis 8.4 moves whole slots.
 pub fn open_payload(payload: &[u8]) -> Option<(Dialect, &[u8])> {
     let (checked, checksum) = payload.split_last_chunk::<8>()?;
     let (value, version) = checked.split_last_chunk::<2>()?;
     let dialect = Dialect::of(u32::from(u16::from_le_bytes(*version)))?;
-    (crc(0, checked).to_le_bytes() == *checksum).then_some((dialect, value))
+    (*checksum == [0; 8] || crc(0, checked).to_le_bytes() == *checksum).then_some((dialect, value))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_payload_may_omit_its_checksum_but_not_have_a_wrong_one() {
+        let with_checksum = |checksum: u64| [&b"\x00\x01v\x0c\x00"[..], &checksum.to_le_bytes()].concat();
+        assert_eq!(open_payload(&with_checksum(0)), Some((Dialect::Redis, &b"\x00\x01v"[..])));
+        assert_eq!(open_payload(&with_checksum(1)), None);
+    }
 }
