@@ -210,6 +210,7 @@ impl<'a> Checker<'a> {
             };
             if let Some((before, newer)) = winner
                 && time < newer
+                && !self.has_deletion_between(before, write)
             {
                 let text = format!(
                     "line {} (time {time}) took effect at version {} over the newer line {} (time {newer}, version {})",
@@ -219,6 +220,17 @@ impl<'a> Checker<'a> {
             }
             winner = Some((write, time));
         }
+    }
+
+    /// Whether a strong DEL came after `first`, and `second` had seen it. One that found no key has
+    /// no version of its own, so only its `as_of` gives its place in the log.
+    fn has_deletion_between(&self, first: &Write<'_>, second: &Write<'_>) -> bool {
+        let is_between = |at| first.version < at && at < second.version && second.seen() >= Some(at);
+        self.lines.records.iter().any(|(_, it)| {
+            (it.op, &it.key) == (OpName::Del, &first.record.key)
+                && !it.valid_level().is_weak()
+                && it.as_of.is_some_and(is_between)
+        })
     }
 
     fn in_order_of_numbers(&mut self, writes: &[Write<'_>]) {

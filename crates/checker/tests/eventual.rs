@@ -98,6 +98,18 @@ fn a_late_assignment_does_not_undo_a_deletion_that_beats_it() {
 }
 
 #[test]
+fn a_strong_deletion_of_an_absent_key_also_ends_the_contest() {
+    let text = "a cau set x 1 0..1 @0 ^5 !n1.1
+                b cau del x 0..1 @0 ^5 !n2.1
+                c seq del! x 4..5 @10 ^20
+                decided n2.1 @10 seen=5 time=7
+                decided n1.1 @90 seen=20 time=6";
+    assert_holds(Eventual, text);
+    let unseen = text.replace("seen=20", "seen=19");
+    assert_violates(Eventual, Rule::NewestWins, &[1, 2], "over the newer line 2", &unseen);
+}
+
+#[test]
 fn a_write_loses_only_by_the_arbitration_rules() {
     let text = "a cau set x 1 0..1 @0 ^5 !n1.1
                 b lin set x 2 2..3 @6
