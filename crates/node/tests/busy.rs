@@ -215,7 +215,7 @@ fn a_script_that_has_seen_two_leaders_die_is_not_sent_to_a_third() {
     assert_withdrawn(&mut cluster, client, request);
 }
 
-fn lose_appends_to(cluster: &mut Cluster, follower: usize) {
+pub(crate) fn lose_appends_to(cluster: &mut Cluster, follower: usize) {
     cluster.lost = Some(Box::new(move |message| {
         matches!(message, Message::Consensus { to, message, .. }
             if to.node() == NodeId(follower as u64 + 1) && message.kind == ConsensusKind::Append)

@@ -1,6 +1,7 @@
 //! One story for each rule of weak writes in a partition that outlasts expiries and quotas.
 
 use super::only_without;
+use crate::busy::lose_appends_to;
 use crate::cluster::lines::{transaction, words};
 use crate::cluster::{Cluster, text};
 use instruments::Planted;
@@ -408,6 +409,10 @@ fn a_healthy_cluster_sends_no_copy_and_keeps_no_permanent_rate_limit() {
 /// Renews a cart offline. Its node dies when it has sent the writes, before it is asked for a copy.
 fn die_while_returning(cluster: &mut Cluster) {
     renew_cart_offline(cluster);
+    die_when_asked_for_a_copy(cluster);
+}
+
+fn die_when_asked_for_a_copy(cluster: &mut Cluster) {
     let asked = Rc::new(Cell::new(false));
     let is_asked = asked.clone();
     cluster.lost = Some(Box::new(move |message| {
@@ -430,6 +435,24 @@ fn a_small_renewed_value_survives_if_its_origin_dies_while_it_returns() {
         die_while_returning(cluster);
         cluster.call(HOME, "HLEN cart") == Reply::Int(6)
     });
+}
+
+#[test]
+fn an_origin_sends_a_spare_copy_even_if_its_replica_lacks_the_expiry() {
+    let cluster = &mut Cluster::new(3, 1).upgraded();
+    cluster.call(HOME, "HSET cart old 1");
+    cluster.pass(1_200);
+    // The log resolves the first expiry, but the origin does not hear of that.
+    lose_appends_to(cluster, AWAY);
+    cluster.call(AWAY, "PEXPIRE@eventual cart 900");
+    cluster.pass(5);
+    cluster.part(&[AWAY]);
+    cluster.lost = None;
+    cluster.call(AWAY, "PEXPIRE@eventual cart 60000");
+    cluster.pass(2_500);
+    assert_eq!(cluster.call(HOME, "HLEN cart"), Reply::Int(0));
+    die_when_asked_for_a_copy(cluster);
+    assert_eq!(cluster.call(HOME, "HLEN cart"), Reply::Int(1));
 }
 
 #[test]

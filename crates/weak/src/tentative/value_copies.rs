@@ -113,17 +113,23 @@ fn will_need_copy(
     operation: &Operation,
     logged_lifetime: impl Fn(&Operation) -> Option<Lifetime>,
 ) -> bool {
-    let (Some(key), Some(lifetime)) = (single_key(&operation.write), operation.lifetime()) else {
-        return false;
-    };
-    let Dot { origin, number } = operation.dot;
+    let Some(lifetime) = operation.lifetime() else { return false };
     let has_effect = |earlier: &Operation| {
         logged_lifetime(earlier).is_some_and(|it| forecast(machine, at, earlier, it) != Forecast::NoEffect)
     };
-    let previous =
-        || holdings.first_attempts(key, origin, machine.resolved().of(origin), number - 1).next_back();
     forecast(machine, at, operation, lifetime) == Forecast::NeedsCopy
-        && !previous().is_some_and(|held| has_effect(&held.operation))
+        && !previous_write(machine, holdings, operation).is_some_and(has_effect)
+}
+
+/// The origin's last write of the same key before this one, unless the replica has resolved it.
+fn previous_write<'a>(
+    machine: &ShardMachine,
+    holdings: &'a Unresolved,
+    operation: &'a Operation,
+) -> Option<&'a Operation> {
+    let (key, Dot { origin, number }) = (single_key(&operation.write)?, operation.dot);
+    let held = holdings.first_attempts(key, origin, machine.resolved().of(origin), number - 1).next_back()?;
+    Some(&held.operation)
 }
 
 fn spare_copy(operation: &Operation) -> Option<&Supplied> {
@@ -155,10 +161,17 @@ impl Shard {
         let is_late = operation.time.wall_ms() + LATE_MS < ctx.now.wall_ms;
         let arrival = is_late.then(|| Timestamp::from_wall_ms(now.wall_ms() + TRANSIT_MS));
         let needs_copy = |machine: &&ShardMachine| {
+            // The value may be alive in this replica, which lacks the write that gave it an expiry.
+            let was_ended_at = |at: Timestamp| {
+                previous_write(machine, &self.holdings, &operation)
+                    .and_then(logged_lifetime)
+                    .is_some_and(|lifetime| lifetime.is_over_at(at.wall_ms()))
+            };
             operation.dot.number > machine.resolved().of(operation.dot.origin)
-                && std::iter::once(now)
-                    .chain(arrival)
-                    .any(|at| will_need_copy(machine, &self.holdings, at, &operation, logged_lifetime))
+                && std::iter::once(now).chain(arrival).any(|at| {
+                    will_need_copy(machine, &self.holdings, at, &operation, logged_lifetime)
+                        || was_ended_at(at)
+                })
         };
         let machine = ctx.groups.shard(id).filter(needs_copy);
         let copy =
