@@ -9,7 +9,7 @@ const { test } = require('./report.js');
 
 const SIZE = '[\\d.,]+ \\w*B';
 
-/** A row of the node table: node, state, and then version, memory, data, disk and clients. */
+/** A row of the node table: node, state, and then version, memory, process size, disk and clients. */
 const nodeRow = (id, state, ...cells) => new RegExp([`^Node ${id}[^|]*`, `${state}[^|]*`, ...cells, ''].join('\\|'));
 const complete = (id, clients = '\\d+') => nodeRow(id, 'up', '\\d[^|]+', SIZE, SIZE, SIZE, clients);
 
@@ -65,7 +65,7 @@ async function fiveNodes(cluster, browser) {
     cluster.kill(3);
     await seeRow(page, '#nodes', nodeRow(3, 'silent', '–', '–', '–', '–', '–'));
     await see(page, '#findings li:has-text("node_down") .hosts', `Node 3: ${cluster.nodes[2].resp}`);
-    await seeRow(page, '#nodes', nodeRow(2, 'up', '[^|]+', SIZE, `${SIZE}of 2 GiB`));
+    await seeRow(page, '#nodes', nodeRow(2, 'up', '[^|]+', `${SIZE}of 2 GiB`, SIZE));
     await see(page, '.figures div', /Last backup\d+ \w+ ago/);
     await auditThemes(page, 'five-nodes-one-down');
   });
@@ -112,7 +112,7 @@ async function certificates(cluster, browser) {
   });
 }
 
-/** The cluster starts with a release whose status has no `process`. */
+/** The cluster starts with the previous release. */
 async function mixedVersions(cluster, browser) {
   cluster.kill(1);
   await see(await openPage(browser, cluster.url(2)), '#nodes td', 'silent');
@@ -121,9 +121,9 @@ async function mixedVersions(cluster, browser) {
   await redis.call('WITH', 'k', 'linearizable', 'DEADLINE', 60_000, 'DO', 'SET', 'k', 'v', 'EX', 7000);
   const page = await openPage(browser, cluster.url(1));
 
-  await test('a node of the previous release has dashes for what it does not report', async () => {
+  await test('a node of the previous release is shown with its protocol and its figures', async () => {
     await seeRow(page, '#nodes', complete(1));
-    await seeRow(page, '#nodes', nodeRow(2, 'up', '[\\d.]+protocol \\d+', '–', SIZE, SIZE, '–'));
+    await seeRow(page, '#nodes', nodeRow(2, 'up', '[\\d.]+protocol \\d+', SIZE, SIZE, SIZE, '\\d+'));
     await redis.config('SET', 'cluster-name', 'upgrading');
     await see(page, '#cluster-name', 'upgrading');
     await audit(page, 'mixed-versions');

@@ -167,7 +167,8 @@ async function keysAndClients(cluster, browser) {
     await redis.set('type:brief', 'v', 'EX', 10);
     await page.getByLabel('Prefix').fill('type:');
     await press(page, 'Search');
-    await seeRow(page, '#key-list', /^type:long\|string\|9[\d.]+ KiB\|in 5\d min$/);
+    const kibibytes = Math.round((await redis.memory('USAGE', 'type:long')) / 1024);
+    await seeRow(page, '#key-list', new RegExp(`^type:long\\|string\\|${kibibytes} KiB\\|in 5\\d min$`));
     for (const type of ['list', 'set', 'zset', 'stream']) {
       await seeRow(page, '#key-list', new RegExp(`^type:${type}\\|${type}\\|[\\d.]+ \\w+\\|never$`));
     }
