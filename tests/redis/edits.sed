@@ -5,6 +5,8 @@
 # INFO has no such fields.
 /assert.*total_blocking_keys/d
 /assert.*expired_subkeys/d
+# As in Valkey, BITCOUNT may have a start without an end. tests/differential/valkey_forms.py checks the replies.
+/assert_error .* {r bitcount s 0}$/d
 # RESTORE always validates its payload, so users have no flag for that.
 /assert_equal {user /s/ sanitize-payload//
 # A blocked command that loses its permission counts as a call.
@@ -59,3 +61,5 @@
 /test {XREADGROUP with NOACK creates consumer/,/^        }/s/set grpinfo/wait_for_blocked_clients_count 0; &/
 # The clients only need to grow older.
 /test .CLIENT KILL maxAGE/,/^    }/s/r debug sleep \(.*\)/after [expr {\1 * 1000}]/
+# Three percentiles are always reported. This pattern would capture them all, and the test would compare texts instead of numbers.
+/test .latencystats: measure latency/,/^        }/s/p50=(.+\\..+)/p50=(\\[0-9.]+)/
