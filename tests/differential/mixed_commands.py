@@ -12,6 +12,9 @@ STRONG, WEAK = ("linearizable", "sequential"), ("causal", "eventual")
 SCRIPT = "return redis.pcall(unpack(ARGV))"
 # The test waits for this expiry before its next request.
 BRIEF_MS = 1
+EXPIRY_WORDS = words("EXPIRE", "EXPIREAT", "PEXPIRE", "PEXPIREAT", "EX", "PXAT")
+# Without an option, these are reads. A sequential read need not see the writes of other connections.
+READS = ("GETEX KEY", "HGETEX KEY FIELDS 1 NAME")
 
 # OTHER is a second key of the same kind, which is usually in another shard.
 WEAK_ALONE = ("DEL KEY OTHER", "UNLINK KEY OTHER", f"PEXPIRE KEY {BRIEF_MS}")
@@ -47,6 +50,9 @@ class Request:
     def names(self, key: Key) -> bool:
         return any(key.name.encode() in command for command in self.commands)
 
+    def sets_expiry(self) -> bool:
+        return any(word in EXPIRY_WORDS for command in self.commands for word in command)
+
     def expires_at_once(self) -> bool:
         return self.commands[0][::2] == words("PEXPIRE", BRIEF_MS)
 
@@ -74,7 +80,8 @@ class Requests:
         forms = {"command": 62, "transaction": 12, "alone": 3, "strong": 12, "two keys": 5, "script": 4, "keyless script": 2}
         match rng.choices(list(forms), list(forms.values()))[0]:
             case "command":
-                return Request(any_level, [expand(weak())])
+                template = weak()
+                return Request("linearizable" if template in READS and any_level in STRONG else any_level, [expand(template)])
             case "transaction":
                 return Request(any_level, [expand(weak()) for _ in range(rng.randint(2, 3))])
             case "alone":

@@ -3,6 +3,7 @@
 Each write waits for the previous reply. Strong replies must be equal, and so must all keys after each
 round. `Lag` names the limits of the contract that the test leaves out. They apply only to a weak
 write whose key a strong write has changed in the same round, because its replica may not show that yet.
+With stable reads, a causal write may not see the weak writes of other sessions yet either.
 """
 
 import argparse
@@ -37,25 +38,25 @@ class State(NamedTuple):
 
 @dataclass
 class Lag:
-    """What the strong writes of this round have changed in a key."""
+    """The changes of a key in this round that a weak write may not see yet."""
 
     value: bool = False
     existence: bool = False
     expiry: bool = False
-    deleted_expiring_value: bool = False
+    deletion: bool = False
     had_expiry: bool = False
 
-    def note(self, request: Request, before: State, after: State) -> None:
-        self.had_expiry |= before.expiry is not None or request.expires_at_once()
-        if request.level in STRONG:
+    def note(self, request: Request, before: State, after: State, may_be_unseen: bool) -> None:
+        self.had_expiry |= before.expiry is not None or request.sets_expiry()
+        if may_be_unseen:
             self.value |= before.value != after.value
             self.existence |= before.type != after.type
             self.expiry |= before.expiry != after.expiry
-            self.deleted_expiring_value |= self.had_expiry and before.type != after.type == "none"
+            self.deletion |= before.type != after.type == "none"
 
-    def exception(self, commands: Sequence[Argv], state: State) -> str | None:
-        """Why these commands may have another effect at a weak level."""
-        for name, *arguments in commands:
+    def exception(self, request: Request, state: State) -> str | None:
+        """Why this request may have another effect at a weak level."""
+        for name, *arguments in request.commands:
             if name in REPLACEMENTS:
                 return None
             if name.startswith(b"ZREMRANGEBY") and self.value:
@@ -64,7 +65,7 @@ class Lag:
                 return "GETEX uses the replica's key"
             if arguments[-1] == b"NX" and self.expiry:
                 return "EXPIRE NX uses the replica's expiry"
-            if self.deleted_expiring_value and state.type == "none":
+            if self.deletion and state.type == "none" and (self.had_expiry or request.sets_expiry()):
                 return "a write inherits the expiry of a deleted value"
         return None
 
@@ -80,10 +81,11 @@ class Run:
         self.keys = [key for pair in self.pairs for key in pair]
         self.pool = [stack.enter_context(cluster.victim.session()) for _ in range(POOL_SIZE)]
         self.readers = [stack.enter_context(node.session()) for node in cluster.nodes]
-        self.lags: dict[Key, Lag] = defaultdict(Lag)
+        self.has_stable_reads = seed % 2 == 1
+        self.lags: dict[tuple[Key, str], Lag] = defaultdict(Lag)
         self.history: dict[Key, list[str]] = defaultdict(list)
         self.counts: Counter[str] = Counter()
-        self.readers[0].require("QUARTET", "SETTINGS", "STABLE-READS", "on" if seed % 2 else "off")
+        self.readers[0].require("QUARTET", "SETTINGS", "STABLE-READS", "on" if self.has_stable_reads else "off")
 
     def states(self, connection: Connection, keys: Sequence[Key]) -> list[State]:
         connection.send(read for key in keys for read in key.reads())
@@ -102,23 +104,26 @@ class Run:
     def send(self, connection: Connection, request: Request, keys: Sequence[Key]) -> None:
         before = self.states(self.redis, keys)
         for key, state in zip(keys, before, strict=True):
-            if request.level in WEAK and (exception := self.lags[key].exception(request.commands, state)):
+            if request.level in WEAK and (exception := self.lags[key, request.level].exception(request, state)):
                 self.counts[f"made strong because {exception}"] += 1
                 request = replace(request, level="linearizable")
+        lags = [self.lags[key, request.level] for key in keys if request.level in WEAK]
+        is_estimate = any(lag.value or lag.expiry for lag in lags)
         expected = self.redis.pipeline(request.lines())[-1]
         found = connection.pipeline([words("CONSISTENCY", request.level, "DEADLINE", DEADLINE_MS), *request.lines()])[-1]
         if request.expires_at_once():
             time.sleep((BRIEF_MS + GUARD_MS) / 1000)
         self.counts["strong writes" if request.level in STRONG else "weak writes"] += 1
         for key, old, new in zip(keys, before, self.states(self.redis, keys), strict=True):
-            self.lags[key].note(request, old, new)
+            for level in WEAK:
+                self.lags[key, level].note(request, old, new, request.level in STRONG or level == "causal" and self.has_stable_reads)
             self.history[key].append(f"{request.level}: {'; '.join(map(show, request.lines()))} -> {found}")
-        is_estimate = request.level in WEAK and any(self.lags[key].value or self.lags[key].expiry for key in keys)
         if found.is_error and found.data.startswith(UNAVAILABLE) or not is_estimate and without_messages(expected) != without_messages(found):
             raise self.difference(keys, expected, found)
         if errors(expected) != errors(found) and not expected.is_error:
             self.counts["keys deleted because type errors use the replica's value"] += 1
-            self.send(connection, Request("linearizable", [words("DEL", keys[0].name)]), keys)
+            # The key may exist on one side only, so a lone DEL could have different replies.
+            self.send(connection, Request("linearizable", [words("SET", keys[0].name, 0), words("DEL", keys[0].name)]), keys)
 
     def write_round(self) -> None:
         for pair in self.rng.sample(self.pairs, len(self.pairs)):
