@@ -1,6 +1,7 @@
 """A cluster in one of several layouts, with a background load, and the requests that the tests send to it."""
 
 import itertools
+import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
@@ -70,6 +71,8 @@ class Rig:
         self.cluster.wait_for_failover()
         victim = self.cluster.victim
         wait_for("the isolated node to notice", lambda: not victim.metric("peer_heard"))
+        # That metric is the first worker's. It tells the others at its next tick, which nothing shows.
+        time.sleep(1)
 
     def heal(self) -> None:
         self.cluster.heal()
