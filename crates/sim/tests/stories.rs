@@ -241,6 +241,7 @@ stories! {
     }
     mixing {
         a_blocking_pop_waits_for_its_session_beyond_its_step
+        a_brief_expiry_applies_to_the_value_of_a_batch
         a_command_of_several_shards_steps_down_behind_weak_writes
         a_hint_loses_only_to_a_later_strong_write
         a_learner_notices_a_silent_partition_within_a_second

@@ -106,7 +106,7 @@ impl Contest<'_> {
             Some(_) if self.arbitration.planted.is(Planted::ClosedWindowCounts) => false,
             // A birth is later than its origin's clock if that held a write from a faster clock.
             Some(item) if operation.found().is_some_and(|it| it.born_ms == item.past.born_ms()) => false,
-            Some(item) => lifetime.is_over_at(item.past.born_ms()),
+            Some(item) => lifetime.is_over_at(self.began_ms(item)),
             None => lifetime.is_over_at(now_ms),
         };
         if is_over && !operation.replaces_value() {
@@ -141,6 +141,12 @@ impl Contest<'_> {
                 Plan::Apply { wants_copy: wants_copy && !was_supplied(), expiry_loses }
             }
         }
+    }
+
+    /// When the value began for clients. That of a batch is born at the outcome, after the reply.
+    fn began_ms(&self, item: ItemRef<'_>) -> u64 {
+        let (born_ms, strong) = (item.past.born_ms(), self.known.strong);
+        if born_ms == strong.wall_ms() { self.arbitration.commit_time(strong).wall_ms() } else { born_ms }
     }
 
     /// A change of the expiry counts as of the write that set its lifetime. That time comes from a
