@@ -28,6 +28,7 @@ DAY_MS = 86_400_000
 # One key in each of the four shards.
 SHARD_TAGS = "bcda"
 REPLACEMENTS = words("SET", "SETEX", "PSETEX", "MSET", "DEL", "UNLINK", "DELEX")
+EXPIRY_CHANGES = words("EXPIRE", "EXPIREAT", "PEXPIRE", "PEXPIREAT", "PERSIST")
 
 
 class State(NamedTuple):
@@ -56,7 +57,7 @@ class Lag:
 
     def exception(self, request: Request, state: State) -> str | None:
         """Why this request may have another effect at a weak level."""
-        for name, *arguments in request.commands:
+        for number, (name, *arguments) in enumerate(request.commands, 1):
             if name in REPLACEMENTS:
                 return None
             if name.startswith(b"ZREMRANGEBY") and self.value:
@@ -65,6 +66,8 @@ class Lag:
                 return "GETEX uses the replica's key"
             if arguments[-1] == b"NX" and self.expiry:
                 return "EXPIRE NX uses the replica's expiry"
+            if name in EXPIRY_CHANGES and number < len(request.commands) and self.existence:
+                return "an expiry before a transaction's last write uses the replica's key"
             if self.deletion and state.type == "none" and (self.had_expiry or request.sets_expiry()):
                 return "a write inherits the expiry of a deleted value"
         return None
