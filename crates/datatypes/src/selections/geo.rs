@@ -152,18 +152,22 @@ impl Area {
 /// The ranges of scores of the cells that an area touches, in their order.
 fn cells(areas: &[Area]) -> Vec<Range<u64>> {
     let whole = Area { longitudes: geo::LONGITUDES, latitudes: geo::LATITUDES };
-    let mut cells = vec![(0_u64, whole)];
+    let (mut cells, mut next) = (vec![(0_u64, whole)], Vec::new());
     let mut depth = 0;
     while depth < geo::STEPS {
-        let quarters = cells.iter().flat_map(|(number, cell)| {
-            cell.quarters().into_iter().zip(0..).map(move |(quarter, nth)| (number << 2 | nth, quarter))
-        });
-        let next: Vec<(u64, Area)> =
-            quarters.filter(|(_, cell)| areas.iter().any(|area| area.touches(cell))).collect();
+        next.clear();
+        for (number, cell) in &cells {
+            for (quarter, nth) in cell.quarters().iter().zip(0..) {
+                if areas.iter().any(|area| area.touches(quarter)) {
+                    next.push((number << 2 | nth, *quarter));
+                }
+            }
+        }
         if next.len() > CELLS {
             break;
         }
-        (cells, depth) = (next, depth + 1);
+        std::mem::swap(&mut cells, &mut next);
+        depth += 1;
     }
     let shift = 2 * (geo::STEPS - depth);
     let mut ranges: Vec<Range<u64>> = Vec::new();
