@@ -71,6 +71,11 @@ def batch(generator: Generator, redis: Connection, more: Mapping[str, Sequence[s
     return commands
 
 
+def edited_hyperloglogs(commands: list[Argv]) -> set[bytes]:
+    edits = (argv for argv in commands if any(word.upper() in words(*known.STRING_EDITS) for word in argv))
+    return {word for argv in edits for word in argv if b"hll" in word}
+
+
 def rewrite(redis: Connection, has_preamble: bool) -> None:
     redis.require("CONFIG", "SET", "aof-use-rdb-preamble", "yes" if has_preamble else "no")
     redis.require("BGREWRITEAOF")
@@ -94,8 +99,11 @@ def run_seed(seed: int, running: servers.Servers) -> list[str]:
         connection.require("FUNCTION", "FLUSH")
     rewrite(redis, has_preamble=True)
     rewrite_at = random.randrange(3 * ROUNDS)
+    edited: set[bytes] = set()
     for at in range(ROUNDS):
-        redis.pipeline(batch(generator, redis))
+        commands = batch(generator, redis)
+        redis.pipeline(commands)
+        edited |= edited_hyperloglogs(commands)
         if at == rewrite_at:
             rewrite(redis, has_preamble=random.random() < 0.5)
     redis.require("DEBUG", "LOADAOF")
@@ -103,14 +111,16 @@ def run_seed(seed: int, running: servers.Servers) -> list[str]:
     host, port = running.nodes[0]
     result = subprocess.run([quartet_binary(), "import", str(directory), "--at", f"{host}:{port}"], capture_output=True, check=False)
     *issues, summary = result.stderr.decode(errors="replace").splitlines()
-    found = [issue for issue in issues if "without its records of XADD IDMP" not in issue]
+    # The import must list what it rejects because of `known.corrupted_hyperloglog`.
+    rejected = [issue for issue in issues if "(INVALIDOBJ" in issue and edited]
+    found = [issue for issue in issues if "without its records of XADD IDMP" not in issue and issue not in rejected]
     if result.returncode != (INCOMPLETE if issues else 0):
         found.append(f"exit code {result.returncode}: {summary}")
     if len({str(normalize(LIBRARIES, connection.call(*LIBRARIES.argv))) for connection in clients.control().both}) > 1:
         found.append("the function libraries differ")
     for database in DATABASES:
         client = clients.control(0, database)
-        keys = checker.all_keys(client)
+        keys = checker.all_keys(client) - (edited if rejected else set())
         for case in checker.differing(client, keys).values():
             parts = [part for part in checker.unexplained(case) if not is_documented(case, *part)]
             found += [f"database {database}, {case.command}: {redis} in Redis, {ours} in Quartet" for redis, ours in parts[:1]]

@@ -23,6 +23,8 @@ from tests.lab import Argv, Reply
 from .arguments import MAX, MIN
 from .command import Command, Context
 
+STRING_EDITS = ("APPEND", "SETRANGE", "SETBIT", "BITFIELD", "BITOP")
+
 
 class Case(NamedTuple):
     """A command with its normalized replies."""
@@ -357,7 +359,7 @@ def corrupted_hyperloglog(case: Case) -> bool:
 
 
 def edited_hyperloglogs(case: Case) -> set[bytes]:
-    edits = (earlier for earlier, _ in case.history if re.fullmatch("APPEND|SETRANGE|SETBIT|BITFIELD|BITOP", earlier.name))
+    edits = (earlier for earlier, _ in case.history if earlier.name in STRING_EDITS)
     return {key for edit in edits for key in edit.keys if b"hll" in key}
 
 
