@@ -13,6 +13,7 @@ SCRIPT = "return redis.pcall(unpack(ARGV))"
 # The test waits for this expiry before its next request.
 BRIEF_MS = 1
 EXPIRY_WORDS = words("EXPIRE", "EXPIREAT", "PEXPIRE", "PEXPIREAT", "EX", "PXAT")
+MEMBER_WRITES = words("ZADD", "ZINCRBY", "GEOADD", "ZUNIONSTORE", "ZRANGESTORE", "RENAME", "RENAMENX", "COPY")
 # Without an option, these are reads. A sequential read need not see the writes of other connections.
 READS = ("GETEX KEY", "HGETEX KEY FIELDS 1 NAME")
 
@@ -52,6 +53,9 @@ class Request:
 
     def sets_expiry(self) -> bool:
         return any(word in EXPIRY_WORDS for command in self.commands for word in command)
+
+    def writes_members(self) -> bool:
+        return any(word in MEMBER_WRITES for command in self.commands for word in command)
 
     def expires_at_once(self) -> bool:
         return self.commands[0][::2] == words("PEXPIRE", BRIEF_MS)

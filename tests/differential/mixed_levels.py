@@ -42,6 +42,8 @@ class Lag:
     """The changes of a key in this round that a weak write may not see yet."""
 
     value: bool = False
+    # A ZADD writes its members even if it leaves their scores as they are.
+    members: bool = False
     existence: bool = False
     expiry: bool = False
     deletion: bool = False
@@ -51,6 +53,7 @@ class Lag:
         self.had_expiry |= before.expiry is not None or request.sets_expiry()
         if may_be_unseen:
             self.value |= before.value != after.value
+            self.members |= before.value != after.value or request.writes_members()
             self.existence |= before.type != after.type
             self.expiry |= before.expiry != after.expiry
             self.deletion |= before.type != after.type == "none"
@@ -60,7 +63,7 @@ class Lag:
         for number, (name, *arguments) in enumerate(request.commands, 1):
             if name in REPLACEMENTS:
                 return None
-            if name.startswith(b"ZREMRANGEBY") and self.value:
+            if name.startswith(b"ZREMRANGEBY") and self.members:
                 return "a range removal uses the replica's members"
             if name == b"GETEX" and (self.existence or self.expiry):
                 return "GETEX uses the replica's key"
@@ -139,10 +142,13 @@ class Run:
                 self.send(connection, request, [it for it in pair if request.names(it)])
 
     def compare_keys(self, quartet: Connection) -> None:
-        for key, expected, found in zip(self.keys, self.states(self.redis, self.keys), self.states(quartet, self.keys), strict=True):
+        for pair in self.pairs:
+            # A command such as RENAME carries a difference from one key to the other.
+            expected, found = self.states(self.redis, pair), self.states(quartet, pair)
             if expected != found:
-                raise self.difference([key], expected, found)
-            self.history[key] = [f"the round began with {expected}"]
+                raise self.difference(pair, expected, found)
+            for key, state in zip(pair, expected, strict=True):
+                self.history[key] = [f"the round began with {state}"]
 
     def catch_up(self) -> None:
         """Waits until weak requests see all writes, at every replica and in every cut."""
