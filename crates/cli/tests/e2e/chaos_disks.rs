@@ -63,7 +63,8 @@ fn one_disk_is_full_while_clients_do_not_read_and_another_node_is_killed() {
     let load = start(&cluster);
     load.wait_for_ops(PROGRESS_OPS);
     let ballast = disk.0.join("ballast");
-    let filled = Command::new("fallocate").args(["-l", "300m"]).arg(&ballast).status();
+    // The reserve is a quarter of this volume.
+    let filled = Command::new("fallocate").args(["-l", "400m"]).arg(&ballast).status();
     assert!(filled.is_ok_and(|status| status.success()), "the ballast is there");
     disk_is(&cluster, 2, "low");
     let before = cluster.resident_bytes(3);
