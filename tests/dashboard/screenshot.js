@@ -18,7 +18,9 @@ Cluster.with({}, (cluster) => withBrowser(async (browser) => {
   await cluster.redis(1).config('SET', 'cluster-name', 'demo');
   await cluster.backUp();
   for (const [level, rate] of Object.entries(RATES)) {
-    cluster.bench('--consistency', level, '--rate', String(rate), '--connections', '6', '--keys', '500');
+    // Each level has its own keys. Otherwise a health check would report weak writes that lose to strong ones.
+    const tags = Array.from({ length: 20 }, (_, number) => `${level}${number}`).join(',');
+    cluster.bench('--consistency', level, '--rate', String(rate), '--connections', '6', '--keys', '500', '--tags', tags);
   }
   const page = await openPage(browser, cluster.url(1), { viewport: { width: 1280, height: 1300 } });
   for (const level of Object.keys(RATES)) await see(page, '.chart dl div', new RegExp(`${level}[1-9].*/s`));
