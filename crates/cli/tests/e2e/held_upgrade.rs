@@ -47,7 +47,8 @@ fn back_up(cluster: &ManualCluster) -> PathBuf {
 fn one_member_holds_a_new_cluster_and_its_backups_at_the_previous_version() {
     let cluster = ManualCluster::new();
     let first = cluster.address(0, 200);
-    let options = ["--bootstrap-expect", "3", "--shards", "2", "--join", &first];
+    // The soak gives each node three workers, and `doctor` has a note for a worker without a shard.
+    let options = ["--bootstrap-expect", "3", "--shards", "3", "--join", &first];
     let _others = [0, 1].map(|node| cluster.spawn(node, &options));
     let holder = cluster.command(2, &options).env("QUARTET_HOLD_UPGRADE", "true").spawn();
     let holder = Process(holder.expect("it starts"));
