@@ -29,6 +29,7 @@ DAY_MS = 86_400_000
 SHARD_TAGS = "bcda"
 REPLACEMENTS = words("SET", "SETEX", "PSETEX", "MSET", "DEL", "UNLINK", "DELEX")
 EXPIRY_CHANGES = words("EXPIRE", "EXPIREAT", "PEXPIRE", "PEXPIREAT", "PERSIST")
+NEVER_CREATE = (*EXPIRY_CHANGES, *words("GETEX", "HGETEX", "HDEL", "LTRIM", "SREM", "ZREM"))
 
 
 class State(NamedTuple):
@@ -46,6 +47,7 @@ class Lag:
     members: bool = False
     existence: bool = False
     expiry: bool = False
+    creation: bool = False
     deletion: bool = False
     had_expiry: bool = False
 
@@ -56,10 +58,12 @@ class Lag:
             self.members |= before.value != after.value or request.writes_members()
             self.existence |= before.type != after.type
             self.expiry |= before.expiry != after.expiry
+            self.creation |= before.type == "none" != after.type
             self.deletion |= before.type != after.type == "none"
 
     def exception(self, request: Request, state: State) -> str | None:
         """Why this request may have another effect at a weak level."""
+        may_lack_key = self.creation
         for number, (name, *arguments) in enumerate(request.commands, 1):
             if name in REPLACEMENTS:
                 return None
@@ -69,8 +73,9 @@ class Lag:
                 return "GETEX uses the replica's key"
             if arguments[-1] == b"NX" and self.expiry:
                 return "EXPIRE NX uses the replica's expiry"
-            if name in EXPIRY_CHANGES and number < len(request.commands) and self.existence:
-                return "an expiry before a transaction's last write uses the replica's key"
+            may_lack_key &= name in NEVER_CREATE
+            if name in EXPIRY_CHANGES and number < len(request.commands) and may_lack_key:
+                return "an expiry at the start of a transaction needs the key on the replica"
             if self.deletion and state.type == "none" and (self.had_expiry or request.sets_expiry()):
                 return "a write inherits the expiry of a deleted value"
         return None
