@@ -120,7 +120,8 @@ def run_seed(seed: int, running: servers.Servers) -> list[str]:
         found.append("the function libraries differ")
     for database in DATABASES:
         client = clients.control(0, database)
-        keys = checker.all_keys(client) - (edited if rejected else set())
+        listed = {key for key in edited for issue in rejected if f'"{key.decode()}" in database {database} ' in issue}
+        keys = checker.all_keys(client) - listed
         for case in checker.differing(client, keys).values():
             parts = [part for part in checker.unexplained(case) if not is_documented(case, *part)]
             found += [f"database {database}, {case.command}: {redis} in Redis, {ours} in Quartet" for redis, ours in parts[:1]]
