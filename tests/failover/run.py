@@ -74,12 +74,15 @@ class Running:
                 self.times[what].append(time.monotonic())
             else:
                 self.jobs[kind].add(what)
+                self.times[kind].append(time.monotonic())
 
     def has_started(self) -> bool:
         return all(len(self.times[activity]) >= 3 for activity in self.activities)
 
-    def has_just_finished_a_job(self) -> bool:
-        return any(time.monotonic() - moment < 0.15 for moment in self.times["job"][-1:])
+    def is_between_jobs(self) -> bool:
+        """Whether the worker has no backlog, and the producer has just begun its pause of a second."""
+        has_just_sent = any(time.monotonic() - moment < 0.3 for moment in self.times["acknowledged"][-1:])
+        return has_just_sent and self.jobs["acknowledged"] <= self.jobs["done"]
 
     def longest_pause(self, began: float, ended: float) -> tuple[float, str]:
         def pause(activity: str) -> float:
@@ -153,7 +156,7 @@ def run(results: Results, fault: str, chosen: list[Client], scratch: Path) -> No
         eventually(lambda: all(running.has_started() or running.process.poll() is not None for running in everyone), LIMIT_S)
         # With any server, Celery loses the job that it is popping when its connection breaks. So the fault begins between two jobs.
         for running in (running for running in everyone if running.client.name == "celery"):
-            eventually(running.has_just_finished_a_job, LIMIT_S)
+            eventually(running.is_between_jobs, LIMIT_S)
         with failing(cluster, victim, fault):
             began = time.monotonic()
             time.sleep(OUTAGE_S)
