@@ -16,6 +16,9 @@ use std::rc::Rc;
 
 const PROFILES: usize = 3;
 const EMPTY: &str = r#"{"stats":{"visits":0},"seen":[]}"#;
+/// A device creates a document at linearizable, but an edit may be eventual or of another session.
+const NO_ROOT: &str = "ERR new objects must be created at the root";
+const NO_KEY: &str = "ERR could not perform this operation on a key that doesn't exist";
 
 /// The visits of each profile, by all devices.
 type Ledger = Rc<RefCell<[Bounds; PROFILES]>>;
@@ -60,7 +63,8 @@ async fn device(mut client: Client, deployment: Deployment, ledger: Ledger) {
         }
         let append = Call::new(format!("JSON.ARRAPPEND {key} $.seen \"{name}\""));
         let count = Call::new(format!("JSON.NUMINCRBY {key} $.stats.visits 1"));
-        let calls = vec![set.at(level), append.at(client.level()), count.at(client.level())];
+        let [append, count] = [append, count].map(|call| call.at(client.level()).unless_absent(NO_KEY));
+        let calls = vec![set.at(level).unless_absent(NO_ROOT), append, count];
         let [set, appended, counted] = client.call_all(calls).await.try_into().expect("one for each call");
         ledger.borrow_mut()[profile].add(1, &counted);
         // At causal, a deletion follows the assignment of its own session.

@@ -10,6 +10,7 @@ use proto::commands::consistency::Consistency;
 use proto::commands::{Family, Row, inner_command, parse, resolve};
 use proto::level::{Ladder, Level};
 use proto::log_entry::ClientRequestId;
+use proto::reply::Reply;
 use std::fmt;
 
 /// The name and the arguments of a command.
@@ -36,6 +37,8 @@ pub struct Call {
     pub token: Option<Bytes>,
     /// Whether it asks for the reply metadata, which has the new token.
     pub wants_meta: bool,
+    /// The error with which it finds its key absent, if its program expects that.
+    absence: Option<&'static str>,
 }
 
 impl Call {
@@ -102,6 +105,22 @@ impl Call {
     pub fn at(mut self, level: Level) -> Call {
         self.consistency.ladder = (level != Level::Linearizable).then(|| Ladder::of(level));
         self
+    }
+
+    /// Allows this error at a weak level, where the replica may not have the key yet.
+    pub fn unless_absent(self, error: &'static str) -> Call {
+        Call { absence: Some(error), ..self }
+    }
+
+    /// Whether this reply says that a weak call, or the first command of its transaction, found no
+    /// key, and its program expects that.
+    pub fn found_absent(&self, reply: &Reply) -> bool {
+        let first = match reply {
+            Reply::Array(replies) if self.is_transaction => replies.first(),
+            _ => Some(reply),
+        };
+        self.weakest().is_weak()
+            && matches!(first, Some(Reply::Error(error)) if self.absence == Some(error.as_str()))
     }
 
     /// Its command, or those of its transaction.

@@ -353,6 +353,7 @@ impl Client {
     fn result_of(&self, call: &Call, reply: Option<Reply>, need: Need, sent: Instant) -> CallResult {
         let (kind, error) = match reply {
             None => (ErrorKind::Unknown, "no reply".to_owned()),
+            Some(reply) if call.found_absent(&reply) => return Err(CallError::Rejected),
             Some(Reply::Error(error)) => (error_kind(&error), error),
             Some(reply) => {
                 let is_whole = !elements(&reply).into_iter().any(Reply::is_error);
