@@ -15,6 +15,7 @@ use proto::peer::Message;
 use proto::reply::Reply;
 use proto::session::token_without_stranded_writes;
 use proto::superseded::Superseded;
+use proto::wire::SharedOperation;
 use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::rc::Rc;
@@ -150,6 +151,26 @@ fn a_renewed_value_returns_although_the_log_has_expired_it() {
                 && matches!(cluster.call(HOME, "TTL cart"), Reply::Int(40..=60))
         });
     }
+}
+
+#[test]
+fn a_renewed_value_returns_although_another_node_has_tried_to_renew_it_after_its_expiry() {
+    let lengths = ["PEXPIRE cart 30000", "EXPIRE cart 30 NX", "PERSIST cart"].map(|renewal| {
+        let cluster = &mut Cluster::new(3, 1).upgraded();
+        renew_cart_offline(cluster);
+        // The node hears from the others before its own writes arrive.
+        cluster.lost = Some(Box::new(|message| {
+            tentative_writes(message).iter().any(|write| write.dot.origin.node.0 == 3)
+        }));
+        cluster.part(&[]);
+        cluster.pass(1_500);
+        weak_transaction(cluster, HOME, &[renewal, "HLEN cart"]);
+        cluster.pass(300);
+        cluster.lost = None;
+        heal(cluster);
+        cluster.call(HOME, "HLEN cart")
+    });
+    assert_eq!(lengths, [6; 3].map(Reply::Int));
 }
 
 #[test]
@@ -615,14 +636,18 @@ fn a_returning_node_accepts_weak_writes_although_the_data_of_others_has_filled_i
     assert!(matches!(outcomes.last(), Some(Outcome::Failed(it)) if it.kind == ErrorKind::OutOfMemory));
 }
 
-/// Whether a message carries a tentative write with at least this number.
-pub(super) fn has_write_from(message: &Message, number: u64) -> bool {
+fn tentative_writes(message: &Message) -> &[SharedOperation] {
     match message {
         Message::ReplicateTentative { operations, .. } | Message::ProposeTentative { operations, .. } => {
-            operations.iter().any(|operation| operation.dot.number >= number)
+            operations
         }
-        _ => false,
+        _ => &[],
     }
+}
+
+/// Whether a message carries a tentative write with at least this number.
+pub(super) fn has_write_from(message: &Message, number: u64) -> bool {
+    tentative_writes(message).iter().any(|operation| operation.dot.number >= number)
 }
 
 pub(super) fn lose_from(cluster: &mut Cluster, number: u64) {

@@ -2,7 +2,7 @@
 //!
 //! It begins as a committed value with its history, or as nothing. The holder then adds tentative
 //! writes by the usual rules. Time stands still here: a value ends only when a write's origin found
-//! it expired.
+//! it expired, and that write did more than change the expiry of the absent key.
 //!
 //! Invariant: the value has every strong write up to `as_of`, and every tentative write of its key
 //! that `includes` covers. The log relies on this when it decides whether a copy may be restored.
@@ -23,6 +23,7 @@ use datatypes::json::members;
 use instruments::Planted;
 use proto::hlc::Timestamp;
 use proto::lifetime::ValueCopy;
+use proto::ops::Write;
 use proto::tentative::{Dot, Dots, Operation};
 use std::collections::BTreeSet;
 use storage::state::{Expired, Item, ItemRef, ShardState, Value, decode_item, encode_item};
@@ -195,7 +196,14 @@ impl KeptValue {
             {
                 continue;
             }
+            if operation.dot.number > complete.of(operation.dot.origin) {
+                self.duplicates.insert(operation.dot);
+            }
             if state.get(key).is_some_and(|item| has_ended(item, operation)) {
+                // Such a write leaves the key absent, so an earlier renewal can still restore it.
+                if operation.found().is_none() && operation.writes().all(Write::changes_only_expiry) {
+                    continue;
+                }
                 ended.extend(state.remove(key, STANDSTILL));
             }
             let scene = (&mut state, &mut arbitration, filters);
@@ -207,9 +215,6 @@ impl KeptValue {
                 &mut || Supply::Nothing,
                 &mut Report::new(false),
             );
-            if operation.dot.number > complete.of(operation.dot.origin) {
-                self.duplicates.insert(operation.dot);
-            }
         }
         self.item = state.get(key).map(ItemRef::to_item);
         self.history = arbitration.keys.take(key).unwrap_or_default();
@@ -345,7 +350,7 @@ mod tests {
     use super::*;
     use proto::ids::NodeId;
     use proto::lifetime::{Details, Lifetime};
-    use proto::ops::{StringWrite, Write};
+    use proto::ops::StringWrite;
     use proto::tentative::Origin;
 
     #[test]
