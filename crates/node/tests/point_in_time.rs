@@ -170,6 +170,19 @@ fn tentative_writes_missing_from_a_snapshot_are_counted_before_and_after_resolut
 }
 
 #[test]
+fn a_pending_snapshot_expires_no_key_early() {
+    let mut cluster = Cluster::new(1, 1);
+    cluster.ready();
+    cluster.call(0, "SET lock owner PX 400");
+    let core = cluster.cores[0].as_ref().expect("the node is running");
+    let at = core.next_point_in_time(Duration::from_millis(500));
+    cluster.inputs.push_back((0, Input::KeepPointInTime { at }));
+    cluster.pass(300);
+    assert_eq!(cluster.call(0, "SET lock rival NX"), Reply::Nil);
+    cluster.until("the idle shard is captured", |cluster| counter_at(cluster, at).is_some());
+}
+
+#[test]
 fn an_unread_snapshot_is_released() {
     let mut cluster = Cluster::new(1, 1);
     cluster.ready();

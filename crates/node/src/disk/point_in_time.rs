@@ -1,8 +1,9 @@
 //! Point-in-time snapshots of all local shards, for backups (`group::snapshots::point_in_time`).
 //!
-//! The core asks the leaders for a later entry, so that an idle shard does not delay a backup. Each
-//! backup has its own snapshot, identified by its time. A snapshot is released when its backup ends
-//! or stops renewing it. The base of an archive is kept in the same way.
+//! Once a backup's time has come, the core asks the leaders for a later entry, so that an idle shard
+//! does not delay it. Each backup has its own snapshot, identified by its time. A snapshot is
+//! released when its backup ends or stops renewing it. The base of an archive is kept in the same
+//! way.
 
 use crate::env::Env;
 use group::snapshots::{CapturedState, PointInTimeSnapshot};
@@ -92,6 +93,9 @@ impl Backups {
         while let Some((&at, _)) = self.leases.iter().find(|(_, until)| env.now.mono >= **until) {
             self.release(env, at);
         }
+        // A leader would also grant a time in the near future. That would set the clocks of the
+        // whole cluster forward, and expire keys early.
+        let now_ms = env.now.wall_ms.max(env.clock.newest().wall_ms());
         for (id, group) in env.groups.iter() {
             let leader = group.view().leader;
             let earliest = group
@@ -101,6 +105,7 @@ impl Backups {
                 .map(PointInTimeSnapshot::at)
                 .min();
             if let Some(at) = earliest
+                && at.wall_ms() <= now_ms
                 && leader.0 != 0
             {
                 env.outbox.send(leader.node(), Message::TimeWanted { group: *id, at: at.next() });
