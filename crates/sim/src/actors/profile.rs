@@ -49,11 +49,15 @@ pub(super) fn launch(launcher: &mut Launcher<'_>) {
 async fn device(mut client: Client, deployment: Deployment, ledger: Ledger) {
     let key = |profile: usize| deployment.key(format_args!("profile:{profile}"));
     let (mut visits, mut exists) = (Vec::new(), [false; PROFILES]);
+    // The session that has created or found each document.
+    let mut seen = [None; PROFILES];
     while client.continues().await {
         let profile = client.random.index(PROFILES);
         let key = key(profile);
         if !exists[profile] {
+            let errors = client.errors();
             exists[profile] = client.call(Call::new(format!("JSON.SET {key} $ {EMPTY} NX"))).await.is_ok();
+            seen[profile] = client.session().filter(|_| client.errors() == errors);
             continue;
         }
         let (name, level) = (client.unique(), client.level());
@@ -63,8 +67,9 @@ async fn device(mut client: Client, deployment: Deployment, ledger: Ledger) {
         }
         let append = Call::new(format!("JSON.ARRAPPEND {key} $.seen \"{name}\""));
         let count = Call::new(format!("JSON.NUMINCRBY {key} $.stats.visits 1"));
-        let [append, count] = [append, count].map(|call| call.at(client.level()).unless_absent(NO_KEY));
-        let calls = vec![set.at(level).unless_absent(NO_ROOT), append, count];
+        let [append, count] =
+            [append, count].map(|call| call.at(client.level()).unless_absent(NO_KEY, seen[profile]));
+        let calls = vec![set.at(level).unless_absent(NO_ROOT, seen[profile]), append, count];
         let [set, appended, counted] = client.call_all(calls).await.try_into().expect("one for each call");
         ledger.borrow_mut()[profile].add(1, &counted);
         // At causal, a deletion follows the assignment of its own session.

@@ -37,8 +37,9 @@ pub struct Call {
     pub token: Option<Bytes>,
     /// Whether it asks for the reply metadata, which has the new token.
     pub wants_meta: bool,
-    /// The error with which it finds its key absent, if its program expects that.
-    absence: Option<&'static str>,
+    /// The error with which it finds its key absent, if its program expects that, and a session
+    /// that has seen the key.
+    absence: Option<(&'static str, Option<u64>)>,
 }
 
 impl Call {
@@ -107,20 +108,25 @@ impl Call {
         self
     }
 
-    /// Allows this error at a weak level, where the replica may not have the key yet.
-    pub fn unless_absent(self, error: &'static str) -> Call {
-        Call { absence: Some(error), ..self }
+    /// Allows this error at a weak level, where the replica may not have the key yet. A causal call
+    /// must find the key in the session by which it was `seen`.
+    pub fn unless_absent(self, error: &'static str, seen: Option<u64>) -> Call {
+        Call { absence: Some((error, seen)), ..self }
     }
 
     /// Whether this reply says that a weak call, or the first command of its transaction, found no
-    /// key, and its program expects that.
-    pub fn found_absent(&self, reply: &Reply) -> bool {
+    /// key, and its program expects that in this session.
+    pub fn found_absent(&self, reply: &Reply, session: u64) -> bool {
+        let Some((expected, seen)) = self.absence else { return false };
         let first = match reply {
             Reply::Array(replies) if self.is_transaction => replies.first(),
             _ => Some(reply),
         };
-        self.weakest().is_weak()
-            && matches!(first, Some(Reply::Error(error)) if self.absence == Some(error.as_str()))
+        let may_lag = match self.weakest() {
+            Level::Causal => seen != Some(session),
+            level => level.is_weak(),
+        };
+        may_lag && matches!(first, Some(Reply::Error(error)) if error == expected)
     }
 
     /// Its command, or those of its transaction.

@@ -345,15 +345,16 @@ impl Client {
             false => Need::Quorum,
         };
         let mut replies = completion.replies.into_iter();
-        completion
-            .was_sent
-            .then(|| calls.iter().map(|call| self.result_of(call, replies.next(), need, sent)).collect())
+        let result = |call: &Call| match replies.next() {
+            Some(reply) if call.found_absent(&reply, connection.session) => Err(CallError::Rejected),
+            reply => self.result_of(call, reply, need, sent),
+        };
+        completion.was_sent.then(|| calls.iter().map(result).collect())
     }
 
     fn result_of(&self, call: &Call, reply: Option<Reply>, need: Need, sent: Instant) -> CallResult {
         let (kind, error) = match reply {
             None => (ErrorKind::Unknown, "no reply".to_owned()),
-            Some(reply) if call.found_absent(&reply) => return Err(CallError::Rejected),
             Some(Reply::Error(error)) => (error_kind(&error), error),
             Some(reply) => {
                 let is_whole = !elements(&reply).into_iter().any(Reply::is_error);
