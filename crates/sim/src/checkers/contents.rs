@@ -9,7 +9,7 @@
 //! replies (`weak`).
 
 use super::collections::{Collections, is_modelled};
-use super::precedence::follows;
+use super::precedence::follows_compacted;
 use crate::actors::is_actor_key;
 use crate::checkers::excuses::Excuse;
 use crate::drills::is_drill_key;
@@ -167,7 +167,8 @@ impl Contents {
                 Ok(())
             }
             (Some(LogEntry::Tentative { operation, .. }), Some(decision)) => {
-                if follows(&operation, decision.at) < entry.compacted && decision.verdict == Verdict::Applied
+                if follows_compacted(&operation, decision.at) < entry.compacted
+                    && decision.verdict == Verdict::Applied
                 {
                     shard.collections.allow_partial(&operation.write);
                 }

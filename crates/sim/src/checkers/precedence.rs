@@ -21,6 +21,13 @@ pub(super) fn follows(operation: &Operation, at: Timestamp) -> Timestamp {
     own.into_iter().chain(operation.heard().map(|heard| heard.time)).fold(operation.seen, Timestamp::max)
 }
 
+/// The same for commits that were compacted. Against those, the rest of its millisecond does not
+/// count.
+pub(super) fn follows_compacted(operation: &Operation, at: Timestamp) -> Timestamp {
+    let heard = operation.heard().map_or(operation.seen, |heard| heard.time.max(operation.seen));
+    follows(operation, at).min(heard.max(operation.time))
+}
+
 /// Whether it is a hint of protocol 14, which follows nothing.
 pub(super) fn is_blind_hint(operation: &Operation) -> bool {
     operation.dot.origin.is_hints() && operation.heard().is_none()
