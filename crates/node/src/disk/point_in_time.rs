@@ -1,7 +1,7 @@
 //! Point-in-time snapshots of all local shards, for backups (`group::snapshots::point_in_time`).
 //!
-//! Once a backup's time has come, the core asks the leaders for a later entry, so that an idle shard
-//! does not delay it. Each backup has its own snapshot, identified by its time. A snapshot is
+//! Once a backup's time has come, the core asks the leaders for a later entry, so that an idle
+//! shard does not delay it. Each backup has its own snapshot, identified by its time. A snapshot is
 //! released when its backup ends or stops renewing it. The base of an archive is kept in the same
 //! way.
 
