@@ -114,6 +114,11 @@ const RARE: &[(Family, &str, &str)] = &[
     ),
     (
         Family::Branches,
+        "causal requests were tried without the writes whose dependencies are missing",
+        "a request must wait 200 ms for them without stable reads; `node/tests/lagging_replicas.rs` has it",
+    ),
+    (
+        Family::Branches,
         "a recovered shard skipped a lost tentative write",
         "the lost quorum must have resolved a write whose successor is still held",
     ),
