@@ -188,7 +188,6 @@ impl World {
         let core = self.machines[first].core().expect("it serves");
         let (at, count) = (core.first().next_point_in_time(LEAD), core.first().metadata().map.shards.len());
         self.note(first, "backup", || format!("as of {at}"));
-        self.offline_clients_see_time(at.wall_ms());
         self.send_to_serving_nodes(|| Input::KeepPointInTime { at });
         let backup = Backup { at, shards: BTreeMap::new() };
         let compared = BTreeSet::new();

@@ -30,7 +30,7 @@ use transport::{Ended, Pending};
 
 pub(crate) use shared::SharedKind;
 
-/// A node whose time is this far behind its wall clock has taken that clock for wrong.
+/// A node whose time is this far from its wall clock has taken that clock for wrong.
 const IGNORED_LEAD_MS: u64 = 100;
 
 /// How these clients behave.
@@ -88,7 +88,7 @@ pub(crate) struct OfflineClients {
     private: PrivateKeys,
     shared: SharedKeys,
     pending: BTreeMap<SocketId, Pending>,
-    /// The highest reading of any wall clock so far.
+    /// The highest reading so far of any wall clock, or of the time that has replaced a slow one.
     latest_ms: u64,
     acknowledged: Vec<Dot>,
 }
@@ -159,15 +159,14 @@ impl World {
         self.offline = Some(all);
     }
 
-    /// Records a time to which the nodes' clocks may advance ahead of all wall clocks.
-    pub(crate) fn offline_clients_see_time(&mut self, ms: u64) {
-        self.offline.iter_mut().for_each(|all| all.latest_ms = all.latest_ms.max(ms));
-    }
-
     /// Records a step of a node, which has read these times from its wall clock.
     pub(crate) fn offline_clients_see_step(&mut self, node: usize, readings_ms: [u64; 2]) {
         let (Some(all), Some(core)) = (&mut self.offline, self.machines[node].core()) else { return };
-        all.latest_ms = readings_ms.into_iter().fold(all.latest_ms, u64::max);
+        // Without a majority of clocks, a node whose own has jumped back continues by its monotonic
+        // clock. That time can be ahead of all wall clocks.
+        let times_ms = core.cores().map(|core| core.latest_time().wall_ms);
+        let replaced_ms = times_ms.filter(|ms| *ms > readings_ms[1] + IGNORED_LEAD_MS);
+        all.latest_ms = readings_ms.into_iter().chain(replaced_ms).fold(all.latest_ms, u64::max);
         for pending in all.pending.values_mut().filter(|pending| pending.node == node) {
             pending.earliest_ms = readings_ms.into_iter().fold(pending.earliest_ms, u64::min);
         }
