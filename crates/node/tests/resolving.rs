@@ -37,3 +37,39 @@ fn the_log_catches_up_after_a_write_has_reached_the_leader_late() {
     cluster.pass(10);
     assert_eq!(cluster.call(0, "GET key299"), text("value"));
 }
+
+/// Loses a write and all its copies for `lossy_ms`, while a round trip takes three seconds. Returns
+/// how long another node still lacks the write after the link has recovered.
+fn wait_after_slow_link_ms(lossy_ms: u64, keeps_writing: bool) -> u64 {
+    let (reader, origin) = (0, 2);
+    let mut cluster = Cluster::new(3, 1).upgraded();
+    cluster.delay_ms = 1_500;
+    cluster.pass(3_000);
+    cluster.lost = Some(Box::new(|message| {
+        matches!(message, Message::ReplicateTentative { operations, .. }
+            if operations.iter().any(|operation| operation.dot.number == 1))
+    }));
+    cluster.call(origin, "SET@eventual lost 1");
+    cluster.call(origin, "SET@eventual next 1");
+    cluster.pass(lossy_ms);
+    (cluster.delay_ms, cluster.lost) = (0, None);
+    let recovered_at_ms = cluster.now.wall_ms;
+    while cluster.call(reader, "GET@eventual lost") != text("1") {
+        assert!(cluster.now.wall_ms < recovered_at_ms + 60_000, "the write is never resent");
+        if keeps_writing {
+            cluster.call(origin, "SET@eventual next 1");
+        }
+        cluster.pass(100);
+    }
+    cluster.now.wall_ms - recovered_at_ms
+}
+
+/// A later write reveals the gap, and otherwise a probe does. The timers of both start at five
+/// seconds here, and must not keep that length.
+#[test]
+fn a_write_lost_on_a_slow_link_is_resent_soon_after_the_link_has_recovered() {
+    for (lossy_ms, keeps_writing) in [(3_000, true), (5_000, false), (13_000, true), (13_000, false)] {
+        let wait_ms = wait_after_slow_link_ms(lossy_ms, keeps_writing);
+        assert!(wait_ms < 3_000, "{wait_ms} ms after {lossy_ms} ms of loss, more writes: {keeps_writing}");
+    }
+}

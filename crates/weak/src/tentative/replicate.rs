@@ -257,7 +257,9 @@ impl Tentative {
     fn request_predecessors(&mut self, ctx: &mut TentativeContext<'_>, from: NodeId, id: GroupId) {
         let Some(shard) = self.shards.get_mut(&id) else { return impossible() };
         let timeout = ctx.outbox.round_trips().reply_timeout(from);
-        if shard.gap_reports.entry(from).or_default().poll(ctx.now.mono, timeout) {
+        let timer = shard.gap_reports.entry(from).or_default();
+        timer.shorten_to(timeout);
+        if timer.poll(ctx.now.mono, timeout) {
             self.report_missing(ctx, from, id);
         }
     }

@@ -152,11 +152,11 @@ impl Tentative {
                 shard.oldest.insert(origin, Oldest { number, leader, since: now, probe, submitted_at: None });
             }
             let forwards = may_be_recovered || shard.forwards(origin, now, ctx.outbox);
-            let Some(oldest) =
-                shard.oldest.get_mut(&origin).filter(|known| forwards && known.probe.is_due(now))
-            else {
+            let Some(oldest) = shard.oldest.get_mut(&origin).filter(|_| forwards) else { continue };
+            oldest.probe.shorten_to(timeout);
+            if !oldest.probe.is_due(now) {
                 continue;
-            };
+            }
             match may_be_recovered {
                 true => oldest.probe.start(now, timeout),
                 false => oldest.probe.back_off(now, timeout),

@@ -19,6 +19,7 @@ const STEADY_REPEATS: u8 = 5;
 /// When to send a message again. A new timer is due.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ResendTimer {
+    started: Mono,
     due: Mono,
     repeats: u8,
 }
@@ -26,7 +27,7 @@ pub struct ResendTimer {
 impl ResendTimer {
     /// A timer that expires after `timeout`.
     pub fn started(now: Mono, timeout: Duration) -> ResendTimer {
-        ResendTimer { due: now + timeout, repeats: 0 }
+        ResendTimer { started: now, due: now + timeout, repeats: 0 }
     }
 
     /// Whether it has expired.
@@ -58,7 +59,7 @@ impl ResendTimer {
     fn back_off_after(&mut self, steady_repeats: u8, now: Mono, timeout: Duration) {
         self.repeats = (self.repeats + 1).min(16);
         let doublings = self.repeats.saturating_sub(steady_repeats);
-        self.due = now + timeout.saturating_mul(1 << doublings).min(MAX_BACKOFF.max(timeout));
+        (self.started, self.due) = (now, now + doubled(timeout, doublings));
     }
 
     /// Returns whether it has expired, and if so starts it again without backing off. This is for
@@ -71,10 +72,20 @@ impl ResendTimer {
         is_due
     }
 
+    /// Lets it expire no later than if it had started with this `timeout`. A timer that started
+    /// while a link was slow would otherwise run for seconds after the link has recovered.
+    pub fn shorten_to(&mut self, timeout: Duration) {
+        self.expire_by(self.started + doubled(timeout, self.repeats));
+    }
+
     /// Lets it expire at `latest`, unless it does so earlier.
     pub fn expire_by(&mut self, latest: Mono) {
         self.due = self.due.min(latest);
     }
+}
+
+fn doubled(timeout: Duration, times: u8) -> Duration {
+    timeout.saturating_mul(1 << times).min(MAX_BACKOFF.max(timeout))
 }
 
 #[cfg(test)]
@@ -97,5 +108,16 @@ mod tests {
         timer.start(Mono(0), TIMEOUT);
         timer.back_off(Mono(0), TIMEOUT);
         assert_eq!(timer.due(), Mono(0) + 2 * TIMEOUT);
+    }
+
+    #[test]
+    fn a_shorter_timeout_counts_from_the_start_and_keeps_the_backoff() {
+        let mut timer = ResendTimer::started(Mono(7), MAX_BACKOFF);
+        timer.shorten_to(TIMEOUT);
+        timer.shorten_to(MAX_BACKOFF);
+        assert_eq!(timer.due(), Mono(7) + TIMEOUT);
+        timer.back_off(Mono(9), MAX_BACKOFF);
+        timer.shorten_to(TIMEOUT);
+        assert_eq!(timer.due(), Mono(9) + 2 * TIMEOUT);
     }
 }
