@@ -184,6 +184,22 @@ fn a_script_follows_a_killed_leader_but_not_a_stuck_one() {
 }
 
 #[test]
+fn a_leader_that_has_run_two_slow_commands_is_not_taken_for_a_stuck_one() {
+    let mut cluster = settled(3, 1);
+    let old = leader(&cluster);
+    let other = (old + 1) % 3;
+    cluster.lost = Some(Box::new(|message| matches!(message, Message::ForwardWrite { .. })));
+    let request = with_deadline(&mut cluster, other, 60_000);
+    for _ in 0..2 {
+        cluster.pass(2_000);
+        stall(&mut cluster, &[old], 7_000, 7_000);
+    }
+    cluster.kill(old);
+    cluster.lost = None;
+    assert_eq!(cluster.reply_to(other, request), Reply::Int(1));
+}
+
+#[test]
 fn a_script_that_has_seen_two_leaders_die_is_not_sent_to_a_third() {
     let mut cluster = settled(5, 1);
     let has_replica = |at: &usize| {

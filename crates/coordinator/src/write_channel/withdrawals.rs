@@ -19,11 +19,13 @@ use std::time::Duration;
 
 /// A leader that is replaced after being busy this long without a reply counts as stuck.
 const STUCK_LEADER_TIMEOUT: Duration = Duration::from_millis(MAX_BUSY_MS / 2);
+/// Reports that are this far apart are about different commands.
+const REPORT_GAP: Duration = Duration::from_secs(1);
 
 /// What a channel has withdrawn, or may withdraw when its target changes.
 #[derive(Debug, Default)]
 pub(super) struct Withdrawals {
-    /// When the target was first and last reported as busy since its last reply.
+    /// When the target was first and last reported as busy with one command since its last reply.
     busy: Option<(Mono, Mono)>,
     /// For scripts, by number: the leaders that were lost while they held them.
     lost_leaders: BTreeMap<u64, BTreeSet<NodeId>>,
@@ -36,6 +38,15 @@ pub(super) struct Withdrawals {
 impl Withdrawals {
     pub(super) fn target_replied(&mut self) {
         self.busy = None;
+    }
+
+    fn target_was_stuck(&self) -> bool {
+        self.busy.is_some_and(|(first, last)| last - first >= STUCK_LEADER_TIMEOUT)
+    }
+
+    fn target_is_busy(&mut self, now: Mono) {
+        let continued = self.busy.filter(|(_, last)| now - *last < REPORT_GAP || self.target_was_stuck());
+        self.busy = Some((continued.map_or(now, |(first, _)| first), now));
     }
 
     pub(super) fn is_abandoned(&self, number: u64) -> bool {
@@ -77,8 +88,8 @@ fn runs_program(action: &EntryAction) -> bool {
 impl WriteChannel {
     /// Before the target changes, withdraws the scripts that may have taken down the old one.
     pub(super) fn withdraw_scripts(&mut self) {
-        let is_stuck =
-            self.withdrawals.busy.take().is_some_and(|(first, last)| last - first >= STUCK_LEADER_TIMEOUT);
+        let is_stuck = self.withdrawals.target_was_stuck();
+        self.withdrawals.busy = None;
         let Some(target) = self.target else { return };
         for pending in self.pending.iter_mut().filter(|pending| pending.is_script_at(target)) {
             let lost = self.withdrawals.lost_leaders.get(&pending.number).map_or(0, BTreeSet::len);
@@ -118,7 +129,7 @@ impl WriteChannel {
     /// Records that a node is busy, in case it is the target and gets stuck.
     pub(crate) fn target_is_busy(&mut self, node: NodeId, now: Mono) {
         if self.target == Some(node) && self.sent > 0 {
-            self.withdrawals.busy.get_or_insert((now, now)).1 = now;
+            self.withdrawals.target_is_busy(now);
         }
     }
 
