@@ -118,6 +118,24 @@ fn the_shards_of_a_node_fail_over_as_soon_as_its_reports_end() {
     assert_eq!(terms(&cluster).len(), before.len());
 }
 
+/// The followers run a slow write after the leader. One that is told to take over at that moment
+/// would campaign seconds later, with an outdated log.
+#[test]
+fn a_leader_does_not_hand_over_before_its_followers_could_report_a_slow_write() {
+    let mut cluster = settled(3, 1);
+    let preferred = leader(&cluster);
+    cluster.kill(preferred);
+    cluster.pass(2_000);
+    let deputy = leader(&cluster);
+    cluster.start(preferred);
+    cluster.pass(300);
+    stall(&mut cluster, &[deputy], 7_000, 7_000);
+    cluster.pass(100);
+    assert_eq!(leader(&cluster), deputy);
+    cluster.pass(1_000);
+    assert_eq!(leader(&cluster), preferred);
+}
+
 #[test]
 fn a_busy_node_does_not_hold_up_the_election_of_a_group_that_it_has_left() {
     let mut cluster = settled(3, 1);

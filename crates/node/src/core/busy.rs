@@ -23,12 +23,16 @@ use worker::siblings::WorkerMessage;
 
 /// A report covers this much time. The driver repeats it more often.
 const REPORT_SPAN: Duration = Duration::from_millis(100);
+/// A node that begins a slow command is reported within this time.
+const FIRST_REPORT_DELAY: Duration = Duration::from_millis(300);
 
 /// The reports that this worker has received.
 #[derive(Debug, Default)]
 pub(crate) struct BusyReports {
     /// When each peer was last reported.
     peers: SmallMap<NodeId, Mono>,
+    /// When this node was last reported.
+    own: Option<Mono>,
     last_flush: Mono,
     /// The count of excused time is complete up to this moment.
     counted_until: Mono,
@@ -41,6 +45,12 @@ impl BusyReports {
     /// Whether this peer is busy now.
     pub(crate) fn has(&self, node: NodeId, now: Mono) -> bool {
         self.peers.get(&node).is_some_and(|reported| now - *reported < REPORT_SPAN)
+    }
+
+    /// Whether this node was busy so recently that a peer that has begun the same command cannot
+    /// have been reported yet.
+    pub(crate) fn has_recent_own(&self, round_trip: Duration, now: Mono) -> bool {
+        self.own.is_some_and(|reported| now - reported < FIRST_REPORT_DELAY + round_trip)
     }
 }
 
@@ -71,7 +81,7 @@ impl Core {
             }
             Busy::Sequencer => {}
             Busy::Core(core) => {
-                self.busy.is_own_new = true;
+                (self.busy.own, self.busy.is_own_new) = (Some(now), true);
                 self.env.outbox.note_held_up(self.env.me, now);
                 self.coordinator.target_is_busy(self.env.me);
                 if core == CoreId::FIRST && !self.env.layout.is_first() {

@@ -220,8 +220,9 @@ impl Core {
     /// Moves this worker's leaderships and replicas, and reports on them.
     fn review_groups(&mut self) {
         let now = self.env.now.mono;
-        self.leaders
-            .hand_over(&mut self.env, &self.transfers, &self.shutdown, |node| self.busy.has(node, now));
+        let was_busy = self.busy.has_recent_own(self.env.outbox.round_trips().farthest(), now);
+        let is_busy = |node| self.busy.has(node, now);
+        self.leaders.hand_over(&mut self.env, &self.transfers, &self.shutdown, was_busy, is_busy);
         self.reconcile_replicas();
         if self.env.config.planted.is(Planted::CoverageOutsideTheStream) {
             self.with_tentative(|tentative, ctx| tentative.send_coverage(ctx));

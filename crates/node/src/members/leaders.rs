@@ -60,18 +60,24 @@ impl Leaders {
         self.leadership.update(eligible, fast, by_region, &env.routing, &metadata_replicas, now);
     }
 
-    /// Begins the leadership transfers that are due.
+    /// Begins the leadership transfers that are due. If this node `was_busy` a moment ago, its
+    /// followers may be running the same slow write without having been reported yet.
     pub(crate) fn hand_over(
         &mut self,
         env: &mut Env,
         transfers: &Transfers,
         shutdown: &Shutdown,
+        was_busy: bool,
         is_busy: impl Fn(NodeId) -> bool,
     ) {
         let now = env.now.mono;
         let at_once = shutdown.is_stopping() || !env.may_lead();
-        // A new leader would begin the snapshot again.
         let may_wait = !at_once && !self.slow_nodes.marked().contains(&env.me);
+        // A busy successor would campaign much later, and with an outdated log.
+        if may_wait && was_busy {
+            return;
+        }
+        // A new leader would begin the snapshot again.
         let stays = |group| may_wait && transfers.streams().is_fetched(group);
         let may_take = |group, node| env.outbox.reaches(node) && !is_busy(node) && !stays(group);
         let begun =
