@@ -10,12 +10,18 @@ use crate::clients::replies::number;
 use crate::clients::style::Style;
 use crate::world::schedule::{MILLISECOND, SECOND};
 
+/// Between two slow commands, the cluster is free for this long and this many round trips. A
+/// request that waits for both could otherwise exceed `MAX_BUSY_MS`.
+const PAUSE_NS: u64 = 300 * MILLISECOND;
+const PAUSE_ROUND_TRIPS: u64 = 10;
+
 pub(super) fn launch(launcher: &mut Launcher<'_>) {
     let (deployment, style) = (launcher.deployment, Style { think_ns: 50 * MILLISECOND, ..Style::PLAIN });
-    launcher.spawn(style, |client| report(client, deployment));
+    let pause_ns = PAUSE_NS + PAUSE_ROUND_TRIPS * 2 * launcher.world.params.network.latency_ns;
+    launcher.spawn(style, |client| report(client, deployment, pause_ns));
 }
 
-async fn report(mut client: Client, deployment: Deployment) {
+async fn report(mut client: Client, deployment: Deployment, pause_ns: u64) {
     // Nothing is promised while a new cluster elects its leaders.
     client.sleep(2 * SECOND).await;
     while client.continues().await {
@@ -32,7 +38,7 @@ async fn report(mut client: Client, deployment: Deployment) {
                 format!("{slow} got {count:?}")
             });
         }
-        // Requests wait only for so long, and the followers may apply a write after the leader.
-        client.sleep(if is_script { 300 } else { 300 + span_ms } * MILLISECOND).await;
+        // The followers may apply a write after the leader.
+        client.sleep(pause_ns + if is_script { 0 } else { span_ms * MILLISECOND }).await;
     }
 }
