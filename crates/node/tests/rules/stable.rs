@@ -887,6 +887,30 @@ fn a_value_that_the_log_restored_after_the_cut_is_shown_whole() {
 }
 
 #[test]
+fn a_value_that_the_log_restored_after_the_cut_lives_as_long_as_it_is_renewed() {
+    let cluster = &mut settled(Planted::Nothing);
+    cluster.call(A, "RPUSH {a}cart old");
+    cluster.call(A, "PEXPIRE {a}cart 400");
+    cluster.pass(200);
+    cluster.lost = Some(Box::new(|message| matches!(message, Message::ReplicateTentative { .. })));
+    let client = Client::new(cluster, AWAY);
+    client.ask(cluster, "PEXPIRE@causal {a}cart 3000");
+    client.ask(cluster, "RPUSH@causal {a}cart new");
+    cluster.pass(400);
+    assert_eq!(cluster.call(A, "EXISTS {a}cart"), Reply::Int(0));
+    cluster.pass(400);
+    // The cut stays here, where the log has no value. The first renewal then restores it.
+    stop_b(cluster);
+    cluster.pass(1_000);
+    assert_eq!(cluster.call(A, "RPUSH {a}cart hidden"), Reply::Int(3));
+    cluster.pass(50);
+    assert_eq!(client.ask(cluster, "PEXPIRE@causal {a}cart 90000"), Some(Reply::Int(1)));
+    cluster.pass(2_000);
+    let whole = Reply::Array(vec![text("old"), text("new")]);
+    assert_eq!(client.ask(cluster, "LRANGE@causal {a}cart 0 -1"), Some(whole));
+}
+
+#[test]
 fn only_a_site_without_votes_names_a_sentinel_master_while_it_is_cut_off() {
     for (voter_regions, is_named) in [("office", true), ("office,shop", false)] {
         let mut cluster = Cluster::new(3, 1).upgraded();

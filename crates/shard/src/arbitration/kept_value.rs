@@ -79,6 +79,13 @@ impl KeptValue {
         }
     }
 
+    /// The value in a copy from which the log has restored a key.
+    pub fn of_copy(copy: ValueCopy<Item>) -> KeptValue {
+        let ValueCopy { item, as_of, includes, dots, folded } = copy;
+        let history = KeyHistory { dots, folded, ..KeyHistory::default() };
+        KeptValue { item: Some(item), history, ..KeptValue::absent(as_of, includes) }
+    }
+
     fn absent(as_of: Timestamp, includes: Dots) -> KeptValue {
         let (history, zero, duplicates) = (KeyHistory::default(), Timestamp::ZERO, BTreeSet::new());
         let commit_times = CommitTimes::default();

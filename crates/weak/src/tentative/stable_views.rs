@@ -137,13 +137,19 @@ impl<'a> StableSource<'a> {
         }
         value.add(key, machine.filters(), &writes, &held);
         let is_resolved = operation.dot.number <= machine.resolved().of(operation.dot.origin);
-        // The log's copy was made from all that its maker had, and may depend on hidden writes.
-        // A spare copy may be from a later state than this replica's.
-        let logged = if is_resolved { attached_copy(operation) } else { Supply::Missing };
-        let attached = match logged {
-            Supply::Value(copy) if !self.lens.allows(copy.folded, &copy.dots) => Supply::Missing,
-            attached => attached,
+        let attached = self.logged_copy(operation);
+        // An earlier write may have restored the value after the cut, and have expired since.
+        let restored = |earlier: &OverlayWrite<'_>| match self.logged_copy(earlier.operation) {
+            Supply::Value(copy) => Some(KeptValue::of_copy(copy)).filter(is_found),
+            Supply::Missing | Supply::Nothing => None,
         };
+        if !is_found(&value)
+            && !matches!(attached, Supply::Value(_))
+            && let Some(restored) = writes.iter().rev().find_map(restored)
+        {
+            value = restored;
+            value.add(key, machine.filters(), &writes, &held);
+        }
         // Without the value that the write found, the earlier writes alone have made another one.
         let is_whole = is_found(&value);
         match (value.into_copy(operation), attached) {
@@ -154,6 +160,19 @@ impl<'a> StableSource<'a> {
                 Supply::Nothing
             }
             (None, attached) => attached,
+        }
+    }
+
+    /// The copy that a write has in the log, unless the lens hides a part of it.
+    fn logged_copy(self, operation: &Operation) -> Supply {
+        // A spare copy may be from a later state than this replica's.
+        if operation.dot.number > self.newest.machine.resolved().of(operation.dot.origin) {
+            return Supply::Missing;
+        }
+        // The log's copy was made from all that its maker had, and may depend on hidden writes.
+        match attached_copy(operation) {
+            Supply::Value(copy) if !self.lens.allows(copy.folded, &copy.dots) => Supply::Missing,
+            attached => attached,
         }
     }
 
