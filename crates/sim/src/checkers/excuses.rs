@@ -68,6 +68,9 @@ excuses! {
         "they can remain only in the conflict file: when the node's replica moves away",
     /// An origin without a replica did not record a value that was restored in part.
     PartlyRestored "partly-restored" = CONSISTENCY => "so it can miss the record of a partly restored value",
+    /// An origin without a replica did not record a value whose creation that replica never applied.
+    UnseenCreation "unseen-creation" = CONSISTENCY =>
+        "That record can be missing if the node created the value just as it was cut off",
     /// The reply to a retry of an unresolved write was not compared.
     NewEstimate "new-estimate" = CONSISTENCY => "a weak write gets a new estimate while it is unresolved",
     /// A renewed value had expired all the same when its origin learned the verdict.

@@ -58,6 +58,19 @@ impl Renewal {
             {
                 return Ok(());
             }
+            let is_unseen_creation = |it: &Resolved| {
+                it.creates()
+                    && it.dot.origin == dot.origin
+                    && it.at > resolved.seen
+                    && Some(it.time_ms) == birth_ms(resolved)
+            };
+            if Excuse::UnseenCreation.applies(
+                *lost_replica
+                    && lifetimes.writes_of(key).any(is_unseen_creation)
+                    && self.record_suffices(lifetimes, resolved, since),
+            ) {
+                return Ok(());
+            }
             let is_of_other_side = |element: &Element| {
                 let has_it =
                     |it: &&Resolved| it.contents.as_ref().is_some_and(|it| it.elements.contains(element));
