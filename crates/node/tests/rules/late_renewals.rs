@@ -7,6 +7,7 @@ use instruments::Planted;
 use proto::conflict_record::{ConflictRecord, Loss};
 use proto::peer::Message;
 use proto::reply::Reply;
+use weak::limits::MAX_SPARE_COPY_BYTES;
 
 fn cluster() -> Cluster {
     cluster_with(Planted::Nothing)
@@ -246,4 +247,29 @@ fn a_renewed_value_of_unresolved_writes_is_recorded_if_the_key_was_created_again
         records_with(cluster, "tea")
     });
     assert_eq!(records, [1, 1]);
+}
+
+/// Without a copy, the origin's own write creates the key again. The new value is then dated before
+/// the expiry of the old one.
+#[test]
+fn a_large_renewed_value_of_unresolved_writes_is_recorded_if_its_copy_did_not_arrive() {
+    let is_for_origin = |it: &Message| matches!(it, Message::Consensus { to, .. } if to.node().0 == 3);
+    let cluster = &mut cluster();
+    cluster.lost = Some(Box::new(is_for_origin));
+    cluster.call(HOME, &format!("SADD@eventual cart tea {}", "x".repeat(MAX_SPARE_COPY_BYTES)));
+    cluster.call(HOME, "PEXPIRE@eventual cart 1000");
+    cluster.pass(50);
+    cluster.part(&[AWAY]);
+    assert_eq!(cluster.call(AWAY, "EXPIRE@eventual cart 60"), Reply::Int(1));
+    cluster.call(AWAY, "SADD@eventual cart coffee");
+    fill_log(cluster);
+    cluster.lost = Some(Box::new(move |it| is_for_origin(it) || matches!(it, Message::CopiesWanted { .. })));
+    cluster.part(&[]);
+    cluster.pass(300);
+    cluster.part(&[AWAY]);
+    cluster.pass(5_000);
+    assert_eq!(cluster.call(HOME, "SCARD cart"), Reply::Int(1));
+    fill_log(cluster);
+    assert_eq!(members_after_renewal(cluster), Reply::Int(1));
+    assert_eq!(records_with(cluster, "tea"), 1);
 }

@@ -169,7 +169,15 @@ impl Keeper<'_> {
     fn has_late_renewal(&self, machine: &ShardMachine, key: &Bytes) -> bool {
         let born_ms = committed_birth_ms(machine, key);
         let expiry_ms = self.lost_renewal_of(key, born_ms, u64::MAX).and_then(|it| it.found()?.expires_at_ms);
-        expiry_ms.is_some_and(|ms| ms <= born_ms.unwrap_or(machine.last().wall_ms()))
+        // A write that lacked its copy gives the new value its own time, not the log's.
+        let lacked_copy = |born_ms: u64| {
+            self.holdings.first_attempts(key, self.own, 0, u64::MAX).map(|held| &held.operation).any(|it| {
+                it.time.wall_ms() == born_ms && it.found().is_some_and(|found| found.born_ms != born_ms)
+            })
+        };
+        expiry_ms.is_some_and(|ms| {
+            ms <= born_ms.filter(|born_ms| !lacked_copy(*born_ms)).unwrap_or(machine.last().wall_ms())
+        })
     }
 
     /// Whether this origin's first renewal of a key after these marks can restore this value.
