@@ -65,6 +65,9 @@ pub(crate) struct Availability {
     last_departure: Option<Instant>,
     /// When a link last had a queue. The leaders may then have different parts of a backlog.
     last_queue: Instant,
+    /// Whether a route has changed while a link had a queue. The rest of a backlog then overtakes
+    /// the queued part, which leaves gaps.
+    was_overtaken: bool,
 }
 
 impl World {
@@ -72,7 +75,7 @@ impl World {
     pub(crate) fn require_availability(&mut self) {
         let nodes = vec![Presence { faults: [true; 3], ..Presence::default() }; self.nodes()];
         self.checkers.availability =
-            Some(Availability { nodes, last_departure: None, last_queue: Instant(0) });
+            Some(Availability { nodes, last_departure: None, last_queue: Instant(0), was_overtaken: false });
     }
 
     pub(crate) fn poll_presence(&mut self) {
@@ -112,6 +115,13 @@ impl World {
         self.checkers.availability = Some(all);
     }
 
+    /// Records that a node has changed its route to another.
+    pub(crate) fn observe_new_route(&mut self) {
+        if let Some(all) = &mut self.checkers.availability {
+            all.was_overtaken |= self.wires.backlog_ns() > PIECE_NS;
+        }
+    }
+
     /// Fails the run if this call had to succeed.
     pub(crate) fn check_failed_call(&mut self, failed: &FailedCall) {
         self.observe_presence();
@@ -124,6 +134,7 @@ impl World {
         let has_quorum = !is_recent(own.last_absent) && 2 * absent < self.params.replicas;
         // One worker sends its writes in order, and these clients never forward theirs.
         let has_no_gaps = self.params.actors.actors == [Actor::Audit]
+            && !all.was_overtaken
             && self.params.max_cores == 1
             && self.params.replicas >= self.nodes();
         let must_succeed = match need {

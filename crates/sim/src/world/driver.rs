@@ -448,6 +448,7 @@ impl World {
             Observation::ReplicaGone { group, .. } => {
                 self.offline_clients_see_new_replica(node, group);
             }
+            Observation::Rerouted { .. } => self.observe_new_route(),
             Observation::TransferBegun { group: HOME, .. } => {
                 self.sequencer_handover_at = Some(self.now());
                 self.leader_changes();
