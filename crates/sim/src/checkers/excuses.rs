@@ -68,7 +68,7 @@ excuses! {
         "they can remain only in the conflict file: when the node's replica moves away",
     /// An origin without a replica did not record a value that was restored in part.
     PartlyRestored "partly-restored" = CONSISTENCY => "so it can miss the record of a partly restored value",
-    /// An origin without a replica did not record a value whose creation that replica never applied.
+    /// An origin without a replica did not record a value whose creation it never saw committed.
     UnseenCreation "unseen-creation" = CONSISTENCY =>
         "That record can be missing if the node created the value just as it was cut off",
     /// The reply to a retry of an unresolved write was not compared.
