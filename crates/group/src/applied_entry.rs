@@ -5,6 +5,7 @@ use datatypes::keys::summary_of;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex, Term};
 use proto::log_entry::LogEntry;
+use proto::outcome::Outcome;
 use proto::tentative::Dot;
 use proto::watch::ItemSummary;
 use proto::wire::Wire;
@@ -31,6 +32,8 @@ pub struct AppliedEntry {
     pub decision: Option<Decision>,
     /// The keys that it may have written or evicted.
     pub keys: Vec<KeyAfterEntry>,
+    /// Whether its shard has a reply for the request ID of its tentative write.
+    pub has_reply: bool,
     /// Whether a filter of its shard can match by mistake after it.
     pub has_short_hashes: bool,
     /// Histories up to this time may have been compacted.
@@ -99,6 +102,7 @@ impl AppliedEntry {
             fresh,
             decision,
             keys: Vec::new(),
+            has_reply: false,
             has_short_hashes: false,
             compacted: Timestamp::ZERO,
         }
@@ -109,6 +113,15 @@ impl AppliedEntry {
         let mut data = Vec::new();
         entry.inspect(|entry| entry.put(&mut data));
         data.into()
+    }
+
+    /// Whether a state machine has a reply for the request ID of this entry's tentative write.
+    pub(crate) fn finds_reply(machine: &StateMachine, entry: Option<&LogEntry>) -> bool {
+        let (Some(shard), Some(LogEntry::Tentative { operation, .. })) = (machine.as_shard(), entry) else {
+            return false;
+        };
+        let outcome = operation.client.as_ref().and_then(|id| shard.dedup().ids().repeated(id));
+        matches!(outcome, Some(Outcome::Done { .. }))
     }
 
     /// The record of a snapshot that has replaced all entries up to this one.
@@ -122,6 +135,7 @@ impl AppliedEntry {
             fresh: false,
             decision: None,
             keys: Vec::new(),
+            has_reply: false,
             has_short_hashes: false,
             compacted: Timestamp::ZERO,
         }

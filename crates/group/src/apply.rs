@@ -190,6 +190,7 @@ impl Group {
             recorded.push(AppliedEntry {
                 offset,
                 keys,
+                has_reply: AppliedEntry::finds_reply(&self.machine, entry.as_deref()),
                 has_short_hashes: self.machine.as_shard().is_some_and(ShardMachine::has_short_hashes),
                 compacted: self
                     .machine

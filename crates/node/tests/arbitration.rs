@@ -4,6 +4,7 @@
 //! Timestamps are small numbers. Each entry commits one tick after the previous one, unless a test
 //! sets its time. Node 9 is the coordinator of the strong writes.
 
+mod retries;
 mod strong_marks;
 
 use bytes::Bytes;

@@ -239,6 +239,14 @@ impl Operation {
         (self.time, self.dot)
     }
 
+    /// Whether its origin had made or held the write with this dot before it.
+    pub fn comes_after(&self, dot: Dot) -> bool {
+        match dot.origin == self.dot.origin {
+            true => dot.number < self.dot.number,
+            false => dot.number <= self.held.of(dot.origin),
+        }
+    }
+
     /// What its node had heard. `None` for a write of protocol 14 or earlier.
     pub fn heard(&self) -> Option<Heard> {
         self.details.as_ref()?.heard

@@ -14,6 +14,7 @@ mod late_renewals;
 pub(crate) mod locks;
 mod offline;
 mod replaced_origin;
+mod retried_writes;
 mod returns;
 mod shipped_calls;
 mod stable;

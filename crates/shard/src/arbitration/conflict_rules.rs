@@ -4,6 +4,7 @@
 //! * An assignment loses to a strong write that it does not follow, to a newer tentative write, and
 //!   to whatever may be either of them and was forgotten.
 //! * A removal spares what was added by a write that it does not follow.
+//! * A write that follows a retry also follows the first attempt, whatever the time of that is.
 //!
 //! A hint of protocol 14 or earlier is *blind*: it follows nothing, and no promise has waited for
 //! it. So it loses to anything that may have been forgotten.
@@ -11,6 +12,7 @@
 use super::Arbitration;
 use super::elements::is_there;
 use super::key_histories::{KeyHistory, Winner};
+use super::retries::Retries;
 use super::rules::Context;
 use crate::origin_filters::{OriginFilters, Trace};
 use bytes::Bytes;
@@ -18,7 +20,7 @@ use instruments::Planted;
 use instruments::marks::Mark;
 use proto::hlc::Timestamp;
 use proto::ops::{WeakSemantics, Write};
-use proto::tentative::{Dot, Operation, SupersedeReason};
+use proto::tentative::{Dot, Operation, Stamp, SupersedeReason};
 use storage::state::ShardState;
 
 /// What the shard knew about a key before the write.
@@ -184,7 +186,17 @@ impl Contest<'_> {
     }
 
     fn newer(&self, winner: Option<Winner>) -> Option<SupersedeReason> {
-        winner.and_then(|winner| winner.supersedes(self.operation.stamp()))
+        self.newer_than(winner?, self.operation.stamp())
+    }
+
+    /// Why the write loses to this tentative write, if it counts as made with this stamp.
+    pub(super) fn newer_than(&self, winner: Winner, stamp: Stamp) -> Option<SupersedeReason> {
+        let is_followed = |retries: &Retries| retries.is_followed_by(self.operation, winner.dot, winner.at);
+        winner.supersedes(stamp).filter(|_| !self.retries().is_some_and(is_followed))
+    }
+
+    fn retries(&self) -> Option<&Retries> {
+        self.history()?.later.retries()
     }
 
     /// Why a write of the whole key loses to a strong write.
@@ -237,8 +249,9 @@ impl Contest<'_> {
             };
             return self.unseen(self.history().map_or(self.known.strong, |it| it.whole)).or_else(forgotten);
         };
+        let (follows, retries) = (self.follows(), self.retries());
         let unobserved =
-            element.adds.iter().find(|(dot, at)| !has_observed(self.operation, self.follows(), *dot, *at));
+            element.adds.iter().find(|add| !has_observed(self.operation, follows, retries, **add));
         let newer = unobserved.map(|&(dot, at)| SupersedeReason::Newer { dot, at });
         let of_hint = || {
             (self.is_blind_hint() && self.known.forgotten > Timestamp::ZERO)
@@ -279,7 +292,15 @@ pub(super) fn is_conflict(why: &SupersedeReason) -> bool {
 }
 
 /// Whether a write that `follows` the commits up to a time also follows the write with this dot,
-/// which was resolved `at` a time.
-pub(super) fn has_observed(operation: &Operation, follows: Timestamp, dot: Dot, at: Timestamp) -> bool {
-    dot.origin == operation.dot.origin || dot.number <= operation.held.of(dot.origin) || at <= follows
+/// which was resolved `at` a time. `retries` are those of its key.
+pub(super) fn has_observed(
+    operation: &Operation,
+    follows: Timestamp,
+    retries: Option<&Retries>,
+    (dot, at): (Dot, Timestamp),
+) -> bool {
+    dot.origin == operation.dot.origin
+        || dot.number <= operation.held.of(dot.origin)
+        || at <= follows
+        || retries.is_some_and(|retries| retries.is_followed_by(operation, dot, at))
 }

@@ -159,7 +159,10 @@ impl Contest<'_> {
     fn expiry_loses(&self, lifetime: Lifetime, is_open: bool) -> Option<SupersedeReason> {
         let newer = || {
             let winners = self.history()?.expiry_winners();
-            winners.into_iter().flatten().find_map(|winner| winner.supersedes(self.expiry_stamp(lifetime)))
+            winners
+                .into_iter()
+                .flatten()
+                .find_map(|winner| self.newer_than(winner, self.expiry_stamp(lifetime)))
         };
         if is_open { None } else { self.strong_wins().or_else(newer) }
     }
@@ -172,7 +175,7 @@ impl Contest<'_> {
 
     /// Whether the write replaces a value whose expiry a newer tentative write has set.
     fn replaces_renewed_value(&self, lifetime: Lifetime) -> bool {
-        self.renewal().is_some_and(|winner| winner.supersedes(self.expiry_stamp(lifetime)).is_some())
+        self.renewal().is_some_and(|winner| self.newer_than(winner, self.expiry_stamp(lifetime)).is_some())
             && self.operation.replaces_value()
     }
 

@@ -51,7 +51,7 @@ pub struct KeptValue {
 }
 
 /// The encoding in the journal. From the shard's first `LogEntry::Rules` on, it is followed by
-/// the rules, the strong marks and the commit times.
+/// the rules, the strong marks, the commit times and the retries.
 type Stored = (Option<Bytes>, KeyHistory, LaterHistory, [Timestamp; 3], Dots, BTreeSet<Dot>);
 
 impl KeptValue {
@@ -327,18 +327,23 @@ impl KeptValue {
         let stored = (item, &self.history, &self.history.later, times, &includes, &self.duplicates);
         let encoded = match self.rules {
             (0, _) => postcard::to_stdvec(&stored),
-            rules => postcard::to_stdvec(&(stored, rules, &self.history.elements.strong, &self.commit_times)),
+            rules => {
+                let (strong, retries) = (&self.history.elements.strong, self.history.later.retries());
+                postcard::to_stdvec(&(stored, rules, strong, &self.commit_times, retries))
+            }
         };
         encoded.expect("encoding to memory cannot fail").into()
     }
 
     /// Decodes a value from the journal. `None` if the bytes are invalid.
     pub fn decode(bytes: &[u8]) -> Option<KeptValue> {
-        let ((item, mut history, later, [gc_floor, horizon, as_of], includes, duplicates), rest) =
+        let ((item, mut history, mut later, [gc_floor, horizon, as_of], includes, duplicates), rest) =
             postcard::take_from_bytes::<Stored>(bytes).ok()?;
         let (mut rules, mut commit_times) = ((0, Timestamp::ZERO), CommitTimes::default());
         if !rest.is_empty() {
-            (rules, history.elements.strong, commit_times) = postcard::from_bytes(rest).ok()?;
+            let retries;
+            (rules, history.elements.strong, commit_times, retries) = postcard::from_bytes(rest).ok()?;
+            later.restore_retries(retries);
         }
         let item = item.map(|item| decode_item(&item)).transpose().ok()?;
         let history = KeyHistory { later, ..history };

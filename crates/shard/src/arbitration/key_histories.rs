@@ -9,6 +9,7 @@
 use super::element_marks::ElementMarks;
 use super::history_queue::{HistoryQueue, Place};
 use super::later_history::LaterHistory;
+use super::retries::Retries;
 use super::strong_marks::StrongMarks;
 use bytes::Bytes;
 use proto::hlc::Timestamp;
@@ -158,6 +159,8 @@ pub(super) struct StoredQueue<'a> {
     queued: Vec<StoredChangeHistory<'a>>,
     /// For each history of the index in the order of the keys, and then for each queued one.
     strong_marks: Vec<Option<Cow<'a, StrongMarks>>>,
+    /// The keys that have had retries.
+    retries: Vec<(Cow<'a, [u8]>, Cow<'a, Retries>)>,
 }
 
 /// All histories of a shard.
@@ -233,11 +236,19 @@ impl KeyHistories {
             (Cow::Borrowed(&key[..]), Cow::Borrowed(history), Cow::Borrowed(&history.later))
         });
         let strong_marks = self.iter().map(|(_, it)| it.elements.strong.as_deref().map(Cow::Borrowed));
-        StoredQueue { queued: queued.collect(), strong_marks: strong_marks.collect() }
+        let retries = self
+            .iter()
+            .filter_map(|(key, it)| Some((Cow::Borrowed(&key[..]), Cow::Borrowed(it.later.retries()?))));
+        StoredQueue {
+            queued: queued.collect(),
+            strong_marks: strong_marks.collect(),
+            retries: retries.collect(),
+        }
     }
 
     /// The reverse of `stored_queue`. Returns `false` if it does not fit the index.
-    pub(super) fn restore_queue(&mut self, StoredQueue { queued, strong_marks }: StoredQueue<'_>) -> bool {
+    pub(super) fn restore_queue(&mut self, stored: StoredQueue<'_>) -> bool {
+        let StoredQueue { queued, strong_marks, retries } = stored;
         let mut is_valid = strong_marks.len() == self.keys.len() + queued.len();
         let mut strong_marks = strong_marks.into_iter().map(|it| it.map(|it| Box::new(it.into_owned())));
         for (history, strong) in self.keys.values_mut().zip(&mut strong_marks) {
@@ -249,6 +260,10 @@ impl KeyHistories {
             is_valid &= self.indexed(&key).is_none() && self.queue.push(&key, history).is_ok();
         }
         self.bytes = self.iter().map(|(key, history)| history.bytes(key)).sum();
+        for (key, retries) in retries {
+            is_valid &= self.get(&key).is_some_and(KeyHistory::has_weak_writes);
+            self.change_in_place(&key, |history| history.later.restore_retries(Some(retries.into_owned())));
+        }
         is_valid
     }
 

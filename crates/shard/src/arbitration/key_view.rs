@@ -12,7 +12,8 @@
 
 use super::expiry_rules::Supply;
 use super::overlay::OverlayWrite;
-use super::resolving::{Attempt, attempt_at};
+use super::resolving::{Attempt, attempt_at, unheard_attempt};
+use super::retries::FirstAttempt;
 use super::rules::{Context, rule};
 use super::{Arbitration, Verdict};
 use crate::Committed;
@@ -26,7 +27,7 @@ use proto::log_entry::ClientRequestId;
 use proto::ops::{KeyWrite, SetExpiry, StringWrite, WeakSemantics, Write};
 use proto::session::Session;
 use proto::tentative::{Dot, Dots, Operation, Stamp};
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use storage::state::{Item, ItemRef, ShardState};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -47,8 +48,8 @@ pub struct KeyView {
     /// The writes that it has, and how many of them are unresolved.
     included: Dots,
     len: usize,
-    /// The hashes of their request IDs.
-    ids: BTreeSet<u64>,
+    /// The hashes of their request IDs, each with the write that has used it.
+    ids: BTreeMap<u64, Dot>,
     /// The greatest stamp among them, and among those that replace the value.
     newest: Option<Stamp>,
     replaced: Option<Stamp>,
@@ -90,7 +91,7 @@ impl KeyView {
             history: shard.arbitration.excerpt(key),
             included: Dots::NONE,
             len: 0,
-            ids: BTreeSet::new(),
+            ids: BTreeMap::new(),
             newest: None,
             replaced: None,
             only_assigns: true,
@@ -141,7 +142,11 @@ impl KeyView {
         now_ms: u64,
         supply: Supplier<'_>,
     ) -> bool {
-        let fits = self.fits(held.operation) && self.advance(held.operation.time.wall_ms().min(now_ms));
+        // The view has no commit times of the writes that it has followed, so it cannot tell which
+        // of them a retry belongs to.
+        let fits = (self.followed == 0 || unheard_attempt(shard.shard, held.operation).is_none())
+            && self.fits(held.operation)
+            && self.advance(held.operation.time.wall_ms().min(now_ms));
         if fits {
             self.add(shard, held, supply);
         }
@@ -161,11 +166,7 @@ impl KeyView {
         self.len += 1;
         self.needs.see(operation.dep_hlc);
         self.needs.dots.join(&operation.dots);
-        let takes_effect = match attempt_at(shard, operation) {
-            Attempt::First => operation.client.as_ref().is_none_or(|id| self.ids.insert(hash_of(id))),
-            Attempt::Untracked => true,
-            Attempt::Duplicate | Attempt::ProbablyDuplicate => false,
-        };
+        let takes_effect = self.use_id(shard, operation);
         self.only_assigns &=
             operation.writes().all(|write| write.weak_semantics() == Some(WeakSemantics::Assigns));
         if !takes_effect {
@@ -189,6 +190,23 @@ impl KeyView {
             .map_or_else(|| expiry_of(&operation.write), |_| until_ms)
             .filter(|at| *at <= now_ms)
             .max(self.ended_ms);
+    }
+
+    /// Returns whether a write is the first attempt with its request ID, and otherwise records it
+    /// as a retry.
+    fn use_id(&mut self, shard: Committed<'_>, operation: &Operation) -> bool {
+        let first = match (attempt_at(shard, operation), &operation.client) {
+            (Attempt::Untracked, _) | (_, None) => return true,
+            (Attempt::First, Some(id)) => match *self.ids.entry(hash_of(id)).or_insert(operation.dot) {
+                dot if dot == operation.dot => return true,
+                dot => Some(FirstAttempt::InOverlay(dot)),
+            },
+            (Attempt::Duplicate | Attempt::ProbablyDuplicate, _) => unheard_attempt(shard.shard, operation),
+        };
+        if let Some(first) = first {
+            self.history.note_retry(&self.key, first, operation.dot);
+        }
+        false
     }
 
     fn resolve(
@@ -236,7 +254,7 @@ impl KeyView {
             {
                 false
             }
-            KeyChange::Resolved(_, false) => true,
+            KeyChange::Resolved(operation, false) => unheard_attempt(shard.shard, operation).is_none(),
             KeyChange::Resolved(operation, true) => {
                 let continues =
                     self.replaced.is_none() && !operation.replaces_value() && self.item().is_some();
@@ -282,7 +300,7 @@ impl KeyView {
 
     /// Whether one of its writes may have this request ID.
     pub fn has_id(&self, id: &ClientRequestId) -> bool {
-        self.ids.contains(&hash_of(id))
+        self.ids.contains_key(&hash_of(id))
     }
 
     /// Whether any unresolved write is visible.
@@ -322,7 +340,7 @@ impl KeyView {
         let is_shared =
             self.item().and_then(|item| item.value.outside_page()).is_some_and(|it| !it.is_in_one_piece());
         let own = self.state.allocated_bytes().saturating_sub(if is_shared { self.shared_bytes } else { 0 });
-        VIEW_BYTES + own + self.history.bytes() + 16 * self.ids.len() as u64
+        VIEW_BYTES + own + self.history.bytes() + 64 * self.ids.len() as u64
     }
 
     /// Frees what the view's writes have replaced.

@@ -4,6 +4,7 @@
 //! Snapshots store it apart from the rest, whose encoding is that of the earlier releases.
 
 use super::key_histories::{KeyHistory, Winner};
+use super::retries::Retries;
 use crate::origin_filters::{OriginFilters, Trace};
 use proto::hlc::Timestamp;
 use proto::tentative::{Dot, Dots, Operation, Origin};
@@ -64,7 +65,20 @@ impl From<StoredCoverage> for Coverage {
 impl LaterHistory {
     /// About how much memory it owns.
     pub(super) fn heap_bytes(&self) -> usize {
-        self.weak.as_ref().map_or(0, |weak| 176 + 32 * weak.removed.len())
+        let retries = self.retries().map_or(0, Retries::bytes);
+        self.weak.as_ref().map_or(0, |weak| 176 + 32 * weak.removed.len() + retries)
+    }
+
+    /// The retries of the key's writes, if it has had any.
+    pub(super) fn retries(&self) -> Option<&Retries> {
+        self.weak.as_ref()?.retries.as_deref()
+    }
+
+    /// Completes a history that was just deserialized.
+    pub(super) fn restore_retries(&mut self, retries: Option<Retries>) {
+        if let Some(weak) = &mut self.weak {
+            weak.retries = retries.map(Box::new);
+        }
     }
 }
 
@@ -84,6 +98,9 @@ pub(super) struct WeakWrites {
     pub(super) expiry_winner: Option<Winner>,
     /// The origin that last failed to supply a usable copy, and the birth of that value.
     supplied: Option<(Origin, u64)>,
+    /// Recorded from protocol 15 on, and encoded separately.
+    #[serde(skip)]
+    pub(super) retries: Option<Box<Retries>>,
 }
 
 impl WeakWrites {
@@ -117,6 +134,11 @@ impl KeyHistory {
         let modified_at = if is_modified { Timestamp::ZERO } else { self.modified_at() };
         self.later.coverage = Coverage { ends_unmodified: !is_modified, modified_at, ..self.later.coverage };
         self.resolved_at = self.resolved_at.max(at);
+    }
+
+    /// Whether it has a record of tentative writes.
+    pub(super) fn has_weak_writes(&self) -> bool {
+        self.later.weak.is_some()
     }
 
     /// The record of the tentative writes, to be changed.

@@ -16,7 +16,8 @@
 //! * the time up to which histories were *compacted*: replaced by hashes in the origins' filters;
 //! * the most recently superseded writes (`conflicts`), for operators.
 //!
-//! `resolving` checks a write's order and request ID. `conflict_rules` says what loses, `rules`
+//! `resolving` checks a write's order and request ID, and `retries` links the attempts of one
+//! request. `conflict_rules` says what loses, `rules`
 //! applies the rest, and `expiry_rules` adds lifetimes. `strong` records strong writes. `key_view`
 //! and `overlay` apply the same rules to unresolved writes on a copy, and `kept_value` to a value
 //! that may have to be restored. `watched` remembers dropped histories for `WATCH`, outside the
@@ -47,6 +48,7 @@ mod later_history;
 pub mod overlay;
 mod pairs;
 mod resolving;
+mod retries;
 mod rules;
 mod slot_dependencies;
 mod strong;
@@ -77,6 +79,7 @@ use proto::ids::Slot;
 use proto::slots::slot_of;
 use proto::tentative::{Dot, Dots, Origin, SupersedeReason, Watermark};
 use proto::versions::Versions;
+use retries::FirstAttempt;
 use serde::{Deserialize, Serialize};
 use slot_dependencies::SlotDependencies;
 use std::ops::Range;
@@ -237,6 +240,16 @@ impl Arbitration {
     /// When the strong write that the entry at this time has applied was committed.
     fn commit_time(&self, applied: Timestamp) -> Timestamp {
         self.commit_times.get(applied).or_else(|| self.earlier_commit_times.get(applied)).unwrap_or(applied)
+    }
+
+    /// Records that the writes which follow this retry also follow its first attempt.
+    fn note_retry(&mut self, key: &[u8], first: FirstAttempt, retry: Dot) {
+        if self.mixes_levels() && self.keys.get(key).is_some_and(KeyHistory::has_weak_writes) {
+            let gc_floor = self.gc_floor;
+            self.keys.change_in_place(key, |history| {
+                history.weak_writes().retries.get_or_insert_default().note(first, retry, gc_floor);
+            });
+        }
     }
 
     /// The number of an origin's newest write that is resolved in this shard; 0 if none is.

@@ -396,7 +396,7 @@ impl<'a> Resolver<'a> {
         let Some(mut history) = self.arbitration.keys.take(self.key) else { return };
         for &name in names {
             let Some(mut element) = history.elements.take(name) else { continue };
-            element.adds.retain(|(dot, at)| !has_observed(self.operation, follows, *dot, *at));
+            element.adds.retain(|add| !has_observed(self.operation, follows, history.later.retries(), *add));
             // A late assignment of a score must still lose to the strong write. A set's member is
             // only ever added.
             if is_set && self.arbitration.commit_time(element.strong) <= follows {

@@ -21,7 +21,7 @@ use proto::hlc::Timestamp;
 use proto::log_entry::ClientRequestId;
 use proto::ops::{End, HashWrite, KeyWrite, ListWrite, SetWrite, Write};
 use proto::reply::Reply;
-use proto::tentative::{Dot, Operation, SupersedeReason};
+use proto::tentative::{Dot, Dots, Operation, SupersedeReason};
 use shard::arbitration::Verdict;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -35,15 +35,30 @@ struct Add {
 impl Add {
     /// Whether a removal that is resolved at this time follows this add.
     fn is_observed(&self, removal: &Operation, at: Timestamp) -> bool {
-        let held = |dot: Dot| dot.origin == removal.dot.origin || dot.number <= removal.held.of(dot.origin);
-        self.at <= follows(removal, at) || self.dot.is_some_and(held)
+        self.at <= follows(removal, at) || self.dot.is_some_and(|dot| holds(removal, dot))
     }
+}
+
+/// Whether a write's origin had the write with this dot, which was resolved before it.
+fn holds(operation: &Operation, dot: Dot) -> bool {
+    dot.origin == operation.dot.origin || dot.number <= operation.held.of(dot.origin)
 }
 
 #[derive(Clone, Debug, Default)]
 struct Member {
     adds: Vec<Add>,
     is_unsure: bool,
+}
+
+impl Member {
+    /// Drops the adds that a removal follows. `retried` are the writes that it follows through a
+    /// retry. Such an add stands for the earlier adds of its origin too.
+    fn remove(&mut self, removal: &Operation, at: Timestamp, retried: &[Dot]) {
+        let dots = self.adds.iter().filter_map(|add| add.dot);
+        let covered: Dots = dots.filter(|dot| retried.contains(dot)).collect();
+        let is_covered = |dot: Dot| dot.number <= covered.of(dot.origin);
+        self.adds.retain(|add| !add.is_observed(removal, at) && !add.dot.is_some_and(is_covered));
+    }
 }
 
 #[derive(Clone, Debug, Default)]
@@ -72,6 +87,8 @@ struct Collection {
     newest: Option<(Timestamp, Dot)>,
     /// The newest tentative assignment of all of it since then.
     whole_newest: Option<(Timestamp, Dot)>,
+    /// Each first attempt that was retried, with the retry.
+    retries: Vec<(Dot, Dot)>,
     is_unsure: bool,
 }
 
@@ -80,6 +97,8 @@ struct Collection {
 pub(super) struct Collections {
     keys: BTreeMap<Bytes, Collection>,
     pub(super) ids: UsedIds,
+    /// The tentative write that was applied for each request ID.
+    first_attempts: BTreeMap<ClientRequestId, Dot>,
     /// Before the rules of protocol 15, removing the last element is a write of the whole key.
     pub(super) has_rules_15: bool,
     /// How often each value was pushed to each list, whether or not it is still there.
@@ -181,6 +200,11 @@ impl Collection {
         self.content.as_ref().is_some_and(|content| !content.is_empty())
     }
 
+    /// The first attempts that a write follows because it follows their retries.
+    fn retried_before(&self, operation: &Operation) -> Vec<Dot> {
+        self.retries.iter().filter(|(_, retry)| holds(operation, *retry)).map(|(first, _)| *first).collect()
+    }
+
     /// Records a strong write that took effect at this time.
     fn apply_strong(&mut self, at: Timestamp, change: &Change<'_>, has_rules_15: bool) {
         let was_there = self.is_there();
@@ -240,14 +264,17 @@ impl Collection {
         change: &Change<'_>,
         why: Option<SupersedeReason>,
     ) -> Result<(), String> {
-        let place = (operation.time, operation.dot);
+        let (place, retried) = ((operation.time, operation.dot), self.retried_before(operation));
         match (change, why) {
+            (_, Some(SupersedeReason::Newer { dot, .. })) if retried.contains(&dot) => {
+                return Err(format!("{} lost to {dot}, although it follows a retry of it", operation.dot));
+            }
             (Change::Removes(members), Some(SupersedeReason::Strong(_) | SupersedeReason::Floor(_))) => {
                 for name in *members {
                     let member = self.set().entry(name.clone()).or_default();
                     let is_strong =
                         member.adds.iter().any(|add| add.dot.is_none() && !add.is_observed(operation, at));
-                    member.adds.retain(|add| !add.is_observed(operation, at));
+                    member.remove(operation, at, &retried);
                     member.is_unsure |= !is_strong;
                 }
                 return Ok(());
@@ -275,7 +302,7 @@ impl Collection {
                     members.len() > 1 && follows(operation, at) < self.strong.max(Timestamp(1));
                 for name in *members {
                     let member = self.set().entry(name.clone()).or_default();
-                    member.adds.retain(|add| !add.is_observed(operation, at));
+                    member.remove(operation, at, &retried);
                     member.is_unsure |= may_be_partial;
                 }
             }
@@ -302,7 +329,7 @@ impl Collection {
                 increment(field, *delta);
             }
             Change::Deletes => {
-                may_win(operation, at, self.strong, self.newest)?;
+                may_win(operation, at, self.strong, self.newest, &retried)?;
                 let (strong, whole) = (self.strong, self.whole);
                 *self = Collection { strong, whole, whole_newest: Some(place), ..Collection::default() };
             }
@@ -318,10 +345,10 @@ impl Collection {
         operation: &Operation,
         at: Timestamp,
     ) -> Result<(), String> {
-        let (whole, whole_newest) = (self.whole, self.whole_newest);
+        let (whole, whole_newest, retried) = (self.whole, self.whole_newest, self.retried_before(operation));
         let field = self.hash().entry(name.clone()).or_default();
         let newest = if field.strong > whole { field.newest } else { field.newest.max(whole_newest) };
-        may_win(operation, at, field.strong.max(whole), newest)
+        may_win(operation, at, field.strong.max(whole), newest, &retried)
             .map_err(|why| format!("field {}: {why}", name.escape_ascii()))?;
         field.value = value;
         field.newest = Some((operation.time, operation.dot));
@@ -393,6 +420,7 @@ fn may_win(
     at: Timestamp,
     strong: Timestamp,
     newest: Option<(Timestamp, Dot)>,
+    retried: &[Dot],
 ) -> Result<(), String> {
     let (dot, seen) = (operation.dot, follows(operation, at));
     if strong > seen {
@@ -400,7 +428,7 @@ fn may_win(
             "{dot} took effect over the strong write at {strong:?}, but follows only those up to {seen:?}"
         ));
     }
-    match newest.filter(|newest| *newest > (operation.time, dot)) {
+    match newest.filter(|newest| *newest > (operation.time, dot) && !retried.contains(&newest.1)) {
         Some((time, newer)) => {
             Err(format!("{dot} of time {:?} took effect over {newer} of time {time:?}", operation.time))
         }
@@ -442,6 +470,17 @@ impl Collections {
                 .applies(matches!(change, Change::Sets([_, _, ..]) | Change::Drops([_, _, ..])))
         {
             self.keys.entry(key.clone()).or_default().is_unsure = true;
+        }
+    }
+
+    /// Call this before a write for whose request ID the shard has a reply. From protocol 15 on,
+    /// whatever follows a retry follows the first attempt too.
+    pub(super) fn link_attempts(&mut self, operation: &Operation, verdict: Verdict) {
+        let Some(id) = operation.client.clone().filter(|_| verdict == Verdict::Applied) else { return };
+        let first = *self.first_attempts.entry(id).or_insert(operation.dot);
+        let collection = change_of(&operation.write).and_then(|(key, _)| self.keys.get_mut(key));
+        if let Some(collection) = collection.filter(|_| self.has_rules_15 && first != operation.dot) {
+            collection.retries.push((first, operation.dot));
         }
     }
 
@@ -588,6 +627,24 @@ mod tests {
         assert!(all.differs(&name("s"), &members(&["m"])).is_some(), "it is certain again");
         let lost = Verdict::Superseded(why);
         assert!(all.tentative(Timestamp(14), &operation(1, 3, 10, &[], add()), lost).is_err());
+    }
+
+    #[test]
+    fn a_write_that_follows_a_retry_follows_the_first_attempt() {
+        let mut all = Collections { has_rules_15: true, ..Collections::default() };
+        for node in [1, 2] {
+            let client = Some(ClientRequestId { client: name("c"), number: 1 });
+            let attempt = Operation { client, ..operation(node, 1, 0, &[], add()) };
+            all.link_attempts(&attempt, Verdict::Applied);
+            resolve(&mut all, 10 + node, attempt).unwrap();
+        }
+        resolve(&mut all, 13, operation(3, 1, 0, &[], remove())).unwrap();
+        assert_eq!(all.differs(&name("s"), &members(&["m"])), None, "it has seen no attempt");
+        resolve(&mut all, 14, operation(2, 2, 0, &[], remove())).unwrap();
+        assert!(all.differs(&name("s"), &members(&["m"])).is_some());
+        let delete = operation(2, 3, 0, &[], Write::Key(KeyWrite::Del { keys: vec![name("s")] }));
+        let lost = Verdict::Superseded(SupersedeReason::Newer { dot: dot(1, 1), at: Timestamp(11) });
+        assert!(all.tentative(Timestamp(15), &delete, lost).unwrap_err().contains("follows a retry"));
     }
 
     #[test]

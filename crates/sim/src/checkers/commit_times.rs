@@ -149,6 +149,7 @@ mod tests {
             fresh: true,
             decision: None,
             keys: Vec::new(),
+            has_reply: false,
             has_short_hashes: false,
             compacted: Timestamp::ZERO,
         };

@@ -172,6 +172,9 @@ impl Contents {
                 {
                     shard.collections.allow_partial(&operation.write);
                 }
+                if entry.has_reply {
+                    shard.collections.link_attempts(&operation, decision.verdict);
+                }
                 let checked = shard.collections.tentative(shard.last, &operation, decision.verdict);
                 if single_key(&operation.write)
                     .is_some_and(|key| Excuse::UnmodelledCommand.applies(shard.unmodelled.contains(key)))

@@ -214,6 +214,7 @@ mod tests {
         let entry = LogEntry::Tentative { proposed: Timestamp(60), operation };
         AppliedEntry {
             keys: Vec::new(),
+            has_reply: false,
             has_short_hashes: false,
             compacted: Timestamp::ZERO,
             group: GroupId(2),

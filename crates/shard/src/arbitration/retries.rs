@@ -1,0 +1,74 @@
+//! The retries of a key's writes that other origins have accepted.
+//!
+//! A client that gets no reply sends its write to another node, and continues there. The attempt
+//! that it gave up can still reach the log first, and can even have the later time. The client's
+//! next writes know only the retry, which has no effect. This table lets them follow the first
+//! attempt too, so that they do not lose to a write that came before them in their session.
+//!
+//! The table belongs to the key's history, and counts toward the shard's quota with it.
+
+use super::pairs;
+use imbl::OrdMap;
+use proto::hlc::Timestamp;
+use proto::tentative::{Dot, Dots, Operation};
+use serde::{Deserialize, Serialize};
+
+/// The memory of the map's first node, and of each first attempt with its retries.
+const FIRST_NODE_BYTES: usize = 1_024;
+const ATTEMPT_BYTES: usize = 224;
+
+/// The attempt that has used a request ID.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) enum FirstAttempt {
+    /// The log has resolved it at this time.
+    Resolved(Timestamp),
+    /// An overlay has applied the write with this dot.
+    InOverlay(Dot),
+}
+
+/// For each first attempt, the earliest retry of each origin.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(super) struct Retries(#[serde(with = "pairs")] OrdMap<FirstAttempt, Dots>);
+
+impl Retries {
+    /// Records a retry, and drops the attempts that every later write follows anyway.
+    pub(super) fn note(&mut self, first: FirstAttempt, retry: Dot, gc_floor: Timestamp) {
+        while self.0.get_min().is_some_and(|(oldest, _)| *oldest <= FirstAttempt::Resolved(gc_floor)) {
+            self.0 = self.0.without_min().1;
+        }
+        let retries = self.0.entry(first).or_default();
+        if retries.of(retry.origin) == 0 {
+            retries.add(retry);
+        }
+    }
+
+    /// Whether a write follows a retry of the write with this dot, which was resolved `at` a time.
+    pub(super) fn is_followed_by(&self, operation: &Operation, dot: Dot, at: Timestamp) -> bool {
+        let attempts = [FirstAttempt::Resolved(at), FirstAttempt::InOverlay(dot)];
+        let mut retries = attempts.iter().filter_map(|first| self.0.get(first)).flat_map(Dots::iter);
+        retries.any(|retry| operation.comes_after(retry))
+    }
+
+    /// The memory that is allocated for it. Replicas must agree on this.
+    pub(super) fn bytes(&self) -> usize {
+        FIRST_NODE_BYTES + ATTEMPT_BYTES * self.0.len()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proto::ids::NodeId;
+    use proto::tentative::Origin;
+
+    #[test]
+    fn attempts_below_the_gc_floor_are_dropped() {
+        let mut retries = Retries::default();
+        for number in 1..=1_000 {
+            let retry = Dot { origin: Origin::first_of(NodeId(1)), number };
+            let gc_floor = Timestamp(number.saturating_sub(10));
+            retries.note(FirstAttempt::Resolved(Timestamp(number)), retry, gc_floor);
+        }
+        assert_eq!(retries.bytes(), FIRST_NODE_BYTES + 10 * ATTEMPT_BYTES);
+    }
+}
