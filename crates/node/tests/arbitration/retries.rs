@@ -2,25 +2,44 @@
 
 use super::{Shard, dot, dots, operation};
 use proto::hlc::Timestamp;
+use proto::lifetime::Details;
 use proto::log_entry::{ClientRequestId, LogEntry};
 use proto::quota::Quota;
-use proto::tentative::Operation;
+use proto::tentative::{Heard, Operation};
 use proto::versions::Versions;
+use shard::arbitration::KeptValue;
+use shard::arbitration::overlay::OverlayWrite;
 
-/// A shard with a write of node 1 at time 50, and then its retry of node 2 at time 10.
-fn after_retry(version: Option<u8>) -> Shard {
+fn with_rules(version: Option<u8>) -> Shard {
     let (mut shard, proposed) = (Shard::new(), Timestamp::ZERO);
     shard.enter(&LogEntry::Quota { proposed, quota: Quota::of_budget(1 << 20), seed: 7 });
-    version.inspect(|&version| drop(shard.enter(&LogEntry::Rules { proposed, version })));
-    let client = Some(ClientRequestId { client: "client".into(), number: 1 });
-    for (node, time) in [(1, 50), (2, 10)] {
-        shard.commit(&Operation { client: client.clone(), ..operation(node, 1, time, "SET k retried") });
+    if let Some(version) = version {
+        shard.enter(&LogEntry::Rules { proposed, version });
     }
     shard
 }
 
+/// A node's first write, in the form of protocol 15.
+fn accepted(node: u64, time: u64, command: &str) -> Operation {
+    let details = Details { heard: Some(Heard::default()), ..Details::default() };
+    Operation { details: Some(Box::new(details)), ..operation(node, 1, time, command) }
+}
+
+fn attempt(node: u64, time: u64, command: &str) -> Operation {
+    let client = Some(ClientRequestId { client: "client".into(), number: 1 });
+    Operation { client, ..accepted(node, time, command) }
+}
+
+/// A shard with a write of node 1 at time 50, and then its retry of node 2 at time 10.
+fn after_retry(version: Option<u8>) -> Shard {
+    let mut shard = with_rules(version);
+    shard.commit(&attempt(1, 50, "SET k retried"));
+    shard.commit(&attempt(2, 10, "SET k retried"));
+    shard
+}
+
 fn follower_of_retry(node: u64) -> Operation {
-    Operation { held: dots([dot(2, 1)]), ..operation(node, 1, 20, "SET k follower") }
+    Operation { held: dots([dot(2, 1)]), ..accepted(node, 20, "SET k follower") }
 }
 
 #[test]
@@ -28,7 +47,7 @@ fn only_a_write_that_follows_the_retry_beats_the_first_attempt_also_after_a_snap
     let shard = after_retry(Some(Versions::MIXED_LEVELS));
     let mut restored = shard.restored();
     assert_eq!(restored.shard().arbitration(), shard.shard().arbitration());
-    restored.commit(&operation(3, 1, 20, "SET k concurrent"));
+    restored.commit(&accepted(3, 20, "SET k concurrent"));
     assert_eq!(restored.get("k").unwrap(), "retried");
     restored.commit(&follower_of_retry(4));
     assert_eq!(restored.get("k").unwrap(), "follower");
@@ -39,4 +58,47 @@ fn under_the_rules_of_protocol_14_only_the_times_decide() {
     let mut shard = after_retry(None);
     shard.commit(&follower_of_retry(4));
     assert_eq!(shard.get("k").unwrap(), "retried");
+}
+
+#[test]
+fn a_write_of_protocol_14_keeps_its_rules() {
+    let mut shard = after_retry(Some(Versions::MIXED_LEVELS));
+    shard.commit(&Operation { details: None, ..follower_of_retry(4) });
+    assert_eq!(shard.get("k").unwrap(), "retried");
+}
+
+#[test]
+fn a_write_that_would_have_lost_to_the_first_attempt_also_loses_to_its_follower() {
+    let mut shard = after_retry(Some(Versions::MIXED_LEVELS));
+    shard.commit(&follower_of_retry(4));
+    shard.commit(&accepted(3, 30, "SET k concurrent"));
+    assert_eq!(shard.get("k").unwrap(), "follower");
+}
+
+#[test]
+fn a_removal_that_follows_only_what_it_has_seen_follows_the_first_attempt_too() {
+    let mut shard = with_rules(Some(Versions::MIXED_LEVELS));
+    shard.commit(&attempt(1, 50, "ZADD k 1 m"));
+    let mut retry = attempt(2, 60, "ZADD k 1 m");
+    retry.details.as_mut().unwrap().heard = Some(Heard { time: shard.now(), is_live: false });
+    shard.commit(&retry);
+    shard.commit(&Operation { held: dots([dot(2, 1)]), ..accepted(4, 70, "ZREM k m") });
+    assert!(shard.shard().state().get(b"k").is_none());
+}
+
+#[test]
+fn a_kept_value_resolves_the_follower_like_the_log() {
+    let mut shard = with_rules(Some(Versions::MIXED_LEVELS));
+    shard.commit(&attempt(1, 50, "SET k retried"));
+    let mut kept = KeptValue::of(shard.shard(), b"k").unwrap();
+    let writes = [attempt(2, 10, "SET k retried"), follower_of_retry(4)];
+    kept.exclude([dot(2, 1)].into_iter());
+    for operation in &writes {
+        let write = OverlayWrite { operation, lifetime: operation.lifetime(), took_effect: false };
+        kept.add(b"k", Some(shard.shard()), &[write], &dots([operation.dot]));
+        kept = KeptValue::decode(&kept.encode(b"k", &dots([]))).unwrap();
+        shard.commit(operation);
+    }
+    assert_eq!(shard.get("k").unwrap(), "follower");
+    assert_eq!(kept.item().unwrap().value, shard.shard().state().get(b"k").unwrap().to_item().value);
 }

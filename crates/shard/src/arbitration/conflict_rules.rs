@@ -191,8 +191,19 @@ impl Contest<'_> {
 
     /// Why the write loses to this tentative write, if it counts as made with this stamp.
     pub(super) fn newer_than(&self, winner: Winner, stamp: Stamp) -> Option<SupersedeReason> {
-        let is_followed = |retries: &Retries| retries.is_followed_by(self.operation, winner.dot, winner.at);
-        winner.supersedes(stamp).filter(|_| !self.retries().is_some_and(is_followed))
+        winner.supersedes(stamp).filter(|_| !self.follows_retry_of(&winner))
+    }
+
+    /// The newer write that this one beats by following its retry. It must stay on record, so that
+    /// whatever would have lost to it does not win now.
+    pub(super) fn overtaken_attempt(&self) -> Option<Winner> {
+        let winners = [self.known.winner, self.known.expiry_winner].into_iter().flatten();
+        let newer = winners.filter(|winner| winner.supersedes(self.operation.stamp()).is_some());
+        newer.filter(|winner| self.follows_retry_of(winner)).max_by_key(|winner| (winner.time, winner.dot))
+    }
+
+    fn follows_retry_of(&self, winner: &Winner) -> bool {
+        self.retries().is_some_and(|retries| retries.is_followed_by(self.operation, winner.dot, winner.at))
     }
 
     fn retries(&self) -> Option<&Retries> {

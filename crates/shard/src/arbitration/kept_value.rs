@@ -14,6 +14,8 @@ use super::expiry_rules::Supply;
 use super::key_histories::KeyHistory;
 use super::later_history::LaterHistory;
 use super::overlay::OverlayWrite;
+use super::resolving::unseen_attempt;
+use super::retries::FirstAttempt;
 use super::rules::{Context, rule};
 use crate::origin_filters::{OriginFilters, Trace};
 use crate::{Committed, ShardMachine};
@@ -25,7 +27,7 @@ use proto::hlc::Timestamp;
 use proto::lifetime::ValueCopy;
 use proto::ops::Write;
 use proto::tentative::{Dot, Dots, Operation};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use storage::state::{Expired, Item, ItemRef, ShardState, Value, decode_item, encode_item};
 
 /// The time of the state to which writes are added. No expiry is that early.
@@ -175,7 +177,7 @@ impl KeptValue {
     pub fn add(
         &mut self,
         key: &[u8],
-        filters: &OriginFilters,
+        shard: Option<&ShardMachine>,
         writes: &[OverlayWrite<'_>],
         complete: &Dots,
     ) -> Vec<Item> {
@@ -193,14 +195,23 @@ impl KeptValue {
         };
         (arbitration.rules, arbitration.mixed_since) = self.rules;
         arbitration.keys.put(key, std::mem::take(&mut self.history));
-        let (mut ids, mut ended) = (BTreeSet::new(), Vec::new());
+        let no_filters = OriginFilters::default();
+        let filters = shard.map_or(&no_filters, |shard| &shard.filters);
+        let (mut ids, mut ended) = (BTreeMap::new(), Vec::new());
         for &OverlayWrite { operation, lifetime, took_effect } in writes {
             let is_repeat = operation.details.as_ref().is_some_and(|details| details.is_repeat);
-            if operation.dot.number <= self.includes.of(operation.dot.origin)
-                || is_repeat
-                || self.duplicates.contains(&operation.dot)
-                || operation.client.as_ref().is_some_and(|id| !ids.insert(id))
-            {
+            if operation.dot.number <= self.includes.of(operation.dot.origin) {
+                continue;
+            }
+            if is_repeat || self.duplicates.contains(&operation.dot) {
+                if let Some(first) = shard.and_then(|shard| unseen_attempt(shard, operation)) {
+                    arbitration.note_retry(key, first, operation.dot);
+                }
+                continue;
+            }
+            let first = operation.client.as_ref().map(|id| *ids.entry(id).or_insert(operation.dot));
+            if let Some(first) = first.filter(|first| *first != operation.dot) {
+                arbitration.note_retry(key, FirstAttempt::InOverlay(first), operation.dot);
                 continue;
             }
             if operation.dot.number > complete.of(operation.dot.origin) {
@@ -376,7 +387,7 @@ mod tests {
         let mut kept = KeptValue::absent(Timestamp::ZERO, Dots::NONE);
         for _ in 0..2 {
             let writes = [OverlayWrite { operation: &operation, lifetime: None, took_effect: false }];
-            kept.add(b"k", &OriginFilters::default(), &writes, &Dots::NONE);
+            kept.add(b"k", None, &writes, &Dots::NONE);
             kept = KeptValue::decode(&kept.encode(b"k", &Dots::NONE)).unwrap();
         }
         assert_eq!(kept.item().unwrap().value, Item::string(b"a", Timestamp::ZERO).value);
@@ -402,7 +413,7 @@ mod tests {
             };
             let writes =
                 [OverlayWrite { operation: &operation, lifetime: Some(lifetime), took_effect: false }];
-            kept.add(b"k", &OriginFilters::default(), &writes, &Dots::NONE);
+            kept.add(b"k", None, &writes, &Dots::NONE);
         }
         let encoded = kept.encode(b"k", &Dots::NONE);
         assert_eq!(KeptValue::decode(&encoded).unwrap().encode(b"k", &Dots::NONE), encoded);

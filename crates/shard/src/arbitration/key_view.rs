@@ -12,7 +12,7 @@
 
 use super::expiry_rules::Supply;
 use super::overlay::OverlayWrite;
-use super::resolving::{Attempt, attempt_at, unheard_attempt};
+use super::resolving::{Attempt, attempt_at, unseen_attempt};
 use super::retries::FirstAttempt;
 use super::rules::{Context, rule};
 use super::{Arbitration, Verdict};
@@ -144,7 +144,7 @@ impl KeyView {
     ) -> bool {
         // The view has no commit times of the writes that it has followed, so it cannot tell which
         // of them a retry belongs to.
-        let fits = (self.followed == 0 || unheard_attempt(shard.shard, held.operation).is_none())
+        let fits = (self.followed == 0 || unseen_attempt(shard.shard, held.operation).is_none())
             && self.fits(held.operation)
             && self.advance(held.operation.time.wall_ms().min(now_ms));
         if fits {
@@ -201,7 +201,7 @@ impl KeyView {
                 dot if dot == operation.dot => return true,
                 dot => Some(FirstAttempt::InOverlay(dot)),
             },
-            (Attempt::Duplicate | Attempt::ProbablyDuplicate, _) => unheard_attempt(shard.shard, operation),
+            (Attempt::Duplicate | Attempt::ProbablyDuplicate, _) => unseen_attempt(shard.shard, operation),
         };
         if let Some(first) = first {
             self.history.note_retry(&self.key, first, operation.dot);
@@ -254,7 +254,7 @@ impl KeyView {
             {
                 false
             }
-            KeyChange::Resolved(operation, false) => unheard_attempt(shard.shard, operation).is_none(),
+            KeyChange::Resolved(operation, false) => unseen_attempt(shard.shard, operation).is_none(),
             KeyChange::Resolved(operation, true) => {
                 let continues =
                     self.replaced.is_none() && !operation.replaces_value() && self.item().is_some();

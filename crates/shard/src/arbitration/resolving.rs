@@ -78,16 +78,15 @@ pub(super) fn attempt_at(committed: Committed<'_>, operation: &Operation) -> Att
     }
 }
 
-/// The attempt that the log has applied instead of this retry, unless the retry's origin had heard
-/// of it. The stored reply has its time, so it is `None` once that reply is dropped.
-pub(super) fn unheard_attempt(shard: &ShardMachine, retry: &Operation) -> Option<FirstAttempt> {
+/// The attempt that the log has applied instead of this retry, unless the retry's origin had seen
+/// it. The stored reply has its time, so it is `None` once that reply is dropped.
+pub(super) fn unseen_attempt(shard: &ShardMachine, retry: &Operation) -> Option<FirstAttempt> {
     let IdState::Replied(Outcome::Done { certificate, .. }) =
         shard.dedup.ids.state_of(retry.client.as_ref()?)
     else {
         return None;
     };
-    let heard = retry.seen.max(retry.heard().unwrap_or_default().time);
-    (heard < certificate.as_of).then_some(FirstAttempt::Resolved(certificate.as_of))
+    (retry.seen < certificate.as_of).then_some(FirstAttempt::Resolved(certificate.as_of))
 }
 
 /// Whether resolving this write would consume its request ID.
@@ -148,7 +147,7 @@ pub(crate) fn resolve(
     let resolution = match attempt {
         Attempt::Duplicate => {
             reached(Mark::NumberedBefore);
-            if let Some((key, first)) = single_key(&operation.write).zip(unheard_attempt(shard, operation)) {
+            if let Some((key, first)) = single_key(&operation.write).zip(unseen_attempt(shard, operation)) {
                 shard.arbitration.note_retry(key, first, operation.dot);
             }
             Resolution::without_effect(

@@ -43,10 +43,11 @@ impl Retries {
     }
 
     /// Whether a write follows a retry of the write with this dot, which was resolved `at` a time.
+    /// A write of protocol 14 or earlier follows none.
     pub(super) fn is_followed_by(&self, operation: &Operation, dot: Dot, at: Timestamp) -> bool {
         let attempts = [FirstAttempt::Resolved(at), FirstAttempt::InOverlay(dot)];
         let mut retries = attempts.iter().filter_map(|first| self.0.get(first)).flat_map(Dots::iter);
-        retries.any(|retry| operation.comes_after(retry))
+        operation.heard().is_some() && retries.any(|retry| operation.comes_after(retry))
     }
 
     /// The memory that is allocated for it. Replicas must agree on this.

@@ -303,7 +303,7 @@ impl<'a> Resolver<'a> {
     }
 
     fn note_assignment(&mut self, keeps_value: bool) {
-        let stamp = self.operation.stamp();
+        let (stamp, overtaken) = (self.operation.stamp(), self.contest().overtaken_attempt());
         let forgets_strong = self.arbitration.planted.is(Planted::StrongTimeForgotten);
         self.note(|history, at| {
             if !keeps_value {
@@ -313,7 +313,8 @@ impl<'a> Resolver<'a> {
                 let KeyHistory { resolved_at, later, .. } = std::mem::take(history);
                 *history = KeyHistory { resolved_at, later, ..KeyHistory::new(strong) };
             }
-            history.whole_winner = Some(Winner::of(stamp, at));
+            history.whole_winner = overtaken.or(Some(Winner::of(stamp, at)));
+            history.winner = overtaken.or(history.winner);
         });
     }
 

@@ -202,7 +202,11 @@ impl Collection {
 
     /// The first attempts that a write follows because it follows their retries.
     fn retried_before(&self, operation: &Operation) -> Vec<Dot> {
-        self.retries.iter().filter(|(_, retry)| holds(operation, *retry)).map(|(first, _)| *first).collect()
+        self.retries
+            .iter()
+            .filter(|(_, retry)| operation.heard().is_some() && holds(operation, *retry))
+            .map(|(first, _)| *first)
+            .collect()
     }
 
     /// Records a strong write that took effect at this time.
@@ -330,8 +334,16 @@ impl Collection {
             }
             Change::Deletes => {
                 may_win(operation, at, self.strong, self.newest, &retried)?;
-                let (strong, whole) = (self.strong, self.whole);
-                *self = Collection { strong, whole, whole_newest: Some(place), ..Collection::default() };
+                let (strong, whole, newest) = (self.strong, self.whole, self.newest.max(Some(place)));
+                let retries = std::mem::take(&mut self.retries);
+                *self = Collection {
+                    strong,
+                    whole,
+                    newest,
+                    whole_newest: newest,
+                    retries,
+                    ..Collection::default()
+                };
             }
         }
         self.newest = self.newest.max(Some(place));
@@ -351,7 +363,7 @@ impl Collection {
         may_win(operation, at, field.strong.max(whole), newest, &retried)
             .map_err(|why| format!("field {}: {why}", name.escape_ascii()))?;
         field.value = value;
-        field.newest = Some((operation.time, operation.dot));
+        field.newest = field.newest.max(Some((operation.time, operation.dot)));
         Ok(())
     }
 
@@ -562,7 +574,8 @@ impl Collections {
 mod tests {
     use super::*;
     use proto::ids::NodeId;
-    use proto::tentative::Origin;
+    use proto::lifetime::Details;
+    use proto::tentative::{Heard, Origin};
 
     fn name(text: &'static str) -> Bytes {
         Bytes::from_static(text.as_bytes())
@@ -638,6 +651,10 @@ mod tests {
             all.link_attempts(&attempt, Verdict::Applied);
             resolve(&mut all, 10 + node, attempt).unwrap();
         }
+        let operation = |node, number, seen, held, write| Operation {
+            details: Some(Box::new(Details { heard: Some(Heard::default()), ..Details::default() })),
+            ..operation(node, number, seen, held, write)
+        };
         resolve(&mut all, 13, operation(3, 1, 0, &[], remove())).unwrap();
         assert_eq!(all.differs(&name("s"), &members(&["m"])), None, "it has seen no attempt");
         resolve(&mut all, 14, operation(2, 2, 0, &[], remove())).unwrap();

@@ -115,7 +115,11 @@ impl<'a> StableSource<'a> {
         held.add(Dot { origin: operation.dot.origin, number: operation.predecessor });
         let mut writes = self.examine(key, Viewer::Writer, &mut Progress::default());
         writes.retain(|it| it.operation.dot.number <= held.of(it.operation.dot.origin));
-        writes.retain(|it| !is_duplicate(self.committed, it.operation));
+        let is_retry = |write: &&OverlayWrite<'_>| is_duplicate(self.committed, write.operation);
+        let add_writes = |value: &mut KeptValue| {
+            value.exclude(writes.iter().filter(is_retry).map(|retry| retry.operation.dot));
+            value.add(key, Some(machine), &writes, &held);
+        };
         let (mut includes, mut hides_resolved) = (machine.resolved().clone(), false);
         for (OverlayWrite { operation: later, .. }, _) in self.resolved_after(key, time) {
             hides_resolved |= !self.lens.shows(later);
@@ -135,7 +139,7 @@ impl<'a> StableSource<'a> {
         {
             value = kept.clone();
         }
-        value.add(key, machine.filters(), &writes, &held);
+        add_writes(&mut value);
         let is_resolved = operation.dot.number <= machine.resolved().of(operation.dot.origin);
         let attached = self.logged_copy(operation);
         // An earlier write may have restored the value after the cut, and have expired since.
@@ -145,10 +149,10 @@ impl<'a> StableSource<'a> {
         };
         if !is_found(&value)
             && !matches!(attached, Supply::Value(_))
-            && let Some(restored) = writes.iter().rev().find_map(restored)
+            && let Some(restored) = writes.iter().rev().filter(|write| !is_retry(write)).find_map(restored)
         {
             value = restored;
-            value.add(key, machine.filters(), &writes, &held);
+            add_writes(&mut value);
         }
         // Without the value that the write found, the earlier writes alone have made another one.
         let is_whole = is_found(&value);

@@ -30,9 +30,9 @@ use proto::ops::single_key;
 use proto::tentative::{Dot, Dots, Operation, Origin};
 use proto::time::Now;
 use proto::wire::SharedOperation;
+use shard::ShardMachine;
 use shard::arbitration::overlay::OverlayWrite;
 use shard::arbitration::{KeptValue, is_duplicate};
-use shard::{OriginFilters, ShardMachine};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use storage::state::{Item, ItemRef, encode_item};
@@ -84,9 +84,9 @@ impl Kept {
     ) -> Vec<Item> {
         let mut complete = holdings.unbroken(self.value.includes(), up_to);
         complete.retain(|dot| self.only.is_none_or(|only| only == dot.origin));
-        let (writes, none) = (holdings.covered_by(key, up_to), OriginFilters::default());
+        let writes = holdings.covered_by(key, up_to);
         self.value.exclude(machine.into_iter().flat_map(|machine| future_duplicates(machine, &writes)));
-        self.value.add(key, machine.map_or(&none, |machine| machine.filters()), &writes, &complete)
+        self.value.add(key, machine, &writes, &complete)
     }
 
     /// Its item with the writes that are still unresolved, unless they end the value. A record with
