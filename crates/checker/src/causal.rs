@@ -376,7 +376,9 @@ impl<'a> Checker<'a> {
             join(past, &state);
         }
         let shown = reply.source.and_then(|source| self.record(source).dots.first());
-        for dot in reply.dots.iter().chain(shown) {
+        // The listed dots are an upper bound: after compaction, they include those of other keys in
+        // the slot. A known assignment has the exact causes in its own past.
+        for dot in shown.map_or(reply.dots, std::slice::from_ref) {
             let Some(&writer) = self.writers.get(dot) else { continue };
             if let Some(shown) = &self.pasts[writer] {
                 join(past, shown);

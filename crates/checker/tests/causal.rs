@@ -204,6 +204,20 @@ fn effects_are_seen_with_their_causes_across_sessions_and_shards() {
 }
 
 #[test]
+fn an_assignment_has_only_its_own_causes_although_its_reply_lists_a_later_dot() {
+    let text = "a cau set y 1 0..1 @0 ^5 !n1.1
+                c seq set x 1 2..3 @10
+                c cau set z 1 4..5 @0 ^10 !n1.2
+                b cau get y 1 6..7 @0 ^5 ~ !n1.2
+                b cau get x - 8..9 @0 ^5
+                decided n1.1 @12
+                decided n1.2 @14";
+    assert_holds(Causal, text);
+    let shown = text.replace("b cau get y", "b cau get z");
+    assert_violates(Causal, Rule::CausalOrder, &[2, 5], "in its causal past through line 2", &shown);
+}
+
+#[test]
 fn a_counter_carries_the_causes_of_all_its_effects() {
     let text = "a cau set x 1 0..1 @0 ^5 !n1.1
                 a cau incr n 1 2..3 @0 ^7 !n1.2
