@@ -87,7 +87,8 @@ pub struct Fate {
     pub prompt_seen: Option<u64>,
     /// A reply with an earlier `as_of` may show the write over the commits up to `prompt_seen`.
     pub prompt_until: Option<u64>,
-    /// The write's own time. Of tentative assignments the newest by this time wins.
+    /// The write's own time, or that of a newer write whose retry it follows. Of tentative
+    /// assignments the newest by this time wins.
     pub time: Option<u64>,
     /// When the first replica had applied it, in ns of the history's clock. From then on a reply
     /// that shows the write may leave its dot out. `None`: no reply may.

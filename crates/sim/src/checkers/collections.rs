@@ -13,7 +13,7 @@
 //!
 //! Not here: reading entries and replicas (`contents`), strings and numbers (`weak`), sorted sets.
 
-use super::precedence::{follows, is_blind_hint};
+use super::precedence::{follows, holds, is_blind_hint};
 use super::used_ids::{Attempt, UsedIds};
 use crate::checkers::excuses::Excuse;
 use bytes::Bytes;
@@ -37,11 +37,6 @@ impl Add {
     fn is_observed(&self, removal: &Operation, at: Timestamp) -> bool {
         self.at <= follows(removal, at) || self.dot.is_some_and(|dot| holds(removal, dot))
     }
-}
-
-/// Whether a write's origin had the write with this dot, which was resolved before it.
-fn holds(operation: &Operation, dot: Dot) -> bool {
-    dot.origin == operation.dot.origin || dot.number <= operation.held.of(dot.origin)
 }
 
 #[derive(Clone, Debug, Default)]

@@ -10,6 +10,7 @@
 //! write has a fate (`weak`, `world`).
 
 use super::precedence::{follows, promptness};
+use super::retried::Retried;
 use crate::runner::verdict::Failure;
 use crate::workload::operations::in_history;
 use crate::world::id_of;
@@ -58,6 +59,7 @@ pub(super) struct Fates {
     /// per shard. The same holds with several cores, which accept writes concurrently. Times of
     /// different shards are never compared.
     pub(super) rise_by_shard: bool,
+    retried: Retried,
     verdicts: Verdicts,
 }
 
@@ -112,7 +114,10 @@ impl Fates {
         fate.seen = Some(follows(&operation, at).0);
         (fate.prompt_seen, fate.prompt_until) =
             promptness(&operation).map(|(own, until)| (own.0, until.0)).unzip();
-        fate.time = Some(operation.time.0);
+        fate.time = Some(match verdict {
+            Verdict::Applied => self.retried.applied(&operation, entry.has_reply).0,
+            _ => operation.time.0,
+        });
         fate.known_ns = Some(now.0);
         fate.node = Some(format!("n{}", id_of(node)));
         if let Some((group, index, _)) = self.resolved.insert(dot, (place.0, place.1, fate)) {

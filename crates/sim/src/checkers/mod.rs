@@ -40,6 +40,7 @@ pub(crate) mod records;
 pub(crate) mod renewals;
 mod replicas;
 mod resolved;
+mod retried;
 mod sequentiality;
 mod sessions;
 pub(crate) mod single_origin;

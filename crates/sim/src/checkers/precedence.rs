@@ -4,10 +4,15 @@
 //! Not here: whether a write was right about what its node had heard (`contract`).
 
 use proto::hlc::Timestamp;
-use proto::tentative::Operation;
+use proto::tentative::{Dot, Operation};
 
 /// How long after its own time a live write is prompt.
 const PROMPT_MS: u64 = 1_000;
+
+/// Whether a write's origin had the write with this dot, which was resolved before it.
+pub(super) fn holds(operation: &Operation, dot: Dot) -> bool {
+    dot.origin == operation.dot.origin || dot.number <= operation.held.of(dot.origin)
+}
 
 /// For a live write, the end of its millisecond, and the time from which it is no longer prompt.
 pub(super) fn promptness(operation: &Operation) -> Option<(Timestamp, Timestamp)> {
