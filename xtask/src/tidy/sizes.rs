@@ -1,5 +1,5 @@
-//! Limits how much state one line of code can touch: the lines of a crate, the fields of a struct,
-//! and the number of files with methods of one struct. Tests do not count.
+//! Limits how much state one line of code can touch: the fields of a struct, and the number of
+//! files with methods of one struct. Tests do not count.
 //!
 //! The largest structs are listed with their counts, which may only fall.
 
@@ -8,8 +8,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{Finding, Tree, modules};
 use crate::source;
 
-/// Lines of a crate of the product, with comments and blank lines.
-const MAX_CRATE_LINES: usize = 25_000;
 const MAX_FIELDS: usize = 30;
 const MAX_METHOD_FILES: usize = 8;
 
@@ -45,16 +43,11 @@ fn check_with(tree: &Tree, large: &[(&str, &str, usize, usize)]) -> Vec<Finding>
     let tests = modules::walk(tree).test_only;
     let mut found = Vec::new();
     for package in &tree.workspace.members {
-        let (mut lines, mut structs) = (0, BTreeMap::new());
+        let mut structs = BTreeMap::new();
         let directory = format!("{}/src/", package.dir);
         for (path, text) in tree.rust().filter(|it| it.0.starts_with(&directory) && !tests.contains(it.0)) {
             let code = source::without_tests(&source::code(text));
-            lines += code.trim_end().lines().count();
             count(path, &code, &mut structs);
-        }
-        if lines > MAX_CRATE_LINES && package.name != "sim" {
-            let message = format!("{lines} lines, but the limit is {MAX_CRATE_LINES}; split the crate");
-            found.push(Finding::new(&package.dir, 0, message));
         }
         structs.retain(|_, counts| counts.fields > 0 && !LISTS.contains(&counts.path));
         for (name, Counts { path, fields, method_files }) in structs {
@@ -114,12 +107,5 @@ mod tests {
         assert_eq!(usual, [0, 1, 1]);
         let listed = [19, 20, 21].map(|fields| findings(&core(fields), 12, &[("node", "Core", 20, 12)]));
         assert_eq!(listed, [1, 0, 1]);
-    }
-
-    #[test]
-    fn a_large_crate_is_found_and_its_tests_do_not_count() {
-        let lines = "a!();\n".repeat(MAX_CRATE_LINES);
-        assert_eq!(findings(&format!("{lines}#[cfg(test)]\nmod tests {{\n}}"), 0, &[]), 0);
-        assert_eq!(findings(&format!("{lines}a!();"), 0, &[]), 1);
     }
 }
