@@ -37,7 +37,7 @@ use crate::limits::{MAX_HELD_BYTES, MAX_MEMORY_MARGIN_BYTES};
 use crate::memory::displaced::{Displaced, Usage};
 use crate::memory::node_limits::{NodeLimits, VoterRoom};
 use bytes::Bytes;
-use datatypes::growth::{Growth, allocation};
+use datatypes::growth::{EntryGrowth, Growth};
 use maps::SmallMap;
 use proto::ids::{CoreId, GroupId, LogIndex};
 use proto::limits::MAX_REPLICAS;
@@ -540,23 +540,29 @@ impl GroupGrowth {
         if !memory.is_limited() {
             return Room::Available;
         }
-        // A write derived from stored values may include everything that earlier writes have added.
-        let (mut bytes, mut from_arguments, mut enlarged) = (staged_bytes, true, Vec::new());
-        for write in writes {
-            match allocation(state, write) {
-                Growth::Nothing => {}
+        let mut entry = EntryGrowth::default();
+        let mut bytes = staged_bytes;
+        let mut from_arguments = true;
+        let mut enlarged = Vec::new();
+        let mut writes = writes.into_iter().peekable();
+        while let Some(write) = writes.next() {
+            match entry.add(state, write, writes.peek().is_none()) {
+                Growth::Nothing | Growth::Arguments(_) => {}
                 Growth::Moved { to } => enlarged.push(to.clone()),
-                Growth::Arguments(more) => bytes = bytes.saturating_add(more),
-                Growth::Made { bytes: more, from, to } => {
+                Growth::Made { from, to, .. } => {
                     if self.depends_on(from) {
                         return Room::Unknown;
                     }
-                    bytes = bytes.saturating_mul(2).saturating_add(more).saturating_add(self.argument_bytes);
+                    // Its sources may get the staged values, and the arguments that are in flight.
+                    if !from.is_empty() {
+                        bytes = bytes.saturating_add(staged_bytes + self.argument_bytes);
+                    }
                     from_arguments = false;
                     enlarged.push(to.clone());
                 }
             }
         }
+        bytes = bytes.saturating_add(entry.bytes());
         if bytes == 0 && enlarged.is_empty() {
             return Room::Available;
         }
