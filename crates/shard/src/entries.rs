@@ -159,6 +159,7 @@ impl ShardMachine {
         if let (Some(before), Some(entry)) = (before, entry.as_deref()) {
             self.keep_versions(before, entry, &applied);
         }
+        self.fit_versions();
         self.enforce_quota();
         if self.arbitration.planted.is(Planted::TombstonesDropped) {
             self.arbitration.drop_deletions(&self.state);
@@ -240,7 +241,11 @@ impl ShardMachine {
 /// Most entries have one write of one key.
 type Few<T> = SmallVec<[T; 2]>;
 
-fn writes_of<'a>(entry: &'a LogEntry, two_phase: &'a TwoPhase, batches: &'a Batches) -> Few<&'a Write> {
+pub(super) fn writes_of<'a>(
+    entry: &'a LogEntry,
+    two_phase: &'a TwoPhase,
+    batches: &'a Batches,
+) -> Few<&'a Write> {
     let of_batch = |id: BatchId| {
         let prepared = batches.prepared().filter(|prepared| prepared.part.id == id);
         prepared.map_or_else(Few::new, |prepared| prepared.part.writes().collect())

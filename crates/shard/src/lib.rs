@@ -51,7 +51,7 @@ pub use access_table::{AccessTable, access_hash};
 pub use batch::locks::KeyLocks;
 pub use batch::{BatchProgress, BatchStatus};
 pub use dedup::{ChannelOrder, DedupTable};
-pub use earlier_versions::{Committed, PastState};
+pub use earlier_versions::{Committed, PastState, VersionBudget};
 pub use followed::{Followed, Interest};
 pub use frozen::Frozen;
 pub use legacy::two_phase::Fate;

@@ -26,5 +26,5 @@ pub const MAX_DELAYED_REPLIES: usize = 16_384;
 pub(crate) const MAX_EXAMINED_WRITES: usize = 16_384;
 
 /// The earlier versions of keys that a node keeps for stable reads, and at most a tenth of its
-/// memory limit. Beyond that, it serves causal requests from its newest state for a minute.
+/// memory limit. Its workers share that. If one exceeds its part, stable reads start again.
 pub(crate) const MAX_EARLIER_VERSION_BYTES: u64 = 256 * 1024 * 1024;

@@ -145,7 +145,7 @@ impl Core {
             log: &mut env.log,
             outbox: &mut env.outbox,
             takes_entries: !env.disk_health.is_out(),
-            memory_limit_bytes: env.memory.limit_bytes(),
+            memory: &env.memory,
             planted: env.config.planted,
         };
         let result = body(&mut self.stable, &mut ctx);

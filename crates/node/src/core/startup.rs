@@ -145,6 +145,7 @@ impl Core {
             env,
         };
         core.configure_memory();
+        core.stable.follow_memory(&core.env.memory);
         core.stable.configure(&core.env.metadata, core.env.config.expects_causal);
         core.coordinator.follow_cut(core.stable.cut().map(|cut| cut.time), core.stable.is_isolated());
         core.coordinator.await_protocol(core.awaits_protocol(), &core.env.routing);

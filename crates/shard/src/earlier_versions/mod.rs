@@ -9,15 +9,19 @@
 //! Invariants:
 //! * Every change after the later of `base` and `dropped` has an earlier version.
 //! * The times of one key's earlier versions do not decrease.
+//! * No entry leaves a worker's earlier versions larger than its `budget`, unless they were before.
 
+mod budget;
 mod deletions;
 mod past;
 mod saving;
 
+pub use budget::VersionBudget;
 pub use past::{Committed, PastState};
 
 use crate::arbitration::SavedHistory;
 use crate::arbitration::overlay::OverlayWrite;
+use budget::Charge;
 use bytes::Bytes;
 use deletions::EarlierDeletions;
 use maps::IdMap;
@@ -48,11 +52,20 @@ struct EarlierVersion {
     is_expiry: bool,
     /// The hash of the request ID that the entry consumed.
     id: Option<u64>,
+    /// The elements or chunks that the entry's writes have named in the key.
+    places: usize,
     /// About how much memory only this saved version keeps alive.
     bytes: u64,
 }
 
 impl EarlierVersion {
+    /// Frees it, a large value incrementally.
+    fn free(self, remains: &mut LazyFree) {
+        if let Some(item) = &self.item {
+            remains.take_shared_value(&item.value, self.bytes);
+        }
+    }
+
     /// The tentative write that the entry resolved, and the time of that.
     fn resolved(&self) -> Option<(OverlayWrite<'_>, Timestamp)> {
         let (operation, took_effect) = self.write.as_deref()?;
@@ -103,11 +116,12 @@ pub struct EarlierVersions {
     /// The writes of the earlier versions before this number have stable dots.
     checked: u64,
     bytes: u64,
+    charge: Charge,
 }
 
 impl EarlierVersions {
     /// No earlier versions yet. `base` and `base_dots` describe the present state.
-    fn new(own: Origin, seed: u64, base: Timestamp, base_dots: Dots) -> EarlierVersions {
+    fn new(own: Origin, seed: u64, base: Timestamp, base_dots: Dots, charge: Charge) -> EarlierVersions {
         EarlierVersions {
             own,
             seed,
@@ -124,6 +138,7 @@ impl EarlierVersions {
             unchanged: BTreeSet::new(),
             checked: 0,
             bytes: 0,
+            charge,
         }
     }
 
@@ -134,17 +149,14 @@ impl EarlierVersions {
             first,
             checked: first,
             dropped,
-            ..EarlierVersions::new(self.own, self.seed, base, base_dots)
+            ..EarlierVersions::new(self.own, self.seed, base, base_dots, self.charge.renewed())
         };
         std::mem::replace(self, new).free(remains);
     }
 
     /// Frees all earlier versions, large values incrementally.
     fn free(self, remains: &mut LazyFree) {
-        self.queue
-            .into_iter()
-            .filter_map(|earlier| earlier.item)
-            .for_each(|item| remains.take_value(&item.value));
+        self.queue.into_iter().for_each(|earlier| earlier.free(remains));
     }
 
     /// The oldest time at which the shard can be read.
@@ -164,7 +176,7 @@ impl EarlierVersions {
     }
 
     /// About how much memory they occupy.
-    pub fn bytes(&self) -> u64 {
+    fn bytes(&self) -> u64 {
         self.bytes + self.deletions.bytes() + self.batch_deletions.bytes()
     }
 
@@ -268,9 +280,11 @@ impl EarlierVersions {
             if let Some(id) = earlier.id.filter(|id| self.ids.get(id) == Some(&earlier.at)) {
                 self.ids.swap_remove(&id);
             }
-            earlier.item.iter().for_each(|item| remains.take_value(&item.value));
-            (self.first, self.bytes) = (self.first + 1, self.bytes - earlier.bytes);
+            self.first += 1;
+            self.bytes -= earlier.bytes;
+            earlier.free(remains);
         }
+        self.charge.set(self.bytes());
         if self.queue.is_empty() {
             self.queue.shrink_to(KEPT_CAPACITY);
             self.by_key.shrink_to(KEPT_CAPACITY);
@@ -360,6 +374,7 @@ impl EarlierVersions {
             self.queue.iter().map(|earlier| earlier.bytes).sum(),
             "earlier versions are miscounted"
         );
+        assert_eq!(self.charge.bytes(), self.bytes(), "the budget ignores some earlier versions");
         let indexed: usize = self.by_key.values().map(|of_key| of_key.numbers.len()).sum();
         assert_eq!(
             indexed,

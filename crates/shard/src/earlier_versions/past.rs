@@ -198,7 +198,7 @@ mod tests {
         }
 
         fn begin_versions(&mut self) {
-            self.0.begin_versions(Origin::first_of(NodeId(1)), 0);
+            self.0.begin_versions(Origin::first_of(NodeId(1)), 0, &crate::VersionBudget::new(u64::MAX));
         }
 
         fn prepare(&mut self, ms: u64, lines: &[&str]) {

@@ -1,26 +1,29 @@
 //! Saves the earlier versions of the keys that entries change, while stable reads are on.
 
-use super::{EarlierVersion, EarlierVersions};
-use crate::arbitration::is_first_attempt;
-use crate::batch::BatchProgress;
+use super::{EarlierVersion, EarlierVersions, VersionBudget};
+use crate::arbitration::{is_first_attempt, keys_of};
+use crate::batch::{BatchProgress, Batches};
 use crate::dedup::IdState;
-use crate::entries::{changed_by, empties};
+use crate::entries::{changed_by, empties, writes_of};
+use crate::legacy::two_phase::TwoPhase;
 use crate::{Applied, ShardMachine, StateMachine};
 use bytes::Bytes;
+use datatypes::growth::edited_places;
 use instruments::Planted;
 use proto::batch::BatchId;
 use proto::hlc::Timestamp;
 use proto::ids::Slot;
 use proto::log_entry::LogEntry;
+use proto::ops::single_key;
 use proto::slots::slot_of;
 use proto::tentative::{Dots, LAST_NUMBER, Operation, Origin};
 use smallvec::SmallVec;
-use storage::state::{Item, ItemRef};
+use storage::state::{Item, ItemRef, Value};
 
 /// The memory of an earlier version without its key, value and write.
 const VERSION_BYTES: usize = 256;
 /// The memory of the nodes and the leaf that a change of a large collection copies.
-const PATH_BYTES: usize = 4_096;
+const PATH_BYTES: u64 = 4_096;
 /// The memory of a write beyond its weight.
 const WRITE_BYTES: usize = 384;
 
@@ -36,18 +39,48 @@ pub(crate) struct Before {
     moves_base: bool,
 }
 
-/// About how much memory an earlier item keeps alive beside the key's current one.
-fn own_bytes(earlier: &Item, current: Option<ItemRef<'_>>) -> usize {
-    let is_edited = |current: ItemRef<'_>| {
-        current.past.born_ms() == earlier.past.born_ms()
-            && current.value.elements() >= earlier.value.elements() / 2
+/// About how much memory an earlier item keeps alive beside the key's current one, if the writes in
+/// between have named this many places in it.
+fn own_bytes(earlier: &Item, current: Option<ItemRef<'_>>, named_places: usize) -> u64 {
+    let bytes = earlier.value.allocated_bytes();
+    let edited = current
+        .filter(|current| current.past.born_ms() == earlier.past.born_ms())
+        .and_then(|current| current.value.outside_page());
+    let Some(edited) = edited.filter(|_| !earlier.value.is_in_one_piece()) else { return bytes };
+    // Elements that leave a list or a stream together are neighbours. Others are scattered.
+    let places = match edited {
+        Value::List(_) | Value::Stream(_) => named_places,
+        _ => named_places.max(earlier.value.elements().saturating_sub(edited.elements())),
     };
-    let bytes = earlier.value.allocated_bytes() as usize;
-    if earlier.value.is_in_one_piece() || !current.is_some_and(is_edited) {
-        bytes
-    } else {
-        bytes.min(PATH_BYTES)
+    bytes.min(places.max(1) as u64 * PATH_BYTES + bytes.saturating_sub(edited.allocated_bytes()))
+}
+
+/// The keys that an entry may change, each once, with the number of places that it names in each.
+fn changed_places<'a>(
+    entry: &'a LogEntry,
+    two_phase: &'a TwoPhase,
+    batches: &'a Batches,
+) -> SmallVec<[(&'a Bytes, usize); 1]> {
+    if let LogEntry::Evict { .. } = entry {
+        return changed_by(entry, two_phase, batches).into_iter().map(|key| (key, 0)).collect();
     }
+    let mut changed = SmallVec::<[(&Bytes, usize); 1]>::new();
+    for write in writes_of(entry, two_phase, batches) {
+        let places = edited_places(write);
+        match single_key(write) {
+            Some(key) => changed.push((key, places)),
+            None => changed.extend(keys_of(write).into_iter().map(|key| (key, places))),
+        }
+    }
+    changed.sort_unstable();
+    changed.dedup_by(|(key, places), (kept_key, kept_places)| {
+        let is_repeated = key == kept_key;
+        if is_repeated {
+            *kept_places += *places;
+        }
+        is_repeated
+    });
+    changed
 }
 
 impl ShardMachine {
@@ -79,6 +112,16 @@ impl ShardMachine {
         }
     }
 
+    /// Drops the earlier versions if the entry that was just applied has made them exceed the budget.
+    #[inline]
+    pub(crate) fn fit_versions(&mut self) {
+        if let Some(versions) = &mut self.earlier_versions
+            && !versions.charge.try_set(versions.bytes())
+        {
+            self.rebase();
+        }
+    }
+
     /// A key with this item, before a change at this time.
     fn version_with(&self, key: &[u8], item: Option<Item>, at: Timestamp) -> EarlierVersion {
         let key = self
@@ -89,14 +132,25 @@ impl ShardMachine {
         let item = part.and_then(|part| part.saved.get(&key).cloned()).or(item);
         let lock = part.map(|part| (part.locked_at, Timestamp(u64::MAX)));
         let (history, bytes) = (self.arbitration.save(&key), (VERSION_BYTES + key.len()) as u64);
-        EarlierVersion { key, at, item, history, lock, write: None, is_expiry: false, id: None, bytes }
+        EarlierVersion {
+            key,
+            at,
+            item,
+            history,
+            lock,
+            write: None,
+            is_expiry: false,
+            id: None,
+            places: 0,
+            bytes,
+        }
     }
 
     fn keep_version(&mut self, mut earlier: EarlierVersion) {
-        let value_bytes =
-            earlier.item.as_ref().map_or(0, |item| own_bytes(item, self.state.stored(&earlier.key)));
+        let current = self.state.stored(&earlier.key);
+        let value_bytes = earlier.item.as_ref().map_or(0, |item| own_bytes(item, current, earlier.places));
         let write_bytes = earlier.write.as_ref().map_or(0, |write| WRITE_BYTES + write.0.weight_bytes());
-        earlier.bytes += (value_bytes + write_bytes + earlier.history.bytes()) as u64;
+        earlier.bytes += value_bytes + (write_bytes + earlier.history.bytes()) as u64;
         if let Some(versions) = &mut self.earlier_versions {
             versions.push(earlier);
         }
@@ -164,8 +218,11 @@ impl ShardMachine {
         {
             return Some(Before { moves_base: true, ..Before::default() });
         }
-        let keys = changed_by(entry, &self.two_phase, &self.batches);
-        let earlier = |key: &Bytes| self.version_with(key, self.state.stored(key).map(ItemRef::to_item), at);
+        let keys = changed_places(entry, &self.two_phase, &self.batches);
+        let earlier = |(key, places): (&Bytes, usize)| {
+            let item = self.state.stored(key).map(ItemRef::to_item);
+            EarlierVersion { places, ..self.version_with(key, item, at) }
+        };
         let mut taken: SmallVec<[EarlierVersion; 1]> = keys.into_iter().map(earlier).collect();
         let id = match entry {
             LogEntry::Write { client: Some(id), .. } if self.dedup.ids.state_of(id) == IdState::New => {
@@ -250,12 +307,13 @@ impl ShardMachine {
 
 impl StateMachine {
     /// Begins to keep earlier versions, unless it already does. `own` is this node's origin.
-    pub fn begin_versions(&mut self, own: Origin, seed: u64) {
+    pub fn begin_versions(&mut self, own: Origin, seed: u64, budget: &VersionBudget) {
         if let StateMachine::Shard(shard) = self
             && shard.earlier_versions.is_none()
         {
-            shard.earlier_versions =
-                Some(Box::new(EarlierVersions::new(own, seed, shard.state.last(), shard.base_dots())));
+            let versions =
+                EarlierVersions::new(own, seed, shard.state.last(), shard.base_dots(), budget.new_charge());
+            shard.earlier_versions = Some(Box::new(versions));
         }
     }
 

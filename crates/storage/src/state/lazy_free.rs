@@ -98,8 +98,16 @@ impl LazyFree {
     /// be slow.
     #[inline]
     pub fn take_value<'a>(&mut self, value: impl Into<ValueRef<'a>>) {
-        if let Some(value) = value.into().outside_page().filter(|value| value.parts() >= SMALL_ELEMENTS) {
-            self.push(Part::Value(value.clone()), value.allocated_bytes(), value.parts());
+        if let Some(value) = value.into().outside_page() {
+            self.take_shared_value(value, u64::MAX);
+        }
+    }
+
+    /// The same for a value that shares all but `own_bytes` of its memory with one that stays.
+    #[inline]
+    pub fn take_shared_value(&mut self, value: &Value, own_bytes: u64) {
+        if value.parts() >= SMALL_ELEMENTS {
+            self.push(Part::Value(value.clone()), value.allocated_bytes().min(own_bytes), value.parts());
         }
     }
 

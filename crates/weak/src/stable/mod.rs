@@ -23,6 +23,7 @@ mod switch;
 
 pub(crate) use cut::Lens;
 
+use crate::limits::MAX_EARLIER_VERSION_BYTES;
 use crate::tentative::Tentative;
 use group::Group;
 use instruments::Planted;
@@ -38,12 +39,14 @@ use proto::session::Session;
 use proto::tentative::{Dots, Origin};
 use proto::time::{Mono, Now};
 use publisher::Publisher;
+use shard::VersionBudget;
 use site::Site;
 use std::time::Duration;
 use worker::disk::SharedLog;
 use worker::levels::{
     Cut, Publication, ShardsReport, StableMessage, StableReport, StableStatus, are_within, meet,
 };
+use worker::memory::Memory;
 use worker::network::Outbox;
 use worker::siblings::{Layout, WorkerMessage};
 
@@ -73,8 +76,8 @@ pub struct StableContext<'a> {
     pub outbox: &'a mut Outbox,
     /// Whether the log has room for more than votes.
     pub takes_entries: bool,
-    /// The node's memory limit, if it has one.
-    pub memory_limit_bytes: Option<u64>,
+    /// The node's memory limit, and how its workers share it.
+    pub memory: &'a Memory,
     /// The planted bug.
     pub planted: Planted,
 }
@@ -99,6 +102,7 @@ pub struct StableReads {
     planted: Planted,
     state: Publication,
     site: Site,
+    budget: VersionBudget,
     /// Only the first worker has one.
     publisher: Option<Publisher>,
     /// The last report, and whether the next flush makes another.
@@ -141,6 +145,7 @@ impl StableReads {
             planted,
             state: Publication::default(),
             site: Site::default(),
+            budget: VersionBudget::new(MAX_EARLIER_VERSION_BYTES),
             publisher: layout.is_first().then(|| Publisher::new(layout.count())),
             reported: None,
             is_due: false,
@@ -170,6 +175,18 @@ impl StableReads {
             let expects_use = expects_causal || metadata.users.start_with(Level::Causal);
             publisher.configure(metadata.stable_reads(), expects_use, self.site.clone());
         }
+    }
+
+    /// Limits the earlier versions to this worker's part of what the node may keep.
+    pub fn follow_memory(&mut self, memory: &Memory) {
+        let node_bytes = memory.limit_bytes().map_or(u64::MAX, |it| it / 10).min(MAX_EARLIER_VERSION_BYTES);
+        let workers = self.layout.count();
+        let have_all_reported = memory.workers().siblings().count() + 1 == workers;
+        self.budget.set_limit(if have_all_reported {
+            memory.workers().share_of(node_bytes)
+        } else {
+            node_bytes / workers as u64
+        });
     }
 
     /// The cut from which this worker serves requests, if it does.
@@ -337,6 +354,7 @@ impl StableReads {
         if before.epoch != self.state.epoch {
             (self.reported, self.is_due, self.hurry) = (None, true, None);
             shards(ctx.groups).for_each(|group| group.machine_mut().end_versions());
+            self.budget.forget_excess();
         }
         if (before.epoch, before.is_serving, &before.cut)
             != (self.state.epoch, self.state.is_serving, &self.state.cut)
@@ -350,7 +368,7 @@ impl StableReads {
     fn update_versions(&self, groups: &mut GroupMap<Group>) {
         for group in shards(groups) {
             if self.state.keeps_versions() {
-                group.machine_mut().begin_versions(self.own, self.seed);
+                group.machine_mut().begin_versions(self.own, self.seed, &self.budget);
                 group.machine_mut().drop_versions(self.state.cut.time);
             } else {
                 group.machine_mut().end_versions();
@@ -371,6 +389,7 @@ impl StableReads {
 
     /// Called once per tick.
     pub fn tick(&mut self, ctx: &mut StableContext<'_>) {
+        self.follow_memory(ctx.memory);
         if self.is_on() {
             let lacks_quorum = |id: &GroupId| {
                 let voters = ctx.routing.voters(*id).iter();
@@ -466,13 +485,14 @@ impl StableReads {
             covered: None,
             base: zero,
             newest: zero,
-            version_bytes: 0,
+            version_bytes: self.budget.used_bytes(),
+            has_exceeded_budget: self.budget.was_exceeded(),
         };
         let all = ctx.routing.map().shards.iter().map(|placement| placement.shard.group());
         for id in all.filter(|id| self.layout.has(*id) && self.site.shards.contains(*id)) {
             let mut covered = Dots::NONE;
             if let Some(group) = ctx.groups.get_mut(&id) {
-                group.machine_mut().begin_versions(self.own, self.seed);
+                group.machine_mut().begin_versions(self.own, self.seed, &self.budget);
                 // A restart must come back to the state that is reported.
                 let is_logged = ctx.takes_entries && group.log_applied(ctx.log);
                 let shard = group.shard().expect("the group is a shard's");
@@ -483,7 +503,6 @@ impl StableReads {
                 }
                 report.base = report.base.max(shard.base()).max(ctx.tentative.promised(id));
                 report.newest = report.newest.max(shard.last());
-                report.version_bytes += shard.earlier_versions().map_or(0, |versions| versions.bytes());
             } else {
                 (report.time, report.base) = (zero, never);
             }

@@ -13,7 +13,6 @@
 use super::StableContext;
 use super::site::{RegionReports, Site};
 use super::switch::{Conditions, Switch, USE_LASTS};
-use crate::limits::MAX_EARLIER_VERSION_BYTES;
 use instruments::Planted;
 use instruments::marks::{Mark, reached};
 use metadata::settings::StableReadsMode;
@@ -124,15 +123,12 @@ impl Publisher {
                 ctx.outbox.send(peer, Message::CausalUse { age_ms: age.as_millis() as u64 });
             }
         }
-        let limit_bytes = ctx
-            .memory_limit_bytes
-            .map_or(MAX_EARLIER_VERSION_BYTES, |it| MAX_EARLIER_VERSION_BYTES.min(it / 10));
         let conditions = Conditions {
             mode: self.mode,
             has_protocol,
             has_all_shards: self.site.is_complete,
             is_isolated,
-            are_versions_too_large: self.version_bytes() > limit_bytes,
+            are_versions_too_large: self.reports.iter().flatten().any(|report| report.has_exceeded_budget),
             newest: self.newest(),
             cut: state.cut.time,
         };

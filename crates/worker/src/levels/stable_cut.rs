@@ -174,4 +174,6 @@ pub struct ShardsReport {
     pub newest: Timestamp,
     /// The memory of their earlier versions.
     pub version_bytes: u64,
+    /// Whether one of them has dropped its earlier versions for lack of memory.
+    pub has_exceeded_budget: bool,
 }

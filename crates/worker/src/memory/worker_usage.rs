@@ -96,7 +96,7 @@ impl Workers {
     /// This worker's part of a budget that is used too briefly to report its use. Half of the
     /// budget follows the data. The rest is spread evenly, because a small shard can be busy too.
     #[inline]
-    pub(crate) fn share_of(&self, bytes: u64) -> u64 {
+    pub fn share_of(&self, bytes: u64) -> u64 {
         bytes.saturating_mul(WHOLE - self.siblings_share) / WHOLE
     }
 
