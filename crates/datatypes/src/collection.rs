@@ -37,6 +37,11 @@ pub(crate) fn borrow<'a>(state: &'a ShardState, key: &[u8]) -> Result<Option<&'a
     state.get(key).map(|item| collection(item).ok_or_else(Reply::wrong_type)).transpose()
 }
 
+/// The number of elements of a key's collection; 0 if it holds none.
+pub(crate) fn elements_of(state: &ShardState, key: &[u8]) -> usize {
+    state.get(key).map_or(0, |item| item.value.elements())
+}
+
 /// The approximate memory use of a key; 0 if it is absent.
 pub(crate) fn bytes_of(state: &ShardState, key: &[u8]) -> u64 {
     state.bytes_of(key).unwrap_or(0)

@@ -3,7 +3,7 @@
 /// Bytes of names and values that one call of SCAN, SSCAN, HSCAN or ZSCAN examines, regardless of
 /// COUNT. A single larger element is still examined. A long pattern lowers the limit.
 pub const MAX_SCAN_BYTES: usize = 4 * 1024 * 1024;
-/// Cells of the table that LCS fills: about the product of the two lengths. A cell takes four bytes
+/// Cells of the table that LCS fills: about the product of the two lengths. A cell takes one bit
 /// and some nanoseconds.
 pub const MAX_LCS_CELLS: usize = 16 * 1024 * 1024;
 

@@ -7,7 +7,7 @@
 //!
 //! Removals are not charged, because each removed element was paid for when it was built or copied.
 
-use crate::collection::bytes_of;
+use crate::collection::{bytes_of, elements_of};
 use crate::footprint::{Part, footprint};
 use crate::script_cost::price;
 use crate::work::{Combined, Task, read_task, write_task};
@@ -30,14 +30,15 @@ const STORING_FACTOR: u64 = 3;
 /// A unit of `script_cost`.
 const SCRIPT_UNIT: u64 = 5;
 
-/// The work of a write, as far as it is known beforehand. A search charges its own ([`of_search`]).
+/// The work of a write, as far as it is known beforehand. A search charges its own
+/// ([`of_search`]), and so does an edit of a document.
 #[inline]
 pub(crate) fn of_write(state: &ShardState, write: &Write) -> u64 {
     let task = write_task(write);
-    if task.is_bounded_alone() || matches!(task, Task::Searches { .. }) {
+    if task.is_bounded_alone() || matches!(task, Task::Searches { .. } | Task::ScansDocuments(_)) {
         0
     } else if let Task::Copies(key) = task {
-        let elements = state.get(key).map_or(0, |item| item.value.elements());
+        let elements = elements_of(state, key);
         elements as u64 * COPIED + bytes_of(state, key) / COPIED_BYTES_AT_ONCE
     } else if let Task::Combines(_, _, Combined::Stored) = task {
         task.work(state).saturating_mul(STORING_FACTOR)

@@ -7,16 +7,16 @@
 //! Where the work depends on data that cannot be inspected cheaply, the estimate is low: a high
 //! one would reject scripts that are fast. The limit on CPU time covers the difference.
 
-use crate::collection::{bytes_of, expanded_bytes_of};
+use crate::collection::{bytes_of, elements_of, expanded_bytes_of};
 use crate::compact::scan_effort;
 use crate::growth::{Growth, weigh};
 use crate::limits::{MAX_COMBINED_ELEMENTS, MAX_LCS_CELLS};
 use crate::lists;
 use crate::sorted_sets::unions::members;
-use crate::work::{Combined, Task, Until, copied_by_edit, read_task, write_task};
+use crate::work::{Combined, Task, Until, copied_by_edit, read_task, span, write_task};
 use bytes::Bytes;
 use proto::limits::MAX_SCAN_COUNT;
-use proto::ops::{BitRange, SetOperation, SortQuery, Step, Write};
+use proto::ops::{SetOperation, SortQuery, Step, Write};
 use proto::reply::Reply;
 use storage::state::ShardState;
 
@@ -97,14 +97,18 @@ pub(crate) fn price(state: &ShardState, task: &Task<'_>, write: Option<&Write>) 
     let copying = |bytes: u64| (bytes + write.map_or(0, |write| made_bytes(state, write))) / BYTES_PER_UNIT;
     let storing_if = |stores: bool, units: u64| if stores { Cost::storing(units) } else { Cost::of(units) };
     Cost::of(match *task {
-        Task::Bounded | Task::ReturnsString(_) | Task::ReturnsFields(..) => 0,
+        Task::Bounded
+        | Task::Pops(..)
+        | Task::Delivers
+        | Task::ReturnsString(_)
+        | Task::ReturnsFields(..) => 0,
         Task::ReturnsStrings(keys) => {
             let is_string = |key: &&Bytes| state.get(key).is_some_and(|item| item.value.is_string());
             let reply_bytes = keys.iter().filter(is_string).map(|key| expanded_bytes_of(state, key)).sum();
             return Cost { reply_bytes, ..Cost::default() };
         }
         Task::AddsFloat => WRITE_UNITS,
-        Task::Hashes(_) | Task::ChecksGroups(..) => task.work(state) / NS_PER_UNIT,
+        Task::Hashes(_) | Task::ChecksGroups(..) | Task::SkipsPending(..) => task.work(state) / NS_PER_UNIT,
         Task::ScansDocuments(..) => task.work(state) / NS_PER_EXACT_UNIT,
         Task::Rewrites(key) => copying(copied_by_edit(state, key)),
         Task::Copies(key) => copying(bytes_of(state, key)),
@@ -118,12 +122,12 @@ pub(crate) fn price(state: &ShardState, task: &Task<'_>, write: Option<&Write>) 
                 .min(MAX_LCS_CELLS as u64)
                 / 2
         }
-        Task::ListsKeys(database) => {
+        Task::ListsKeys(database, _) => {
             database.map_or(state.len(), |database| state.len_in(database)) as u64 * ELEMENT_UNITS / 2
         }
-        Task::ScansKeys(count) => u64::from(count).min(state.len() as u64) * ELEMENT_UNITS / 2,
-        Task::ScansElements(key, count) => {
-            let len = state.get(key).map_or(0, |item| item.value.elements());
+        Task::ScansKeys(count, _) => u64::from(count).min(state.len() as u64) * ELEMENT_UNITS / 2,
+        Task::ScansElements(key, count, _) => {
+            let len = elements_of(state, key);
             let count = scan_effort(len, count) as u32;
             u64::from(count.min(MAX_SCAN_COUNT)).min(bytes_of(state, key) / 16) * 4
         }
@@ -150,17 +154,6 @@ fn made_bytes(state: &ShardState, write: &Write) -> u64 {
 
 fn bytes<'a>(state: &ShardState, keys: impl IntoIterator<Item = &'a Bytes>) -> u64 {
     keys.into_iter().map(|key| bytes_of(state, key)).sum()
-}
-
-/// The bytes of a string that a range of BITCOUNT or BITPOS covers, at most.
-fn span(state: &ShardState, key: &Bytes, range: Option<BitRange>) -> u64 {
-    let all = bytes_of(state, key);
-    match range {
-        Some(BitRange { start, end: Some(end), .. }) if (start < 0) == (end < 0) => {
-            all.min(end.abs_diff(start))
-        }
-        Some(_) | None => all,
-    }
 }
 
 fn combining(state: &ShardState, keys: &[Bytes], operation: SetOperation) -> u64 {

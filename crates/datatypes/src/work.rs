@@ -7,27 +7,44 @@
 //! The leader rejects a write before it enters the log, and a replica rejects a read. Applying an
 //! entry never looks at this limit, so it can change between versions.
 
-use crate::collection::{bytes_of, expanded_bytes_of, look};
-use crate::growth::bits_bytes;
-use crate::limits::{MAX_COMBINED_ELEMENTS, MAX_LCS_CELLS};
+use crate::collection::{bytes_of, elements_of, expanded_bytes_of, look};
+use crate::compact::scan_effort;
+use crate::effort::effort;
+use crate::growth::{bits_bytes, derives_value};
+use crate::limits::{MAX_COMBINED_ELEMENTS, MAX_LCS_CELLS, MAX_SCAN_BYTES};
 use crate::selections::{geo, sort};
 use crate::sorted_sets::selected_len;
 use crate::sorted_sets::unions::members;
 use crate::strings::content_of;
-use crate::{json, lists};
+use crate::{json, lists, streams};
 use bytes::Bytes;
 use proto::database::Database;
-use proto::limits::{MAX_COMMAND_WORK, MAX_POPPED_BYTES, MAX_STRING_BYTES, MAX_VALUE_BYTES};
-use proto::ops::{BitOperation, BitRange, GeoQuery, RangeQuery, Read, SetOperation, SortQuery, Step, Write};
+use proto::limits::{
+    MAX_COLLECTION_REPLY_BYTES, MAX_COMMAND_WORK, MAX_POPPED_BYTES, MAX_SCAN_COUNT, MAX_STRING_BYTES,
+    MAX_VALUE_BYTES,
+};
+use proto::ops::{
+    BitOperation, BitRange, GeoQuery, RangeQuery, Read, SetOperation, SortQuery, Step, Trim, Write,
+};
 use proto::reply::Reply;
 use storage::state::{CHUNK_BYTES, Hash, ShardState, Stream};
 
 /// An element that is looked up in a collection, or whose distance is computed.
 const VISITED: u64 = 400;
+/// An element that is listed in a reply, or matched against a pattern.
+const LISTED: u64 = 100;
+/// The least weight of an element in a reply.
+const LISTED_BYTES: usize = 16;
+/// The most work of listing elements. A longer reply is given up.
+const LONGEST_LISTING: u64 = (MAX_COLLECTION_REPLY_BYTES / LISTED_BYTES) as u64 * LISTED;
 /// An element that is sorted, or added to a new collection.
 const BUILT: u64 = 1_500;
 /// A byte that a command adds to the data or to its reply once for each element that names it.
 const DUPLICATED_BYTE: u64 = 32;
+/// The length of a typical key.
+const KEY_BYTES: u64 = 32;
+/// Parsing one byte of a glob pattern.
+const PATTERN_BYTE: u64 = 16;
 /// The registers of one HyperLogLog.
 const SKETCH: u64 = 20_000;
 /// Bytes that are copied or scanned in one nanosecond.
@@ -55,12 +72,14 @@ pub(crate) enum Task<'a> {
     FindsBit(&'a Bytes, BitRange),
     /// It finds the longest common subsequence of two strings.
     Compares(&'a Bytes, &'a Bytes),
-    /// It matches the keys of a database, or of the whole shard.
-    ListsKeys(Option<Database>),
+    /// It matches the keys of a database, or of the whole shard, against a pattern.
+    ListsKeys(Option<Database>, &'a Bytes),
     /// It matches about this many keys.
-    ScansKeys(u32),
+    ScansKeys(u32, Option<&'a Bytes>),
     /// It matches about this many elements of a collection.
-    ScansElements(&'a Bytes, u32),
+    ScansElements(&'a Bytes, u32, Option<&'a Bytes>),
+    /// It pops at most this many elements from one of these keys, unless their reply is too large.
+    Pops(&'a [Bytes], u64),
     /// It searches at most `most` elements of a list.
     Searches {
         key: &'a Bytes,
@@ -77,6 +96,10 @@ pub(crate) enum Task<'a> {
     StoresRange(&'a Bytes, &'a RangeQuery),
     /// It checks this many IDs against every group of a stream.
     ChecksGroups(&'a Bytes, usize),
+    /// It trims a stream, and passes over the entries that are pending.
+    SkipsPending(&'a Bytes, Trim),
+    /// It delivers entries of a stream, which stay stored, so every step of a transaction can do so.
+    Delivers,
     Locates {
         key: &'a Bytes,
         query: &'a GeoQuery,
@@ -87,8 +110,8 @@ pub(crate) enum Task<'a> {
         query: &'a SortQuery,
         stores: bool,
     },
-    /// It scans each of these JSON documents about this many times.
-    ScansDocuments(&'a [Bytes], u64),
+    /// It evaluates paths on JSON documents.
+    ScansDocuments(json::cost::Scans<'a>),
     /// A write returns a string and leaves it stored, so every step of a transaction can do so.
     ReturnsString(&'a Bytes),
     /// The same for fields of a hash.
@@ -148,14 +171,26 @@ pub fn of_steps(state: &ShardState, steps: &[Step]) -> u64 {
 
 /// The work of a read or a write in a transaction.
 pub fn of_step(state: &ShardState, step: &Step) -> u64 {
-    step_task(step).work(state)
+    match (step, step_task(step)) {
+        // A reply that is given up does not count toward the limit on a transaction's replies.
+        (Step::Read(read), Task::Bounded) => {
+            (effort(state, read) as u64).saturating_mul(LISTED).min(LONGEST_LISTING)
+        }
+        (_, task) => task.work(state),
+    }
 }
 
-/// The work of a read.
+/// The work that counts for the reply of a write in a transaction. Such a reply is kept with the
+/// shard's state, and travels with snapshots.
+pub fn of_kept_reply(reply: &Reply) -> u64 {
+    reply.weight_bytes() as u64 * DUPLICATED_BYTE
+}
+
+/// The work of a read outside a transaction. The budget of a read of documents is below the limit.
 #[inline]
 pub fn of_read(state: &ShardState, read: &Read) -> u64 {
     let task = read_task(read);
-    if matches!(task, Task::Bounded) { 0 } else { task.work(state) }
+    if matches!(task, Task::Bounded | Task::ScansDocuments(_)) { 0 } else { task.work(state) }
 }
 
 /// The work of a write outside a transaction.
@@ -165,9 +200,25 @@ pub fn of_write(state: &ShardState, write: &Write) -> u64 {
     if task.is_bounded_alone() { 0 } else { task.work(state) }
 }
 
-/// The work that a step could need if earlier writes made its values large. It looks at no state.
-pub fn potential_of_step(step: &Step) -> u64 {
-    step_task(step).potential()
+/// The work that steps could need if earlier writes made their values large. It looks at no state.
+pub fn potential_of_steps(steps: &[Step]) -> u64 {
+    let mut potential = 0_u64;
+    // Only a value that comes from another key can be far larger than the transaction.
+    let mut follows_derived_value = false;
+    for step in steps {
+        let own = match (step, step_task(step)) {
+            (Step::Read(_), Task::Bounded | Task::ReturnsStrings(_) | Task::ScansElements(..))
+            | (_, Task::Pops(..))
+                if follows_derived_value =>
+            {
+                LONGEST_LISTING
+            }
+            (_, task) => task.potential(),
+        };
+        potential = potential.saturating_add(own);
+        follows_derived_value |= step.as_write().is_some_and(derives_value);
+    }
+    potential
 }
 
 /// The same for a write outside a transaction.
@@ -199,28 +250,46 @@ impl Task<'_> {
     /// Whether other limits bound it outside a transaction.
     #[inline]
     pub(crate) fn is_bounded_alone(&self) -> bool {
-        matches!(self, Task::Bounded | Task::ReturnsString(_) | Task::ReturnsFields(..))
+        matches!(
+            self,
+            Task::Bounded
+                | Task::Pops(..)
+                | Task::Delivers
+                | Task::ReturnsString(_)
+                | Task::ReturnsFields(..)
+        )
     }
 
     pub(crate) fn work(&self, state: &ShardState) -> u64 {
         let expanded = |key: &Bytes| expanded_bytes_of(state, key);
         match *self {
-            Task::Bounded
-            | Task::AddsFloat
-            | Task::Copies(_)
-            | Task::CountsBits(_, Some(_))
-            | Task::FindsBit(..)
-            | Task::ScansKeys(_)
-            | Task::ScansElements(..)
-            | Task::ReturnsStrings(_) => 0,
+            Task::Bounded | Task::AddsFloat | Task::Copies(_) | Task::Delivers => 0,
+            Task::ReturnsStrings(keys) => {
+                keys.iter().map(expanded).sum::<u64>().min(MAX_COLLECTION_REPLY_BYTES as u64) / BYTES_AT_ONCE
+            }
+            Task::ScansKeys(count, pattern) => {
+                scanned(u64::from(count), state.len(), state.len() as u64 * KEY_BYTES, pattern)
+            }
+            Task::ScansElements(key, count, pattern) => {
+                let len = elements_of(state, key);
+                scanned(scan_effort(len, count) as u64, len, bytes_of(state, key), pattern)
+            }
+            Task::Pops(keys, count) => {
+                let len = keys.iter().map(|key| elements_of(state, key)).find(|len| *len > 0).unwrap_or(0);
+                count.min(len.min(MAX_POPPED_BYTES / LISTED_BYTES) as u64) * LISTED
+            }
+            Task::SkipsPending(key, trim) => streams::cost::skipped_entries(state, key, trim) as u64 * LISTED,
             Task::Hashes(key) => expanded(key) / BYTES_AT_ONCE,
             Task::Rewrites(key) => copied_by_edit(state, key) / BYTES_AT_ONCE,
-            Task::CountsBits(key, None) => bytes_of(state, key) / BYTES_AT_ONCE,
+            Task::CountsBits(key, range) => span(state, key, range) / BYTES_AT_ONCE,
+            Task::FindsBit(key, range) => span(state, key, Some(range)) / BYTES_AT_ONCE,
             Task::Compares(first, second) => {
                 4 * (expanded(first).saturating_mul(expanded(second)) / 64 * 64).min(MAX_LCS_CELLS as u64)
             }
-            Task::ListsKeys(database) => {
-                database.map_or(state.len(), |database| state.len_in(database)) as u64 * VISITED / 8
+            Task::ListsKeys(database, pattern) => {
+                let keys = database.map_or(state.len(), |database| state.len_in(database)) as u64;
+                keys * (VISITED / 8 + KEY_BYTES * (steps_of(pattern) - 1))
+                    + pattern.len() as u64 * PATTERN_BYTE
             }
             // A search usually ends early, so this is a fraction of the worst case.
             Task::Searches { key, .. } => lists::len(state, key) as u64,
@@ -237,10 +306,7 @@ impl Task<'_> {
             }
             Task::Locates { key, query, stores } => located(state, key, query, stores),
             Task::Sorts { key, query, stores } => sorted(state, key, query, stores),
-            Task::ScansDocuments(keys, passes) => {
-                json::cost::work(keys.iter().map(|key| bytes_of(state, key)).sum(), passes)
-            }
-            // Such a reply is kept with the shard's state, and travels with snapshots.
+            Task::ScansDocuments(scans) => scans.work(state),
             Task::ReturnsString(key) => expanded(key).min(MAX_POPPED_BYTES as u64) * DUPLICATED_BYTE,
             Task::ReturnsFields(key, fields) => {
                 let hash = look::<Hash>(state, key).ok().flatten();
@@ -255,24 +321,29 @@ impl Task<'_> {
             Task::Bounded
             | Task::AddsFloat
             | Task::Copies(_)
-            | Task::FindsBit(..)
-            | Task::ListsKeys(_)
-            | Task::ScansKeys(_)
+            | Task::ListsKeys(..)
+            | Task::ScansKeys(..)
             | Task::ScansElements(..)
+            | Task::Pops(..)
+            | Task::SkipsPending(..)
             | Task::MergesSketches(_)
             | Task::ChecksGroups(..)
             | Task::ReturnsStrings(_) => 0,
             Task::Rewrites(_) => LARGE_STRING / BYTES_AT_ONCE,
-            Task::Hashes(_) | Task::CountsBits(..) => MAX_STRING_BYTES as u64 / BYTES_AT_ONCE,
+            Task::Hashes(_) | Task::CountsBits(..) | Task::FindsBit(..) => {
+                MAX_STRING_BYTES as u64 / BYTES_AT_ONCE
+            }
             Task::Compares(..) | Task::StoresRange(..) | Task::Locates { .. } => MAX_COMMAND_WORK / 2,
             Task::Searches { .. } => LARGE_COLLECTION,
-            Task::ScansDocuments(keys, passes) => json::cost::work(keys.len() as u64 * LARGE_STRING, passes),
+            Task::ScansDocuments(scans) => scans.potential(),
             Task::Combines(keys, ..) => keys.len() as u64 * LARGE_COLLECTION * VISITED,
             Task::CombinesBits(keys, _) => keys.len() as u64 * MAX_STRING_BYTES as u64,
             // With patterns, every element can name the same large value.
             Task::Sorts { query, .. } if query.by.is_some() || !query.get.is_empty() => u64::MAX,
             Task::Sorts { .. } => LARGE_COLLECTION * BUILT,
-            Task::ReturnsString(_) | Task::ReturnsFields(..) => LARGE_STRING * DUPLICATED_BYTE,
+            Task::Delivers | Task::ReturnsString(_) | Task::ReturnsFields(..) => {
+                LARGE_STRING * DUPLICATED_BYTE
+            }
         }
     }
 }
@@ -280,6 +351,32 @@ impl Task<'_> {
 /// The bytes that an edit of a string copies.
 pub(crate) fn copied_by_edit(state: &ShardState, key: &[u8]) -> u64 {
     content_of(state, key).as_slice().map_or(CHUNK_BYTES, <[u8]>::len) as u64
+}
+
+/// The bytes of a string that a range of BITCOUNT or BITPOS covers, at most.
+pub(crate) fn span(state: &ShardState, key: &Bytes, range: Option<BitRange>) -> u64 {
+    let all = bytes_of(state, key);
+    match range {
+        Some(BitRange { start, end: Some(end), .. }) if (start < 0) == (end < 0) => {
+            all.min(end.abs_diff(start))
+        }
+        Some(_) | None => all,
+    }
+}
+
+/// The most steps that a pattern takes for each byte of a name.
+fn steps_of(pattern: &Bytes) -> u64 {
+    1 + pattern.len() as u64 / 64
+}
+
+/// One call of a scan over `len` names that have `bytes` together.
+fn scanned(count: u64, len: usize, bytes: u64, pattern: Option<&Bytes>) -> u64 {
+    let examined = count.clamp(1, MAX_SCAN_COUNT.into()).min(len as u64);
+    let matched = pattern.map_or(0, |pattern| {
+        let each = bytes / len.max(1) as u64 * steps_of(pattern);
+        (examined * each).min(MAX_SCAN_BYTES as u64 + each) + pattern.len() as u64 * PATTERN_BYTE
+    });
+    examined * LISTED + matched
 }
 
 fn combined(state: &ShardState, keys: &[Bytes], operation: SetOperation) -> u64 {

@@ -4,17 +4,25 @@
 //! must be found in order. Each run is matched as early as possible, because a later star can
 //! consume whatever an earlier one leaves.
 //!
-//! A bit-parallel automaton finds each run, handling 64 states per step. The time is therefore the
+//! A short run is compared at each position. A bit-parallel automaton finds a longer one, handling 64 states per step. The time is therefore the
 //! length of the name times the length of the pattern in words, regardless of their content
 //! ([`Pattern::steps`]). An unclosed `[` extends to the end of the pattern, as in Redis.
 
 use crate::limits::MAX_PATTERN_BYTES;
 
-/// Whether a pattern matches a text. For many texts, read the pattern once ([`Pattern`]). A pattern
-/// longer than the limit matches nothing.
+/// Whether a pattern matches a text. A pattern longer than the limit matches nothing.
 pub fn matches(pattern: &[u8], text: &[u8]) -> bool {
-    pattern.len() <= MAX_PATTERN_BYTES && Pattern::new(pattern).matches(text)
+    matcher(pattern)(text)
 }
+
+/// Like [`matches()`], for many texts.
+pub fn matcher(pattern: &[u8]) -> impl Fn(&[u8]) -> bool + use<> {
+    let parsed = (pattern.len() <= MAX_PATTERN_BYTES).then(|| Pattern::new(pattern));
+    move |text| parsed.as_ref().is_some_and(|parsed| parsed.matches(text))
+}
+
+/// A run of up to this many elements gets no automaton, whose table has at least 2 KiB.
+const SHORT_RUN: usize = 8;
 
 /// The bytes that one element of a pattern matches.
 type ByteSet = [u64; 4];
@@ -25,6 +33,19 @@ fn has(set: &ByteSet, byte: u8) -> bool {
 
 fn put(set: &mut ByteSet, byte: u8) {
     set[usize::from(byte / 64)] |= 1 << (byte % 64);
+}
+
+/// The bytes of a set, in rising order.
+fn bytes_in(set: &ByteSet) -> impl Iterator<Item = usize> {
+    set.iter().enumerate().flat_map(|(at, word)| {
+        let rests = std::iter::successors(Some(*word), |rest| Some(rest & rest.wrapping_sub(1)));
+        rests.take_while(|rest| *rest != 0).map(move |rest| 64 * at + rest.trailing_zeros() as usize)
+    })
+}
+
+/// Whether each element matches the byte at its index.
+fn fits(elements: &[ByteSet], text: &[u8]) -> bool {
+    elements.iter().zip(text).all(|(set, byte)| has(set, *byte))
 }
 
 /// A parsed pattern.
@@ -40,26 +61,48 @@ pub struct Pattern {
 
 /// A run: the elements between two stars.
 #[derive(Clone, Debug)]
-struct Run {
+enum Run {
+    Short(Vec<ByteSet>),
+    Long(Automaton),
+}
+
+impl Run {
+    fn new(elements: Vec<ByteSet>) -> Run {
+        if elements.len() <= SHORT_RUN { Run::Short(elements) } else { Run::Long(Automaton::new(&elements)) }
+    }
+
+    /// The index after the first occurrence of the run.
+    fn find(&self, text: &[u8], reached: &mut Vec<u64>) -> Option<usize> {
+        match self {
+            Run::Short(elements) => {
+                let start = text.windows(elements.len()).position(|window| fits(elements, window))?;
+                Some(start + elements.len())
+            }
+            Run::Long(automaton) => automaton.find(text, reached),
+        }
+    }
+}
+
+#[derive(Clone, Debug)]
+struct Automaton {
     len: usize,
     /// For each byte the elements that match it, as bits.
     masks: Vec<u64>,
     words: usize,
 }
 
-impl Run {
-    fn new(elements: &[ByteSet]) -> Run {
+impl Automaton {
+    fn new(elements: &[ByteSet]) -> Automaton {
         let words = elements.len().div_ceil(64);
         let mut masks = vec![0; 256 * words];
         for (at, element) in elements.iter().enumerate() {
-            for byte in (0..=u8::MAX).filter(|byte| has(element, *byte)) {
-                masks[usize::from(byte) * words + at / 64] |= 1 << (at % 64);
+            for byte in bytes_in(element) {
+                masks[byte * words + at / 64] |= 1 << (at % 64);
             }
         }
-        Run { len: elements.len(), masks, words }
+        Automaton { len: elements.len(), masks, words }
     }
 
-    /// The index after the first occurrence of the run.
     fn find(&self, text: &[u8], reached: &mut Vec<u64>) -> Option<usize> {
         reached.clear();
         reached.resize(self.words, 0);
@@ -96,14 +139,12 @@ impl Pattern {
         }
         let last = if runs.len() > 1 { runs.pop() } else { None };
         let first = runs.remove(0);
-        let between = runs.iter().filter(|run| !run.is_empty()).map(|run| Run::new(run)).collect();
+        let between = runs.into_iter().filter(|run| !run.is_empty()).map(Run::new).collect();
         Pattern { first, between, last }
     }
 
     /// Whether the pattern matches the whole text, byte by byte.
     pub fn matches(&self, text: &[u8]) -> bool {
-        let fits =
-            |elements: &[ByteSet], text: &[u8]| elements.iter().zip(text).all(|(set, byte)| has(set, *byte));
         let Some(last) = &self.last else { return text.len() == self.first.len() && fits(&self.first, text) };
         if text.len() < self.first.len() + last.len() {
             return false;
@@ -124,7 +165,8 @@ impl Pattern {
 
     /// The most steps that a byte of a name takes.
     pub fn steps(&self) -> usize {
-        self.between.iter().map(|run| run.words).max().unwrap_or(1)
+        let words = |run: &Run| if let Run::Long(automaton) = run { automaton.words } else { 1 };
+        self.between.iter().map(words).max().unwrap_or(1)
     }
 }
 

@@ -32,6 +32,8 @@ pub const MAX_KEYS_PER_COMMAND: usize = 65_536;
 pub const MAX_SCAN_COUNT: u32 = 16_384;
 /// The longest glob pattern of KEYS and SCAN.
 pub const MAX_PATTERN_BYTES: usize = 1024;
+/// The names in one `COMMAND INFO` or `COMMAND DOCS`. There are fewer, even with their suffixes.
+pub const MAX_DESCRIBED_COMMANDS: usize = 4_096;
 /// How deep arrays may nest in a reply.
 pub const MAX_NESTING: usize = 256;
 /// Elements of one reply, all levels together.
@@ -63,6 +65,8 @@ pub const MAX_FIELDS_EXPIRED_AT_ONCE: usize = 1_024;
 pub const MAX_JSON_DEPTH: usize = 127;
 /// A path into a JSON document.
 pub const MAX_JSON_PATH_BYTES: usize = 4 * 1024;
+/// The memory of the parsed paths of one command or transaction.
+pub const MAX_PARSED_PATH_BYTES: usize = MAX_COMMAND_BYTES;
 
 /// Bytes of memory of a value that is encoded whole, as for DUMP.
 pub const MAX_COPIED_BYTES: usize = 32 * 1024 * 1024;

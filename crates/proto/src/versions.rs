@@ -24,6 +24,8 @@ pub struct Versions {
 impl Versions {
     /// The versions of this build. The oldest is the newest of the previous release.
     pub const OURS: Versions = Versions { oldest: 14, newest: 15 };
+    /// The first version in which the comparisons of JSON filters have a revised form.
+    pub const REVISED_COMPARISONS: u8 = 16;
     /// A log entry can carry a value with an element above `MAX_VALUE_BYTES`.
     pub const OVERSIZED_ELEMENTS: u8 = 15;
     /// The first version in which `FLUSHDB` leaves no tombstones.

@@ -13,7 +13,7 @@ pub(crate) fn effort(state: &ShardState, read: &HashRead) -> usize {
     match read {
         HashRead::GetAll { key } | HashRead::Keys { key } | HashRead::Values { key } => len(key),
         HashRead::MGet { fields, .. } | HashRead::Ttl { fields, .. } => fields.len(),
-        HashRead::RandomField { count, .. } => drawn(count),
+        HashRead::RandomField { key, count, .. } => drawn(state, key, *count),
         HashRead::Scan { scan, .. } | HashRead::ScanNames { scan, .. } => scan.count as usize,
         HashRead::WholeScan { key, scan, .. } => scan_effort(len(key), scan.count),
         HashRead::Get { .. } | HashRead::Len { .. } | HashRead::Exists { .. } | HashRead::StrLen { .. } => 1,
@@ -24,7 +24,9 @@ pub(crate) fn read_task(read: &HashRead) -> Task<'_> {
     match read {
         HashRead::Scan { key, scan }
         | HashRead::ScanNames { key, scan }
-        | HashRead::WholeScan { key, scan, .. } => Task::ScansElements(key, scan.count),
+        | HashRead::WholeScan { key, scan, .. } => {
+            Task::ScansElements(key, scan.count, scan.pattern.as_ref())
+        }
         HashRead::Get { .. }
         | HashRead::MGet { .. }
         | HashRead::GetAll { .. }

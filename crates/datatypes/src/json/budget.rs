@@ -23,6 +23,11 @@ impl Budget {
         Budget { left_bytes: MAX_JSON_SCANNED_BYTES }
     }
 
+    /// What the command has scanned so far.
+    pub(super) fn spent_bytes(&self) -> usize {
+        MAX_JSON_SCANNED_BYTES - self.left_bytes
+    }
+
     #[inline]
     pub(super) fn charge(&mut self, bytes: usize) -> Result<(), Reply> {
         self.left_bytes = self.left_bytes.checked_sub(bytes + VISIT_BYTES).ok_or_else(exhausted)?;

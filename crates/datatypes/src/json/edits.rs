@@ -69,7 +69,7 @@ pub(super) fn set(
         None => return Err(errors::not_at_root()),
         Some(text) => Node::root(text),
     };
-    let matches = select(root, &path.segments, budget)?;
+    let matches = select(root, &path.segments(), budget)?;
     if !presence.allows(!matches.is_empty()) {
         return Ok(stored(None));
     }
@@ -86,7 +86,8 @@ pub(super) fn set(
 
 /// Adds the last name of a path to the objects that its other segments select.
 fn add_member(root: Node, path: &Path, value: &[u8], budget: &mut Budget) -> Result<Option<Vec<u8>>, Reply> {
-    let Some((last, others)) = path.segments.split_last() else { return Ok(None) };
+    let segments = path.segments();
+    let Some((last, others)) = segments.split_last() else { return Ok(None) };
     let parents = select(root, others, budget)?;
     let name = match Segment::step(last) {
         Some(PathStep::Name(name)) => name,
@@ -105,7 +106,7 @@ fn add_member(root: Node, path: &Path, value: &[u8], budget: &mut Budget) -> Res
 }
 
 fn merge(text: Option<&[u8]>, path: &Path, patch: &[u8], budget: &mut Budget) -> Result<Edited, Reply> {
-    let matches = text.map_or(Ok(Vec::new()), |text| select(Node::root(text), &path.segments, budget))?;
+    let matches = text.map_or(Ok(Vec::new()), |text| select(Node::root(text), &path.segments(), budget))?;
     let Some(text) = text.filter(|_| !matches.is_empty()) else {
         return set(text, path, (&merged(None, patch, budget)?, Presence::Any), budget);
     };
@@ -132,7 +133,7 @@ struct Editor<'a> {
 
 impl<'a> Editor<'a> {
     fn new(root: Node<'a>, edit: &'a JsonEdit, budget: &'a mut Budget) -> Result<Editor<'a>, Reply> {
-        Ok(Editor { root, edit, matches: select(root, &edit.path.segments, budget)?, budget })
+        Ok(Editor { root, edit, matches: select(root, &edit.path.segments(), budget)?, budget })
     }
 
     fn delete(self) -> Result<Edited, Reply> {

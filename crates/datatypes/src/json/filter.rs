@@ -1,7 +1,7 @@
 //! The conditions of filters, and the equality of values.
 //!
-//! As in RFC 9535, a missing value equals only another missing one, and only two numbers or two
-//! strings have an order.
+//! Only two numbers or two strings have an order. `Term::RevisedCompare` describes how the two forms
+//! of a comparison differ.
 
 use super::budget::Budget;
 use super::node::{Kind, Node};
@@ -40,6 +40,13 @@ impl<'a: 'b, 'b> Filter<'a, 'b> {
                     let left = self.value_of(left, current, budget)?;
                     is_met(*comparison, order(left, self.value_of(right, current, budget)?, budget)?)
                 }
+                Term::RevisedCompare(left, comparison, right) => {
+                    let left = self.value_of(left, current, budget)?;
+                    let right = self.value_of(right, current, budget)?;
+                    let tests_equality = matches!(comparison, Comparison::Equal | Comparison::NotEqual);
+                    let is_comparable = left.is_some_and(|left| tests_equality || !left.is_container());
+                    is_met(*comparison, if is_comparable { order(left, right, budget)? } else { None })
+                }
                 Term::And => self.pop() & self.pop(),
                 Term::Or => self.pop() | self.pop(),
                 Term::Not => !self.pop(),
@@ -77,7 +84,7 @@ impl<'a: 'b, 'b> Filter<'a, 'b> {
     }
 }
 
-fn follow<'a>(
+pub(super) fn follow<'a>(
     mut node: Node<'a>,
     steps: &[PathStep],
     budget: &mut Budget,

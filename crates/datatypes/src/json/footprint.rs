@@ -18,7 +18,7 @@ pub(crate) fn footprint(write: &JsonWrite) -> Footprint<'_> {
     }
     let member = edit.path.member();
     let part = member.map_or(Part::Value, |name| Part::Named(Names::Plain(from_ref(name))));
-    Footprint::of(part).asserting(match (&edit.change, &edit.path.segments[..]) {
+    Footprint::of(part).asserting(match (&edit.change, &edit.path.segments()[..]) {
         (JsonChange::Delete, []) => Assertion::Deletion,
         (JsonChange::Delete, [_]) if member.is_some() => Assertion::Presence,
         _ => Assertion::Nothing,

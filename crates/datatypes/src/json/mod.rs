@@ -3,12 +3,14 @@
 //! A document is stored as its normal text (`proto::json`), and has no tree. A path selects ranges
 //! of that text (`node`, `selection`, `filter`). A read copies them (`reads`, `printing`), and a
 //! write replaces them (`edits`, `merge`, `splices`). So a document takes the memory of a string,
-//! and an edit takes time in proportion to the whole document. `budget` bounds that time.
+//! and an edit takes time in proportion to the whole document. `budget` bounds that time, and
+//! `estimate` predicts it.
 
 mod budget;
 pub(crate) mod cost;
 mod edits;
 mod errors;
+mod estimate;
 mod filter;
 pub(crate) mod footprint;
 mod merge;
@@ -48,9 +50,10 @@ fn look<'a>(state: &'a ShardState, key: &[u8]) -> Result<Option<DocumentRef<'a>>
 }
 
 pub(crate) fn apply(state: &mut Writer<'_>, write: &JsonWrite) -> Reply {
+    let mut budget = Budget::new();
     let reply = match write {
-        JsonWrite::Edit { key, edit } => apply_edit(state, key, edit),
-        JsonWrite::MSet { keys, values } => set_all(state, keys, values),
+        JsonWrite::Edit { key, edit } => apply_edit(state, key, edit, &mut budget),
+        JsonWrite::MSet { keys, values } => set_all(state, keys, values, &mut budget),
         JsonWrite::Put { key, expires_at_ms: Some(at_ms), .. } if *at_ms <= state.ts().wall_ms() => {
             state.remove(key, Event::DEL);
             Ok(Reply::OK)
@@ -61,15 +64,21 @@ pub(crate) fn apply(state: &mut Writer<'_>, write: &JsonWrite) -> Reply {
             Ok(Reply::OK)
         }
     };
+    state.charge(estimate::of_scan(budget.spent_bytes()));
     reply.unwrap_or_else(|error| error)
 }
 
-fn apply_edit(state: &mut Writer<'_>, key: &[u8], edit: &JsonEdit) -> Result<Reply, Reply> {
+fn apply_edit(
+    state: &mut Writer<'_>,
+    key: &[u8],
+    edit: &JsonEdit,
+    budget: &mut Budget,
+) -> Result<Reply, Reply> {
     let text = look(state, key)?.map(DocumentRef::text);
     if edit.change == JsonChange::Delete && edit.path.is_root() {
         return Ok(Reply::Int(state.remove(key, event_of(&edit.change)).is_some().into()));
     }
-    let (reply, changed) = edits::edit(text, edit, &mut Budget::new())?;
+    let (reply, changed) = edits::edit(text, edit, budget)?;
     // Replicas keep the reply of a write.
     if reply.weight_bytes() > MAX_POPPED_BYTES {
         return Err(too_large(MAX_POPPED_BYTES));
@@ -81,12 +90,17 @@ fn apply_edit(state: &mut Writer<'_>, key: &[u8], edit: &JsonEdit) -> Result<Rep
 }
 
 /// Each value is set in the result of the one before. If one fails, none is stored.
-fn set_all(state: &mut Writer<'_>, keys: &[Bytes], values: &[(Path, Bytes)]) -> Result<Reply, Reply> {
-    let (mut changed, mut budget) = (BTreeMap::<&Bytes, Vec<u8>>::new(), Budget::new());
+fn set_all(
+    state: &mut Writer<'_>,
+    keys: &[Bytes],
+    values: &[(Path, Bytes)],
+    budget: &mut Budget,
+) -> Result<Reply, Reply> {
+    let mut changed = BTreeMap::<&Bytes, Vec<u8>>::new();
     for (key, (path, value)) in keys.iter().zip(values) {
         let stored = look(state, key)?.map(DocumentRef::text);
         let text = changed.get(key).map(Vec::as_slice).or(stored);
-        let (_, text) = edits::set(text, path, (value, Presence::Any), &mut budget)?;
+        let (_, text) = edits::set(text, path, (value, Presence::Any), budget)?;
         let text = text.ok_or_else(|| errors::missing_path(path))?;
         budget.charge(text.len())?;
         changed.insert(key, text);
@@ -101,6 +115,7 @@ fn set_all(state: &mut Writer<'_>, keys: &[Bytes], values: &[(Path, Bytes)]) -> 
 
 /// Stores the next version of a document, which keeps the key's expiry.
 fn store(state: &mut Writer<'_>, key: &[u8], text: Vec<u8>, event: Event) {
+    state.charge(estimate::of_scan(text.len()));
     let expires_at_ms = state.get(key).and_then(ItemRef::expires_at_ms);
     state.put_changed(key, Item::new(Value::Document(Document::new(text)), state.ts(), expires_at_ms), event);
 }

@@ -71,7 +71,7 @@ impl Reader {
         let is_legacy = paths.iter().all(|path| path.is_legacy);
         let (root, mut out) = (Node::root(document.text()), Printer::default());
         let mut put_matches = |out: &mut Printer, path: &Path| {
-            let matches = select(root, &path.segments, &mut self.budget)?;
+            let matches = select(root, &path.segments(), &mut self.budget)?;
             match is_legacy {
                 true => out.put(matches.first().ok_or_else(|| errors::missing_path(path))?.text()),
                 false => out.put_array(&matches),
@@ -99,7 +99,7 @@ impl Reader {
     /// One element of JSON.MGET, for which another type or a missing path is no error.
     fn get_if_there(&mut self, state: &ShardState, key: &Bytes, path: &Path) -> Result<Reply, Reply> {
         let Ok(Some(document)) = look(state, key) else { return Ok(Reply::Nil) };
-        let matches = select(Node::root(document.text()), &path.segments, &mut self.budget)?;
+        let matches = select(Node::root(document.text()), &path.segments(), &mut self.budget)?;
         if path.is_legacy {
             return self.counted(matches.first().map_or(Reply::Nil, |node| bulk(node.text())));
         }
@@ -111,7 +111,7 @@ impl Reader {
     fn inspect(&mut self, text: Option<&[u8]>, path: &Path, property: &JsonProperty) -> Result<Reply, Reply> {
         let Some(text) = text else { return of_missing_key(path, property) };
         let (matches, kind) =
-            (select(Node::root(text), &path.segments, &mut self.budget)?, kind_for(property));
+            (select(Node::root(text), &path.segments(), &mut self.budget)?, kind_for(property));
         let has_kind = |node: &Node<'_>| kind.is_none_or(|kind| node.kind() == kind);
         if !path.is_legacy {
             let result = |node| if has_kind(&node) { self.result(node, property) } else { Ok(Reply::Nil) };

@@ -206,7 +206,7 @@ fn an_expensive_path_is_stopped_before_it_changes_anything() {
     let mut budget = super::Budget::new();
     assert!(budget.charge(crate::limits::MAX_JSON_SCANNED_BYTES - 1_000).is_ok());
     let path = proto::json::Path::parse(&"$..a".into()).unwrap();
-    let error = super::selection::select(super::Node::root(nested.as_bytes()), &path.segments, &mut budget);
+    let error = super::selection::select(super::Node::root(nested.as_bytes()), &path.segments(), &mut budget);
     assert!(shown(&error.unwrap_err()).starts_with("ERR the command would scan more than 512 MiB"));
 }
 

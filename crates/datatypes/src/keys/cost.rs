@@ -17,7 +17,9 @@ pub(crate) fn effort(state: &ShardState, read: &KeyRead) -> usize {
         KeyRead::Keys { .. } => state.len(),
         KeyRead::Scan { count, .. }
         | KeyRead::KeysInSlot { count, .. }
-        | KeyRead::Database { read: KeySpaceRead::Scan { count, .. }, .. } => *count as usize,
+        | KeyRead::Database { read: KeySpaceRead::Scan { count, .. }, .. } => {
+            state.len().min(*count as usize)
+        }
         KeyRead::Database { database, read: KeySpaceRead::Keys { .. } } => state.len_in(*database),
         KeyRead::Type { .. }
         | KeyRead::Ttl { .. }
@@ -34,10 +36,13 @@ pub(crate) fn effort(state: &ShardState, read: &KeyRead) -> usize {
 
 pub(crate) fn read_task(read: &KeyRead) -> Task<'_> {
     match read {
-        KeyRead::Keys { .. } => Task::ListsKeys(None),
-        KeyRead::Database { database, read: KeySpaceRead::Keys { .. } } => Task::ListsKeys(Some(*database)),
-        KeyRead::Scan { count, .. } | KeyRead::Database { read: KeySpaceRead::Scan { count, .. }, .. } => {
-            Task::ScansKeys(*count)
+        KeyRead::Keys { pattern } => Task::ListsKeys(None, pattern),
+        KeyRead::Database { database, read: KeySpaceRead::Keys { pattern } } => {
+            Task::ListsKeys(Some(*database), pattern)
+        }
+        KeyRead::Scan { count, pattern, .. }
+        | KeyRead::Database { read: KeySpaceRead::Scan { count, pattern, .. }, .. } => {
+            Task::ScansKeys(*count, pattern.as_ref())
         }
         KeyRead::Exists { .. }
         | KeyRead::Type { .. }

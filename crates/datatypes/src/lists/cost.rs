@@ -4,6 +4,7 @@ use super::{between, len};
 use crate::growth::Addition;
 use crate::work::{Task, Until};
 use proto::ops::{ListRead, ListWrite};
+use std::slice::from_ref;
 use storage::state::ShardState;
 
 pub(crate) fn effort(state: &ShardState, read: &ListRead) -> usize {
@@ -30,9 +31,9 @@ pub(crate) fn write_task(write: &ListWrite) -> Task<'_> {
             Task::Searches { key, most: u64::MAX, until: Until::Count(count.unsigned_abs()) }
         }
         ListWrite::Insert { key, .. } => Task::Searches { key, most: u64::MAX, until: Until::Position },
+        ListWrite::Pop { key, count, .. } => Task::Pops(from_ref(key), count.unwrap_or(1)),
+        ListWrite::MultiPop { keys, count, .. } => Task::Pops(keys, *count),
         ListWrite::Push { .. }
-        | ListWrite::Pop { .. }
-        | ListWrite::MultiPop { .. }
         | ListWrite::Set { .. }
         | ListWrite::Trim { .. }
         | ListWrite::Move { .. }

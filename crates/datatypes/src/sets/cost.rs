@@ -6,13 +6,14 @@ use crate::growth::{Addition, Size};
 use crate::sorted_sets::unions::members;
 use crate::work::{Combined, Task};
 use proto::ops::{SetOperation, SetRead, SetWrite};
+use std::slice::from_ref;
 use storage::state::ShardState;
 
 pub(crate) fn effort(state: &ShardState, read: &SetRead) -> usize {
     match read {
         SetRead::Members { key } | SetRead::OrderedMembers { key } => members(state, key),
         SetRead::AreMembers { members, .. } => members.len(),
-        SetRead::RandomMember { count, .. } => drawn(count),
+        SetRead::RandomMember { key, count, .. } => drawn(state, key, *count),
         SetRead::Scan { scan, .. } => scan.count as usize,
         SetRead::WholeScan { key, scan } => scan_effort(members(state, key), scan.count),
         SetRead::Combine { keys, .. }
@@ -31,7 +32,7 @@ pub(crate) fn read_task(read: &SetRead) -> Task<'_> {
             Task::Combines(keys, SetOperation::Intersection, Combined::counted(*limit))
         }
         SetRead::Scan { key, scan } | SetRead::WholeScan { key, scan } => {
-            Task::ScansElements(key, scan.count)
+            Task::ScansElements(key, scan.count, scan.pattern.as_ref())
         }
         SetRead::Members { .. }
         | SetRead::OrderedMembers { .. }
@@ -45,9 +46,8 @@ pub(crate) fn read_task(read: &SetRead) -> Task<'_> {
 pub(crate) fn write_task(write: &SetWrite) -> Task<'_> {
     match write {
         SetWrite::Store { keys, operation, .. } => Task::Combines(keys, *operation, Combined::Stored),
-        SetWrite::Add { .. } | SetWrite::Remove { .. } | SetWrite::Pop { .. } | SetWrite::Move { .. } => {
-            Task::Bounded
-        }
+        SetWrite::Pop { key, count, .. } => Task::Pops(from_ref(key), count.unwrap_or(1)),
+        SetWrite::Add { .. } | SetWrite::Remove { .. } | SetWrite::Move { .. } => Task::Bounded,
     }
 }
 

@@ -14,7 +14,7 @@ pub(crate) fn effort(state: &ShardState, read: &SortedSetRead) -> usize {
     match read {
         SortedSetRead::Scores { members, .. } => members.len(),
         SortedSetRead::Range { key, query, .. } => selected_len(state, key, query),
-        SortedSetRead::RandomMember { count, .. } => drawn(count),
+        SortedSetRead::RandomMember { key, count, .. } => drawn(state, key, *count),
         SortedSetRead::Scan { scan, .. } | SortedSetRead::RevisedScan { scan, .. } => scan.count as usize,
         SortedSetRead::WholeScan { key, scan } | SortedSetRead::ScanNames { key, scan } => {
             scan_effort(members(state, key), scan.count)
@@ -41,7 +41,9 @@ pub(crate) fn read_task(read: &SortedSetRead) -> Task<'_> {
         SortedSetRead::Scan { key, scan }
         | SortedSetRead::RevisedScan { key, scan }
         | SortedSetRead::WholeScan { key, scan }
-        | SortedSetRead::ScanNames { key, scan } => Task::ScansElements(key, scan.count),
+        | SortedSetRead::ScanNames { key, scan } => {
+            Task::ScansElements(key, scan.count, scan.pattern.as_ref())
+        }
         SortedSetRead::Score { .. }
         | SortedSetRead::Scores { .. }
         | SortedSetRead::Card { .. }
@@ -58,11 +60,11 @@ pub(crate) fn write_task(write: &SortedSetWrite) -> Task<'_> {
             Task::Combines(&combination.keys, combination.operation, Combined::Stored)
         }
         SortedSetWrite::StoreRange { from, query, .. } => Task::StoresRange(from, query),
+        SortedSetWrite::Pop { key, count, .. } => Task::Pops(from_ref(key), count.unwrap_or(1)),
+        SortedSetWrite::MultiPop { keys, count, .. } => Task::Pops(keys, *count),
         SortedSetWrite::Add { .. }
         | SortedSetWrite::Remove { .. }
         | SortedSetWrite::RemoveRange { .. }
-        | SortedSetWrite::Pop { .. }
-        | SortedSetWrite::MultiPop { .. }
         | SortedSetWrite::PopFirst { .. } => Task::Bounded,
     }
 }

@@ -1,35 +1,85 @@
 //! The cost of the operations on streams.
 
-use crate::collection::borrow;
+use super::{at_most, trimming};
+use crate::collection::{borrow, bytes_of};
 use crate::growth::Addition;
 use crate::work::Task;
 use bytes::Bytes;
-use proto::ops::{References, StreamRead, StreamWrite};
-use storage::state::{ShardState, Stream};
+use proto::ops::{References, StreamCursor, StreamRead, StreamWrite, Trim};
+use proto::stream_id::StreamId;
+use storage::state::{Group, ShardState, Stream};
 
 /// A consumer rarely receives more entries at once.
 const MAX_DELIVERED_ENTRIES: u64 = 1_000;
+/// The bytes of entries that count as one more element.
+const ELEMENT_BYTES: u64 = 256;
+/// So many pending entries are skipped in the time of listing one.
+const SKIPPED_AT_ONCE: usize = 4;
 
 pub(crate) fn effort(state: &ShardState, read: &StreamRead) -> usize {
-    let entries = |key: &Bytes| borrow(state, key).ok().flatten().map_or(0, Stream::len);
-    let most = |count: u64| match count {
-        0 => read.keys().iter().map(entries).sum(),
-        count => count as usize,
+    let of_stream =
+        |key: &Bytes, count: &dyn Fn(&Stream) -> usize| borrow(state, key).ok().flatten().map_or(0, count);
+    let of_group = |key: &Bytes, name: &Bytes, count: &dyn Fn(&Group) -> usize| {
+        of_stream(key, &|stream| stream.group(name).map_or(0, count))
     };
-    match read {
-        StreamRead::Range { count, .. } => most(count.unwrap_or(0)),
-        StreamRead::Read { count, .. }
-        | StreamRead::FullInfo { count, .. }
-        | StreamRead::RevisedFullInfo { count, .. } => most(*count),
-        StreamRead::Pending { count, .. } => *count as usize,
-        StreamRead::Len { .. }
-        | StreamRead::LastIds { .. }
-        | StreamRead::PendingSummary { .. }
-        | StreamRead::Info { .. }
-        | StreamRead::Groups { .. }
-        | StreamRead::Consumers { .. }
-        | StreamRead::RevisedGroups { .. } => 1,
+    // An entry can have many fields.
+    let of_entries = |key: &Bytes, count: &dyn Fn(&Stream) -> usize| {
+        of_stream(key, &|stream| {
+            count(stream) * (1 + (bytes_of(state, key) / stream.len().max(1) as u64 / ELEMENT_BYTES) as usize)
+        })
+    };
+    1 + match read {
+        StreamRead::Range { key, first, last, count, .. } => of_entries(key, &|stream| {
+            between(*first, *last, stream.len(), |id| stream.place(id)).min(at_most(count.unwrap_or(0)))
+        }),
+        StreamRead::Read { keys, after, count } => {
+            let unread = |(key, after): (&Bytes, &StreamCursor)| match after {
+                StreamCursor::After(id) => {
+                    of_entries(key, &|stream| (stream.len() - stream.place(*id)).min(at_most(*count)))
+                }
+                StreamCursor::Last | StreamCursor::End => 1,
+            };
+            keys.iter().zip(after).map(unread).sum()
+        }
+        StreamRead::FullInfo { key, count } | StreamRead::RevisedFullInfo { key, count } => {
+            let of_whole_group = |group: &Group| {
+                let lists = 1 + group.consumers().len();
+                lists + group.pending().len().min(lists.saturating_mul(at_most(*count)))
+            };
+            of_entries(key, &|stream| stream.len().min(at_most(*count)))
+                + of_stream(key, &|stream| stream.groups().map(of_whole_group).sum())
+        }
+        StreamRead::Pending { key, group, min_idle_ms, first, last, count, .. } => {
+            of_group(key, group, &|group| {
+                let in_range = between(*first, *last, group.pending().len(), |id| group.place(id));
+                let skipped = if *min_idle_ms > 0 { in_range / SKIPPED_AT_ONCE } else { 0 };
+                in_range.min(*count as usize) + skipped
+            })
+        }
+        StreamRead::PendingSummary { key, group } | StreamRead::Consumers { key, group } => {
+            of_group(key, group, &|group| group.consumers().len())
+        }
+        StreamRead::Groups { key } | StreamRead::RevisedGroups { key } => {
+            of_stream(key, &|stream| stream.groups().len())
+        }
+        StreamRead::Len { .. } | StreamRead::LastIds { .. } | StreamRead::Info { .. } => 0,
     }
+}
+
+/// How many of `len` IDs are from `first` to `last`, given the place of an ID among them.
+fn between(first: StreamId, last: StreamId, len: usize, place: impl Fn(StreamId) -> usize) -> usize {
+    last.next().map_or(len, &place).saturating_sub(place(first))
+}
+
+/// The work of a trim that keeps pending entries, as a number of listed elements.
+pub(crate) fn skipped_entries(state: &ShardState, key: &[u8], trim: Trim) -> usize {
+    let Ok(Some(stream)) = borrow(state, key) else { return 0 };
+    let groups = stream.groups().len();
+    if !trimming::is_at_threshold(stream, trim) {
+        return groups;
+    }
+    let pending: usize = stream.groups().map(|group| group.pending().len()).sum();
+    groups + pending.min(stream.len()) * (1 + groups / SKIPPED_AT_ONCE) / 2
 }
 
 pub(crate) fn read_task(read: &StreamRead) -> Task<'_> {
@@ -55,9 +105,17 @@ pub(crate) fn write_task(write: &StreamWrite) -> Task<'_> {
             Task::ChecksGroups(key, ids.len())
         }
         StreamWrite::Add { key, trim: Some(trim), .. } | StreamWrite::Trim { key, trim }
+            if trim.roughly.options() == Some(References::Respect) =>
+        {
+            Task::SkipsPending(key, *trim)
+        }
+        StreamWrite::Add { key, trim: Some(trim), .. } | StreamWrite::Trim { key, trim }
             if trim.roughly.options().is_some() =>
         {
             Task::ChecksGroups(key, 1)
+        }
+        StreamWrite::ReadGroup { .. } | StreamWrite::Claim { .. } | StreamWrite::AutoClaim { .. } => {
+            Task::Delivers
         }
         StreamWrite::Add { .. }
         | StreamWrite::Delete { .. }
@@ -68,10 +126,7 @@ pub(crate) fn write_task(write: &StreamWrite) -> Task<'_> {
         | StreamWrite::DestroyGroup { .. }
         | StreamWrite::CreateConsumer { .. }
         | StreamWrite::DeleteConsumer { .. }
-        | StreamWrite::ReadGroup { .. }
         | StreamWrite::Acknowledge { .. }
-        | StreamWrite::Claim { .. }
-        | StreamWrite::AutoClaim { .. }
         | StreamWrite::DeleteEx { .. }
         | StreamWrite::RevisedSetId { .. }
         | StreamWrite::RevisedSetCounters { .. }

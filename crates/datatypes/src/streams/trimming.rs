@@ -21,6 +21,12 @@ fn exact_excess(stream: &Stream, trim: Trim) -> usize {
     }
 }
 
+/// Whether a trim has entries to cut off, or will after one more is added.
+pub(super) fn is_at_threshold(stream: &Stream, trim: Trim) -> bool {
+    exact_excess(stream, trim) > 0
+        || matches!(trim.kept, TrimStrategy::Newest(kept) if kept == stream.len() as u64)
+}
+
 /// How many entries a trim cuts off. For an approximate one this reads up to a node of entries.
 fn excess(stream: &Stream, trim: Trim) -> usize {
     let all = exact_excess(stream, trim);

@@ -19,9 +19,8 @@ pub(super) fn reply(
     min_match_len: u64,
     with_match_len: bool,
 ) -> Reply {
-    let width = second.len() + 1;
-    let table = table(first, second);
-    let length = table[first.len() * width + second.len()];
+    let table = Table::of(first, second);
+    let length = table.length;
     if len_only && !idx {
         return Reply::Int(length.into());
     }
@@ -57,7 +56,7 @@ pub(super) fn reply(
             };
         } else {
             run.take().map(&mut emit);
-            if table[(a - 1) * width + b] > table[a * width + b - 1] {
+            if table.shortens_first(a - 1, b - 1) {
                 a -= 1;
             } else {
                 b -= 1;
@@ -81,17 +80,43 @@ struct Run {
     length: usize,
 }
 
-/// For each pair of prefixes the length of their longest common subsequence, row by row.
-fn table(first: &[u8], second: &[u8]) -> Vec<u32> {
-    let width = second.len() + 1;
-    let mut table = vec![0u32; (first.len() + 1) * width];
-    for (a, byte) in first.iter().enumerate() {
-        let (above, row) = table[a * width..(a + 2) * width].split_at_mut(width);
-        for (b, other) in second.iter().enumerate() {
-            row[b + 1] = if byte == other { above[b] + 1 } else { above[b + 1].max(row[b]) };
+/// What the traceback needs: one bit for each pair of prefixes.
+struct Table {
+    /// The length of the longest common subsequence.
+    length: u32,
+    /// The rows follow each other without a gap.
+    bits: Vec<u64>,
+    width: usize,
+}
+
+impl Table {
+    fn of(first: &[u8], second: &[u8]) -> Table {
+        let width = second.len();
+        let mut bits = vec![0; (first.len() * width).div_ceil(64)];
+        // The lengths of one row. Those to the right of the current cell are still of the row above.
+        let mut lengths = vec![0_u32; if first.is_empty() { 0 } else { width }];
+        let mut cell = 0;
+        for byte in first {
+            let mut left = 0;
+            let mut above_left = 0;
+            for (length, other) in lengths.iter_mut().zip(second) {
+                let above = *length;
+                bits[cell / 64] |= u64::from(above > left) << (cell % 64);
+                left = if byte == other { above_left + 1 } else { above.max(left) };
+                *length = left;
+                above_left = above;
+                cell += 1;
+            }
         }
+        Table { length: lengths.last().copied().unwrap_or(0), bits, width }
     }
-    table
+
+    /// For the prefixes that end at these indexes: whether more is common without the last byte of
+    /// the first than without that of the second.
+    fn shortens_first(&self, first: usize, second: usize) -> bool {
+        let cell = first * self.width + second;
+        self.bits[cell / 64] >> (cell % 64) & 1 == 1
+    }
 }
 
 #[cfg(test)]

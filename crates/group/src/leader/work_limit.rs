@@ -54,7 +54,7 @@ pub(crate) fn check_steps(
     copy: impl FnOnce() -> Sandbox,
 ) -> Verdict {
     let work = work::of_steps(state, steps);
-    let potential = steps.iter().map(work::potential_of_step).fold(0, u64::saturating_add);
+    let potential = work::potential_of_steps(steps);
     verdict(work, potential, is_first, || {
         if steps.len() > 1 { work_in_trial(state, copy(), steps) } else { work }
     })
@@ -76,12 +76,14 @@ fn work_in_trial(state: &ShardState, mut copy: Sandbox, steps: &[Step]) -> u64 {
     let mut work = 0_u64;
     for (index, step) in steps.iter().enumerate() {
         copy.load(state, keys_of_step(step).as_deref(), Access::of(step));
-        work = work.saturating_add(work::of_step(copy.state(), step));
+        let estimate = work::of_step(copy.state(), step);
+        work = work.saturating_add(estimate);
         if work > MAX_COMMAND_WORK || index + 1 == steps.len() {
             break;
         }
         if let Step::Write(write) = step {
-            copy.write(write);
+            // An estimate may include the reply already.
+            work += work::of_kept_reply(&copy.write(write)).saturating_sub(estimate);
         }
     }
     work

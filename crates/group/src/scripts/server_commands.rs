@@ -8,7 +8,6 @@ use proto::commands::{
     Row, command_count, command_docs, command_getkeys, command_getkeysandflags, command_info, command_list,
     help,
 };
-use proto::glob;
 use proto::reply::Reply;
 use proto::script::NODE_COMMAND;
 use proto::slots::slot_of;
@@ -34,7 +33,7 @@ pub(crate) fn reply(row: &Row, argv: &[Bytes], time_ms: u64) -> Reply {
         ("command|docs", _) => command_docs(rest),
         ("command|getkeys", _) => command_getkeys(rest),
         ("command|getkeysandflags", _) => command_getkeysandflags(rest),
-        ("command|list", _) => command_list(rest, glob::matches),
+        ("command|list", _) => command_list(rest),
         (name, _) if let Some(container) = name.strip_suffix("|help") => help(container),
         (name, _) => Reply::error(format!("ERR '{name}' is not allowed from script: {NODE_COMMAND}")),
     }

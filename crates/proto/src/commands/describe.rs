@@ -3,7 +3,9 @@
 
 use super::arguments::{is, syntax, wrong_number};
 use super::{Categories, KeyRange, Row, key_specs, lookup, resolve, syntax, table};
+use crate::glob;
 use crate::level::Level;
+use crate::limits::MAX_DESCRIBED_COMMANDS;
 use crate::reply::Reply;
 use bytes::Bytes;
 
@@ -26,6 +28,15 @@ fn named(name: &Bytes) -> Option<(&'static Row, Bytes)> {
     (lower == row.name || listed_names(row).any(|listed| listed == lower)).then_some((row, lower))
 }
 
+/// The error for too many names. A description is up to a thousand times as large as its name.
+fn rejection(names: &[Bytes]) -> Option<Reply> {
+    (names.len() > MAX_DESCRIBED_COMMANDS).then(|| {
+        Reply::error(format!(
+            "ERR more than {MAX_DESCRIBED_COMMANDS} command names; name none to describe all"
+        ))
+    })
+}
+
 /// `COMMAND COUNT`
 pub fn command_count() -> Reply {
     Reply::Int(commands().map(|row| listed_names(row).count()).sum::<usize>() as i64)
@@ -38,12 +49,18 @@ pub fn command_info(names: &[Bytes]) -> Reply {
             commands().flat_map(|row| listed_names(row).map(move |name| info(row, name))).collect(),
         );
     }
+    if let Some(error) = rejection(names) {
+        return error;
+    }
     let one = |name| named(name).map_or(Reply::Nil, |(row, name)| info(row, name));
     Reply::Array(names.iter().map(one).collect())
 }
 
 /// `COMMAND DOCS [name…]`. It leaves out names that are not listed.
 pub fn command_docs(names: &[Bytes]) -> Reply {
+    if let Some(error) = rejection(names) {
+        return error;
+    }
     let pair = |row: &'static Row| (name(row), docs(row));
     Reply::Map(if names.is_empty() {
         commands().map(pair).collect()
@@ -53,8 +70,8 @@ pub fn command_docs(names: &[Bytes]) -> Reply {
 }
 
 /// `COMMAND LIST [FILTERBY MODULE name | ACLCAT category | PATTERN pattern]`. `arguments` are those
-/// after LIST; `matches` compares a glob pattern with a name.
-pub fn command_list(arguments: &[Bytes], matches: impl Fn(&[u8], &[u8]) -> bool) -> Reply {
+/// after LIST.
+pub fn command_list(arguments: &[Bytes]) -> Reply {
     let all = || table().iter();
     let chosen: Vec<&Row> = match arguments {
         [] => all().collect(),
@@ -65,7 +82,8 @@ pub fn command_list(arguments: &[Bytes], matches: impl Fn(&[u8], &[u8]) -> bool)
                 let category = Categories::named(argument).unwrap_or_default();
                 all().filter(|row| row.categories().intersects(category)).collect()
             } else if is(kind, "PATTERN") {
-                all().filter(|row| matches(argument, row.name.as_bytes())).collect()
+                let matches = glob::matcher(argument);
+                all().filter(|row| matches(row.name.as_bytes())).collect()
             } else {
                 return syntax();
             }

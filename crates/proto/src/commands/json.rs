@@ -1,9 +1,11 @@
 //! Rows and parsers of the `JSON.*` commands.
 
 use super::arguments::{integer, is, of_keys, read, syntax, write, wrong_number};
-use super::{Family, Levels, Row, ServerCommand};
+use super::unsupported::not_supported;
+use super::{Family, Levels, Row, ServerCommand, SizeLimit};
 use crate::command::Command;
 use crate::json::{Number, Path, normalize};
+use crate::limits::MAX_PARSED_PATH_BYTES;
 use crate::ops::{
     JsonChange, JsonEdit, JsonFormat, JsonProperty, JsonRead, JsonWrite, Presence, Read, Step, Write,
 };
@@ -124,7 +126,7 @@ pub(super) const ROWS: &[Row] = &[
         .levels(Levels::All),
     Row::new("json.set", -4, GROWS, Family::Data(set))
         .docs("json", "8.0.0", "Stores a document, or sets the values at a path.")
-        .syntax("key path value [NX | XX]")
+        .syntax("key path value [NX | XX] [FPHA (BF16 | FP16 | FP32 | FP64)]")
         .keys(1, 1, 1, &["RW access update"])
         .levels(Levels::AllFor("the root or a top-level member, without NX and XX")),
     Row::new("json.strappend", -3, GROWS, Family::Data(strappend))
@@ -149,6 +151,40 @@ pub(super) const ROWS: &[Row] = &[
         .levels(Levels::All),
 ];
 
+/// Parses the paths of a command that can have many, within `MAX_PARSED_PATH_BYTES`.
+#[derive(Default)]
+struct Paths {
+    bytes: usize,
+}
+
+impl Paths {
+    fn parse(&mut self, text: &Bytes) -> Result<Path, Reply> {
+        let path = Path::parse(text)?;
+        self.bytes += path.allocated_bytes();
+        if self.bytes > MAX_PARSED_PATH_BYTES { Err(SizeLimit::ParsedPaths.error()) } else { Ok(path) }
+    }
+}
+
+/// A read takes an empty path for the root. A write rejects it, because a program that passes an
+/// empty name as the path would otherwise overwrite or delete the whole document.
+fn writable(path: Path) -> Result<Path, Reply> {
+    if path.text.is_empty() {
+        return Err(Reply::error("ERR invalid JSON path: it is empty; use $ for the whole document"));
+    }
+    Ok(path)
+}
+
+/// Rejects Redis's option for other forms of a reply. Without such a form, `FORMAT` is a path.
+fn reject_reply_format(command: &str, words: &[Bytes]) -> Result<(), Reply> {
+    const FORMS: [&str; 4] = ["STRING", "STRINGS", "EXPAND", "EXPAND1"];
+    match words {
+        [option, form, ..] if is(option, "FORMAT") && FORMS.iter().any(|known| is(form, known)) => {
+            Err(not_supported(&format!("{command} FORMAT"), "omit it, and parse the JSON text of the reply"))
+        }
+        _ => Ok(()),
+    }
+}
+
 /// A path that is the last argument, and may be left out.
 fn optional_path(row: &Row, arguments: &[Bytes]) -> Result<Path, Reply> {
     match arguments {
@@ -163,23 +199,35 @@ fn values(arguments: &[Bytes]) -> Result<Vec<Bytes>, Reply> {
 }
 
 fn edit(key: &Bytes, path: Path, change: JsonChange) -> ParseResult {
-    let edit = Box::new(JsonEdit { path, change, needs_match: false, is_resp3: false });
+    let edit = Box::new(JsonEdit { path: writable(path)?, change, needs_match: false, is_resp3: false });
     write(key, Write::Json(JsonWrite::Edit { key: key.clone(), edit }))
 }
 
 fn set(_: &Row, argv: &[Bytes]) -> ParseResult {
-    let presence = match &argv[4..] {
-        [] => Presence::Any,
-        [option] if is(option, "NX") => Presence::Absent,
-        [option] if is(option, "XX") => Presence::Present,
-        _ => return Err(syntax()),
-    };
+    let mut presence = Presence::Any;
+    let mut options = argv[4..].iter();
+    while let Some(option) = options.next() {
+        match &option.to_ascii_uppercase()[..] {
+            b"NX" if presence == Presence::Any => presence = Presence::Absent,
+            b"XX" if presence == Presence::Any => presence = Presence::Present,
+            // Redis then rounds arrays of numbers, to save memory. A document is text here.
+            b"FPHA" => {
+                let precision = options.next().ok_or_else(syntax)?;
+                if !["BF16", "FP16", "FP32", "FP64"].iter().any(|known| is(precision, known)) {
+                    return Err(Reply::error("ERR invalid FPHA type"));
+                }
+            }
+            b"FORMAT" => return Err(not_supported("JSON.SET FORMAT", "omit it, and send the value as JSON")),
+            _ => return Err(syntax()),
+        }
+    }
     edit(&argv[1], Path::parse(&argv[2])?, JsonChange::Set(normalize(&argv[3])?, presence))
 }
 
 fn mset(row: &Row, argv: &[Bytes]) -> ParseResult {
     let (triples, []) = argv[1..].as_chunks() else { return Err(wrong_number(row.name)) };
-    let value = |[_, path, value]: &[Bytes; 3]| Ok((Path::parse(path)?, normalize(value)?));
+    let mut paths = Paths::default();
+    let value = |[_, path, value]: &[Bytes; 3]| Ok((writable(paths.parse(path)?)?, normalize(value)?));
     let values = triples.iter().map(value).collect::<Result<_, Reply>>()?;
     let keys = || triples.iter().map(|[key, ..]| key);
     Ok(of_keys(keys(), Step::Write(Write::Json(JsonWrite::MSet { keys: keys().cloned().collect(), values }))))
@@ -226,6 +274,7 @@ fn arrinsert(_: &Row, argv: &[Bytes]) -> ParseResult {
 }
 
 fn arrpop(row: &Row, argv: &[Bytes]) -> ParseResult {
+    reject_reply_format("JSON.ARRPOP", &argv[2..])?;
     let (path, index) = match &argv[2..] {
         [path, index] => (Path::parse(path)?, integer(index)?),
         rest => (optional_path(row, rest)?, -1),
@@ -238,8 +287,13 @@ fn arrtrim(_: &Row, argv: &[Bytes]) -> ParseResult {
 }
 
 fn get(_: &Row, argv: &[Bytes]) -> ParseResult {
-    let (mut paths, mut format, mut words) = (Vec::new(), JsonFormat::default(), argv[2..].iter());
-    while let Some(word) = words.next() {
+    let mut parser = Paths::default();
+    let mut paths = Vec::new();
+    let mut format = JsonFormat::default();
+    let mut words = argv[2..].iter();
+    loop {
+        reject_reply_format("JSON.GET", words.as_slice())?;
+        let Some(word) = words.next() else { break };
         let option = match &word.to_ascii_uppercase()[..] {
             b"INDENT" => &mut format.indent,
             b"NEWLINE" => &mut format.newline,
@@ -247,7 +301,7 @@ fn get(_: &Row, argv: &[Bytes]) -> ParseResult {
             // Clients still send it, but only control characters are ever escaped.
             b"NOESCAPE" => continue,
             _ => {
-                paths.push(Path::parse(word)?);
+                paths.push(parser.parse(word)?);
                 continue;
             }
         };

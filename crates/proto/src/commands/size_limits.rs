@@ -6,7 +6,8 @@
 use crate::database::TAG_BYTES;
 use crate::json::JsonError;
 use crate::limits::{
-    MAX_JSON_DEPTH, MAX_KEY_BYTES, MAX_KEYS_PER_COMMAND, MAX_SCRIPT_EFFECT_BYTES, MAX_VALUE_BYTES,
+    MAX_JSON_DEPTH, MAX_KEY_BYTES, MAX_KEYS_PER_COMMAND, MAX_PARSED_PATH_BYTES, MAX_SCRIPT_EFFECT_BYTES,
+    MAX_VALUE_BYTES,
 };
 use crate::ops::{HashWrite, ListWrite, SetWrite, SortedSetWrite, Write};
 use crate::reply::Reply;
@@ -41,10 +42,12 @@ pub enum SizeLimit {
     DocumentDepth,
     /// The length of a path into a JSON document.
     JsonPath,
+    /// The memory of all parsed paths of a command or transaction.
+    ParsedPaths,
 }
 
 impl SizeLimit {
-    const ALL: [SizeLimit; 13] = [
+    const ALL: [SizeLimit; 14] = [
         Self::Key,
         Self::TaggedKey,
         Self::Keys,
@@ -58,6 +61,7 @@ impl SizeLimit {
         Self::Document,
         Self::DocumentDepth,
         Self::JsonPath,
+        Self::ParsedPaths,
     ];
 
     /// The reply to a command that exceeds it.
@@ -100,6 +104,10 @@ impl SizeLimit {
                 )
             }
             Self::JsonPath => format!("ERR {}", JsonError::PathTooLong),
+            Self::ParsedPaths => format!(
+                "ERR the JSON paths take more than {} MiB of memory when they are parsed; send fewer or shorter ones at a time",
+                MAX_PARSED_PATH_BYTES >> 20
+            ),
         })
     }
 

@@ -40,6 +40,7 @@ pub const UNSUPPORTED: &[(&str, &str)] = &[
     ("increx", "use INCRBY and EXPIRE in a transaction or script"),
     ("latency|graph", "use LATENCY HISTORY"),
     ("lolwut", "use INFO server"),
+    ("json.numpowby", "read the number, and store its power with JSON.SET in a script or under WATCH"),
     (
         "memory|malloc-stats memory|purge",
         "the allocator releases memory itself, and MEMORY STATS shows the usage",

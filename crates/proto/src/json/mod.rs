@@ -11,6 +11,7 @@
 mod number;
 mod path;
 mod path_parser;
+mod segments;
 mod text;
 
 pub use number::Number;

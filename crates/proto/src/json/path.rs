@@ -3,8 +3,10 @@
 //! No type here contains itself, so decoding a peer's message does not recurse. A name is in normal
 //! text without its quotes, and can therefore be compared with a document byte for byte.
 
+use super::segments::Segments;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use std::borrow::Cow;
 
 /// Selects values of a document.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -13,8 +15,7 @@ pub struct Path {
     pub text: Bytes,
     /// Whether it lacks the `$`. A command then returns one result or an error, and not a list.
     pub is_legacy: bool,
-    /// Each selects among the children of what the previous one has selected.
-    pub segments: Vec<Segment>,
+    pub(super) segments: Segments,
 }
 
 /// One step of a path, such as `.a`, `[0,2]` or `..*`.
@@ -61,6 +62,9 @@ pub enum Term {
     Or,
     /// Whether the condition before it does not hold.
     Not,
+    /// Compares two operands as Redis does: a missing value equals nothing, and arrays and objects
+    /// have no order, even if they are equal. `Compare` follows RFC 9535 in both.
+    RevisedCompare(Operand, Comparison, Operand),
 }
 
 /// A value in a condition.
@@ -96,7 +100,13 @@ pub enum Comparison {
 impl Path {
     /// The path of a command that names none.
     pub const LEGACY_ROOT: Path =
-        Path { text: Bytes::from_static(b"."), is_legacy: true, segments: Vec::new() };
+        Path { text: Bytes::from_static(b"."), is_legacy: true, segments: Segments::Decoded(Vec::new()) };
+
+    /// Each selects among the children of what the previous one has selected. Those of a long path
+    /// are decoded at each call.
+    pub fn segments(&self) -> Cow<'_, [Segment]> {
+        self.segments.get()
+    }
 
     /// Whether it selects the whole document.
     pub fn is_root(&self) -> bool {
@@ -105,18 +115,54 @@ impl Path {
 
     /// Whether it selects at most one value of any document.
     pub fn is_singular(&self) -> bool {
-        self.segments.iter().all(|segment| segment.step().is_some())
+        self.segments().iter().all(|segment| segment.step().is_some())
     }
 
     /// The top-level member that contains everything it selects.
     pub fn member(&self) -> Option<&Bytes> {
-        self.segments.first()?.name()
+        self.segments.member()
     }
 
     /// Its approximate size in a log entry, which is at least the real one.
     pub fn weight_bytes(&self) -> usize {
         // One byte of text can become a selector, and an escape can become longer.
         8 + 5 * self.text.len()
+    }
+
+    /// The memory of its parsed form.
+    pub fn allocated_bytes(&self) -> usize {
+        self.segments.allocated_bytes()
+    }
+
+    /// Gives the comparisons of two paths their revised form. Those with a literal mean the same in
+    /// both.
+    pub(crate) fn revise(&mut self) {
+        if !self.text.contains(&b'?') {
+            return;
+        }
+        let mut segments = self.segments().into_owned();
+        for selector in segments.iter_mut().flat_map(|segment| &mut segment.selectors) {
+            let Selector::Filter(terms) = selector else { continue };
+            for term in terms {
+                if let Term::Compare(left @ Operand::Query(..), comparison, right @ Operand::Query(..)) = term
+                {
+                    *term = Term::RevisedCompare(left.clone(), *comparison, right.clone());
+                }
+            }
+        }
+        self.segments = segments.into();
+    }
+}
+
+impl Term {
+    /// The values that it examines.
+    pub fn operands(&self) -> impl Iterator<Item = &Operand> {
+        let operands = match self {
+            Term::Exists(operand) => [Some(operand), None],
+            Term::Compare(left, _, right) | Term::RevisedCompare(left, _, right) => [Some(left), Some(right)],
+            Term::And | Term::Or | Term::Not => [None, None],
+        };
+        operands.into_iter().flatten()
     }
 }
 

@@ -45,7 +45,7 @@ impl Path {
         while parser.at < input.len() {
             segments.push(parser.segment()?);
         }
-        Ok(Path { text: text.clone(), is_legacy, segments })
+        Ok(Path { text: text.clone(), is_legacy, segments: segments.into() })
     }
 }
 
@@ -222,6 +222,8 @@ impl<'a> Parser<'a> {
             Origin::Current
         } else if self.skips("$") {
             Origin::Root
+        } else if self.is_at_function() {
+            return self.error("functions are not supported");
         } else {
             return self.scalar().map(Operand::Literal);
         };
@@ -230,6 +232,12 @@ impl<'a> Parser<'a> {
             steps.push(self.operand_step()?);
         }
         Ok(Operand::Query(origin, steps))
+    }
+
+    /// Whether a name and an opening parenthesis come next.
+    fn is_at_function(&self) -> bool {
+        let after_name = self.rest().trim_start_matches(|it: char| it.is_ascii_alphanumeric() || it == '_');
+        after_name.len() < self.rest().len() && after_name.starts_with('(')
     }
 
     fn operand_step(&mut self) -> Parsed<PathStep> {
@@ -284,6 +292,8 @@ mod tests {
             ("$[99999999999999999999]", "invalid index", 2),
             ("$['a", "unterminated string", 4),
             ("$.a.length()", "functions are not supported", 10),
+            ("$[?length(@.a)>1]", "functions are not supported", 3),
+            ("$[?@.n == count(@.*)]", "functions are not supported", 10),
             ("$[?(@.a =~ 'x')]", "regular expressions (=~) are not supported", 8),
             ("$[?(@..a == 1)]", "a path within a filter may have only names and indexes", 6),
             ("$[?(@.a == x)]", "expected a value", 11),

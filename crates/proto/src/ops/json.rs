@@ -99,14 +99,17 @@ impl JsonEdit {
     /// the write is resolved. Two assignments below one member would share its mark, so one would
     /// lose without a conflict.
     fn weak_semantics(&self) -> Option<WeakSemantics<'_>> {
-        let names = self.path.segments.iter().map(|segment| segment.name()).collect::<Option<Vec<_>>>()?;
-        match (&self.change, &names[..]) {
-            (JsonChange::Set(_, Presence::Any) | JsonChange::Delete, []) => Some(WeakSemantics::Assigns),
-            (JsonChange::Set(_, Presence::Any) | JsonChange::Delete, [_]) => {
-                Some(WeakSemantics::AssignsElements(names))
+        let segments = self.path.segments();
+        if segments.iter().any(|segment| segment.name().is_none()) {
+            return None;
+        }
+        match (&self.change, self.path.member()) {
+            (JsonChange::Set(_, Presence::Any) | JsonChange::Delete, None) => Some(WeakSemantics::Assigns),
+            (JsonChange::Set(_, Presence::Any) | JsonChange::Delete, Some(member)) if segments.len() == 1 => {
+                Some(WeakSemantics::AssignsElements(vec![member]))
             }
-            (JsonChange::Increment(_) | JsonChange::Concatenate(_) | JsonChange::Append(_), _) => {
-                Some(names.first().map_or(WeakSemantics::Adds, |member| WeakSemantics::AddsToElement(member)))
+            (JsonChange::Increment(_) | JsonChange::Concatenate(_) | JsonChange::Append(_), member) => {
+                Some(member.map_or(WeakSemantics::Adds, WeakSemantics::AddsToElement))
             }
             _ => None,
         }
@@ -114,6 +117,23 @@ impl JsonEdit {
 }
 
 impl JsonWrite {
+    /// Gives its paths their revised form, in which filters select what they do in Redis.
+    pub fn revise(&mut self) {
+        match self {
+            JsonWrite::Edit { edit, .. } => edit.path.revise(),
+            JsonWrite::MSet { values, .. } => values.iter_mut().for_each(|(path, _)| path.revise()),
+            JsonWrite::Put { .. } => {}
+        }
+    }
+
+    fn path_bytes(&self) -> usize {
+        match self {
+            JsonWrite::Edit { edit, .. } => edit.path.allocated_bytes(),
+            JsonWrite::MSet { values, .. } => values.iter().map(|(path, _)| path.allocated_bytes()).sum(),
+            JsonWrite::Put { .. } => 0,
+        }
+    }
+
     pub(super) fn scope(&self) -> WriteScope<'_> {
         match self {
             JsonWrite::Edit { key, .. } | JsonWrite::Put { key, .. } => WriteScope::Key(key),
@@ -191,6 +211,20 @@ pub enum JsonProperty {
 }
 
 impl JsonRead {
+    pub(super) fn revise(&mut self) {
+        match self {
+            JsonRead::Get { paths, .. } => paths.iter_mut().for_each(Path::revise),
+            JsonRead::MGet { path, .. } | JsonRead::Inspect { path, .. } => path.revise(),
+        }
+    }
+
+    fn path_bytes(&self) -> usize {
+        match self {
+            JsonRead::Get { paths, .. } => paths.iter().map(Path::allocated_bytes).sum(),
+            JsonRead::MGet { path, .. } | JsonRead::Inspect { path, .. } => path.allocated_bytes(),
+        }
+    }
+
     pub(super) fn scope(&self) -> ReadScope<'_> {
         match self {
             JsonRead::Get { key, .. } | JsonRead::Inspect { key, .. } => ReadScope::one(key),
@@ -220,6 +254,20 @@ impl JsonRead {
 }
 
 impl Command {
+    /// The memory of the parsed JSON paths of a single command.
+    pub fn path_bytes(&self) -> usize {
+        match self {
+            Command::Read { read: Read::Json(read), .. } => read.path_bytes(),
+            Command::Write { write: Write::Json(write), .. } => write.path_bytes(),
+            Command::Across(across) => match &across.step {
+                Step::Read(Read::Json(read)) => read.path_bytes(),
+                Step::Write(Write::Json(write)) => write.path_bytes(),
+                _ => 0,
+            },
+            _ => 0,
+        }
+    }
+
     /// Requests the replies for a client of this protocol. Encoding a reply adapts it to either
     /// one, except for JSON.TYPE, JSON.NUMINCRBY and JSON.NUMMULTBY, which differ in content.
     #[inline]

@@ -133,6 +133,7 @@ impl Read {
             {
                 Read::SortedSet(SortedSetRead::WholeScan { key: take(key), scan: scan.clone() })
             }
+            Read::Json(read) if protocol >= Versions::REVISED_COMPARISONS => return read.revise(),
             Read::Selection(SelectionRead::GeoSearch { query, .. }) => return query.any.revise(),
             Read::Selection(SelectionRead::Positions { key, members }) => {
                 Read::Selection(SelectionRead::RevisedPositions { key: take(key), members: take(members) })
@@ -186,6 +187,7 @@ impl Write {
             Write::Stream(StreamWrite::Claim { options, .. }) => options.only_ids.revise(),
             Write::Stream(StreamWrite::AutoClaim { only_ids, .. }) => only_ids.revise(),
             Write::Selection(SelectionWrite::GeoSearch { query, .. }) => query.any.revise(),
+            Write::Json(write) if protocol >= Versions::REVISED_COMPARISONS => write.revise(),
             _ => {}
         }
     }

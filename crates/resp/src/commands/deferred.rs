@@ -6,6 +6,7 @@
 //! of their own; their results become elements of its reply.
 
 use super::cluster_settings;
+use super::own_replies::OwnReplies;
 use crate::calls::InnerCalls;
 use crate::connection::dispatch::CommandMeta;
 use crate::connection::pipeline::ReplyTransform;
@@ -34,6 +35,7 @@ pub(crate) struct DeferredExec {
     /// Confirmations of subscriptions that follow the reply.
     pub(crate) confirmations: Vec<Reply>,
     pub(crate) calls: InnerCalls,
+    pub(crate) own_replies: OwnReplies,
 }
 
 /// Why a transaction may not commit.

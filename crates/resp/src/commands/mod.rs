@@ -29,6 +29,7 @@ pub(crate) mod memory;
 pub(super) mod migration;
 pub(super) mod monitor;
 pub(super) mod node_scope;
+pub(super) mod own_replies;
 pub(super) mod pause;
 pub(super) mod pubsub;
 pub(super) mod rdb_transfer;

@@ -13,7 +13,6 @@ use proto::commands::{
     Family, Row, ServerCommand, command_count, command_docs, command_getkeys, command_getkeysandflags,
     command_info, command_list, help,
 };
-use proto::glob;
 use proto::ids::CoreId;
 use proto::reply::Reply;
 use std::time::Duration;
@@ -31,7 +30,7 @@ pub(crate) fn run(row: &Row, argv: &[Bytes], context: &mut Context<'_>) -> Reply
         ServerCommand::CommandInfo => command_info(rest),
         ServerCommand::CommandCount => command_count(),
         ServerCommand::CommandDocs => command_docs(rest),
-        ServerCommand::CommandList => command_list(rest, glob::matches),
+        ServerCommand::CommandList => command_list(rest),
         ServerCommand::CommandGetKeys => command_getkeys(rest),
         ServerCommand::CommandGetKeysAndFlags => command_getkeysandflags(rest),
         ServerCommand::ConfigGet => {

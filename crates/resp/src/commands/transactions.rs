@@ -16,7 +16,7 @@ use proto::command::Command;
 use proto::commands::{ConnectionCommand, Family, Row, ServerCommand, SizeLimit};
 use proto::database::Database;
 use proto::hlc::Timestamp;
-use proto::limits::{MAX_COMMAND_BYTES, MAX_TRANSACTION_COMMANDS};
+use proto::limits::{MAX_COMMAND_BYTES, MAX_PARSED_PATH_BYTES, MAX_TRANSACTION_COMMANDS};
 use proto::ops::Watch;
 use proto::outcome::Outcome;
 use proto::reply::Reply;
@@ -86,6 +86,8 @@ struct Queue {
     commands: Vec<Queued>,
     lines: Vec<QueuedLine>,
     bytes: usize,
+    /// The memory of the commands' parsed JSON paths.
+    path_bytes: usize,
     is_broken: bool,
     library_changes: Vec<Vec<Bytes>>,
     /// The number of lines before the last SCRIPT FLUSH.
@@ -234,6 +236,13 @@ impl Transaction {
         if let Queued::ScriptFlush(Command::Write { write, .. }) = &queued {
             queue.bytes += write.weight_bytes();
             queue.script_flush = Some(queue.lines.len());
+        }
+        if let Queued::Data(command) = &queued {
+            queue.path_bytes += command.path_bytes();
+        }
+        if queue.path_bytes > MAX_PARSED_PATH_BYTES {
+            queue.is_broken = true;
+            return SizeLimit::ParsedPaths.error();
         }
         let rejection = match &queued {
             _ if queue.bytes > MAX_COMMAND_BYTES => {

@@ -5,6 +5,7 @@ use crate::access::audit::Audited;
 use crate::access::exec_aborted;
 use crate::calls::InnerCalls;
 use crate::commands::deferred::{DeferredCommand, DeferredExec};
+use crate::commands::own_replies::OwnReplies;
 use crate::commands::rollback::{Checkpoint, RolledBack, Uncommitted};
 use crate::commands::transactions::{Executable, Queued, QueuedLine, Transaction};
 use crate::commands::{cluster_settings, cluster_wide, pubsub};
@@ -39,6 +40,7 @@ struct Prepared {
     confirmations: Vec<Reply>,
     deferred: VecDeque<DeferredCommand>,
     scripts_after_flush: Option<Vec<Bytes>>,
+    own_replies: OwnReplies,
 }
 
 impl RespFrontend {
@@ -115,8 +117,15 @@ impl RespFrontend {
             _ => None,
         });
         let checkpoint = Checkpoint::take(&self.shared, connection, own);
-        let Prepared { commands, known, transforms, confirmations, deferred, scripts_after_flush } =
-            self.prepare(connection, commands, core, others, now);
+        let Prepared {
+            commands,
+            known,
+            transforms,
+            confirmations,
+            deferred,
+            scripts_after_flush,
+            own_replies,
+        } = self.prepare(connection, commands, core, others, now);
         let mut exec = DeferredExec {
             meta,
             commands: deferred,
@@ -126,6 +135,7 @@ impl RespFrontend {
             reply: Reply::Nil,
             confirmations,
             calls: InnerCalls { queued: lines, ..InnerCalls::default() },
+            own_replies,
         };
         if commands.is_empty() && watches.is_empty() {
             exec.reply = Reply::Array(known.into_iter().map(|(_, reply)| reply).collect());
@@ -193,9 +203,26 @@ impl RespFrontend {
         now: Now,
     ) -> Prepared {
         let mut prepared = Prepared::default();
-        let Prepared { commands, known, transforms, confirmations, deferred, scripts_after_flush } =
-            &mut prepared;
+        let Prepared {
+            commands,
+            known,
+            transforms,
+            confirmations,
+            deferred,
+            scripts_after_flush,
+            own_replies,
+        } = &mut prepared;
         for (queued, at) in queue.into_iter().zip(0..) {
+            let is_own = match &queued {
+                Queued::Data(Command::ToSubscribers(request)) => {
+                    !matches!(request, ToSubscribers::Publish(_))
+                }
+                other => matches!(other, Queued::Own(..)),
+            };
+            if is_own && let Some(rejection) = own_replies.rejection() {
+                known.push((at, rejection));
+                continue;
+            }
             match queued {
                 Queued::Data(Command::ToSubscribers(request)) => {
                     let reply = core.subscriber_counts().reply(&request);
@@ -203,7 +230,7 @@ impl RespFrontend {
                         commands.push(Command::ToSubscribers(request));
                         transforms.push((at, ReplyTransform::Replace(reply)));
                     } else {
-                        known.push((at, reply));
+                        known.push((at, own_replies.counted(reply)));
                     }
                 }
                 Queued::Data(command) => {
@@ -234,7 +261,7 @@ impl RespFrontend {
                     self.shared.figures = None; // they lack the effects of the commands before it
                     let dispatch =
                         self.run_queued(connection, (row, &argv), confirmations, core, others, now);
-                    known.push((at, connection.reply_in_exec(dispatch)));
+                    known.push((at, own_replies.counted(connection.reply_in_exec(dispatch))));
                 }
                 Queued::Deferred(row, argv) => {
                     known.push((at, Reply::Nil));
@@ -285,6 +312,10 @@ impl RespFrontend {
             }
         }
         while let Some((at, row, argv)) = exec.next_command() {
+            if let Some(rejection) = exec.own_replies.rejection() {
+                exec.set(at, rejection);
+                continue;
+            }
             let audited = Audited::of(connection, row, &argv).filter(|_| self.shared.security.audit.is_on());
             let dispatch = self.run_deferred(connection, &mut exec, (row, &argv), core, others, now);
             audited.into_iter().for_each(|audited| self.audits.dispatched(connection, audited, &dispatch));
@@ -293,7 +324,8 @@ impl RespFrontend {
                 exec.calls.queued.get_mut(at).into_iter().for_each(|line| line.is_counted = true);
                 return connection.defer(exec);
             }
-            exec.set(at, connection.reply_in_exec(dispatch));
+            let reply = exec.own_replies.counted(connection.reply_in_exec(dispatch));
+            exec.set(at, reply);
         }
         if connection.session().replies == ReplyMode::SkipNext && exec.meta.is_silent {
             connection.session_mut().replies = ReplyMode::On;

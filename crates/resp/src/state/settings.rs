@@ -197,16 +197,15 @@ impl Settings {
         let writable = self.writable.iter().map(|(name, value)| (*name, value));
         let read_only = self.read_only.iter().map(|(name, fact)| (*name, &fact.value));
         let budget = self.script_budget.get().to_string();
-        let all: BTreeMap<&str, &String> =
+        let mut unmatched: BTreeMap<&str, &String> =
             writable.chain(read_only).chain([(SCRIPT_BUDGET, &budget)]).collect();
-        let wanted = |name: &str| {
-            patterns.iter().any(|pattern| glob::matches(&pattern.to_ascii_lowercase(), name.as_bytes()))
-        };
+        let mut wanted = BTreeMap::new();
+        for pattern in patterns {
+            let matches = glob::matcher(&pattern.to_ascii_lowercase());
+            wanted.extend(unmatched.extract_if(.., |name, _| matches(name.as_bytes())));
+        }
         Reply::Map(
-            all.into_iter()
-                .filter(|(name, _)| wanted(name))
-                .map(|(name, value)| (Reply::bulk(name), Reply::bulk(value.clone())))
-                .collect(),
+            wanted.into_iter().map(|(name, value)| (Reply::bulk(name), Reply::bulk(value.clone()))).collect(),
         )
     }
 

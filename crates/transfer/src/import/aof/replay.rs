@@ -222,6 +222,10 @@ fn parse(command: &[Bytes]) -> Result<Option<Write>, String> {
     // Redis 7.0 may have logged an XSETID that later versions reject.
     command.revise(Versions::REVISED_XSETID - 1);
     match command.into_step() {
+        Some(Step::Write(Write::Json(mut write))) => {
+            write.revise();
+            Ok(Some(Write::Json(write)))
+        }
         Some(Step::Write(write)) => Ok(Some(write)),
         Some(Step::Read(_) | Step::Publish(_)) => Ok(None),
         None => Err("only commands on keys are replayed, and no scripts".to_owned()),
