@@ -44,6 +44,7 @@ mod own_replicas;
 mod pipelines;
 mod point_in_time;
 mod promises;
+mod protocol_14_logs;
 mod quarantine;
 mod reclaiming;
 mod released_entries;
