@@ -8,8 +8,8 @@ from pathlib import Path
 
 from .machine import ROOT, TOOLS
 
-PREVIOUS_RELEASE = "c26d711"
-PREVIOUS_PROTOCOL = 14
+PREVIOUS_RELEASE = "4c70e215"
+PREVIOUS_PROTOCOL = 15
 
 
 def extract(commit: str, directory: Path, *paths: str) -> None:

@@ -1,6 +1,7 @@
 //! A backup that reports success can be restored: after damage to an earlier one, beside other
 //! backups, and when it is slow. A restore fills the directories that operators use.
 
+use crate::old_data_dirs::WEAK;
 use crate::support::harness::{QUARTET, expect_exit, made, run, stderr, stdout};
 use crate::support::manual::ManualCluster;
 use crate::support::process::Process;
@@ -136,11 +137,23 @@ fn a_backup_of_format_3_restores_every_kind_of_item() {
     assert_restores("backup-3", "export-c26d711.jsonl");
 }
 
-/// The stored backup and export are of the same data, and the backup has a user.
+#[test]
+#[ignore = "ci: starts processes"]
+fn a_backup_and_an_archive_of_protocol_15_restore_the_results_of_every_weak_command() {
+    let dir = WEAK.unpack();
+    assert_restores_from(&dir.path().join("backup"), "export.jsonl");
+    assert_restores_from(&dir.path().join("archive"), "archived.jsonl");
+}
+
 fn assert_restores(backup: &str, export: &str) {
-    let (backup, cluster) = (stored().with_file_name(backup), ManualCluster::new());
-    expect_exit(&verify(&backup), 0);
-    expect_exit(&restore(&backup, &cluster.data(0), &[]), 0);
+    assert_restores_from(&stored().with_file_name(backup), export);
+}
+
+/// The backup and the export beside it are of the same data, and the backup has a user.
+fn assert_restores_from(backup: &Path, export: &str) {
+    let cluster = ManualCluster::new();
+    expect_exit(&verify(backup), 0);
+    expect_exit(&restore(backup, &cluster.data(0), &[]), 0);
     let _node = ready(&cluster);
     assert_eq!(call(&cluster, "AUTH shop swordfish"), Reply::OK);
     let exported = cluster.quartet(0, &["export"]);

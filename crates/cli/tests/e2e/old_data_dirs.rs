@@ -120,6 +120,11 @@ const KEPT_BY_FIVE_NODES: &[(&str, &str)] = &[
 const CONFLICTS: Stored =
     Stored { archive: "conflicts-c26d711.tar.gz", subnet: "127.77.9", resp_port: 22001 };
 
+/// Release 4c70e215 (protocol 15), with five nodes and every weak command. Nodes 1 and 5 were the
+/// isolated ones. `tests/upgrade/record_weak.py` wrote it and describes it.
+pub(crate) const WEAK: Stored =
+    Stored { archive: "weak-4c70e215.tar.gz", subnet: "127.77.10", resp_port: 22001 };
+
 /// A token from the build that wrote `FIRST`. Its session had written `seen`.
 const TOKEN: &str = "AQrlMflZm5_wAaKKH9HsAAAAv62sw2VwiB92qlUexpV_gQ";
 
@@ -151,14 +156,14 @@ const KEPT: &[(&str, &str)] = &[
 ];
 
 /// An archive, and the addresses of its cluster. The HTTP and peer ports are 100 and 200 higher.
-struct Stored {
+pub(crate) struct Stored {
     archive: &'static str,
     subnet: &'static str,
     resp_port: u16,
 }
 
 impl Stored {
-    fn unpack(&self) -> TempDir {
+    pub(crate) fn unpack(&self) -> TempDir {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/stored").join(self.archive);
         let unpacked = Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(dir.path()).status();
@@ -384,8 +389,8 @@ fn snapshots_and_entries_of_protocol_13_give_the_state_digests_of_their_release(
 }
 
 #[test]
-fn deltas_and_entries_of_protocol_14_give_the_state_digests_of_their_release() {
-    for stored in [FIVE_NODES, CONFLICTS] {
+fn deltas_and_entries_of_protocols_14_and_15_give_the_state_digests_of_their_release() {
+    for stored in [FIVE_NODES, CONFLICTS, WEAK] {
         let dir = stored.unpack();
         let recorded = dir.path().to_owned().manifest().expect("a manifest").shards;
         // This node has both shards.
@@ -422,11 +427,11 @@ fn writes_and_hints_of_protocol_14_have_the_same_outcomes_after_the_switch_to_15
     assert_eq!(outcomes(true), released);
 }
 
-#[test]
-#[ignore = "ci: starts processes"]
-fn journaled_writes_and_hints_of_protocol_14_are_resolved_as_by_their_release() {
-    let dir = CONFLICTS.unpack();
-    let recorded = |name: &str| std::fs::read_to_string(dir.path().join(name)).expect("a file");
+/// Waits until five nodes have resolved their journals, and compares the result with the export and
+/// the conflicts that their release has recorded.
+#[track_caller]
+fn assert_resolved_as_recorded(stored: &Stored, dir: &Path) {
+    let recorded = |name: &str| std::fs::read_to_string(dir.join(name)).expect("a file");
     let losses = |listing: &str| {
         let loss = |line: &str| {
             let record: serde_json::Value = serde_json::from_str(line).expect("JSON");
@@ -434,14 +439,31 @@ fn journaled_writes_and_hints_of_protocol_14_are_resolved_as_by_their_release() 
         };
         listing.lines().map(loss).collect::<BTreeSet<_>>()
     };
-    let _nodes = CONFLICTS.start(dir.path(), [1, 1, 1, 1, 2]);
-    (1..=5).for_each(|node| CONFLICTS.wait_until_resolved(node));
-    assert_eq!(comparable(&CONFLICTS.quartet(&["export"])), comparable(&recorded("export.jsonl")));
-    let (expected, listed) = (losses(&recorded("conflicts.jsonl")), || {
-        losses(&CONFLICTS.quartet(&["conflicts", "--all", "--json"]))
-    });
+    (1..=5).for_each(|node| stored.wait_until_resolved(node));
+    assert_eq!(comparable(&stored.quartet(&["export"])), comparable(&recorded("export.jsonl")));
+    let expected = losses(&recorded("conflicts.jsonl"));
+    let listed = || losses(&stored.quartet(&["conflicts", "--all", "--json"]));
     until("the conflict files are written", || listed().len() >= expected.len());
     assert_eq!(listed(), expected);
+}
+
+#[test]
+#[ignore = "ci: starts processes"]
+fn journaled_writes_and_hints_of_protocol_14_are_resolved_as_by_their_release() {
+    let dir = CONFLICTS.unpack();
+    let _nodes = CONFLICTS.start(dir.path(), [1, 1, 1, 1, 2]);
+    assert_resolved_as_recorded(&CONFLICTS, dir.path());
+}
+
+#[test]
+#[ignore = "ci: starts processes"]
+fn journaled_weak_commands_and_retries_of_protocol_15_are_resolved_as_by_their_release() {
+    let dir = WEAK.unpack();
+    let _nodes = WEAK.start(dir.path(), [2, 1, 1, 1, 1]);
+    let token = std::fs::read_to_string(dir.path().join("token.txt")).expect("a file");
+    let in_session = format!("WITH {{b}}session causal AFTER {token} DO GET {{b}}session");
+    assert_eq!(WEAK.wait_for(2, &in_session, |_| true), "unresolved");
+    assert_resolved_as_recorded(&WEAK, dir.path());
 }
 
 #[test]

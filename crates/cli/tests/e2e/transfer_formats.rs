@@ -1,6 +1,7 @@
 //! Files and payloads of other servers and of earlier releases, the choice of databases, and the
 //! limits of `DUMP` and `RESTORE`. The crate `transfer` has the files of Redis and Valkey.
 
+use crate::old_data_dirs::WEAK;
 use crate::support::TIMEOUT;
 use crate::support::harness::{QUARTET, TestCluster, expect_exit, stderr, stdout};
 use base64::Engine;
@@ -116,8 +117,10 @@ fn earlier_exports_are_imported_and_options_choose_the_databases() {
     assert!(counters.concat().contains("\"last-generated-id\":\"3-1\""), "3-1 is pending: {counters:?}");
 
     ask(&client, "FLUSHALL");
-    // Both have databases, and the second has ranges.
-    for export in ["export-e636056.jsonl", "export-c26d711.jsonl"].map(stored) {
+    // The first two have databases, the second has ranges, and the third has documents.
+    let weak = WEAK.unpack();
+    let with_documents = weak.path().join("export.jsonl").display().to_string();
+    for export in [stored("export-e636056.jsonl"), stored("export-c26d711.jsonl"), with_documents] {
         ask(&client, "FUNCTION FLUSH");
         expect_exit(&cluster.quartet(&["import", &export]), 0);
         assert_eq!(exported(&cluster, &[]), comparable(&std::fs::read_to_string(&export).expect("a file")));
