@@ -35,7 +35,6 @@ use proto::level::Level;
 use proto::outcome::Achieved;
 use proto::peer::{BundleKind, BundleReply, ReadBundle, ReadRequirement};
 use proto::tentative::Dots;
-use proto::versions::Versions;
 use std::collections::BTreeSet;
 use worker::network::Outbox;
 
@@ -216,7 +215,6 @@ impl Coordinator {
     ) -> Option<(BundleKind, Split)> {
         let ((kind, keys), connection) = (keys_of(&body.command)?, self.connections.get(&of));
         let is_plain = self.fast_paths.has(FastPath::DirectReads)
-            && routing.protocol() >= Versions::READ_BUNDLES
             && self.plain_level(body, routing) == Some(Level::Linearizable)
             && body.shards.is_none()
             && connection.is_none_or(|it| it.is_plain() && it.sequenced.is_idle());

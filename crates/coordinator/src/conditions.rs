@@ -22,13 +22,11 @@ use proto::ids::{ConnectionId, NodeId};
 use proto::level::Level;
 use proto::session::{Session, stranded_message};
 use proto::tentative::Watermark;
-use proto::versions::Versions;
 use worker::time::Excused;
 
 /// The latest reports.
 #[derive(Debug, Default)]
 pub(crate) struct Conditions {
-    protocol: u8,
     awaits_protocol: bool,
     lacks_sequencer: bool,
     has_no_room: bool,
@@ -40,10 +38,6 @@ pub(crate) struct Conditions {
 }
 
 impl Conditions {
-    pub(crate) fn mixes_levels(&self) -> bool {
-        self.protocol >= Versions::MIXED_LEVELS
-    }
-
     pub(crate) fn awaits_protocol(&self) -> bool {
         self.awaits_protocol
     }
@@ -62,13 +56,7 @@ impl Conditions {
 }
 
 impl Coordinator {
-    /// Records the protocol version that the cluster uses.
-    pub fn follow_protocol(&mut self, version: u8) {
-        self.key = self.key.for_protocol(version);
-        self.conditions.protocol = version;
-    }
-
-    /// Records whether all requests wait, because that version is too old for them.
+    /// Records whether all requests wait, because the cluster's protocol version is too old for them.
     pub fn await_protocol(&mut self, is_awaited: bool, routing: &Routing) {
         self.conditions.awaits_protocol = is_awaited;
         self.wake(Reason::Protocol..=Reason::Protocol, routing);

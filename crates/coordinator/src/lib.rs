@@ -224,8 +224,8 @@ impl Coordinator {
         self.confirm_resent(outbox);
         self.precedence.queue_probes(&mut self.reads, now);
         self.reads.send(self.incarnation, now, routing, outbox);
-        let heard = self.conditions.mixes_levels().then_some((&self.heard, newest_stamp));
-        self.tentative.send(self.incarnation, (&mut self.precedence, heard), now, routing, outbox);
+        let heard = (&self.heard, newest_stamp);
+        self.tentative.send(self.incarnation, &mut self.precedence, heard, now, routing, outbox);
         self.registrations.send(&mut self.requests, self.incarnation, now, routing, outbox);
     }
 

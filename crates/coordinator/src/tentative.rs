@@ -188,7 +188,8 @@ impl PendingWeakWrites {
     pub(crate) fn send(
         &mut self,
         incarnation: Incarnation,
-        (precedence, heard): (&mut Precedence, Option<(&HeardTimes, Timestamp)>),
+        precedence: &mut Precedence,
+        (heard, clock): (&HeardTimes, Timestamp),
         now: Mono,
         routing: &Routing,
         outbox: &mut Outbox,
@@ -240,10 +241,7 @@ impl PendingWeakWrites {
                 u16::try_from(asked.until.allowance(outbox.excused()).as_millis()).unwrap_or(u16::MAX);
             let (group, session, client, acks) =
                 (asked.group, asked.session.clone(), asked.client.clone(), asked.acks);
-            if let Some((heard, clock)) = heard
-                && target != outbox.me()
-                && informed.insert((target, group))
-            {
+            if target != outbox.me() && informed.insert((target, group)) {
                 outbox
                     .send(target, Message::Heard { group, at: heard.of(group), clock, wants_promise: false });
             }
@@ -464,11 +462,19 @@ mod tests {
         let (routing, mut tentative) = (routing(), PendingWeakWrites::default());
         let mut cut_off = outbox(4, &[]);
         let id = tentative.ask(asked());
-        tentative.send(INCARNATION, (&mut Precedence::default(), None), Mono(1), &routing, &mut cut_off);
+        tentative.send(
+            INCARNATION,
+            &mut Precedence::default(),
+            (&HeardTimes::default(), Timestamp::ZERO),
+            Mono(1),
+            &routing,
+            &mut cut_off,
+        );
         assert!(tentative.can_withdraw(id));
         tentative.send(
             INCARNATION,
-            (&mut Precedence::default(), None),
+            &mut Precedence::default(),
+            (&HeardTimes::default(), Timestamp::ZERO),
             Mono(2),
             &routing,
             &mut outbox(4, &[3]),
@@ -485,15 +491,36 @@ mod tests {
         let (routing, mut tentative) = (routing(), PendingWeakWrites::default());
         let mut own = outbox(1, &[2]);
         let id = tentative.ask(asked());
-        tentative.send(INCARNATION, (&mut Precedence::default(), None), Mono(1), &routing, &mut own);
+        tentative.send(
+            INCARNATION,
+            &mut Precedence::default(),
+            (&HeardTimes::default(), Timestamp::ZERO),
+            Mono(1),
+            &routing,
+            &mut own,
+        );
         assert!(own.next_loopback().is_some(), "the local replica is tried first");
         assert_eq!(tentative.rejected(NodeId(2), id, Mono(2)), None, "only the holder can reject it");
         let (_, _, again) = tentative.rejected(NodeId(1), id, Mono(2)).expect("the write is pending");
         assert!(again != id && tentative.can_withdraw(again));
         assert_eq!(tentative.rejected(NodeId(1), id, Mono(2)), None, "a duplicate rejection");
-        tentative.send(INCARNATION, (&mut Precedence::default(), None), Mono(3), &routing, &mut own);
+        tentative.send(
+            INCARNATION,
+            &mut Precedence::default(),
+            (&HeardTimes::default(), Timestamp::ZERO),
+            Mono(3),
+            &routing,
+            &mut own,
+        );
         assert!(tentative.can_withdraw(again), "the retry is delayed");
-        tentative.send(INCARNATION, (&mut Precedence::default(), None), Mono(20_000_000), &routing, &mut own);
+        tentative.send(
+            INCARNATION,
+            &mut Precedence::default(),
+            (&HeardTimes::default(), Timestamp::ZERO),
+            Mono(20_000_000),
+            &routing,
+            &mut own,
+        );
         assert_eq!(tentative.entries[&again].holder, Some(NodeId(2)));
         assert!(tentative.answered(id).is_none());
         assert!(tentative.answered(again).is_some());
@@ -504,11 +531,19 @@ mod tests {
         let (routing, mut tentative) = (routing(), PendingWeakWrites::default());
         let mut own = outbox(1, &[2]);
         let id = tentative.ask(asked());
-        tentative.send(INCARNATION, (&mut Precedence::default(), None), Mono(1), &routing, &mut own);
+        tentative.send(
+            INCARNATION,
+            &mut Precedence::default(),
+            (&HeardTimes::default(), Timestamp::ZERO),
+            Mono(1),
+            &routing,
+            &mut own,
+        );
         let (_, _, id) = tentative.found_behind(NodeId(1), id).expect("the write is pending");
         tentative.send(
             INCARNATION,
-            (&mut Precedence::default(), None),
+            &mut Precedence::default(),
+            (&HeardTimes::default(), Timestamp::ZERO),
             Mono(999_999_999),
             &routing,
             &mut own,

@@ -14,7 +14,6 @@ use proto::outcome::Outcome;
 use proto::peer::{MemoryReport, Message, NodeLimit};
 use proto::quota::QuotaUse;
 use proto::time::Mono;
-use proto::versions::Versions;
 use std::time::Duration;
 use weak::Tentative;
 use worker::event::Event;
@@ -39,9 +38,6 @@ pub(crate) struct Budgets {
 impl Budgets {
     /// Reports this node's limit if it has changed, and repeats all reports. Called once per tick.
     pub(crate) fn report_memory(&mut self, env: &mut Env) {
-        if env.routing.protocol() < Versions::MEMORY_REPORTS {
-            return;
-        }
         let has_new_peer = env.memory.nodes_mut().follow_reach(|node| env.outbox.may_hand_to(node));
         if has_new_peer {
             self.complete_at = env.now.mono + 2 * REPEAT_INTERVAL;

@@ -27,9 +27,6 @@ use worker::event::Event;
 use worker::network::Outbox;
 use worker::siblings::{Priority, TurnMessage, WorkerMessage};
 
-/// The first peer protocol version with `SnapshotStep::Declined`.
-const DECLINES_FROM_PROTOCOL: u8 = 15;
-
 /// One worker's snapshot transfers.
 pub(crate) struct Transfers {
     streams: SnapshotTransfers,
@@ -257,8 +254,7 @@ impl Transfers {
         self.streams.expire_incoming(now, env.disk_health.is_out(), &mut env.outbox);
         let ops = self.streams.expire_attempts(now, &self.claims);
         env.housekeeping(ops);
-        let may_decline = env.routing.protocol() >= DECLINES_FROM_PROTOCOL;
-        let decline_after = may_decline.then_some(env.config.decline_snapshot_after);
+        let decline_after = env.config.decline_snapshot_after;
         for id in self.claims.groups() {
             if env.memory.nodes().is_paused(id) && self.streams.receives(id) && !self.is_installing(env, id) {
                 self.streams.abandon_incoming(id);

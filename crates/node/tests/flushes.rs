@@ -20,8 +20,8 @@ fn call(cluster: &mut Cluster, request: Request) -> Reply {
 }
 
 /// A cluster with keys in databases 0 and 1. Its last node is cut off, so tombstones stay.
-fn filled(protocol: u8, shards: u32) -> Cluster {
-    let mut cluster = Cluster::new(3, shards).speaking(protocol).upgraded();
+fn filled(shards: u32) -> Cluster {
+    let mut cluster = Cluster::new(3, shards).upgraded();
     let pairs: Vec<String> = (0..KEYS).map(|number| format!("key{number} old")).collect();
     for database in [0, 1] {
         call(&mut cluster, request(database, &format!("MSET {}", pairs.join(" "))));
@@ -38,7 +38,7 @@ fn tombstones(cluster: &Cluster) -> usize {
 }
 
 #[test]
-fn a_flush_leaves_tombstones_only_before_protocol_15() {
+fn a_flush_leaves_no_tombstones() {
     for (shards, flushed, flush) in [
         (1, 0, request(0, "FLUSHDB")),
         (1, 1, request(1, "FLUSHDB ASYNC")),
@@ -47,21 +47,19 @@ fn a_flush_leaves_tombstones_only_before_protocol_15() {
         (1, 0, Request::new(script("key1", "FLUSHDB"))),
         (2, 0, Request::new(script("key1", "FLUSHDB"))),
     ] {
-        for protocol in [14, 15] {
-            let mut cluster = filled(protocol, shards);
-            call(&mut cluster, flush.clone());
-            assert_eq!(call(&mut cluster, request(flushed, "DBSIZE")), Reply::Int(0));
-            assert_eq!(call(&mut cluster, request(1 - flushed, "DBSIZE")), Reply::Int(KEYS as i64));
-            cluster.pass(100);
-            assert_eq!(tombstones(&cluster) > 0, protocol == 14, "{protocol}, {shards} shards: {flush:?}");
-        }
+        let mut cluster = filled(shards);
+        call(&mut cluster, flush.clone());
+        assert_eq!(call(&mut cluster, request(flushed, "DBSIZE")), Reply::Int(0));
+        assert_eq!(call(&mut cluster, request(1 - flushed, "DBSIZE")), Reply::Int(KEYS as i64));
+        cluster.pass(100);
+        assert_eq!(tombstones(&cluster), 0, "{shards} shards: {flush:?}");
     }
 }
 
 #[test]
 fn a_weak_write_loses_only_to_an_unseen_flush_of_its_own_database() {
     for (flushed, expected) in [(0, Reply::Nil), (1, text("weak"))] {
-        let mut cluster = filled(15, 1);
+        let mut cluster = filled(1);
         assert_eq!(cluster.call(2, "SET@eventual key1 weak"), Reply::OK);
         call(&mut cluster, request(flushed, "FLUSHDB"));
         assert_eq!(cluster.call(0, "SET@causal key2 later"), Reply::OK);

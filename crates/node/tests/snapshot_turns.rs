@@ -45,10 +45,10 @@ impl Seen {
     }
 }
 
-fn returning(nodes: u16, protocol: u8, is_first_stalled: bool) -> (Cluster, Rc<RefCell<Seen>>) {
+fn returning(nodes: u16, is_first_stalled: bool) -> (Cluster, Rc<RefCell<Seen>>) {
     let mut cluster = Cluster::stopped(nodes, SHARDS as u32);
     cluster.configure = |config| (config.cores, config.catch_up) = (4, CatchUpBudgets::scaled(1_000, 1));
-    let mut cluster = cluster.speaking(protocol).upgraded();
+    let mut cluster = cluster.upgraded();
     let write_all = |cluster: &mut Cluster| {
         (0..60).for_each(|key| assert_eq!(cluster.call(0, &format!("SET k{key} <10000B>")), Reply::OK));
         cluster.pass(600);
@@ -70,31 +70,28 @@ fn returning(nodes: u16, protocol: u8, is_first_stalled: bool) -> (Cluster, Rc<R
 
 #[test]
 fn a_node_fetches_one_large_snapshot_at_a_time() {
-    for protocol in [14, 15] {
-        let (mut cluster, seen) = returning(3, protocol, false);
-        cluster.until("all are installed", |_| seen.borrow().installed == SHARDS);
-        let seen = seen.borrow();
-        assert_eq!((seen.most_running, seen.declines > 0), (1, protocol == 15));
-        assert!(seen.offers < 2 * SHARDS, "{}", seen.offers);
-    }
+    let (mut cluster, seen) = returning(3, false);
+    cluster.until("all are installed", |_| seen.borrow().installed == SHARDS);
+    let seen = seen.borrow();
+    assert_eq!(seen.most_running, 1);
+    assert!(seen.declines > 0);
+    assert!(seen.offers < 2 * SHARDS, "{}", seen.offers);
 }
 
 #[test]
 fn a_transfer_without_progress_loses_its_turn() {
-    for protocol in [14, 15] {
-        let (mut cluster, seen) = returning(3, protocol, true);
-        cluster.until("the others are installed", |_| seen.borrow().installed == SHARDS - 1);
-        cluster.until("its second attempt", |cluster| {
-            let mut transfers = cluster.workers().flat_map(|core| core.status(cluster.now).transfers);
-            transfers.any(|it| Some(it.group) == seen.borrow().first && it.attempt == Some(2))
-        });
-        assert_eq!(seen.borrow().most_running, 1);
-    }
+    let (mut cluster, seen) = returning(3, true);
+    cluster.until("the others are installed", |_| seen.borrow().installed == SHARDS - 1);
+    cluster.until("its second attempt", |cluster| {
+        let mut transfers = cluster.workers().flat_map(|core| core.status(cluster.now).transfers);
+        transfers.any(|it| Some(it.group) == seen.borrow().first && it.attempt == Some(2))
+    });
+    assert_eq!(seen.borrow().most_running, 1);
 }
 
 #[test]
 fn a_declined_snapshot_is_not_offered_again_before_its_turn() {
-    let (mut cluster, seen) = returning(3, 15, true);
+    let (mut cluster, seen) = returning(3, true);
     cluster.pass(2_500);
     assert_eq!(seen.borrow().offers, SHARDS);
     let transfers = cluster.workers().flat_map(|core| core.status(cluster.now).transfers);
@@ -103,7 +100,7 @@ fn a_declined_snapshot_is_not_offered_again_before_its_turn() {
 
 #[test]
 fn a_snapshot_for_a_quorum_does_not_wait_for_another() {
-    let (mut cluster, seen) = returning(4, 15, true);
+    let (mut cluster, seen) = returning(4, true);
     cluster.pass(1_000);
     assert_eq!(seen.borrow().installed, 0);
     let stalled = seen.borrow().first.expect("a transfer has begun");

@@ -108,7 +108,7 @@ fn a_replaced_node_of_the_old_version_does_not_block_an_upgrade() {
 }
 
 #[test]
-fn the_operations_that_the_previous_release_lacks_wait_for_the_upgrade() {
+fn the_operations_of_the_previous_release_need_not_wait_for_the_upgrade() {
     let lines = [
         "XNACK s g FAIL IDS 1 1",
         "XREADGROUP GROUP g c CLAIM 5 STREAMS s >",
@@ -127,18 +127,7 @@ fn the_operations_that_the_previous_release_lacks_wait_for_the_upgrade() {
     (0..3).for_each(|at| cluster.start(at));
     cluster.ready();
     cluster.call(0, "XGROUP CREATE s g 0 MKSTREAM");
-    for line in lines {
-        let outcome = cluster.outcome(0, line);
-        assert!(
-            matches!(&outcome, Outcome::Failed(it) if it.message.contains("upgrade")),
-            "{line}: {outcome:?}"
-        );
-    }
-    for line in ["XTRIM s MINID 1 KEEPREF", "BITCOUNT k 1"] {
-        assert_eq!(cluster.call(0, line), Reply::Int(0));
-    }
-    restart(&mut cluster, 2, NEW);
-    cluster.until("all use the newest version", |cluster| protocols(cluster) == [NEW; 3]);
+    assert_eq!(protocols(&cluster), [OLD; 3]);
     for line in lines {
         assert!(!cluster.call(0, line).is_error(), "{line}");
     }
@@ -214,27 +203,57 @@ fn a_setting_is_never_applied_under_an_unsupported_version() {
     assert_eq!((state.map.replication_factor, state.settings.get(metadata::settings::REPLICAS)), (5, None));
 }
 
-/// Until then, an earlier release may start on the data again, and it would skip the entry.
+/// Until then, an earlier release may start on the data again, and it would skip the entries.
 #[test]
-fn a_shard_gets_its_first_quota_only_once_the_oldest_supported_version_is_enabled() {
+fn a_shard_gets_its_first_quota_and_rules_only_once_the_oldest_supported_version_is_enabled() {
     // Two nodes are a quorum of the shard, but not of the metadata group.
     let mut cluster = Cluster::new(5, 1);
     (2..5).for_each(|at| cluster.kill(at));
-    let has_quota = Rc::new(Cell::new(false));
-    let seen = has_quota.clone();
+    let has_entry = Rc::new(Cell::new(false));
+    let seen = has_entry.clone();
     cluster.tampers = Some(Box::new(move |_, message| {
         let Message::Consensus { message, .. } = message else { return };
         let mut entries = message.entries.iter().map(|entry| postcard::from_bytes(&entry.data));
-        seen.set(seen.get() || entries.any(|entry| matches!(entry, Ok(LogEntry::Quota { .. }))));
+        seen.set(
+            seen.get()
+                || entries.any(|entry| matches!(entry, Ok(LogEntry::Quota { .. } | LogEntry::Rules { .. }))),
+        );
     }));
     let shard = cluster.group_of("k");
     cluster.until("the shard has a leader", |cluster| {
         cluster.cores.iter().flatten().all(|core| core.routing().group_leader(shard).is_some())
     });
     cluster.pass(3_000);
-    assert!(!has_quota.get());
+    assert!(!has_entry.get());
     cluster.start(2);
     cluster.ready();
     assert_eq!(cluster.call(0, "SET k v"), Reply::OK);
-    assert!(has_quota.get());
+    assert!(has_entry.get());
+}
+
+/// Makes every announcement that of a node of the previous release which holds its own upgrade.
+fn announce_early_hold(cluster: &mut Cluster) {
+    cluster.tampers = Some(Box::new(|_, message| {
+        if let Message::Announce(announce) = message {
+            announce.newest_protocol = OLD - 1;
+        }
+    }));
+}
+
+#[test]
+#[should_panic(expected = "release the hold first")]
+fn a_node_stops_if_a_peer_holds_the_cluster_below_the_oldest_supported_version() {
+    let mut cluster = Cluster::stopped(3, 1);
+    announce_early_hold(&mut cluster);
+    (0..3).for_each(|at| cluster.start(at));
+    cluster.ready();
+}
+
+/// Such a peer was down during the switch, and has yet to learn of it.
+#[test]
+fn a_hold_below_the_version_of_the_cluster_stops_no_node() {
+    let mut cluster = Cluster::new(3, 1).speaking(OLD).upgraded();
+    announce_early_hold(&mut cluster);
+    cluster.pass(2_000);
+    assert_eq!(cluster.call(0, "SET k v"), Reply::OK);
 }

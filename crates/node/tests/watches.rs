@@ -15,9 +15,7 @@ use proto::peer::Message;
 use proto::reply::Reply;
 use proto::sequencer::BatchMessage;
 use proto::stream_id::StreamId;
-use proto::watch::{
-    Follower, Page, PullKind, Pulled, TOO_OLD, WatchEvent, WatchRequest, WatchTarget, position,
-};
+use proto::watch::{Follower, PullKind, TOO_OLD, WatchEvent, WatchRequest, WatchTarget, position};
 use shard::limits::WATCH_BACKLOG_MS;
 use std::cell::Cell;
 use std::rc::Rc;
@@ -466,31 +464,4 @@ fn merged_sets_are_reported_in_the_order_of_their_pipeline() {
     assert!(ids.is_sorted_by(|earlier, later| earlier < later));
     let last_characters: String = changes.iter().filter_map(|change| change.chars().last()).collect();
     assert_eq!(last_characters, "123", "{changes:?}");
-}
-
-/// The previous release pulls in this form until it learns that the cluster uses protocol 14.
-#[test]
-fn a_leader_serves_pulls_without_pages() {
-    let (mut cluster, served) = (Cluster::new(3, 1).upgraded(), Rc::new(Cell::new(0)));
-    let counter = served.clone();
-    cluster.tampers = Some(Box::new(move |_, message| match message {
-        Message::Pull { pull, .. } => {
-            if let PullKind::Page { after, wanted, max_bytes, .. } = pull.kind {
-                pull.kind = PullKind::Changes { after, wanted, max_bytes };
-            }
-        }
-        Message::Pulled { pulled, .. } => {
-            if let Pulled::Changes { after, up_to, changes } = pulled.clone() {
-                counter.set(counter.get() + changes.len());
-                *pulled = Pulled::Page(Page { after, skip: 0, up_to, changes, renewed_ms: None });
-            }
-        }
-        _ => {}
-    }));
-    let start = present(&mut cluster, "k");
-    cluster.call(0, "SET k v");
-    for at in 0..3 {
-        assert_eq!(entries(read(&mut cluster, at, "k", &start)).1, ["k set string v"]);
-    }
-    assert_eq!(served.get(), 2, "both followers have pulled the change");
 }

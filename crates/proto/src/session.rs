@@ -25,7 +25,6 @@ use crate::hlc::Timestamp;
 use crate::ids::{ClusterId, NodeId};
 use crate::limits::{MAX_JOINED_TOKENS, MAX_SESSION_DOTS, MAX_TOKEN_BYTES};
 use crate::tentative::{Dot, Dots, Origin};
-use crate::versions::Versions;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use hmac::{Hmac, KeyInit, Mac};
@@ -65,8 +64,6 @@ pub struct Session {
 pub struct TokenKey {
     cluster: ClusterId,
     key: [u8; 32],
-    /// Whether all nodes accept `STRONG_ONLY_LABEL`.
-    has_both_labels: bool,
 }
 
 /// Why a token was rejected. `Display` gives a message without an error code.
@@ -143,12 +140,7 @@ impl Session {
 impl TokenKey {
     /// The key of a cluster.
     pub fn new(cluster: ClusterId, key: [u8; 32]) -> TokenKey {
-        TokenKey { cluster, key, has_both_labels: true }
-    }
-
-    /// The key that signs only such tokens as a cluster with this protocol version can verify.
-    pub fn for_protocol(self, version: u8) -> TokenKey {
-        TokenKey { has_both_labels: version >= Versions::MIXED_LEVELS, ..self }
+        TokenKey { cluster, key }
     }
 
     /// Encodes and signs a session.
@@ -169,7 +161,7 @@ impl TokenKey {
             bytes.extend_from_slice(&incarnation.to_be_bytes()[1..]);
             bytes.extend_from_slice(&dot.number.to_be_bytes()[2..]);
         }
-        let proof = self.mac(session.is_causal || !self.has_both_labels, &bytes).finalize().into_bytes();
+        let proof = self.mac(session.is_causal, &bytes).finalize().into_bytes();
         bytes.extend_from_slice(&proof[..PROOF_BYTES]);
         URL_SAFE_NO_PAD.encode(bytes)
     }
@@ -297,9 +289,8 @@ mod tests {
         let tokens = [&strong, &causal].map(|session| key(1, 2).seal(session));
         assert_eq!(key(1, 2).open(tokens[1].as_bytes()), Ok(causal.clone()));
         assert_eq!(Session::claimed(tokens[1].as_bytes()), Some(strong.clone()));
+        assert_eq!(key(1, 2).open(tokens[0].as_bytes()), Ok(strong));
         assert_eq!(key(1, 2).open_all(tokens.join(".").as_bytes()), Ok(causal));
-        assert_eq!(key(1, 2).for_protocol(14).seal(&strong), tokens[1]);
-        assert_eq!(key(1, 2).for_protocol(14).open(tokens[0].as_bytes()), Ok(strong));
     }
 
     #[test]

@@ -2,6 +2,7 @@
 //! compatible (`docs/internals/protocol.md`, *Versions*).
 
 use serde::{Deserialize, Serialize};
+use std::fmt::Display;
 
 /// The name of the Rust client's connections. `cluster-node-scope` does not apply to them.
 pub const OWN_CLIENT_NAME: &str = "quartet-client";
@@ -11,6 +12,21 @@ pub const REDIS_VERSION: &str = "7.4.0";
 
 /// The error text for a request that needs a newer protocol version than the cluster uses.
 pub const UPGRADE_INCOMPLETE: &str = "this request is not supported until the upgrade is complete: a node runs an earlier version, has --hold-upgrade, or has been unreachable since the upgrade; run the new version on all nodes, without that option (`quartet doctor` names the nodes)";
+
+/// The error of a node that does not start, because `holder` keeps its cluster at a version below
+/// the oldest of this build.
+pub fn held_too_early(holder: impl Display) -> String {
+    let oldest = Versions::OURS.oldest;
+    format!(
+        "cannot take part in this cluster: {holder} holds it at peer protocol {}, and this version needs {oldest}; release the hold first: restart the nodes of release 0.3.0 without --hold-upgrade and QUARTET_HOLD_UPGRADE, then start this node again",
+        oldest - 1
+    )
+}
+
+/// The content of a message variant that no supported version has. It has no value, so the variant
+/// only keeps the positions of later ones, and fails to decode.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Retired {}
 
 /// The range of versions that a build supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,26 +39,9 @@ pub struct Versions {
 
 impl Versions {
     /// The versions of this build. The oldest is the newest of the previous release.
-    pub const OURS: Versions = Versions { oldest: 14, newest: 15 };
+    pub const OURS: Versions = Versions { oldest: 15, newest: 16 };
     /// The first version in which the comparisons of JSON filters have a revised form.
     pub const REVISED_COMPARISONS: u8 = 16;
-    /// A log entry can carry a value with an element above `MAX_VALUE_BYTES`.
-    pub const OVERSIZED_ELEMENTS: u8 = 15;
-    /// The first version in which `FLUSHDB` leaves no tombstones.
-    pub const REVISED_FLUSH: u8 = 15;
-    /// Nodes send `Message::Memory`, so that memory limits hold for followers too.
-    pub const MEMORY_REPORTS: u8 = 15;
-    /// Coordinators send `Message::ReadBundle`.
-    pub const READ_BUNDLES: u8 = 15;
-    /// Frames carry the execution times of their replies.
-    pub const EXECUTION_TIMES: u8 = 15;
-    /// Weak writes carry what their node has heard of, strong requests follow their node's weak
-    /// writes, conflicts are as fine as writes, and tokens tell whether a session is causal.
-    pub const MIXED_LEVELS: u8 = 15;
-    /// Replicas are balanced by the fullness of nodes, and a new cluster may stripe its shards.
-    pub const BALANCED_PLACEMENT: u8 = 15;
-    /// The operations that `ops/additions.rs` lists, and pending stream entries without a consumer.
-    pub const ADDED_OPERATIONS: u8 = 15;
 
     // Every peer supports the remaining versions. Logs may have entries from before them, and those
     // keep their effect.
@@ -65,6 +64,12 @@ impl Versions {
     /// The first version in which reads return small collections in Redis's order, and in one scan
     /// call.
     pub const COMPACT_READS: u8 = 14;
+    /// The first version in which weak writes carry what their node has heard of, and conflicts are
+    /// as fine as writes.
+    pub const MIXED_LEVELS: u8 = 15;
+    /// The first version in which replicas are balanced by the fullness of nodes, and a new cluster
+    /// may stripe its shards.
+    pub const BALANCED_PLACEMENT: u8 = 15;
 
     /// Whether both support a common version.
     pub fn overlaps(self, other: Versions) -> bool {

@@ -16,10 +16,8 @@ use proto::database::Database;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, NodeId, Term};
 use proto::ops::{KeyWrite, Step, Write, keys_of_step};
-use proto::reply::Reply;
 use proto::sequencer::{BatchMessage, CrossShardRequest};
 use proto::time::Mono;
-use proto::versions::UPGRADE_INCOMPLETE;
 use shard::arbitration::keys_of;
 use shard::split::Cause;
 use std::time::Duration;
@@ -191,11 +189,7 @@ impl Batch {
             if known.upload.is_finished() {
                 return false;
             }
-            let Some(bytes) = known.upload.advance(ctx.config.value_chunk_bytes, ctx.routing.protocol())
-            else {
-                self.reject_oversized_elements();
-                return false;
-            };
+            let Some(bytes) = known.upload.advance(ctx.config.value_chunk_bytes) else { return false };
             self.transferred_bytes += bytes;
             known.part.attempt += 1;
             (known.reply, known.sent_to) = (None, None);
@@ -203,16 +197,6 @@ impl Batch {
         }
         self.checks = 0;
         true
-    }
-
-    /// Rejects the requests that move a value which the previous release cannot decode.
-    fn reject_oversized_elements(&mut self) {
-        for (&index, ran) in &self.run.results {
-            let mut moved = ran.effects().filter_map(|(_, cause)| cause?.large_item.as_ref());
-            if moved.any(Item::has_oversized_element) {
-                self.requests[index].reply(Reply::error(format!("TRYAGAIN {UPGRADE_INCOMPLETE}")));
-            }
-        }
     }
 
     /// The time that is allowed for the transfer of the parts that have no vote yet.
@@ -374,8 +358,8 @@ impl Upload {
         self.index == self.items.len()
     }
 
-    /// Encodes the next chunk, and returns its size. `None` if this protocol version cannot log it.
-    pub(crate) fn advance(&mut self, chunk_bytes: usize, protocol: u8) -> Option<usize> {
+    /// Encodes the next chunk, and returns its size. `None` if it cannot be logged.
+    pub(crate) fn advance(&mut self, chunk_bytes: usize) -> Option<usize> {
         let mut records = BytesMut::new();
         while !self.is_finished() && records.len() < chunk_bytes.max(1) {
             (self.index, self.offset) =
@@ -384,7 +368,7 @@ impl Upload {
                     None => (self.index + 1, 0),
                 };
         }
-        let records = for_log(records.freeze(), protocol)?;
+        let records = for_log(records.freeze())?;
         Some(self.chunk.insert(StagedChunk { records, is_last: self.is_finished() }).records.len())
     }
 }

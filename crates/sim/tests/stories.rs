@@ -232,13 +232,6 @@ stories! {
         a_full_voter_stops_growth_only_while_it_is_reachable
         workers_evict_only_the_least_used_keys_of_their_node
     }
-    protocol_14 {
-        a_deletion_holds_after_its_tombstone_was_dropped
-        a_hint_loses_to_a_strong_write_and_appears_in_the_conflict_log
-        a_repeated_reply_depends_only_on_what_the_first_one_saw
-        a_strong_write_hides_a_weak_one_as_soon_as_it_is_seen
-        a_weak_deletion_holds_after_its_tombstone_was_dropped
-    }
     mixing {
         a_blocking_pop_waits_for_its_session_beyond_its_step
         a_brief_expiry_applies_to_the_value_of_a_batch

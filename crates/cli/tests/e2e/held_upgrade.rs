@@ -67,10 +67,12 @@ fn one_member_holds_a_new_cluster_and_its_backups_at_the_previous_version() {
     let _too_late = cluster.spawn(3, &["--join", &first, HOLD]);
     wait_for_protocol(&cluster, 3, NEWEST);
 
-    for (mut backup, format, version, note) in
-        [(held, 1, OLDEST, "upgrade_held"), (finished, 3, NEWEST, "upgrade_not_held")]
+    for (mut backup, version, note) in
+        [(held, OLDEST, "upgrade_held"), (finished, NEWEST, "upgrade_not_held")]
     {
-        assert_eq!(backup.manifest().expect("a manifest").format, format);
+        let manifest = backup.manifest().expect("a manifest");
+        assert_eq!(manifest.format, 3);
+        assert_eq!(manifest.settings["protocol"], version.to_string());
         let restored = ManualCluster::new();
         expect_exit(&restore(&backup, &restored.data(0)), 0);
         let file = restored.dir.path().join("quartet.conf");

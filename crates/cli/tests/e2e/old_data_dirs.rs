@@ -231,7 +231,10 @@ impl Stored {
     fn wait_until_ready(&self, node: usize) {
         let status = self.wait_for(node, "QUARTET STATUS", |status| status.contains("\"ready\":true"));
         let status: serde_json::Value = serde_json::from_str(&status).expect("the status is JSON");
-        assert!(status["ready"] == true && status["protocol"].as_u64() >= Some(14), "{status}");
+        assert!(
+            status["ready"] == true && status["protocol"].as_u64() >= Some(Versions::OURS.oldest.into()),
+            "{status}"
+        );
     }
 
     #[track_caller]

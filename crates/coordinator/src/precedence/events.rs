@@ -106,7 +106,7 @@ impl Coordinator {
             true => self.precedence.resolved_hints.get(&write.group).copied().unwrap_or(0),
             false => self.watermarks.newest_of(write.dot.origin),
         };
-        if self.conditions.mixes_levels() && !self.planted.is(Planted::StrongOvertakesWeak) {
+        if !self.planted.is(Planted::StrongOvertakesWeak) {
             self.precedence.writes.add(write, resolved);
         }
     }

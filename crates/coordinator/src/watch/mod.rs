@@ -164,8 +164,7 @@ impl Watches {
     pub(crate) fn receive(&mut self, group: GroupId, number: u64, pulled: Pulled) {
         match pulled {
             Pulled::Page(page) => self.feeds.receive_page(group, number, page),
-            // Only the previous release asks for this form.
-            Pulled::Changes { .. } => {}
+            Pulled::Retired(retired) => match retired {},
             Pulled::Keys { after, up_to, keys, changes } => {
                 self.feeds.receive_keys(group, (after, up_to), keys.as_deref(), &changes)
             }

@@ -19,7 +19,7 @@ use proto::batch::{BatchId, BatchPart, PartRejection};
 use proto::hlc::Timestamp;
 use proto::ids::GroupId;
 use proto::log_entry::{ChannelPosition, ClientRequestId, EntryAction};
-use proto::ops::{ScriptResult, Transaction, Write, keys_of_step};
+use proto::ops::{ScriptResult, Step, Transaction, Write, keys_of_step};
 use proto::peer::ForwardedWrite;
 use proto::returned::{Return, ReturnReason, Series};
 use proto::script::{Interpreter, Program};
@@ -264,7 +264,7 @@ impl Admitter<'_> {
             !forward.action.may_do_nothing() && forward.client.as_ref().is_none_or(|id| self.claim(id))
         });
         let mut replacement = replacement.map(|done| Box::new(EntryAction::Atomic(Box::new(done))));
-        revise_flushes(replacement.as_deref_mut().unwrap_or(&mut forward.action), self.protocol);
+        revise_flushes(replacement.as_deref_mut().unwrap_or(&mut forward.action));
         replacement.map_or(Admission::Propose, Admission::Replace)
     }
 
@@ -346,8 +346,8 @@ impl Admitter<'_> {
             None => self.turn.reset(),
         }
         self.locks.held = Some(held);
-        part.effects.iter_mut().for_each(|effect| effect.write.revise_flush(self.protocol));
-        part.steps.iter_mut().for_each(|step| step.revise_flush(self.protocol));
+        part.effects.iter_mut().for_each(|effect| effect.write.revise_flush());
+        part.steps.iter_mut().for_each(Step::revise_flush);
         Admission::Propose
     }
 
@@ -358,13 +358,13 @@ impl Admitter<'_> {
     }
 }
 
-/// Gives the flushes of an action the form of this protocol version.
+/// Gives the flushes of an action the revised form.
 #[inline]
-fn revise_flushes(action: &mut EntryAction, protocol: u8) {
+fn revise_flushes(action: &mut EntryAction) {
     if let EntryAction::Apply(write) = action {
-        write.revise_flush(protocol);
+        write.revise_flush();
     } else if let EntryAction::Atomic(transaction) = action {
-        transaction.steps.iter_mut().for_each(|step| step.revise_flush(protocol));
+        transaction.steps.iter_mut().for_each(Step::revise_flush);
     }
 }
 

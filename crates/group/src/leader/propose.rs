@@ -8,7 +8,6 @@ use instruments::Planted;
 use proto::hlc::Timestamp;
 use proto::key_events::KeyEvents;
 use proto::quota::first_quota;
-use proto::versions::Versions;
 use std::collections::BTreeSet;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -56,7 +55,7 @@ impl Group {
             self.leader_state.propose_quota(Timestamp::ZERO, quota, seed);
         }
         if self.machine.as_shard().is_some_and(|shard| shard.arbitration().rules() < ctx.protocol)
-            && ctx.protocol >= Versions::MIXED_LEVELS
+            && !ctx.awaits_protocol
         {
             self.leader_state.propose_rules(ctx.protocol);
         }

@@ -103,7 +103,7 @@ impl<'a, 'b> ScriptData<'a, 'b> {
         }
         self.charge(DUMPED_BYTE_UNITS * argv[3].len() as u64)?;
         let Restore { absent, commands } =
-            restore::parse(self.database, argv, restore::MAX_REPLICATED_BYTES, self.run.sandbox.protocol)?;
+            restore::parse(self.database, argv, restore::MAX_REPLICATED_BYTES)?;
         match absent.map(|key| self.run_command(Command::Exists { keys: vec![key] })) {
             None | Some(Reply::Int(0)) => {}
             Some(Reply::Int(_)) => return Err(Reply::error(restore::BUSY)),

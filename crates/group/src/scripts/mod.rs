@@ -50,7 +50,7 @@ use unnamed_keys::Flush;
 use worker::notifications::SubscriberCounts;
 
 /// The reply of a program that accessed a key of another shard. Clients see it only for idempotent
-/// writes. The previous release compares the whole text below protocol 14, so it must not change.
+/// writes.
 const ELSEWHERE: &str = "ERR this script uses a key of another shard, and a numbered write must stay within one; nothing was applied: give the keys one {hash tag}, or use a numbered database (SELECT 1)";
 
 /// The reply to a script that triggered a panic.

@@ -2,8 +2,7 @@
 //!
 //! A *claim* holds a replica's place in the node's queue (`turns`). If its turn does not come at
 //! once, it declines the offer, and the leader frees the snapshot. When the turn comes, the claim
-//! ends that transfer, and so the leader offers a fresh one. Until protocol 15 an offer cannot be
-//! declined: it is held for a while, and then ended with its claim.
+//! ends that transfer, and so the leader offers a fresh one.
 //!
 //! Invariants:
 //! * Each group has at most one claim.
@@ -18,8 +17,6 @@ use std::time::Duration;
 use worker::network::Outbox;
 use worker::siblings::Priority;
 
-/// How long an offer waits if it cannot be declined. Its leader keeps overwritten data meanwhile.
-const MAX_HOLD: Duration = Duration::from_secs(2);
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The progress of a claim.
@@ -122,13 +119,7 @@ impl Claims {
     }
 
     /// Sends a claim's messages that are due. Returns `false` if it has waited too long.
-    pub fn tick(
-        &mut self,
-        group: GroupId,
-        now: Mono,
-        decline_after: Option<Duration>,
-        outbox: &mut Outbox,
-    ) -> bool {
+    pub fn tick(&mut self, group: GroupId, now: Mono, decline_after: Duration, outbox: &mut Outbox) -> bool {
         let Some(claim) = self.claims.get_mut(&group) else { return false };
         let is_due = now >= claim.next_keepalive;
         if is_due {
@@ -145,9 +136,6 @@ impl Claims {
         if claim.stage == Stage::Invited {
             return now - *since <= TRANSFER_TIMEOUT;
         }
-        let Some(decline_after) = decline_after else {
-            return claim.stage == Stage::Running || now - *since <= MAX_HOLD;
-        };
         if now - *since >= decline_after && (is_due || !*is_declined) {
             *is_declined = true;
             let step = SnapshotStep::Declined { transfer: offer.transfer };

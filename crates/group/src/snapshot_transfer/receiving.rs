@@ -27,7 +27,7 @@ impl Incoming {
         self.tables.is_some() && self.lacking.is_empty()
     }
 
-    /// Counts received bytes. A leader of protocol 14 sends more only if they are acknowledged.
+    /// Counts received bytes, and tells the leader after each chunk that the transfer is alive.
     fn acknowledge(&mut self, group: GroupId, bytes: usize, now: Mono, outbox: &mut Outbox) {
         self.expires = expiry(true, now, outbox.excused());
         self.received_bytes += bytes as u64 + 1;

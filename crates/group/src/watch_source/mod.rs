@@ -99,7 +99,8 @@ impl Sources {
             PullKind::Present { is_linearizable } => {
                 (Timestamp::ZERO, is_linearizable.then(|| group.view().last))
             }
-            PullKind::Changes { after, .. } | PullKind::Page { after, .. } => (after, None),
+            PullKind::Retired(retired) => match retired {},
+            PullKind::Page { after, .. } => (after, None),
             PullKind::Keys { .. } | PullKind::Time => (Timestamp::ZERO, None),
         };
         let (pull, present) = (Pull { scope: pull.scope.detached(), kind: pull.kind }, group.machine.last());
@@ -223,8 +224,8 @@ impl HeldPull {
                     Pulled::Keys { after, up_to, keys, changes }
                 });
             }
-            PullKind::Changes { after, max_bytes, .. } => (after, None, max_bytes),
-            PullKind::Page { after, skip, max_bytes, .. } => (after, Some(skip), max_bytes),
+            PullKind::Retired(retired) => match retired {},
+            PullKind::Page { after, skip, max_bytes, .. } => (after, skip, max_bytes),
         };
         let (scope, history) = (&self.pull.scope, shard.change_history()?);
         let (recording, safe) = (history.recording(scope)?, shard.safe_time_for_watch(scope));
@@ -232,19 +233,15 @@ impl HeldPull {
             return Some(Pulled::TooOld { complete_after: recording.readable_after });
         }
         let settled = history.after(self.scanned).take_while(|change| change.at <= safe);
-        let unread = settled.filter(|change| scope.contains(&change.key)).skip(skip.unwrap_or(0) as usize);
-        let (changes, truncated_at) =
-            reply::page(unread, max_bytes as usize, skip.map_or(usize::MAX, |_| page_bytes));
+        let unread = settled.filter(|change| scope.contains(&change.key)).skip(skip as usize);
+        let (changes, truncated_at) = reply::page(unread, max_bytes as usize, page_bytes);
         self.scanned = self.scanned.max(safe);
         // A feed sleeps after an empty page, so that waits for a renewal that is due.
         let is_ready = wanted.map_or(is_overdue(safe), |wanted| safe >= wanted) && !recording.is_due(wall_ms);
         let up_to = truncated_at.unwrap_or(safe);
-        (is_ready || !changes.is_empty()).then(|| match skip {
-            Some(skip) => {
-                Pulled::Page(Page { after, skip, up_to, changes, renewed_ms: Some(recording.renewed_ms) })
-            }
-            None => Pulled::Changes { after, up_to, changes },
-        })
+        let renewed_ms = Some(recording.renewed_ms);
+        let is_due = is_ready || !changes.is_empty();
+        is_due.then_some(Pulled::Page(Page { after, skip, up_to, changes, renewed_ms }))
     }
 
     fn present(&self, shard: &ShardMachine) -> Option<Pulled> {

@@ -200,7 +200,6 @@ impl Core {
             return self.shutdown.abort(&mut self.env, Output::Fatal { message });
         }
         self.env.outbox.set_version(used);
-        self.coordinator.follow_protocol(used);
         if self.env.layout.is_first() {
             self.env.outbox.post_to_all(|| WorkerMessage::Metadata(index, Box::new(state.clone()), is_late));
         }

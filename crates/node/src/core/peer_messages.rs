@@ -9,6 +9,7 @@ use crate::budgets::memory_reported;
 use crate::core::Core;
 use crate::key_ownership::owns_keys;
 use crate::members::local_metadata::metadata_wanted;
+use crate::members::protocol_version::is_held_too_early;
 use crate::members::readiness::FIRST_READ_ID;
 use crate::members::replica_changes::removal_requested;
 use crate::sleep::Offers;
@@ -28,6 +29,7 @@ use proto::peer::{Announce, ConsensusKind, ConsensusMessage, Message};
 use proto::session::Session;
 use proto::tentative::Dots;
 use proto::time::Mono;
+use proto::versions::held_too_early;
 use shard::Rebuild;
 use std::time::Duration;
 use worker::io::{Input, Output};
@@ -314,6 +316,10 @@ impl Core {
     }
 
     fn announced(&mut self, from: NodeId, announce: Announce) {
+        if is_held_too_early(&self.env, announce.newest_protocol) {
+            let message = held_too_early(format_args!("node {from}"));
+            return self.shutdown.abort(&mut self.env, Output::Fatal { message });
+        }
         self.revocations.require_revocation(&self.env, false);
         if let Some((echoed, round_trip)) = self.env.time.record_reading(from, &announce, self.env.now.mono) {
             self.env.outbox.round_trips_mut().record(from, round_trip, echoed, self.env.now.mono);

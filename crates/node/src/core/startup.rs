@@ -82,7 +82,6 @@ impl Core {
         };
         let mut coordinator = Coordinator::new(outbox.coordinator(), incarnation, key, options);
         coordinator.set_now(now);
-        coordinator.follow_protocol(metadata.1.protocol());
         let snapshots = Snapshots::new(&marks, &bases, &groups, now.mono);
         let worker = (layout, tentative.own().origin);
         let stable = StableReads::recover(worker, (seed, config.planted), cut, &mut groups, now.mono);

@@ -17,7 +17,9 @@
 
 use crate::env::Env;
 use crate::members::local_metadata::propose_metadata;
-use crate::members::protocol_version::{VersionProposer, member_versions, propose_version};
+use crate::members::protocol_version::{
+    VersionProposer, may_be_held_too_early, member_versions, propose_version,
+};
 use crate::siblings::Siblings;
 use bytes::Bytes;
 use maps::SmallMap;
@@ -194,7 +196,7 @@ impl Planner {
     /// Proposes a newer version, if that is due.
     fn raise_version(&mut self, env: &mut Env) {
         let Some((_, leader)) = env.routing.group_leader(GroupId::METADATA) else { return };
-        if leader == env.me && !env.leads_metadata() {
+        if leader == env.me && !env.leads_metadata() || may_be_held_too_early(env) {
             return;
         }
         // `None` is less than every version, so one unknown version leaves the result unknown.

@@ -8,8 +8,11 @@
 //!
 //! The metadata group's leader proposes the version. A leader of the previous release waits for
 //! every member in any case, so another node proposes the oldest version in its place. Until a
-//! node of that release learns of the new version, it sends the messages of the one before. So this
-//! build still serves those, although it sends none.
+//! node of that release learns of the new version, it sends the messages of the one before, which
+//! are a part of the oldest one's.
+//!
+//! A running node of the previous release may hold the cluster below the oldest version. This node
+//! then proposes nothing, and stops.
 
 use crate::env::Env;
 use metadata::state::{Change, PROTOCOL_SETTING};
@@ -65,6 +68,17 @@ pub(crate) fn offered_version(env: &Env) -> u8 {
     } else {
         env.config.speaks
     }
+}
+
+/// Whether a peer that offers this version holds the cluster below the oldest one of this build.
+pub(crate) fn is_held_too_early(env: &Env, offer: u8) -> bool {
+    env.routing.awaits_protocol() && offer < Versions::OURS.oldest
+}
+
+/// Whether a running member may do that. One that has not announced its offer yet may too.
+pub(crate) fn may_be_held_too_early(env: &Env) -> bool {
+    let mut announced = env.metadata.members.keys().filter_map(|node| env.announcement_of(*node));
+    announced.any(|announce| is_held_too_early(env, announce.newest_protocol))
 }
 
 /// See `Core::may_raise_version`.

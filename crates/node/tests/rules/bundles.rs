@@ -16,7 +16,6 @@ use proto::ids::ConnectionId;
 use proto::outcome::{Achieved, Outcome};
 use proto::peer::Message;
 use proto::reply::Reply;
-use proto::versions::Versions;
 use std::cell::Cell;
 use std::rc::Rc;
 use worker::io::Input;
@@ -145,14 +144,6 @@ fn a_part_for_another_worker_is_passed_on() {
         (message, _) => assert!(!is_single_read(message)),
     }));
     assert_eq!((cluster.call(B, &line), count(Mark::ReadUnbundled)), (expected, 1));
-}
-
-#[test]
-fn no_bundle_is_sent_before_the_upgrade() {
-    let mut cluster = Cluster::new(3, 3).speaking(Versions::READ_BUNDLES - 1).upgraded();
-    let bundles = counter(&mut cluster, |it| matches!(it, Message::ReadBundle(_)));
-    (0..3).for_each(|at| assert_eq!(cluster.call(at, "EXISTS a b c"), Reply::Int(0)));
-    assert_eq!(bundles.get(), 0);
 }
 
 #[test]

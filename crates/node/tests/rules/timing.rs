@@ -7,7 +7,6 @@ use crate::cluster::lines::{script, transaction};
 use proto::command::Request;
 use proto::ids::{ConnectionId, NodeId};
 use proto::timing::{ExecutionClock, WaitCause};
-use proto::versions::Versions;
 use std::cell::Cell;
 use worker::io::{Busy, Input};
 
@@ -17,8 +16,8 @@ fn ticking_us() -> u64 {
     NOW_US.with(|now| now.replace(now.get() + 1))
 }
 
-fn timed(protocol: u8) -> Cluster {
-    let cluster = Cluster::new(3, 3).speaking(protocol);
+fn timed() -> Cluster {
+    let cluster = Cluster::new(3, 3);
     with_one_leader_each(
         cluster.configured(|it| it.execution_clock = ExecutionClock::new(ticking_us)).upgraded(),
     )
@@ -36,7 +35,7 @@ fn cause(cluster: &mut Cluster, at: usize, sent: u64) -> WaitCause {
 
 #[test]
 fn every_path_reports_its_executions_to_the_node_of_the_client() {
-    let mut cluster = timed(Versions::OURS.newest);
+    let mut cluster = timed();
     let cases = [
         (request("SET a 1"), 1),
         (request("GET a"), 1),
@@ -58,14 +57,8 @@ fn every_path_reports_its_executions_to_the_node_of_the_client() {
 }
 
 #[test]
-fn frames_of_the_previous_protocol_have_no_times() {
-    let mut cluster = timed(Versions::OURS.oldest);
-    assert_eq!(["SET a 1", "SET c 1"].map(|line| executions(&mut cluster, request(line))), [0, 1]);
-}
-
-#[test]
 fn a_strong_request_waits_for_its_quorum_unless_a_worker_is_busy() {
-    let mut cluster = timed(Versions::OURS.newest);
+    let mut cluster = timed();
     cluster.delay_ms = 20;
     for line in ["SET a 1", "GET a", "MGET a b"] {
         let sent = cluster.send(CLIENT, line);
@@ -81,7 +74,7 @@ fn a_strong_request_waits_for_its_quorum_unless_a_worker_is_busy() {
 #[test]
 fn requests_for_a_locked_key_wait_for_the_lock() {
     for line in ["GET a", "APPEND a x"] {
-        let mut cluster = timed(Versions::OURS.newest);
+        let mut cluster = timed();
         commit_without_outcome(&mut cluster);
         let sent = cluster.send_by(B, ConnectionId(7), request(line));
         cluster.pass(400);
@@ -92,7 +85,7 @@ fn requests_for_a_locked_key_wait_for_the_lock() {
 
 #[test]
 fn a_strong_write_waits_for_the_unresolved_writes_of_its_session() {
-    let mut cluster = timed(Versions::OURS.newest);
+    let mut cluster = timed();
     cluster.cut = Some(CLIENT);
     cluster.call(CLIENT, "SET@causal a 1");
     let sent = cluster.send(CLIENT, "SET b 2");

@@ -94,9 +94,9 @@ impl Command {
 impl Step {
     /// See [`Write::revise_flush`].
     #[inline]
-    pub fn revise_flush(&mut self, protocol: u8) {
+    pub fn revise_flush(&mut self) {
         if let Step::Write(write) = self {
-            write.revise_flush(protocol);
+            write.revise_flush();
         }
     }
 
@@ -156,12 +156,10 @@ impl Read {
 }
 
 impl Write {
-    /// Converts a FLUSHDB to the revised form, if this peer protocol version has it.
+    /// Converts a FLUSHDB to the revised form, which leaves no tombstones.
     #[inline]
-    pub fn revise_flush(&mut self, protocol: u8) {
-        if let Write::Key(KeyWrite::FlushDatabase { database }) = *self
-            && protocol >= Versions::REVISED_FLUSH
-        {
+    pub fn revise_flush(&mut self) {
+        if let Write::Key(KeyWrite::FlushDatabase { database }) = *self {
             *self = Write::Key(KeyWrite::RevisedFlushDatabase { database });
         }
     }

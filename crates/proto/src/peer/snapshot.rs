@@ -67,8 +67,7 @@ pub enum SnapshotStep {
         /// Encoded items (`storage::snapshot`).
         data: Bytes,
     },
-    /// Follower to leader: the transfer is alive. A leader of protocol 14 also sends at most 1 MiB
-    /// beyond these bytes.
+    /// Follower to leader: the transfer is alive.
     Received {
         /// The transfer.
         transfer: u64,
@@ -83,7 +82,7 @@ pub enum SnapshotStep {
         /// Whether the snapshot is installed and durable.
         installed: bool,
     },
-    /// Follower to leader, since protocol 15: other snapshots come first, so the leader frees this
+    /// Follower to leader: other snapshots come first, so the leader frees this
     /// one. The follower repeats this until it asks for a new offer with `Finished`.
     Declined {
         /// The transfer.

@@ -6,6 +6,7 @@
 use super::{Scope, StoredChange};
 use crate::hlc::Timestamp;
 use crate::ids::Incarnation;
+use crate::versions::Retired;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -36,22 +37,15 @@ pub enum PullKind {
         /// Whether the leader must confirm its leadership first.
         is_linearizable: bool,
     },
-    /// The next changes. Only the previous release sends it, until it learns of protocol 14.
-    Changes {
-        /// The worker has all changes up to this time.
-        after: Timestamp,
-        /// The leader advances its safe time to this, and then replies even without changes.
-        wanted: Option<Timestamp>,
-        /// The approximate size of the reply.
-        max_bytes: u32,
-    },
+    /// Keeps the position of a variant of protocol 13.
+    Retired(Retired),
     /// The next changes. The reply may end within a commit time.
     Page {
         /// The worker has all changes up to this time.
         after: Timestamp,
         /// It also has this many of the next commit time.
         skip: u64,
-        /// As for `Changes`.
+        /// The leader advances its safe time to this, and then replies even without changes.
         wanted: Option<Timestamp>,
         /// The reply ends with the commit time at which it reaches this size.
         max_bytes: u32,
@@ -71,10 +65,8 @@ impl PullKind {
     /// The time that the leader should reach.
     pub fn wanted(self) -> Option<Timestamp> {
         match self {
-            PullKind::Changes { wanted, .. }
-            | PullKind::Page { wanted, .. }
-            | PullKind::Keys { wanted, .. } => wanted,
-            PullKind::Present { .. } | PullKind::Time => None,
+            PullKind::Page { wanted, .. } | PullKind::Keys { wanted, .. } => wanted,
+            PullKind::Present { .. } | PullKind::Retired(_) | PullKind::Time => None,
         }
     }
 
@@ -109,15 +101,8 @@ pub enum Pulled {
         /// The safe time.
         up_to: Timestamp,
     },
-    /// All changes between two times, in order.
-    Changes {
-        /// The time in the pull.
-        after: Timestamp,
-        /// The shard will have no other change up to this time.
-        up_to: Timestamp,
-        /// The changes.
-        changes: Vec<StoredChange>,
-    },
+    /// Keeps the position of a variant of protocol 13.
+    Retired(Retired),
     /// The history lacks changes that the pull asked for.
     TooOld {
         /// It has all changes after this time.
@@ -142,14 +127,12 @@ impl Pulled {
     /// The approximate size in bytes.
     pub fn weight_bytes(&self) -> usize {
         match self {
-            Pulled::Changes { changes, .. } | Pulled::Page(Page { changes, .. }) => {
-                changes.iter().map(StoredChange::weight_bytes).sum()
-            }
+            Pulled::Page(Page { changes, .. }) => changes.iter().map(StoredChange::weight_bytes).sum(),
             Pulled::Keys { keys, changes, .. } => {
                 let keys = keys.iter().flatten().map(|key| 4 + key.len());
                 keys.chain(changes.iter().map(StoredChange::weight_bytes)).sum()
             }
-            Pulled::Present { .. } | Pulled::TooOld { .. } => 0,
+            Pulled::Present { .. } | Pulled::Retired(_) | Pulled::TooOld { .. } => 0,
         }
     }
 }

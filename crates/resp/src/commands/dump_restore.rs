@@ -52,16 +52,15 @@ fn as_transaction(Restore { absent, commands }: Restore) -> Planned {
 pub(crate) fn plan(connection: &Connection, command: PayloadCommand, argv: &[Bytes], core: &Core) -> Planned {
     let transaction = &connection.session().transaction;
     let database = if transaction.is_open() { transaction.database() } else { connection.session().database };
-    let protocol = core.metadata().protocol();
     if command == PayloadCommand::Dump {
         dump::read(database, &argv[1]).map(|read| (read, ReplyTransform::Dumped))
     } else if !transaction.is_open() {
         let is_alone = core.metadata().members.len() == 1;
         let max_bytes =
             if is_alone { restore::MAX_UNREPLICATED_BYTES } else { restore::MAX_REPLICATED_BYTES };
-        restore::parse(database, argv, max_bytes, protocol).and_then(as_transaction)
+        restore::parse(database, argv, max_bytes).and_then(as_transaction)
     } else if let Ok(Restore { commands: Err(error), .. }) =
-        restore::parse(database, argv, restore::MAX_REPLICATED_BYTES, protocol)
+        restore::parse(database, argv, restore::MAX_REPLICATED_BYTES)
         && SizeLimit::of(&error).is_some()
     {
         Err(error)

@@ -3,7 +3,7 @@
 //! New kinds of stored data start with a peer protocol version. From version 15 on, a backup has
 //! its cluster's version among its settings, and only a build that supports it reads the files.
 //! Releases up to 0.2.0 check only the manifest's format, so such a backup has one that they
-//! reject. A backup of a held upgrade has neither.
+//! reject. A backup of an earlier version has neither.
 
 use super::{Files, Manifest};
 use crate::error::ServerError;

@@ -7,6 +7,7 @@ use super::Links;
 use metadata::Address;
 use metadata::bootstrap::Probe;
 use proto::time::Mono;
+use proto::versions::Versions;
 
 impl Links {
     /// The current state of the connection to an address. The first call opens it.
@@ -22,5 +23,11 @@ impl Links {
             None if outgoing.link.has_failed() => Probe::Unreachable,
             None => Probe::Pending,
         }
+    }
+
+    /// Whether the node at a probed address runs the previous release with `--hold-upgrade`.
+    pub(crate) fn holds_earlier_upgrade(&mut self, address: &Address, now: Mono) -> bool {
+        let hello = self.transient(address, now).and_then(|outgoing| outgoing.peer.as_ref());
+        hello.is_some_and(|hello| hello.initial_version() < Versions::OURS.oldest)
     }
 }

@@ -20,7 +20,7 @@ use mio::{Interest, Token};
 use proto::ids::ClusterId;
 use proto::limits::MAX_BOOTSTRAP_ADDRESSES;
 use proto::time::Mono;
-use proto::versions::Versions;
+use proto::versions::{Versions, held_too_early};
 use std::time::Duration;
 use storage::disk::{Disk, DiskError};
 
@@ -149,8 +149,20 @@ pub(crate) fn run(
         }
         Ok(actions)
     })?;
+    if let Ok(set) = &end {
+        check_offers(runtime, set)?;
+    }
     Ok(end
         .map_or_else(BootstrapResult::Exists, |set| BootstrapResult::Bootstrapped(set, Box::new(bootstrap))))
+}
+
+/// Fails if an initial member holds the new cluster at a version that this build does not support.
+fn check_offers(runtime: &Runtime, set: &BootstrapSet) -> Result<(), ServerError> {
+    let offer = |member: &BootstrapNode| runtime.bootstrap_versions.get(&member.id).copied();
+    match set.members.iter().find(|member| offer(member).is_some_and(|offer| offer < Versions::OURS.oldest)) {
+        Some(holder) => Err(ServerError::new(held_too_early(format_args!("the node at {}", holder.peer)))),
+        None => Ok(()),
+    }
 }
 
 /// A node without `--join` bootstraps alone, but listens briefly first. If its volume is not

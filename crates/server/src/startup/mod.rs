@@ -142,6 +142,7 @@ fn join_cluster(
     at: Vec<Address>,
 ) -> Result<Membership, ServerError> {
     let Welcome { set, node, index, metadata } = bootstrap::join(runtime, config, disk, at)?;
+    preflight::not_held(runtime, node, &metadata::MetadataState::decode(&metadata).map_err(cannot_start)?)?;
     // Store the metadata first: with an identity but no member list, the node could not find peers.
     storage::disk::run(disk, &metadata_copy::store_ops(index, &metadata)).map_err(cannot_start)?;
     let identity = store_first(disk, &set, node)?;
@@ -202,7 +203,9 @@ fn restart(
         identity.bootstrap_record = stored.encode();
         preflight::restored(runtime, config, disk, &identity, &stored.set)?;
     } else {
-        preflight::moved(runtime, config, &identity, &stored_settings::stored_metadata(disk, &stored.set))?;
+        let metadata = stored_settings::stored_metadata(disk, &stored.set);
+        preflight::moved(runtime, config, &identity, &metadata)?;
+        preflight::not_held(runtime, identity.node, &metadata)?;
     }
     identity.incarnation = Incarnation(identity.incarnation.0 + 1);
     identity::store(disk, &identity).map_err(|error| ServerError::new(error.to_string()))?;

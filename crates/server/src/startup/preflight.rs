@@ -1,9 +1,12 @@
-//! Checks that keep a data directory from serving as a second cluster. They run before the start is
-//! recorded in it.
+//! Checks that run before a start is recorded in the data directory.
+//!
+//! Two keep it from serving as a second cluster:
 //!
 //! * A restored node checks the nodes of `--join` (`metadata::bootstrap` decides).
 //! * A member whose peer address has changed checks that its original is not running at the old
 //!   one. The other members reject a single copy, but copies of all members accept each other.
+//!
+//! The third keeps it unchanged while the previous release holds an upgrade of its own.
 
 use crate::config::Config;
 use crate::disk::DataDirDisk;
@@ -13,6 +16,8 @@ use crate::links::LocalIdentity;
 use crate::startup::bootstrap::{self, StartupAction, before_serving};
 use metadata::MetadataState;
 use metadata::bootstrap::{BootstrapSet, Probe, RestoreCheck, RestoreCheckOutput};
+use proto::ids::NodeId;
+use proto::versions::{Versions, held_too_early};
 use storage::disk::{Disk, DiskError};
 use storage::identity::Identity;
 
@@ -72,10 +77,7 @@ pub(crate) fn moved(
     if *old == own || metadata.members.len() == 1 {
         return Ok(());
     }
-    // Without a cluster in the handshake, no member takes this process for the real node.
-    runtime
-        .links
-        .set_identity(LocalIdentity { start: crate::os::random::number(), ..LocalIdentity::default() });
+    hide_identity(runtime);
     before_serving(runtime, "this node is checking its previous address", false, |links, now, _| match links
         .probe(old, now)
     {
@@ -87,4 +89,39 @@ pub(crate) fn moved(
         }
         _ => Ok(vec![StartupAction::End(())]),
     })
+}
+
+/// Fails if the cluster's protocol version is too old for this build, and a running member holds it
+/// there. `me` is this node.
+pub(crate) fn not_held(
+    runtime: &mut Runtime,
+    me: NodeId,
+    metadata: &MetadataState,
+) -> Result<(), ServerError> {
+    let mut pending: Vec<_> = metadata.members.values().filter(|member| member.node != me).collect();
+    if metadata.protocol() >= Versions::OURS.oldest || pending.is_empty() {
+        return Ok(());
+    }
+    hide_identity(runtime);
+    before_serving(runtime, "this node is checking whether an upgrade is held", false, |links, now, _| {
+        for member in std::mem::take(&mut pending) {
+            match links.probe(&member.peer, now) {
+                Probe::Pending => pending.push(member),
+                Probe::Member { cluster, node }
+                    if cluster == metadata.cluster && links.holds_earlier_upgrade(&member.peer, now) =>
+                {
+                    return Err(ServerError::new(held_too_early(format_args!("node {node}"))));
+                }
+                _ => {}
+            }
+        }
+        Ok(if pending.is_empty() { vec![StartupAction::End(())] } else { Vec::new() })
+    })
+}
+
+/// Without a cluster in the handshake, no member takes this process for the real node.
+fn hide_identity(runtime: &mut Runtime) {
+    runtime
+        .links
+        .set_identity(LocalIdentity { start: crate::os::random::number(), ..LocalIdentity::default() });
 }

@@ -152,7 +152,6 @@ fn commands(
     key: &Bytes,
     payload: &[u8],
     max_bytes: usize,
-    protocol: u8,
 ) -> Result<Vec<Command>, Reply> {
     let (dialect, value) = rdb::open_payload(payload)
         .ok_or_else(|| Reply::error("ERR DUMP payload version or checksum are wrong"))?;
@@ -166,7 +165,7 @@ fn commands(
         key,
         commands: Vec::new(),
         expiries: Vec::new(),
-        stream: RestoredStream::new(protocol),
+        stream: RestoredStream::default(),
         bytes: 0,
         max_bytes,
     };
@@ -209,8 +208,8 @@ fn commands(
 }
 
 /// Parses `RESTORE key ttl payload [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]`.
-/// `max_bytes` limits the size of the commands in the log, and `protocol` is the cluster's version.
-pub fn parse(database: Database, argv: &[Bytes], max_bytes: usize, protocol: u8) -> Result<Restore, Reply> {
+/// `max_bytes` limits the size of the commands in the log.
+pub fn parse(database: Database, argv: &[Bytes], max_bytes: usize) -> Result<Restore, Reply> {
     check_key(&argv[1], database)?;
     let (key, ttl_ms, payload) = (&argv[1], parse_i64(&argv[2]), &argv[3]);
     let (mut replaces, mut is_absolute, mut words) = (false, false, argv[4..].iter());
@@ -228,7 +227,7 @@ pub fn parse(database: Database, argv: &[Bytes], max_bytes: usize, protocol: u8)
         return Err(Reply::error("ERR Invalid TTL value, must be >= 0"));
     }
     let absent = (!replaces).then(|| database.stored(key));
-    let mut commands = match commands(database, key, payload, max_bytes, protocol) {
+    let mut commands = match commands(database, key, payload, max_bytes) {
         Ok(commands) => commands,
         invalid => return Ok(Restore { absent, commands: invalid }),
     };
@@ -245,7 +244,6 @@ pub fn parse(database: Database, argv: &[Bytes], max_bytes: usize, protocol: u8)
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proto::versions::Versions;
 
     #[test]
     fn a_string_beyond_the_limit_is_rejected_with_that_limit() {
@@ -255,7 +253,6 @@ mod tests {
                 &"k".into(),
                 &rdb::output::Payload::string(&vec![7; len]).end(),
                 MAX_REPLICATED_BYTES,
-                Versions::OURS.newest,
             )
         };
         assert!(restore(MAX_VALUE_BYTES).is_ok());

@@ -10,7 +10,6 @@ use proto::commands::SizeLimit;
 use proto::hlc::Timestamp;
 use proto::limits::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
 use proto::stream_id::StreamId;
-use proto::versions::Versions;
 use rdb::Damaged;
 use storage::state::{Blob, Collection, Entry, Group, Item, Stream, encode_item};
 
@@ -26,9 +25,6 @@ pub(crate) struct RestoredStream {
     pub(crate) counters: Option<rdb::Counters>,
     /// A payload is compressed, so its size says little about that of the stream.
     bytes: usize,
-    /// Whether every node can store an entry that XNACK has released. Otherwise it keeps a
-    /// consumer.
-    has_released_entries: bool,
 }
 
 fn require(holds: bool, otherwise: &str) -> Result<(), Damaged> {
@@ -36,14 +32,6 @@ fn require(holds: bool, otherwise: &str) -> Result<(), Damaged> {
 }
 
 impl RestoredStream {
-    /// For a cluster with this peer protocol version.
-    pub(crate) fn new(protocol: u8) -> RestoredStream {
-        RestoredStream {
-            has_released_entries: protocol >= Versions::ADDED_OPERATIONS,
-            ..RestoredStream::default()
-        }
-    }
-
     fn count(&mut self, bytes: usize) -> Result<(), Rejected> {
         self.bytes += PART_BYTES + bytes;
         within(self.bytes <= MAX_RESTORED_STREAM_BYTES, SizeLimit::RestoredValue)
@@ -67,7 +55,7 @@ impl RestoredStream {
         let delivered = || read.last.next().map_or(self.stream.len(), |next| self.stream.place(next)) as u64;
         let entries_read = read.read.or_else(|| has_no_counters.then(delivered));
         let mut group = Group::new(Blob::from(&read.name[..]), read.last, entries_read);
-        for entry in if self.has_released_entries { read.take_released() } else { Vec::new() } {
+        for entry in read.take_released() {
             self.count(read.name.len())?;
             group.release(entry.id, entry.deliveries.min(MAX_COUNTER));
         }

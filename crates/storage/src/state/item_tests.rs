@@ -129,7 +129,7 @@ fn truncated_records_and_invalid_headers_are_rejected() {
 }
 
 #[test]
-fn an_oversized_element_is_decoded_but_a_log_entry_has_one_only_from_protocol_15_on() {
+fn an_oversized_element_is_decoded_but_a_log_entry_has_one_only_after_its_marker() {
     for len in [MAX_VALUE_BYTES, MAX_VALUE_BYTES + 1] {
         let long = vec![b'x'; len];
         let (mut set, mut list, mut sorted) = (Set::default(), List::default(), SortedSet::default());
@@ -149,8 +149,8 @@ fn an_oversized_element_is_decoded_but_a_log_entry_has_one_only_from_protocol_15
             assert!(decode_item(&records).as_ref() == Ok(&item));
             assert_eq!(decode_logged_item(&records).is_ok(), fits);
             assert_eq!(decode_logged_chunk(&mut Vec::new(), &records).is_ok(), fits);
-            assert!(for_log(records.clone(), 14) == fits.then(|| records.clone()));
-            let logged = for_log(records, 15).expect("any item can be logged");
+            assert!((for_log(records.clone()).as_ref() == Some(&records)) == fits);
+            let logged = for_log(records).expect("any item can be logged");
             assert_eq!(decode_logged_chunk(&mut Vec::new(), &logged), Ok(()));
             assert!(decode_logged_item(&logged) == Ok(item));
         }

@@ -12,7 +12,6 @@ use super::piece::Piece;
 use super::value::Value;
 use bytes::Bytes;
 use proto::limits::MAX_VALUE_BYTES;
-use proto::versions::Versions;
 
 /// No record begins with this byte.
 const OVERSIZED: u8 = 0;
@@ -36,13 +35,12 @@ impl Item {
     }
 }
 
-/// The form of encoded records in a log entry. `None` if this protocol version has none.
-pub fn for_log(records: Bytes, protocol: u8) -> Option<Bytes> {
+/// The form of encoded records in a log entry. `None` if one of them is invalid.
+pub fn for_log(records: Bytes) -> Option<Bytes> {
     let mut rest = &records[..];
     while rest.len() > MAX_VALUE_BYTES {
         if decode_record(&mut rest).ok()?.item.has_oversized_element() {
-            let is_supported = protocol >= Versions::OVERSIZED_ELEMENTS;
-            return is_supported.then(|| [&[OVERSIZED][..], &records[..]].concat().into());
+            return Some([&[OVERSIZED][..], &records[..]].concat().into());
         }
     }
     Some(records)

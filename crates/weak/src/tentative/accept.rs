@@ -23,7 +23,7 @@ use super::at_cut::Scene;
 use super::drafts::{Draft, Estimate, combine_replies};
 use super::overlays::Viewer;
 use super::weak_requests::{MissingDependency, Turn, Weak, WeakRequest, not_taken};
-use super::{DelayedReplies, Pending, PendingReply, Tentative, TentativeContext, protocol_14};
+use super::{DelayedReplies, Pending, PendingReply, Tentative, TentativeContext};
 use crate::stable::Lens;
 use instruments::marks::{Mark, reached};
 use instruments::{Planted, impossible};
@@ -219,17 +219,12 @@ impl Tentative {
             let mut views = shard.views(ctx, machine, self.origin, turn.withheld);
             let past = views.past_of(turn.lens, &[&key], reads.then_some(Viewer::Writer))?;
             let scene = Scene { lens: turn.lens, past: past.as_ref() };
-            let mut estimate = views.estimate(ctx, scene, &key, part, client.as_ref())?;
+            let mut estimate = views.estimate(scene, &key, part, client.as_ref())?;
             scene.join_own_writes(views.source, &key, &mut estimate.dots);
             let basis =
                 estimate.draft.as_ref().map(|it| Basis::of(it, scene.committed(views.source), turn.lens));
-            if turn.may_wait && past.is_some() {
-                if ctx.stable.waits_for_changes() {
-                    awaited.join(&estimate.hidden);
-                }
-                if let Some(basis) = basis.filter(|_| estimate.draft.as_ref().is_some_and(can_lose)) {
-                    awaited.see(protocol_14::awaited_cut(ctx, machine, &key, basis.seen));
-                }
+            if turn.may_wait && past.is_some() && ctx.stable.waits_for_changes() {
+                awaited.join(&estimate.hidden);
             }
             if let Some(session) = session.as_mut().filter(|_| reads) {
                 if estimate.lacks_copy {
@@ -293,16 +288,16 @@ impl Tentative {
         if let Some(session) = &mut session {
             session.see(listed);
         }
-        let heard = (!protocol_14::is_used(ctx)).then(|| Heard {
+        let heard = Heard {
             time: ctx.heard.of(id).max(machine.last()),
             // A stamp that is far ahead would stay prompt throughout a partition.
             is_live: ctx.outbox.is_in_contact(id, ctx.routing)
                 && ctx.clock.operation_lead_ms(ctx.now.wall_ms) <= MAX_CLOCK_OFFSET_MS,
-        });
+        };
         let mut last = None;
         for (draft, Basis { seen, hidden }) in drafts {
             let hidden = hidden.max(listed);
-            let heard = heard.map(|heard| if draft.removes_range { Heard::default() } else { heard });
+            let heard = Some(if draft.removes_range { Heard::default() } else { heard });
             self.newest = self.layout.number_after(self.newest);
             let dot = Dot { origin, number: self.newest };
             let mut operation = SharedOperation::from(Operation {

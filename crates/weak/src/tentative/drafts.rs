@@ -16,7 +16,6 @@
 use super::at_cut::{Scene, Views};
 use super::overlays::Viewer;
 use super::weak_requests::MissingDependency;
-use super::{TentativeContext, protocol_14};
 use bytes::Bytes;
 use datatypes::work;
 use proto::hlc::Timestamp;
@@ -275,7 +274,6 @@ impl Views<'_> {
     /// Tries an action from `WeakAction::split`. It counts as the newest write of its key.
     pub(super) fn estimate(
         &mut self,
-        ctx: &TentativeContext<'_>,
         scene: Scene<'_>,
         key: &Bytes,
         action: WeakAction,
@@ -326,8 +324,7 @@ impl Views<'_> {
             WeakAction::Command(write) => trial.write(write),
             WeakAction::Transaction(steps) => trial.transaction(steps),
         };
-        let is_supported = |draft: &Draft| !(draft.write.is_expire_nx() && protocol_14::is_used(ctx));
-        Ok(Estimate { draft: trial.finish(client.map(|_| &reply)).filter(is_supported), reply, ..estimate })
+        Ok(Estimate { draft: trial.finish(client.map(|_| &reply)), reply, ..estimate })
     }
 }
 

@@ -27,7 +27,7 @@ use super::overlays::{Overlays, Source};
 use super::replicate::{invalid_write_message, is_valid};
 use super::unresolved::Unresolved;
 use super::weak_requests::{Weak, WeakRequest};
-use super::{Pending, PendingReply, Tentative, TentativeContext, protocol_14};
+use super::{Pending, PendingReply, Tentative, TentativeContext};
 use instruments::marks::{Mark, reached};
 use instruments::{Planted, impossible};
 use maps::SmallMap;
@@ -235,9 +235,8 @@ impl Tentative {
                 now_ms,
             };
             let mut views = Views { source, newest: overlays, stable: &mut Default::default() };
-            let estimate = views
-                .estimate(ctx, Scene::default(), &key, part, client)
-                .map_err(|_| Outcome::Failed(busy()))?;
+            let estimate =
+                views.estimate(Scene::default(), &key, part, client).map_err(|_| Outcome::Failed(busy()))?;
             if estimate.reply.is_error() {
                 return Err(Outcome::Done { reply: estimate.reply, certificate });
             }
@@ -262,7 +261,7 @@ impl Tentative {
         let time =
             if ctx.config.planted.is(Planted::HintHearsNothing) { Timestamp::ZERO } else { ctx.heard.of(id) };
         ctx.merge_heard(id);
-        let heard = (!protocol_14::is_used(ctx)).then_some(Heard { time, is_live: false });
+        let heard = Some(Heard { time, is_live: false });
         let (mut last, mut at) = (None, self.journal.newest());
         for draft in drafts {
             *newest = self.layout.number_after(*newest);

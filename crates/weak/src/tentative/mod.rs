@@ -22,7 +22,6 @@
 //! * `left_behind` handles writes of shards whose local replica is gone.
 //! * `gc_floor` and `hint_floors` collect the promises that let a shard forget
 //!   deletions and request IDs.
-//! * `protocol_14` has the waits of a cluster that is not yet upgraded.
 //! * `closed_origins` closes origins whose data directory is gone.
 //! * `lost_writes` lets a shard continue without writes that were lost in a forced recovery.
 //! * `lost_state` lets this origin continue without a damaged snapshot.
@@ -54,7 +53,6 @@ mod overlays;
 mod own_watermark;
 mod pending_watermarks;
 mod propose;
-mod protocol_14;
 mod renewals;
 mod replicate;
 mod request_queue;

@@ -6,7 +6,6 @@
 //!
 //! Invariant: no write is accepted while an earlier one of its pipeline waits.
 
-use super::protocol_14::LockWait;
 use super::weak_requests::{MissingDependency, Turn, Weak, WeakRequest, is_wait_query, not_taken};
 use super::{Tentative, TentativeContext};
 use crate::limits::MAX_WAITING_TENTATIVE;
@@ -46,7 +45,6 @@ struct WaitingRequest {
     wait_ends: Option<Mono>,
     /// What the cut must cover to end that wait.
     awaited: Option<Session>,
-    lock: LockWait,
     /// Whether its last attempt, without a cut, lacked only the dependencies of its result.
     awaits_result: bool,
     /// Whether it was found overdue, so that later writes of its pipeline may have passed it.
@@ -157,7 +155,6 @@ impl Tentative {
                     waited: Stopwatch::start(ctx.now.mono, excused),
                     wait_ends: None,
                     awaited: None,
-                    lock: LockWait::default(),
                     awaits_result: false,
                     was_skipped: false,
                 });
@@ -209,9 +206,6 @@ impl Tentative {
                 waiting.was_skipped = true;
                 still.push(waiting);
                 continue;
-            }
-            if let Some(at) = waiting.lock.awaited_outcome(ctx, id, &waiting.request) {
-                (holds_writes, wanted) = (true, wanted.max(at));
             }
             holds_writes |= ctx.memory.delays_weak_writes(id)
                 && matches!(&waiting.request.what, Weak::Write { action, .. } if action.growth_bytes().is_some());

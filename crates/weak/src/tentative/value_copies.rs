@@ -178,7 +178,7 @@ impl Shard {
             machine.and_then(|machine| self.kept.copy_to_send(Some(machine), &self.holdings, &operation));
         let key_bytes = single_key(&operation.write).map_or(0, |key| key.len());
         let max_bytes = MAX_SPARE_COPY_BYTES + key_bytes + SPARE_COPY_FRAMING_BYTES;
-        match encoded(&operation, copy, max_bytes, ctx.outbox.version()) {
+        match encoded(&operation, copy, max_bytes) {
             Supplied::Nothing => operation,
             copy => with_copy(operation, copy),
         }
@@ -196,11 +196,11 @@ impl Shard {
     }
 }
 
-fn encoded(operation: &Operation, copy: Option<ValueCopy<Item>>, max_bytes: usize, protocol: u8) -> Supplied {
+fn encoded(operation: &Operation, copy: Option<ValueCopy<Item>>, max_bytes: usize) -> Supplied {
     let (Some(key), Some(copy)) = (single_key(&operation.write), copy) else { return Supplied::Nothing };
     // An item in memory is rarely more than four times as large as its encoding.
     let item = (copy.item.heap_bytes() <= 4 * max_bytes).then(|| encode_item(key, &copy.item));
-    match item.filter(|item| item.len() <= max_bytes).and_then(|item| for_log(item, protocol)) {
+    match item.filter(|item| item.len() <= max_bytes).and_then(for_log) {
         Some(item) => Supplied::Value(Box::new(copy.with_item(item))),
         None => Supplied::Nothing,
     }
@@ -243,7 +243,7 @@ impl ValueCopies {
             if origin == proposer.own
                 || copy.as_ref().is_some_and(|it| is_found(it) && KeptValues::is_complete(it, &operation))
             {
-                let copy = encoded(&operation, copy, MAX_COPY_BYTES, proposer.outbox.version());
+                let copy = encoded(&operation, copy, MAX_COPY_BYTES);
                 return Some(with_copy(operation, copy));
             }
             let is_wanted =
@@ -369,7 +369,7 @@ impl Tentative {
                         .copy_for(machine, &shard.holdings, operation)
                         .filter(|copy| KeptValues::is_complete(copy, operation))?,
                 };
-                Some(encoded(operation, Some(copy), MAX_COPY_BYTES, ctx.outbox.version()))
+                Some(encoded(operation, Some(copy), MAX_COPY_BYTES))
             });
             // Only the origin's node can say that there is no copy.
             let Some(copy) = found.or((dot.origin.node == ctx.outbox.me()).then_some(Supplied::Nothing))

@@ -176,7 +176,7 @@ impl fmt::Display for HandshakeError {
                 let oldest = Versions::OURS.oldest;
                 write!(
                     f,
-                    "incompatible peer protocol: the older node supports up to version {version}, and the newer one needs {oldest}; either stop all nodes and start the newer release on all of them, or first upgrade node by node to release 0.2.0 (c26d711) and wait until `quartet status --json` shows \"protocol\":{oldest}"
+                    "incompatible peer protocol: the older node supports up to version {version}, and the newer one needs {oldest}; either stop all nodes and start the newer release on all of them, or first upgrade node by node to release 0.3.0 (4c70e215), without --hold-upgrade, and wait until `quartet status --json` shows \"protocol\":{oldest}"
                 )
             }
             HandshakeError::Version(version) => {

@@ -1,7 +1,7 @@
 # Node 5 has no replica of the key's shard, so protocol 14 keeps no tombstones for its writes. Its
 # hint arrives long after the tombstone was dropped.
 # Failure: the deleted key reappears.
-nodes 5 shards=8 protocol=14
+nodes 5 shards=8
 where b
 1: SET b v
 isolate 5

@@ -1,6 +1,6 @@
 # A weak deletion, like a strong one, wins over a late hint after its tombstone was dropped.
 # Failure: the value is "back".
-nodes 5 shards=8 protocol=14
+nodes 5 shards=8
 1: SET@causal b v
 run 1s
 isolate 5

@@ -28,7 +28,6 @@ use proto::outcome::Outcome;
 use proto::peer::{ConsensusEntry, ConsensusMessage, Message};
 use proto::reply::Reply;
 use proto::time::{Mono, Now};
-use proto::timing::Execution;
 use proto::two_phase::TwoPhaseStep;
 use proto::versions::Versions;
 use std::collections::{BTreeSet, VecDeque};
@@ -141,11 +140,6 @@ impl Outbox {
         let hops = &self.routes.hops;
         self.frames.retain(|((node, _), _)| hops.contains_key(node));
         self.full.retain(|((node, _), _)| hops.contains_key(node));
-    }
-
-    /// The protocol version that every member reads.
-    pub fn version(&self) -> u8 {
-        self.version
     }
 
     /// Follows the cluster's version, within the versions of this build.
@@ -314,11 +308,8 @@ impl Outbox {
     }
 
     #[inline]
-    fn queue(&mut self, to: NodeId, core: CoreId, mut message: Message) {
+    fn queue(&mut self, to: NodeId, core: CoreId, message: Message) {
         if to != self.me {
-            if self.version < Versions::EXECUTION_TIMES {
-                message.set_executions(Execution::default);
-            }
             self.encode((to, core), |frame| frame.push(&message));
         } else if core == self.layout.me {
             self.loopback.push_back(message);
