@@ -56,7 +56,7 @@ impl Conditions {
 }
 
 impl Coordinator {
-    /// Records whether all requests wait, because the cluster's protocol version is too old for them.
+    /// Records whether all requests wait, because the cluster's protocol version is too old.
     pub fn await_protocol(&mut self, is_awaited: bool, routing: &Routing) {
         self.conditions.awaits_protocol = is_awaited;
         self.wake(Reason::Protocol..=Reason::Protocol, routing);

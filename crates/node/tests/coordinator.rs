@@ -16,6 +16,7 @@ use proto::ids::{
     ClusterId, ConnectionId, CoordinatorId, GroupId, Incarnation, NodeId, RequestId, ShardId, Term,
 };
 use proto::level::Level;
+use proto::ops::{KeyRead, Read};
 use proto::outcome::{Certificate, Lookups, Outcome, State};
 use proto::peer::{Message, ReadRequirement, RejectReason, RejectedRequest};
 use proto::reply::Reply;
@@ -164,6 +165,14 @@ impl Alone {
         self.messages.iter().filter_map(of).collect()
     }
 
+    /// Whether it has sent nothing but reads without keys, which ask for the resolution of a write.
+    fn has_only_probes(&self) -> bool {
+        let probe = Read::Key(KeyRead::Exists { keys: Vec::new() });
+        self.messages
+            .iter()
+            .all(|message| matches!(message, Message::ForwardRead { read, .. } if *read == probe))
+    }
+
     /// The reads that were handed to a leader, the first one first.
     fn reads(&self) -> Vec<u64> {
         let of = |message: &Message| match message {
@@ -234,7 +243,7 @@ fn a_strong_write_waits_until_its_session_is_resolved() {
     alone.take(&session(5, &[dot(1, 1), dot(2, 7)]), dot(1, 1));
     let write = alone.ask("SET k w");
     let behind = alone.ask("GET@eventual k");
-    assert!(alone.messages.is_empty(), "what is behind it waits too");
+    assert!(alone.has_only_probes(), "what is behind it waits too");
     alone.fold(1, 1, 10);
     assert!(alone.strong().is_empty());
     alone.fold(2, 9, 20);
@@ -271,7 +280,7 @@ fn a_write_whose_session_is_unresolved_steps_down_in_time() {
     alone.take(&session(5, &[dot(1, 1)]), dot(1, 1));
     let write = alone.ask("WITH k linearizable;30ms,causal DO SET k w");
     alone.pass(29);
-    assert!(alone.messages.is_empty());
+    assert!(alone.has_only_probes());
     alone.pass(2);
     assert_eq!(alone.weak()[0].1, Some(causal(5, &[dot(1, 1)])));
     alone.take(&session(5, &[dot(1, 2)]), dot(1, 2));
@@ -329,7 +338,7 @@ fn weak_writes_are_pipelined_and_everything_else_waits_for_them() {
         [Message::ForwardRead { demand: ReadRequirement::Everything { dots, .. }, .. }] => dots.clone(),
         other => panic!("{other:?}"),
     };
-    assert_eq!(dots, [dot(1, 2)].into_iter().collect());
+    assert_eq!(dots, [dot(1, 3)].into_iter().collect(), "it also follows its node's eventual write");
 }
 
 #[test]

@@ -46,8 +46,10 @@ impl Seen {
 }
 
 fn returning(nodes: u16, is_first_stalled: bool) -> (Cluster, Rc<RefCell<Seen>>) {
-    let mut cluster = Cluster::stopped(nodes, SHARDS as u32);
-    cluster.configure = |config| (config.cores, config.catch_up) = (4, CatchUpBudgets::scaled(1_000, 1));
+    let cluster = Cluster::stopped(nodes, SHARDS as u32).configured(|config| {
+        config.cores = 4;
+        config.catch_up = CatchUpBudgets::scaled(1_000, 1);
+    });
     let mut cluster = cluster.upgraded();
     let write_all = |cluster: &mut Cluster| {
         (0..60).for_each(|key| assert_eq!(cluster.call(0, &format!("SET k{key} <10000B>")), Reply::OK));

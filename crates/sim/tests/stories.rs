@@ -340,7 +340,7 @@ stories! {
         a_spare_copy_follows_a_write_that_was_committed_as_the_link_broke
         a_copy_stays_usable_after_the_first_write_of_its_value_has_expired
         a_spare_copy_travels_with_a_value_that_expires_on_the_way
-        a_deletion_holds_after_its_tombstone_was_dropped
+        a_deletion_holds_against_a_late_hint
         a_graceful_stop_fails_no_forwarded_weak_write
         a_hint_is_handed_over_when_its_shard_can_be_reached
         a_hint_loses_to_a_strong_write_and_appears_in_the_conflict_log
@@ -348,7 +348,7 @@ stories! {
         a_member_that_was_added_again_survives_its_removal
         a_strong_deletion_is_not_undone_by_a_write_that_had_not_seen_it
         a_strong_write_hides_a_weak_one_as_soon_as_it_is_seen
-        a_weak_deletion_holds_after_its_tombstone_was_dropped
+        a_weak_deletion_holds_against_a_late_hint
         a_weak_overwrite_does_not_hide_the_strong_write_beneath
         a_weak_write_is_resolved_once_however_often_it_is_submitted
         a_weak_write_loses_to_a_strong_write_that_it_had_not_seen

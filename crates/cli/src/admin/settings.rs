@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 struct Current {
     replicas: u32,
     replace_after_ms: u64,
-    /// A node of the previous release does not have this and the next two.
+    /// A node of release 0.2.0 does not have this and the next two.
     stable_reads: Option<String>,
     watch_history_bytes: Option<u64>,
     voter_regions: Option<Vec<String>>,

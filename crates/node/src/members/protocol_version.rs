@@ -75,7 +75,7 @@ pub(crate) fn is_held_too_early(env: &Env, offer: u8) -> bool {
     env.routing.awaits_protocol() && offer < Versions::OURS.oldest
 }
 
-/// Whether a running member may do that. One that has not announced its offer yet may too.
+/// Whether a running member does that, or has yet to announce its offer, which then counts as 0.
 pub(crate) fn may_be_held_too_early(env: &Env) -> bool {
     let mut announced = env.metadata.members.keys().filter_map(|node| env.announcement_of(*node));
     announced.any(|announce| is_held_too_early(env, announce.newest_protocol))

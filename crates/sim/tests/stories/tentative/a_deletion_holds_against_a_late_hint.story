@@ -1,5 +1,4 @@
-# Node 5 has no replica of the key's shard, so protocol 14 keeps no tombstones for its writes. Its
-# hint arrives long after the tombstone was dropped.
+# Node 5 has no replica of the key's shard, and its hint arrives long after the deletion.
 # Failure: the deleted key reappears.
 nodes 5 shards=8
 where b
@@ -21,4 +20,4 @@ b is in shard 1, at 2 3 4
 5: SET@eventual b back → OK (tentative)
 1: DEL b → 1
 b at 2 3 4: nothing
-at 2 3 4: n5 hint:1 SET "back" lost to the gc floor, which is above what it had seen
+at 2 3 4: n5 hint:1 SET "back" lost to a strong write that it had not seen

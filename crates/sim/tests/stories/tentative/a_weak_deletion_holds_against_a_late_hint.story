@@ -1,4 +1,4 @@
-# A weak deletion, like a strong one, wins over a late hint after its tombstone was dropped.
+# A weak deletion, like a strong one, wins over an earlier hint that arrives long after it.
 # Failure: the value is "back".
 nodes 5 shards=8
 1: SET@causal b v
@@ -20,4 +20,4 @@ conflicts b
 5: SET@eventual b back → OK (tentative)
 1: DEL@causal b → 1 (tentative)
 b at 2 3 4: nothing
-at 2 3 4: n5 hint:1 SET "back" lost to the gc floor, which is above what it had seen
+at 2 3 4: n5 hint:1 SET "back" lost to the newer n3:2
