@@ -72,10 +72,10 @@ async fn shop(mut client: Client, deployment: Deployment, ledger: Rc<RefCell<Led
         client.read_settled(items.iter().map(|it| Call::new(format!("HGET {} {}", it.cart, it.name)))).await;
     for (Item { cart, sent, name, level, result }, found) in items.into_iter().zip(found.iter().map(text)) {
         // A cart gets its writes within one second. A new shard may log the first before its rules.
-        let is_early = level.is_weak() && !client.timeline().is_upgraded(Instant(sent.0 / SECOND * SECOND));
+        let is_early = level.is_weak() && !client.timeline().has_rules(Instant(sent.0 / SECOND * SECOND));
         let holds = match &found {
             Some(found) => *found == name && result != Err(CallError::Rejected),
-            None => result.is_err() || Excuse::OldProtocol.applies(is_early),
+            None => result.is_err() || Excuse::NewCluster.applies(is_early),
         };
         client.check(
             holds,

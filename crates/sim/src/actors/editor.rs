@@ -37,9 +37,9 @@ pub(super) fn launch(launcher: &mut Launcher<'_>) {
 async fn work(mut client: Client, deployment: Deployment) {
     let (mut documents, mut shelved) = (Vec::new(), Vec::new());
     while client.continues().await {
-        // These keys would not be checked. A few still give an upgrade writes to resolve.
-        let is_upgraded = client.timeline().is_upgraded(client.now());
-        if !is_upgraded && client.random.chance(7, 8) {
+        // These keys would not be checked. A few still give a new cluster writes to resolve.
+        let has_rules = client.timeline().has_rules(client.now());
+        if !has_rules && client.random.chance(7, 8) {
             continue;
         }
         let is_resumed = !shelved.is_empty() && isolated_node(&client, deployment).is_some();

@@ -141,7 +141,7 @@ impl World {
             _ if all.last_departure.is_some_and(|at| *sent < at.after(FAILOVER_NS + travel_ns)) => false,
             Need::AllNodes if has_no_gaps && !is_recent(all.last_queue) => has_quorum,
             Need::AllNodes => absent == 0,
-            Need::Quorum if !self.timeline.borrow().is_upgraded(*sent) => absent == 0,
+            Need::Quorum if !self.timeline.borrow().has_rules(*sent) => absent == 0,
             Need::Quorum => has_quorum,
             Need::OwnNode => {
                 has_quorum || self.params.replicas >= self.nodes() && !is_recent(own.last_stopped)

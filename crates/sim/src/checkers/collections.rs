@@ -8,12 +8,11 @@
 //!
 //! Limits: the state machine may supersede a removal because it has discarded the metadata. The
 //! model then cannot determine which of the member's adds remain, and skips the member until that
-//! is certain again. A hint of protocol 14 may also set a field after a newer deletion that found
-//! nothing and was discarded. The model then skips the key.
+//! is certain again.
 //!
 //! Not here: reading entries and replicas (`contents`), strings and numbers (`weak`), sorted sets.
 
-use super::precedence::{follows, holds, is_blind_hint};
+use super::precedence::{follows, holds};
 use super::used_ids::{Attempt, UsedIds};
 use crate::checkers::excuses::Excuse;
 use bytes::Bytes;
@@ -312,7 +311,6 @@ impl Collection {
                 let assigned =
                     fields.iter().map(|(name, value)| self.assign(name, Some(value.clone()), operation, at));
                 let assigned: Vec<Result<(), String>> = assigned.collect();
-                self.is_unsure |= is_blind_hint(operation) && assigned.iter().any(Result::is_err);
                 if assigned.iter().all(Result::is_err) {
                     assigned.into_iter().collect::<Result<(), String>>()?;
                 }

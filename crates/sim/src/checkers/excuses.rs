@@ -92,8 +92,8 @@ excuses! {
         "the keys of that batch are unavailable until it returns",
     /// A request got `OOM` when no other error was allowed.
     MemoryFull "memory-full" = LIMITS => "writes that grow the data get `OOM`",
-    /// A key was written before its cluster used the newest protocol.
-    OldProtocol "old-protocol" = "internals/protocol.md" => "Origins apply these rules from protocol 15 on",
+    /// A key was written before the shards of its new cluster had logged their rules.
+    NewCluster "new-cluster" = "internals/protocol.md" => "A shard applies these rules from its `Rules` entry on",
     /// A weak write lost to a strong write of another node that preceded it by less than the skew.
     ClockSkew "clock-skew" = CONSISTENCY =>
         "committed before it**, within the skew of the clocks",

@@ -9,7 +9,7 @@
 //! * Each element that is not added, and each that a late expiry removes, has a record.
 //! * No limiter is permanent in the end.
 
-use super::precedence::{follows, is_blind_hint};
+use super::precedence::follows;
 use super::records::{self, Records};
 use super::resolved::Resolved;
 use super::used_ids::{Attempt, UsedIds};
@@ -236,7 +236,7 @@ impl Key {
         let (own, lifetime) = (added_by(operation.writes()), operation.lifetime().unwrap_or_default());
         let added = own.iter().filter(|element| new.contains(element) && !old.contains(element)).count();
         require(verdict == Verdict::Applied || added == 0, ONCE, "it has an effect despite its verdict")?;
-        let can_lose = is_blind_hint(operation) || self.strong > Timestamp::ZERO || self.has_removals;
+        let can_lose = self.strong > Timestamp::ZERO || self.has_removals;
         match verdict {
             Verdict::Applied if is_unmet(operation, change) => {
                 require(before == after, LIFETIME, "it ignores its condition")

@@ -32,8 +32,3 @@ pub(super) fn follows_compacted(operation: &Operation, at: Timestamp) -> Timesta
     let heard = operation.heard().map_or(operation.seen, |heard| heard.time.max(operation.seen));
     follows(operation, at).min(heard.max(operation.time))
 }
-
-/// Whether it is a hint of protocol 14, which follows nothing.
-pub(super) fn is_blind_hint(operation: &Operation) -> bool {
-    operation.dot.origin.is_hints() && operation.heard().is_none()
-}

@@ -258,9 +258,7 @@ impl Client {
     /// of the last call, unless its connection has ended.
     pub async fn move_to(&mut self, node: usize, carries_token: bool) {
         let mut carried = None;
-        if let Some(mut connection) = self.pool[self.current].filter(|_| carries_token) {
-            // A token of the previous protocol does not show that its session was only strong.
-            connection.is_causal |= !self.timeline().is_upgraded(self.now());
+        if let Some(connection) = self.pool[self.current].filter(|_| carries_token) {
             let token = self.continue_with(Call::new("SESSION TOKEN")).await;
             carried = token.ok().as_ref().and_then(text).map(|token| (connection, token));
         }

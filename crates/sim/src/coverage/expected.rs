@@ -38,16 +38,6 @@ const RAREST: &[(Family, &str, &str)] = &[
         "a leader proposes writes without their copies, because their origin is silent",
         "an origin must fall silent after its write has left it, and no other holder may have the value",
     ),
-    (
-        Family::Branches,
-        "a hint lost to a deletion that was forgotten",
-        "only a hint from before an upgrade can",
-    ),
-    (
-        Family::Branches,
-        "a hint lost to a write whose level was no longer known",
-        "only a hint from before an upgrade can",
-    ),
     (Family::Verdicts, "hints repeated", "as repeated, while a hint is in flight"),
     (
         Family::Branches,
@@ -188,6 +178,16 @@ const UNREACHABLE: &[(Family, &str, &str)] = &[
     (Family::Events, "group poisoned", "a failure of the run"),
     (Family::Events, "state differs", "a failure of the run; `node/tests/quarantine.rs` has it"),
     (Family::Events, "quarantined", "as state differs"),
+    (
+        Family::Branches,
+        "a hint lost to a deletion that was forgotten",
+        "only a hint of protocol 14 can; `node/tests/protocol_14_logs.rs` has it",
+    ),
+    (
+        Family::Branches,
+        "a hint lost to a write whose level was no longer known",
+        "only a hint of protocol 14 can",
+    ),
     (Family::Messages, "transferring", "all values are small; `node/tests/rules/large_values.rs` has it"),
     (
         Family::Messages,

@@ -10,7 +10,6 @@
 use crate::world::World;
 use crate::world::schedule::{Instant, MILLISECOND, SECOND};
 use crate::world::wires::PIECE_NS;
-use proto::versions::Versions;
 use std::ops::Range;
 
 /// How long ready nodes may take to restore their links, replace a leader and deliver a backlog.
@@ -54,7 +53,7 @@ struct Node {
 pub(crate) struct Timeline {
     nodes: Vec<Node>,
     faultless: Periods,
-    upgraded_at: Option<Instant>,
+    rules_since: Option<Instant>,
     skew_ns: u64,
     travel_ns: u64,
 }
@@ -108,9 +107,10 @@ impl Timeline {
         waits.any(|wait| wait.start.after(WAIT_NS) <= at && !self.was_healthy_for(1, wait.end, at))
     }
 
-    /// Whether all nodes used the newest protocol by this time.
-    pub(crate) fn is_upgraded(&self, at: Instant) -> bool {
-        self.upgraded_at.is_some_and(|since| since <= at)
+    /// Whether all nodes of the new cluster had enabled a supported protocol by this time, and all
+    /// shards had logged its rules.
+    pub(crate) fn has_rules(&self, at: Instant) -> bool {
+        self.rules_since.is_some_and(|since| since <= at)
     }
 
     /// Records the beginning of a fault, which may be too short for any observation.
@@ -126,7 +126,7 @@ impl Timeline {
         let faultless = Periods(vec![Instant(0)..cut.start, cut.end..NEVER]);
         let mut nodes = vec![Node::default(); 3];
         nodes[2].isolated.0.push(cut);
-        Timeline { nodes, faultless, upgraded_at: Some(Instant(0)), ..Timeline::default() }
+        Timeline { nodes, faultless, rules_since: Some(Instant(0)), ..Timeline::default() }
     }
 }
 
@@ -155,11 +155,10 @@ impl World {
             && cores().all(|core| core.is_some_and(|it| it.is_ready()))
             && self.wires.backlog_ns() <= PIECE_NS;
         timeline.faultless.observe(now, is_faultless);
-        let is_newest = |core: &node::Core| core.routing().protocol() == Versions::OURS.newest;
-        if cores().all(|node| node.is_some_and(|it| it.is_ready() && it.cores().all(is_newest))) {
-            // Each shard changes its rules with a log entry.
+        if cores().all(|node| node.is_some_and(|it| it.is_ready())) {
+            // Each shard gets its rules with a log entry.
             let at = now.after(timeline.travel_ns + 200 * MILLISECOND);
-            timeline.upgraded_at.get_or_insert(at);
+            timeline.rules_since.get_or_insert(at);
         }
         let walls = || self.machines.iter().map(|machine| machine.clocks.now(now).wall_ms);
         let skew_ms = walls().max().unwrap_or_default() - walls().min().unwrap_or_default();
