@@ -2,8 +2,8 @@
 //!
 //! * `arguments` defines the commands and their options.
 //! * `data` has the commands on keys, and `admin` those that inspect and administer a cluster.
-//!   `completions` and `man` are in `manual`, and `restore` is in `backup`. Every other command has
-//!   a module of its name.
+//!   `completions` and `man` are in `manual`, `restore` is in `backup`, and `peer-protocol` is in
+//!   `start`. Every other command has a module of its name.
 //! * The crate `transfer` has `import`, `migrate` and most of `export`. The crate `console` has the
 //!   terminal and the connection to the cluster.
 //!
@@ -86,6 +86,7 @@ pub fn run() -> ExitCode {
         Command::Wait(arguments) => wait::run(&arguments),
         Command::Completions(arguments) => manual::completions(&arguments),
         Command::Man(arguments) => manual::man(&arguments),
+        Command::PeerProtocol => start::print_protocol(),
     };
     match done {
         Ok(exit) => exit.code(),

@@ -9,10 +9,16 @@ use console::connect::secret::{
 use console::terminal::exit::{Exit, Failure};
 use console::terminal::output;
 use metadata::Address;
+use proto::versions::Versions;
 use server::config::{ClientAuth, Config, TlsFiles, TlsMode};
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::Command;
+
+/// `peer-protocol`. A version number does not tell which data directories a build can open.
+pub(crate) fn print_protocol() -> Result<Exit, Failure> {
+    output::print_bytes(format!("{}\n", Versions::OURS.newest).as_bytes()).map(|()| Exit::Done)
+}
 
 pub(crate) fn run(arguments: &Start) -> Result<Exit, Failure> {
     if let Some(parent) = arguments.exit_with_parent {

@@ -198,6 +198,9 @@ pub(crate) enum Command {
     /// Print or install man pages
     #[command(after_help = examples::MAN)]
     Man(Man),
+    /// Print the newest peer protocol version that this build supports (used by the Helm chart)
+    #[command(hide = true)]
+    PeerProtocol,
 }
 
 #[cfg(test)]

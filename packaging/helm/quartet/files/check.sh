@@ -25,9 +25,15 @@ if ! status=$(quartet status --json --deadline=10s "$@"); then
     "Repair the cluster first, and keep its replicaCount while you do."
 fi
 
-# Images without --hold-upgrade support at most peer protocol 14.
+# The newest peer protocol of this image. Up to 0.3.0, only the options of an image show it.
+if ! supported=$(quartet peer-protocol 2>/dev/null); then
+  supported=14
+  if quartet start --help | grep -q -e --hold-upgrade; then
+    supported=15
+  fi
+fi
 protocol=$(printf '%s' "$status" | grep -oE '"protocol":[0-9]+' | cut -d: -f2)
-if [ "${protocol:-0}" -gt 14 ] && ! quartet start --help | grep -q -e --hold-upgrade; then
+if [ "${protocol:-0}" -gt "$supported" ]; then
   reject "rejected: the upgrade to peer protocol $protocol is finished, so this image cannot open the cluster's data." \
     "Keep the newer image, or restore an earlier backup into a new release."
 fi
