@@ -68,8 +68,9 @@ def one_database_fills_three_of_five_nodes() -> None:
 
 
 def the_first_placement_survives_joins_and_restarts() -> None:
-    for hold, version, second_shard in (("", 2, [4, 5, 6]), ("--hold-upgrade", 1, [2, 3, 4])):
-        options = f"--shards=6 --cores=1 {hold}"
+    # The second cluster has too few nodes for striped shards.
+    for replicas, version, second_shard in ((3, 2, [4, 5, 6]), (4, 1, [2, 3, 4, 5])):
+        options = f"--shards=6 --cores=1 --replicas={replicas}"
         with start([options] * 6) as cluster:
             versions = {path.read_bytes()[0] for path in cluster.directory.rglob("founding")}
             require(versions == {version} and placement(cluster)[1] == second_shard, f"version {versions}: {placement(cluster)}")
@@ -84,7 +85,7 @@ def the_first_placement_survives_joins_and_restarts() -> None:
                 connection.require("MGET", *names(1000, "small"))
             cluster.converge()
             keys = sum(shard["local"]["keys"] for node in cluster.nodes for shard in node.status()["shards"] if shard["local"])
-            require(keys == 3000, f"after a join and a restart, the replicas have {keys} keys")
+            require(keys == 1000 * replicas, f"after a join and a restart, the replicas have {keys} keys")
 
 
 CASES = [new_nodes_relieve_full_ones, one_database_fills_three_of_five_nodes, the_first_placement_survives_joins_and_restarts]

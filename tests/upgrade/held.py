@@ -3,6 +3,7 @@
 The load and the checks are those of run.py. At each stage, every node begins a new WAL segment and
 writes new snapshots, so each release opens files that the other one has written, also after SIGKILL.
 The previous release must restore a backup of the held cluster, and reject a later one as newer.
+The Helm chart's check must accept that release until the upgrade is finished, and then reject it.
 """
 
 import json
@@ -10,12 +11,10 @@ from pathlib import Path
 
 from tests.lab import Node, attempt, expect, expect_rejection, output, run_suite
 
-from . import load, run, security
+from . import chart_check, load, run, security
 from .load import Client
-from .nodes import ProxiedCluster, wait_until
+from .nodes import HOLD, ProxiedCluster, wait_until
 
-# The previous release ignores this variable, so it can stay set during the rollback.
-HOLD = "QUARTET_HOLD_UPGRADE"
 SHARDS = 4
 # One key in each shard.
 PADDING_KEYS = [f"{{{tag}}}padding" for tag in "bcda"]
@@ -102,7 +101,9 @@ def hold_and_roll_back(cluster: ProxiedCluster, clients: list[Client], old: Path
     expect_holders(cluster.nodes, cluster.nodes[0], new)
     renew_files(cluster, clients)
     check_restore(cluster, clients, old, new)
+    chart_check.expect_accepted(old, cluster.nodes[0])
 
+    # The variable stays set. It has no effect on the previous release, whose protocol the cluster has.
     run.restart_each("the rollback", cluster, clients, old)
     renew_files(cluster, clients)
 
@@ -121,6 +122,8 @@ def hold_and_roll_back(cluster: ProxiedCluster, clients: list[Client], old: Path
     run.run_with_new_protocol(cluster, clients)
     expect_holders([], holder, new)
     expect_rejection(attempt(old, "backup", back_up(holder, new), "--verify"), "newer than this version")
+    chart_check.expect_too_old(old, holder)
+    chart_check.expect_accepted(new, holder)
 
     # A rollback is now rejected, and leaves the data directory usable.
     cluster.stop(holder)

@@ -10,6 +10,7 @@ from pathlib import Path
 from tests.lab import HOST, PREVIOUS_PROTOCOL, PREVIOUS_RELEASE, Cluster, Node, Process, Proxy, quartet_binary, released_binary, wait_for
 
 CLUSTER_SECRET = "the secret of the upgrade test"
+HOLD = "QUARTET_HOLD_UPGRADE"
 # Only ends a hang.
 WAIT_LIMIT_S = 120
 # What a node logs when state digests differ.

@@ -15,7 +15,7 @@ from typing import Any
 
 from tests.lab import PREVIOUS_PROTOCOL, PREVIOUS_RELEASE, ROOT, Command, expect, stdout_of
 
-from .below_14 import PORTS, FixedCluster, send
+from .fixed_cluster import PORTS, FixedCluster, send
 from .load import FAR_FUTURE_S
 from .nodes import wait_until
 

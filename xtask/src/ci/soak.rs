@@ -75,7 +75,7 @@ fn behaviour() -> Vec<Step> {
                 "python3 -m tests.upgrade.run",
                 "python3 -m tests.upgrade.run --nodes 5",
                 "python3 -m tests.upgrade.held",
-                "python3 -m tests.upgrade.below_14",
+                "python3 -m tests.upgrade.below_oldest",
                 "python3 -m tests.upgrade.mixed",
             ],
             ..OPTIMISED
