@@ -1,4 +1,4 @@
-//! The parsers of JSON values and of paths, and the evaluation of what they accept.
+//! The parsers of JSON values, paths and CBOR documents, and the evaluation of what they accept.
 
 use bytes::Bytes;
 use proto::hlc::Timestamp;
@@ -84,6 +84,16 @@ pub fn json_paths(bytes: &[u8]) {
     run_commands(DOCUMENT, bytes, assert_normal);
 }
 
+/// The text of a CBOR document is normal text within the limits, and in proportion to its input.
+pub fn cbor_documents(bytes: &[u8]) {
+    let Ok(text) = rdb::document::json_of_cbor(bytes) else { return };
+    // The most is a float of two bytes with 17 digits, a sign, a point, an exponent and a comma.
+    assert!(text.len() <= 13 * bytes.len());
+    let normal = normalize(&text).expect("the text is a document");
+    // Only a repeated name makes it shorter.
+    assert!(normal == text || normal.len() < text.len() && text.contains(&b'{'));
+}
+
 /// The first files of the corpus of `json_values`.
 pub(crate) fn valid_values() -> Vec<Vec<u8>> {
     let spelled =
@@ -95,4 +105,18 @@ pub(crate) fn valid_values() -> Vec<Vec<u8>> {
 pub(crate) fn valid_paths() -> Vec<Vec<u8>> {
     let paths = ["$..a", "b.c.[0]", "$['a',\"b\"][-1,0:5:2,*]", "$..[?(@.a=='x' || !(@[0]<$.c) && @>=1.5)]"];
     paths.map(|path| path.as_bytes().to_vec()).into()
+}
+
+/// The same for `cbor_documents`: all plain forms, all typed arrays, and the deepest nesting.
+pub(crate) fn valid_cbor() -> Vec<Vec<u8>> {
+    let scalars = b"\xa3\x61a\x85\xf6\xf5\x18\xff\x39\x01\x00\x63\"\xc3\xa9\x61b\xa0\
+        \x61c\x83\xf9\x34\xcd\xfa\x3d\xcc\xcc\xcd\xfb\x3f\xb9\x99\x99\x99\x99\x99\x9a";
+    let elements = b"\x48\xcd\x34\x01\x80\xcd\xcc\xcc\x3d";
+    let mut typed = [&b"\x8c\xda\x00\x01\x00\x00"[..], elements].concat();
+    for tag in [64, 69, 70, 71, 72, 77, 78, 79, 84, 85, 86] {
+        typed.extend([0xd8, tag]);
+        typed.extend(elements);
+    }
+    let nested = [vec![0x81; proto::limits::MAX_JSON_DEPTH], vec![0]].concat();
+    vec![scalars.to_vec(), typed, nested]
 }

@@ -83,5 +83,6 @@ pub const TARGETS: &[Target] = &[
     Target { name: "acl_files", run: files::acl_files, rounds: 20_000, longest_bytes: 1024 },
     Target { name: "json_values", run: json::json_values, rounds: 4_000, longest_bytes: 512 },
     Target { name: "json_paths", run: json::json_paths, rounds: 20_000, longest_bytes: 128 },
+    Target { name: "cbor_documents", run: json::cbor_documents, rounds: 40_000, longest_bytes: 512 },
     Target { name: "lua_scripts", run: lua::lua_scripts, rounds: 1_000, longest_bytes: 512 },
 ];

@@ -47,6 +47,7 @@ pub fn of(target: &str) -> Vec<Vec<u8>> {
             vec![include_bytes!("../../crates/server/src/conflicts/fixtures/version-1.qc").to_vec()]
         }
         "json_values" => crate::json::valid_values(),
+        "cbor_documents" => crate::json::valid_cbor(),
         "json_paths" => crate::json::valid_paths(),
         "identity_files" => vec![disk::valid_identity()],
         "histories" => histories(),

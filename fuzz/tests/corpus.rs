@@ -93,7 +93,7 @@ targets! {
     fault_orders log_files log_damage log_payloads snapshot_files snapshot_damage snapshot_pieces
     archive_objects conflict_files
     identity_files histories config_files request_files import_files replication_streams acl_files
-    json_values json_paths lua_scripts
+    json_values json_paths cbor_documents lua_scripts
 }
 
 #[test]

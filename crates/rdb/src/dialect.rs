@@ -48,13 +48,19 @@ impl Dialect {
     }
 }
 
+/// The RDB version of a `DUMP` payload, which precedes its checksum. `None` if it is too short.
+pub fn payload_version(payload: &[u8]) -> Option<u32> {
+    let [low, high, ..] = *payload.last_chunk::<10>()?;
+    Some(u32::from(u16::from_le_bytes([low, high])))
+}
+
 /// The dialect of a `DUMP` payload, and its bytes before the version and checksum. `None` if the
 /// version is not supported or the checksum does not match. A checksum of zero means that there is
 /// none, as in the commands with which Redis 8.4 moves whole slots.
 pub fn open_payload(payload: &[u8]) -> Option<(Dialect, &[u8])> {
     let (checked, checksum) = payload.split_last_chunk::<8>()?;
-    let (value, version) = checked.split_last_chunk::<2>()?;
-    let dialect = Dialect::of(u32::from(u16::from_le_bytes(*version)))?;
+    let (value, _version) = checked.split_last_chunk::<2>()?;
+    let dialect = Dialect::of(payload_version(payload)?)?;
     (*checksum == [0; 8] || crc(0, checked).to_le_bytes() == *checksum).then_some((dialect, value))
 }
 

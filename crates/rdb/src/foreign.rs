@@ -68,7 +68,12 @@ pub fn module_type(id: u64) -> String {
     (0..9).rev().map(letter).collect()
 }
 
-/// The inverse of [`module_type`].
+/// The version of that type's encoding.
+pub(crate) fn module_encoding(id: u64) -> u64 {
+    id & 1_023
+}
+
+/// The inverse of [`module_type`] and [`module_encoding`].
 pub(crate) fn module_id(name: &str, version: u64) -> u64 {
     let codes = name.bytes().filter_map(|letter| LETTERS.iter().position(|known| *known == letter));
     codes.fold(0, |id, code| id << 6 | code as u64) << 10 | version
@@ -76,8 +81,5 @@ pub(crate) fn module_id(name: &str, version: u64) -> u64 {
 
 /// Names a module's type in a message.
 pub fn describe(id: u64) -> String {
-    match module_type(id) {
-        name if name == proto::json::TYPE_NAME => format!("{name} in encoding {}", id & 1_023),
-        name => format!("{name} (of a module)"),
-    }
+    format!("{} (of a module)", module_type(id))
 }

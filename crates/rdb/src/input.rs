@@ -163,7 +163,7 @@ impl<R: BufRead> Input<R> {
             return Err(self.damaged("a compressed string is longer than its uncompressed length"));
         }
         let packed = self.bytes(packed)?;
-        let whole = decompressed(&packed).filter(|whole| whole.len() as u64 == length);
+        let whole = decompressed(&packed, length as usize).filter(|whole| whole.len() as u64 == length);
         whole
             .map(|whole| Text::Whole(Bytes::from(whole)))
             .ok_or_else(|| self.damaged("a compressed string cannot be decompressed"))
@@ -194,14 +194,18 @@ pub fn crc(sum: u64, bytes: &[u8]) -> u64 {
     bytes.iter().fold(sum, |sum, byte| CRC_TABLE[usize::from(sum as u8 ^ byte)] ^ sum >> 8)
 }
 
-/// Decompresses LZF: literal runs and back references. Three bytes expand to at most 264, so the
-/// output is bounded by the input.
-fn decompressed(mut packed: &[u8]) -> Option<Vec<u8>> {
+/// Decompresses LZF: literal runs and back references. Three bytes expand to as many as 264, so it
+/// stops before the output exceeds `max_bytes`.
+fn decompressed(mut packed: &[u8], max_bytes: usize) -> Option<Vec<u8>> {
     let mut whole = Vec::new();
     while let Some((&control, rest)) = packed.split_first() {
         packed = rest;
+        let room_bytes = max_bytes - whole.len();
         if control < 32 {
             let (run, rest) = packed.split_at_checked(usize::from(control) + 1)?;
+            if run.len() > room_bytes {
+                return None;
+            }
             whole.extend_from_slice(run);
             packed = rest;
             continue;
@@ -217,6 +221,9 @@ fn decompressed(mut packed: &[u8]) -> Option<Vec<u8>> {
         }
         let back = (usize::from(control & 31) << 8 | next()?) + 1;
         let from = whole.len().checked_sub(back)?;
+        if length > room_bytes {
+            return None;
+        }
         // A reference can overlap its own output, so copy byte by byte.
         (from..from + length).for_each(|at| whole.push(whole[at]));
     }
@@ -234,11 +241,17 @@ mod tests {
 
     #[test]
     fn lzf_is_decompressed_and_invalid_input_is_rejected() {
-        assert_eq!(decompressed(b"\x01ab\xe0\x01\x01\x00!").unwrap(), b"abababababab!");
-        assert_eq!(decompressed(b"\x00a\xe0\xff\x00").unwrap(), [b'a'; 265]);
+        assert_eq!(decompressed(b"\x01ab\xe0\x01\x01\x00!", 13).unwrap(), b"abababababab!");
+        assert_eq!(decompressed(b"\x00a\xe0\xff\x00", 265).unwrap(), [b'a'; 265]);
         for bad in [&b"\x05ab"[..], b"\x20\x00", b"\x00a\x20\x01", b"\x00a\xe0"] {
-            assert_eq!(decompressed(bad), None, "{bad:?}");
+            assert_eq!(decompressed(bad, 1_000), None, "{bad:?}");
         }
+    }
+
+    #[test]
+    fn lzf_does_not_expand_beyond_its_announced_length() {
+        assert_eq!(decompressed(b"\x00a\xe0\xff\x00", 264), None);
+        assert_eq!(decompressed(b"\x01ab", 1), None);
     }
 
     #[test]

@@ -27,7 +27,7 @@ mod packed;
 mod stream;
 
 pub use back_length::BackLength;
-pub use dialect::{Dialect, SUPPORTED, open_payload};
+pub use dialect::{Dialect, SUPPORTED, open_payload, payload_version};
 pub use input::{Input, Text, crc};
 pub use stream::{Consumer, Counters, Group, Pending};
 

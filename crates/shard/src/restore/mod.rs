@@ -15,6 +15,7 @@ use proto::ops::{KeyWrite, Write};
 use proto::reply::Reply;
 use proto::slots::slot_of;
 use proto::stream_id::StreamId;
+use rdb::document::Unreadable;
 use rdb::{Counters, Damaged, Elements, Input, Kind, Text};
 use stream::RestoredStream;
 
@@ -146,6 +147,19 @@ impl Elements for ValueBuilder<'_> {
     }
 }
 
+/// The text of a module value, which must be a JSON document.
+fn document(input: &mut Input<&[u8]>) -> Result<Bytes, Rejected> {
+    let id = input.number()?;
+    if !rdb::document::is_document(id) {
+        return Err(Damaged(format!("Quartet does not support type {}", rdb::foreign::describe(id))).into());
+    }
+    rdb::document::read(input, id)?.map_err(|why| match why {
+        Unreadable::TooLarge => Rejected(SizeLimit::Document.error()),
+        Unreadable::TooDeep => Rejected(SizeLimit::DocumentDepth.error()),
+        Unreadable::Encoding(_) | Unreadable::Content(_) => Damaged(why.to_string()).into(),
+    })
+}
+
 /// The commands that build the value of a payload.
 fn commands(
     database: Database,
@@ -170,17 +184,8 @@ fn commands(
         max_bytes,
     };
     match kind {
-        Kind::Module if rdb::document::is_document(input.number().map_err(bad)?) => {
-            match rdb::document::read(&mut input).map_err(bad)? {
-                Some(Text::Whole(text)) => builder.command("JSON.SET", [word("$"), text]),
-                Some(Text::TooLong(_)) => return Err(SizeLimit::Document.error()),
-                None => return Err(none()),
-            }
-        }
-        Kind::Module | Kind::Array => {
-            let why = "Quartet does not support arrays, or module types other than JSON documents";
-            return Err(bad(Damaged(why.to_owned())));
-        }
+        Kind::Module => builder.command("JSON.SET", [word("$"), document(&mut input).map_err(|it| it.0)?]),
+        Kind::Array => return Err(bad(Damaged("Quartet does not support type array".to_owned()))),
         Kind::String => match input.string(MAX_VALUE_BYTES).map_err(bad)? {
             Text::Whole(content) => builder.command("SET", [content]),
             Text::TooLong(_) => return Err(SizeLimit::RestoredString.error()),
@@ -244,6 +249,20 @@ pub fn parse(database: Database, argv: &[Bytes], max_bytes: usize) -> Result<Res
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_document_in_cbor_is_restored_and_an_unknown_encoding_is_named() {
+        let restore = |encoding: u8, stored: &[u8]| {
+            let id = [&b"\x81\x45\xe2\x52\x38\xdf\x91\x2c"[..], &[encoding]].concat();
+            let payload =
+                [b"\x07", &id[..], b"\x05\x40", &[stored.len() as u8], stored, b"\0\x0c\0", &[0; 8]].concat();
+            commands(Database::MAIN, &"k".into(), &payload, MAX_REPLICATED_BYTES, Versions::OURS.newest)
+        };
+        assert_eq!(restore(4, b"\x82\x01\xf5"), Ok(restore(3, b"[1,true]").expect("it is text")));
+        assert_eq!(restore(4, &[0x81; 200]), Err(SizeLimit::DocumentDepth.error()));
+        let Err(Reply::Error(error)) = restore(5, b"1") else { panic!("it is accepted") };
+        assert!(error.contains("encoding 5") && error.contains("--from-redis"), "{error}");
+    }
 
     #[test]
     fn a_string_beyond_the_limit_is_rejected_with_that_limit() {

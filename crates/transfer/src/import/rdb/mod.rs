@@ -11,7 +11,6 @@ use super::item::{ImportItem, Issue, Sink};
 use crate::parts::{Content, Kind};
 use console::terminal::exit::Failure;
 use proto::commands::number::parse_u64;
-use proto::json::{JsonError, TYPE_NAME};
 use proto::limits::{MAX_KEY_BYTES, MAX_STRING_BYTES, MAX_VALUE_BYTES};
 use rdb::{Dialect, Input, SUPPORTED, Text, document, foreign};
 use std::io::BufRead;
@@ -89,10 +88,18 @@ pub(crate) fn read(
     Ok(Summary { bytes: reader.input.position(), stream_database })
 }
 
+fn open_payload(payload: &[u8]) -> Result<(Dialect, &[u8]), Failure> {
+    rdb::open_payload(payload).ok_or_else(|| match rdb::payload_version(payload) {
+        Some(version) if Dialect::of(version).is_none() => Failure::bad_input(format!(
+            "the RDB version of the payload ({version}) is not supported, only those of {SUPPORTED}; copy from the running server instead, with `quartet import --from-redis`"
+        )),
+        _ => Failure::bad_input("the checksum of the payload is wrong"),
+    })
+}
+
 /// Reads a `DUMP` payload, and emits it as the value of this key.
 pub(crate) fn read_payload(payload: &[u8], owner: KeyInfo, sink: &mut Sink<'_>) -> Result<(), Failure> {
-    let (dialect, value) = rdb::open_payload(payload)
-        .ok_or_else(|| Failure::bad_input("the version or checksum of the payload is wrong"))?;
+    let (dialect, value) = open_payload(payload)?;
     let input = Input::new(value);
     let mut reader = Reader { input, dialect, sink, wanted: None, current: 0, has_metadata: false };
     let kind = reader.input.byte()?;
@@ -101,8 +108,7 @@ pub(crate) fn read_payload(payload: &[u8], owner: KeyInfo, sink: &mut Sink<'_>) 
 
 /// Reads a `FUNCTION DUMP` payload, and emits its libraries.
 pub(super) fn read_libraries(payload: &[u8], sink: &mut Sink<'_>) -> Result<(), Failure> {
-    let (dialect, entries) = rdb::open_payload(payload)
-        .ok_or_else(|| Failure::bad_input("the version or checksum of the payload is wrong"))?;
+    let (dialect, entries) = open_payload(payload)?;
     // They are the entries of a file, without its end marker.
     let input = Input::new(std::io::Read::chain(entries, &[0xff][..]));
     Reader { input, dialect, sink, wanted: None, current: 0, has_metadata: false }.entries().map(drop)
@@ -228,7 +234,7 @@ impl<R: BufRead> Reader<'_, '_, R> {
             Some(rdb::Kind::Module) => {
                 let id = self.input.number()?;
                 if document::is_document(id) {
-                    return self.document(owner);
+                    return self.document(id, owner);
                 }
                 self.foreign(owner, &foreign::describe(id))?;
                 return Ok(foreign::skip_module(&mut self.input)?);
@@ -238,10 +244,10 @@ impl<R: BufRead> Reader<'_, '_, R> {
                 return Ok(foreign::skip_array(&mut self.input)?);
             }
             None => {
-                let why = format!(
-                    "unknown value type {byte}; import from the running server instead, with --from-redis"
-                );
-                return Err(self.input.damaged(&why).into());
+                return Err(Failure::bad_input(format!(
+                    "unknown value type {byte} before byte {}: the server has an encoding that Quartet cannot read, or the data is damaged; copy from the running server instead, with `quartet import --from-redis`",
+                    self.input.position()
+                )));
             }
         };
         let mut collector = Collector::new(owner, kind, &mut *self.sink);
@@ -264,14 +270,10 @@ impl<R: BufRead> Reader<'_, '_, R> {
         })
     }
 
-    fn document(&mut self, owner: Option<KeyInfo>) -> Result<(), Failure> {
-        let text = document::read(&mut self.input)?;
-        let Some(owner) = owner else { return Ok(()) };
-        let content = match text {
-            Some(Text::Whole(text)) => Content::of_document(&text),
-            Some(Text::TooLong(_)) => Err(JsonError::TooLarge.to_string()),
-            None => Err(format!("Quartet does not support type {TYPE_NAME} in this encoding")),
-        };
+    fn document(&mut self, id: u64, owner: Option<KeyInfo>) -> Result<(), Failure> {
+        let Some(owner) = owner else { return Ok(foreign::skip_module(&mut self.input)?) };
+        let text = document::read(&mut self.input, id)?.map_err(|why| why.to_string());
+        let content = text.and_then(|text| Content::of_document(&text));
         (self.sink)(match content {
             Ok(content) => owner.part(1, content),
             Err(why) => owner.subject().skipped(&format!("skipped: {why}")),

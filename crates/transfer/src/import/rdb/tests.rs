@@ -144,7 +144,28 @@ fn unsupported_data_is_reported_and_reading_continues() {
     valkey.has("string:after", json!("last"));
     assert!(matches!(valkey.keys["stream:one"][0].content, Content::Groups(_)), "it has no entries");
     let issues = valkey.issues.join("\n");
-    assert!(issues.contains("\"module:json\": skipped: Quartet does not support type ReJSON-RL"), "{issues}");
+    assert!(issues.contains("\"module:json\": skipped: Quartet cannot decode the document"), "{issues}");
+}
+
+#[test]
+fn a_document_in_cbor_is_read_and_one_in_an_unknown_encoding_is_reported() {
+    let document = |key: u8, encoding: u8| {
+        [
+            &[7, 1, key][..],
+            b"\x81\x45\xe2\x52\x38\xdf\x91\x2c",
+            &[encoding],
+            b"\x05\x08\xa1\x61a\xd8\x40\x42\x01\x02\x00",
+        ]
+        .concat()
+    };
+    let bytes = [&b"REDIS0013"[..], &document(b'u', 5), &document(b'k', 4), b"\xff\0\0\0\0\0\0\0\0"].concat();
+    let file = read_all(&bytes, None);
+    file.has("k", json!(r#"{"a":[1,2]}"#));
+    let [issue] = &file.issues[..] else { panic!("{:?}", file.issues) };
+    assert!(
+        issue.starts_with("\"u\"") && issue.contains("encoding 5") && issue.contains("--from-redis"),
+        "{issue}"
+    );
 }
 
 #[test]

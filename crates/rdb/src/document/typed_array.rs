@@ -1,0 +1,73 @@
+//! The elements of typed arrays (RFC 8746), in which Redis stores arrays of uniform numbers.
+//!
+//! Such an array is a tag for the type of its elements, and a byte string with those in
+//! little-endian order. Redis prints each float with the fewest digits that identify it in that
+//! type, so `0.1` stays `0.1` although no short float has that value.
+
+use super::half::Half;
+use proto::json::Number;
+
+/// The type of an array's elements.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Element {
+    /// An integer of this many bytes.
+    Unsigned(usize),
+    /// The same in two's complement.
+    Signed(usize),
+    Half(Half),
+    Single,
+    Double,
+}
+
+impl Element {
+    /// `None` for a tag that Redis does not write.
+    pub(super) fn of_tag(tag: u64) -> Option<Element> {
+        Some(match tag {
+            64 => Element::Unsigned(1),
+            69 => Element::Unsigned(2),
+            70 => Element::Unsigned(4),
+            71 => Element::Unsigned(8),
+            72 => Element::Signed(1),
+            77 => Element::Signed(2),
+            78 => Element::Signed(4),
+            79 => Element::Signed(8),
+            84 => Element::Half(Half::Binary16),
+            85 => Element::Single,
+            86 => Element::Double,
+            // The RFC has no tag for this type, so Redis uses a private one.
+            65_536 => Element::Half(Half::Bfloat16),
+            _ => return None,
+        })
+    }
+
+    /// The size of one element.
+    pub(super) fn bytes(self) -> usize {
+        match self {
+            Element::Unsigned(bytes) | Element::Signed(bytes) => bytes,
+            Element::Half(_) => 2,
+            Element::Single => 4,
+            Element::Double => 8,
+        }
+    }
+
+    /// The number that Redis prints for the bytes of one element. It may not be finite.
+    pub(super) fn number(self, bytes: &[u8]) -> Number {
+        let bits = bytes.iter().rev().fold(0, |bits, byte| bits << 8 | u64::from(*byte));
+        match self {
+            Element::Unsigned(_) => Number::Integer(bits.into()),
+            Element::Signed(bytes) => {
+                let unused_bits = 64 - 8 * bytes;
+                Number::Integer(((bits << unused_bits).cast_signed() >> unused_bits).into())
+            }
+            Element::Half(format) => Number::Float(format.printed(bits as u16)),
+            Element::Single => Number::Float(printed(f32::from_bits(bits as u32))),
+            Element::Double => Number::Float(f64::from_bits(bits)),
+        }
+    }
+}
+
+/// The value of a float's shortest text. Of two equally near ones, Redis takes the even one, which
+/// the standard library does not.
+fn printed(single: f32) -> f64 {
+    zmij::Buffer::new().format(single).parse().unwrap_or(f64::NAN)
+}
