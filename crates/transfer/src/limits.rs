@@ -28,3 +28,9 @@ pub(crate) const MAX_MIGRATION_HELD_BYTES: u64 = 1024 * 1024 * 1024;
 pub(crate) const MAX_MIGRATION_SWITCH_KEYS: usize = 1_000;
 /// Their memory on the source.
 pub(crate) const MAX_MIGRATION_SWITCH_BYTES: i64 = 512 * 1024;
+/// The pairs of a type and an encoding of which `migrate check` decodes a sample.
+pub(crate) const MAX_MIGRATION_SAMPLED_ENCODINGS: usize = 64;
+/// The keys in each of those samples.
+pub(crate) const MAX_MIGRATION_SAMPLES_PER_ENCODING: usize = 16;
+/// Their memory on the source.
+pub(crate) const MAX_MIGRATION_SAMPLE_BYTES: u64 = 8 * 1024 * 1024;

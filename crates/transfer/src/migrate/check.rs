@@ -1,16 +1,19 @@
 //! `migrate check`: reports what a migration would not carry over. It changes nothing.
 //!
 //! It looks at the type and size of every key, and reads large keys and streams in full. The memory
-//! for the others is estimated from a sample.
+//! for the others is estimated from a sample. Some keys of each encoding (`samples`) also pass
+//! through the decoder of the copy.
 
 use super::arguments::Check;
 use super::reader::Reader;
+use super::samples::{Sample, Samples};
 use super::source::{Info, Source, items, setting};
 use super::translate::{Filter, selectable};
-use crate::import::commands;
-use crate::import::connection::Connection;
+use crate::import::collector::KeyInfo;
+use crate::import::connection::{Connection, RequestError};
 use crate::import::item::{ImportItem, Subject};
-use crate::limits::MAX_MIGRATION_DIFFERENCES;
+use crate::import::{commands, rdb};
+use crate::limits::{MAX_MIGRATION_DIFFERENCES, MAX_MIGRATION_SAMPLE_BYTES};
 use crate::parts::{Content, Kind, Part, field, words};
 use console::connect::{self, access::Access, reply::text_of};
 use console::terminal::exit::{Exit, Failure};
@@ -56,6 +59,8 @@ struct Report {
     database_bytes: BTreeMap<u64, (u64, u64)>,
     /// The memory for a sample of those, on the source and in the cluster.
     sample_bytes: (u64, u64),
+    /// The keys of the current primary that are to be decoded.
+    samples: Samples,
 }
 
 pub(super) fn run(Check { skip, psync_command, sides }: &Check) -> Result<Exit, Failure> {
@@ -84,6 +89,7 @@ pub(super) fn run(Check { skip, psync_command, sides }: &Check) -> Result<Exit, 
             report.inspect_keys(&mut reader, database, names, total / SAMPLED_KEYS + 1)?;
             progress.show(format_args!("{} checked", keys(report.keys)));
         }
+        report.decode_samples(&mut reader)?;
         if primary.slots.is_some() {
             report
                 .advice
@@ -186,7 +192,7 @@ impl Report {
             .filter(|name| ![&b"lua"[..], b"vectorset", b"ReJSON", b"json"].contains(&&name[..]))
         {
             self.advice.insert(format!(
-                "note: the source has the module {}, which Quartet does not have",
+                "note: the source has the module {}, which Quartet does not have; if it saves data of its own, `follow` needs --skip for that",
                 String::from_utf8_lossy(&name)
             ));
         }
@@ -211,9 +217,16 @@ impl Report {
         }
         let (mut whole, mut sample) = (Vec::new(), Vec::new());
         let replies = reader.each("TYPE KEY", &names)?.into_iter().zip(reader.each(SIZE, &names)?);
-        for (name, (kind, bytes)) in names.into_iter().zip(replies) {
+        let encodings = reader.each("OBJECT ENCODING KEY", &names)?;
+        for ((name, (kind, bytes)), encoding) in names.into_iter().zip(replies).zip(encodings) {
             self.keys += 1;
-            match (text_of(&kind).as_deref().and_then(Kind::named), bytes) {
+            let kind = text_of(&kind).as_deref().and_then(Kind::named);
+            if let Some(kind) = kind {
+                let bytes = if let Reply::Int(bytes) = bytes { bytes.unsigned_abs() } else { u64::MAX };
+                let sample = Sample { database, name: name.clone(), bytes };
+                self.samples.offer(encoding_name(kind, &encoding), sample);
+            }
+            match (kind, bytes) {
                 _ if name.len() > MAX_KEY_BYTES => self.add_problem(
                     Subject::new(database, &name).issue(Exit::Rejected, "the key is longer than 64 KiB").text,
                 ),
@@ -250,18 +263,62 @@ impl Report {
     fn measure(&mut self, reader: &mut Reader, names: &[Bytes]) -> Result<u64, Failure> {
         let mut bytes = 0;
         reader.read(names, &mut |item| {
-            match item {
-                ImportItem::Part(part) => match memory_of(&part) {
-                    Ok(more) => bytes += more,
-                    Err(why) => self
-                        .add_problem(Subject::new(part.database, &part.key).issue(Exit::Rejected, &why).text),
-                },
-                ImportItem::Issue(issue) => self.add_problem(issue.obstacle()),
-                ImportItem::Library(_) => {}
-            }
+            bytes += self.inspect_item(item);
             Ok(())
         })?;
         Ok(bytes)
+    }
+
+    /// Notes the problems of an item, and returns the memory that it needs.
+    fn inspect_item(&mut self, item: ImportItem) -> u64 {
+        match item {
+            ImportItem::Part(part) => match memory_of(&part) {
+                Ok(bytes) => return bytes,
+                Err(why) => {
+                    self.add_problem(Subject::new(part.database, &part.key).issue(Exit::Rejected, &why).text)
+                }
+            },
+            ImportItem::Issue(issue) => self.add_problem(issue.obstacle()),
+            ImportItem::Library(_) => {}
+        }
+        0
+    }
+
+    /// Decodes the sample of each encoding, and notes those of which no key could be read.
+    fn decode_samples(&mut self, reader: &mut Reader) -> Result<(), Failure> {
+        for (encoding, samples) in std::mem::take(&mut self.samples).chosen() {
+            let mut is_tested = false;
+            for sample in samples {
+                is_tested |= self.decode(reader, sample)?;
+            }
+            if !is_tested {
+                self.advice.insert(format!(
+                    "note: the copy's decoder was not tried on type {encoding}; that needs DUMP, MEMORY USAGE and a key of at most {}",
+                    size(MAX_MIGRATION_SAMPLE_BYTES)
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Decodes a key's `DUMP`, and notes its problems. Returns whether the source has sent one.
+    fn decode(&mut self, reader: &mut Reader, sample: Sample) -> Result<bool, Failure> {
+        let Sample { database, name, .. } = sample;
+        let payload = match reader.select(database)?.server().send(words(&[b"DUMP", &name])) {
+            Ok(Reply::Bulk(payload)) => payload,
+            Ok(_) | Err(RequestError::TooLong) => return Ok(false),
+            Err(RequestError::Connection(failure)) => return Err(failure),
+        };
+        let owner = KeyInfo { database, key: name.clone(), expires_at_ms: None };
+        let decoded = rdb::read_payload(&payload, owner, &mut |item| {
+            self.inspect_item(item);
+            Ok(())
+        });
+        if let Err(failure) = decoded {
+            let why = failure.message.unwrap_or_default();
+            self.add_problem(Subject::new(database, &name).issue(Exit::Rejected, &why).text);
+        }
+        Ok(true)
     }
 
     /// Checks the cluster, if there already is one.
@@ -291,6 +348,14 @@ impl Report {
             self.problems.insert("the cluster is not empty".to_owned());
         }
         Ok(())
+    }
+}
+
+/// Names a type with the reply to `OBJECT ENCODING`, which a source may reject.
+fn encoding_name(kind: Kind, encoding: &Reply) -> String {
+    match encoding {
+        Reply::Bulk(encoding) => format!("{} ({})", kind.name(), String::from_utf8_lossy(encoding)),
+        _ => kind.name().to_owned(),
     }
 }
 

@@ -10,7 +10,7 @@ use super::stream::{self, Start};
 use super::target::DATABASES;
 use super::translate::{Action, Filter, failure_of, selectable};
 use super::writer::{Writer, keys_in};
-use super::{link, rejected, unreachable};
+use super::{link, rejected, rounding, unreachable};
 use crate::import::collector::KeyInfo;
 use crate::import::connection::Connection;
 use crate::import::item::{ImportItem, Sink, Subject};
@@ -75,6 +75,8 @@ pub(super) struct Feed<'a> {
     pub(super) observed: Observed,
     pub(super) spool_bytes: u64,
     pub(super) psync: String,
+    /// Whether its latest server rounds the numbers of documents (`rounding`).
+    pub(super) rounds_numbers: bool,
 }
 
 impl<'a> Feed<'a> {
@@ -92,7 +94,7 @@ impl<'a> Feed<'a> {
     }
 
     fn filter(&self) -> Filter<'a> {
-        Filter::new(&self.plan.skip, self.plan.feeds[self.number].as_ref())
+        Filter::new(&self.plan.skip, self.plan.feeds[self.number].as_ref()).with_rounding(self.rounds_numbers)
     }
 
     fn connect(&mut self) -> Result<Input, Failure> {
@@ -104,6 +106,7 @@ impl<'a> Feed<'a> {
             }
             _ => ("?".to_owned(), "-1".to_owned()),
         };
+        self.rounds_numbers = Info::of(&mut server, "server")?.is_at_least(rounding::FIRST_VERSION);
         // All are optional. Valkey sends field expiries only to a replica of version 9.
         for line in
             ["CLIENT SETNAME quartet-migrate", "REPLCONF capa eof capa psync2", "REPLCONF version 9.0.0"]

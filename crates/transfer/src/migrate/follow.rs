@@ -71,7 +71,17 @@ fn follow(
         let (plan, source, spool_bytes, psync) =
             (plan.clone(), source.clone(), arguments.spool_size, arguments.psync_command.clone());
         spawn(&ends, move || {
-            Err(Feed { plan: &plan, number, source, writer, observed, spool_bytes, psync }.run())
+            Err(Feed {
+                plan: &plan,
+                number,
+                source,
+                writer,
+                observed,
+                spool_bytes,
+                psync,
+                rounds_numbers: false,
+            }
+            .run())
         });
     }
     let ((reports, reported), reporter, round) = (sync_channel(0), target.patient(), plan.round);

@@ -1,11 +1,13 @@
 //! `migrate`: moves the data of a running Redis or Valkey into an empty cluster
 //! (`docs/internals/migration.md`).
 //!
-//! * Commands: `check`, `follow` with its `lag`, `verify`, and `finish` with `abort`.
+//! * Commands: `check` with its `samples`, `follow` with its `lag`, `verify`, and `finish` with
+//!   `abort`.
 //! * The two sides: `source` and `target`, which has the `records`.
 //! * A `feed` follows one primary: `link` copies its socket to a `spool`, `stream` parses that,
 //!   `translate` rewrites the commands, and `writer` applies them exactly once. The keys of a
-//!   command that the cluster cannot run get `marks`, and `repair` reads them again.
+//!   command that the cluster cannot run get `marks`, and `repair` reads them again. So do those
+//!   of a command whose numbers the source may change by `rounding`.
 //! * `resharding` follows the `slots` of a source cluster to other primaries.
 //! * `comparison` compares keys by the `digest` that a `reader` of each side returns.
 //!
@@ -27,6 +29,8 @@ mod reader;
 mod records;
 mod repair;
 mod resharding;
+mod rounding;
+mod samples;
 mod slots;
 mod source;
 mod spool;

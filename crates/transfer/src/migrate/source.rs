@@ -71,14 +71,12 @@ impl Source {
                 .then(|| greet(Address { user: None, password, ..source.url.clone() }));
             other.and_then(Result::ok).filter(|(info, ..)| info.mode() == "sentinel").ok_or(failure)
         })?;
-        let version: Vec<u32> =
-            info.text("redis_version").split('.').filter_map(|it| it.parse().ok()).collect();
         if !info.text("quartet_version").is_empty() {
             return Err(Failure::bad_input(format!(
                 "{} is a Quartet node; the URL names the source, and --at the target",
                 login.at
             )));
-        } else if version[..] < [6, 2][..] {
+        } else if !info.is_at_least([6, 2]) {
             return Err(rejected(
                 "a migration needs Redis 6.2 or later; stop the writers and use `quartet import`",
             ));
@@ -288,6 +286,11 @@ impl Info {
 
     pub(super) fn number(&self, name: &str) -> u64 {
         self.text(name).parse().unwrap_or(0)
+    }
+
+    /// Of `server`: whether its version of Redis is this one or a later one.
+    pub(super) fn is_at_least(&self, version: [u32; 2]) -> bool {
+        self.text("redis_version").split('.').filter_map(|number| number.parse::<u32>().ok()).ge(version)
     }
 
     fn mode(&self) -> &str {

@@ -4,6 +4,7 @@
 //! belong to another feed. Any other that the cluster cannot run leads to a repair of its keys, or
 //! is an error if it has none.
 
+use super::rounding;
 use super::slots::Slots;
 use super::stream::Command;
 use crate::import::aof::{numbers, streams::Trimming};
@@ -41,11 +42,17 @@ pub(super) enum Action {
 pub(super) struct Filter<'a> {
     skip: &'a [String],
     pub(super) slots: Option<&'a Slots>,
+    /// Whether the source rounds the numbers of documents (`rounding`).
+    rounds_numbers: bool,
 }
 
 impl<'a> Filter<'a> {
     pub(super) fn new(skip: &'a [String], slots: Option<&'a Slots>) -> Filter<'a> {
-        Filter { skip, slots }
+        Filter { skip, slots, rounds_numbers: false }
+    }
+
+    pub(super) fn with_rounding(self, rounds_numbers: bool) -> Filter<'a> {
+        Filter { rounds_numbers, ..self }
     }
 
     pub(super) fn skips(self, key: &[u8]) -> bool {
@@ -142,8 +149,9 @@ impl<'a> Filter<'a> {
             return Ok(Action::Nothing);
         }
         let selected = selectable(database)?;
+        let may_round = self.rounds_numbers && rounding::may_round(words);
         match (&name[..], &words[1..]) {
-            _ if is_too_large || kept == Kept::Some => {
+            _ if is_too_large || may_round || kept == Kept::Some => {
                 return Ok(Action::Repair(selected.number(), std::mem::take(words)));
             }
             (b"restore" | b"restore-asking", [key, ttl, payload, options @ ..]) => {
@@ -318,6 +326,17 @@ mod tests {
         );
         assert!(translated("RESTORE-ASKING b 0 x").starts_with("Restore"));
         assert_eq!(translated("TRIMSLOTS RANGES 2 1 2 3999 5000"), "Drop(Slots([(1, 2), (3999, 4000)]))");
+    }
+
+    #[test]
+    fn short_floats_need_a_repair_only_if_the_source_rounds_them() {
+        let translated = |rounds_numbers| {
+            let words = ["JSON.SET", "k", "$", "[0.015625]"].map(Bytes::from).into();
+            let command = Command { words, omitted: Vec::new(), bytes: 0 };
+            Filter::new(&[], None).with_rounding(rounds_numbers).translate(0, command)
+        };
+        assert!(matches!(translated(true), Ok(Action::Repair(..))));
+        assert!(matches!(translated(false), Ok(Action::Run(..))));
     }
 
     #[test]
