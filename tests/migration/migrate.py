@@ -16,7 +16,7 @@ if not __package__:
 
 from tests.lab import Results, run_suite, unwind_on_sigterm
 
-from . import advice, contents, faults, listpacks, measure, networks, production, queues, repairs, replicas, resharding
+from . import advice, contents, faults, late_replicas, listpacks, measure, networks, production, queues, repairs, replicas, resharding, samples
 from .rig import PROGRAMS, Rig
 
 TESTS = [
@@ -25,6 +25,7 @@ TESTS = [
     *(faults.abort_during_finish, faults.mistakes_at_the_switch, faults.three_primaries, faults.failover_that_loses_writes, queues.there_and_back),
     *(contents.restored_backup, contents.copy_from_disk, contents.small_differences),
     *(replicas.followed_replica, replicas.disconnected_replica, replicas.expired_on_replica, replicas.planned_failover),
+    *(late_replicas.renewed_after_a_repair, late_replicas.unchecked_after_verify, samples.undecodable_sample),
     *(listpacks.lengths_in, listpacks.lengths_out, listpacks.large_entries),
     *(repairs.large_commands, repairs.unknown_commands, repairs.unrepaired_key, faults.interrupted_finish),
     *(resharding.moved_slots, resharding.crowded_slot, resharding.atomically_moved_slots, repairs.released_entries),

@@ -136,7 +136,7 @@ fn external_tests() -> Vec<Step> {
             name: "migration",
             tools: DIFFERENTIAL,
             commands: &[
-                "python3 -m tests.migration.migrate --server redis --parallel round_trip renewed_keys_applied_late obstacles followed_replica unknown_commands",
+                "python3 -m tests.migration.migrate --server redis --parallel round_trip renewed_keys_applied_late obstacles followed_replica unknown_commands renewed_after_a_repair undecodable_sample",
             ],
             ..Step::TEST
         },

@@ -128,8 +128,19 @@ impl Comparison {
             } else if is_late || positions.iter().all(Position::is_repaired) {
                 return Ok(positions);
             }
+            self.delete_if_expired(positions.into_iter().flat_map(|position| position.marked))?;
             std::thread::sleep(POLL_INTERVAL);
         }
+    }
+
+    /// Makes the primaries delete those of the keys that have expired, by looking them up. A
+    /// followed replica hides such keys from a repair, and a primary may take long to notice them
+    /// by itself.
+    fn delete_if_expired(&mut self, keys: impl Iterator<Item = Key>) -> Result<(), Failure> {
+        for ((feed, database), names) in self.by_feed(keys) {
+            self.primaries[feed].1.select(database.into())?.each("EXISTS KEY", &names)?;
+        }
+        Ok(())
     }
 
     /// Groups keys by their feed and database.
@@ -178,7 +189,18 @@ impl Comparison {
             !self.findings.are_full() && !differences.contains_key(key) && !changing.contains(key)
         });
         self.target.set_unchecked(&differences.keys().chain(changing).cloned().collect::<Vec<_>>(), true)?;
-        self.target.set_unchecked(&keys, false)
+        // A replica hides expired keys and fields that may yet be renewed, so `finish` compares
+        // again.
+        if self.reads_replica()? { Ok(()) } else { self.target.set_unchecked(&keys, false) }
+    }
+
+    fn reads_replica(&mut self) -> Result<bool, Failure> {
+        for (_, reader) in &mut self.primaries {
+            if Info::of(reader.server(), "replication")?.is_replica() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Compares as many unchecked keys as fit into a short pause, the smallest first. Returns the

@@ -2,9 +2,13 @@
 //!
 //! One transaction returns both, so a value is exactly what the stream has made of its key at that
 //! offset. The feed skips the key's commands up to there, and then replaces its copy.
+//!
+//! A replica *hides* a key that has expired by its own clock, but keeps it until the stream deletes
+//! or renews it. `DUMP` then returns nil, while `MEMORY USAGE` still finds the key. A hidden key
+//! gets no reading, and so stays marked. `DUMP` does not hide expired fields.
 
 use super::records::Key;
-use super::source::is_temporary;
+use super::source::{Info, is_temporary};
 use super::stream::{self, Scalar};
 use super::target::select;
 use super::{rejected, unreachable};
@@ -24,6 +28,8 @@ use tls::blocking::Stream;
 /// After a read, the source rests for this many times as long, but for no more than `MAX_REST`.
 const REST_FACTOR: u32 = 9;
 const MAX_REST: Duration = Duration::from_secs(1);
+/// The least rest after a read that has met a hidden key, which may stay hidden for long.
+const HIDDEN_REST: Duration = Duration::from_millis(100);
 /// With this many bytes, the keys of further slots wait for the next read.
 const ENOUGH_BYTES: u64 = 64 * 1024 * 1024;
 const REDIRECTED: &str = "the slot of a key is moving";
@@ -36,6 +42,31 @@ pub(super) struct Reading {
     pub(super) payload: Option<Bytes>,
     pub(super) expires_at_ms: Option<u64>,
     offset: u64,
+}
+
+/// The commands that read a key from one server.
+#[derive(Clone, Copy)]
+struct Queries {
+    /// Whether it has `PEXPIRETIME`, as Redis does since 7.0.
+    has_times: bool,
+    is_replica: bool,
+}
+
+impl Queries {
+    fn of(server: &mut Connection, any_key: &Key) -> Result<Queries, Failure> {
+        let probe = server.send(words(&[b"PEXPIRETIME", &any_key.name]))?;
+        let has_times =
+            !matches!(probe, Reply::Error(why) if why.starts_with("ERR") || why.starts_with("NOPERM"));
+        Ok(Queries { has_times, is_replica: Info::of(server, "replication")?.is_replica() })
+    }
+
+    fn for_key(self, key: &Key) -> Vec<Vec<Bytes>> {
+        let expiry: &[u8] = if self.has_times { b"PEXPIRETIME" } else { b"PTTL" };
+        let mut commands =
+            vec![select(key.database), words(&[b"DUMP", &key.name]), words(&[expiry, &key.name])];
+        commands.extend(self.is_replica.then(|| words(&[b"MEMORY", b"USAGE", &key.name])));
+        commands
+    }
 }
 
 /// The readings that the stream has not reached yet, in the order of their offsets.
@@ -70,42 +101,42 @@ impl Repairs {
         is_cluster: bool,
     ) -> Result<(), Failure> {
         let began = Instant::now();
-        // Redis has this command since 7.0.
-        let probe = server.send(words(&[b"PEXPIRETIME", &keys[0].name]))?;
-        let has_times =
-            !matches!(probe, Reply::Error(why) if why.starts_with("ERR") || why.starts_with("NOPERM"));
+        let queries = Queries::of(&mut server, &keys[0])?;
         let slot = |key: &Key| is_cluster.then(|| slot_of(&key.name));
         keys.sort_by_key(slot);
         let mut server = BufReader::new(server.into_stream());
         self.held_bytes = 0;
+        let mut least_rest = Duration::ZERO;
         for together in keys.chunk_by(|one, next| slot(one) == slot(next)) {
-            match self.read_together(&mut server, replid, together, has_times) {
+            match self.read_together(&mut server, replid, together, queries) {
                 // The slot's keys stay marked until it returns, or another feed takes it over.
                 Err(Failure { message: Some(why), .. }) if why == REDIRECTED => {
                     self.rests_until = Some(Instant::now() + MAX_REST);
                     return Ok(());
                 }
-                read => read?,
+                Err(failure) => return Err(failure),
+                Ok(count) if count < together.len() => least_rest = HIDDEN_REST,
+                Ok(_) => {}
             }
             if self.held_bytes > ENOUGH_BYTES {
                 break;
             }
         }
-        self.rests_until = Some(Instant::now() + (began.elapsed() * REST_FACTOR).min(MAX_REST));
+        self.rests_until = Some(Instant::now() + (began.elapsed() * REST_FACTOR).clamp(least_rest, MAX_REST));
         Ok(())
     }
 
+    /// Reads keys in one transaction, and returns the number of those that were not hidden.
     fn read_together(
         &mut self,
         server: &mut BufReader<Stream>,
         replid: &str,
         keys: &[Key],
-        has_times: bool,
-    ) -> Result<(), Failure> {
-        let expiry: &[u8] = if has_times { b"PEXPIRETIME" } else { b"PTTL" };
-        let of_key =
-            |key: &Key| [select(key.database), words(&[b"DUMP", &key.name]), words(&[expiry, &key.name])];
-        let queued = [words(&[b"INFO", b"replication"])].into_iter().chain(keys.iter().flat_map(of_key));
+        queries: Queries,
+    ) -> Result<usize, Failure> {
+        let mut queued = vec![words(&[b"INFO", b"replication"])];
+        queued.extend(keys.iter().flat_map(|key| queries.for_key(key)));
+        let queued_count = queued.len();
         let mut request = BytesMut::new();
         for command in [words(&[b"MULTI"])].into_iter().chain(queued).chain([words(&[b"EXEC"])]) {
             encode(
@@ -116,20 +147,28 @@ impl Repairs {
         }
         let sent = server.get_mut().write_all(&request).and_then(|()| server.get_mut().flush());
         sent.map_err(|error| unreachable(error.to_string()))?;
-        let counted_from_ms = if has_times { 0 } else { now_ms() };
+        let counted_from_ms = if queries.has_times { 0 } else { now_ms() };
 
         // MULTI, the queued commands, and the length of the reply to EXEC.
-        (0..3 + 3 * keys.len()).try_for_each(|_| self.next(server).map(drop))?;
+        (0..queued_count + 2).try_for_each(|_| self.next(server).map(drop))?;
         let Scalar::Bulk(info) = self.next(server)? else {
             return Err(rejected("the source has sent no INFO"));
         };
-        let info = super::source::Info::parse(&String::from_utf8_lossy(&info));
+        let info = Info::parse(&String::from_utf8_lossy(&info));
         if info.text("master_replid") != replid {
             return Err(unreachable("it has begun a new replication history"));
         }
+        if info.is_replica() != queries.is_replica {
+            return Err(unreachable("its role has changed"));
+        }
+        let earlier_count = self.readings.len();
         for key in keys.iter().cloned() {
             let (_, payload, expiry) = (self.next(server)?, self.next(server)?, self.next(server)?);
             let payload = if let Scalar::Bulk(payload) = payload { Some(payload) } else { None };
+            let is_stored = queries.is_replica && matches!(self.next(server)?, Scalar::Number(_));
+            if is_stored && payload.is_none() {
+                continue;
+            }
             let expires_at_ms =
                 if let Scalar::Number(ms) = expiry { Some(counted_from_ms + ms) } else { None };
             self.readings.push_back(Reading {
@@ -139,7 +178,7 @@ impl Repairs {
                 offset: info.number("master_repl_offset"),
             });
         }
-        Ok(())
+        Ok(self.readings.len() - earlier_count)
     }
 
     fn next(&mut self, server: &mut BufReader<Stream>) -> Result<Scalar, Failure> {
@@ -149,7 +188,7 @@ impl Repairs {
             }
             Scalar::Error(why) if is_temporary(&why) => Err(unreachable(why)),
             Scalar::Error(why) => Err(rejected(format!(
-                "cannot read keys from the source again: {why}; allow DUMP and MULTI, and run `quartet migrate follow` again"
+                "cannot read keys from the source again: {why}; allow DUMP, MEMORY USAGE and MULTI, and run `quartet migrate follow` again"
             ))),
             Scalar::Bulk(bytes) => {
                 self.held_bytes += bytes.len() as u64;
