@@ -3,7 +3,7 @@
 import json
 import subprocess
 
-from tests.lab import Connection, quartet_binary
+from tests.lab import Connection, DevCluster, quartet_binary
 
 from .expect import holds, same, wait_until
 from .http_client import ask
@@ -60,6 +60,13 @@ def test_a_bad_body_runs_nothing(cluster):
     same(post(cluster, write + '["PING"]]', "/pipeline", Content_Type="text/plain").status, 415)
     same(post(cluster, write + '["PING"]]', "/pipeline", Origin="https://other.test").status, 403)
     same(post(cluster, ["EXISTS", "http:never"]).json, {"result": 0})
+
+
+def test_a_level_suffix_aborts_a_transaction(cluster: DevCluster) -> None:
+    for name in ("INCRBY@linearizable", "INCRBY@strong"):
+        answer = post(cluster, [["DECRBY", "http:from", 10], [name, "http:to", 10]], "/multi-exec")
+        holds(answer.status == 400 and "consistency level" in answer.json["error"], f"{name}: {answer.status} {answer.json}")
+    same(post(cluster, ["EXISTS", "http:from", "http:to"]).json, {"result": 0})
 
 
 def test_an_invalid_argument_fails_only_its_command_in_a_pipeline(cluster):

@@ -124,6 +124,7 @@ stories! {
         the_dedup_table_survives_a_power_loss_of_all_nodes
     }
     frontend {
+        a_level_inside_multi_aborts_its_transaction
         a_pipelined_request_waits_out_a_slow_command
         a_rejected_command_aborts_its_transaction
         a_read_waits_while_the_followers_apply_a_slow_write

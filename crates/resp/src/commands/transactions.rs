@@ -2,8 +2,9 @@
 //! them to the core as one request.
 //!
 //! As in Redis, a command that cannot be queued aborts the transaction, and EXEC applies nothing. A
-//! command with invalid options is queued, and its error is one of the replies. One that
-//! exceeds a `SizeLimit` cannot be queued.
+//! command with invalid options is queued, and its error is one of the replies. An error that Redis
+//! does not have aborts the transaction instead, because no client expects the other commands to
+//! run: a `SizeLimit`, an unsupported option, a reserved key, and a misplaced or invalid level.
 
 use super::deferred::{DeferredExec, Risk, is_deferred};
 use super::functions;
@@ -13,6 +14,7 @@ use crate::connection::dispatch::Dispatch;
 use crate::connection::pipeline::ReplyTransform;
 use bytes::Bytes;
 use proto::command::Command;
+use proto::commands::consistency::Consistency;
 use proto::commands::{ConnectionCommand, Family, Row, ServerCommand, SizeLimit};
 use proto::database::Database;
 use proto::hlc::Timestamp;
@@ -23,6 +25,8 @@ use proto::reply::Reply;
 use proto::time::Now;
 
 const NOT_ALLOWED: &str = "ERR Command not allowed inside a transaction";
+/// How the errors begin for arguments that Redis accepts, apart from those of a `SizeLimit`.
+const UNSUPPORTED_ARGUMENTS: [&str; 2] = ["ERR not supported yet:", "ERR the first five bytes of this key"];
 
 /// A command between MULTI and EXEC.
 #[derive(Debug)]
@@ -167,6 +171,25 @@ impl Transaction {
         self.queue.is_some() && is_kept
     }
 
+    /// The error for a command that cannot be queued because of a consistency level: one of its
+    /// own, in either spelling, or an invalid one for the connection.
+    #[inline]
+    pub(crate) fn level_rejection(&self, row: &Row, argv: &[Bytes]) -> Option<Reply> {
+        match row.family {
+            _ if !self.is_open() => None,
+            _ if argv[0].contains(&b'@') => Some(Reply::error(
+                "ERR a command inside MULTI cannot choose its own consistency level; use CONSISTENCY before MULTI",
+            )),
+            Family::Wrapper => {
+                Some(Reply::error("ERR WITH is not allowed inside MULTI; use CONSISTENCY before MULTI"))
+            }
+            Family::Connection(ConnectionCommand::Consistency) if argv.len() > 1 => {
+                Consistency::parse(&argv[1..]).err()
+            }
+            _ => None,
+        }
+    }
+
     /// The arguments of each queued change of the function libraries.
     pub(crate) fn library_changes(&self) -> &[Vec<Bytes>] {
         self.queue.as_ref().map_or(&[], |queue| &queue.library_changes)
@@ -251,10 +274,12 @@ impl Transaction {
             _ if queue.commands.len() >= MAX_TRANSACTION_COMMANDS => {
                 Some(format!("ERR a transaction can have at most {MAX_TRANSACTION_COMMANDS} commands"))
             }
-            Queued::Own(Row { family: Family::Wrapper, .. }, _) => {
-                Some("ERR WITH is not allowed inside MULTI; use CONSISTENCY before MULTI".to_owned())
-            }
             Queued::Known(error @ Reply::Error(text)) if SizeLimit::of(error).is_some() => Some(text.clone()),
+            Queued::Known(Reply::Error(text))
+                if UNSUPPORTED_ARGUMENTS.iter().any(|it| text.starts_with(it)) =>
+            {
+                Some(text.clone())
+            }
             Queued::Own(row, _) if !is_allowed(row) => Some(NOT_ALLOWED.to_owned()),
             Queued::Data(Command::Script(_) | Command::ToSubscribers(_)) => None,
             Queued::Data(command) if command.clone().into_step().is_none() => Some(NOT_ALLOWED.to_owned()),
@@ -373,7 +398,7 @@ impl Connection {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proto::commands::{parse, resolve};
+    use proto::commands::{parse, resolve, table};
     use proto::outcome::Certificate;
 
     fn argv(line: &str) -> Vec<Bytes> {
@@ -415,13 +440,32 @@ mod tests {
     }
 
     #[test]
-    fn with_aborts_the_transaction() {
+    fn no_command_is_queued_with_a_level_suffix() {
         let mut transaction = Transaction::default();
         transaction.begin(Database::MAIN, true);
-        let argv = argv("WITH k linearizable DO SET k v");
-        let queued = Queued::Own(resolve(&argv).expect("a command"), argv.clone());
-        assert!(transaction.queue(queued, &argv).is_error());
-        assert!(transaction.queue.as_ref().expect("open").is_broken);
+        for row in table().iter().filter(|row| row.takes_level()) {
+            let name = row.container().unwrap_or(row.name);
+            assert_eq!(transaction.level_rejection(row, &argv(name)), None, "{name}");
+            for suffix in ["@linearizable", "@strong", "@"] {
+                let line = format!("{name}{suffix}");
+                assert!(transaction.level_rejection(row, &argv(&line)).is_some(), "{line}");
+                assert_eq!(Transaction::default().level_rejection(row, &argv(&line)), None, "{line}");
+            }
+        }
+    }
+
+    #[test]
+    fn an_error_aborts_the_transaction_only_if_redis_lacks_it() {
+        let aborts = |argv: Vec<Bytes>| {
+            let mut transaction = Transaction::default();
+            transaction.begin(Database::MAIN, true);
+            transaction.queue(Queued::Known(parse(&argv).expect_err("it is invalid")), &argv);
+            transaction.take().is_err()
+        };
+        let reserved = Database::selected(1).expect("it exists").stored(&"k".into());
+        assert!(aborts(vec!["GET".into(), reserved]));
+        assert!(aborts(argv("XADD s IDMPAUTO shop * f v")));
+        assert!(!aborts(argv("INCRBY k many")));
     }
 
     #[test]

@@ -244,10 +244,10 @@ impl RespFrontend {
         {
             return Dispatch::Reply(rejection);
         }
-        // WITH is not allowed in a transaction, so its script is not looked up.
-        let is_wrapper_in_multi =
-            matches!(row.family, Family::Wrapper) && connection.session().transaction.is_open();
-        if !is_wrapper_in_multi && let Some(call) = StoredCall::of(row, &head.argv) {
+        if let Some(rejection) = connection.session().transaction.level_rejection(row, &head.argv) {
+            return Dispatch::Reply(rejection);
+        }
+        if let Some(call) = StoredCall::of(row, &head.argv) {
             return match pubsub::restriction_error(connection, row) {
                 Some(rejection) => Dispatch::Reply(rejection),
                 None => {
@@ -501,9 +501,6 @@ impl Connection {
         let (port, transaction) = (self.peer().port, &mut self.session_mut().transaction);
         let queued = match row.family {
             Family::Data(_) => match parse_request_in(transaction.database(), argv) {
-                Ok(ParsedRequest { request, .. }) if request.level_chosen => Queued::Known(Reply::error(
-                    "ERR a command inside MULTI cannot choose its own consistency level; use CONSISTENCY before MULTI",
-                )),
                 // It cannot wait, and no copy of the transaction's writes exists yet.
                 Ok(parsed) if matches!(parsed.request.command, Command::Wait { .. }) => {
                     let none = Reply::Int(0);
