@@ -69,11 +69,11 @@ impl InnerCalls {
                 ));
                 scripts += u32::from(queued.is_script);
                 while let Some(call) = listed.next_if(|call| call.script < scripts) {
-                    lines.push(monitor::line(host, Origin::Script, call.database, &call.words));
+                    lines.extend(monitor::script_line(host, call));
                 }
             }
         }
-        lines.extend(listed.map(|call| monitor::line(host, Origin::Script, call.database, &call.words)));
+        lines.extend(listed.filter_map(|call| monitor::script_line(host, call)));
         if report.unlisted > 0 {
             let note = format!("... ({} more commands)", report.unlisted);
             lines.push(monitor::line(host, Origin::Script, connection.session().database, [note]));

@@ -67,6 +67,7 @@ mod reference;
 mod replacement;
 mod script_effects;
 mod script_limits;
+mod secrets;
 mod sentinel;
 mod slow_commands;
 mod snapshots;

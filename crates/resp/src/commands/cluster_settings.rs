@@ -97,7 +97,8 @@ fn parse_cluster_name(value: &[u8]) -> Result<String, String> {
     })
 }
 
-fn setting_named(name: &[u8]) -> Option<&'static str> {
+/// The setting of this name, in any case.
+pub(crate) fn setting_named(name: &[u8]) -> Option<&'static str> {
     SETTINGS.into_iter().map(|(known, _)| known).find(|known| name.eq_ignore_ascii_case(known.as_bytes()))
 }
 

@@ -1,11 +1,12 @@
 //! MONITOR: streams every command that this node receives to a client, one per line.
 //!
-//! Admin commands and commands that can contain a password are omitted, and long ones are
+//! Admin commands and commands that may have `secrets` are omitted, and long ones are
 //! truncated. A client that reads too slowly is disconnected, like a subscriber.
 
 use crate::Host;
 use crate::connection::Connection;
 use crate::connection::table::Connections;
+use crate::security::secrets;
 use crate::siblings::{Outbox, SiblingMessage};
 use bytes::Bytes;
 use core::net::SocketAddr;
@@ -13,7 +14,7 @@ use proto::commands::Row;
 use proto::database::Database;
 use proto::ids::{ConnectionId, CoreId, RequestId};
 use proto::reply::Reply;
-use proto::script_calls::abridged;
+use proto::script_calls::{ListedCall, abridged};
 use std::collections::BTreeSet;
 use std::fmt::{Debug, Write};
 
@@ -111,8 +112,13 @@ pub(crate) fn client_line(
     connection: &Connection,
     (row, argv, database): (&Row, &[Bytes], Database),
 ) -> Option<String> {
-    let is_hidden = ["admin", "no_auth"].iter().any(|flag| row.flags.contains(flag));
+    let is_hidden = row.flags.contains(&"admin") || secrets::first_secret(row, argv).is_some();
     (!is_hidden).then(|| line(host, Origin::Client(connection.peer().remote), database, abridged(argv)))
+}
+
+/// The line for a command that a script has called, if it may be shown.
+pub(crate) fn script_line(host: &dyn Host, call: &ListedCall) -> Option<String> {
+    secrets::is_public(&call.words).then(|| line(host, Origin::Script, call.database, &call.words))
 }
 
 pub(crate) fn line(

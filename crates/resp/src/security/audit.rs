@@ -2,12 +2,13 @@
 //!
 //! Invariant: no record contains a password or its hash.
 
+use super::secrets::first_secret;
 use crate::Host;
 use crate::limits::{MAX_AUDIT_ARGUMENT_BYTES, MAX_AUDIT_ARGUMENTS};
 use bytes::Bytes;
 use core::net::SocketAddr;
-use proto::acl::{User, check_name, file, redact};
-use proto::commands::{AclCommand, Categories, Family, Row, ServerCommand};
+use proto::acl::{User, file, redact};
+use proto::commands::{AclCommand, Categories, Family, Row};
 use proto::outcome::Outcome;
 use proto::reply::Reply;
 use serde::Serialize;
@@ -107,7 +108,8 @@ impl Record {
 
     /// Adds the arguments of a command, without those that may be secret.
     pub fn with_arguments(self, row: &Row, argv: &[Bytes]) -> Record {
-        let words = &argv[1 + usize::from(row.container().is_some())..];
+        let name_words = 1 + usize::from(row.container().is_some());
+        let words = &argv[name_words..];
         if matches!(row.family, Family::Acl(AclCommand::Apply)) {
             let describe = |user: &User| {
                 let rules = user.rules().into_iter().map(|rule| redact(rule.as_bytes()));
@@ -121,34 +123,16 @@ impl Record {
                 ..self
             };
         }
-        let is_secret = |name: &Bytes| {
-            let name = String::from_utf8_lossy(name).to_ascii_lowercase();
-            name.contains("pass") || name.contains("auth")
-        };
+        let first_secret = first_secret(row, argv).unwrap_or(argv.len());
         let shown = |(at, word): (usize, &Bytes)| {
             let word = &word[..word.len().min(MAX_AUDIT_ARGUMENT_BYTES)];
             match row.family {
                 Family::Acl(AclCommand::SetUser) if at > 0 => redact(word),
-                // An invalid name may be or contain a password rule.
-                Family::Acl(AclCommand::SetUser | AclCommand::DelUser | AclCommand::GetUser)
-                    if check_name(word).is_err() =>
-                {
-                    REDACTED.to_owned()
-                }
+                _ if name_words + at >= first_secret => REDACTED.to_owned(),
                 // Code may contain secrets. The first line of a library has its name.
                 _ if row.name == "function|restore" && at == 0 => REDACTED.to_owned(),
                 _ if row.name == "function|load" => {
                     String::from_utf8_lossy(word).lines().next().unwrap_or_default().to_owned()
-                }
-                Family::Acl(AclCommand::DryRun) if at > 1 => REDACTED.to_owned(),
-                Family::Server(ServerCommand::ConfigSet) if at % 2 == 1 && is_secret(&words[at - 1]) => {
-                    REDACTED.to_owned()
-                }
-                Family::Server(ServerCommand::QuartetRelay)
-                    if at > 1 && !words[1].eq_ignore_ascii_case(b"quartet")
-                        || at > 2 && words[2].eq_ignore_ascii_case(b"users") =>
-                {
-                    REDACTED.to_owned()
                 }
                 _ => String::from_utf8_lossy(word).into_owned(),
             }

@@ -3,11 +3,13 @@
 //!
 //! * `users`: the node's users, logins and `ACL LOG`. `proto::acl` decides what a user may do.
 //! * `audit`: the records of the audit log. `scripts`: records what scripts were denied.
+//! * `secrets`: which arguments of a command no log or listing may show.
 //! * `certificate`: what a connection knows about its client's certificate.
 
 pub(crate) mod audit;
 mod certificate;
 pub(crate) mod scripts;
+pub(crate) mod secrets;
 pub(crate) mod users;
 
 pub use audit::{Audit, Event, Record};

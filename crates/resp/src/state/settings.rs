@@ -263,6 +263,14 @@ fn values_of(name: &str) -> Option<(&'static str, Values)> {
     tuning.chain(limits).chain([(SCRIPT_BUDGET, budget)]).find(|(known, _)| *known == name)
 }
 
+/// Whether this is the name of a node's setting whose value is no secret.
+pub(crate) fn is_public(name: &[u8]) -> bool {
+    let name = String::from_utf8_lossy(name).to_ascii_lowercase();
+    values_of(&name).is_some()
+        || FIXED.iter().any(|(fixed, ..)| *fixed == name)
+        || ["bind", "maxclients", "port"].contains(&name.as_str())
+}
+
 /// The error of CONFIG SET for a parameter.
 pub(crate) fn rejection(name: &str, why: &str) -> Reply {
     Reply::error(format!("ERR CONFIG SET failed (possibly related to argument '{name}') - {why}"))

@@ -4,7 +4,7 @@
 //! that were slow because they *waited*. The two are separate, so that the many victims of a slow
 //! command cannot displace it.
 //!
-//! Blocking commands, CONFIG SET and commands that can contain a password are omitted. Commands
+//! Blocking commands and those that may have `secrets`, such as CONFIG SET, are omitted. Commands
 //! that the frontend handles itself, except DEBUG, count as taking no time, so they are logged only
 //! with `slowlog-log-slower-than 0`.
 
@@ -13,10 +13,11 @@ use super::settings::Settings;
 use crate::connection::Connection;
 use crate::limits::MAX_SLOW_COMMANDS;
 use crate::lock::{Mutex, locked};
+use crate::security::secrets::first_secret;
 use bytes::Bytes;
 use core::net::SocketAddr;
+use proto::commands::Row;
 use proto::commands::number::parse_i64;
-use proto::commands::{AclCommand, Family, Row, ServerCommand};
 use proto::reply::Reply;
 use proto::timing::WaitCause;
 use std::collections::VecDeque;
@@ -169,12 +170,7 @@ impl SlowLog {
     }
 
     fn record_slow(&self, command: LoggedCommand<'_>, spent: Spent, least: Duration, at_s: u64) {
-        let may_be_secret = matches!(
-            command.row.family,
-            Family::Server(ServerCommand::ConfigSet)
-                | Family::Acl(AclCommand::SetUser | AclCommand::DryRun | AclCommand::Apply)
-        );
-        if command.words.is_empty() || may_be_secret || command.row.flags.contains(&"no_auth") {
+        if command.words.is_empty() || first_secret(command.row, command.words).is_some() {
             return;
         }
         let peak = |took: Duration, cause: Option<WaitCause>| Peak { at_s, took, row: command.row, cause };
