@@ -29,6 +29,8 @@ const SMALL_BYTES: i64 = 32 * 1024;
 const KEYS_AT_ONCE: usize = 1_024;
 /// How often a key is read before it counts as changing.
 const ATTEMPTS: usize = 3;
+/// How often keys that stay marked are looked up. Most repairs end sooner.
+const LOOKUP_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The keys that were not found equal.
 #[derive(Default)]
@@ -118,6 +120,7 @@ impl Comparison {
     /// Waits until each feed has caught up and has repaired its marked keys, or until the deadline.
     pub(super) fn await_repairs(&mut self) -> Result<Vec<Position>, Failure> {
         let began = Instant::now();
+        let mut looked_up = began;
         loop {
             let positions = self.catch_up_all()?;
             let is_late = began.elapsed() > self.timeout;
@@ -128,7 +131,10 @@ impl Comparison {
             } else if is_late || positions.iter().all(Position::is_repaired) {
                 return Ok(positions);
             }
-            self.delete_if_expired(positions.into_iter().flat_map(|position| position.marked))?;
+            if looked_up.elapsed() >= LOOKUP_INTERVAL {
+                self.delete_if_expired(positions.into_iter().flat_map(|position| position.marked))?;
+                looked_up = Instant::now();
+            }
             std::thread::sleep(POLL_INTERVAL);
         }
     }
