@@ -1,7 +1,7 @@
 """Checks that no command needs far more memory or work than its request, its reply, its data and its estimate show.
 
 PROGRAM is the example `extreme_commands` of the crate `sim`, which draws the commands and measures their memory.
-valgrind counts their instructions in a second run, which has a lower work limit because it is slower.
+valgrind counts their instructions in a second run.
 """
 
 import argparse
@@ -18,8 +18,6 @@ from tests.lab import Results, run_suite
 
 FACTOR = 16
 MEASURED = "extreme_commands::measured"
-# The work limits of the two runs, in milliseconds.
-MEMORY_RUN_LIMIT, WORK_RUN_LIMIT = 500, 10
 
 # An estimate leaves out the work that is proportional to the request and the reply, and one removal of the data.
 CASE_NS, COMMAND_NS, ELEMENT_NS, BYTES_PER_NS = 100_000, 2_000, 100, 2
@@ -60,7 +58,7 @@ def run(command: Sequence[object]) -> list[Case]:
 
 
 def memory_ratios(options: argparse.Namespace) -> list[tuple[float, Case]]:
-    cases = run([options.program, options.seed, options.memory_draws, MEMORY_RUN_LIMIT, *options.names])
+    cases = run([options.program, "memory", options.seed, options.memory_draws, *options.names])
     return [(case.memory_ratio(), case) for case in cases]
 
 
@@ -68,7 +66,7 @@ def work_ratios(options: argparse.Namespace) -> list[tuple[float, Case]]:
     """callgrind writes one numbered file for each call of the measured function."""
     with tempfile.TemporaryDirectory() as directory:
         counter = ["valgrind", "-q", "--tool=callgrind", f"--zero-before={MEASURED}", f"--dump-after={MEASURED}"]
-        cases = run([*counter, f"--callgrind-out-file={directory}/case", options.program, options.seed, options.work_draws, WORK_RUN_LIMIT, *options.names])
+        cases = run([*counter, f"--callgrind-out-file={directory}/case", options.program, "work", options.seed, options.work_draws, *options.names])
         profiles = (Path(directory, f"case.{number}").read_text() for number in range(1, len(cases) + 1))
         counts = [int(re.findall(r"^summary: (\d+)", profile, re.MULTILINE)[0]) for profile in profiles]
     return [(case.work_ratio(count), case) for case, count in zip(cases, counts, strict=True)]

@@ -35,7 +35,7 @@ def filled(command: str) -> list[str]:
 
 KINDS = [
     Kind("string", [f"SET string {'x' * MIB}"], "APPEND string x", "STRLEN string"),
-#    Kind("bitmap", [f"SET bitmap {'@' * MIB}"], "SETBIT bitmap {}000 1", "BITCOUNT bitmap"),
+    Kind("bitmap", [f"SET bitmap {'@' * MIB}"], "SETBIT bitmap {}000 1", "BITCOUNT bitmap"),
     Kind("hash", filled(f"HSET hash old{{}} {FILLER}"), "HSET hash new{} v", "HLEN hash"),
     Kind("timed", filled(f"HSETEX timed EX 9000 FIELDS 1 old{{}} {FILLER}"), "HSET timed new{} v", "HLEN timed"),
     Kind("list", filled(f"RPUSH list {FILLER}"), "RPUSH list v", "LLEN list"),
@@ -64,9 +64,9 @@ def watching(node: Node, key: str) -> Iterator[None]:
 
 
 @contextmanager
-def observed_cluster(nodes: int) -> Iterator[Cluster]:
+def observed_cluster(nodes: int, workers: int) -> Iterator[Cluster]:
     """A cluster with stable reads and an archiver."""
-    with start([f"--memory-limit={LIMIT_MIB}mb"] * nodes) as rig:
+    with start([f"--memory-limit={LIMIT_MIB}mb --cores={workers}"] * nodes) as rig:
         first = rig.nodes[0]
         stdout_of(first.cli("settings", "--stable-reads", "on"))
         rig.wait_for_all("stable reads", lambda status: status["stable_reads"]["status"] == "on")
@@ -77,8 +77,8 @@ def observed_cluster(nodes: int) -> Iterator[Cluster]:
         archiver.running()
 
 
-def check_all_kinds(send: Callable[[Cluster, list[str]], None], kinds: Sequence[Kind], nodes: int = 3) -> None:
-    with observed_cluster(nodes) as rig:
+def check_all_kinds(send: Callable[[Cluster, list[str]], None], kinds: Sequence[Kind], nodes: int = 3, workers: int = 1) -> None:
+    with observed_cluster(nodes, workers) as rig:
         first = rig.nodes[0]
         for kind in kinds:
             first.run(*kind.fill)
@@ -87,13 +87,11 @@ def check_all_kinds(send: Callable[[Cluster, list[str]], None], kinds: Sequence[
             for node in rig.nodes:
                 Path(f"/proc/{node.process.pid}/clear_refs").write_text("5")  # resets the peak
             with watching(first, kind.key):
-                cpu = sum(n.process.cpu_s() for n in rig.nodes)
-                send(rig, [kind.edit.format(number) for number in range(1, EDITS + 1)[:: 1]])
+                send(rig, [kind.edit.format(number) for number in range(1, EDITS + 1)])
                 rig.converge()
-            print("cpu", sum(n.process.cpu_s() for n in rig.nodes) - cpu, first.status()["stable_reads"])
             peak = max(node.process.running().memory_bytes("VmHWM") for node in rig.nodes)
             added = first.run(kind.count) - before
-            print(peak <= ALLOWED_BYTES and added == EDITS, f"{kind.key}: {added} edits, and at most {peak // MIB} MiB in a node")
+            require(peak <= ALLOWED_BYTES and added == EDITS, f"{kind.key}: {added} edits, and at most {peak // MIB} MiB in a node")
 
 
 def weak_backlog() -> None:
@@ -122,7 +120,7 @@ def small_transactions() -> None:
 
 
 def large_transactions() -> None:
-    check_all_kinds(lambda rig, edits: rig.nodes[0].run(*in_transactions(edits, EDITS_PER_TRANSACTION)), KINDS)
+    check_all_kinds(lambda rig, edits: rig.nodes[0].run(*in_transactions(edits, EDITS_PER_TRANSACTION)), KINDS, nodes=5, workers=2)
 
 
 CASES = [weak_backlog, pipeline, small_transactions, large_transactions]

@@ -123,3 +123,16 @@ fn request_ids_are_counted_and_never_fill_the_store() {
     assert!((limit_bytes / 64..=limit_bytes / 8).contains(&used_bytes), "{used_bytes}");
     assert_eq!(cluster.call(0, &format!("SET k {}", "v".repeat(100_000))), Reply::OK);
 }
+
+#[test]
+fn a_long_transaction_of_small_edits_fits_where_its_result_does() {
+    let mut cluster = Cluster::with_memory(3, 1, Some(LIMIT)).upgraded();
+    cluster.call(0, "SET bits <1000000B>");
+    cluster.call(0, "SADD members a b c");
+    for line in ["SETBIT bits #000 1", "PFADD visitors #", "SUNIONSTORE copy# members", "APPEND bits x"] {
+        let lines: Vec<String> = (1..=1_000).map(|number| line.replace('#', &number.to_string())).collect();
+        let lines: Vec<&str> = lines.iter().map(String::as_str).collect();
+        let request = cluster.send_request(0, crate::cluster::lines::transaction(Vec::new(), &lines));
+        assert!(matches!(cluster.reply_to(0, request), Reply::Array(all) if all.len() == 1_000), "{line}");
+    }
+}

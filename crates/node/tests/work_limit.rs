@@ -108,3 +108,44 @@ fn a_panic_in_a_script_costs_only_that_script() {
     assert!(matches!(cluster.reply_to(1, request), Reply::Error(text) if text.contains("internal error")));
     assert_eq!(cluster.call(1, "INCR k"), Reply::Int(1));
 }
+
+#[test]
+fn a_transaction_counts_filters_scans_and_replies_that_are_kept_or_given_up() {
+    let mut cluster = with_large_value(1);
+    cluster.call(0, &format!("JSON.SET numbers $ [{}0]", "123456,".repeat(15_000)));
+    cluster.call(0, "SADD set member");
+    cluster.call(0, "XADD stream 1-1 field <4000000B>");
+    cluster.call(0, "XGROUP CREATE stream group 0");
+    cluster.call(0, "XREADGROUP GROUP group consumer STREAMS stream >");
+    let filter = format!("JSON.DEL numbers $[?(@<-1.5{})]", "||@<-1.5".repeat(499));
+    for (line, times) in [
+        (filter.as_str(), 30),
+        ("BITCOUNT {a}large 0 -1", 10_000),
+        ("BITPOS {a}large 0", 10_000),
+        ("SRANDMEMBER set -1000000000", 30),
+        ("XREADGROUP GROUP group consumer STREAMS stream 0", 100),
+    ] {
+        let request = cluster.send_request(1, transaction(Vec::new(), &vec![line; times]));
+        assert_rejected(&cluster.reply_to(1, request));
+    }
+}
+
+#[test]
+fn long_transactions_of_ordinary_commands_on_large_values_are_accepted() {
+    let mut cluster = with_large_value(1);
+    let items: Vec<String> = (0..300).map(|id| format!(r#"{{"id":{id},"name":"item","count":0}}"#)).collect();
+    cluster.call(0, &format!(r#"JSON.SET cart $ {{"items":[{}]}}"#, items.join(",")));
+    (1..=100).for_each(|id| _ = cluster.call(0, &format!("XADD stream {id}-0 field value")));
+    for line in [
+        "JSON.NUMINCRBY cart $.items[?(@.id==7)].count 1",
+        "JSON.GET cart $..count",
+        "BITCOUNT {a}large 0 99",
+        "LRANGE {a}names 0 9",
+        "LPOP {a}names 5",
+        "XRANGE stream 5 5 COUNT 1000000000",
+    ] {
+        let request = cluster.send_request(1, transaction(Vec::new(), &[line; 500]));
+        let reply = cluster.reply_to(1, request);
+        assert!(matches!(&reply, Reply::Array(all) if !all.iter().any(Reply::is_error)), "{line}: {reply:?}");
+    }
+}

@@ -83,6 +83,14 @@ fn rust_tests() -> Vec<Step> {
             commands: &["python3 tests/instructions/run.py {target}/debug/examples/hot_paths"],
             ..Step::TEST
         },
+        Step {
+            name: "extreme-commands",
+            tools: &[PYTHON],
+            commands: &[
+                "python3 -m tests.instructions.extremes {target}/debug/examples/extreme_commands --work-draws 0",
+            ],
+            ..Step::TEST
+        },
         Step { name: "fixed-seeds", commands: &["{target}/debug/sim --seeds 150"], ..Step::TEST },
     ]
 }

@@ -9,18 +9,21 @@ use proto::limits::{MAX_JSON_DEPTH, MAX_VALUE_BYTES};
 use proto::ops::Step;
 use proto::reply::Reply;
 use proto::resp::Version;
+use proto::versions::Versions;
 use storage::state::{ShardState, decode_item, encode_item};
 
 pub(super) struct Store {
     state: ShardState,
     version: Version,
+    protocol: u8,
     events: Vec<&'static str>,
 }
 
 impl Store {
+    /// Its filters follow RFC 9535, as those of protocol 15 and of the model do.
     pub(super) fn new() -> Store {
         let state = ShardState::sparse(Timestamp::from_wall_ms(1_000));
-        Store { state, version: Version::Resp2, events: Vec::new() }
+        Store { state, version: Version::Resp2, protocol: 15, events: Vec::new() }
     }
 
     pub(super) fn call(&mut self, words: &[&str]) -> Reply {
@@ -30,6 +33,7 @@ impl Store {
                 Err(error) => return error,
             };
         command.reply_in(self.version);
+        command.revise(self.protocol);
         let (at, mut report) = (self.state.last().next(), Report::new(true));
         let reply = match command.into_step() {
             Some(Step::Write(write)) => apply_reporting(&mut self.state, at, &write, &mut report).reply,
@@ -88,13 +92,86 @@ fn a_legacy_path_gives_one_result_or_an_error() {
 }
 
 #[test]
-fn a_missing_value_equals_only_another_missing_one() {
+fn in_released_entries_a_missing_value_equals_another_missing_one() {
     Store::new().check(
         r#"JSON.SET k $ [{},{"a":null},{"a":1,"b":1.0},{"a":2,"b":1}] → +OK
         JSON.GET k $[?@.a<=@.b] → [{},{"a":1,"b":1.0}]
         JSON.GET k $[?@.a>=@.b].a → [1,2]
         JSON.GET k $[?@.b==$[-1].b].a → [1,2]"#,
     );
+}
+
+#[test]
+fn a_missing_value_equals_nothing_and_containers_have_no_order() {
+    let mut store = Store { protocol: Versions::REVISED_COMPARISONS, ..Store::new() };
+    let long_filter = "||@.paid==@.due".repeat(50);
+    store.check(&format!(
+        r#"JSON.SET k $ [{{"id":2}},{{"id":3,"paid":1,"due":1}},{{"id":4,"paid":1}}] → +OK
+        JSON.GET k $[?@.paid==@.due].id → [3]
+        JSON.GET k $[?@.paid>=@.due].id → [3]
+        JSON.GET k $[?@.paid!=@.due].id → [2,4]
+        JSON.GET k $[?@.paid==$.none].id → []
+        JSON.GET k $[?@==@].id → [2,3,4]
+        JSON.GET k $[?@<=@].id → []
+        JSON.MGET k $[?@.paid==@.due].id → ([3])
+        JSON.TYPE k $[?@.paid==@.due] → (object)
+        JSON.MSET k $[?@.paid==@.due].id 5 → +OK
+        JSON.DEL k $[?@.none{long_filter}] → :1
+        JSON.GET k $..id → [2,4]"#
+    ));
+}
+
+#[test]
+fn only_reads_take_an_empty_path_for_the_root() {
+    let mut store = Store::new();
+    store.check("JSON.SET k $ [1] → +OK");
+    for line in [
+        "SET k  2",
+        "MSET k $ 2 k  2",
+        "MERGE k  2",
+        "DEL k ",
+        "FORGET k ",
+        "CLEAR k ",
+        "TOGGLE k ",
+        "NUMINCRBY k  1",
+        "NUMMULTBY k  2",
+        "STRAPPEND k  \"a\"",
+        "ARRAPPEND k  1",
+        "ARRINSERT k  0 1",
+        "ARRPOP k ",
+        "ARRTRIM k  0 0",
+    ] {
+        store.check(&format!("JSON.{line} → ERR invalid JSON path: it is empty"));
+    }
+    store.check("JSON.GET k  → [1]\nJSON.ARRLEN k  → :1");
+}
+
+#[test]
+fn the_precision_of_arrays_is_ignored_and_missing_options_are_named() {
+    Store::new().check(
+        r#"JSON.SET k $ {"format":[1.23456789]} FPHA FP16 → +OK
+        JSON.SET k $ 1 fpha bf16 NX → nil
+        JSON.SET k $ 1 FPHA FP8 → ERR invalid FPHA type
+        JSON.SET k $ 1 NX XX → ERR syntax error
+        JSON.SET k $ 1 FORMAT JSON → ERR not supported yet: JSON.SET FORMAT
+        JSON.GET k FORMAT STRING $ → ERR not supported yet: JSON.GET FORMAT
+        JSON.ARRPOP k FORMAT EXPAND $ → ERR not supported yet: JSON.ARRPOP FORMAT
+        JSON.NUMPOWBY k $ 2 → ERR not supported yet: JSON.NUMPOWBY
+        JSON.GET k format → [1.23456789]"#,
+    );
+}
+
+#[test]
+#[ignore = "ci: slow"]
+fn the_parsed_paths_of_a_command_are_limited_by_their_real_size() {
+    let mut store = Store::new();
+    store.check(r#"JSON.SET k $ {"a":1} → +OK"#);
+    let many_steps = format!("${}", ".a".repeat(2_000));
+    let long_name = format!("$.{}", "a".repeat(4_000));
+    let mut get = |path: &str, times| store.call(&[vec!["JSON.GET", "k"], vec![path; times]].concat());
+    assert_eq!(get(&many_steps, 1), Reply::bulk("[]"));
+    assert!(!get(&long_name, 4_000).is_error());
+    assert_eq!(get(&many_steps, 4_000), proto::commands::SizeLimit::ParsedPaths.error());
 }
 
 #[test]

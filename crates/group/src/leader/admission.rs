@@ -298,7 +298,10 @@ impl Admitter<'_> {
             return Admission::Discard;
         }
         match self.held().is_some_and(|held| held.keys.block_write(&operation.write)) {
-            false => Admission::Propose,
+            false => {
+                self.work += datatypes::work::of_write(self.shard.state(), &operation.write);
+                Admission::Propose
+            }
             true if self.is_stuck() => {
                 self.discarded.push(origin);
                 Admission::Discard

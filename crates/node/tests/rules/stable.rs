@@ -785,6 +785,30 @@ fn large_earlier_versions_and_a_cut_that_stands_still_restart_stable_reads_and_f
 }
 
 #[test]
+fn no_run_of_short_edits_takes_the_earlier_versions_beyond_their_limit() {
+    const LIMIT_BYTES: u64 = 8_000_000;
+    for level in ["linearizable", "causal"] {
+        let cluster = &mut Cluster::with_memory(3, 3, Some(LIMIT_BYTES)).upgraded();
+        set_mode(cluster, "on", StableStatus::On);
+        cluster.call(0, &format!(r#"JSON.SET a $ {{"n":0,"p":"{}"}}"#, "x".repeat(100_000)));
+        cluster.pass(500);
+        let requests: Vec<u64> =
+            (0..100).map(|_| cluster.send(0, &format!("JSON.NUMINCRBY@{level} a $.n 1"))).collect();
+        for _ in 0..200 {
+            cluster.round();
+            for core in cluster.cores.iter().flatten() {
+                let bytes = core.stable_reads().version_bytes;
+                assert!(bytes <= LIMIT_BYTES / 10, "{level}: {bytes} bytes");
+            }
+        }
+        requests.into_iter().for_each(|request| assert!(!cluster.reply_to(0, request).is_error()));
+        await_status(cluster, StableStatus::On);
+        assert!(away(cluster).stable_reads().restarts > 0, "{level}");
+        assert_eq!(cluster.call(1, "JSON.GET a .n"), text("100"));
+    }
+}
+
+#[test]
 fn a_duplicate_that_was_resolved_after_the_cut_does_not_make_a_committed_value_tentative() {
     let cluster = &mut settled(Planted::Nothing);
     cluster.lost = Some(Box::new(|message| brings(message, A, AWAY) || brings(message, B, AWAY)));

@@ -135,7 +135,8 @@ fn generate_password(host: &dyn crate::Host, bits: Option<i64>) -> Reply {
         ));
     };
     let random: [u8; MAX_PASSWORD_BITS as usize / 8] = host.random();
-    let mut digits: String = random.iter().map(|byte| format!("{byte:02x}")).collect();
+    let needed = &random[..(bits as usize).div_ceil(8)];
+    let mut digits: String = needed.iter().map(|byte| format!("{byte:02x}")).collect();
     digits.truncate((bits as usize).div_ceil(4));
     Reply::bulk(digits)
 }

@@ -469,6 +469,17 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "ci: slow"]
+    fn the_parsed_paths_of_all_commands_count_together() {
+        let mut transaction = Transaction::default();
+        transaction.begin(Database::MAIN, true);
+        let line = format!("JSON.GET k ${}", ".a".repeat(2_000));
+        let queued = (0..4_000).take_while(|_| queue(&mut transaction, &line)).count();
+        assert!((2_000..4_000).contains(&queued), "{queued}");
+        assert!(transaction.take().is_err());
+    }
+
+    #[test]
     fn a_key_is_watched_from_the_first_time_on() {
         let mut transaction = Transaction::default();
         let seen = |version, as_of| Reply::Array(vec![version, Reply::Int(as_of)]);

@@ -295,6 +295,21 @@ mod tests {
     }
 
     #[test]
+    fn a_batch_saves_a_key_once_and_counts_only_what_it_has_changed() {
+        let members: Vec<String> = (0..20_000).map(|number| format!("member{number}")).collect();
+        let mut log = Log::with(&[&format!("SADD k {}", members.join(" "))]);
+        log.begin_versions();
+        log.prepare(10, &["SADD k a", "SADD k b", "SREM k member7"]);
+        log.commit(20, 30);
+        let versions = log.shard().earlier_versions().unwrap();
+        let bytes = versions.bytes();
+        assert_eq!(versions.taken(), 1);
+        assert!((3 * 4_096..4 * 4_096).contains(&bytes), "{bytes}");
+        log.0.drop_versions(at(40));
+        assert!(log.0.as_shard_mut().unwrap().state.lazy_free().bytes() <= bytes);
+    }
+
+    #[test]
     fn a_lock_delays_an_expiry_that_preceded_the_first_earlier_version() {
         for (line, swept) in [("SCARD k", 9), ("SCARD k", 0), ("SREM k b", 9), ("SADD k b", 9)] {
             let mut log = Log::with(&["SADD k a", "PEXPIREAT k 15"]);

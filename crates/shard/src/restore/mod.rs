@@ -256,7 +256,7 @@ mod tests {
             let id = [&b"\x81\x45\xe2\x52\x38\xdf\x91\x2c"[..], &[encoding]].concat();
             let payload =
                 [b"\x07", &id[..], b"\x05\x40", &[stored.len() as u8], stored, b"\0\x0c\0", &[0; 8]].concat();
-            commands(Database::MAIN, &"k".into(), &payload, MAX_REPLICATED_BYTES, Versions::OURS.newest)
+            commands(Database::MAIN, &"k".into(), &payload, MAX_REPLICATED_BYTES)
         };
         assert_eq!(restore(4, b"\x82\x01\xf5"), Ok(restore(3, b"[1,true]").expect("it is text")));
         assert_eq!(restore(4, &[0x81; 200]), Err(SizeLimit::DocumentDepth.error()));

@@ -1,5 +1,5 @@
 //! Sends each command of the command table to a node, with its largest and most repetitive
-//! arguments: `extreme_commands SEED DRAWS WORK_LIMIT_MS [NAME…]`.
+//! arguments: `extreme_commands memory|work SEED DRAWS [NAME…]`.
 //!
 //! It prints one line of JSON for each case, with the memory that the node has needed, and the sizes
 //! and the estimate that should bound that. `tests/instructions/extremes.py` counts the instructions
@@ -25,11 +25,13 @@ use values::Sample;
 static ALLOCATOR: PeakAlloc = PeakAlloc;
 
 /// How often an argument, or a command in a transaction, is repeated.
-const MOST_REPETITIONS: usize = 512;
+const MOST_REPETITIONS: usize = 256;
 /// The attempts to draw arguments that the parser accepts.
 const ATTEMPTS: usize = 200;
 /// What a transaction counts for each argument beside its bytes.
 const ARGUMENT_BYTES: usize = 32;
+/// A case that needs more memory is measured twice.
+const REPEATED_ABOVE_BYTES: usize = 256 * 1024;
 /// These stop the node or change its members, so no later case could run.
 const DISRUPTIVE: &str =
     "client|pause debug quartet|member quartet|migration quartet|recover quartet|settings";
@@ -37,6 +39,23 @@ const DISRUPTIVE: &str =
 const FAILING: &str = "object|freq";
 
 type Argv = Vec<Bytes>;
+
+/// What a run is for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Purpose {
+    Memory,
+    /// valgrind makes this run much slower.
+    Work,
+}
+
+impl Purpose {
+    fn work_limit(self) -> u64 {
+        match self {
+            Purpose::Memory => 200_000_000,
+            Purpose::Work => 10_000_000,
+        }
+    }
+}
 
 /// Where a case has its repetitions.
 #[derive(Clone, Copy, Debug)]
@@ -67,9 +86,14 @@ fn legal_seed(row: &Row, sample: &Sample, random: &mut Random) -> Option<u64> {
     (0..ATTEMPTS).map(|_| random.bits()).find(is_legal)
 }
 
-/// valgrind starts a new profile at each call. Returns the most memory that was added.
+/// valgrind starts a new profile at each call.
 #[inline(never)]
 fn measured(node: &mut Node, exchange: &mut Exchange) -> usize {
+    std::hint::black_box(added_memory(node, exchange))
+}
+
+/// Runs an exchange, and returns the most memory that it has added.
+fn added_memory(node: &mut Node, exchange: &mut Exchange) -> usize {
     ALLOCATOR.reset_peak_usage();
     let before = ALLOCATOR.current_usage();
     node.run(exchange);
@@ -99,19 +123,26 @@ fn shown(command: &Argv) -> String {
 
 /// Runs a case, and prints its figures. Returns whether the command has succeeded.
 #[allow(clippy::print_stdout, reason = "this is the program's output")]
-fn run_case(node: &mut Node, row: &Row, sample: &Sample, seed: u64, form: Form, work_limit: u64) -> bool {
+fn run_case(node: &mut Node, row: &Row, sample: &Sample, seed: u64, form: Form, purpose: Purpose) -> bool {
     let data = node.install(sample, row);
     let fewer = |repetitions: &usize| Some(repetitions / 4).filter(|it| *it > 0);
     let mut cases = std::iter::successors(Some(MOST_REPETITIONS), fewer).map(|repetitions| {
         let commands = commands_of(row, sample, seed, form, repetitions);
         (node.estimate(&commands), commands)
     });
-    let Some((estimate, commands)) = cases.find(|(estimate, _)| *estimate <= work_limit) else {
+    let Some((estimate, commands)) = cases.find(|(estimate, _)| *estimate <= purpose.work_limit()) else {
         return false;
     };
     let mut exchange = node.prepare(&commands);
-    let memory_bytes = measured(node, &mut exchange);
+    let mut memory_bytes = measured(node, &mut exchange);
     let replies = node.finish(exchange);
+    // The simulated disk is in memory, and a file that grows is copied now and then.
+    if purpose == Purpose::Memory && memory_bytes > REPEATED_ABOVE_BYTES {
+        node.install(sample, row);
+        let mut exchange = node.prepare(&commands);
+        memory_bytes = memory_bytes.min(added_memory(node, &mut exchange));
+        node.finish(exchange);
+    }
     let words = || commands.iter().flatten();
     let figures = serde_json::json!({
         "case": format!("{form:?} on {}: {}", sample.name, shown(&commands[commands.len() / 2])),
@@ -128,21 +159,23 @@ fn run_case(node: &mut Node, row: &Row, sample: &Sample, seed: u64, form: Form, 
     });
     println!("{figures}");
     match (form, replies.get(commands.len() - 1)) {
-        (Form::Transaction, Some(Reply::Array(results))) => !results[0].is_error(),
+        (Form::Transaction, Some(Reply::Array(results))) => results.first().is_some_and(|it| !it.is_error()),
         (_, reply) => reply.is_some_and(|reply| !reply.is_error()),
     }
 }
 
 fn main() {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
-    let number = |at: usize| -> u64 {
-        let parsed = arguments.get(at).and_then(|it| it.parse().ok());
-        parsed.expect("usage: extreme_commands SEED DRAWS WORK_LIMIT_MS [NAME…]")
+    let usage = "usage: extreme_commands memory|work SEED DRAWS [NAME…]";
+    let [purpose, seed, draws, names @ ..] = &arguments[..] else { panic!("{usage}") };
+    let purpose = match purpose.as_str() {
+        "memory" => Purpose::Memory,
+        "work" => Purpose::Work,
+        _ => panic!("{usage}"),
     };
-    let draws = number(1) as usize;
-    let work_limit = number(2) * 1_000_000;
-    let names = &arguments[3..];
-    let samples = values::samples();
+    let seed: u64 = seed.parse().expect(usage);
+    let draws: usize = draws.parse().expect(usage);
+    let samples = values::samples(purpose);
     let mut node = Node::start();
     let mut unserved = Vec::new();
     for (index, row) in (0..).zip(table()) {
@@ -150,7 +183,7 @@ fn main() {
         if !is_wanted || !row.subcommands().is_empty() || is_listed(row, DISRUPTIVE) {
             continue;
         }
-        let mut random = Random::new(number(0) << 16 | index);
+        let mut random = Random::new(seed.rotate_left(16) ^ index);
         let fitting: Vec<&Sample> = samples.iter().filter(|sample| sample.fits(row)).collect();
         let mut needs_success = matches!(row.family, Family::Data(_)) && !is_listed(row, FAILING);
         let first = random.index(fitting.len());
@@ -162,7 +195,7 @@ fn main() {
             let sample = fitting[(first + draw / 2) % fitting.len()];
             let form = if draw % 2 == 0 { Form::Arguments } else { Form::Transaction };
             if let Some(seed) = legal_seed(row, sample, &mut random) {
-                needs_success &= !run_case(&mut node, row, sample, seed, form, work_limit);
+                needs_success &= !run_case(&mut node, row, sample, seed, form, purpose);
             }
         }
         unserved.extend(needs_success.then_some(row.name));

@@ -6,7 +6,8 @@ use crate::values::{self, Sample};
 use bytes::{Buf, Bytes, BytesMut};
 use datatypes::work;
 use proto::command::Command;
-use proto::commands::{Family, Row};
+use proto::commands::{Family, Row, parse};
+use proto::database::Database;
 use proto::ids::ConnectionId;
 use proto::reply::Reply;
 use proto::resp::{Version, decode_reply, encode};
@@ -23,7 +24,9 @@ use storage::state::ShardState;
 /// The last command of an exchange returns this.
 const END_MARK: &str = "the-end";
 /// A command without a reply after this long is blocked, or has turned replies off.
-const PATIENCE_MS: u64 = 100;
+const PATIENCE_MS: u64 = 40;
+/// A new node replaces one that has logged more, because a simulated disk is small.
+const MOST_LOGGED_BYTES: u64 = 64 * 1024 * 1024;
 
 #[derive(Debug, Default)]
 struct Wire {
@@ -118,9 +121,13 @@ impl Node {
     /// Gives `KEY` the value of a sample, and builds whatever an earlier case has deleted.
     pub(crate) fn install(&mut self, sample: &Sample, row: &Row) -> Data {
         let original = format!("sample:{}", sample.name);
-        if self.with_state(|state| state.get(b"m1").is_none() || state.get(original.as_bytes()).is_none()) {
+        if self.0.with_frontend(0, |_, core, now| core.status(now).log.written_bytes) > MOST_LOGGED_BYTES {
+            *self = Node::start();
+        }
+        if self.with_state(|state| state.get(b"m1").is_none()) {
             self.require(&values::surroundings());
-            self.require(&[vec!["DEL".into(), original.clone().into()]]);
+        }
+        if self.with_state(|state| state.get(original.as_bytes()).is_none()) {
             self.require(&sample.commands);
         }
         let copy = vec!["COPY".into(), original.into(), KEY.into(), "REPLACE".into()];
@@ -141,7 +148,9 @@ impl Node {
     /// The work of these commands, as a leader estimates it for a transaction.
     pub(crate) fn estimate(&mut self, commands: &[Argv]) -> u64 {
         let step_of = |argv: &Argv| {
-            let mut command = proto::commands::parse(argv).ok()?;
+            let parsed =
+                if argv[0] == "dump" { shard::dump::read(Database::MAIN, &argv[1]) } else { parse(argv) };
+            let mut command = parsed.ok()?;
             command.revise(Versions::OURS.newest);
             match command {
                 Command::Blocking(blocking) => blocking.tries.first().map(|(_, step)| step.clone()),

@@ -1,7 +1,9 @@
 //! The stored values that the commands meet: for each type, the shapes that are expensive to use.
 
-use crate::Argv;
+use crate::{Argv, Purpose};
+use datatypes::limits::MAX_JSON_MATCHES;
 use proto::commands::Row;
+use proto::limits::MAX_VALUE_BYTES;
 
 /// The elements of a large collection.
 pub(crate) const ELEMENTS: usize = 4_096;
@@ -11,7 +13,7 @@ const BYTES: usize = 128 * 1024;
 /// A value, with the commands that build it in the key `sample:NAME`.
 pub(crate) struct Sample {
     pub(crate) name: &'static str,
-    /// The groups of the commands that use it.
+    /// The groups of the commands that use it. Those for keys of any type do too, unless `only` follows.
     groups: &'static str,
     pub(crate) commands: Vec<Argv>,
 }
@@ -20,7 +22,7 @@ impl Sample {
     pub(crate) fn fits(&self, row: &Row) -> bool {
         let is_typed = "string bitmap hyperloglog hash list set sorted-set geo stream json";
         let has = |groups: &str| groups.split(' ').any(|group| group == row.group);
-        has(self.groups) || !has(is_typed) && !matches!(self.groups, "hyperloglog" | "geo")
+        has(self.groups) || !has(is_typed) && !self.groups.ends_with(" only")
     }
 }
 
@@ -40,18 +42,14 @@ fn joined(count: usize, text: &str, separator: &str) -> String {
     each(count, text).collect::<Vec<_>>().join(separator)
 }
 
-pub(crate) fn samples() -> Vec<Sample> {
+pub(crate) fn samples(purpose: Purpose) -> Vec<Sample> {
     let long = "a".repeat(BYTES);
     let many = |start: &str, element: &str| format!("{start} {}", joined(ELEMENTS, element, " "));
-    let document = |text: String| [format!("JSON.SET @ $ {text}")];
-    let nested = |open: &str, close: &str| {
-        format!("{}[{}]{}", open.repeat(120), joined(BYTES / 16, "#", ","), close.repeat(120))
-    };
     let delivered = ["XGROUP CREATE @ g 0".to_owned(), "XREADGROUP GROUP g c STREAMS @ >".to_owned()];
     let entries = |count| each(count, "XADD @ #-0 f v").chain(delivered.clone());
     let readers =
         each(ELEMENTS / 8, "XGROUP CREATE @ g# 0").chain(each(ELEMENTS / 8, "XGROUP CREATECONSUMER @ g c#"));
-    vec![
+    let mut samples = vec![
         sample("text", "string bitmap", &[format!("SET @ {long}")]),
         sample("short-text", "string", &[format!("SET @ {}", &long[..1_000])]),
         sample("number", "string", &["SET @ 1".to_owned()]),
@@ -73,19 +71,41 @@ pub(crate) fn samples() -> Vec<Sample> {
         sample("pending-entries", "stream", &entries(ELEMENTS).collect::<Vec<_>>()),
         sample("readers", "stream", &entries(8).chain(readers).collect::<Vec<_>>()),
         sample("long-entry", "stream", &[format!("XADD @ 1-0 f {long}"), delivered[0].clone()]),
-        sample("array", "json", &document(format!("[{}]", joined(BYTES / 4, "1", ",")))),
-        sample(
-            "records",
-            "json",
-            &document(format!("[{}]", joined(ELEMENTS, r#"{"a":[#],"b":"x","c":true}"#, ","))),
-        ),
-        sample(
+    ];
+    samples.extend(documents(purpose));
+    samples
+}
+
+/// The memory of a path's matches has a fixed limit, which suits the largest document. So memory is
+/// measured on documents that have few values, or the largest size.
+fn documents(purpose: Purpose) -> Vec<Sample> {
+    let document = |name, groups, text: String| sample(name, groups, &[format!("JSON.SET @ $ {text}")]);
+    let nested =
+        |open: &str, inside: &str, close: &str| format!("{}{inside}{}", open.repeat(120), close.repeat(120));
+    let string = |bytes| format!(r#""{}""#, "a".repeat(bytes));
+    if purpose == Purpose::Memory {
+        let ones = "1,".repeat(MAX_JSON_MATCHES - 1);
+        return vec![
+            document("few-values", "json", format!(r#"{{"a":[1,true,"x"],"b":{}}}"#, string(BYTES))),
+            document("nested-string", "json", nested("[", &string(BYTES), "]")),
+            document(
+                "largest",
+                "json only",
+                format!("[{ones}{}]", string(MAX_VALUE_BYTES - ones.len() - BYTES)),
+            ),
+        ];
+    }
+    let numbers = format!("[{}]", joined(BYTES / 16, "#", ","));
+    vec![
+        document("array", "json", format!("[{}]", joined(BYTES / 8, "1", ","))),
+        document("records", "json", format!("[{}]", joined(ELEMENTS, r#"{"a":[#],"b":"x","c":true}"#, ","))),
+        document(
             "object",
             "json",
-            &document(format!(r#"{{{},"a":"{long}"}}"#, joined(ELEMENTS, r#""m#":"b""#, ","))),
+            format!(r#"{{{},"a":{}}}"#, joined(ELEMENTS, r#""m#":"b""#, ","), string(BYTES)),
         ),
-        sample("nested-arrays", "json", &document(nested("[", "]"))),
-        sample("nested-objects", "json", &document(nested(r#"{"a":"#, "}"))),
+        document("nested-arrays", "json", nested("[", &numbers, "]")),
+        document("nested-objects", "json", nested(r#"{"a":"#, &numbers, "}")),
     ]
 }
 

@@ -162,3 +162,19 @@ fn quit_waits_for_unread_replies_and_then_for_the_client_to_close() {
     node.pass(LINGER_TIMEOUT.as_millis() as u64 + 1_000);
     assert!(client.is_dropped());
 }
+
+#[test]
+#[ignore = "ci: slow"]
+fn a_short_request_cannot_make_the_frontend_build_gigabytes_of_replies() {
+    let mut node = Node::start();
+    let client = node.connect();
+    let reply = node.call(&client, &format!("COMMAND DOCS{}", " set".repeat(5_000)));
+    assert!(reply.starts_with("-ERR more than 4096 command names"), "{reply:.100}");
+    let subscriber = node.connect();
+    (0..20)
+        .for_each(|number| _ = node.call(&subscriber, &format!("SUBSCRIBE {number}{}", "x".repeat(50_000))));
+    node.send(&client, &format!("MULTI; {}EXEC", "PUBSUB CHANNELS; ".repeat(100)));
+    node.pass(1_000);
+    let executed = 100 - client.replies().matches("so this command was not executed").count();
+    assert_eq!(executed, 68);
+}
