@@ -2,14 +2,14 @@
 
 The load and the checks are those of run.py. At each stage, every node begins a new WAL segment and
 writes new snapshots, so each release opens files that the other one has written, also after SIGKILL.
-The previous release must restore a backup of the held cluster, and reject a later one as newer.
+The previous release must restore a backup and an archive of the held cluster, and reject a later backup.
 The Helm chart's check must accept that release until the upgrade is finished, and then reject it.
 """
 
 import json
 from pathlib import Path
 
-from tests.lab import Node, attempt, expect, expect_rejection, output, run_suite
+from tests.lab import Node, Process, attempt, expect, expect_rejection, output, run_suite
 
 from . import chart_check, load, run, security
 from .load import Client
@@ -81,6 +81,23 @@ def check_restore(cluster: ProxiedCluster, clients: list[Client], old: Path, new
     print(f"the previous release restored {len(carts)} carts and {sum(transfers.values())} transfers", flush=True)
 
 
+def check_archive(cluster: ProxiedCluster, clients: list[Client], old: Path, new: Path) -> None:
+    """The previous release restores an archive that the new one writes under load."""
+    archive = cluster.directory / "archive"
+    with Process([new, "backup", archive, "--follow", *at(cluster.nodes[0])], cluster.directory / "archiver.log") as archiver:
+        wait_until("the archive's base", lambda: "the base is complete" in archiver.running().log.read_text())
+        run.run_phase("with an archiver", cluster, clients)
+        archiver.stop()
+    restored = Node(cluster.directory / "unarchived", binary=old, environment=cluster.victim.environment)
+    output(old, "restore", archive, "--data", restored.data)
+    restored.start()
+    with restored.process:
+        cluster.wait_until_ready(restored)
+        with restored.connect() as wire:
+            load.check_balances(wire)
+            load.check_jobs(wire)
+
+
 def crash_all(step: str, cluster: ProxiedCluster, clients: list[Client], binary: Path) -> None:
     cluster.takes_load = False
     cluster.stopped += [node.process for node in cluster.nodes]
@@ -101,6 +118,7 @@ def hold_and_roll_back(cluster: ProxiedCluster, clients: list[Client], old: Path
     expect_holders(cluster.nodes, cluster.nodes[0], new)
     renew_files(cluster, clients)
     check_restore(cluster, clients, old, new)
+    check_archive(cluster, clients, old, new)
     chart_check.expect_accepted(old, cluster.nodes[0])
 
     # The variable stays set. It has no effect on the previous release, whose protocol the cluster has.

@@ -3,7 +3,8 @@
 Transfers keep the sum of the accounts, LMOVE keeps the set of jobs, and RENAME keeps exactly one
 token. Each transfer also increments its client's counter, which shows lost and repeated commits.
 Weak writes with request IDs fill carts, and renew their expiry. Each client also fills and flushes a
-database of its own, which shares its shards with the other data.
+database of its own, which shares its shards with the other data, and edits JSON documents at a strong
+and a weak level.
 """
 
 import random
@@ -23,11 +24,12 @@ SHARED = [f"shared:{number}" for number in range(4)]
 JOBS = [b"job-%02d" % number for number in range(30)]
 BALANCE = 1000
 FAR_FUTURE_S = 4_102_444_800
+EDITED_DOCUMENT = b'{"count":3,"items":["bread"]}'
 TRANSFER = """
 redis.call('SET', KEYS[1], redis.call('GET', KEYS[1]) - ARGV[1])
 redis.call('SET', KEYS[2], redis.call('GET', KEYS[2]) + ARGV[1])
 return redis.call('INCR', KEYS[3])"""
-OPERATIONS = ["multi", "watch", "script", "lmove", "rename", "mset", "retry", "audit", "weak", "flush"]
+OPERATIONS = ["multi", "watch", "script", "lmove", "rename", "mset", "retry", "audit", "weak", "flush", "document"]
 
 
 def transaction(wire: Connection, *commands: Command) -> Any:
@@ -97,6 +99,8 @@ class Client(threading.Thread):
         # The carts of which every write was acknowledged.
         self.carts: list[str] = []
         self.flushed: list[str] = []
+        # The documents of which every edit was acknowledged.
+        self.documents: list[str] = []
 
     def run(self) -> None:
         while not self.stopping.is_set():
@@ -143,6 +147,9 @@ class Client(threading.Thread):
             found = wire.run(["GET", key])
             expect(found == value, f"{key} is {found!r} instead of {value!r}")
         check_carts(wire, self.carts)
+        for key in self.documents:
+            found = wire.run(["JSON.GET", key])
+            expect(found == EDITED_DOCUMENT, f"{key} is {found!r}")
         found = wire.run(["SELECT", self.database], ["EXISTS", *self.flushed])
         expect(found == 0, f"{found} flushed keys have returned")
         wire.run(["SELECT", 0])
@@ -228,6 +235,15 @@ class Client(threading.Thread):
         expect(found == 0, f"FLUSHDB left {found} of {keys}")
         self.flushed += keys
         wire.run(["SELECT", 0])
+        return True
+
+    def document(self, wire: Connection) -> bool:
+        key = f"{self.name}:{self.connections}:document:{self.completed['document']}"
+        wire.run(["JSON.SET", key, "$", '{"count":1,"items":[],"note":"x"}'])
+        wire.run(["JSON.NUMINCRBY@causal", key, "$.count", 2])
+        wire.run(["JSON.ARRAPPEND@causal", key, "$.items", '"bread"'])
+        wire.run(["JSON.DEL", key, "$..note"])
+        self.documents.append(key)
         return True
 
     def audit(self, wire: Connection) -> bool:
