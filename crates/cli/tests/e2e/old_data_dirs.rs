@@ -438,7 +438,10 @@ fn assert_resolved_as_recorded(stored: &Stored, dir: &Path) {
     let losses = |listing: &str| {
         let loss = |line: &str| {
             let record: serde_json::Value = serde_json::from_str(line).expect("JSON");
-            format!("{} {} {}", record["operation"], record["reason"], record["commands"])
+            // Two journals have an attempt of this request, and either can reach the log first.
+            let is_race = record["key"]["text"].as_str().is_some_and(|key| key.ends_with(":other-minority"));
+            let operation = if is_race { &serde_json::Value::Null } else { &record["operation"] };
+            format!("{operation} {} {}", record["reason"], record["commands"])
         };
         listing.lines().map(loss).collect::<BTreeSet<_>>()
     };
