@@ -8,7 +8,7 @@ type Groups = &'static [(&'static str, &'static str)];
 const COMMANDS: Groups = &[
     ("Run a cluster", "dev start certs"),
     ("Read and write", "get put del keys cas incr append conflicts watch lock"),
-    ("Inspect", "status doctor wait where trace"),
+    ("Inspect", "status doctor wait where trace peer-protocol"),
     ("Administer", "settings users drain leave plan rebuild recover"),
     ("Move data", "backup restore migrate import export"),
     ("Test and learn", "demo cart run check fault bench"),

@@ -198,8 +198,7 @@ pub(crate) enum Command {
     /// Print or install man pages
     #[command(after_help = examples::MAN)]
     Man(Man),
-    /// Print the newest peer protocol version that this build supports (used by the Helm chart)
-    #[command(hide = true)]
+    /// Print the newest peer protocol version that this build supports
     PeerProtocol,
 }
 
