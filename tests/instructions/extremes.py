@@ -14,13 +14,17 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.lab import Results, run_suite
+from tests.lab import MIB, Results, run_suite
 
 FACTOR = 16
 MEASURED = "extreme_commands::measured"
 
 # An estimate leaves out the work that is proportional to the request and the reply, and one removal of the data.
 CASE_NS, COMMAND_NS, ELEMENT_NS, BYTES_PER_NS = 100_000, 2_000, 100, 2
+# A command without an estimate may need so much that FACTOR times of it stays within the work limit in a transaction
+# that reaches the limit on its commands, its arguments or its replies.
+SHARE_NS = 8e9 / FACTOR
+OWN_COMMAND_NS, OWN_ARGUMENT_NS, OWN_REPLY_BYTE_NS = SHARE_NS / 65_536, SHARE_NS / 2**20, SHARE_NS / (64 * MIB)
 # Estimates are for the release build, which runs about three instructions in a nanosecond. The test build needs three
 # times as many.
 INSTRUCTIONS_PER_NS = 9
@@ -32,7 +36,8 @@ CASE_BYTES = 16 * 1024
 class Case:
     case: str
     commands: int
-    estimate_ns: int
+    # None for scripts, which have a budget, and for the commands of the frontend.
+    estimate_ns: int | None
     memory_bytes: int
     request_bytes: int
     request_elements: int
@@ -46,10 +51,14 @@ class Case:
     def memory_ratio(self) -> float:
         return self.memory_bytes / (CASE_BYTES + self.request_bytes + self.reply_bytes + self.abandoned_bytes + self.data_bytes)
 
+    def own_estimate_ns(self) -> float:
+        return self.commands * OWN_COMMAND_NS + self.request_elements * OWN_ARGUMENT_NS + self.reply_bytes * OWN_REPLY_BYTE_NS
+
     def work_ratio(self, instructions: int) -> float:
         elements = self.request_elements + self.reply_elements + self.data_elements
         size = self.request_bytes + self.reply_bytes + self.data_bytes
-        expected_ns = self.estimate_ns + CASE_NS + self.commands * COMMAND_NS + elements * ELEMENT_NS + size / BYTES_PER_NS
+        estimate_ns = self.estimate_ns if self.estimate_ns is not None else self.own_estimate_ns()
+        expected_ns = estimate_ns + CASE_NS + self.commands * COMMAND_NS + elements * ELEMENT_NS + size / BYTES_PER_NS
         return instructions / INSTRUCTIONS_PER_NS / expected_ns
 
 
@@ -66,6 +75,8 @@ def work_ratios(options: argparse.Namespace) -> list[tuple[float, Case]]:
     """callgrind writes one numbered file for each call of the measured function."""
     with tempfile.TemporaryDirectory() as directory:
         counter = ["valgrind", "-q", "--tool=callgrind", f"--zero-before={MEASURED}", f"--dump-after={MEASURED}"]
+        # The simulator's own checks do not count.
+        counter += ["--toggle-collect=*sample_invariants", "--collect-atstart=yes"]
         cases = run([*counter, f"--callgrind-out-file={directory}/case", options.program, "work", options.seed, options.work_draws, *options.names])
         profiles = (Path(directory, f"case.{number}").read_text() for number in range(1, len(cases) + 1))
         counts = [int(re.findall(r"^summary: (\d+)", profile, re.MULTILINE)[0]) for profile in profiles]

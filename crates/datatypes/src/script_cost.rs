@@ -98,8 +98,9 @@ pub(crate) fn price(state: &ShardState, task: &Task<'_>, write: Option<&Write>) 
     let storing_if = |stores: bool, units: u64| if stores { Cost::storing(units) } else { Cost::of(units) };
     Cost::of(match *task {
         Task::Bounded
+        | Task::Flushes
         | Task::Pops(..)
-        | Task::Delivers
+        | Task::Delivers { .. }
         | Task::ReturnsString(_)
         | Task::ReturnsFields(..) => 0,
         Task::ReturnsStrings(keys) => {

@@ -41,6 +41,10 @@ const LONGEST_LISTING: u64 = (MAX_COLLECTION_REPLY_BYTES / LISTED_BYTES) as u64 
 const BUILT: u64 = 1_500;
 /// A byte that a command adds to the data or to its reply once for each element that names it.
 const DUPLICATED_BYTE: u64 = 32;
+/// An entry of a stream that is looked up by its ID.
+const SOUGHT: u64 = 2_000;
+/// A slot that is emptied.
+const FLUSHED_SLOT: u64 = 10;
 /// The length of a typical key.
 const KEY_BYTES: u64 = 32;
 /// Parsing one byte of a glob pattern.
@@ -49,6 +53,8 @@ const PATTERN_BYTE: u64 = 16;
 const SKETCH: u64 = 20_000;
 /// Bytes that are copied or scanned in one nanosecond.
 const BYTES_AT_ONCE: u64 = 8;
+/// The same for names, which are hashed too.
+const HASHED_BYTES_AT_ONCE: u64 = 2;
 /// The bytes of a string, and the elements of a collection, whose size is not known yet.
 const LARGE_STRING: u64 = MAX_VALUE_BYTES as u64;
 const LARGE_COLLECTION: u64 = MAX_COMBINED_ELEMENTS as u64;
@@ -60,6 +66,8 @@ pub(crate) enum Task<'a> {
     Bounded,
     /// It adds two numbers with extended precision.
     AddsFloat,
+    /// It empties each slot of the shard.
+    Flushes,
     /// It hashes a string.
     Hashes(&'a Bytes),
     /// It edits a string, which it copies unless that is chunked.
@@ -99,7 +107,11 @@ pub(crate) enum Task<'a> {
     /// It trims a stream, and passes over the entries that are pending.
     SkipsPending(&'a Bytes, Trim),
     /// It delivers entries of a stream, which stay stored, so every step of a transaction can do so.
-    Delivers,
+    /// It looks up at most `sought` entries that it may not deliver.
+    Delivers {
+        key: &'a Bytes,
+        sought: u64,
+    },
     Locates {
         key: &'a Bytes,
         query: &'a GeoQuery,
@@ -253,8 +265,9 @@ impl Task<'_> {
         matches!(
             self,
             Task::Bounded
+                | Task::Flushes
                 | Task::Pops(..)
-                | Task::Delivers
+                | Task::Delivers { .. }
                 | Task::ReturnsString(_)
                 | Task::ReturnsFields(..)
         )
@@ -263,7 +276,8 @@ impl Task<'_> {
     pub(crate) fn work(&self, state: &ShardState) -> u64 {
         let expanded = |key: &Bytes| expanded_bytes_of(state, key);
         match *self {
-            Task::Bounded | Task::AddsFloat | Task::Copies(_) | Task::Delivers => 0,
+            Task::Bounded | Task::AddsFloat | Task::Copies(_) => 0,
+            Task::Delivers { key, sought } => sought.min(elements_of(state, key) as u64) * SOUGHT,
             Task::ReturnsStrings(keys) => {
                 keys.iter().map(expanded).sum::<u64>().min(MAX_COLLECTION_REPLY_BYTES as u64) / BYTES_AT_ONCE
             }
@@ -279,6 +293,7 @@ impl Task<'_> {
                 count.min(len.min(MAX_POPPED_BYTES / LISTED_BYTES) as u64) * LISTED
             }
             Task::SkipsPending(key, trim) => streams::cost::skipped_entries(state, key, trim) as u64 * LISTED,
+            Task::Flushes => u64::from(state.slot_count()) * FLUSHED_SLOT,
             Task::Hashes(key) => expanded(key) / BYTES_AT_ONCE,
             Task::Rewrites(key) => copied_by_edit(state, key) / BYTES_AT_ONCE,
             Task::CountsBits(key, range) => span(state, key, range) / BYTES_AT_ONCE,
@@ -292,7 +307,7 @@ impl Task<'_> {
                     + pattern.len() as u64 * PATTERN_BYTE
             }
             // A search usually ends early, so this is a fraction of the worst case.
-            Task::Searches { key, .. } => lists::len(state, key) as u64,
+            Task::Searches { key, .. } => 2 * lists::len(state, key) as u64,
             Task::Combines(keys, operation, _) => combined(state, keys, operation),
             Task::CombinesBits(keys, operation) => {
                 bits_bytes(state, keys, operation == BitOperation::Not).saturating_mul(keys.len() as u64)
@@ -325,6 +340,7 @@ impl Task<'_> {
             | Task::ScansKeys(..)
             | Task::ScansElements(..)
             | Task::Pops(..)
+            | Task::Flushes
             | Task::SkipsPending(..)
             | Task::MergesSketches(_)
             | Task::ChecksGroups(..)
@@ -334,14 +350,14 @@ impl Task<'_> {
                 MAX_STRING_BYTES as u64 / BYTES_AT_ONCE
             }
             Task::Compares(..) | Task::StoresRange(..) | Task::Locates { .. } => MAX_COMMAND_WORK / 2,
-            Task::Searches { .. } => LARGE_COLLECTION,
+            Task::Searches { .. } => 2 * LARGE_COLLECTION,
             Task::ScansDocuments(scans) => scans.potential(),
             Task::Combines(keys, ..) => keys.len() as u64 * LARGE_COLLECTION * VISITED,
             Task::CombinesBits(keys, _) => keys.len() as u64 * MAX_STRING_BYTES as u64,
             // With patterns, every element can name the same large value.
             Task::Sorts { query, .. } if query.by.is_some() || !query.get.is_empty() => u64::MAX,
             Task::Sorts { .. } => LARGE_COLLECTION * BUILT,
-            Task::Delivers | Task::ReturnsString(_) | Task::ReturnsFields(..) => {
+            Task::Delivers { .. } | Task::ReturnsString(_) | Task::ReturnsFields(..) => {
                 LARGE_STRING * DUPLICATED_BYTE
             }
         }
@@ -388,7 +404,11 @@ fn combined(state: &ShardState, keys: &[Bytes], operation: SetOperation) -> u64 
         SetOperation::Difference => in_each(sizes.next().unwrap_or_default()),
     };
     // More elements are rejected with an error of their own.
-    if elements > MAX_COMBINED_ELEMENTS as u64 { 0 } else { elements * VISITED + bytes / BYTES_AT_ONCE }
+    if elements > MAX_COMBINED_ELEMENTS as u64 {
+        0
+    } else {
+        elements * VISITED + bytes / HASHED_BYTES_AT_ONCE
+    }
 }
 
 fn located(state: &ShardState, key: &[u8], query: &GeoQuery, stores: bool) -> u64 {
@@ -405,6 +425,9 @@ fn sorted(state: &ShardState, key: &[u8], query: &SortQuery, stores: bool) -> u6
         return elements as u64 * VISITED / 8; // it copies their references, and is then rejected
     }
     let stored_bytes = if stores { sort::fetched_bytes(state, key, query) } else { 0 };
-    (visited as u64 * BUILT + sort::weight_bytes(state, key, query))
+    // Each pattern makes the name of a key from each element.
+    let patterns = query.get.len() + usize::from(query.by.is_some());
+    let names = bytes_of(state, key) * patterns as u64 / HASHED_BYTES_AT_ONCE;
+    (visited as u64 * BUILT + names + sort::weight_bytes(state, key, query))
         .saturating_add(stored_bytes.saturating_mul(DUPLICATED_BYTE))
 }

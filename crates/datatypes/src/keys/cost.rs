@@ -64,15 +64,15 @@ pub(crate) fn read_task(read: &KeyRead) -> Task<'_> {
 pub(crate) fn write_task(write: &KeyWrite) -> Task<'_> {
     match write {
         KeyWrite::Copy { from, .. } => Task::Copies(from),
+        KeyWrite::Flush | KeyWrite::FlushDatabase { .. } | KeyWrite::RevisedFlushDatabase { .. } => {
+            Task::Flushes
+        }
         KeyWrite::Del { .. }
         | KeyWrite::Delete { .. }
         | KeyWrite::ExpireAfter { .. }
         | KeyWrite::ExpireAt { .. }
         | KeyWrite::Persist { .. }
         | KeyWrite::Rename { .. }
-        | KeyWrite::Flush
-        | KeyWrite::FlushDatabase { .. }
-        | KeyWrite::RevisedFlushDatabase { .. }
         | KeyWrite::Restore { .. }
         | KeyWrite::Move { .. } => Task::Bounded,
     }

@@ -13,6 +13,8 @@ use proto::stream_id::StreamId;
 use std::collections::BTreeMap;
 use storage::state::EntryView;
 
+/// The number of pending entries that XAUTOCLAIM examines per requested entry.
+pub(super) const SCAN_FACTOR: u64 = 10;
 /// Replies show no higher delivery count.
 const MAX_DELIVERIES: u64 = i64::MAX.unsigned_abs();
 
@@ -85,8 +87,6 @@ pub(super) fn auto_claim(
     only_ids: Flag,
 ) -> Result<Reply, Reply> {
     let ts = state.ts();
-    /// The number of pending entries examined per requested entry.
-    const SCAN_FACTOR: u64 = 10;
     let now_ms = ts.wall_ms();
     let (stream, group) = of_both(state, key, name, "")?;
     let (mut replies, mut gone, mut taken, mut bytes) = (Vec::new(), Vec::new(), Vec::new(), 0);

@@ -1,6 +1,6 @@
 //! The cost of the operations on streams.
 
-use super::{at_most, trimming};
+use super::{at_most, claims, trimming};
 use crate::collection::{borrow, bytes_of};
 use crate::growth::Addition;
 use crate::work::Task;
@@ -114,8 +114,12 @@ pub(crate) fn write_task(write: &StreamWrite) -> Task<'_> {
         {
             Task::ChecksGroups(key, 1)
         }
-        StreamWrite::ReadGroup { .. } | StreamWrite::Claim { .. } | StreamWrite::AutoClaim { .. } => {
-            Task::Delivers
+        StreamWrite::ReadGroup { keys, .. } => {
+            keys.first().map_or(Task::Bounded, |key| Task::Delivers { key, sought: 0 })
+        }
+        StreamWrite::Claim { key, ids, .. } => Task::Delivers { key, sought: ids.len() as u64 },
+        StreamWrite::AutoClaim { key, count, .. } => {
+            Task::Delivers { key, sought: count.saturating_mul(claims::SCAN_FACTOR) }
         }
         StreamWrite::Add { .. }
         | StreamWrite::Delete { .. }

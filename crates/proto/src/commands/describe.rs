@@ -8,6 +8,7 @@ use crate::level::Level;
 use crate::limits::MAX_DESCRIBED_COMMANDS;
 use crate::reply::Reply;
 use bytes::Bytes;
+use std::sync::LazyLock;
 
 fn commands() -> impl Iterator<Item = &'static Row> {
     table().iter().filter(|row| row.container().is_none())
@@ -39,7 +40,8 @@ fn rejection(names: &[Bytes]) -> Option<Reply> {
 
 /// `COMMAND COUNT`
 pub fn command_count() -> Reply {
-    Reply::Int(commands().map(|row| listed_names(row).count()).sum::<usize>() as i64)
+    static COUNT: LazyLock<usize> = LazyLock::new(|| commands().flat_map(listed_names).count());
+    Reply::Int(*COUNT as i64)
 }
 
 /// `COMMAND` (no names) and `COMMAND INFO [name…]`. An unlisted name yields nil.

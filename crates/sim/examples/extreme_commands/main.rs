@@ -35,8 +35,8 @@ const REPEATED_ABOVE_BYTES: usize = 256 * 1024;
 /// These stop the node or change its members, so no later case could run.
 const DISRUPTIVE: &str =
     "client|pause debug quartet|member quartet|migration quartet|recover quartet|settings";
-/// These always fail on a node without an eviction policy that counts accesses.
-const FAILING: &str = "object|freq";
+/// These always fail here. One needs an eviction policy, and the other a token.
+const FAILING: &str = "object|freq session|resume";
 
 type Argv = Vec<Bytes>;
 
@@ -130,7 +130,9 @@ fn run_case(node: &mut Node, row: &Row, sample: &Sample, seed: u64, form: Form, 
         let commands = commands_of(row, sample, seed, form, repetitions);
         (node.estimate(&commands), commands)
     });
-    let Some((estimate, commands)) = cases.find(|(estimate, _)| *estimate <= purpose.work_limit()) else {
+    let Some((estimate, commands)) =
+        cases.find(|(estimate, _)| estimate.unwrap_or(0) <= purpose.work_limit())
+    else {
         return false;
     };
     let mut exchange = node.prepare(&commands);

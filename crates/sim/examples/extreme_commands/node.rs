@@ -24,7 +24,7 @@ use storage::state::ShardState;
 /// The last command of an exchange returns this.
 const END_MARK: &str = "the-end";
 /// A command without a reply after this long is blocked, or has turned replies off.
-const PATIENCE_MS: u64 = 40;
+const PATIENCE_MS: u64 = 20;
 /// A new node replaces one that has logged more, because a simulated disk is small.
 const MOST_LOGGED_BYTES: u64 = 64 * 1024 * 1024;
 
@@ -133,7 +133,7 @@ impl Node {
         let copy = vec!["COPY".into(), original.into(), KEY.into(), "REPLACE".into()];
         self.require(&[vec!["DEL".into(), TARGET.into()], copy]);
         self.with_state(|state| match state.get(KEY.as_bytes()) {
-            Some(item) if !row.key_usage.is_empty() => {
+            Some(item) if !row.key_usage.is_empty() || row.syntax == "key" => {
                 let len = item.value.text().map_or(0, |text| text.len() as u64);
                 let bytes = state.bytes_of(KEY.as_bytes()).unwrap_or(0).max(len);
                 Data { bytes, elements: item.value.elements() }
@@ -145,8 +145,9 @@ impl Node {
         })
     }
 
-    /// The work of these commands, as a leader estimates it for a transaction.
-    pub(crate) fn estimate(&mut self, commands: &[Argv]) -> u64 {
+    /// The work of these commands, as a leader estimates it for a transaction. `None` for those
+    /// that no shard executes as a step.
+    pub(crate) fn estimate(&mut self, commands: &[Argv]) -> Option<u64> {
         let step_of = |argv: &Argv| {
             let parsed =
                 if argv[0] == "dump" { shard::dump::read(Database::MAIN, &argv[1]) } else { parse(argv) };
@@ -160,7 +161,7 @@ impl Node {
         // A transaction repeats one command.
         let step = step_of(&commands[commands.len() / 2]);
         let times = commands.len().saturating_sub(2).max(1) as u64;
-        step.map_or(0, |step| self.with_state(|state| work::of_step(state, &step)).saturating_mul(times))
+        step.map(|step| self.with_state(|state| work::of_step(state, &step)).saturating_mul(times))
     }
 
     fn require(&mut self, commands: &[Argv]) {
