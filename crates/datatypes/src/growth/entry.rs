@@ -150,7 +150,7 @@ mod tests {
             for line in [format!("SET text {filler}"), r#"JSON.SET document $ {"a":[1,2,3]}"#.to_owned()] {
                 crate::apply(&mut state, Timestamp(1), &write_of(&line));
             }
-            let lines = (0..WRITES).map(|number| template.replace('#', &number.to_string()));
+            let lines = (1..=WRITES).map(|number| template.replace('#', &number.to_string()));
             let writes: Vec<Write> =
                 lines.flat_map(|line| line.split("; ").map(write_of).collect::<Vec<_>>()).collect();
             let mut growth = EntryGrowth::default();
@@ -161,7 +161,7 @@ mod tests {
             for write in &writes {
                 assert!(!crate::apply(&mut state, Timestamp(2), write).reply.is_error(), "{template}");
             }
-            let grown = state.allocated_bytes() - before;
+            let grown = state.allocated_bytes().saturating_sub(before);
             let bound = growth.bytes();
             assert!(grown <= bound, "{template}: {grown} bytes exceed the bound of {bound}");
             assert!(bound <= 2_048 * writes.len() as u64, "{template}: the bound is {bound}");

@@ -439,6 +439,7 @@ impl StableReads {
         }
         let own = self.own;
         self.change(ctx, |publisher, ctx, state| {
+            publisher.follow_budgets(ctx, state);
             is_announced = publisher.announce(ctx, (own, state), hurries);
             publisher.update_status(state);
         });

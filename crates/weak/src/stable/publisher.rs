@@ -23,7 +23,7 @@ use proto::tentative::{Dot, Dots, Origin};
 use proto::time::Mono;
 use std::collections::BTreeSet;
 use std::time::Duration;
-use worker::levels::{Cut, Publication, ShardsReport, StableStatus, meet};
+use worker::levels::{Cut, Publication, RestartCause, ShardsReport, StableStatus, meet};
 
 /// The shortest time between two cuts, unless a request waits.
 const CUT_INTERVAL: Duration = Duration::from_millis(20);
@@ -128,7 +128,6 @@ impl Publisher {
             has_protocol,
             has_all_shards: self.site.is_complete,
             is_isolated,
-            are_versions_too_large: self.reports.iter().flatten().any(|report| report.has_exceeded_budget),
             newest: self.newest(),
             cut: state.cut.time,
         };
@@ -140,25 +139,42 @@ impl Publisher {
         // again.
         let are_prepared = self.region_peers.are_prepared(&self.site, state.keeps_versions(), now);
         let has_peers = are_prepared && !self.site.has_former_peer(&state.announced.dots) || is_isolated;
-        let restart_cause = self.switch.restart_cause(now, conditions);
+        let has_stalled = self.switch.has_stalled(now, conditions);
         match objection.or((!has_peers).then_some(StableStatus::LacksShards)) {
-            None if state.keeps_versions() && restart_cause.is_none() => {
+            None if state.keeps_versions() && !has_stalled => {
                 self.remind_leaders(ctx, state.announced.time);
             }
-            None => {
-                if restart_cause.is_some() {
-                    reached(Mark::StableReadsRestarted);
-                    self.restarts += 1;
-                }
-                let (epoch, status) = (state.epoch + 1, StableStatus::Starting);
-                *state = Publication { epoch, status, restart_cause, ..Publication::default() };
-                self.forget_cut(ctx);
-            }
+            None => self.start(ctx, state, has_stalled.then_some(RestartCause::Stall)),
             Some(status) => {
                 *state = Publication { epoch: state.epoch, status, ..Publication::default() };
                 self.forget_cut(ctx);
             }
         }
+    }
+
+    /// Starts again if a worker has dropped earlier versions for lack of memory.
+    pub(super) fn follow_budgets(&mut self, ctx: &mut StableContext<'_>, state: &mut Publication) {
+        if self.reports.iter().flatten().any(|report| report.has_exceeded_budget) {
+            self.switch.forget_stall();
+            self.start(ctx, state, Some(RestartCause::Memory));
+        }
+    }
+
+    /// Begins the next epoch, in which all shards start from their present state.
+    fn start(
+        &mut self,
+        ctx: &mut StableContext<'_>,
+        state: &mut Publication,
+        restart_cause: Option<RestartCause>,
+    ) {
+        if restart_cause.is_some() {
+            reached(Mark::StableReadsRestarted);
+            self.restarts += 1;
+        }
+        let epoch = state.epoch + 1;
+        *state =
+            Publication { epoch, status: StableStatus::Starting, restart_cause, ..Publication::default() };
+        self.forget_cut(ctx);
     }
 
     fn forget_cut(&mut self, ctx: &mut StableContext<'_>) {

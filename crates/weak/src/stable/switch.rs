@@ -1,14 +1,14 @@
 //! Decides whether stable reads are on at this node.
 //!
 //! Earlier versions cost memory and time, so a node keeps them only while its setting or the
-//! cluster's clients call for it. If they grow too large, or if the cut no longer follows the logs,
-//! the node drops them and starts again from its present state. That costs no more than staying on.
+//! cluster's clients call for it. If the cut no longer follows the logs, the node drops them and
+//! starts again from its present state. That costs no more than staying on.
 
 use metadata::settings::StableReadsMode;
 use proto::hlc::Timestamp;
 use proto::time::Mono;
 use std::time::Duration;
-use worker::levels::{RestartCause, StableStatus};
+use worker::levels::StableStatus;
 
 /// With the setting `auto`, how long after the last causal request stable reads stay on.
 pub(super) const USE_LASTS: Duration = Duration::from_secs(3_600);
@@ -24,7 +24,6 @@ pub(super) struct Conditions {
     pub(super) has_protocol: bool,
     pub(super) has_all_shards: bool,
     pub(super) is_isolated: bool,
-    pub(super) are_versions_too_large: bool,
     /// The time of the newest entry of any shard, and that of the cut.
     pub(super) newest: Timestamp,
     pub(super) cut: Timestamp,
@@ -68,16 +67,13 @@ impl Switch {
         }
     }
 
-    /// Returns why stable reads must start again, if they must.
-    pub(super) fn restart_cause(&mut self, now: Mono, conditions: Conditions) -> Option<RestartCause> {
-        if conditions.are_versions_too_large {
-            self.stall = None;
-            return Some(RestartCause::Memory);
-        }
-        self.has_stalled(now, conditions).then_some(RestartCause::Stall)
+    /// Call it when stable reads start again for another reason.
+    pub(super) fn forget_stall(&mut self) {
+        self.stall = None;
     }
 
-    fn has_stalled(&mut self, now: Mono, Conditions { newest, cut, .. }: Conditions) -> bool {
+    /// Whether the logs have advanced for too long without the cut, so that it must start again.
+    pub(super) fn has_stalled(&mut self, now: Mono, Conditions { newest, cut, .. }: Conditions) -> bool {
         let has_cut_moved = std::mem::replace(&mut self.cut, cut) != cut;
         let have_logs_moved = std::mem::replace(&mut self.newest, newest) < newest;
         self.stall.take_if(|stall| has_cut_moved || newest <= cut || now - stall.advanced >= REST);
@@ -99,7 +95,6 @@ mod tests {
         has_protocol: true,
         has_all_shards: true,
         is_isolated: false,
-        are_versions_too_large: false,
         newest: Timestamp::ZERO,
         cut: Timestamp::ZERO,
     };
@@ -127,9 +122,8 @@ mod tests {
     fn a_cut_may_stand_still_only_while_the_logs_do() {
         let advanced = |ms| Conditions { newest: Timestamp(10 + ms), cut: Timestamp(5), ..HEALTHY };
         let mut switch = used();
-        assert!((0..600).all(|second| switch.restart_cause(at(1_000 * second), advanced(0)).is_none()));
-        let restarts =
-            |step: &u64| switch.restart_cause(at(600_000 + 100 * step), advanced(1 + step)).is_some();
+        assert!((0..600).all(|second| !switch.has_stalled(at(1_000 * second), advanced(0))));
+        let restarts = |step: &u64| switch.has_stalled(at(600_000 + 100 * step), advanced(1 + step));
         assert_eq!((0..150).filter(restarts).collect::<Vec<_>>(), [50, 101]);
     }
 }
