@@ -176,7 +176,8 @@ fn valid_delta() -> &'static Files {
 
 /// The first is the base of the others.
 fn snapshots_at(indexes: &[LogIndex]) -> Files {
-    let (mut dir, mut base) = (MemoryDisk::default(), None);
+    let mut dir = MemoryDisk::default();
+    let mut base = None;
     let slots = vec![(slot_of(b"{tag}"), Arc::new(valid_slot()))];
     for &index in indexes {
         let point = SnapshotPoint { index, term: Term(2), ..SnapshotPoint::default() };

@@ -22,7 +22,8 @@ fn run_commands(text: &[u8], path: &[u8], check: impl Fn(&[u8])) {
             format!("JSON.{command}").split(' ').map(|it| it.to_owned().into()).collect();
         words.splice(1..1, [Bytes::from_static(b"k"), Bytes::copy_from_slice(path)]);
         let Ok(parsed) = proto::commands::parse(&words) else { continue };
-        let (mut state, now) = (ShardState::sparse(Timestamp(1)), Timestamp(2));
+        let mut state = ShardState::sparse(Timestamp(1));
+        let now = Timestamp(2);
         let value = storage::state::Value::Document(Document::new(text.to_vec()));
         state.put(b"k", Item::new(value, Timestamp(1), None));
         let reply = match parsed.into_step() {

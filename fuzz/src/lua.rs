@@ -202,8 +202,8 @@ fn run(scripts: &mut LuaScripts, source: &str) -> (Result<Reply, Reply>, Budget)
 /// Every script ends within its work units, with a reply that a log entry can carry or with the
 /// error of a limit, and the next script runs.
 pub fn lua_scripts(bytes: &[u8]) {
-    let (source, mut scripts) =
-        (program(bytes), LuaScripts::new(Default::default(), Some(server::fuzz_entry::thread_cpu_time)));
+    let source = program(bytes);
+    let mut scripts = LuaScripts::new(Default::default(), Some(server::fuzz_entry::thread_cpu_time));
     let (result, budget) = run(&mut scripts, &source);
     assert_ne!(budget.exceeded, Some(Exceeded::CpuTime), "work that is not counted: {source}");
     assert_eq!(result.as_ref().err(), budget.error().as_ref(), "{source}");

@@ -262,7 +262,8 @@ fn core_frames() -> Vec<Vec<u8>> {
     };
     let sample_messages = sample_messages();
     let mut all: Vec<Vec<u8>> = Vec::new();
-    let (mut first, mut second) = (Vec::new(), Vec::new());
+    let mut first = Vec::new();
+    let mut second = Vec::new();
     for message in &sample_messages {
         let payload = payload(std::slice::from_ref(message));
         if payload.len() > 0xfff {

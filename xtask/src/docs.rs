@@ -30,7 +30,8 @@ fold.enable = true
 "#;
 
 pub(crate) fn run(root: &Path, target: &Path) -> Result<()> {
-    let (book, files) = (target.join("docs"), files::load(root)?);
+    let book = target.join("docs");
+    let files = files::load(root)?;
     let source = book.join("src");
     if source.exists() {
         fs::remove_dir_all(&source)?;

@@ -44,7 +44,8 @@ pub(crate) fn run(root: &Path, target: &Path) -> Result<PathBuf> {
     ensure!(merger.exists(), "llvm-profdata is missing: run `rustup component add llvm-tools`");
     let dir = std::path::absolute(target.join("pgo"))?;
     let training = dir.join("training");
-    let (counts, profile) = (training.join("counts"), dir.join("quartet.profdata"));
+    let counts = training.join("counts");
+    let profile = dir.join("quartet.profdata");
     let counting = build(root, &dir, "generate", &counts)?;
     if training.exists() {
         std::fs::remove_dir_all(&training)?;
@@ -68,8 +69,8 @@ fn rustc_print(what: &str) -> Result<String> {
 fn build(root: &Path, dir: &Path, mode: &str, profile: &Path) -> Result<PathBuf> {
     // With `--target`, the flag does not apply to build scripts and macros.
     let host = rustc_print("host-tuple")?;
-    let (own, flag) =
-        (std::env::var("RUSTFLAGS").unwrap_or_default(), format!("-Cprofile-{mode}={}", profile.display()));
+    let own = std::env::var("RUSTFLAGS").unwrap_or_default();
+    let flag = format!("-Cprofile-{mode}={}", profile.display());
     let flags: Vec<&str> = own.split_whitespace().chain([flag.as_str()]).collect();
     let mut cargo = Command::new("cargo");
     cargo.args(["build", "--release", "--locked", "-p", "quartet", "--target", &host, "--target-dir"]);

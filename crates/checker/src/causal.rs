@@ -177,7 +177,8 @@ impl<'a> Checker<'a> {
             without_fate: 0,
             fates,
         };
-        let (mut assigned, mut effects) = (BTreeSet::new(), BTreeSet::new());
+        let mut assigned = BTreeSet::new();
+        let mut effects = BTreeSet::new();
         for (index, (line, record)) in lines.records.iter().enumerate() {
             if record.status == Status::Fail {
                 continue;
@@ -455,7 +456,8 @@ impl<'a> Checker<'a> {
     /// Selects the violated rule from the earlier operation: the session's own write, its own read,
     /// or an operation of another session.
     fn rule(&self, index: usize, by: usize, [own_write, own_read]: [Rule; 2]) -> Rule {
-        let (now, before) = (self.record(index), self.record(by));
+        let now = self.record(index);
+        let before = self.record(by);
         if now.session != before.session {
             Rule::CausalOrder
         } else if before.may_write() {

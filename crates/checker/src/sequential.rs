@@ -96,7 +96,8 @@ pub(crate) fn check(lines: Lines<'_>, limits: SearchLimits) -> Result<LevelRepor
         let (Some(own), true) = (time_of(now.place), is_bound(now)) else { continue };
         let writes = now.operation.action.writes();
         if own < time || (writes && own == time) {
-            let (now, before) = (&placed[at], &placed[before]);
+            let now = &placed[at];
+            let before = &placed[before];
             report
                 .violations
                 .extend(now.as_ref().zip(before.as_ref()).map(|(now, before)| out_of_order(now, before)));
@@ -197,7 +198,10 @@ fn out_of_order(now: &Placed<'_>, before: &Placed<'_>) -> Violation {
 /// Describes what was checked, in a sentence.
 fn describe(placed: &[Option<Placed<'_>>], report: &mut LevelReport) {
     let mut sessions = std::collections::BTreeSet::new();
-    let (mut writes, mut open, mut reads, mut free) = (0, 0, 0, 0);
+    let mut writes = 0;
+    let mut open = 0;
+    let mut reads = 0;
+    let mut free = 0;
     for placed in placed.iter().flatten() {
         match placed.place {
             Position::Committed(_) => writes += 1,

@@ -132,7 +132,9 @@ fn a_search_that_hits_its_limit_reports_that() {
 #[test]
 fn no_operation_of_a_counterexample_can_be_left_out() {
     let mut random = Random::new(7);
-    let (mut examples, mut smallest, mut largest) = (0, usize::MAX, 0);
+    let mut examples = 0;
+    let mut smallest = usize::MAX;
+    let mut largest = 0;
     for _ in 0..400 {
         let mut history = Cluster::run(&mut random, 60).history;
         let place = random.below(history.records.len() as u64) as usize;
@@ -147,7 +149,9 @@ fn no_operation_of_a_counterexample_can_be_left_out() {
         }
         for example in found(&history, Scope::All, ShrinkLimits::default()) {
             let size = example.history.records.len();
-            (examples, smallest, largest) = (examples + 1, smallest.min(size), largest.max(size));
+            examples = examples + 1;
+            smallest = smallest.min(size);
+            largest = largest.max(size);
             assert!(example.complete);
             let same = |part: &History| {
                 let Ok(report) = check_history(part, Scope::Only(example.level), SearchLimits::default())

@@ -202,7 +202,8 @@ fn make_room(history: &mut History) {
 }
 
 fn agree(seeds: std::ops::Range<u64>) {
-    let (mut legal, mut wrong) = (0, 0);
+    let mut legal = 0;
+    let mut wrong = 0;
     for seed in seeds {
         let mut random = Random::new(seed);
         let mut history = Cluster::small(&mut random).history;

@@ -36,7 +36,8 @@ pub(crate) fn run(arguments: &Certs) -> Result<Exit, Failure> {
     output::print(format_args!("{state} the CA {}", path(CA, "crt")))?;
     for subject in &subjects {
         authority.issue(subject, arguments.days).map_err(Failure::bad_input)?;
-        let (certificate, key) = (path(subject.stem(), "crt"), path(subject.stem(), "key"));
+        let certificate = path(subject.stem(), "crt");
+        let key = path(subject.stem(), "key");
         output::print(format_args!("wrote {certificate} and {key}, valid for {} days", arguments.days))?;
     }
     Ok(Exit::Done)
@@ -91,7 +92,8 @@ impl Authority {
     /// Loads the CA, or creates it if the directory has none.
     pub(crate) fn open(dir: &Path) -> Result<Authority, String> {
         std::fs::create_dir_all(dir).map_err(|error| at(dir, error))?;
-        let (path, key_path) = (file(dir, CA, "crt"), file(dir, CA, "key"));
+        let path = file(dir, CA, "crt");
+        let key_path = file(dir, CA, "key");
         let is_new = !path.exists();
         if is_new {
             let mut params = params(
@@ -131,12 +133,15 @@ impl Authority {
 }
 
 fn params(common_name: &str, days: u16) -> Result<CertificateParams, String> {
-    let (mut params, now, mut serial) = (CertificateParams::default(), OffsetDateTime::now_utc(), [0; 16]);
+    let mut params = CertificateParams::default();
+    let now = OffsetDateTime::now_utc();
+    let mut serial = [0; 16];
     tls::provider().secure_random.fill(&mut serial).map_err(|_| "the system has no source of randomness")?;
     params.serial_number = Some(SerialNumber::from_slice(&serial));
     params.distinguished_name = DistinguishedName::new();
     params.distinguished_name.push(DnType::CommonName, common_name);
-    (params.not_before, params.not_after) = (now - CLOCK_TOLERANCE, now + Duration::days(days.into()));
+    params.not_before = now - CLOCK_TOLERANCE;
+    params.not_after = now + Duration::days(days.into());
     Ok(params)
 }
 

@@ -66,7 +66,8 @@ impl Replica {
 
     /// The last applied entry for which there is at most this demand.
     fn last_with(&self, demand: Demand, follower: impl Fn(ReplicaId) -> Follower) -> Option<LogIndex> {
-        let (raft, View { applied, leads, .. }) = (&self.raft.as_ref()?.raft, self.last_view);
+        let raft = &self.raft.as_ref()?.raft;
+        let View { applied, leads, .. } = self.last_view;
         let is_continued = |index: u64| raft.store().term_at(index).is_some();
         let last = match demand {
             Demand::Unlikely if is_continued(self.replicated_everywhere.0) => return None,

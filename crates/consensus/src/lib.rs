@@ -246,8 +246,8 @@ impl Replica {
         };
         admit::check(raft, from, message)?;
         if !self.step_steadily(from, message) {
-            let (entries, context) =
-                (std::mem::take(&mut message.entries), std::mem::take(&mut message.context));
+            let entries = std::mem::take(&mut message.entries);
+            let context = std::mem::take(&mut message.context);
             self.step_library(from, ConsensusMessage { entries, context, ..*message });
         }
         Ok(())
@@ -497,8 +497,8 @@ fn empty_snapshot() -> Snapshot {
 impl Replica {
     /// Checks a replica that is not poisoned, without its entries.
     pub fn check_invariants(&self) {
-        let (raft, view) =
-            (&self.raft.as_ref().expect("a replica has the library's state").raft, self.last_view);
+        let raft = &self.raft.as_ref().expect("a replica has the library's state").raft;
+        let view = self.last_view;
         assert!(view == View::of(raft), "the cached view differs from the library's state");
         assert!(
             view.applied <= view.committed && view.committed <= view.last,

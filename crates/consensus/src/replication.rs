@@ -99,7 +99,8 @@ impl Replica {
             backlog.must_replicate = true;
             for data in entries {
                 backlog.proposed_bytes += data.len();
-                let (index, term) = (LogIndex(raft.store().last() + 1), Term(raft.term));
+                let index = LogIndex(raft.store().last() + 1);
+                let term = Term(raft.term);
                 backlog.push(
                     raft,
                     ConsensusEntry { index, term, kind: EntryKind::Normal, data, context: Bytes::new() },
@@ -202,7 +203,8 @@ fn append(
     from: ReplicaId,
     message: &mut ConsensusMessage,
 ) -> bool {
-    let (log, previous) = (&raft.raft_log, message.index.0);
+    let log = &raft.raft_log;
+    let previous = message.index.0;
     let is_steady = raft.state == StateRole::Follower
         && raft.leader_id == from.0
         && log.unstable.entries.is_empty()
@@ -216,7 +218,8 @@ fn append(
     raft.election_elapsed = 0;
     let is_notice = message.reject && message.entries.is_empty();
     message.entries.drain(..).for_each(|entry| backlog.push(raft, entry));
-    let (index, log) = (LogIndex(raft.store().last()), &mut raft.raft_log);
+    let index = LogIndex(raft.store().last());
+    let log = &mut raft.raft_log;
     log.committed = log.committed.max(message.commit.min(index).0);
     if !is_notice {
         // It replaces an earlier one, which says less.
@@ -235,7 +238,8 @@ fn acknowledged(raft: &mut Raft<Tail>, from: ReplicaId, message: &ConsensusMessa
     {
         return false;
     }
-    let (last, index) = (raft.raft_log.last_index(), message.index.0);
+    let last = raft.raft_log.last_index();
+    let index = message.index.0;
     let has_all = |progress: &&mut Progress| is_streaming(progress) && progress.next_idx > last;
     let Some(progress) = raft.mut_prs().get_mut(from.0).filter(has_all) else { return false };
     reached(Mark::SteadyAcknowledgement);
@@ -260,13 +264,15 @@ fn is_streaming(progress: &Progress) -> bool {
 /// The next entries for a follower that is streaming, up to the index `last` and to `max_bytes`,
 /// and their size. They count as sent.
 fn next_append(raft: &mut Raft<Tail>, to: ReplicaId, last: u64, max_bytes: usize) -> Option<(Append, usize)> {
-    let (tail, progress) = (raft.store(), raft.prs().get(to.0)?);
+    let tail = raft.store();
+    let progress = raft.prs().get(to.0)?;
     let last = last.min(tail.last());
     let first = Some(progress.next_idx).filter(|next| is_streaming(progress) && *next <= last)?;
     let log_term = Term(tail.term_at(first - 1)?);
     let (end, bytes) = tail.fitting(first..last + 1, max_bytes);
     raft.mut_prs().get_mut(to.0)?.update_state(end - 1);
-    let (term, commit) = (Term(raft.term), LogIndex(raft.raft_log.committed));
+    let term = Term(raft.term);
+    let commit = LogIndex(raft.raft_log.committed);
     Some((Append { to, entries: first..end, term, log_term, commit }, bytes))
 }
 
@@ -278,10 +284,14 @@ pub(super) fn replicate(
     may_stream: impl Fn(NodeId, bool) -> bool,
     appends: &mut SmallVec<[Append; 2]>,
 ) {
-    let (term, commit, last) = (Term(raft.term), LogIndex(raft.raft_log.committed), raft.store().last());
-    let (mut streaming, mut others) = (SmallVec::<[ReplicaId; 4]>::new(), SmallVec::<[u64; 4]>::new());
+    let term = Term(raft.term);
+    let commit = LogIndex(raft.raft_log.committed);
+    let last = raft.store().last();
+    let mut streaming = SmallVec::<[ReplicaId; 4]>::new();
+    let mut others = SmallVec::<[u64; 4]>::new();
     for (&id, progress) in raft.prs().iter().filter(|(id, _)| **id != raft.id) {
-        let (to, next) = (ReplicaId(id), progress.next_idx);
+        let to = ReplicaId(id);
+        let next = progress.next_idx;
         match raft.store().term_at(next - 1).filter(|_| is_streaming(progress)) {
             Some(_) if next <= last => {
                 if next > commit.0 && may_stream(to.node(), progress.matched >= commit.0) {

@@ -22,7 +22,8 @@ impl Replica {
             log.store.push(entry);
         }
         let last = log.store.last();
-        (log.unstable.offset, log.persisted) = (last + 1, last);
+        log.unstable.offset = last + 1;
+        log.persisted = last;
         let first = log.committed + 1;
         if self.poisoned.is_none() {
             log.committed = log.committed.max(self.initial.hard_state.commit.0.min(last));

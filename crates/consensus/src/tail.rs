@@ -70,7 +70,8 @@ impl Tail {
     }
 
     fn set_durable_hard_state(&mut self, stored: HardState) {
-        let (applied, last) = (self.applied.index.0, self.last());
+        let applied = self.applied.index.0;
+        let last = self.last();
         assert!(applied <= last, "the log ends at {last}, below the applied state at {applied}");
         self.hard_state.term = stored.term.0.max(self.applied.term.0);
         self.hard_state.vote = stored.vote.0;
@@ -106,12 +107,14 @@ impl Tail {
     /// The index after the first of these entries that fit into `max_bytes`, and their size. One
     /// always fits. They must be here.
     pub(super) fn fitting(&self, indexes: Range<u64>, max_bytes: usize) -> (u64, usize) {
-        let (mut end, mut bytes) = (indexes.start, 0);
+        let mut end = indexes.start;
+        let mut bytes = 0;
         for entry in self.range(indexes) {
             if bytes > 0 && bytes + weight(entry) > max_bytes {
                 break;
             }
-            (end, bytes) = (end + 1, bytes + weight(entry));
+            end = end + 1;
+            bytes = bytes + weight(entry);
         }
         (end, bytes)
     }
@@ -197,7 +200,8 @@ impl Tail {
             let data = &mut self.entries[(index - self.compacted.0 - 1) as usize].data;
             *data = Bytes::copy_from_slice(data);
         }
-        (self.aging, self.age_ticks) = (self.aging.end.min(end)..end, 0);
+        self.aging = self.aging.end.min(end)..end;
+        self.age_ticks = 0;
     }
 
     /// Drops the entries that are not durable, before a replica is restarted.
@@ -282,13 +286,15 @@ impl Storage for Tail {
 #[cfg(debug_assertions)]
 impl Tail {
     pub(super) fn check_invariants(&self) {
-        let ((mut index, mut term), mut bytes) = (self.compacted, 0);
+        let (mut index, mut term) = self.compacted;
+        let mut bytes = 0;
         for entry in &self.entries {
             assert!(
                 entry.index.0 == index + 1 && entry.term.0 >= term,
                 "entry {index} has the wrong successor"
             );
-            (index, term) = (entry.index.0, entry.term.0);
+            index = entry.index.0;
+            term = entry.term.0;
             bytes += weight(entry);
         }
         assert_eq!(self.bytes, bytes, "a log has miscounted its bytes");

@@ -58,7 +58,8 @@ impl Replica {
         if self.stretch.measured_ticks <= self.initial.pace.election_timeout_ticks {
             return;
         }
-        let (view, configuration) = (self.last_view, &raft.store().point().configuration);
+        let view = self.last_view;
+        let configuration = &raft.store().point().configuration;
         let mut round_trip = delays.round_trip(view.leader.node());
         // A joint configuration needs a quorum of each set.
         for voters in [&configuration.voters, &configuration.voters_outgoing] {
@@ -84,9 +85,11 @@ impl Replica {
     /// Records the result of a tick. A higher term without a leader means that an election was
     /// held.
     pub(super) fn count_failed_election(&mut self, has_timed_out: bool) {
-        let (stretch, view) = (&mut self.stretch, self.last_view);
+        let stretch = &mut self.stretch;
+        let view = self.last_view;
         if view.leader.0 != 0 {
-            (stretch.failures, stretch.term) = (0, Some(view.term));
+            stretch.failures = 0;
+            stretch.term = Some(view.term);
         } else if has_timed_out && stretch.term.replace(view.term).is_some_and(|before| before < view.term) {
             stretch.failures = (stretch.failures + 1).min(8);
         }

@@ -54,7 +54,8 @@ mod tests {
 
     #[test]
     fn learner_forgets_a_silent_leader() {
-        let (leader, learner) = (ReplicaId(1), ReplicaId(2));
+        let leader = ReplicaId(1);
+        let learner = ReplicaId(2);
         let configuration =
             Configuration { voters: vec![leader], learners: vec![learner], ..Configuration::default() };
         let point = SnapshotPoint { index: LogIndex(1), term: Term(1), configuration };

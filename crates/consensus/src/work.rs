@@ -138,7 +138,8 @@ impl Backlog {
     fn take(&mut self, node: &mut RawNode<Tail>, may_stream: impl Fn(NodeId, bool) -> bool, work: &mut Work) {
         let raft = &mut node.raft;
         self.number += 1;
-        (work.number, work.acknowledgement) = (self.number, self.acknowledgement.take());
+        work.number = self.number;
+        work.acknowledgement = self.acknowledgement.take();
         let restore = raft
             .raft_log
             .unstable
@@ -149,14 +150,16 @@ impl Backlog {
             // The log begins above the snapshot. The replica is frozen until that is durable.
             raft.raft_log.store.restore(point.clone());
             raft.raft_log.stable_snap(point.index.0);
-            (self.unlogged, self.delivered) = (None, point.index.0);
+            self.unlogged = None;
+            self.delivered = point.index.0;
             self.restoring = Some((self.number, point.index.0));
         }
         self.adopt_entries(raft);
         if (self.must_replicate || self.has_unsent) && raft.state == StateRole::Leader {
             super::replication::replicate(self, raft, may_stream, &mut work.appends);
         }
-        (self.must_replicate, self.has_unsent) = (false, false);
+        self.must_replicate = false;
+        self.has_unsent = false;
         let tail = &raft.raft_log.store;
         if let Some(first) = self.unlogged.take() {
             work.entries = first..tail.last() + 1;
@@ -180,7 +183,9 @@ impl Backlog {
     }
 
     fn take_committed(&mut self, raft: &Raft<Tail>) -> Range<u64> {
-        let (log, first, mut bytes) = (&raft.raft_log, self.delivered + 1, 0);
+        let log = &raft.raft_log;
+        let first = self.delivered + 1;
+        let mut bytes = 0;
         while self.delivered < log.committed.min(log.persisted)
             && bytes < MAX_COMMITTED_BYTES
             && !self.is_paused

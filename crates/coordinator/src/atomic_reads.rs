@@ -173,7 +173,8 @@ impl Coordinator {
         else {
             return impossible();
         };
-        (read.rounds, read.is_sequenced) = (1, false);
+        read.rounds = 1;
+        read.is_sequenced = false;
         record.plan.gather = replies.take_only();
         record.attempt.parts = std::mem::take(&mut record.attempt.later);
         record.attempt.missing = 0;
@@ -183,7 +184,8 @@ impl Coordinator {
     /// Lets the later reads of the connection proceed.
     fn leave_read_queues(&mut self, id: RecordId) {
         let Some(record) = self.requests.get_mut(id) else { return impossible() };
-        let (connection, attempt) = (record.connection, &mut record.attempt);
+        let connection = record.connection;
+        let attempt = &mut record.attempt;
         let is_sequenced = attempt.atomic_read.take().is_some_and(|read| read.is_sequenced);
         if record.plan.ordering != OrderingClass::Read {
             return;
@@ -213,7 +215,8 @@ impl Coordinator {
         body: &Request,
         routing: &Routing,
     ) -> Option<(BundleKind, Split)> {
-        let ((kind, keys), connection) = (keys_of(&body.command)?, self.connections.get(&of));
+        let (kind, keys) = keys_of(&body.command)?;
+        let connection = self.connections.get(&of);
         let is_plain = self.fast_paths.has(FastPath::DirectReads)
             && self.plain_level(body, routing) == Some(Level::Linearizable)
             && body.shards.is_none()
@@ -238,7 +241,8 @@ impl Coordinator {
             connection.begin(group, OrderingClass::Read);
             connection.enqueue_read(group, PartId { record: id, part });
         }
-        let (session, first_id) = (connection.session.clone(), self.reads.reserve(split.groups().len()));
+        let session = connection.session.clone();
+        let first_id = self.reads.reserve(split.groups().len());
         let started = Started { id, connection: of, request, body, session, clock: self.clock };
         self.requests.bundled.insert(first_id, kind, split, started);
     }
@@ -251,7 +255,8 @@ impl Coordinator {
 
     /// Hands over the bundles of those reads, each with the worker that is to get it.
     pub fn take_bundles(&mut self, routing: &Routing, outbox: &Outbox) -> Vec<(CoordinatorId, ReadBundle)> {
-        let (sender, mut bundles) = ((self.incarnation, self.clock), Vec::new());
+        let sender = (self.incarnation, self.clock);
+        let mut bundles = Vec::new();
         for id in self.requests.bundled.bundle_unsent(sender, routing, outbox, &mut bundles) {
             self.unbundle(id);
         }
@@ -294,7 +299,8 @@ impl Coordinator {
                 self.update_read_queue(update);
             }
         }
-        let (outcome, level) = (read.take_outcome(), Level::Linearizable);
+        let outcome = read.take_outcome();
+        let level = Level::Linearizable;
         let end = End { outcome: &outcome, level, is_read: true, me: self.me.node(), clock: self.clock };
         let achieved =
             Achieved { level, waited_for: Waits::cause_if_sent_at(arrived, end), ..Achieved::default() };

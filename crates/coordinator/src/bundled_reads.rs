@@ -72,9 +72,11 @@ impl Split {
         let groups = keys.iter().map(|key| routing.shard_of(slot_of(key)).group());
         let mut places: Vec<(GroupId, u32)> = groups.zip(0..).collect();
         places.sort_unstable();
-        let (mut parts, mut end) = (Vec::with_capacity(keys.len().min(routing.map().shards.len())), 0);
+        let mut parts = Vec::with_capacity(keys.len().min(routing.map().shards.len()));
+        let mut end = 0;
         for run in places.chunk_by(|one, next| one.0 == next.0) {
-            let (group, keys) = (run[0].0, end..end + run.len());
+            let group = run[0].0;
+            let keys = end..end + run.len();
             end = keys.end;
             parts.push(ShardPart { group, keys, before: known.of(group), sent: None, result: None });
         }
@@ -149,17 +151,19 @@ impl BundledRead {
     /// The parts that have a result.
     pub(crate) fn results(&self) -> impl Iterator<Item = (PartId, GroupId, &PartResult, Certificate)> {
         self.split.parts.iter().enumerate().filter_map(|(at, part)| {
-            let (id, result) = (PartId { record: self.started.id, part: at }, part.result.as_ref()?);
+            let id = PartId { record: self.started.id, part: at };
+            let result = part.result.as_ref()?;
             Some((id, part.group, result, certificate(result, part.sent?.0)))
         })
     }
 
     /// What `plan::gather` makes of the results of all parts.
     pub(crate) fn take_outcome(&mut self) -> Outcome {
-        let (mut certificate, mut sum) = (Certificate::default(), 0);
+        let mut certificate = Certificate::default();
+        let mut sum = 0;
         for (.., result, own) in self.results() {
-            let (as_of, execution) =
-                (certificate.as_of.max(own.as_of), certificate.execution + own.execution);
+            let as_of = certificate.as_of.max(own.as_of);
+            let execution = certificate.execution + own.execution;
             certificate = Certificate { as_of, execution, ..own };
             sum += i64::from(result.count);
         }
@@ -173,10 +177,12 @@ impl BundledRead {
     /// The full record, with all its parts open and pending in `reads`, and the replies so far.
     pub(crate) fn expand(mut self, reads: &mut PendingReads) -> (Box<Record>, Vec<(u64, ReadReply)>) {
         let Started { id, connection, request, body, session, clock } = self.started;
-        let (split, mut record) = (&self.split, Record::new(connection, request, body, clock));
+        let split = &self.split;
+        let mut record = Record::new(connection, request, body, clock);
         record.schedule.set_steps(&record.body.ladder, &record.body.command, true);
         record.schedule.begin(clock);
-        (record.session, record.plan.is_read) = (session, true);
+        record.session = session;
+        record.plan.is_read = true;
         let count = split.parts.len();
         record.plan.gather = match self.kind {
             BundleKind::MGet => Gather::Places((0..count).map(|at| split.places_of(at).collect()).collect()),
@@ -186,9 +192,10 @@ impl BundledRead {
         let mut replies = Vec::with_capacity(count - self.missing);
         record.attempt.parts.reserve_exact(count);
         for (at, part) in split.parts.iter().enumerate() {
-            let (number, read) =
-                (self.first_id + at as u64, self.kind.read(keys_at(&record.body, split, at)));
-            let (waiter, deadline) = (PartId { record: id, part: at }, record.schedule.step_deadline());
+            let number = self.first_id + at as u64;
+            let read = self.kind.read(keys_at(&record.body, split, at));
+            let waiter = PartId { record: id, part: at };
+            let deadline = record.schedule.step_deadline();
             let demand = linearizable(Some(&atomic), 0, &Dots::NONE);
             reads.adopt((number, part.sent), waiter, part.group, read.clone(), demand, deadline);
             if let (Some(result), Some((leader, _))) = (part.result, part.sent) {
@@ -198,7 +205,8 @@ impl BundledRead {
             let what = PartOperation::Read { read, after_write: 0, id: number };
             record.attempt.parts.push(Part::new(part.group, what));
         }
-        (record.attempt.missing, record.attempt.atomic_read) = (count, Some(atomic));
+        record.attempt.missing = count;
+        record.attempt.atomic_read = Some(atomic);
         (record, replies)
     }
 
@@ -210,7 +218,9 @@ impl BundledRead {
         outbox: &Outbox,
         bundles: &mut Vec<(CoordinatorId, ReadBundle)>,
     ) -> bool {
-        let (kind, count, first) = (self.kind, self.split.parts.len(), bundles.len());
+        let kind = self.kind;
+        let count = self.split.parts.len();
+        let first = bundles.len();
         let at = self.split.parts.iter().map(|part| part.before).max().unwrap_or_default();
         let left = Schedule::of(&self.started.body, self.started.clock).due(clock) - clock.now;
         let deadline_ms = u64::try_from(left.as_millis()).unwrap_or(u64::MAX);
@@ -229,7 +239,8 @@ impl BundledRead {
                     resends.len() - 1
                 }
             };
-            let (id, keys) = (self.first_id + part as u64, keys_at(&self.started.body, &self.split, part));
+            let id = self.first_id + part as u64;
+            let keys = keys_at(&self.started.body, &self.split, part);
             bundles[first + nth].1.parts.push(BundlePart { id, group, keys });
             self.split.parts[part].sent = Some((leader, resends[nth]));
         }
@@ -289,13 +300,15 @@ fn reply_of(
         BundleKind::Exists => Reply::Int(result.count.into()),
     };
     let outcome = Outcome::Done { reply, certificate: certificate(result, from) };
-    let (observed, lookups) = (Session::at(result.seen), result.lookups);
+    let observed = Session::at(result.seen);
+    let lookups = result.lookups;
     ReadReply { outcome, observed, state: State::Committed, age_ms: 0, lookups }
 }
 
 /// The read ID and the reply of each part in the reply to a bundle.
 pub(crate) fn replies_in(reply: BundleReply, from: NodeId) -> impl Iterator<Item = (u64, ReadReply)> {
-    let (kind, mut values) = (reply.kind, reply.values.into_iter().map(value));
+    let kind = reply.kind;
+    let mut values = reply.values.into_iter().map(value);
     reply.parts.into_iter().map(move |result| (result.id, reply_of(kind, &result, from, &mut values)))
 }
 
@@ -312,8 +325,8 @@ impl BundledReads {
     /// Adds a read whose parts have the IDs from `first_id` on, which exceed all earlier ones.
     pub(crate) fn insert(&mut self, first_id: u64, kind: BundleKind, split: Split, started: Started) {
         let count = if kind == BundleKind::MGet { split.places.len() } else { 0 };
-        let (missing, values) =
-            (split.parts.len(), std::iter::repeat_with(|| Reply::Nil).take(count).collect());
+        let missing = split.parts.len();
+        let values = std::iter::repeat_with(|| Reply::Nil).take(count).collect();
         self.reads
             .insert(first_id, Box::new(BundledRead { started, kind, split, first_id, missing, values }));
         self.first_unsent.get_or_insert(first_id);

@@ -141,7 +141,8 @@ impl Coordinator {
 
     /// Records the time of the node's stable cut, and whether the node lacks a quorum.
     pub fn follow_cut(&mut self, time: Option<Timestamp>, is_isolated: bool) {
-        (self.conditions.stable_cut, self.conditions.is_isolated) = (time, is_isolated);
+        self.conditions.stable_cut = time;
+        self.conditions.is_isolated = is_isolated;
     }
 
     /// Records that a connection has made a request with a causal step, in this session.

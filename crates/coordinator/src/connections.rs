@@ -275,7 +275,8 @@ impl Connection {
     /// `is_record`, `note_record`. Returns the series.
     pub(crate) fn begin_write(&mut self, group: GroupId, number: u64, is_record: bool) -> &mut Series {
         let busy = self.activity_at(group);
-        (busy.writes, busy.last_write) = (busy.writes + 1, number);
+        busy.writes = busy.writes + 1;
+        busy.last_write = number;
         busy.has_record |= is_record;
         &mut busy.series
     }
@@ -405,7 +406,8 @@ impl Connection {
         if busy.weak > 1 || busy.last_weak != number {
             return true;
         }
-        (busy.last_weak, busy.weak_order) = (again, None);
+        busy.last_weak = again;
+        busy.weak_order = None;
         false
     }
 
@@ -621,7 +623,8 @@ mod tests {
 
     #[test]
     fn a_read_completes_only_after_the_write_before_it() {
-        let (mut connection, read) = (Connection::default(), PartId { record: RecordId(2), part: 0 });
+        let mut connection = Connection::default();
+        let read = PartId { record: RecordId(2), part: 0 };
         connection.begin(HERE, OrderingClass::Strong);
         connection.begin(HERE, OrderingClass::Read);
         connection.enqueue_read(HERE, read);

@@ -15,7 +15,9 @@ impl Coordinator {
     /// Panics if an invariant does not hold.
     pub fn check_invariants(&self) {
         let mut recounts: IdMap<ConnectionId, Box<Connection>> = IdMap::default();
-        let (mut awaited, mut queued, mut watchers) = (self.precedence.check_invariants(), 0, 0);
+        let mut awaited = self.precedence.check_invariants();
+        let mut queued = 0;
+        let mut watchers = 0;
         self.requests.check_invariants(|id, state, record| {
             let connection = self.connections.get(&record.connection);
             match (state, &record.task) {

@@ -207,7 +207,8 @@ impl Coordinator {
     /// Sets the time of the following calls.
     #[inline]
     pub fn set_now(&mut self, now: Now) {
-        (self.clock.now, self.wall_ms) = (now.mono, now.wall_ms);
+        self.clock.now = now.mono;
+        self.wall_ms = now.wall_ms;
         self.requests.set_now(now.mono);
     }
 

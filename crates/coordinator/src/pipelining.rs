@@ -160,9 +160,10 @@ pub(super) fn may_start(
 
 /// Lets a request join behind the connection's requests at the sequencer. Returns whether it has.
 fn join_behind_others(connection: &mut Connection, record: &mut Record) -> bool {
-    let (planned, activity) = (&record.plan, &mut connection.sequenced);
-    let (is_write, is_announcement) =
-        (planned.ordering == OrderingClass::Strong, announces(&planned.operations));
+    let planned = &record.plan;
+    let activity = &mut connection.sequenced;
+    let is_write = planned.ordering == OrderingClass::Strong;
+    let is_announcement = announces(&planned.operations);
     let group = planned.operations.first().map(|(group, _)| *group).filter(|_| is_write);
     let would_wait = group.zip(activity.last_write).is_some_and(|(group, (last, has_record))| {
         if record.body.orders_writes { group != last } else { is_announcement && has_record }

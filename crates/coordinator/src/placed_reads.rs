@@ -58,12 +58,14 @@ impl Coordinator {
         let part = &mut record.attempt.parts[waiter.part];
         let PartOperation::Read { read, id: asked, .. } = &part.what else { return impossible() };
         self.reads.forget(*asked);
-        let (channel, until) = (self.channels.open(group), record.schedule.step_deadline());
+        let channel = self.channels.open(group);
+        let until = record.schedule.step_deadline();
         let added = channel.add(waiter, EntryAction::from_read(read), None, Timestamp::ZERO, until);
         match added {
             Ok(number) => {
                 reached(Mark::ReadPlacedBetweenWrites);
-                (part.what, part.early) = (PartOperation::Placed(number), None);
+                part.what = PartOperation::Placed(number);
+                part.early = None;
                 if let Some(connection) = self.connections.get_mut(&id) {
                     channel.join_series(connection.is_placed(group, waiter, number));
                 }

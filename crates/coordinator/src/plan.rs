@@ -244,7 +244,8 @@ pub fn gather(how: Gather, writes: bool, mut outcomes: Vec<Outcome>) -> Outcome 
         merge.keep_delivered(&mut outcomes);
     }
     let mut replies = Vec::with_capacity(outcomes.len());
-    let (mut failures, mut certificate) = (Vec::new(), Certificate::default());
+    let mut failures = Vec::new();
+    let mut certificate = Certificate::default();
     for outcome in outcomes {
         match outcome {
             Outcome::Done { reply, certificate: part } => {

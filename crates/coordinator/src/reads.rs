@@ -101,7 +101,10 @@ impl PendingReads {
     ) {
         let (only, mut target, mut timer, rejections) = Default::default();
         match sent {
-            Some((node, due)) => (target, timer) = (Some(node), ResendTimer::started(due, Duration::ZERO)),
+            Some((node, due)) => {
+                target = Some(node);
+                timer = ResendTimer::started(due, Duration::ZERO);
+            }
             None => self.unsent.push(id),
         }
         self.reads
@@ -144,7 +147,8 @@ impl PendingReads {
                 if let ReadRequirement::UpTo { at, .. } = &mut read.demand {
                     *at = watermark.at.max(*at);
                 }
-                (read.target, read.timer) = (None, ResendTimer::default());
+                read.target = None;
+                read.timer = ResendTimer::default();
                 self.unsent.push(*id);
             }
         }
@@ -163,7 +167,8 @@ impl PendingReads {
         let before = dots.len();
         remove_covered(dots, forgotten);
         if dots.len() < before {
-            (read.target, read.timer) = (None, ResendTimer::default());
+            read.target = None;
+            read.timer = ResendTimer::default();
             self.unsent.push(id);
         }
     }

@@ -95,7 +95,8 @@ impl Coordinator {
         let Some(waiter) = channel.answered(number, self.clock.now) else { return };
         let Some(mut outcome) = self.finish_short_write(waiter.record, outcome, dots) else { return };
         let Some(record) = self.requests.get_mut(waiter.record) else { return impossible() };
-        let (is_read, observed) = (record.attempt.parts[waiter.part].is_read(), &mut record.attempt.observed);
+        let is_read = record.attempt.parts[waiter.part].is_read();
+        let observed = &mut record.attempt.observed;
         observed.session.dots.join(dots);
         observed.session.see(as_of(&outcome).unwrap_or_default());
         observed.lookups.join(lookups);
@@ -303,7 +304,8 @@ impl Coordinator {
             return;
         }
         let Some(asked @ WeakWrite { part, .. }) = self.tentative.answered(id) else { return };
-        let (is_tentative, dot) = (dot.is_some(), dot.filter(|dot| dot.number != NOTHING_LOGGED));
+        let is_tentative = dot.is_some();
+        let dot = dot.filter(|dot| dot.number != NOTHING_LOGGED);
         if let Some(dot) = dot {
             self.weak_write_accepted(&asked, dot);
         }

@@ -53,7 +53,10 @@ pub(super) fn group_check(step: &Step) -> Option<Across> {
 }
 
 fn no_pending(key: &Bytes, group: &Bytes) -> Read {
-    let (key, group, first, last) = (key.clone(), group.clone(), StreamId::MAX, StreamId::MAX);
+    let key = key.clone();
+    let group = group.clone();
+    let first = StreamId::MAX;
+    let last = StreamId::MAX;
     Read::Stream(StreamRead::Pending { key, group, consumer: None, min_idle_ms: 0, first, last, count: 0 })
 }
 
@@ -76,7 +79,8 @@ pub(super) fn split(across: &Across, routing: &Routing) -> (Gather, Vec<(GroupId
         && keys.iter().any(|key| group_of(key) != group_of(&keys[0]));
     let is_by_key = is_ambiguous || matches!(step, Step::Read(Read::Stream(StreamRead::Pending { .. })));
     let mut parts: Vec<(GroupId, Vec<usize>)> = Vec::new();
-    let (mut part_of, mut streams) = (BTreeMap::new(), Vec::with_capacity(keys.len()));
+    let mut part_of = BTreeMap::new();
+    let mut streams = Vec::with_capacity(keys.len());
     for (place, key) in keys.iter().enumerate() {
         let group = group_of(key);
         let part = if is_by_key { place } else { *part_of.entry(group).or_insert(parts.len()) };
@@ -168,7 +172,8 @@ impl Merge {
         let streams_of = |reply| if let Reply::ByKey(found) = reply { found } else { Vec::new() };
         let mut parts: Vec<_> =
             replies.into_iter().map(|reply| streams_of(reply).into_iter().peekable()).collect();
-        let (mut found, mut bytes) = (Vec::new(), 0);
+        let mut found = Vec::new();
+        let mut bytes = 0;
         for stream in &self.streams {
             // As within one shard, a full XREAD reply leaves the remaining streams to the next
             // call.

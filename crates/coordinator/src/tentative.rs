@@ -111,7 +111,8 @@ impl Entry {
         outbox: &Outbox,
     ) -> Option<NodeId> {
         reached(Mark::WeakFollowsOtherOrigin);
-        let (asked, node) = (&self.asked, earlier.origin.node);
+        let asked = &self.asked;
+        let node = earlier.origin.node;
         let replicas = routing.replicas(asked.group);
         let is_forwarded = !replicas.contains(&outbox.me());
         let is_usable = replicas.contains(&node) && outbox.may_hand_to(node) && !outbox.is_stopping(node);
@@ -198,7 +199,8 @@ impl PendingWeakWrites {
         if self.unsent.is_empty() {
             return;
         }
-        let (mut still_unsent, mut informed) = (BTreeSet::new(), BTreeSet::new());
+        let mut still_unsent = BTreeSet::new();
+        let mut informed = BTreeSet::new();
         let mut waiting: BTreeSet<(ConnectionId, GroupId)> = BTreeSet::new();
         for id in std::mem::take(&mut self.unsent) {
             let Some(entry) = self.entries.get(&id) else { continue };
@@ -239,8 +241,10 @@ impl PendingWeakWrites {
                 u64::try_from((left - DEADLINE_MARGIN.min(left / 4)).as_millis()).unwrap_or(u64::MAX);
             let allowance_ms =
                 u16::try_from(asked.until.allowance(outbox.excused()).as_millis()).unwrap_or(u16::MAX);
-            let (group, session, client, acks) =
-                (asked.group, asked.session.clone(), asked.client.clone(), asked.acks);
+            let group = asked.group;
+            let session = asked.session.clone();
+            let client = asked.client.clone();
+            let acks = asked.acks;
             if target != outbox.me() && informed.insert((target, group)) {
                 outbox
                     .send(target, Message::Heard { group, at: heard.of(group), clock, wants_promise: false });
@@ -280,7 +284,8 @@ impl PendingWeakWrites {
         let mut entry = self.take_of(from, id)?;
         reached(Mark::WeakWriteAskedAgain);
         entry.send_at = now + RETRY_DELAY;
-        let (part, group) = (entry.asked.part, entry.asked.group);
+        let part = entry.asked.part;
+        let group = entry.asked.group;
         Some((part, group, self.insert(entry)))
     }
 
@@ -290,8 +295,11 @@ impl PendingWeakWrites {
     pub(crate) fn found_behind(&mut self, from: NodeId, id: u64) -> Option<(PartId, GroupId, u64)> {
         let mut entry = self.take_of(from, id)?;
         reached(Mark::WeakWriteFoundBehind);
-        (entry.is_behind, entry.has_timed_out, entry.rejected_by) = (true, true, None);
-        let (part, group) = (entry.asked.part, entry.asked.group);
+        entry.is_behind = true;
+        entry.has_timed_out = true;
+        entry.rejected_by = None;
+        let part = entry.asked.part;
+        let group = entry.asked.group;
         Some((part, group, self.insert(entry)))
     }
 
@@ -316,7 +324,8 @@ impl PendingWeakWrites {
     fn take_of(&mut self, from: NodeId, id: u64) -> Option<Entry> {
         self.entries.get(&id).filter(|entry| entry.holder == Some(from))?;
         let mut entry = self.entries.remove(&id)?;
-        (entry.holder, entry.rejected_by) = (None, Some(from));
+        entry.holder = None;
+        entry.rejected_by = Some(from);
         Some(entry)
     }
 
@@ -459,7 +468,8 @@ mod tests {
 
     #[test]
     fn only_an_unsent_write_can_be_withdrawn() {
-        let (routing, mut tentative) = (routing(), PendingWeakWrites::default());
+        let routing = routing();
+        let mut tentative = PendingWeakWrites::default();
         let mut cut_off = outbox(4, &[]);
         let id = tentative.ask(asked());
         tentative.send(
@@ -488,7 +498,8 @@ mod tests {
 
     #[test]
     fn a_rejected_write_is_resent_under_a_new_number() {
-        let (routing, mut tentative) = (routing(), PendingWeakWrites::default());
+        let routing = routing();
+        let mut tentative = PendingWeakWrites::default();
         let mut own = outbox(1, &[2]);
         let id = tentative.ask(asked());
         tentative.send(
@@ -528,7 +539,8 @@ mod tests {
 
     #[test]
     fn a_lagging_replica_leaves_the_write_to_the_next_ladder_step() {
-        let (routing, mut tentative) = (routing(), PendingWeakWrites::default());
+        let routing = routing();
+        let mut tentative = PendingWeakWrites::default();
         let mut own = outbox(1, &[2]);
         let id = tentative.ask(asked());
         tentative.send(

@@ -103,7 +103,8 @@ fn within<T>(
     max_bytes: usize,
 ) -> Result<Vec<T>, Reply> {
     let expected = answers.size_hint().0.min(MAX_RESERVED_ANSWERS);
-    let (mut all, mut bytes) = (Vec::with_capacity(expected), 0);
+    let mut all = Vec::with_capacity(expected);
+    let mut bytes = 0;
     for answer in answers {
         bytes += weight_bytes(&answer);
         if bytes > max_bytes {

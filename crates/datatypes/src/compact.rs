@@ -68,7 +68,8 @@ mod tests {
             let Reply::Bulk(text) = reply else { panic!("{reply:?} is not text") };
             vec![String::from_utf8_lossy(text).into_owned()]
         }
-        let (mut state, mut reply) = (ShardState::new(slot_of(b"k"), 1), Reply::Nil);
+        let mut state = ShardState::new(slot_of(b"k"), 1);
+        let mut reply = Reply::Nil;
         for line in lines {
             let words: Vec<Bytes> = line.split_whitespace().map(|word| word.to_owned().into()).collect();
             let mut command = proto::commands::parse(&words).expect("the line is valid");
@@ -84,7 +85,8 @@ mod tests {
 
     #[test]
     fn integers_and_scores_ascend_from_protocol_14_on() {
-        let (set, sorted) = ("SADD k 5 3 1 4 2", "ZADD k 1 a 2 b 3 c");
+        let set = "SADD k 5 3 1 4 2";
+        let sorted = "ZADD k 1 a 2 b 3 c";
         for (lines, released, revised) in [
             ([set, "SMEMBERS k"], "1 3 5 4 2", "1 2 3 4 5"),
             ([set, "SUNION k {k}absent"], "1 3 5 4 2", "1 2 3 4 5"),

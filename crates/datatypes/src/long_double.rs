@@ -368,7 +368,8 @@ mod tests {
     fn sums_of_small_binary_fractions_are_exact() {
         for a in -50i32..50 {
             for b in -50i32..50 {
-                let (a, b) = (f64::from(a) / 8.0, f64::from(b) / 16.0);
+                let a = f64::from(a) / 8.0;
+                let b = f64::from(b) / 16.0;
                 assert_eq!(sum(&a.to_string(), &b.to_string()), Some((a + b + 0.0).to_string()), "{a} + {b}");
             }
         }

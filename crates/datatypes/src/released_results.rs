@@ -65,7 +65,9 @@ fn argument(word: &str, random: &mut SeededRandom, step: usize) -> String {
 
 fn hash_of_results(templates: &Templates) -> u64 {
     let slot = slot_of(KEYS[0].as_bytes());
-    let (mut state, mut random, mut hasher) = (ShardState::new(slot, 1), SeededRandom::new(7), Xxh3::new());
+    let mut state = ShardState::new(slot, 1);
+    let mut random = SeededRandom::new(7);
+    let mut hasher = Xxh3::new();
     for step in 0..STEPS {
         let is_growing = (step / WAVE_STEPS).is_multiple_of(2);
         let choices = match random.below(10) {

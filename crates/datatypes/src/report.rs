@@ -139,7 +139,8 @@ impl Report {
 
     /// For each changed key, the one event that a watch reports. `state` is the state afterwards.
     pub fn summary(&self, state: &ShardState) -> Vec<(&Bytes, &'static str)> {
-        let (mut places, mut keys) = (BTreeMap::new(), Vec::new());
+        let mut places = BTreeMap::new();
+        let mut keys = Vec::new();
         for (key, role) in &self.changes {
             let place = *places.entry(key).or_insert_with(|| {
                 keys.push((key, *role == Role::Accompanying(Event::NEW), None));

@@ -125,7 +125,8 @@ impl<'a> Writer<'a> {
         events: &[Event],
         change: impl FnOnce(&mut C) -> (R, E),
     ) -> R {
-        let (is_revised, mut change) = (self.is_revised(), Some(change));
+        let is_revised = self.is_revised();
+        let mut change = Some(change);
         let mut change = |collection: &mut C| {
             let (result, edited) = change.take().expect("the key exists or not")(collection);
             (result, edited.into())
@@ -178,7 +179,8 @@ impl<'a> Writer<'a> {
         event: Event,
         change: impl FnOnce(&mut TextEditor) -> (R, bool),
     ) -> R {
-        let (may_be_long, is_revised) = (self.uses_later_kinds(), self.is_revised());
+        let may_be_long = self.uses_later_kinds();
+        let is_revised = self.is_revised();
         let edit = |text: &mut Text| {
             let grows = text.view().len() < min_len;
             let mut editor = TextEditor::new(std::mem::take(text), min_len, may_be_long);

@@ -92,7 +92,8 @@ impl AppliedEntry {
                 | Applied::Finished { outcome: Some(_), .. }
                 | Applied::Batch(BatchProgress::Prepared | BatchProgress::Applied(..))
         );
-        let (data, decision) = (Some(data), Decision::of(applied));
+        let data = Some(data);
+        let decision = Decision::of(applied);
         AppliedEntry {
             group,
             index,

@@ -73,7 +73,8 @@ impl Group {
                 break;
             }
             let entry = self.replica.entries(index..index + 1).next().expect("the range has one entry");
-            let (index, term) = (entry.index, entry.term);
+            let index = entry.index;
+            let term = entry.term;
             let change = (entry.kind != EntryKind::Normal).then(|| entry.clone());
             let source = if change.is_none() { entry.data.clone() } else { Bytes::new() };
             let mut place = Place { index, term, offset: 0 };

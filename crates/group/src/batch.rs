@@ -314,7 +314,8 @@ pub fn vote_message(
 impl Group {
     /// Once a leader has applied all its entries, its locks are those of the state.
     pub(super) fn check_locks(&self) {
-        let (view, leader) = (self.view(), &self.batch_leader);
+        let view = self.view();
+        let leader = &self.batch_leader;
         let is_quiet =
             leader.is_ready && self.led == Some(view.term) && view.leads && view.last == self.applied.0;
         let Some(shard) = self.machine.as_shard().filter(|_| is_quiet) else { return };

@@ -361,7 +361,8 @@ impl Group {
 
     /// The planted bug: one vote counts for another replica too.
     fn count_vote_twice(&mut self, from: ReplicaId, message: &ConsensusMessage) {
-        let (me, voters) = (self.replica.id(), self.replica.configuration().voters);
+        let me = self.replica.id();
+        let voters = self.replica.configuration().voters;
         let other = voters.into_iter().find(|voter| *voter != from && *voter != me);
         if let Some(other) = other.filter(|_| message.kind == ConsensusKind::RequestVoteResponse) {
             let _ = self.replica.step(other, message.clone());
@@ -534,7 +535,8 @@ impl Group {
 
     /// Checks everything except the entries and the state machine.
     pub fn check_invariants(&self) {
-        let (id, replica) = (self.id, &self.replica);
+        let id = self.id;
+        let replica = &self.replica;
         if replica.poisoned().is_some() {
             return;
         }

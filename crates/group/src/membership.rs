@@ -53,7 +53,8 @@ impl Group {
         if !view.serves || self.replica_ref().frozen() || self.replica_ref().is_reconfiguring() {
             return None;
         }
-        let (me, in_force) = (self.replica_ref().id(), self.replica_ref().configuration());
+        let me = self.replica_ref().id();
+        let in_force = self.replica_ref().configuration();
         if !in_force.voters_outgoing.is_empty() {
             let is_anothers = self.leader_state.began_change != Some(view.term);
             if !ctx.planted.is(Planted::OnlyBeginnerLeavesJoint) || !is_anothers {

@@ -157,8 +157,9 @@ impl RebuildingReplicas {
                 continue;
             }
             rebuilding.request.start(ctx.now, ctx.outbox.round_trips().request_timeout(me));
-            let (nonce, data_dir, base) =
-                (rebuilding.nonce, ctx.data_dir, ctx.tentative.base(*id, ctx.planted));
+            let nonce = rebuilding.nonce;
+            let data_dir = ctx.data_dir;
+            let base = ctx.tentative.base(*id, ctx.planted);
             let replica = rebuilding.replica;
             for &peer in ctx.routing.replicas(*id).iter().filter(|peer| **peer != me) {
                 ctx.outbox.send(peer, Message::RebuildWanted { group: *id, replica, nonce, data_dir, base });
@@ -204,7 +205,8 @@ impl RebuildingReplicas {
             let step = SnapshotStep::Finished { transfer, installed: false };
             return ctx.outbox.send(from, Message::Snapshot { group: id, step });
         }
-        let (index, term) = (point.index, term.max(point.term));
+        let index = point.index;
+        let term = term.max(point.term);
         // The replica's vote in this term belongs to the leader that sent the snapshot. The others
         // have elected that leader, so the replica cannot vote twice.
         let hard_state = HardState { term, vote, commit: index };
@@ -229,7 +231,8 @@ impl RebuildingReplicas {
         let ReceivedState { transfer, point, hard_state, fetched_slots, kept_slots } = received?;
         // The other replicas send their requests at the next tick.
         self.replicas.values_mut().for_each(|rebuilding| rebuilding.request = ResendTimer::default());
-        let (index, term) = (point.index, point.term);
+        let index = point.index;
+        let term = point.term;
         let initial = InitialState {
             group: id,
             replica,

@@ -189,7 +189,8 @@ impl Digests {
 
     /// Sends new digests to the other replicas, and periodically resends the newest.
     fn send_digests(&mut self, ctx: &mut DigestContext<'_>) {
-        let (again, me) = (self.rounds.is_multiple_of(RESEND_EVERY_ROUNDS), ctx.outbox.me());
+        let again = self.rounds.is_multiple_of(RESEND_EVERY_ROUNDS);
+        let me = ctx.outbox.me();
         let mut outgoing: SmallMap<NodeId, Vec<StateDigest>> = SmallMap::new();
         for (id, known) in &mut self.groups {
             let Some((newest, _)) = known.own.back().copied() else { continue };

@@ -201,7 +201,8 @@ mod tests {
 
     #[test]
     fn set_and_map_hold_each_group_once_in_order() {
-        let (mut set, mut map) = (GroupSet::default(), GroupMap::default());
+        let mut set = GroupSet::default();
+        let mut map = GroupMap::default();
         for id in [64, MAX_SHARDS, 0, 63, 64, 200].map(GroupId) {
             set.insert(id);
             map.insert(id, id.0);

@@ -240,7 +240,8 @@ mod tests {
 
     #[test]
     fn it_behaves_as_a_b_tree_does() {
-        let (mut map, mut model) = (SmallMap::new(), BTreeMap::new());
+        let mut map = SmallMap::new();
+        let mut model = BTreeMap::new();
         let mut random = seeded::Random::new(1);
         for value in 0..5_000_u64 {
             let key = random.below(24);

@@ -158,7 +158,8 @@ impl MetadataState {
             return Unchanged;
         }
         let is_reached = placement.next.as_ref() == Some(replicas) || placement.now.voters != replicas.voters;
-        (placement.at, placement.now) = (at, replicas.clone());
+        placement.at = at;
+        placement.now = replicas.clone();
         if is_reached {
             placement.next = None;
         }

@@ -130,7 +130,8 @@ impl MetadataState {
     /// Why it cannot, and the remedy.
     pub fn check_region(&self, node: NodeId, region: &str) -> Result<(), String> {
         let Some(list) = self.settings.get(VOTER_REGIONS) else { return Ok(()) };
-        let (old, mut after) = (self.regions.of(node), self.clone());
+        let old = self.regions.of(node);
+        let mut after = self.clone();
         after.set_region(node, region);
         if self.check_voter_regions(list).is_ok() && after.check_voter_regions(list).is_err() {
             return Err(format!(
@@ -148,7 +149,8 @@ impl MetadataState {
         if self.protocol() < Versions::REGIONS {
             return Err(proto::versions::UPGRADE_INCOMPLETE.to_owned());
         }
-        let (listed, geography) = (parse_list(list)?, self.geography());
+        let listed = parse_list(list)?;
+        let geography = self.geography();
         let hosts =
             || self.members.keys().copied().filter(|it| self.takes_replicas(*it) && !self.is_replaced(*it));
         let known: BTreeSet<&str> =

@@ -253,7 +253,8 @@ mod tests {
             let replicas = |nodes: std::ops::Range<u64>| nodes.map(|node| ReplicaId(node + 1)).collect();
             ReplicaSet::new(replicas(0..voters), replicas(voters..voters + learners))
         };
-        let (mut state, group) = (state(2), ShardId(1).group());
+        let mut state = state(2);
+        let group = ShardId(1).group();
         let mut routing = Routing::new(&state);
         for (now, next, copies) in [
             (set(3, 0), None, 2),

@@ -102,7 +102,8 @@ pub fn change(name: &str, value: &str) -> Result<Change, String> {
 pub fn watch_history(value: &str) -> Result<u64, String> {
     let range = MIN_WATCH_HISTORY_BYTES..=MAX_WATCH_HISTORY_BYTES;
     proto::eviction::parse_bytes(value).filter(|bytes| range.contains(bytes)).ok_or_else(|| {
-        let (least, most) = (MIN_WATCH_HISTORY_BYTES >> 10, MAX_WATCH_HISTORY_BYTES >> 20);
+        let least = MIN_WATCH_HISTORY_BYTES >> 10;
+        let most = MAX_WATCH_HISTORY_BYTES >> 20;
         format!("{WATCH_HISTORY} must be a size from {least}kb to {most}mb, such as 16mb")
     })
 }

@@ -348,7 +348,8 @@ impl MetadataState {
                 let Ok(((users, regions), [])) = postcard::take_from_bytes(rest) else {
                     return Err(DecodeError::Damaged);
                 };
-                (state.users, state.regions) = (Arc::new(users), regions);
+                state.users = Arc::new(users);
+                state.regions = regions;
                 membership
             }
             _ => return Err(DecodeError::Damaged),

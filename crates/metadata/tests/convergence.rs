@@ -30,8 +30,11 @@ impl World {
         let mut random = Random::new(seed);
         let shards = [2, 8, 16, 32][random.below(4) as usize];
         let mut state = upgraded(cluster(3 + random.below(4) as u16, random.below(6) as u16, shards));
-        let (zones, regions, is_cache) = (random.below(5), random.below(6), random.below(3) == 0);
-        let (kind_of_limits, mut limits) = (random.below(if is_cache { 2 } else { 4 }), BTreeMap::new());
+        let zones = random.below(5);
+        let regions = random.below(6);
+        let is_cache = random.below(3) == 0;
+        let kind_of_limits = random.below(if is_cache { 2 } else { 4 });
+        let mut limits = BTreeMap::new();
         for node in (1..=state.members.len() as u64).map(NodeId) {
             if zones > 1 {
                 state.apply(&Change::Zone { node, zone: format!("z{}", random.below(zones)) });
@@ -43,14 +46,16 @@ impl World {
             let kinds = [Some(4 * GIB), Some(unequal), (random.below(2) == 0).then_some(unequal), None];
             limits.extend(kinds[kind_of_limits as usize].map(|limit| (node, limit)));
         }
-        let (usual, skew) = (((4 * GIB) >> random.below(6)) / u64::from(shards), random.below(3));
+        let usual = ((4 * GIB) >> random.below(6)) / u64::from(shards);
+        let skew = random.below(3);
         let mut size = || match skew {
             1 if random.below(8) == 0 => random.below(3 * GIB),
             2 => random.below(2 * usual),
             _ => usual,
         };
         let sizes: BTreeMap<_, _> = state.map.shards.iter().map(|it| (it.shard.group(), size())).collect();
-        let (total, rate) = (sizes.values().sum::<u64>(), 64 << random.below(4));
+        let total = sizes.values().sum::<u64>();
+        let rate = 64 << random.below(4);
         let growth = sizes.iter().map(|(group, bytes)| (*group, (bytes << 20) / total * rate));
         World { growth: is_cache.then(|| growth.collect()), random, state, limits, sizes }
     }
@@ -110,7 +115,9 @@ impl World {
     }
 
     fn converge(&mut self) -> Result<(), String> {
-        let (mut visited, mut moves, mut quiet) = (BTreeSet::from([self.destination()]), Vec::new(), 0);
+        let mut visited = BTreeSet::from([self.destination()]);
+        let mut moves = Vec::new();
+        let mut quiet = 0;
         while quiet < QUIET_ROUNDS {
             self.write_and_evict();
             let situation = self.situation();

@@ -49,7 +49,8 @@ fn sizes_do_not_count_before_protocol_15() {
 fn small_shards_leave_the_nodes_of_a_large_one_which_stays() {
     for limit in [Some(4_096), None] {
         let mut state = upgraded(cluster(6, 0, 32));
-        let (situation, large) = (reports(&state, &[limit; 6], 32, &[(2, 2_048)]), votes(&state)[2].clone());
+        let situation = reports(&state, &[limit; 6], 32, &[(2, 2_048)]);
+        let large = votes(&state)[2].clone();
         settle(&mut state, &situation);
         assert_eq!(votes(&state)[2], large);
         assert!(large.iter().all(|node| loads(&state)[node] == 1), "{:?}", loads(&state));
@@ -85,7 +86,8 @@ fn a_planner_that_lacks_a_report_undoes_nothing() {
     let mut state = upgraded(cluster(6, 0, 32));
     let situation = reports(&state, &[32, 256, 256, 256, 256, 256].map(Some), 2, &[(2, 100)]);
     settle(&mut state, &situation);
-    let (mut no_size, mut no_limit) = (situation.clone(), situation);
+    let mut no_size = situation.clone();
+    let mut no_limit = situation;
     no_size.capacities.shard_bytes.remove(&ShardId(2).group());
     no_limit.capacities.nodes.remove(&NodeId(1));
     assert_eq!([plan(&state, &no_size), plan(&state, &no_limit)], [[], []]);

@@ -89,7 +89,8 @@ fn a_silent_node_can_always_be_removed_by_force() {
 fn a_drain_is_rejected_if_the_data_does_not_fit() {
     let mut state = upgraded(cluster(4, 0, 8));
     let limited = |limit| sized(&state, 100, &[1, 2, 3, 4].map(|node| (node, Some(limit), None)));
-    let (tight, roomy): (Situation, Situation) = (limited(750), limited(850));
+    let tight: Situation = limited(750);
+    let roomy: Situation = limited(850);
     assert_eq!(assess(&state, &roomy, &drain(4)), Impact::default());
     assert_rejected(&assess(&state, &tight, &drain(4)), "no room");
     let full_disk = sized(&state, 100, &[(1, None, Some(150)), (2, None, None), (3, None, None)]);

@@ -59,8 +59,8 @@ pub(crate) fn settle(state: &mut MetadataState, situation: &Situation) -> usize 
                     filled += voters.iter().chain(&learners).filter(is_new).count();
                 }
                 let placement = state.membership.groups[&group].clone();
-                let (at, replicas) =
-                    (LogIndex(placement.at.0 + 1), placement.next.expect("a move is pending"));
+                let at = LogIndex(placement.at.0 + 1);
+                let replicas = placement.next.expect("a move is pending");
                 assert_eq!(state.apply(&Change::Configured { group, at, replicas }), ChangeOutcome::Applied);
             }
         }
@@ -94,7 +94,8 @@ fn fewest(before: &[BTreeSet<NodeId>], nodes: u16, replica_count: usize) -> usiz
             return;
         }
         let Some((shard, rest)) = before.split_first() else {
-            let (most, least) = (loads.values().max(), loads.values().min());
+            let most = loads.values().max();
+            let least = loads.values().min();
             if most.expect("nodes") - least.expect("nodes") <= 1 {
                 *best = filled;
             }
@@ -113,7 +114,8 @@ fn fewest(before: &[BTreeSet<NodeId>], nodes: u16, replica_count: usize) -> usiz
             all.iter().enumerate().filter(|(at, _)| subset >> at & 1 == 1).map(|(_, node)| *node).collect()
         })
         .collect();
-    let (mut loads, mut best) = (all.iter().map(|node| (*node, 0)).collect(), usize::MAX);
+    let mut loads = all.iter().map(|node| (*node, 0)).collect();
+    let mut best = usize::MAX;
     search(before, &choices, &mut loads, 0, &mut best);
     best
 }
@@ -124,7 +126,8 @@ fn growth_ends_evenly_and_fills_no_more_replicas_than_the_best_placement_needs()
         for newcomers in 0..=5 - initial_members {
             for shards in 1..=4 {
                 let mut state = cluster(initial_members, newcomers, shards);
-                let (before, nodes) = (votes(&state), initial_members + newcomers);
+                let before = votes(&state);
+                let nodes = initial_members + newcomers;
                 let replica_count = if nodes >= 3 { 3 } else { 1 };
                 if nodes == 2 {
                     continue; // one voter and one learner
@@ -136,7 +139,8 @@ fn growth_ends_evenly_and_fills_no_more_replicas_than_the_best_placement_needs()
                     votes(&state)
                 );
                 let loads = loads(&state);
-                let (most, least) = (loads.values().max(), loads.values().min());
+                let most = loads.values().max();
+                let least = loads.values().min();
                 let what = format!("{initial_members} and {newcomers} nodes, {shards} shards: {loads:?}");
                 assert!(most.expect("nodes") - least.expect("nodes") <= 1, "{what}");
                 assert_eq!(filled, fewest(&before, nodes, replica_count), "{what}");
@@ -205,7 +209,8 @@ fn a_move_that_a_lost_node_holds_up_gives_way_to_the_repair() {
 /// The same cluster after an upgrade to the newest protocol version.
 pub(crate) fn upgraded(mut state: MetadataState) -> MetadataState {
     for version in Versions::FIRST + 1..=Versions::OURS.newest {
-        let (name, value) = (PROTOCOL_SETTING.to_owned(), version.to_string());
+        let name = PROTOCOL_SETTING.to_owned();
+        let value = version.to_string();
         assert_eq!(state.apply(&Change::Setting { name, value }), ChangeOutcome::Applied);
     }
     state
@@ -215,7 +220,8 @@ pub(crate) fn upgraded(mut state: MetadataState) -> MetadataState {
 #[test]
 fn a_replica_that_came_to_a_node_that_has_left_is_replaced() {
     let mut state = upgraded(cluster(3, 2, 1));
-    let (group, node) = (GroupId(1), NodeId(5));
+    let group = GroupId(1);
+    let node = NodeId(5);
     let from = state.membership.groups[&group].now.clone();
     let voters = vec![
         PlannedReplica::Kept(from.voters[0]),
@@ -240,7 +246,8 @@ fn a_replica_that_came_to_a_node_that_has_left_is_replaced() {
 #[test]
 fn a_removed_node_is_forgotten_when_its_last_move_is_cancelled() {
     let mut state = upgraded(cluster(3, 1, 1));
-    let (group, node) = (GroupId(1), NodeId(4));
+    let group = GroupId(1);
+    let node = NodeId(4);
     let from = state.membership.groups[&group].now.clone();
     let kept = from.voters[1..].iter().map(|voter| PlannedReplica::Kept(*voter));
     let voters = kept.chain([PlannedReplica::New(node)]).collect();

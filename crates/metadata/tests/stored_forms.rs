@@ -198,7 +198,8 @@ fn the_metadata_keeps_version_3_after_the_last_user_is_deleted() {
 
 #[test]
 fn the_metadata_with_regions_matches_version_4() {
-    let (mut state, change) = (state(), Change::Region { node: NodeId(2), region: "eu".into() });
+    let mut state = state();
+    let change = Change::Region { node: NodeId(2), region: "eu".into() };
     assert_eq!(Change::decode(&recorded("region", &change.encode())), Ok(change.clone()));
     assert_eq!(state.apply(&change), ChangeOutcome::Applied);
     assert_eq!(MetadataState::decode(&recorded("state of version 4", &state.encode())), Ok(state));

@@ -67,7 +67,9 @@ fn frame_of(cluster: &mut Cluster, requests: &[Request]) -> Frame {
     let seen = messages.clone();
     cluster.tampers = Some(Box::new(move |_, message| seen.borrow_mut().push(message.clone())));
     serve(cluster, requests, CLIENTS, 1);
-    let (version, source, destination) = (Versions::OURS.newest, NodeId(1), NodeId(2));
+    let version = Versions::OURS.newest;
+    let source = NodeId(1);
+    let destination = NodeId(2);
     Frame {
         version,
         source,
@@ -101,9 +103,11 @@ fn measured(piece: impl FnOnce()) {
 fn main() {
     let arguments: Vec<String> = std::env::args().collect();
     let [_, piece, times] = &arguments[..] else { panic!("usage: hot_paths PIECE TIMES") };
-    let (times, value): (usize, _) = (times.parse().expect("TIMES must be a number"), "v".repeat(100));
+    let times: usize = times.parse().expect("TIMES must be a number");
+    let value = "v".repeat(100);
     let cluster = Cluster::new(3, 32).configured(|it| it.execution_clock = ExecutionClock::new(ticking_us));
-    let (mut cluster, sets) = (cluster.upgraded(), requests("SET", &value, KEYS));
+    let mut cluster = cluster.upgraded();
+    let sets = requests("SET", &value, KEYS);
     cluster.is_measured = true;
     serve(&mut cluster, &sets, KEYS, 1);
     // Every piece starts just after an announcement, so that it has the same timers in each build.

@@ -67,9 +67,10 @@ impl Budgets {
 
     fn own_limit(&mut self, env: &mut Env) -> Option<NodeLimit> {
         let freed_bytes = env.memory.nodes_mut().take_freed_bytes();
-        let (limit_bytes, evicts) = (env.memory.limit_bytes()?, env.memory.has_victims());
-        let (used_bytes, needed_bytes) =
-            (env.memory.node_committed_bytes(), env.memory.nodes().needed_bytes());
+        let limit_bytes = env.memory.limit_bytes()?;
+        let evicts = env.memory.has_victims();
+        let used_bytes = env.memory.node_committed_bytes();
+        let needed_bytes = env.memory.nodes().needed_bytes();
         let fill = Fill { limit_bytes, used_bytes, needed_bytes, freed_bytes, evicts };
         let round_trip = env.outbox.round_trips().farthest();
         let ceiling_bytes = self.ceiling.update(fill, env.now.mono, round_trip);
@@ -79,7 +80,9 @@ impl Budgets {
     /// Divides the budget for bookkeeping among the shards.
     pub(crate) fn tick_quotas(&mut self, env: &mut Env, now: Mono) {
         let budget_bytes = budget_bytes(&env.config, env.memory.limit_bytes());
-        let (groups, routing, outbox) = (&env.groups, &env.routing, &mut env.outbox);
+        let groups = &env.groups;
+        let routing = &env.routing;
+        let outbox = &mut env.outbox;
         self.quotas.tick(&mut QuotaContext { now, budget_bytes, groups, routing, outbox });
     }
 
@@ -130,8 +133,8 @@ pub(crate) fn share_usage(env: &mut Env, tentative: &Tentative, eviction: &Evict
     if !env.layout.is_alone() {
         usage.journal_bytes = tentative.held_bytes();
         for bytes in env.groups.values().map(|group| group.machine().bytes()) {
-            (usage.data_bytes, usage.largest_bytes) =
-                (usage.data_bytes + bytes, usage.largest_bytes.max(bytes));
+            usage.data_bytes = usage.data_bytes + bytes;
+            usage.largest_bytes = usage.largest_bytes.max(bytes);
         }
     }
     for shard in env.groups.values().filter_map(|group| group.shard()) {

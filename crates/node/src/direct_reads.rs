@@ -204,7 +204,8 @@ impl DirectReads {
         body: &'a Request,
     ) -> Option<(DirectRead, &'a Read)> {
         let Command::Read { slot, read } = &body.command else { return None };
-        let (group, level) = (env.routing.shard_of(*slot).group(), body.ladder.steps().first()?.level);
+        let group = env.routing.shard_of(*slot).group();
+        let level = body.ladder.steps().first()?.level;
         let is_here = match (level, env.layout.has(group)) {
             (Level::Linearizable, true) => env.groups.get(&group)?.view().serves,
             (Level::Linearizable, false) => env.routing.group_leader(group)?.1 == env.me,
@@ -222,8 +223,8 @@ impl DirectReads {
         if !is_plain || self.hold_back(connection) {
             return None;
         }
-        let (session, uses_cut) =
-            (coordinator.time_if_free(connection, group)?, coordinator.uses_cut(connection, level));
+        let session = coordinator.time_if_free(connection, group)?;
+        let uses_cut = coordinator.uses_cut(connection, level);
         Some((DirectRead { group, level, session, uses_cut }, read))
     }
 
@@ -384,7 +385,8 @@ impl ReadContext<'_> {
             self.env.now.wall_ms.saturating_sub(safe.wall_ms())
         };
         let certificate = Certificate { version: answered.version, as_of, served_by: self.env.me, execution };
-        let (reply, lookups) = (answered.reply, answered.lookups);
+        let reply = answered.reply;
+        let lookups = answered.lookups;
         Some(DirectReadResult { reply, certificate, level, session, safe, age_ms, lookups })
     }
 
@@ -423,7 +425,9 @@ impl ReadContext<'_> {
 /// The message with the result of `read_as_leader`.
 pub(crate) fn read_reply(incarnation: Incarnation, id: u64, found: DirectReadResult) -> Message {
     let DirectReadResult { reply, certificate, session: seen, age_ms, lookups, .. } = found;
-    let (outcome, dots, state) = (Outcome::Done { reply, certificate }, Dots::NONE, State::Committed);
+    let outcome = Outcome::Done { reply, certificate };
+    let dots = Dots::NONE;
+    let state = State::Committed;
     Message::ReadReply { incarnation, id, outcome, seen, dots, state, age_ms, lookups }
 }
 

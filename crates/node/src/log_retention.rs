@@ -41,7 +41,8 @@ impl Sizes {
     fn limit_bytes(self, demand: Demand, min: CatchUpBudgets) -> u64 {
         // A worker without data still has a small part.
         let base = min.log_bytes / 16 + 1;
-        let (own, all) = (self.weights.0 + base, self.weights.1.max(self.weights.0) + self.workers * base);
+        let own = self.weights.0 + base;
+        let all = self.weights.1.max(self.weights.0) + self.workers * base;
         let part_of = |bytes: u64| (u128::from(bytes) * u128::from(own) / u128::from(all)) as u64;
         let spare = self.spare_bytes.map_or(u64::MAX, part_of);
         let budget = (self.own_bytes / DATA_PER_CATCH_UP_BUDGET).min(spare).max(part_of(min.log_bytes));
@@ -60,7 +61,8 @@ pub(crate) fn trim_logs(env: &mut Env, transfers: &Transfers) {
     if total == 0 {
         return;
     }
-    let (sizes, min) = (log_sizes(env), env.config.catch_up);
+    let sizes = log_sizes(env);
+    let min = env.config.catch_up;
     let lowest = total.saturating_sub(TRIMMED_PER_TICK_BYTES.max(total / 8));
     let limit = |demand| sizes.limit_bytes(demand, min).max(lowest);
     for demand in [Demand::Unlikely, Demand::Absent, Demand::Recent] {
@@ -118,7 +120,8 @@ mod tests {
 
     /// The limits for absent and for present followers of a worker with one shard. All in MiB.
     fn limits(workers: u64, own: u64, node: u64, spare: Option<u64>) -> [u64; 2] {
-        let (own_bytes, spare_bytes) = (own << 20, spare.map(|spare| spare << 20));
+        let own_bytes = own << 20;
+        let spare_bytes = spare.map(|spare| spare << 20);
         let sizes = Sizes {
             workers,
             weights: (own_bytes, node << 20),

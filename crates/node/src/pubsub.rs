@@ -80,7 +80,8 @@ impl PubSub {
 
     /// Sends this node's counts if they are due, and drops those that have timed out.
     pub(crate) fn report_subscribers(&mut self, env: &mut Env) {
-        let (now, incarnation) = (env.now.mono, env.config.identity.incarnation);
+        let now = env.now.mono;
+        let incarnation = env.config.identity.incarnation;
         if !self.count_exchange.is_due(now) || !env.layout.is_first() {
             return;
         }

@@ -56,7 +56,8 @@ impl ReadBundles {
 
 fn serve(ctx: &mut ReadContext<'_>, from: CoordinatorId, bundle: ReadBundle) {
     let ReadBundle { incarnation, kind, at, deadline_ms, parts } = bundle;
-    let (now, min_expiry_time_ms) = (ctx.env.now, at.wall_ms());
+    let now = ctx.env.now;
+    let min_expiry_time_ms = at.wall_ms();
     // A direct read evaluates expiry by the clock, which rejects a time that is too far ahead.
     let may_be_direct =
         ctx.env.clock.merge_session(at, now.wall_ms) && ctx.env.config.fast_paths.has(FastPath::DirectReads);

@@ -165,8 +165,9 @@ impl Siblings {
             }
         }
         tentative.tell_siblings(&mut env.outbox);
-        let (from, clock, precedents) =
-            (env.layout.me, env.clock, coordinator.take_precedents().map(Arc::new));
+        let from = env.layout.me;
+        let clock = env.clock;
+        let precedents = coordinator.take_precedents().map(Arc::new);
         let batch = env.layout.siblings().filter_map(|to| {
             let worker_messages =
                 env.outbox.take_worker_messages(to).or_else(|| precedents.as_ref().map(|_| Vec::new()))?;

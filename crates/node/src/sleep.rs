@@ -165,7 +165,9 @@ impl Sleep {
 
     /// Decides which groups sleep, after the checks.
     pub(crate) fn settle(&mut self, local: &GroupSet) -> Changes {
-        let (now, mut asleep, mut abandoned) = (self.now, self.offered.clone(), Vec::new());
+        let now = self.now;
+        let mut asleep = self.offered.clone();
+        let mut abandoned = Vec::new();
         self.sent.retain(|_, offers| !(offers.leads.is_empty() && offers.follows.is_empty()));
         for (partner, own) in self.sent.iter() {
             let (at, mut theirs) = self.received.get(partner).cloned().unwrap_or_default();
@@ -221,10 +223,11 @@ mod tests {
     fn dozing_workers_meet_and_never_count_a_tick_early() {
         let tick = Duration::from_millis(25);
         for start_ms in 0..60 {
-            let (mut sleep, mut now) =
-                (Sleep { now: start_ms, ..Sleep::default() }, Mono(start_ms * 1_000_000));
+            let mut sleep = Sleep { now: start_ms, ..Sleep::default() };
+            let mut now = Mono(start_ms * 1_000_000);
             for _ in 0..20 {
-                let (counted, woke) = (sleep.now, now + Duration::from_millis(1));
+                let counted = sleep.now;
+                let woke = now + Duration::from_millis(1);
                 now = sleep.doze(2, tick, woke);
                 sleep.begin_tick(&GroupSet::default());
                 assert!(
@@ -238,10 +241,12 @@ mod tests {
 
     #[test]
     fn a_follower_counts_its_silence_from_the_later_of_the_last_offer_and_the_last_message() {
-        let (id, leader) = (GroupId(1), CoordinatorId(2));
+        let id = GroupId(1);
+        let leader = CoordinatorId(2);
         let local: GroupSet = [id].into_iter().collect();
         for (message_at, missed) in [(4, 6), (9, 2)] {
-            let (mut sleep, mut woken) = (Sleep::new(0, 6), Vec::new());
+            let mut sleep = Sleep::new(0, 6);
+            let mut woken = Vec::new();
             for tick in 1..20 {
                 sleep
                     .begin_tick(&local)

@@ -79,7 +79,8 @@ impl Timers {
 
     /// Lets groups fall asleep or wake. Returns those that get this tick.
     pub(crate) fn awake_groups(&mut self, env: &mut Env, tentative: &Tentative, may_sleep: bool) -> GroupSet {
-        let (local, newest) = (env.groups.ids().clone(), env.clock.newest_seen());
+        let local = env.groups.ids().clone();
+        let newest = env.clock.newest_seen();
         // Every shard must keep up with a new time.
         let news = (newest, env.metadata.index());
         if std::mem::replace(&mut self.news_at_tick, news) != news || !may_sleep {
@@ -134,7 +135,8 @@ impl Timers {
 
     /// Lets the workers of a node take as few turns as possible while they rest.
     pub(crate) fn doze(&mut self, env: &Env) {
-        let (now, rests) = (env.now.mono, self.sleep.rests());
+        let now = env.now.mono;
+        let rests = self.sleep.rests();
         if rests && !env.layout.is_first() {
             self.next_tick = self.sleep.doze(env.config.pace.heartbeat_ticks as u64, env.config.tick, now);
         }

@@ -187,7 +187,8 @@ impl Tracking {
                 };
                 // A reply may wait for the changes of a batch, so the report ends before its part.
                 // If the outcome is overdue, the changes of other keys must not wait for it.
-                let (safe, last) = (shard.safe_time(), shard.last());
+                let safe = shard.safe_time();
+                let last = shard.last();
                 let up_to = if last.wall_ms() - safe.wall_ms() < MAX_REPORT_LAG_MS { safe } else { last };
                 let step = self.changed.changes_after(id, after, up_to, last, env.now.mono);
                 env.outbox.send(from, Message::ChangedKeys { group: id, step });

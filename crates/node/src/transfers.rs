@@ -104,7 +104,8 @@ impl Transfers {
 
     /// Offers a snapshot of a group to a follower.
     pub(crate) fn offer_snapshot(&mut self, env: &mut Env, id: GroupId, wanted: WantedSnapshot) {
-        let (to, index) = (wanted.to.node(), wanted.point.index);
+        let to = wanted.to.node();
+        let index = wanted.point.index;
         // The offer would be lost, and a node that returns soon would wait for its timeout.
         if !env.outbox.reaches(to) {
             return report_transfer(env, id, wanted.to, false);
@@ -119,7 +120,9 @@ impl Transfers {
         if group.replica_ref().frozen() || self.streams.follower(id, to).is_some() {
             return;
         }
-        let (term, point, content) = (group.view().term, group.point(), group.machine().freeze());
+        let term = group.view().term;
+        let point = group.point();
+        let content = group.machine().freeze();
         self.offer_snapshot(env, id, WantedSnapshot { to, term, point, content });
     }
 
@@ -314,7 +317,8 @@ impl Transfers {
         committed: LogIndex,
     ) {
         reached(Mark::ReceivedNotNeeded);
-        let (transfer, installed) = (unused.transfer, committed >= unused.point.index);
+        let transfer = unused.transfer;
+        let installed = committed >= unused.point.index;
         send_finished(env, unused.from, id, transfer, installed);
         if !snapshots.needs_file(id, unused.point.index) {
             let ops = storage::snapshot::remove_ops(id, unused.point.index);

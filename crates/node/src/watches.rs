@@ -52,7 +52,8 @@ pub(crate) fn resize_histories(env: &mut Env, watch_sources: &mut Sources) {
 pub(crate) fn limit_backlogs(env: &mut Env) {
     let workers = env.memory.workers();
     let budget = env.memory.limit_bytes().map_or(u64::MAX, |limit| limit / MEMORY_DIVISOR);
-    let (bytes, count) = (workers.total(|it| it.backlog_bytes), workers.total(|it| it.backlogs));
+    let bytes = workers.total(|it| it.backlog_bytes);
+    let count = workers.total(|it| it.backlogs);
     let here = workers.own();
     for history in env.groups.iter_mut().filter_map(|(_, group)| group.machine_mut().change_history_mut()) {
         let own = history.backlog_bytes();

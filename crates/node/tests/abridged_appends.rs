@@ -18,7 +18,9 @@ fn followers(cluster: &Cluster) -> [usize; 2] {
 
 /// Writes at a follower, and returns how often appends have carried the value.
 fn copies(cluster: &mut Cluster, damages_list: bool) -> usize {
-    let (bytes, value, at) = (Rc::new(Cell::new(0)), "x".repeat(VALUE_BYTES), followers(cluster)[0]);
+    let bytes = Rc::new(Cell::new(0));
+    let value = "x".repeat(VALUE_BYTES);
+    let at = followers(cluster)[0];
     let counted = bytes.clone();
     cluster.tampers = Some(Box::new(move |_, message| {
         let Message::Consensus { message, .. } = message else { return };

@@ -80,7 +80,9 @@ impl Shard {
     }
 
     fn strong_write(&mut self, write: Write) -> (Reply, Dots) {
-        let (coordinator, incarnation, previous) = (NodeId(9), Incarnation(1), self.written);
+        let coordinator = NodeId(9);
+        let incarnation = Incarnation(1);
+        let previous = self.written;
         self.written += 1;
         let position = ChannelPosition {
             coordinator: CoordinatorId(coordinator.0),
@@ -184,7 +186,8 @@ fn a_strong_write_wins_over_an_unseen_weak_set_and_not_over_one_that_saw_it() {
 
 #[test]
 fn the_newest_assignment_wins_in_any_resolution_order() {
-    let (old, new) = (operation(2, 1, 10, "SET k old"), operation(1, 1, 11, "SET k new"));
+    let old = operation(2, 1, 10, "SET k old");
+    let new = operation(1, 1, 11, "SET k new");
     for order in [[&old, &new], [&new, &old]] {
         let mut shard = Shard::new();
         let verdicts = order.map(|operation| shard.commit(operation));
@@ -198,7 +201,8 @@ fn the_newest_assignment_wins_in_any_resolution_order() {
 
 #[test]
 fn of_equal_times_the_greater_node_wins_whatever_the_order() {
-    let (one, two) = (operation(1, 1, 10, "SET k one"), operation(2, 1, 10, "SET k two"));
+    let one = operation(1, 1, 10, "SET k one");
+    let two = operation(2, 1, 10, "SET k two");
     for order in [[&one, &two], [&two, &one]] {
         let mut shard = Shard::new();
         order.iter().for_each(|operation| assert_ne!(shard.commit(operation), Verdict::TooEarly));
@@ -208,7 +212,8 @@ fn of_equal_times_the_greater_node_wins_whatever_the_order() {
 
 #[test]
 fn a_deletion_during_a_partition_is_correct_in_both_resolution_orders() {
-    let (set, del) = (operation(1, 1, 10, "SET k v"), operation(2, 1, 11, "DEL k"));
+    let set = operation(1, 1, 10, "SET k v");
+    let del = operation(2, 1, 11, "DEL k");
     for order in [[&set, &del], [&del, &set]] {
         let mut shard = Shard::new();
         order.iter().for_each(|operation| assert_ne!(shard.commit(operation), Verdict::TooEarly));
@@ -274,7 +279,8 @@ fn a_removal_takes_what_it_observed_and_an_add_that_it_did_not_see_wins() {
 
 #[test]
 fn a_removal_need_not_have_seen_adds_that_were_already_removed() {
-    let (one, two) = (operation(1, 1, 1, "SADD s a"), operation(2, 1, 2, "SADD s a"));
+    let one = operation(1, 1, 1, "SADD s a");
+    let two = operation(2, 1, 2, "SADD s a");
     let took_one = Operation { held: dots([dot(1, 1)]), ..operation(3, 1, 3, "SREM s a") };
     let took_two = Operation { held: dots([dot(2, 1)]), ..operation(4, 1, 4, "SREM s a") };
     for order in [[&one, &two, &took_one, &took_two], [&one, &took_one, &two, &took_two]] {
@@ -322,7 +328,8 @@ fn fields_are_resolved_individually() {
 
 #[test]
 fn a_deleted_field_is_not_brought_back_by_an_older_assignment() {
-    let (set, del) = (operation(1, 1, 10, "HSET h f v"), operation(2, 1, 11, "HDEL h f"));
+    let set = operation(1, 1, 10, "HSET h f v");
+    let del = operation(2, 1, 11, "HDEL h f");
     for order in [[&set, &del], [&del, &set]] {
         let mut shard = Shard::new();
         order.iter().for_each(|operation| assert_ne!(shard.commit(operation), Verdict::TooEarly));
@@ -578,11 +585,10 @@ fn an_idempotent_write_takes_effect_once_at_any_level() {
     assert!(shard.shown(&[&again], &get("n")).state == State::Committed);
     assert_eq!(shard.commit(&again), Verdict::Applied);
     assert_eq!(shard.get("n").as_deref(), Some("1"));
-    let (one, two) = (ClientRequestId { client: key("c"), number: 2 }, 3);
-    let (first, second) = (
-        Operation { predecessor: 1, client: Some(one.clone()), ..operation(1, 2, two, "INCR n") },
-        Operation { predecessor: 1, client: Some(one), ..operation(2, 2, 4, "INCR n") },
-    );
+    let one = ClientRequestId { client: key("c"), number: 2 };
+    let two = 3;
+    let first = Operation { predecessor: 1, client: Some(one.clone()), ..operation(1, 2, two, "INCR n") };
+    let second = Operation { predecessor: 1, client: Some(one), ..operation(2, 2, 4, "INCR n") };
     assert_eq!(text(shard.shown(&[&first, &second], &get("n")).reply).as_deref(), Some("2"));
 }
 
@@ -851,8 +857,10 @@ proptest! {
         steps in proptest::collection::vec(step(), 1..80),
         cut in 0..80usize,
     ) {
-        let (mut whole, mut twin) = (Shard::new(), Shard::new());
-        let (mut origins, mut twin_origins) = (Origins::default(), Origins::default());
+        let mut whole = Shard::new();
+        let mut twin = Shard::new();
+        let mut origins = Origins::default();
+        let mut twin_origins = Origins::default();
         for (number, step) in steps.into_iter().enumerate() {
             if number == cut {
                 twin = twin.restored();
@@ -870,7 +878,8 @@ proptest! {
         decided in proptest::collection::vec(step(), 0..40),
         unresolved in proptest::collection::vec(step(), 1..12),
     ) {
-        let (mut shard, mut origins) = (Shard::new(), Origins::default());
+        let mut shard = Shard::new();
+        let mut origins = Origins::default();
         decided.into_iter().for_each(|step| shard.run(&mut origins, step));
         let now = shard.now();
         let mut held: Vec<Operation> = unresolved
@@ -945,7 +954,8 @@ fn incremental_removal_of_expired_keys_is_not_observable() {
         (0..KEYS).for_each(|n| _ = shard.strong(&format!("SET k{n} old PXAT {}", 5_000 - n % 7)));
         shard
     };
-    let (mut eager, mut spread) = (begun(), begun());
+    let mut eager = begun();
+    let mut spread = begun();
     let proposed = Timestamp::from_wall_ms(5_000);
     eager.enter(&LogEntry::Empty { proposed });
     spread.enter(&LogEntry::Expire { proposed, most: 9 });
@@ -953,7 +963,9 @@ fn incremental_removal_of_expired_keys_is_not_observable() {
     assert_eq!(eager.shard().state().overdue_len(), 0);
     for n in 0..100 {
         let name = |number: u64| format!("k{}", KEYS - 1 - number);
-        let (now, weak, strong) = (eager.now(), name(3 * n), name(3 * n + 1));
+        let now = eager.now();
+        let weak = name(3 * n);
+        let strong = name(3 * n + 1);
         let seen = if n % 3 == 0 { now } else { Timestamp::from_wall_ms(1_000) };
         let late =
             Operation { predecessor: n, seen, ..operation(1, n + 1, now.0 + 1, &format!("SET {weak} late")) };

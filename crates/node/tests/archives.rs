@@ -51,7 +51,8 @@ fn work(cluster: &mut Cluster, random: &mut Random, requests: usize) {
         "INCR@eventual {c}n",
     ];
     for _ in 0..requests {
-        let (node, client) = (random.index(3), ConnectionId(1 + random.index(9) as u64));
+        let node = random.index(3);
+        let client = ConnectionId(1 + random.index(9) as u64);
         match lines.get(random.index(9)) {
             Some(line) => cluster.send(node, line),
             None => cluster.send_by(node, client, transaction(vec![], &ADD)),
@@ -63,7 +64,8 @@ fn work(cluster: &mut Cluster, random: &mut Random, requests: usize) {
 /// Whether a base and its entries lead to the backup of a later time, in every shard.
 fn replay_equals_backup(seed: u64, planted: Planted) -> bool {
     let cluster = Cluster::with_bug(3, SHARDS, planted).configured(|config| config.value_chunk_bytes = 32);
-    let (mut cluster, random) = (cluster.upgraded(), &mut Random::new(seed));
+    let mut cluster = cluster.upgraded();
+    let random = &mut Random::new(seed);
     let lease = ArchiveLease { archiver: 1, ..ArchiveLease::default() };
     to_all(&mut cluster, || Input::Archive(Box::new(ArchiveOrder::KeepEntries(lease.clone()))));
     work(&mut cluster, random, 20);
@@ -118,8 +120,10 @@ fn a_base_needs_its_staged_values_and_a_waiting_part_its_outcome() {
 /// What the directories of these nodes have: the findings, and the value of each key.
 fn salvaged(cluster: &Cluster, nodes: &[usize], planted: Planted) -> (Findings, [i64; 4]) {
     let with_identity = |at: &usize| {
-        let (mut disk, set) = (cluster.data_dirs[*at].clone(), cluster.set.clone());
-        let (node, incarnation) = (NodeId(*at as u64 + 1), Incarnation(cluster.starts[*at]));
+        let mut disk = cluster.data_dirs[*at].clone();
+        let set = cluster.set.clone();
+        let node = NodeId(*at as u64 + 1);
+        let incarnation = Incarnation(cluster.starts[*at]);
         let bootstrap_record = StoredBootstrap { set, bootstrapped: true }.encode();
         let identity =
             Identity { cluster: cluster.set.cluster, node, incarnation, cores: 1, bootstrap_record };

@@ -256,7 +256,8 @@ fn a_blocked_client_is_woken_by_the_next_leader_and_no_element_is_duplicated() {
     cluster.ready();
     for round in 0..5 {
         let leader = leader_of(&cluster, 0);
-        let (one, other) = ((leader + 1) % 3, (leader + 2) % 3);
+        let one = (leader + 1) % 3;
+        let other = (leader + 2) % 3;
         let waiting = [ask(&mut cluster, one, "BLPOP q 0"), ask(&mut cluster, other, "BLPOP q 0")];
         cluster.pass(10 * round);
         cluster.kill(leader);
@@ -292,7 +293,8 @@ fn serve_after_failover(cluster: &mut Cluster, fault: impl FnOnce(&mut Cluster, 
         })
     };
     cluster.until("an election", |cluster| successor(cluster).is_some());
-    let (leader, elected_ms) = (successor(cluster).expect("it was elected"), cluster.now.wall_ms);
+    let leader = successor(cluster).expect("it was elected");
+    let elected_ms = cluster.now.wall_ms;
     let served_ms = waiters.map(|waiter| {
         cluster.call(leader, "RPUSH q x");
         cluster.until("a waiter is served", |cluster| !cluster.answers.is_empty());
@@ -358,7 +360,8 @@ fn a_published_message_reaches_the_subscribers_of_all_connected_nodes() {
     let mut cluster = Cluster::new(3, 4);
     cluster.ready();
     for at in 0..3 {
-        let (connection, is_on) = (ConnectionId(50 + at as u64), true);
+        let connection = ConnectionId(50 + at as u64);
+        let is_on = true;
         let subscription = match at {
             0 => Subscription::Pattern(Bytes::from_static(b"n*")),
             _ => Subscription::Channel(Bytes::from_static(b"news")),
@@ -399,7 +402,8 @@ fn a_pop_that_a_failover_delays_takes_nothing_that_was_pushed_after_the_disconne
         for (worker, producer) in [(1, 2), (2, 1)] {
             let mut cluster = Cluster::new(3, 1).upgraded();
             let leader = leader_of(&cluster, 0);
-            let (worker, producer) = ((leader + worker) % 3, (leader + producer) % 3);
+            let worker = (leader + worker) % 3;
+            let producer = (leader + producer) % 3;
             cluster.kill(leader);
             let pop = ask_and_disconnect(&mut cluster, worker, lines);
             assert_eq!(cluster.call(producer, "RPUSH q job"), Reply::Int(1));

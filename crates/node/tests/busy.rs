@@ -111,7 +111,8 @@ fn a_pipeline_of_slow_writes_does_not_time_out_while_its_replies_keep_arriving()
 #[test]
 fn the_shards_of_a_node_fail_over_as_soon_as_its_reports_end() {
     let mut cluster = settled(3, 1);
-    let (old, before) = (leader(&cluster), terms(&cluster));
+    let old = leader(&cluster);
+    let before = terms(&cluster);
     stall(&mut cluster, &[old], 2_700, 2_000);
     cluster.cores[old] = None;
     assert_ne!(leader(&cluster), old);
@@ -155,14 +156,17 @@ fn a_busy_node_does_not_hold_up_the_election_of_a_group_that_it_has_left() {
 #[test]
 fn requests_wait_for_a_busy_leader_unless_they_have_a_deadline_and_are_sent_once() {
     let mut cluster = settled(3, 1);
-    let (busy, forwards) = (leader(&cluster), Rc::new(Cell::new(0)));
-    let (other, counted) = ((busy + 1) % 3, forwards.clone());
+    let busy = leader(&cluster);
+    let forwards = Rc::new(Cell::new(0));
+    let other = (busy + 1) % 3;
+    let counted = forwards.clone();
     cluster.lost = Some(Box::new(move |message| {
         let is_request = matches!(message, Message::ForwardRead { .. } | Message::ForwardWrite { .. });
         counted.set(counted.get() + usize::from(is_request));
         false
     }));
-    let (write, read) = (cluster.send(other, "SET a 1"), cluster.send(other, "GET a"));
+    let write = cluster.send(other, "SET a 1");
+    let read = cluster.send(other, "GET a");
     let behind = cluster.send(other, "GET@sequential a");
     stall(&mut cluster, &[busy], 6_000, 6_000);
     assert_eq!(forwards.get(), 2);
@@ -334,7 +338,8 @@ fn a_strong_write_waits_for_a_causal_write_that_a_busy_leader_must_resolve() {
 fn a_causal_write_that_outlasts_its_extension_is_known_to_have_no_effect() {
     for busy_ms in [0, 40, 80, 120, 200, 280, 1_000, MAX_BUSY_MS + 4_000] {
         let (mut cluster, at) = with_lagging_follower(Planted::Nothing);
-        let (busy, request) = (leader(&cluster), cluster.send(at, "INCR@causal a"));
+        let busy = leader(&cluster);
+        let request = cluster.send(at, "INCR@causal a");
         stall(&mut cluster, &[busy], busy_ms, busy_ms);
         let outcome = cluster.outcome_of(at, request, "INCR");
         assert!(
@@ -365,7 +370,8 @@ fn a_replica_does_not_wait_for_a_busy_node_beyond_an_explicit_deadline() {
 fn an_extension_does_not_reorder_causal_writes() {
     for gap_ms in [0, 1_000, 1_960, 1_990, 2_500] {
         let (mut cluster, at) = with_lagging_follower(Planted::Nothing);
-        let (busy, first) = (leader(&cluster), cluster.send(at, "SET@causal a first"));
+        let busy = leader(&cluster);
+        let first = cluster.send(at, "SET@causal a first");
         stall(&mut cluster, &[busy], gap_ms, gap_ms);
         let second = cluster.send(at, "SET@causal a second");
         stall(&mut cluster, &[busy], 3_000, 3_000);
@@ -402,7 +408,8 @@ fn an_extension_does_not_revive_a_write_that_its_successor_has_passed() {
 
 #[test]
 fn a_write_whose_step_has_ended_at_a_busy_replica_steps_down() {
-    let (at, ladder) = (3, Ladder::parse(b"causal;300ms, eventual").unwrap());
+    let at = 3;
+    let ladder = Ladder::parse(b"causal;300ms, eventual").unwrap();
     for (replica, busy_ms) in (0..3).flat_map(|replica| [1_000, 1_010].map(|ms| (replica, ms))) {
         let mut cluster = settled(4, 1);
         lose_appends_to(&mut cluster, replica);

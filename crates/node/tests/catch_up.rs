@@ -165,7 +165,8 @@ fn a_voter_takes_a_causal_write_while_the_replica_of_its_region_catches_up() {
         cluster.inputs.push_back((0, Input::Change { change }));
         cluster.pass(100);
     }
-    let (group, shop) = (cluster.group_of("a"), NodeId(SHOP as u64 + 1));
+    let group = cluster.group_of("a");
+    let shop = NodeId(SHOP as u64 + 1);
     assert_ne!(group, cluster.group_of("b"));
     cluster.until("the shop has a replica without a vote", |cluster| {
         let routing = restarted(cluster).routing();

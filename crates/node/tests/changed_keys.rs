@@ -63,7 +63,8 @@ fn a_write_names_its_commits_and_the_node_fetches_their_changes_on_demand() {
         cluster.pass(30);
         told(&mut cluster);
         assert_eq!(cluster.call(0, &format!("MSET {} 1 {} 2", keys[0], keys[1])), Reply::OK);
-        let (commits, answered_ms) = (cluster.achieved.commits.clone(), cluster.now.wall_ms);
+        let commits = cluster.achieved.commits.clone();
+        let answered_ms = cluster.now.wall_ms;
         assert_eq!(commits.len(), 2);
         for (group, up_to) in commits.iter().copied() {
             cluster.inputs.push_back((0, Input::AwaitChanges { group, up_to }));
@@ -113,7 +114,8 @@ fn expiry_is_reported_without_any_write() {
 #[test]
 fn after_a_partition_changes_are_reported_or_everything_is_invalidated() {
     let mut cluster = cluster_of_five();
-    let (here, there) = (key(&cluster, true), key(&cluster, false));
+    let here = key(&cluster, true);
+    let there = key(&cluster, false);
     told(&mut cluster);
     cluster.part(&[0]);
     assert_eq!(cluster.call(3, &format!("SET {here} value")), Reply::OK);

@@ -146,7 +146,8 @@ impl Alone {
     }
 
     fn reject(&mut self, id: u64) {
-        let (what, why) = (RejectedRequest::Tentative(id), RejectReason::Busy);
+        let what = RejectedRequest::Tentative(id);
+        let why = RejectReason::Busy;
         let rejection = Rejection { from: ME, why, now: self.now, outbox: &self.outbox };
         self.coordinator.not_taken(ShardId(0).group(), START, what, &rejection, &self.routing);
         self.messages
@@ -186,7 +187,9 @@ impl Alone {
     fn show(&mut self, read: u64, as_of: u64) {
         let certificate = Certificate { as_of: Timestamp(as_of), ..Certificate::default() };
         let outcome = Outcome::Done { reply: Reply::OK, certificate };
-        let (observed, state, lookups) = (session(as_of, &[]), State::Committed, Lookups::default());
+        let observed = session(as_of, &[]);
+        let state = State::Committed;
+        let lookups = Lookups::default();
         self.coordinator.handle_read_reply(
             START,
             read,

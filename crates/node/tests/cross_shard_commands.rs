@@ -146,7 +146,8 @@ fn no_element_is_lost_or_doubled_when_clients_move_them_at_once_and_leaders_die(
     let mut cluster = started();
     let elements: Vec<String> = (0..30).map(|number| number.to_string()).collect();
     assert_eq!(cluster.call(0, &format!("RPUSH a {}", elements.join(" "))), Reply::Int(30));
-    let (mut moved, mut unknown) = (0, 0);
+    let mut moved = 0;
+    let mut unknown = 0;
     for round in 0..30 {
         let at = |client: usize| [0, 1][client];
         let ask = |cluster: &mut Cluster, client: usize| {

@@ -128,7 +128,8 @@ fn a_changed_watched_key_in_any_shard_aborts_the_transaction() {
             let Reply::Array(pair) = seen else { panic!("a pair") };
             let time =
                 |reply: &Reply| if let Reply::Int(at) = reply { Some(Timestamp(*at as u64)) } else { None };
-            let (version, as_of) = (time(&pair[0]), time(&pair[1]).expect("a time"));
+            let version = time(&pair[0]);
+            let as_of = time(&pair[1]).expect("a time");
             Watch { key: Bytes::copy_from_slice(key.as_bytes()), version, as_of }
         };
         let watches: Vec<Watch> = KEYS.into_iter().zip(&seen).map(one).collect();
@@ -189,7 +190,8 @@ fn lost_messages_delay_the_outcome_and_change_nothing() {
             seen.set(seen.get() + u32::from(is_step));
             is_step && !seen.get().is_multiple_of(every)
         }));
-        let (mut done, mut unknown) = (0, 0);
+        let mut done = 0;
+        let mut unknown = 0;
         for at in 0..12 {
             match exec(&mut cluster, at % 3, &ADD) {
                 Outcome::Done { .. } => done += 1,
@@ -240,8 +242,8 @@ fn concurrent_transfers_lose_nothing_and_are_never_seen_partially() {
     let mut requests = Vec::new();
     for round in 0..40_usize {
         for client in 0..9_u64 {
-            let (from, to) =
-                (KEYS[(round + client as usize) % 4], KEYS[(round * 3 + 2 * client as usize + 1) % 4]);
+            let from = KEYS[(round + client as usize) % 4];
+            let to = KEYS[(round * 3 + 2 * client as usize + 1) % 4];
             let lines = [format!("DECRBY {from} 5"), format!("INCRBY {to} 5")];
             let body = match client % 3 {
                 0 => transaction(vec![], &["GET d", "GET a", "GET c", "GET b"]),
@@ -341,11 +343,13 @@ fn storm(seed: u64) {
     let mut cluster = started(3, 4);
     let lossy = draw.clone();
     cluster.lost = Some(Box::new(move |_| lossy(100) == 0));
-    let (mut requests, mut dead) = (Vec::new(), None);
+    let mut requests = Vec::new();
+    let mut dead = None;
     for _ in 0..60 {
         for client in 0..4 {
             let at = draw(3) as usize;
-            let (from, to) = (KEYS[draw(4) as usize], KEYS[draw(4) as usize]);
+            let from = KEYS[draw(4) as usize];
+            let to = KEYS[draw(4) as usize];
             let transfer = [format!("DECRBY {from}:sum 5"), format!("INCRBY {to}:sum 5")];
             let is_add = draw(2) == 0;
             let lines = if is_add { ADD.map(str::to_owned).to_vec() } else { transfer.to_vec() };
@@ -393,7 +397,8 @@ fn storm(seed: u64) {
     let lines = KEYS.map(|key| format!("GET {key}:sum"));
     let sums = replies(exec(&mut cluster, 1, &lines.each_ref().map(String::as_str)));
     assert_eq!(sums.iter().map(number).sum::<i64>(), 0, "seed {seed}: {sums:?}");
-    let (mut done, mut unknown) = (0, 0);
+    let mut done = 0;
+    let mut unknown = 0;
     for (_, at, _, request) in requests.into_iter().filter(|(is_add, ..)| *is_add) {
         match cluster.answers.get(&(at, request)) {
             Some(Outcome::Done { .. }) => done += 1,

@@ -52,7 +52,8 @@ fn apply(shard: &mut StateMachine, entries: &[LogEntry]) {
 
 /// The only write of this incarnation of a coordinator.
 fn strong(incarnation: u64, client: Option<ClientRequestId>, action: EntryAction) -> LogEntry {
-    let (coordinator, incarnation) = (CoordinatorId(9), Incarnation(incarnation));
+    let coordinator = CoordinatorId(9);
+    let incarnation = Incarnation(incarnation);
     let position = ChannelPosition { coordinator, incarnation, number: 1, previous: 0, acknowledged: 0 };
     LogEntry::Write { proposed: ZERO, position, client, action }
 }
@@ -139,7 +140,8 @@ fn survives_damage(tables: &[u8], step: usize, empty: impl Fn() -> StateMachine)
         true
     };
     assert!(is_accepted(tables));
-    let (mut accepted, mut panics) = (0, Vec::new());
+    let mut accepted = 0;
+    let mut panics = Vec::new();
     for at in (0..tables.len()).step_by(step) {
         for (kind, damaged) in mutations(tables, at).iter().enumerate().filter(|(_, it)| *it != tables) {
             match catch_unwind(AssertUnwindSafe(|| is_accepted(damaged))) {

@@ -72,7 +72,8 @@ fn a_candidate_asks_twice_more_because_voters_tick_a_little_later() {
 
 #[test]
 fn of_two_equal_candidates_the_first_has_priority_only_in_its_first_election() {
-    let (mut replica, request) = (candidate(), message(ConsensusKind::RequestPreVote, 3));
+    let mut replica = candidate();
+    let request = message(ConsensusKind::RequestPreVote, 3);
     let to_later = deliver(&mut replica, CANDIDATE, request.clone());
     assert!(stands(&to_later) && !grants(&to_later));
     let to_earlier = deliver(&mut replica, LEADER, request.clone());

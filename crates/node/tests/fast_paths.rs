@@ -146,7 +146,8 @@ impl Run {
 
     /// Chooses another connection and hash tag.
     fn choose_connection(&mut self) {
-        let (at, connection) = (self.below(NODES as u64) as usize, ConnectionId(1 + self.below(CONNECTIONS)));
+        let at = self.below(NODES as u64) as usize;
+        let connection = ConnectionId(1 + self.below(CONNECTIONS));
         self.newest = (at, connection, self.pick(TAGS));
     }
 
@@ -183,13 +184,15 @@ impl Run {
         may_be_direct: bool,
         may_forward: bool,
     ) -> Option<Served> {
-        let (at, mut held) = (self.newest.0, std::mem::take(&mut self.cluster.inputs));
+        let at = self.newest.0;
+        let mut held = std::mem::take(&mut self.cluster.inputs);
         let allow = |cluster: &mut Cluster, is_allowed| {
             cluster.cores.iter_mut().flatten().for_each(|core| core.allow_direct_reads(is_allowed));
         };
         allow(&mut self.cluster, may_be_direct);
         marks::take();
-        let (earlier_replies, key) = (self.cluster.answers.len(), (at, self.send(read)));
+        let earlier_replies = self.cluster.answers.len();
+        let key = (at, self.send(read));
         // Enough for a relay in both directions, and for the recheck of the lease.
         for _ in 0..8 {
             if !self.cluster.answers.contains_key(&key) {
@@ -397,8 +400,10 @@ fn compare_two_workers(stable_reads: &str) {
                 for (first, second) in
                     Level::ALL.into_iter().flat_map(|first| Level::ALL.map(|second| (first, second)))
                 {
-                    let (new, old) = (format!("GET@{first} {tag}new"), format!("GET@{second} {tag}old"));
-                    let (large, write) = (format!("LRANGE@{first} {tag}list 0 -1"), format!("INCR {tag}new"));
+                    let new = format!("GET@{first} {tag}new");
+                    let old = format!("GET@{second} {tag}old");
+                    let large = format!("LRANGE@{first} {tag}list 0 -1");
+                    let write = format!("INCR {tag}new");
                     for lines in
                         [vec![new.clone(), old.clone()], vec![large, old], vec![new.clone(), write, new]]
                     {

@@ -102,7 +102,8 @@ fn writes_continue_from_nodes_whose_last_write_was_lost() {
     let writer = (0..5).find(|at| !of_shard.contains(at)).expect("five nodes, three replicas");
     assert_eq!(cluster.call(writer, "SET k before"), Reply::OK);
     cluster.pass(200);
-    let (left, lost) = (of_shard[0], &of_shard[1..]);
+    let left = of_shard[0];
+    let lost = &of_shard[1..];
     cluster.part(&[left]);
     cluster.until("the others lead", |cluster| {
         let leader = |at: usize| cluster.core(at).views().find(|(id, ..)| *id == group);

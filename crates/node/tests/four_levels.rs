@@ -377,7 +377,8 @@ fn a_write_steps_down_when_its_rejection_arrives_after_the_end_of_its_step() {
     let routing = cluster.cores[0].as_ref().expect("the node is running").routing();
     let keys = || (0..100).map(|number| format!("key{number}"));
     let is_local = |key: &String| routing.replicas(cluster.group_of(key)).contains(&NodeId(1));
-    let (local, remote) = (keys().find(is_local).unwrap(), keys().find(|key| !is_local(key)).unwrap());
+    let local = keys().find(is_local).unwrap();
+    let remote = keys().find(|key| !is_local(key)).unwrap();
     // The remote shard never reaches the session's time.
     let stuck = cluster.group_of(&remote);
     cluster.lost =

@@ -114,7 +114,9 @@ fn conflicts(cluster: &mut Cluster, key: &str) -> String {
 #[test]
 fn a_node_that_reaches_no_replica_stores_hints_that_resolve_after_healing() {
     let mut cluster = split();
-    let (name, count, set) = (elsewhere(&cluster, "k"), elsewhere(&cluster, "n"), elsewhere(&cluster, "s"));
+    let name = elsewhere(&cluster, "k");
+    let count = elsewhere(&cluster, "n");
+    let set = elsewhere(&cluster, "s");
     assert_eq!(hint(&mut cluster, &format!("SET@eventual {name} v")), Reply::OK);
     assert_eq!(hint(&mut cluster, &format!("INCR@eventual {count}")), Reply::Int(1));
     assert_eq!(hint(&mut cluster, &format!("INCRBY@eventual {count} 4")), Reply::Int(5), "of what it holds");
@@ -232,7 +234,8 @@ fn a_hint_loses_to_a_strong_write_and_appears_in_the_conflict_log() {
 fn a_hint_does_not_bring_a_deleted_key_back() {
     let mut cluster = Cluster::new(5, 8);
     cluster.ready();
-    let (strong, weak) = (elsewhere(&cluster, "strong"), elsewhere(&cluster, "weak"));
+    let strong = elsewhere(&cluster, "strong");
+    let weak = elsewhere(&cluster, "weak");
     for (name, level) in [(&strong, "linearizable"), (&weak, "causal")] {
         assert_eq!(cluster.call(0, &format!("SET@{level} {name} v")), Reply::OK);
         rounds(&mut cluster, SETTLING_ROUNDS);
@@ -347,7 +350,9 @@ impl Shard {
     }
 
     fn strong(&mut self, line: &str) -> Timestamp {
-        let (coordinator, incarnation, previous) = (NodeId(9), Incarnation(1), self.written);
+        let coordinator = NodeId(9);
+        let incarnation = Incarnation(1);
+        let previous = self.written;
         self.written += 1;
         let position = ChannelPosition {
             coordinator: CoordinatorId(coordinator.0),

@@ -39,7 +39,8 @@ fn statistics(cluster: &Cluster) -> impl Iterator<Item = InfoStats> {
 #[test]
 fn a_busy_shard_does_not_outrun_its_snapshot() {
     let mut cluster = returning_after_writes(&["k".to_owned()]);
-    let (busy, offers) = (cluster.group_of("k"), Rc::new(Cell::new(0)));
+    let busy = cluster.group_of("k");
+    let offers = Rc::new(Cell::new(0));
     let count = offers.clone();
     cluster.delay_ms = 50;
     cluster.tampers = Some(Box::new(move |_, message| {
@@ -84,7 +85,9 @@ fn causal_requests_do_without_a_write_whose_dependency_has_not_arrived() {
         if let Message::ReplicateTentative { origin, after, operations, covered, .. } = message
             && (origin.node, to) == (NodeId(3), 0)
         {
-            (*after, *operations, *covered) = (0, Vec::new(), 0);
+            *after = 0;
+            *operations = Vec::new();
+            *covered = 0;
         }
     }));
     // The last write depends on the second, which the first node lacks.
@@ -96,7 +99,8 @@ fn causal_requests_do_without_a_write_whose_dependency_has_not_arrived() {
     assert_eq!(cluster.call(0, "INCRBY@causal k 1000"), Reply::Int(1_001));
     let token = cluster.token(1);
     assert_eq!(cluster.fails(0, &format!("WITH k causal AFTER {token} DO INCR k")), ErrorKind::Behind);
-    (cluster.lost, cluster.tampers) = (None, None);
+    cluster.lost = None;
+    cluster.tampers = None;
     cluster.pass(6_000);
     assert_eq!(cluster.call(0, "GET k"), text("1111"));
 }

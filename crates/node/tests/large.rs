@@ -30,8 +30,10 @@ fn a_large_slot_and_large_tables_reach_a_follower_in_pieces() {
     for round in 0..200 {
         cluster.call(0, &format!("SET later {value}{round}"));
     }
-    let (largest, tables) = (Rc::new(Cell::new(0)), Rc::new(Cell::new(0)));
-    let (seen, seen_tables) = (largest.clone(), tables.clone());
+    let largest = Rc::new(Cell::new(0));
+    let tables = Rc::new(Cell::new(0));
+    let seen = largest.clone();
+    let seen_tables = tables.clone();
     cluster.lost = Some(Box::new(move |message| {
         if let Message::Snapshot { step, .. } = message {
             let bytes = postcard::to_stdvec(step).expect("encoding to memory cannot fail").len();
@@ -83,12 +85,14 @@ fn large_reads_are_served_one_per_flush() {
     let answered = |cluster: &Cluster| {
         large.iter().filter(|request| cluster.answers.contains_key(&(0, **request))).count()
     };
-    let (mut before, mut rounds) = (0, 0);
+    let mut before = 0;
+    let mut rounds = 0;
     while before < large.len() {
         cluster.round();
         let now = answered(&cluster);
         assert!(now <= before + 1, "{} in one flush", now - before);
-        (before, rounds) = (now, rounds + 1);
+        before = now;
+        rounds = rounds + 1;
         assert!(rounds < 1_000, "they are not answered");
     }
     assert!(matches!(cluster.outcome(0, "GET small"), Outcome::Done { .. }));

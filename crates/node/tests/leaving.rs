@@ -71,7 +71,8 @@ fn a_node_that_forgets_its_numbers_with_a_replica_is_caught() {
 #[test]
 fn the_origin_of_a_lost_data_dir_is_closed_although_its_replica_has_moved_away() {
     let mut cluster = Cluster::new(4, 1).upgraded();
-    let (node, shard) = (NodeId(3), GroupId(1));
+    let node = NodeId(3);
+    let shard = GroupId(1);
     let is_listed = |cluster: &Cluster| {
         let machine = cluster.cores[0].as_ref().and_then(|core| core.shard_machine(shard));
         machine.expect("the first node has a replica").origins().iter().any(|origin| origin.node == node)

@@ -66,7 +66,8 @@ fn key_at(cluster: &Cluster, kind: &str, on: u64, but: u64) -> String {
 fn a_session_with_an_unresolved_write_reads_a_shard_that_its_origin_does_not_replicate() {
     let mut cluster = Cluster::new(5, 16);
     cluster.ready();
-    let (here, there) = (key_at(&cluster, "a", 5, 4), key_at(&cluster, "b", 4, 5));
+    let here = key_at(&cluster, "a", 5, 4);
+    let there = key_at(&cluster, "b", 4, 5);
     assert_eq!(cluster.call(0, &format!("SET {there} old")), Reply::OK);
     cluster.pass(1_500);
     cluster.part(&[3, 4]);
@@ -129,7 +130,8 @@ fn a_late_write_of_a_lost_data_dir(planted: Planted) -> Result<Reply, ErrorKind>
     cluster.tampers = Some(Box::new(|to, message| match message {
         Message::ReplicateTentative { operations, after, covered, .. } if to == 0 => {
             operations.clear();
-            (*after, *covered) = (0, 0);
+            *after = 0;
+            *covered = 0;
         }
         Message::ProposeTentative { operations, .. } if to == 0 => operations.clear(),
         _ => {}
@@ -190,7 +192,8 @@ fn writes_accepted_before_a_shard_listed_their_origin_do_not_block_it() {
         let is_there = |key: &String| routing.shard_of(slot_of(key.as_bytes())).group() == GroupId(group);
         (0..100).map(|number| format!("key{number}")).find(is_there).expect("a key in each shard")
     };
-    let (first, second) = (key_of(1), key_of(2));
+    let first = key_of(1);
+    let second = key_of(2);
     cluster.kill(2);
     cluster.empty_data_dir(2);
     cluster.lost = Some(Box::new(|message| {

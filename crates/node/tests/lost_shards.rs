@@ -25,7 +25,8 @@ fn without_two_nodes(keeps_home: bool) -> (Cluster, usize, Vec<String>, Vec<Stri
     let is_lost = |group: &GroupId| killed.iter().all(|node| routing.replicas(*group).contains(node));
     let (lost, healthy): (Vec<_>, Vec<_>) = (1..=16).map(GroupId).partition(is_lost);
     let keys = |groups: Vec<GroupId>| groups.into_iter().map(key_in).collect();
-    let (healthy, lost) = (keys(healthy), keys(lost));
+    let healthy = keys(healthy);
+    let lost = keys(lost);
     let at = cluster.cores.iter().position(Option::is_some).expect("three nodes run");
     (cluster, at, healthy, lost)
 }

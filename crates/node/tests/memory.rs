@@ -21,7 +21,8 @@ fn pipeline(cluster: &mut Cluster, lines: impl Iterator<Item = String>) -> (usiz
         }
         requests.iter().all(|request| cluster.answers.contains_key(&(0, *request)))
     });
-    let (mut done, mut refused) = (0, 0);
+    let mut done = 0;
+    let mut refused = 0;
     for request in requests {
         match cluster.answers.remove(&(0, request)).expect("checked above") {
             Outcome::Done { .. } => done += 1,

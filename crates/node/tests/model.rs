@@ -179,7 +179,8 @@ proptest! {
         entries in proptest::collection::vec((0..20u64, write(), proptest::bool::weighted(0.03)), 1..120)
     ) {
         let mut model = Model::default();
-        let (mut state, mut twin) = (empty(), empty());
+        let mut state = empty();
+        let mut twin = empty();
         let mut now = Timestamp::from_wall_ms(100);
         let mut snapshots = Vec::new();
         for (later_ms, write, disturb) in entries {

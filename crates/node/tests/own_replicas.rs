@@ -21,7 +21,8 @@ fn replica(number: u64, node: NodeId) -> ReplicaId {
 /// The log of the third node, which does not run.
 fn third_log(cluster: &mut Cluster) -> (Log, Recovered) {
     assert!(cluster.cores[2].is_none());
-    let (cluster_id, incarnation) = (cluster.set.cluster, Incarnation(cluster.starts[2]));
+    let cluster_id = cluster.set.cluster;
+    let incarnation = Incarnation(cluster.starts[2]);
     let owner = LogOwner { cluster: cluster_id, node: THIRD, incarnation, core: 0 };
     Log::open(&mut cluster.data_dirs[2], &owner).expect("a log that a node has left")
 }

@@ -122,7 +122,8 @@ fn a_write_with_its_own_deadline_fails_at_that_deadline() {
         let mut request =
             proto::commands::parse_request(&crate::cluster::lines::words("SET k v")).unwrap().request;
         request.deadline_ms = Some(deadline_ms);
-        let (begun_ms, number) = (cluster.now.wall_ms, cluster.send_request(at, request));
+        let begun_ms = cluster.now.wall_ms;
+        let number = cluster.send_request(at, request);
         assert!(matches!(cluster.outcome_of(at, number, "SET"), Outcome::Failed(_)));
         assert!((deadline_ms..deadline_ms + 60).contains(&(cluster.now.wall_ms - begun_ms)), "{deadline_ms}");
     }

@@ -58,7 +58,8 @@ fn trouble(planted: Planted) -> Option<String> {
     // Within the tolerated clock skew.
     cluster.ahead_ms[1] = 200;
     cluster.pass(500);
-    let (first, second) = ("a", "c");
+    let first = "a";
+    let second = "c";
     assert_ne!(shard_of(first), shard_of(second), "they must be in different shards");
     let mut at = Timestamp::ZERO;
     for round in 0..60 {
@@ -88,7 +89,8 @@ fn trouble(planted: Planted) -> Option<String> {
         }
     }
     let value = |key| number(&machine(cores[0], shard_of(key), at, planted).0, key);
-    let (first, second) = (value(first), value(second));
+    let first = value(first);
+    let second = value(second);
     assert!(first >= 20, "the snapshot is later than its request");
     (first != second && first != second + 1)
         .then(|| format!("{first} and {second} were never there together"))
@@ -111,7 +113,8 @@ fn first_write_after_a_restore(planted: Planted) -> Verdict {
         postcard::to_stdvec(&LogEntry::Tentative { proposed: Timestamp(number), operation })
             .expect("in-memory operations cannot fail")
     };
-    let (mut old, mut new) = (machine(), machine());
+    let mut old = machine();
+    let mut new = machine();
     (1..=3).for_each(|number| drop(old.apply(&write(number))));
     new.take_over(&old);
     match new.apply(&write(1)) {

@@ -79,7 +79,8 @@ fn a_hot_key_does_not_rewrite_the_other_slots_and_survives_a_restart() {
         }
         files(cluster, "snapshot-1-")
     };
-    let (first, (second, bytes)) = (rewrite(&mut cluster).0, rewrite(&mut cluster));
+    let first = rewrite(&mut cluster).0;
+    let (second, bytes) = rewrite(&mut cluster);
     assert!(second.len() == 2 && second != first && bytes < 8 * MIB, "{first:?}, {second:?}, {bytes}");
     assert!(first.iter().any(|base| second.contains(base)));
     cluster.kill(0);

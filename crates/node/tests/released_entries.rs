@@ -37,7 +37,8 @@ fn assert_recorded(name: &str, lines: &[String]) {
 
 /// The same state, after its tables have passed through a snapshot.
 fn restored(shard: &StateMachine) -> StateMachine {
-    let (frozen, mut restored) = (shard.freeze(), new_shard());
+    let frozen = shard.freeze();
+    let mut restored = new_shard();
     assert!(restored.restore(frozen.slots.into_iter().collect(), &frozen.tables), "the tables decode");
     restored
 }
@@ -60,7 +61,9 @@ fn recorded_logs_give_the_results_and_states_of_their_release() {
     let mut lines = Vec::new();
     for name in ["general", "offline", "watches", "cache"] {
         let mut log = Bytes::from(fixture(&format!("logs/{name}.bin")));
-        let (mut shard, mut results, mut count) = (new_shard(), Xxh3::new(), 0);
+        let mut shard = new_shard();
+        let mut results = Xxh3::new();
+        let mut count = 0;
         while !log.is_empty() {
             let length = log.get_u32_le() as usize;
             let data = log.split_to(length);
@@ -71,7 +74,8 @@ fn recorded_logs_give_the_results_and_states_of_their_release() {
             }
             results.update(&result(&shard.apply(&data)));
             if count % CHECKPOINT_ENTRIES == 0 || log.is_empty() {
-                let (state, snapshot) = (shard.digest() as u64, shard.freeze().digest() as u64);
+                let state = shard.digest() as u64;
+                let snapshot = shard.freeze().digest() as u64;
                 lines.push(format!("{name} {count}: {:016x} {state:016x} {snapshot:016x}", results.digest()));
                 shard = restored(&shard);
             }
@@ -82,7 +86,8 @@ fn recorded_logs_give_the_results_and_states_of_their_release() {
 
 /// A shard that follows the rules of this protocol, and records the changes of all keys.
 fn shard_of(protocol: u8) -> Life {
-    let (mut life, proposed) = (Life(new_shard(), 0), Timestamp::from_wall_ms(1_700_000_000_000));
+    let mut life = Life(new_shard(), 0);
+    let proposed = Timestamp::from_wall_ms(1_700_000_000_000);
     if protocol >= 14 {
         life.enter(&LogEntry::Quota { proposed, quota: Quota::of_budget(1 << 24), seed: 7 });
     }

@@ -53,7 +53,8 @@ fn stats(cluster: &Cluster, at: usize) -> BatchStats {
 
 /// The result of `work`, the bytes that the sequencer has exchanged for it, and its runs.
 fn cost<T>(cluster: &mut Cluster, sequencer: usize, work: impl FnOnce(&mut Cluster) -> T) -> (T, u64, u64) {
-    let (before, result) = (stats(cluster, sequencer), work(cluster));
+    let before = stats(cluster, sequencer);
+    let result = work(cluster);
     let after = stats(cluster, sequencer);
     let bytes = |stats: BatchStats| stats.copied_bytes + stats.shipped_bytes;
     (result, bytes(after) - bytes(before), after.runs - before.runs)
@@ -165,14 +166,16 @@ fn dependent_reads_and_a_scan_cost_nothing_for_unrelated_data() {
     assert_eq!(reply, text("40"));
     assert!(bytes < 20_000, "{bytes} bytes for the chain");
 
-    let (mut cursor, mut found) = ("0".to_owned(), 0);
+    let mut cursor = "0".to_owned();
+    let mut found = 0;
     while cursor != "0" || found == 0 {
         let line = format!("SCAN {cursor} COUNT 500");
         let (reply, bytes, _) = cost(&mut cluster, sequencer, |cluster| eval(cluster, "a b", &line));
         assert!(bytes < 100_000, "{bytes} bytes for {line}");
         let Reply::Array(parts) = reply else { panic!("{reply:?}") };
         let [Reply::Bulk(next), Reply::Array(keys)] = &parts[..] else { panic!("{parts:?}") };
-        (cursor, found) = (next.escape_ascii().to_string(), found + keys.len());
+        cursor = next.escape_ascii().to_string();
+        found = found + keys.len();
     }
     assert_eq!(found, 10_040);
 }
@@ -185,7 +188,8 @@ fn a_script_never_reads_a_write_that_is_later_than_its_time() {
     cluster.delay_ms = 10;
     let mut seen = 0;
     for delay_ms in (0..40).step_by(2) {
-        let (key, other) = (format!("{{{key}}}{delay_ms}"), format!("{{{other}}}{delay_ms}"));
+        let key = format!("{{{key}}}{delay_ms}");
+        let other = format!("{{{other}}}{delay_ms}");
         let body = Request::new(script(&format!("{key} {other}"), &format!("PTTL {key}")));
         // The leader's clock is ahead, so its write is later than the time of the batch.
         cluster.ahead_ms[leader] += 30;
@@ -214,7 +218,8 @@ fn describe_shows_only_such_versions_in_a_script_within_one_shard() {
 }
 
 fn check_described_versions(mut cluster: Cluster, key: &str, other: &str) {
-    let (keys, describe) = (format!("{key} {other}"), format!("DESCRIBE {key}"));
+    let keys = format!("{key} {other}");
+    let describe = format!("DESCRIBE {key}");
     let Reply::Array(own) = eval(&mut cluster, &keys, &format!("INCR {key};INCR {other};{describe}")) else {
         panic!("an array")
     };
@@ -258,8 +263,8 @@ fn programs_give_the_same_results_as_in_one_shard() {
     let keys: Vec<String> = (0..12)
         .map(|at| if at < 10 { format!("{{{}}}{at}", tags[at % 4]) } else { format!("near{at}") })
         .collect();
-    let (mut clusters, commands) =
-        ([five, Cluster::new(1, 1).upgraded()], COMMANDS.split(';').collect::<Vec<_>>());
+    let mut clusters = [five, Cluster::new(1, 1).upgraded()];
+    let commands = COMMANDS.split(';').collect::<Vec<_>>();
     let mut random = seeded::Random::new(1);
     let mut draw = |below| random.index(below);
     let padding = "p".repeat(60);
@@ -267,7 +272,8 @@ fn programs_give_the_same_results_as_in_one_shard() {
         // Most keys of a round have the same type, so that commands of several keys succeed.
         let common = draw(6);
         for key in &keys {
-            let (kind, count) = (if draw(4) == 0 { draw(6) } else { common }, [0, 5, 400, 400][draw(4)]);
+            let kind = if draw(4) == 0 { draw(6) } else { common };
+            let count = [0, 5, 400, 400][draw(4)];
             for cluster in &mut clusters {
                 cluster.is_measured = true;
                 cluster.call(0, &format!("DEL {key}"));

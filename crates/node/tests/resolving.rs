@@ -41,7 +41,8 @@ fn the_log_catches_up_after_a_write_has_reached_the_leader_late() {
 /// Loses a write and all its copies for `lossy_ms`, while a round trip takes three seconds. Returns
 /// how long another node still lacks the write after the link has recovered.
 fn wait_after_slow_link_ms(lossy_ms: u64, keeps_writing: bool) -> u64 {
-    let (reader, origin) = (0, 2);
+    let reader = 0;
+    let origin = 2;
     let mut cluster = Cluster::new(3, 1).upgraded();
     cluster.delay_ms = 1_500;
     cluster.pass(3_000);
@@ -52,7 +53,8 @@ fn wait_after_slow_link_ms(lossy_ms: u64, keeps_writing: bool) -> u64 {
     cluster.call(origin, "SET@eventual lost 1");
     cluster.call(origin, "SET@eventual next 1");
     cluster.pass(lossy_ms);
-    (cluster.delay_ms, cluster.lost) = (0, None);
+    cluster.delay_ms = 0;
+    cluster.lost = None;
     let recovered_at_ms = cluster.now.wall_ms;
     while cluster.call(reader, "GET@eventual lost") != text("1") {
         assert!(cluster.now.wall_ms < recovered_at_ms + 60_000, "the write is never resent");

@@ -39,7 +39,9 @@ fn one_call_examines_count_keys_across_shards() {
     assert_eq!((next.as_str(), keys.len()), ("0", 11));
     assert_eq!(page(&cluster.call(1, "SCAN@sequential 0 COUNT 1000")).1.len(), 30);
 
-    let (mut next, mut calls, mut seen) = ("0".to_owned(), 0, BTreeSet::new());
+    let mut next = "0".to_owned();
+    let mut calls = 0;
+    let mut seen = BTreeSet::new();
     loop {
         // Each call goes to another node, because a cursor works on all of them.
         let (to, keys) = page(&cluster.call(calls % 3, &format!("SCAN {next} COUNT 7")));
@@ -80,7 +82,9 @@ fn a_call_that_ends_inside_a_shard_leaves_the_rest_of_it_to_the_next_call() {
     for number in 0..12 {
         cluster.call(0, &format!("SET {{tag}}{number}{} v", run.repeat(60)));
     }
-    let (mut next, mut calls, mut seen) = ("0".to_owned(), 0, BTreeSet::new());
+    let mut next = "0".to_owned();
+    let mut calls = 0;
+    let mut seen = BTreeSet::new();
     loop {
         // With so long a pattern a call examines 256 KiB of names in a shard.
         let (to, keys) = page(&cluster.call(calls % 3, &format!("SCAN {next} COUNT 1000 MATCH *{run}*")));

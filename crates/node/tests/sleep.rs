@@ -55,7 +55,8 @@ fn sleeping_groups_send_nothing_keep_their_leaders_and_serve_at_once() {
 #[test]
 fn a_sleeping_leader_that_dies_is_replaced_after_the_usual_timeout() {
     let mut cluster = asleep();
-    let ((_, old), began) = (leader(&cluster, 0), cluster.now.mono);
+    let (_, old) = leader(&cluster, 0);
+    let began = cluster.now.mono;
     cluster.kill(old);
     cluster.until("a new leader", |cluster| leader(cluster, (old + 1) % 3).1 != old);
     let took_ms = (cluster.now.mono - began).as_millis();

@@ -150,7 +150,8 @@ fn earlier_life() -> Life {
 
 fn life() -> Life {
     let mut life = earlier_life();
-    let (proposed, replica) = (Timestamp::ZERO, ReplicaId(1));
+    let proposed = Timestamp::ZERO;
+    let replica = ReplicaId(1);
     life.enter(&LogEntry::Admitted { proposed, replica, nonce: 78, data_dir: 2, base: 300 });
     life
 }

@@ -233,7 +233,8 @@ fn a_script_whose_leader_dies_takes_effect_once() {
 #[test]
 fn databases_have_keys_of_their_own() {
     let mut cluster = started(3, 8);
-    let (one, two) = (Database::selected(1).expect("1"), Database::selected(2).expect("2"));
+    let one = Database::selected(1).expect("1");
+    let two = Database::selected(2).expect("2");
     let call = |cluster: &mut Cluster, database, line: &str| {
         reply(outcome(cluster, 1, parse_in(database, &words(line)).expect(line)))
     };

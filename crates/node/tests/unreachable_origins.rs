@@ -87,7 +87,8 @@ fn after_an_unreplicated_write(planted: Planted) -> (Cluster, Result<Reply, Erro
     let mut cluster = Cluster::with_bug(5, 16, planted);
     cluster.ready();
     cluster.pass(2_000);
-    let (lost, seen) = (key_at(&cluster, "lost", &[5], 1), key_at(&cluster, "seen", &[1, 5], 2));
+    let lost = key_at(&cluster, "lost", &[5], 1);
+    let seen = key_at(&cluster, "seen", &[1, 5], 2);
     let group = {
         let routing = cluster.cores[0].as_ref().expect("the node is running").routing();
         routing.shard_of(slot_of(lost.as_bytes())).group()

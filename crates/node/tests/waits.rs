@@ -107,7 +107,8 @@ fn a_partitioned_node_counts_no_replicas() {
 fn a_wait_ends_when_the_partition_heals() {
     let mut cluster = split();
     assert_eq!(cluster.call(2, "INCR@causal n"), Reply::Int(1));
-    let (cut_off, majority) = (cluster.send(2, "WAIT 2 0"), cluster.send(0, "WAIT 2 0"));
+    let cut_off = cluster.send(2, "WAIT 2 0");
+    let majority = cluster.send(0, "WAIT 2 0");
     let other = cluster.send(2, "INCR@eventual m");
     rounds(&mut cluster, 5_000);
     assert!(cluster.answers.remove(&(2, other)).is_some(), "nothing waits behind it");
@@ -126,7 +127,8 @@ fn a_wait_sees_what_is_pipelined_before_it() {
     let mut cluster = ready(3, 4);
     let writes: Vec<u64> = (0..20).map(|key| cluster.send(1, &format!("INCR@causal key{key}"))).collect();
     let strong = cluster.send(1, "SET strong v");
-    let (first, second) = (cluster.send(1, "WAIT 2 1000"), cluster.send(1, "WAIT 2 1000"));
+    let first = cluster.send(1, "WAIT 2 1000");
+    let second = cluster.send(1, "WAIT 2 1000");
     cluster.until("the first WAIT", |cluster| cluster.answers.contains_key(&(1, first)));
     assert!(writes.iter().chain([&strong]).all(|write| cluster.answers.contains_key(&(1, *write))));
     cluster.until("the second WAIT", |cluster| cluster.answers.contains_key(&(1, second)));

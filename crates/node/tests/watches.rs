@@ -192,7 +192,8 @@ fn count_pulls(cluster: &mut Cluster) -> Rc<Cell<usize>> {
 #[test]
 fn a_busy_prefix_does_not_evict_a_quiet_one() {
     let mut cluster = cluster();
-    let (busy, quiet) = (present(&mut cluster, "{t}"), present(&mut cluster, "{t}quiet"));
+    let busy = present(&mut cluster, "{t}");
+    let quiet = present(&mut cluster, "{t}quiet");
     cluster.call(0, "SET {t}quiet 1");
     overflow(&mut cluster, "{t}busy");
     cluster.pass(3 * WATCH_BACKLOG_MS);
@@ -257,7 +258,8 @@ fn a_listing_that_outlasts_the_history_gets_in_sync() {
     set(&mut cluster, &[(WATCH_HISTORY, "64kb")]);
     let pairs: Vec<String> = (0..1_000).map(|number| format!("k{number} v")).collect();
     cluster.call(0, &format!("MSET {}", pairs.join(" ")));
-    let (mut follower, mut events) = (Follower::new(WatchTarget::Prefix("k".into()), None, true), Vec::new());
+    let mut follower = Follower::new(WatchTarget::Prefix("k".into()), None, true);
+    let mut events = Vec::new();
     while !follower.blocks() {
         let mut body = parse_request(&follower.command(1)).expect("a valid command").request;
         body.command = WatchRequest::of(&body.command).map_or(body.command, Command::Changes);
@@ -337,7 +339,8 @@ fn forced_recovery_ends_all_watches() {
     cluster.pass(5_000);
     cluster.inputs.push_back((0, Input::RecoverMetadata { lost: vec![NodeId(2), NodeId(3)] }));
     cluster.pass(5_000);
-    let (group, core) = (GroupId(1), cluster.cores[0].as_ref().expect("the node is running"));
+    let group = GroupId(1);
+    let core = cluster.cores[0].as_ref().expect("the node is running");
     let from = core.metadata().membership.groups[&group].now.clone();
     cluster.inputs.push_back((0, Input::Change { change: Change::Recover { group, from, node: NodeId(1) } }));
     cluster.pass(5_000);
@@ -348,7 +351,8 @@ fn forced_recovery_ends_all_watches() {
 fn an_isolated_node_does_not_look_quiet_and_the_others_continue() {
     let mut cluster = cluster();
     let line = "XREAD BLOCK 0 STREAMS __changes__: $";
-    let (isolated, other) = (send(&mut cluster, 0, line), send(&mut cluster, 1, line));
+    let isolated = send(&mut cluster, 0, line);
+    let other = send(&mut cluster, 1, line);
     cluster.pass(100);
     cluster.part(&[0]);
     let short = send(&mut cluster, 0, "XREAD BLOCK 10 STREAMS __changes__: $");
@@ -384,7 +388,8 @@ fn a_thousand_watchers_share_their_pulls_and_write_nothing_at_rest() {
     let indexes = |cluster: &Cluster| -> Vec<_> {
         cluster.cores.iter().flatten().flat_map(|core| core.views().map(|(.., applied)| applied)).collect()
     };
-    let (before, pulls) = (indexes(&cluster), count_pulls(&mut cluster));
+    let before = indexes(&cluster);
+    let pulls = count_pulls(&mut cluster);
     assert_eq!(call(&mut cluster, 0, "XREAD BLOCK 2000 STREAMS __changes__: $"), Reply::NilArray);
     assert_eq!(indexes(&cluster), before);
     cluster.call(0, "SET k v");
@@ -419,7 +424,8 @@ fn a_blocking_pop_that_times_out_returns_the_session_token() {
 #[test]
 fn the_streams_of_one_read_end_at_the_same_time() {
     let mut cluster = cluster();
-    let (near, far) = (present(&mut cluster, "{a}"), present(&mut cluster, "b"));
+    let near = present(&mut cluster, "{a}");
+    let far = present(&mut cluster, "b");
     for line in ["SET b0 0", "MSET {a} 1 b 1", "SET b2 2", "SET {a} 3"] {
         cluster.call(0, line);
     }

@@ -54,7 +54,8 @@ fn check_random_pipelines(seed: u64) {
     let mut cluster = with_stable_reads(nodes as u16, ["on", "off", "auto"][seed as usize % 3]);
     let mut checked = 0;
     for round in 0..8 {
-        let (at, level) = (below(nodes), ["causal", "causal", "eventual"][below(3)]);
+        let at = below(nodes);
+        let level = ["causal", "causal", "eventual"][below(3)];
         cluster.delay_ms = [1, 10, 40][below(3)];
         cluster.part(&[below(3 * nodes)]);
         cluster.pass(below(800) as u64);
@@ -63,7 +64,8 @@ fn check_random_pipelines(seed: u64) {
         for value in 0..60 {
             let tag = ["a", "b", "c"][below(3)];
             let key = format!("{{{tag}}}{round}:{}", value / 6);
-            let (other, both) = ((at + 1) % nodes, transaction(vec![], &["INCR a", "INCR c"]));
+            let other = (at + 1) % nodes;
+            let both = transaction(vec![], &["INCR a", "INCR c"]);
             match below(12) {
                 0 => _ = cluster.send(at, &format!("INCR@{} {tag}", ["causal", "linearizable"][below(2)])),
                 1 => _ = cluster.send(other, &format!("INCR@causal {tag}")),

@@ -156,14 +156,18 @@ pub fn describe(event: &Event) -> (Level, String) {
         ),
         Event::SlowCommand { group, coordinator, took, script } => {
             let script = script.as_ref().map(|text| format!("; its script begins with '{}'", escape(&String::from_utf8_lossy(text))));
-            let (shard, ms, script) = (name(*group), took.as_millis(), script.unwrap_or_default());
+            let shard = name(*group);
+            let ms = took.as_millis();
+            let script = script.unwrap_or_default();
             (Level::WARN, format!("{shard}: a command from a client of node {coordinator} ran for {ms} ms and delayed other requests; see SLOWLOG GET at that node{script}"))
         }
         Event::SlowBatch { took, requests, runs, script, largest_key } => {
             let shown = |text: &[u8]| escape(&String::from_utf8_lossy(text)).to_string();
             let script = script.as_ref().map(|text| format!("; its costliest script begins with '{}'", shown(text)));
             let key = largest_key.as_ref().map(|(key, bytes)| format!("; its largest key is '{}' ({bytes} bytes)", shown(key)));
-            let (ms, script, key) = (took.as_millis(), script.unwrap_or_default(), key.unwrap_or_default());
+            let ms = took.as_millis();
+            let script = script.unwrap_or_default();
+            let key = key.unwrap_or_default();
             (Level::WARN, format!("a cross-shard batch took {ms} ms (requests: {requests}, runs: {runs}){script}{key}"))
         }
         Event::MemoryLimit { reached: true } => {

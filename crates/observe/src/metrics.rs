@@ -419,7 +419,8 @@ mod tests {
     #[test]
     fn recorded_values_appear_in_the_scrape() {
         let metrics = Metrics::new();
-        let (mut resp, mut http) = (Tally::default(), Tally::default());
+        let mut resp = Tally::default();
+        let mut http = Tally::default();
         resp.count("set", OutcomeClass::Ok, Duration::from_micros(70));
         resp.count("set", OutcomeClass::Unknown, Duration::from_secs(2));
         http.answered(Level::Sequential);

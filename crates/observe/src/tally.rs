@@ -150,7 +150,8 @@ mod tests {
     use prometheus_client::registry::{Metric, Registry};
 
     fn counts(metric: impl Metric) -> Vec<String> {
-        let (mut registry, mut text) = (Registry::default(), String::new());
+        let mut registry = Registry::default();
+        let mut text = String::new();
         registry.register("took", "", metric);
         encode(&mut text, &registry).unwrap();
         text.lines().filter(|line| !line.starts_with("took_sum")).map(str::to_owned).collect()

@@ -49,7 +49,8 @@ pub fn may_abridge(entry: &ConsensusEntry) -> bool {
 pub fn abridge(append: &mut ConsensusMessage, recipient: CoordinatorId) {
     let mut omissions = Vec::new();
     for entry in append.entries.iter_mut().filter(|entry| may_abridge(entry)) {
-        let (mut kept, mut rest) = (Vec::new(), &entry.data[..]);
+        let mut kept = Vec::new();
+        let mut rest = &entry.data[..];
         for write in entry_run::entries(&entry.data).flatten() {
             // A plain SET shares the entry's memory, which shows where its value is.
             if let LogEntry::Write { position, action, .. } = write
@@ -57,7 +58,8 @@ pub fn abridge(append: &mut ConsensusMessage, recipient: CoordinatorId) {
                 && let Some(value) = large_value(&action)
                 && let Some(kept_bytes) = rest.element_offset(&value[0])
             {
-                let (incarnation, number) = (position.incarnation, position.number);
+                let incarnation = position.incarnation;
+                let number = position.number;
                 omissions.push(Omission {
                     coordinator: recipient,
                     incarnation,
@@ -87,10 +89,12 @@ pub fn restore<'a>(
     pending: impl Fn(&Omission) -> Option<&'a EntryAction>,
 ) -> Option<()> {
     let omissions: Vec<Omission> = postcard::from_bytes(&std::mem::take(&mut append.context)).ok()?;
-    let (mut entries, mut room_bytes) = (append.entries.iter_mut(), MAX_FRAME_BYTES);
+    let mut entries = append.entries.iter_mut();
+    let mut room_bytes = MAX_FRAME_BYTES;
     for of_entry in omissions.chunk_by(|one, next| one.entry == next.entry) {
         let entry = entries.find(|entry| entry.index == of_entry[0].entry)?;
-        let (mut pieces, mut rest) = (Vec::new(), &entry.data[..]);
+        let mut pieces = Vec::new();
+        let mut rest = &entry.data[..];
         for omission in of_entry {
             let value = large_value(pending(omission)?).filter(|value| crc32c(value) == omission.checksum)?;
             room_bytes = room_bytes.checked_sub(value.len())?;
@@ -128,12 +132,14 @@ mod tests {
             let mut run = RunBuilder::default();
             for number in numbers {
                 let (node, action) = &writes[number as usize];
-                let (coordinator, incarnation) = (CoordinatorId(*node), Incarnation(1));
+                let coordinator = CoordinatorId(*node);
+                let incarnation = Incarnation(1);
                 let position =
                     ChannelPosition { coordinator, incarnation, number, previous: 0, acknowledged: 0 };
                 run.push_write(0, (Timestamp(number), &position), &None, action);
             }
-            let (index, data) = (LogIndex(index), run.finish());
+            let index = LogIndex(index);
+            let data = run.finish();
             whole.entries.push(ConsensusEntry {
                 index,
                 term: Term(1),

@@ -169,7 +169,8 @@ mod tests {
     fn write(line: &'static str, at: u64, coordinator: u64, number: u64, client: Option<u64>) -> LogEntry {
         let words: Vec<Bytes> = line.split(' ').map(Bytes::from).collect();
         let Ok(Command::Write { write, .. }) = crate::commands::parse(&words) else { panic!("{line}") };
-        let (coordinator, incarnation) = (CoordinatorId(coordinator), Incarnation(1));
+        let coordinator = CoordinatorId(coordinator);
+        let incarnation = Incarnation(1);
         LogEntry::Write {
             proposed: Timestamp(at),
             position: ChannelPosition {

@@ -186,7 +186,8 @@ impl FrameBuilder {
     /// Takes the frame, with the header fields of `header`. The caller keeps the messages within
     /// `MAX_FRAME_BYTES`.
     pub fn finish(&mut self, header: &Frame) -> Bytes {
-        let (mut bytes, count) = (std::mem::take(&mut self.bytes), std::mem::take(&mut self.messages));
+        let mut bytes = std::mem::take(&mut self.bytes);
+        let count = std::mem::take(&mut self.messages);
         self.runs = MessageRuns::default();
         bytes.resize(bytes.len().max(FrameBuilder::HEAD_BYTES), 0);
         // Large and small frames alternate, so the expected size falls slowly.
@@ -198,7 +199,8 @@ impl FrameBuilder {
         let frame = &mut bytes[start..];
         let length = u32::try_from(frame.len() - HEADER_BYTES).expect("a frame is far below 4 GiB");
         frame[..4].copy_from_slice(MAGIC);
-        (frame[4], frame[HOPS_AT]) = (header.version, header.hops_left);
+        frame[4] = header.version;
+        frame[HOPS_AT] = header.hops_left;
         frame[6..8].copy_from_slice(&header.cores.bits().to_le_bytes());
         frame[8..16].copy_from_slice(&header.source.0.to_le_bytes());
         frame[16..24].copy_from_slice(&header.destination.0.to_le_bytes());

@@ -57,7 +57,8 @@ pub fn encode(longitude: f64, latitude: f64) -> Option<u64> {
 pub fn encode_within(longitude: f64, latitude: f64, latitudes: (f64, f64)) -> Option<u64> {
     let is_on_map =
         (LONGITUDES.0..=LONGITUDES.1).contains(&longitude) && (LATITUDES.0..=LATITUDES.1).contains(&latitude);
-    let (across, up) = (step_of(longitude, LONGITUDES), step_of(latitude, latitudes));
+    let across = step_of(longitude, LONGITUDES);
+    let up = step_of(latitude, latitudes);
     is_on_map.then(|| spread(up) | spread(across) << 1)
 }
 

@@ -111,7 +111,8 @@ pub struct ValueCopy<Item = Bytes> {
 impl<Item> ValueCopy<Item> {
     /// The same copy with another form of its item.
     pub fn with_item<Other>(&self, item: Other) -> ValueCopy<Other> {
-        let (includes, dots) = (self.includes.clone(), self.dots.clone());
+        let includes = self.includes.clone();
+        let dots = self.dots.clone();
         ValueCopy { item, as_of: self.as_of, includes, dots, folded: self.folded }
     }
 }

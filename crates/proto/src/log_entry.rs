@@ -469,14 +469,16 @@ mod tests {
         };
         assert!(is_background(&LogEntry::Tentative { proposed, operation }));
         assert!(is_background(&LogEntry::GcFloor { proposed, gc_floor: proposed, watermarks: vec![] }));
-        let (promises, watermarks) = (vec![], vec![]);
+        let promises = vec![];
+        let watermarks = vec![];
         assert!(is_background(&LogEntry::Promises { proposed, promises, hints: proposed, watermarks }));
         assert!(is_background(&LogEntry::Expire { proposed, most: 9 }));
         assert!(is_background(&LogEntry::Finished { proposed, ids: vec![] }));
         let id = TransactionId::default();
         assert!(!is_background(&LogEntry::Decided { proposed, id, committed: None }));
         for is_awaited in [false, true] {
-            let (id, committed) = (BatchId::default(), None);
+            let id = BatchId::default();
+            let committed = None;
             assert_ne!(
                 is_background(&LogEntry::BatchOutcome { is_awaited, proposed, id, committed }),
                 is_awaited

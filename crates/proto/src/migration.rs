@@ -49,7 +49,9 @@ mod tests {
 
     #[test]
     fn a_migration_ends_before_another_begins_and_never_returns() {
-        let (none, first, rival) = (Stage::default(), Stage::default().next(500), Stage::default().next(600));
+        let none = Stage::default();
+        let first = Stage::default().next(500);
+        let rival = Stage::default().next(600);
         let ended = first.next(900);
         assert!(first.is_migrating() && !ended.is_migrating() && ended.latest_migration() == first);
         assert!(none.precedes(first) && first.precedes(ended) && ended.precedes(ended.next(0)));

@@ -309,7 +309,8 @@ mod tests {
     fn tokens_named_together_are_one_session_that_has_seen_all() {
         let dot = |node, number| Dot { origin: Origin::first_of(NodeId(node)), number };
         let session = |hlc, dots: &[Dot]| Session::new(Timestamp(hlc), dots.iter().copied().collect());
-        let (one, two) = (session(5, &[dot(1, 7)]), session(9, &[dot(1, 3), dot(2, 1)]));
+        let one = session(5, &[dot(1, 7)]);
+        let two = session(9, &[dot(1, 3), dot(2, 1)]);
         let tokens = format!("{}.{}", key(1, 2).seal(&one), key(1, 2).seal(&two));
         let both = key(1, 2).open_all(tokens.as_bytes()).expect("both are genuine");
         assert_eq!(both, session(9, &[dot(1, 7), dot(2, 1)]));

@@ -386,7 +386,8 @@ mod tests {
 
     #[test]
     fn hints_have_a_distinct_origin() {
-        let (own, hints) = (Origin::first_of(NodeId(4)), Origin::hints_of(NodeId(4)));
+        let own = Origin::first_of(NodeId(4));
+        let hints = Origin::hints_of(NodeId(4));
         assert!(own != hints && hints.is_hints() && !own.is_hints());
         assert_eq!((own.to_string(), hints.to_string()), ("n4.0.1".to_owned(), "n4.hints.1".to_owned()));
     }

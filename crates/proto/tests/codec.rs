@@ -73,7 +73,9 @@ proptest! {
         let mut bytes = BytesMut::new();
         replies.iter().for_each(|reply| encode(reply, Version::Resp3, &mut bytes));
         let mut whole = bytes.split().freeze();
-        let (mut decoder, mut buffer, mut decoded) = (ReplyDecoder::default(), BytesMut::new(), Vec::new());
+        let mut decoder = ReplyDecoder::default();
+        let mut buffer = BytesMut::new();
+        let mut decoded = Vec::new();
         let mut cuts = cuts.into_iter().cycle();
         while !whole.is_empty() {
             let cut = cuts.next().unwrap_or(1).min(whole.len());
@@ -104,7 +106,9 @@ proptest! {
                 bytes.extend_from_slice(b"\r\n");
             }
         }
-        let (mut decoder, mut buffer, mut decoded) = (RequestDecoder::default(), BytesMut::new(), Vec::new());
+        let mut decoder = RequestDecoder::default();
+        let mut buffer = BytesMut::new();
+        let mut decoded = Vec::new();
         for piece in bytes.chunks(cut) {
             buffer.extend_from_slice(piece);
             while let Some(command) = decoder.decode(&mut buffer).expect("these are commands") {

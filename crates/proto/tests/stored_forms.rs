@@ -504,7 +504,8 @@ fn recorded(fixture: &str) -> BTreeMap<&str, &str> {
 
 #[test]
 fn the_log_entry_encoding_of_version_1_is_stable() {
-    let (mut recorded, mut missing) = (recorded(ENTRIES), String::new());
+    let mut recorded = recorded(ENTRIES);
+    let mut missing = String::new();
     for (name, entry) in samples() {
         let bytes = postcard::to_stdvec(&entry).expect("encoding to memory cannot fail");
         let Some(line) = recorded.remove(&name[..]) else {
@@ -529,7 +530,8 @@ fn the_session_token_encoding_of_version_1_is_stable() {
         ("strong-only", Session::at(at(1_700_000_000_000))),
         ("dots", causal(Session::new(at(1_700_000_000_000).next(), wide))),
     ];
-    let (recorded, mut missing) = (recorded(TOKENS), String::new());
+    let recorded = recorded(TOKENS);
+    let mut missing = String::new();
     for (name, session) in sessions {
         match recorded.get(name) {
             Some(&token) => {

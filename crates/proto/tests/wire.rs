@@ -51,7 +51,9 @@ fn reads() -> Vec<Read> {
 
 /// Messages and entries of every hand-written form, with these numbers in their fields.
 fn samples([a, b, c, d, e]: [u64; 5]) -> (Vec<Message>, Vec<LogEntry>) {
-    let (group, incarnation, proposed) = (GroupId(a as u32), Incarnation(b), Timestamp(c));
+    let group = GroupId(a as u32);
+    let incarnation = Incarnation(b);
+    let proposed = Timestamp(c);
     let origin = Origin { node: NodeId(a), core: b as u16, incarnation: c as u32 };
     let dot = Dot { origin, number: d.max(1) };
     let position = ChannelPosition {
@@ -63,7 +65,8 @@ fn samples([a, b, c, d, e]: [u64; 5]) -> (Vec<Message>, Vec<LogEntry>) {
     };
     let client = (a % 2 == 0).then(|| ClientRequestId { client: "me".into(), number: e });
     let dots = if b % 2 == 0 { Dots::NONE } else { Dots::from_iter([dot]) };
-    let (mut messages, mut entries) = (Vec::new(), vec![LogEntry::Empty { proposed }]);
+    let mut messages = Vec::new();
+    let mut entries = vec![LogEntry::Empty { proposed }];
     for action in writes().into_iter().map(EntryAction::Apply).chain([EntryAction::RejectLocked]) {
         entries.push(LogEntry::Write { proposed, position, client: client.clone(), action: action.clone() });
         let forward = ForwardedWrite {
@@ -78,8 +81,12 @@ fn samples([a, b, c, d, e]: [u64; 5]) -> (Vec<Message>, Vec<LogEntry>) {
         messages.push(Message::ForwardWrite { group, forward });
     }
     for write in writes() {
-        let (held, dots, client) = (Dots::from_iter([dot]), dots.clone(), client.clone());
-        let (time, seen, dep_hlc) = (Timestamp(a), Timestamp(b), Timestamp(d));
+        let held = Dots::from_iter([dot]);
+        let dots = dots.clone();
+        let client = client.clone();
+        let time = Timestamp(a);
+        let seen = Timestamp(b);
+        let dep_hlc = Timestamp(d);
         let operation =
             Operation { dot, predecessor: e, time, seen, held, dep_hlc, dots, client, details: None, write };
         entries.push(LogEntry::Tentative { proposed, operation: operation.clone() });
@@ -140,9 +147,10 @@ fn samples([a, b, c, d, e]: [u64; 5]) -> (Vec<Message>, Vec<LogEntry>) {
     let replies = [Reply::OK, Reply::Int(d as i64), Reply::Nil, Reply::Array(vec![value.clone()]), value];
     let outcomes = replies.map(|reply| Outcome::Done { reply, certificate });
     for outcome in outcomes.into_iter().chain([Outcome::Failed(Failure::unknown())]) {
-        let (lookups, state) =
-            (Lookups { hits: d, misses: e }, [State::Committed, State::Tentative][c as usize % 2]);
-        let (seen, first) = (proposed, outcome.clone());
+        let lookups = Lookups { hits: d, misses: e };
+        let state = [State::Committed, State::Tentative][c as usize % 2];
+        let seen = proposed;
+        let first = outcome.clone();
         messages.push(Message::WriteReply {
             group,
             incarnation,
@@ -243,7 +251,8 @@ proptest! {
 }
 
 fn frame(version: u8, messages: Vec<Message>) -> Frame {
-    let (source, destination) = (NodeId(1), NodeId(2));
+    let source = NodeId(1);
+    let destination = NodeId(2);
     Frame {
         version,
         source,
@@ -258,7 +267,8 @@ fn frame(version: u8, messages: Vec<Message>) -> Frame {
 fn forward(
     [number, group, coordinator, incarnation, skipped, acknowledged, client, session]: [u64; 8],
 ) -> Message {
-    let (coordinator, incarnation) = (CoordinatorId(coordinator), Incarnation(incarnation));
+    let coordinator = CoordinatorId(coordinator);
+    let incarnation = Incarnation(incarnation);
     let position = ChannelPosition {
         coordinator,
         incarnation,

@@ -28,7 +28,8 @@ fn main() -> Result<(), Error> {
     let client = Client::connect(&addresses, Options::default())?
         .on_session_reset(|cause| eprintln!("the session was reset: {cause:?}"));
     let mut watch = client.watch(WatchOptions::prefix("failover:"))?;
-    let (client, options) = (&client, &LockOptions::new(Duration::from_secs(3)));
+    let client = &client;
+    let options = &LockOptions::new(Duration::from_secs(3));
     std::thread::scope(|scope| {
         for level in [Level::Linearizable, Level::Causal] {
             scope.spawn(move || {

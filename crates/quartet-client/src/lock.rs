@@ -129,7 +129,8 @@ impl Claim {
             Phase::Contacting => operations::exists(&self.key)?,
             Phase::Confirming => self.renew()?,
             Phase::Queueing => {
-                let (ttl_ms, timeout_s) = (self.options.ttl.as_millis(), left.as_secs_f64());
+                let ttl_ms = self.options.ttl.as_millis();
+                let timeout_s = left.as_secs_f64();
                 let mut words = vec!["BSETNX".into(), self.key.clone(), self.new_value()?];
                 words.extend([ttl_ms.to_string().into(), format!("{timeout_s:.3}").into()]);
                 let sent = Instant::now() + pause;
@@ -148,7 +149,8 @@ impl Claim {
     /// Each attempt has its own value, so that one which is applied late is never renewed.
     fn new_value(&mut self) -> Result<Bytes, Error> {
         let owner = self.options.owner.as_ref().map(|owner| format!("{owner}:")).unwrap_or_default();
-        (self.value, self.token) = (format!("{owner}{:032x}", crate::name::random_name()?).into(), 0);
+        self.value = format!("{owner}{:032x}", crate::name::random_name()?).into();
+        self.token = 0;
         Ok(self.value.clone())
     }
 
@@ -193,7 +195,8 @@ impl Claim {
     /// Handles the reply to a write of the key. Returns whether the write took effect.
     pub(crate) fn written(&mut self, sent: Instant, answer: Answer) -> Result<bool, Error> {
         let version = answer.achieved.as_ref().map_or(0, |achieved| achieved.version.0);
-        let (ttl, is_held) = (self.options.ttl, answer.reply != Reply::NilArray && answer.took_effect()?);
+        let ttl = self.options.ttl;
+        let is_held = answer.reply != Reply::NilArray && answer.took_effect()?;
         let margin = Duration::from_millis(MAX_CLOCK_OFFSET_MS).min(ttl / 4) + ttl / 100;
         self.valid_until = if is_held { sent + (ttl - margin) } else { sent };
         self.queued_at.take_if(|_| is_held);

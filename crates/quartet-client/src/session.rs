@@ -203,7 +203,8 @@ mod tests {
     #[test]
     fn concurrent_tokens_are_sent_together_until_merged() {
         let session = Session::new();
-        let (one, two) = (sealed(5, &[(1, 7)]), sealed(5, &[(2, 3)]));
+        let one = sealed(5, &[(1, 7)]);
+        let two = sealed(5, &[(2, 3)]);
         session.observe(&one, None);
         session.observe(&two, None);
         let both = session.token().expect("the session has tokens");

@@ -131,7 +131,8 @@ impl<W: Write> FileWriter<W> {
 impl<W: Write> Output for FileWriter<W> {
     fn raw(&mut self, bytes: &[u8]) {
         if self.error.is_none() {
-            (self.checksum, self.error) = (crc(self.checksum, bytes), self.to.write_all(bytes).err());
+            self.checksum = crc(self.checksum, bytes);
+            self.error = self.to.write_all(bytes).err();
         }
     }
 }

@@ -50,7 +50,8 @@ pub fn skip_array<R: BufRead>(input: &mut Input<R>) -> Result<(), Damaged> {
         input.number()?;
     }
     for _ in 0..elements {
-        let (_index, encoding) = (input.number()?, input.number()?);
+        let _index = input.number()?;
+        let encoding = input.number()?;
         match encoding {
             // A long or a short string.
             0 | 3 => input.skip_string()?,

@@ -154,7 +154,8 @@ impl<R: BufRead> Input<R> {
     }
 
     fn compressed(&mut self, max_bytes: usize) -> Result<Text, Damaged> {
-        let (packed, length) = (self.number()?, self.number()?);
+        let packed = self.number()?;
+        let length = self.number()?;
         if length > max_bytes as u64 {
             self.skip(packed)?;
             return Ok(Text::TooLong(length));

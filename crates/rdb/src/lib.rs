@@ -158,7 +158,8 @@ fn elements<R: BufRead, E: Elements>(input: &mut Input<R>, to: &mut E) -> Result
 
 fn pairs<R: BufRead, E: Elements>(input: &mut Input<R>, to: &mut E) -> Result<(), E::Error> {
     for _ in 0..input.number()? {
-        let (field, value) = (input.string(MAX_VALUE_BYTES)?, input.string(MAX_VALUE_BYTES)?);
+        let field = input.string(MAX_VALUE_BYTES)?;
+        let value = input.string(MAX_VALUE_BYTES)?;
         to.add(field, Some(value))?;
     }
     Ok(())
@@ -172,7 +173,8 @@ fn expiring_pairs<R: BufRead, E: Elements>(
     for _ in 0..input.number()? {
         // 0 is no expiry, and 1 is `first_ms`.
         let later_ms = input.number()?.checked_sub(1);
-        let (field, value) = (input.string(MAX_VALUE_BYTES)?, input.string(MAX_VALUE_BYTES)?);
+        let field = input.string(MAX_VALUE_BYTES)?;
+        let value = input.string(MAX_VALUE_BYTES)?;
         if let (Some(later_ms), Text::Whole(field)) = (later_ms, &field) {
             to.expiry(field.clone(), first_ms.saturating_add(later_ms));
         }
@@ -184,7 +186,8 @@ fn expiring_pairs<R: BufRead, E: Elements>(
 /// A hash of Valkey 9: each field and value is followed by its expiry, or by -1.
 fn valkey_expiring_pairs<R: BufRead, E: Elements>(input: &mut Input<R>, to: &mut E) -> Result<(), E::Error> {
     for _ in 0..input.number()? {
-        let (field, value) = (input.string(MAX_VALUE_BYTES)?, input.string(MAX_VALUE_BYTES)?);
+        let field = input.string(MAX_VALUE_BYTES)?;
+        let value = input.string(MAX_VALUE_BYTES)?;
         let at_ms = u64::try_from(i64::from_le_bytes(input.array()?));
         if let (Ok(at_ms), Text::Whole(field)) = (at_ms, &field) {
             to.expiry(field.clone(), at_ms);

@@ -142,7 +142,8 @@ impl Listpack {
 
     /// Adds a text.
     pub fn text(&mut self, text: &[u8]) {
-        let (from, len) = (self.bytes.len(), text.len());
+        let from = self.bytes.len();
+        let len = text.len();
         match len {
             0..64 => self.bytes.push(0x80 | len as u8),
             64..4_096 => self.bytes.extend([0xe0 | (len >> 8) as u8, len as u8]),

@@ -130,7 +130,8 @@ pub(super) fn read<R: BufRead, E: Elements>(
     input.number()?;
     let last = id(input)?;
     let more = if form >= StreamVersion::Second {
-        let (_first, newest_deleted) = (id(input)?, id(input)?);
+        let _first = id(input)?;
+        let newest_deleted = id(input)?;
         Some((input.number()?, newest_deleted))
     } else {
         None
@@ -158,7 +159,8 @@ fn entries(first: &[u8], node: &[u8]) -> Option<Vec<(StreamId, Vec<Bytes>)>> {
     let mut entries = Vec::new();
     for _ in 0..all {
         let flags = count(next()?)? as u64;
-        let (ms, number) = (count(next()?)? as u64, count(next()?)? as u64);
+        let ms = count(next()?)? as u64;
+        let number = count(next()?)? as u64;
         let pieces = if flags & FLAG_SAME_FIELDS == 0 {
             (0..count(next()?)?.checked_mul(2)?).map(|_| next()).collect::<Option<Vec<_>>>()?
         } else {
@@ -184,12 +186,14 @@ fn group<R: BufRead>(input: &mut Input<R>, form: StreamVersion) -> Result<Group,
     let read = if form >= StreamVersion::Second { Some(input.number()?) } else { None };
     let mut unowned = BTreeMap::new();
     for _ in 0..input.number()? {
-        let (id, delivered_ms) = (raw_id(input)?, time(input)?.unwrap_or(0));
+        let id = raw_id(input)?;
+        let delivered_ms = time(input)?.unwrap_or(0);
         unowned.insert(id, Pending { id, delivered_ms, deliveries: input.number()? });
     }
     let mut consumers = Vec::new();
     for _ in 0..input.number()? {
-        let (name, seen_ms) = (name(input)?, time(input)?.unwrap_or(0));
+        let name = name(input)?;
+        let seen_ms = time(input)?.unwrap_or(0);
         // Redis makes the same assumption for the earlier forms.
         let active_ms = if form >= StreamVersion::Third { time(input)? } else { Some(seen_ms) };
         consumers.push(Consumer { name, seen_ms, active_ms, pending: owned(input, &mut unowned)? });
@@ -221,7 +225,8 @@ fn owned<R: BufRead>(
 
 /// Skips the state of `XADD IDMP`. Returns whether it has any records.
 fn skip_producers<R: BufRead>(input: &mut Input<R>) -> Result<bool, Damaged> {
-    let (_duration, _most_records) = (input.number()?, input.number()?);
+    let _duration = input.number()?;
+    let _most_records = input.number()?;
     let mut has_records = false;
     for _ in 0..input.number()? {
         input.skip_string()?;
@@ -231,7 +236,8 @@ fn skip_producers<R: BufRead>(input: &mut Input<R>) -> Result<bool, Damaged> {
             has_records = true;
         }
     }
-    let (_added, _duplicates) = (input.number()?, input.number()?);
+    let _added = input.number()?;
+    let _duplicates = input.number()?;
     Ok(has_records)
 }
 

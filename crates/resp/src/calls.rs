@@ -35,7 +35,8 @@ impl InnerCalls {
         monitors: &mut Monitors,
     ) {
         let report = self.scripted.as_deref().and_then(ScriptCalls::decode).unwrap_or_default();
-        let (is_monitored, stats) = (monitors.is_active(), &mut shared.command_stats);
+        let is_monitored = monitors.is_active();
+        let stats = &mut shared.command_stats;
         for (name, ending, times) in &report.counts {
             let Some(row) = lookup(name.as_bytes()) else { continue };
             stats.count(row_number(row), *ending, *times);
@@ -47,7 +48,9 @@ impl InnerCalls {
             stats.errors.count(code, *times);
             shared.counts.error_replies += times;
         }
-        let (mut listed, mut scripts, mut lines) = (report.listed.iter().peekable(), 0, Vec::new());
+        let mut listed = report.listed.iter().peekable();
+        let mut scripts = 0;
+        let mut lines = Vec::new();
         let host = &*shared.host;
         let replies = if let Reply::Array(replies) = reply { &replies[..] } else { &[] };
         for (queued, reply) in self.queued.iter().filter_map(|it| Some((it, replies.get(it.position)?))) {

@@ -104,7 +104,8 @@ impl Exchange {
             (Outcome::Done { certificate, .. }, Ok(served)) if achieved.token.is_some() => {
                 let mut all = achieved.clone();
                 if let Some((_, earlier)) = served {
-                    (all.level, all.age_ms) = (all.level.min(earlier.level), all.age_ms.max(earlier.age_ms));
+                    all.level = all.level.min(earlier.level);
+                    all.age_ms = all.age_ms.max(earlier.age_ms);
                     all.state = if earlier.state == State::Tentative { earlier.state } else { all.state };
                     all.dots.join(&earlier.dots);
                 }
@@ -152,7 +153,8 @@ impl ExchangeRequest {
         let mut connection =
             Box::new(Connection::new(id, Peer { id: 0, remote, local: None, port, certificate }, now.mono));
         let session = connection.session_mut();
-        (session.account, session.database) = (Some(self.account), self.database);
+        session.account = Some(self.account);
+        session.database = self.database;
         connection.usage_mut().name();
         let exchange = Exchange { default_ladder, request_id, served: Ok(None), responder };
         connection.begin_exchange(exchange, self.commands, now.mono);

@@ -106,7 +106,8 @@ impl Failover {
             self.isolated_since = None;
             return Vec::new();
         }
-        let (is_first, mut closing) = (self.isolated_since.is_none(), Vec::new());
+        let is_first = self.isolated_since.is_none();
+        let mut closing = Vec::new();
         self.isolated_since.get_or_insert(now);
         for at in connections.indexes() {
             let Some(connection) = connections.at_mut(at) else { continue };

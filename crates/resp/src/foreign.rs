@@ -54,8 +54,8 @@ impl ForeignCommand {
             Outcome::Failed(failure) if failure.kind == ErrorKind::OutOfMemory => Ending::Rejected,
             Outcome::Failed(_) => Ending::Failed,
         };
-        let (spent, wall_ms) =
-            (Spent::of(total, outcome.execution().duration(), achieved.waited_for), shared.host.wall_ms());
+        let spent = Spent::of(total, outcome.execution().duration(), achieved.waited_for);
+        let wall_ms = shared.host.wall_ms();
         let command = LoggedCommand { row, words: &self.words, remote: self.remote, name: &Bytes::new() };
         shared.command_stats.count_timed(row_number(row), ending, spent.execution);
         shared.slow_log.record(command, spent, wall_ms);

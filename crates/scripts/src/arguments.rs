@@ -80,7 +80,8 @@ fn lock(handover: &Mutex<Handover>) -> MutexGuard<'_, Handover> {
 impl SpareStack {
     pub(crate) fn new(lua: &Lua, meter: &Arc<Meter>, heap: Arc<Heap>) -> mlua::Result<SpareStack> {
         let handover = Arc::<Mutex<Handover>>::default();
-        let (shared, meter) = (handover.clone(), meter.clone());
+        let shared = handover.clone();
+        let meter = meter.clone();
         let convert = lua.create_function(move |lua, ()| {
             let handover = &mut *lock(&shared);
             handover.value = handover
@@ -108,7 +109,8 @@ impl SpareStack {
 pub(crate) fn of(arguments: &mut Arguments, meter: &Meter) -> mlua::Result<Result<Vec<Bytes>, Reply>> {
     let (first, rest) = split(arguments);
     let (second, rest) = split(rest);
-    let (mut words, mut total_bytes) = (Vec::new(), 0);
+    let mut words = Vec::new();
+    let mut total_bytes = 0;
     let converted = first.into_iter().chain(second).map(|word| std::mem::replace(word, Word::Missing));
     for word in converted.chain(rest.drain(..).map(Word::Other)) {
         let word = match word {

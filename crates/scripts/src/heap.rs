@@ -59,7 +59,8 @@ impl Heap {
     }
 
     fn install_hook(&self, lua: &Lua) -> mlua::Result<()> {
-        let (meter, interval) = (self.meter.clone(), self.interval());
+        let meter = self.meter.clone();
+        let interval = self.interval();
         lua.set_global_hook(HookTriggers::new().every_nth_instruction(interval as u32), move |_, _| {
             meter.spend(interval)?;
             meter.check().map(|()| VmState::Continue)
@@ -77,7 +78,8 @@ impl Heap {
     /// interval. It never fails, because an error would interrupt the collector; the next check of
     /// the budget ends the script.
     pub(crate) fn collected(&self, lua: &Lua) -> (usize, usize) {
-        let (live, interval) = (lua.used_memory().max(1), self.interval());
+        let live = lua.used_memory().max(1);
+        let interval = self.interval();
         let next = live + live.clamp(GROWTH_BYTES.0, GROWTH_BYTES.1);
         let handled = live + self.threshold_bytes.swap(next, Relaxed);
         let _ =

@@ -45,7 +45,8 @@ impl Machine {
         let lua = Lua::new_with(StdLib::TABLE | StdLib::STRING | StdLib::MATH, LuaOptions::new())?;
         let meter = Arc::new(Meter::new(cpu_clock));
         let heap = Arc::new(Heap::new(meter.clone()));
-        let (session, json) = (Arc::<Session>::default(), json::Settings::default());
+        let session = Arc::<Session>::default();
+        let json = json::Settings::default();
         let own = helpers(&lua, &meter, &heap, &session)?;
         own.set("redis", redis::library(&lua, &meter, &session)?)?;
         own.set("cjson", json::library(&lua, &meter, &json)?)?;
@@ -126,9 +127,14 @@ impl Machine {
         self.json.reset();
         self.session.begin(script, called.is_some());
         self.heap.begin(&self.lua)?;
-        let (lua, meter, session, spare) = (&self.lua, &*self.meter, &*self.session, &self.spare);
-        let (keys, arguments) = (self.table_of(&script.keys)?, self.table_of(&script.arguments)?);
-        let (seconds, seed) = (data.time_ms() as f64 / 1_000.0, (script.seed >> 33) as f64);
+        let lua = &self.lua;
+        let meter = &*self.meter;
+        let session = &*self.session;
+        let spare = &self.spare;
+        let keys = self.table_of(&script.keys)?;
+        let arguments = self.table_of(&script.arguments)?;
+        let seconds = data.time_ms() as f64 / 1_000.0;
+        let seed = (script.seed >> 33) as f64;
         let data = &RefCell::new(data);
         let (is_ok, result, line): (bool, Value, Option<usize>) = lua.scope(|scope| {
             let command = |is_protected: bool| {

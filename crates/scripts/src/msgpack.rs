@@ -58,10 +58,12 @@ fn pack(value: &Value, depth: usize, meter: &Meter, out: &mut Buffer<'_>) -> mlu
 }
 
 fn pack_table(table: &Table, depth: usize, meter: &Meter, out: &mut Buffer<'_>) -> mlua::Result<()> {
-    let (mut count, mut last) = (0_u32, 0.0_f64);
+    let mut count = 0_u32;
+    let mut last = 0.0_f64;
     table.for_each(|key: Value, _: Value| {
         let index = as_number(&key).filter(|index| *index >= 1.0 && index.fract() == 0.0);
-        (count, last) = (count + 1, last.max(index.unwrap_or(f64::INFINITY)));
+        count = count + 1;
+        last = last.max(index.unwrap_or(f64::INFINITY));
         meter.spend(VALUE_UNITS / 2)
     })?;
     if last == f64::from(count) {
@@ -91,7 +93,8 @@ fn unpack(call: &Call<'_>, most: i64, offset: i64) -> mlua::Result<(i64, MultiVa
             bytes.len()
         )));
     };
-    let (mut reader, mut values) = (Reader { call, rest }, MultiValue::new());
+    let mut reader = Reader { call, rest };
+    let mut values = MultiValue::new();
     while !reader.rest.is_empty() && (values.len() as i64) < most {
         if values.len() == MAX_VALUES {
             return Err(Error::runtime(

@@ -20,7 +20,8 @@ struct Set([u64; 4]);
 impl Set {
     /// The bytes of inclusive ranges, given as consecutive pairs.
     const fn of(ranges: &[u8]) -> Set {
-        let (mut words, mut at) = ([0; 4], 0);
+        let mut words = [0; 4];
+        let mut at = 0;
         while at < ranges.len() {
             let mut byte = ranges[at] as usize;
             while byte <= ranges[at + 1] as usize {
@@ -203,7 +204,8 @@ impl<'a> Pattern<'a> {
     /// The match that begins exactly at `start`.
     pub(crate) fn match_at(&mut self, subject: &[u8], start: usize) -> mlua::Result<Option<Range<usize>>> {
         self.choices.clear();
-        let (mut item, mut at) = (0, start);
+        let mut item = 0;
+        let mut at = start;
         while item < self.items.len() {
             self.meter.spend(1)?;
             (item, at) = match self.step(item, subject, at)? {
@@ -227,7 +229,8 @@ impl<'a> Pattern<'a> {
                 let most = if *repeats { usize::MAX } else { 1 };
                 let count = rest.iter().take(most).take_while(|byte| set.has(**byte)).count();
                 self.meter.spend(count / 4)?;
-                let (least, end) = (at + usize::from(*needs_one), at + count);
+                let least = at + usize::from(*needs_one);
+                let end = at + count;
                 if end > least {
                     self.choices.push(Choice { item, at: end, least });
                 }
@@ -294,7 +297,8 @@ impl<'a> Pattern<'a> {
     /// The longest subject on which any backtracking matcher needs at most `steps` steps, for all
     /// start positions together. `None` if there is none, or if matching can raise an error.
     pub(crate) fn longest_subject(&self, steps: f64) -> Option<usize> {
-        let (mut steps, mut exponent) = (steps / (self.items.len() + 1) as f64, 1);
+        let mut steps = steps / (self.items.len() + 1) as f64;
+        let mut exponent = 1;
         for item in &self.items {
             match item {
                 Item::Malformed(_) => return None,
@@ -339,7 +343,8 @@ fn bracket(text: &[u8]) -> Result<(Set, &[u8]), &'static str> {
             Some(_) => end += 1,
         }
     }
-    let (mut set, mut members) = (Set::default(), &text[..end]);
+    let mut set = Set::default();
+    let mut members = &text[..end];
     loop {
         let more;
         (more, members) = match members {

@@ -191,7 +191,8 @@ fn acl_check_cmd(call: &Call<'_>, session: &Session) -> mlua::Result<bool> {
     let Some(row) = lookup(&call.bytes(1)?) else {
         return Err(errors::reply("ERR Invalid command passed to redis.acl_check_cmd()"));
     };
-    let (count, arity) = (call.arguments.len() as i64, i64::from(row.arity));
+    let count = call.arguments.len() as i64;
+    let arity = i64::from(row.arity);
     if count < arity.abs() || (arity > 0 && count > arity) {
         return Err(errors::reply("ERR Wrong number of args for redis.acl_check_cmd()"));
     }

@@ -14,7 +14,8 @@ const MAX_COPIED_BYTES: usize = 16 * 1024 * 1024;
 /// Sorts the list and returns true, or leaves it to Lua.
 pub(crate) fn sort(call: &Call<'_>) -> mlua::Result<bool> {
     let Value::Table(list) = call.get(1) else { return Ok(false) };
-    let (meter, length) = (call.meter, list.raw_len());
+    let meter = call.meter;
+    let length = list.raw_len();
     let passes = length.max(2).ilog2() as usize;
     let number = |value: Value| as_number(&value).filter(|number| !number.is_nan());
     if let Some(mut numbers) = collect(list, meter, number)? {

@@ -75,7 +75,8 @@ fn string_of(call: &Call<'_>, bytes: &[u8]) -> mlua::Result<LuaString> {
 }
 
 fn rep(call: &Call<'_>) -> mlua::Result<LuaString> {
-    let (text, count) = (call.bytes(1)?, call.integer(2)?.max(0) as usize);
+    let text = call.bytes(1)?;
+    let count = call.integer(2)?.max(0) as usize;
     let mut memory = call.meter.reservation();
     memory.grow(text.len().saturating_mul(count))?;
     string_of(call, &text.repeat(count))
@@ -124,7 +125,8 @@ fn format(call: &Call<'_>) -> mlua::Result<LuaString> {
 fn concat(call: &Call<'_>) -> mlua::Result<LuaString> {
     let text = original(call, CONCAT, 8)?;
     if let Value::Table(table) = call.get(1) {
-        let (first, last) = (call.integer_or(3, 1)?, call.integer_or(4, table.raw_len() as i64)?);
+        let first = call.integer_or(3, 1)?;
+        let last = call.integer_or(4, table.raw_len() as i64)?;
         call.meter.spend((last.saturating_sub(first).max(0) as usize).saturating_mul(6))?;
     }
     Ok(text)
@@ -151,7 +153,8 @@ fn captures(
 
 /// `string.find` if `wants_positions` is set, otherwise `string.match`.
 fn find(call: &Call<'_>, wants_positions: bool) -> mlua::Result<MultiValue> {
-    let (subject, text) = (call.bytes(1)?, call.bytes(2)?);
+    let subject = call.bytes(1)?;
+    let text = call.bytes(2)?;
     let from = offset_of(call.integer_or(3, 1)?, subject.len());
     let is_plain = || {
         !matches!(call.get(4), Value::Nil | Value::Boolean(false))
@@ -184,7 +187,8 @@ fn find(call: &Call<'_>, wants_positions: bool) -> mlua::Result<MultiValue> {
 
 /// One step of `string.gmatch` from an offset. Returns the next offset and the captures.
 fn next_match(call: &Call<'_>) -> mlua::Result<(usize, MultiValue)> {
-    let (subject, from) = (call.bytes(1)?, call.integer(3)? as usize);
+    let subject = call.bytes(1)?;
+    let from = call.integer(3)? as usize;
     let mut pattern = Pattern::compile(&call.bytes(2)?, call.meter)?;
     Ok(match pattern.find(&subject, from)? {
         Some(whole) => {
@@ -195,7 +199,8 @@ fn next_match(call: &Call<'_>) -> mlua::Result<(usize, MultiValue)> {
 }
 
 fn gsub(call: &Call<'_>) -> mlua::Result<(LuaString, i64)> {
-    let (subject, text) = (call.bytes(1)?, call.bytes(2)?);
+    let subject = call.bytes(1)?;
+    let text = call.bytes(2)?;
     let most = call.integer_or(4, i64::MAX)?;
     let template = match call.get(3) {
         Value::Table(_) | Value::Function(_) => None,
@@ -205,7 +210,10 @@ fn gsub(call: &Call<'_>) -> mlua::Result<(LuaString, i64)> {
     let anchored = text.strip_prefix(b"^");
     let mut pattern = Pattern::compile(anchored.unwrap_or(&text), call.meter)?;
     let most = if anchored.is_some() { most.min(1) } else { most };
-    let (mut out, mut copied, mut from, mut count) = (call.meter.buffer(), 0, 0, 0);
+    let mut out = call.meter.buffer();
+    let mut copied = 0;
+    let mut from = 0;
+    let mut count = 0;
     while count < most {
         let whole =
             if anchored.is_some() { pattern.match_at(&subject, 0) } else { pattern.find(&subject, from) }?;
@@ -215,7 +223,9 @@ fn gsub(call: &Call<'_>) -> mlua::Result<(LuaString, i64)> {
             Some(template) => expand(call, template, (&pattern, &subject), &whole, &mut out)?,
             None => look_up(call, (&pattern, &subject), &whole, &mut out)?,
         }
-        (copied, from, count) = (whole.end, whole.end + usize::from(whole.is_empty()), count + 1);
+        copied = whole.end;
+        from = whole.end + usize::from(whole.is_empty());
+        count = count + 1;
     }
     out.put(&subject[copied..])?;
     Ok((out.finish(call.lua)?, count))
@@ -253,7 +263,8 @@ fn look_up(
     out: &mut Buffer<'_>,
 ) -> mlua::Result<()> {
     call.meter.spend(CALLBACK_UNITS)?;
-    let (lua, source) = (call.lua, call.get(3));
+    let lua = call.lua;
+    let source = call.get(3);
     let pcall: Function = lua.named_registry_value(PCALL)?;
     let (is_ok, value): (bool, Value) = if source.is_table() {
         let key = capture_value(call, subject, pattern.capture(0, whole)?)?;

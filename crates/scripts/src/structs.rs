@@ -128,7 +128,8 @@ pub(crate) fn library(lua: &Lua, meter: &Arc<Meter>) -> mlua::Result<Table> {
 
 fn size(call: &Call<'_>) -> mlua::Result<usize> {
     let text = call.bytes(1)?;
-    let (mut format, mut size) = (Format::new(call, &text)?, 0);
+    let mut format = Format::new(call, &text)?;
+    let mut size = 0;
     while let Some(field) = format.field()? {
         match (field.kind, field.size) {
             (Kind::Text, _) => return Err(call.bad_argument(1, "option 's' has no fixed size")),
@@ -141,7 +142,9 @@ fn size(call: &Call<'_>) -> mlua::Result<usize> {
 
 fn pack(call: &Call<'_>) -> mlua::Result<LuaString> {
     let text = call.bytes(1)?;
-    let (mut format, mut out, mut argument) = (Format::new(call, &text)?, call.meter.buffer(), 1);
+    let mut format = Format::new(call, &text)?;
+    let mut out = call.meter.buffer();
+    let mut argument = 1;
     while let Some(field) = format.field()? {
         let mut bytes = [0; LARGEST_INTEGER_BYTES];
         out.put(&bytes[..field.padding(out.len())])?;
@@ -171,12 +174,14 @@ fn pack(call: &Call<'_>) -> mlua::Result<LuaString> {
 
 /// The values, and the position after the last one.
 fn unpack(call: &Call<'_>) -> mlua::Result<MultiValue> {
-    let (text, data) = (call.bytes(1)?, call.bytes(2)?);
+    let text = call.bytes(1)?;
+    let data = call.bytes(2)?;
     let mut at = match call.integer_or(3, 1)? {
         position @ 1.. => position as usize - 1,
         _ => return Err(call.bad_argument(3, "offset must be 1 or greater")),
     };
-    let (mut format, mut values) = (Format::new(call, &text)?, MultiValue::new());
+    let mut format = Format::new(call, &text)?;
+    let mut values = MultiValue::new();
     let too_short = || call.bad_argument(2, "data string too short");
     while let Some(field) = format.field()? {
         if values.len() == MAX_VALUES {

@@ -153,7 +153,8 @@ impl Batch {
                     self.fetcher = Fetcher::default();
                     self.shipping.cancel();
                 }
-                let (had_sent, (has_answers, has_shipped)) = (self.fetcher.sent(), self.shipping.poll(ctx));
+                let had_sent = self.fetcher.sent();
+                let (has_answers, has_shipped) = self.shipping.poll(ctx);
                 if !(self.fetcher.poll(&mut self.copies, ctx) && has_answers) {
                     return if has_shipped || self.fetcher.sent() != had_sent {
                         Progress::Moved

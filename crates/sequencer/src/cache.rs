@@ -82,7 +82,8 @@ impl CopyCache {
     pub(crate) fn age(&mut self, now: Mono) {
         if self.young_bytes > MAX_CACHED_COPY_BYTES / 2 || now - self.young_since >= GENERATION {
             self.old = std::mem::take(&mut self.young);
-            (self.young_bytes, self.young_since) = (0, now);
+            self.young_bytes = 0;
+            self.young_since = now;
         }
     }
 }

@@ -90,7 +90,9 @@ mod tests {
 
     #[test]
     fn a_charge_outlasts_the_writes_of_batches_but_no_direct_one() {
-        let (mut charges, group, id) = (Charges::default(), GroupId(2), BatchId::default());
+        let mut charges = Charges::default();
+        let group = GroupId(2);
+        let id = BatchId::default();
         charges.add(b"k", Timestamp(1), 900, 10);
         charges.note_written(b"k", group, id);
         charges.resolve(group, Some((id, Timestamp(5))));

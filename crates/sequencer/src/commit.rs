@@ -87,8 +87,11 @@ impl Batch {
         messages: &mut Vec<Publication>,
         ctx: &SequencerContext<'_>,
     ) -> (SequencerReply, Execution) {
-        let (queued, mut execution) = (&self.requests[index], Execution::default());
-        let (number, mut dots, mut written) = (queued.position.number, Dots::NONE, Vec::new());
+        let queued = &self.requests[index];
+        let mut execution = Execution::default();
+        let number = queued.position.number;
+        let mut dots = Dots::NONE;
+        let mut written = Vec::new();
         if let Some(outcome) = queued.verdict.clone() {
             return (SequencerReply { number, outcome, dots, written, keys: Vec::new() }, execution);
         }
@@ -134,7 +137,8 @@ impl Batch {
     /// Adds the written keys to the replies that need them. With their numbers of writers, a
     /// coordinator can tell whether all changes of a key are those of one client.
     fn list_written_keys(&mut self) {
-        let (mut writers, mut written) = (BTreeMap::<&Bytes, u32>::new(), Vec::new());
+        let mut writers = BTreeMap::<&Bytes, u32>::new();
+        let mut written = Vec::new();
         for (index, queued) in self.requests.iter().enumerate() {
             let keys: BTreeSet<&Bytes> = match (&queued.request, self.run.results.get(&index)) {
                 _ if !queued.is_live() || !self.executed[index] => BTreeSet::new(),
@@ -183,7 +187,8 @@ impl Batch {
         };
         for (queued, mut reply) in self.requests.iter().zip(std::mem::take(&mut self.replies)) {
             if let Outcome::Done { certificate, .. } = &mut reply.outcome {
-                (certificate.as_of, certificate.served_by) = (committed, served_by);
+                certificate.as_of = committed;
+                certificate.served_by = served_by;
                 certificate.execution = queued.execution;
             }
             let to = (queued.position.coordinator, queued.position.incarnation);

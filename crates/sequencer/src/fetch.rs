@@ -122,7 +122,8 @@ impl Fetcher {
             return false;
         };
         if download.next_chunk().is_some() {
-            (want.download, want.query) = (Some(download), Some(ResendTimer::default()));
+            want.download = Some(download);
+            want.query = Some(ResendTimer::default());
             return true;
         }
         match download.reply {
@@ -146,7 +147,8 @@ impl Fetcher {
         copies: &mut Copies,
     ) -> bool {
         let Some(want) = self.wants.get_mut(&group) else { return impossible() };
-        let (missing, mut pinned) = (want.keys.len(), pinned.into_iter());
+        let missing = want.keys.len();
+        let mut pinned = pinned.into_iter();
         for (key, excerpt, fetched) in items {
             let mut item = item_of(&fetched, &mut pinned);
             let comes_locally = want.is_on_this_node && fetched == FetchedItem::TooLarge;
@@ -200,9 +202,10 @@ impl Fetcher {
         self.is_exhausted |= self.page_bytes > MAX_TRANSFERRED_BYTES;
         copy.as_of = copy.as_of.min(as_of);
         match next {
-            _ if self.is_exhausted => {
-                self.wants.values_mut().for_each(|want| (want.is_whole, want.pages) = (false, None))
-            }
+            _ if self.is_exhausted => self.wants.values_mut().for_each(|want| {
+                want.is_whole = false;
+                want.pages = None;
+            }),
             Some(next) => want.pages = Some((copy, next)),
             None => {
                 reached(Mark::ShardFetched);
@@ -231,7 +234,8 @@ impl Want {
 
     /// Sends the next request if one is due. Returns whether it did.
     fn ask(&mut self, group: GroupId, ctx: &mut SequencerContext<'_>) -> bool {
-        let (now, since) = (ctx.now.mono, self.since);
+        let now = ctx.now.mono;
+        let since = self.since;
         self.is_on_this_node = ctx.routing.replicas(group).contains(&ctx.outbox.me());
         let leader = ctx.routing.group_leader(group).unwrap_or_default().1;
         match self.query {

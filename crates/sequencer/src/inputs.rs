@@ -72,11 +72,13 @@ impl Batch {
         cache: &mut CopyCache,
         ctx: &SequencerContext<'_>,
     ) {
-        let (trip, counts_costs) = (self.trip(units, ctx), ctx.config.small_value_bytes > 0);
+        let trip = self.trip(units, ctx);
+        let counts_costs = ctx.config.small_value_bytes > 0;
         for (target, Remote { calls, known, needs_copy, .. }) in
             remote.into_iter().filter(|(_, it)| it.is_lacking)
         {
-            let (group, calls) = (target.0, Calls { key: target.1.clone(), calls, known: known as u32 });
+            let group = target.0;
+            let calls = Calls { key: target.1.clone(), calls, known: known as u32 };
             let must_copy = needs_copy || !takes_calls(group, ctx) || calls.weight_bytes() > MAX_BATCH_BYTES;
             let takes_shard =
                 counts_costs && self.shipping.is_shard_cheaper(group) && !self.fetcher.is_exhausted;

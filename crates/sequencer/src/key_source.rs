@@ -171,7 +171,8 @@ fn copy_of(shard: &ShardMachine) -> ShardCopy {
 impl Supplier<'_> {
     /// The reply to `ItemsWanted`, with as many of the keys as fit.
     fn items(mut self, shard: &ShardMachine, keys: Vec<(Bytes, Option<Excerpt>)>) -> BatchMessage {
-        let (mut items, mut bytes) = (Vec::new(), 0);
+        let mut items = Vec::new();
+        let mut bytes = 0;
         for (key, excerpt) in keys {
             if bytes >= MAX_BATCH_BYTES || self.pinned >= PINS_PER_REPLY {
                 break;
@@ -190,7 +191,9 @@ impl Supplier<'_> {
     /// The reply to `PageWanted`; `None` if the cursor is invalid.
     fn page(mut self, shard: &ShardMachine, cursor: u64, all_databases: bool) -> Option<BatchMessage> {
         let database = (!all_databases).then_some(Database::MAIN);
-        let (mut items, mut bytes, mut next) = (Vec::new(), 0, Some(Cursor::from_number(cursor)?));
+        let mut items = Vec::new();
+        let mut bytes = 0;
+        let mut next = Some(Cursor::from_number(cursor)?);
         while let Some(from) = next.filter(|_| bytes < MAX_BATCH_BYTES / 4 && self.pinned < PINS_PER_REPLY) {
             let (found, after) = shard.state().scan_in(database, from, KEYS_PER_STEP, MAX_BATCH_BYTES);
             for (key, item) in found {
@@ -256,7 +259,9 @@ impl KeySource {
 }
 
 fn answers(id: GroupId, shard: &ShardMachine, wanted: &CallsWanted, config: &Config) -> Answers {
-    let (mut answers, mut bytes, mut units) = (Vec::new(), 0, 0);
+    let mut answers = Vec::new();
+    let mut bytes = 0;
+    let mut units = 0;
     for target in &wanted.targets {
         let answer = answer(shard, target, wanted.time, config, &mut units);
         bytes += answer.weight_bytes();
@@ -265,7 +270,9 @@ fn answers(id: GroupId, shard: &ShardMachine, wanted: &CallsWanted, config: &Con
             break;
         }
     }
-    let (as_of, previous, shard_bytes) = (shard.last(), shard.batches().previous(), shard.state().bytes());
+    let as_of = shard.last();
+    let previous = shard.batches().previous();
+    let shard_bytes = shard.state().bytes();
     Answers { shard: id, batch: wanted.batch, number: wanted.number, as_of, previous, shard_bytes, answers }
 }
 
@@ -292,7 +299,10 @@ fn answer(shard: &ShardMachine, target: &Calls, time: Timestamp, config: &Config
             }
         }
     };
-    let (mut results, mut all_bytes, mut new_bytes, known) = (Vec::new(), 0, 0, target.known as usize);
+    let mut results = Vec::new();
+    let mut all_bytes = 0;
+    let mut new_bytes = 0;
+    let known = target.known as usize;
     for (at, call) in target.calls.iter().enumerate() {
         if at > known && (new_bytes > MAX_ANSWER_BYTES || *units > MAX_UNCONFIRMED_UNITS) {
             break;
@@ -304,7 +314,8 @@ fn answer(shard: &ShardMachine, target: &Calls, time: Timestamp, config: &Config
         };
         all_bytes += result.weight_bytes();
         if at >= known {
-            (new_bytes, *units) = (new_bytes + result.weight_bytes(), units.saturating_add(result.units));
+            new_bytes = new_bytes + result.weight_bytes();
+            *units = units.saturating_add(result.units);
         }
         results.push(result);
     }
@@ -334,8 +345,8 @@ mod tests {
     }
 
     fn shard_with(keys: usize) -> Box<ShardMachine> {
-        let (mut machine, mut state) =
-            (StateMachine::shard(Slot(0), 16_384), ShardState::new(Slot(0), 16_384));
+        let mut machine = StateMachine::shard(Slot(0), 16_384);
+        let mut state = ShardState::new(Slot(0), 16_384);
         let item = large_list();
         (0..keys).for_each(|number| state.put(&key(number), item.clone()));
         assert!(machine.restore_loaded(Some(state), &machine.freeze().tables));
@@ -369,7 +380,9 @@ mod tests {
 
     #[test]
     fn a_pin_expires_unless_it_or_an_earlier_one_is_being_fetched() {
-        let (mut key_source, shard, start) = (KeySource::default(), shard_with(3), Mono::default());
+        let mut key_source = KeySource::default();
+        let shard = shard_with(3);
+        let start = Mono::default();
         let [finished, current, next] = [0, 1, 2].map(|number| pin(&mut key_source, &shard, number));
         assert!(fetch_chunk(&mut key_source, current, start + PIN_TIMEOUT / 2));
         assert!(!fetch_chunk(&mut key_source, finished, start + PIN_TIMEOUT));
@@ -379,7 +392,8 @@ mod tests {
 
     #[test]
     fn a_pin_above_the_limit_replaces_the_oldest() {
-        let (mut key_source, shard) = (KeySource::default(), shard_with(MAX_PINNED_VALUES + 1));
+        let mut key_source = KeySource::default();
+        let shard = shard_with(MAX_PINNED_VALUES + 1);
         let ids: Vec<_> =
             (0..=MAX_PINNED_VALUES).map(|number| pin(&mut key_source, &shard, number)).collect();
         assert!(!fetch_chunk(&mut key_source, ids[0], Mono::default()));
@@ -388,7 +402,9 @@ mod tests {
 
     #[test]
     fn the_fetched_values_of_a_batch_are_limited_and_each_key_counts_once() {
-        let (mut fetcher, mut copies, item) = (Fetcher::default(), Copies::default(), large_list());
+        let mut fetcher = Fetcher::default();
+        let mut copies = Copies::default();
+        let item = large_list();
         let fitting = MAX_TRANSFERRED_BYTES / item.heap_bytes();
         for number in (0..fitting).chain([0, fitting]) {
             fetcher.want_key(HOME, key(number), Timestamp::ZERO);

@@ -295,7 +295,8 @@ impl Sequencer {
         }
         let why = RejectReason::NotLeader { leader: view.map(|view| view.leader.node()).unwrap_or_default() };
         for position in self.queue.positions() {
-            let (incarnation, what) = (position.incarnation, RejectedRequest::Write(position.number));
+            let incarnation = position.incarnation;
+            let what = RejectedRequest::Write(position.number);
             let message = Message::NotTaken { group: SEQUENCER_CHANNEL, incarnation, what, why };
             ctx.outbox.answer(position.coordinator, message);
         }
@@ -351,7 +352,8 @@ impl Sequencer {
             // Ticks are counted, so that a pause of this process is not blamed on the shards.
             batch.waited = batch.waited.saturating_sub(excused) + tick;
             self.availability.refresh(ctx);
-            let (waited, mut is_hopeless) = (batch.waited.saturating_sub(slowness), false);
+            let waited = batch.waited.saturating_sub(slowness);
+            let mut is_hopeless = false;
             for group in batch.awaited_shards() {
                 is_hopeless |=
                     self.availability.lacks(group) || self.availability.time_out(group, waited, ctx);

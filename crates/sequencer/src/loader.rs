@@ -125,7 +125,8 @@ impl<'a> Loader<'a> {
     }
 
     fn lack(&mut self, target: Target) -> &mut Remote {
-        (self.is_void, self.is_unconfirmed) = (true, true);
+        self.is_void = true;
+        self.is_unconfirmed = true;
         let remote = self.remote.entry(target).or_default();
         remote.is_lacking = true;
         remote
@@ -161,7 +162,8 @@ impl Originals for Loader<'_> {
     fn load(&mut self, key: &Bytes) -> Option<Item> {
         if !self.supplies.copies.keys.contains_key(key) {
             let target = self.target(key);
-            let (group, Supplies { availability, copies, .. }) = (target.0, &self.supplies);
+            let group = target.0;
+            let Supplies { availability, copies, .. } = &self.supplies;
             if availability.lacks(group) || copies.too_large.contains(key) {
                 let is_large = copies.too_large.contains(key);
                 self.obstacle =
@@ -286,11 +288,16 @@ impl Loader<'_> {
         let shards = self.supplies.routing.map().shards.iter();
         let shards =
             shards.filter(|placement| placement.last_slot >= slots.0 && placement.first_slot <= slots.1);
-        let (mut replies, mut units, mut work, mut unknown, mut examined) = (Vec::new(), 0u64, 0u64, 0, 0i64);
+        let mut replies = Vec::new();
+        let mut units = 0u64;
+        let mut work = 0u64;
+        let mut unknown = 0;
+        let mut examined = 0i64;
         for group in shards.map(|placement| placement.shard.group()) {
             match self.list_in(group, earlier, &read) {
                 Some(result) => {
-                    (units, work) = (units.saturating_add(result.units), work.saturating_add(result.work));
+                    units = units.saturating_add(result.units);
+                    work = work.saturating_add(result.work);
                     if let Reply::Array(parts) = &result.reply
                         && let [_, _, Reply::Int(count)] = parts[..]
                     {
@@ -310,7 +317,8 @@ impl Loader<'_> {
     }
 
     fn list_in(&mut self, group: GroupId, earlier: &[Step], read: &Read) -> Option<CallResult> {
-        let (supplies, routing) = (&self.supplies, self.supplies.routing);
+        let supplies = &self.supplies;
+        let routing = self.supplies.routing;
         let listed = self.listings.0.entry(group).or_insert_with(|| {
             let local = supplies.copies.local(group, supplies.copies.floor(group), supplies.groups);
             Listed {

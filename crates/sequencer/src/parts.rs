@@ -98,7 +98,8 @@ impl Participant {
             }
         };
         let leader = ctx.routing.group_leader(group);
-        let (now, bytes) = (ctx.now.mono, part.weight_bytes());
+        let now = ctx.now.mono;
+        let bytes = part.weight_bytes();
         self.large_sent_at = (bytes >= LARGE_PART_BYTES).then_some(now);
         self.transfer_time = self.large_sent_at.map_or(Duration::ZERO, |_| {
             Duration::from_millis((bytes / LARGE_PART_BYTES_PER_MS) as u64).min(MAX_TRANSFER_TIME)
@@ -133,7 +134,8 @@ impl Batch {
         if drafts.iter().all(|(group, draft)| is_known(group, draft)) {
             return self.keep_parts(drafts);
         }
-        (self.rounds, self.checks) = (self.rounds + u32::from(!self.run.needs_locks), 0);
+        self.rounds = self.rounds + u32::from(!self.run.needs_locks);
+        self.checks = 0;
         if self.rounds >= WHOLE_SHARDS_FROM_ROUND {
             drafts.values_mut().for_each(|draft| draft.part.locks_shard = true);
         }
@@ -142,7 +144,8 @@ impl Batch {
                 self.full_shards.contains(&group) && self.growers(group, false, ctx).is_empty();
             let known = self.participants.entry(group).or_default();
             let has_it = known.has(&part);
-            (known.watchers, known.upload) = (watchers, upload);
+            known.watchers = watchers;
+            known.upload = upload;
             if has_it {
                 continue;
             }
@@ -152,7 +155,8 @@ impl Batch {
             if part.locks_shard {
                 reached(Mark::BatchLocksShards);
             }
-            (part.id, part.attempt) = (self.id, known.part.attempt + 1);
+            part.id = self.id;
+            part.attempt = known.part.attempt + 1;
             part.locks_shard |= known.part.locks_shard;
             let old = std::mem::replace(&mut known.part, part);
             // An old vote that asks for another attempt would otherwise do so without end.
@@ -169,7 +173,8 @@ impl Batch {
     /// stand for other values.
     fn keep_parts(&mut self, drafts: SmallMap<GroupId, Draft>) {
         for (participant, draft) in self.participants.values_mut().zip(drafts.into_values()) {
-            (participant.watchers, participant.upload) = (draft.watchers, draft.upload);
+            participant.watchers = draft.watchers;
+            participant.upload = draft.upload;
         }
     }
 
@@ -192,7 +197,8 @@ impl Batch {
             let Some(bytes) = known.upload.advance(ctx.config.value_chunk_bytes) else { return false };
             self.transferred_bytes += bytes;
             known.part.attempt += 1;
-            (known.reply, known.sent_to) = (None, None);
+            known.reply = None;
+            known.sent_to = None;
             known.send(group, ctx);
         }
         self.checks = 0;

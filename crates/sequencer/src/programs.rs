@@ -217,7 +217,9 @@ impl Batch {
         // No vote checks them from now on.
         self.copies.keys.clear();
         self.shipping.forget_all();
-        (self.needs_all_shards, self.needs_later_time, self.run.needs_locks) = (true, true, true);
+        self.needs_all_shards = true;
+        self.needs_later_time = true;
+        self.run.needs_locks = true;
         self.run.results.clear();
         true
     }

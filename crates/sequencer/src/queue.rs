@@ -130,10 +130,8 @@ impl Queue {
                 (nothing, Some(Outcome::Failed(Failure::unknown())))
             }
         };
-        let (timeout, bytes) = (
-            Duration::from_millis(u64::from(forward.deadline_ms).min(MAX_DEADLINE_MS)),
-            request.weight_bytes(),
-        );
+        let timeout = Duration::from_millis(u64::from(forward.deadline_ms).min(MAX_DEADLINE_MS));
+        let bytes = request.weight_bytes();
         // The keys that an earlier request of its batch had written would have no version yet.
         let shows_versions = matches!(&request, CrossShardRequest::Steps { steps, .. }
             if steps.iter().any(|(_, step)| step.described_keys().is_some()));
@@ -196,7 +194,8 @@ impl Queue {
 
     /// Starts no batch before this time.
     pub(crate) fn pause(&mut self, until: Mono) {
-        (self.expected, self.gather_until) = (usize::MAX, until);
+        self.expected = usize::MAX;
+        self.gather_until = until;
     }
 
     /// Learns the series that earlier sequencers have closed, and forgets those that have ended.
@@ -213,7 +212,10 @@ impl Queue {
         excused: Excused,
         mut screen: impl FnMut(&mut Queued),
     ) -> Vec<Queued> {
-        let (mut batch, mut live, mut bytes, mut limit) = (Vec::new(), 0, 0, MAX_BATCH_REQUESTS);
+        let mut batch = Vec::new();
+        let mut live = 0;
+        let mut bytes = 0;
+        let mut limit = MAX_BATCH_REQUESTS;
         let closed = self.closed.get_or_insert_default();
         while let Some(next) = self.waiting.front_mut().filter(|_| batch.len() < 16 * MAX_BATCH_REQUESTS) {
             if closed.contains(&next.position, next.series) {
@@ -231,7 +233,8 @@ impl Queue {
                 if live > 0 && (live >= limit || bytes + next.bytes > MAX_BATCH_BYTES) {
                     break;
                 }
-                (live, bytes) = (live + 1, bytes + next.bytes);
+                live = live + 1;
+                bytes = bytes + next.bytes;
             }
             self.bytes -= next.bytes;
             batch.extend(self.waiting.pop_front());
@@ -294,7 +297,8 @@ mod tests {
     }
 
     fn add_to_series(queue: &mut Queue, number: u64, first: u64) {
-        let (coordinator, incarnation) = (CoordinatorId(1).to_sequencer(), Incarnation(1));
+        let coordinator = CoordinatorId(1).to_sequencer();
+        let incarnation = Incarnation(1);
         let position =
             ChannelPosition { coordinator, incarnation, number, previous: number - 1, acknowledged: 0 };
         let request = CrossShardRequest::Steps { watches: Vec::new(), steps: Vec::new() };

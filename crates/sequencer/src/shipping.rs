@@ -155,7 +155,8 @@ impl Shipping {
                     ctx.now.mono,
                     ctx.outbox.round_trips().request_timeout(leader.unwrap_or_default().1),
                 );
-                (request.sent_to, has_sent) = (leader, true);
+                request.sent_to = leader;
+                has_sent = true;
                 ctx.stats.shipped_bytes += request.bytes as u64;
                 ctx.send_to_leader(group, BatchMessage::CallsWanted(request.wanted.clone()));
             }

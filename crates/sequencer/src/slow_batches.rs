@@ -43,7 +43,8 @@ impl SlowBatches {
             .chain(batch.shipping.largest())
             .max_by_key(|(_, bytes)| *bytes)
             .map(|(key, bytes)| (shown(proto::database::plain(key)), bytes as u64));
-        let (requests, runs) = (batch.requests.len(), batch.run.number);
+        let requests = batch.requests.len();
+        let runs = batch.run.number;
         ctx.events.push(Event::SlowBatch { took, requests, runs, script, largest_key });
     }
 }

@@ -103,7 +103,8 @@ impl Batch {
     /// Whether all copies and answers of the run are current. Drops the others, and requests small
     /// ones again.
     fn check_inputs(&mut self, cache: &mut CopyCache, ctx: &SequencerContext<'_>) -> bool {
-        let (mut are_current, mut wanted) = (true, Vec::new());
+        let mut are_current = true;
+        let mut wanted = Vec::new();
         let is_trusted = ctx.config.planted.is(Planted::StaleCopyCounts);
         for (&group, participant) in self.participants.iter().filter(|_| !is_trusted) {
             let Some(vote) = participant.vote() else { continue };

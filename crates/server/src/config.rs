@@ -301,7 +301,8 @@ impl Config {
         if self.level_ports.len() > MAX_LEVEL_PORTS {
             return reject(format!("--level-port can be given at most {MAX_LEVEL_PORTS} times"));
         }
-        let (replicas, shards) = (self.wanted_replicas(), self.wanted_shards());
+        let replicas = self.wanted_replicas();
+        let shards = self.wanted_shards();
         if !(1..=MAX_REPLICAS).contains(&(replicas as usize)) {
             return reject(format!("--replicas {replicas}: must be between 1 and {MAX_REPLICAS}"));
         }
@@ -460,7 +461,8 @@ mod tests {
         assert!(error_of(|c| c.standalone_port = Some(0)).contains("--standalone-port"));
         assert!(error_of(|c| c.standalone_port = Some(c.resp_port)).contains("already used"));
         let twice = |c: &mut Config| {
-            (c.level_ports, c.standalone_port) = (vec![(Ladder::default(), 7011)], Some(7011))
+            c.level_ports = vec![(Ladder::default(), 7011)];
+            c.standalone_port = Some(7011);
         };
         assert!(error_of(twice).starts_with("--standalone-port 7011: the port is already used"));
         assert!(error_of(|c| c.peer_port = 0).contains("--peer-port"));

@@ -41,7 +41,8 @@ impl ProcessHost {
         is_exposed: bool,
         metrics: &Arc<Metrics>,
     ) -> Result<(Arc<ProcessHost>, Arc<Security>), ServerError> {
-        let (password, admin_password) = (config.password.as_deref(), config.admin_password.as_deref());
+        let password = config.password.as_deref();
+        let admin_password = config.admin_password.as_deref();
         let users = Arc::new(NodeUsers::new(password, admin_password, config.client_auth));
         let rechecked = users.clone();
         let host = Arc::new(ProcessHost {
@@ -53,7 +54,8 @@ impl ProcessHost {
             metrics: metrics.clone(),
             surroundings: Surroundings::of(&config.data),
         });
-        let (has_client_ca, is_audited) = (host.certificates.has_client_ca(), host.audit.is_on());
+        let has_client_ca = host.certificates.has_client_ca();
+        let is_audited = host.audit.is_on();
         let options = SecurityOptions { is_exposed, has_client_ca, is_audited };
         Ok((host.clone(), Security::new(users, options, host, metrics.clone())))
     }
@@ -73,7 +75,8 @@ impl ProcessHost {
         figures: &'a NodeFigures,
         security: &Security,
     ) -> StatusWithFaults<'a> {
-        let (status, faults) = (&figures.status, locked(&self.faults).clone());
+        let status = &figures.status;
+        let faults = locked(&self.faults).clone();
         StatusWithFaults {
             status,
             faults,

@@ -76,7 +76,9 @@ impl AccessTable {
 
     /// The cell of this hash, or else the least valuable one of its set.
     fn cell_for(&mut self, hash: u32) -> &mut Cell {
-        let (set, epoch, counts) = (self.set_of(hash), self.epoch, self.order == Order::Lfu);
+        let set = self.set_of(hash);
+        let epoch = self.epoch;
+        let counts = self.order == Order::Lfu;
         let set = &mut self.sets[set];
         if let Some(at) = set.iter().position(|cell| cell.hash == hash) {
             return &mut set[at];
@@ -155,8 +157,8 @@ mod tests {
 
     #[test]
     fn a_count_survives_growth_and_a_scan_and_then_decays() {
-        let (mut table, item) =
-            (AccessTable::new(Order::Lfu, 0), storage::state::Item::string(b"v", Timestamp::from_wall_ms(5)));
+        let mut table = AccessTable::new(Order::Lfu, 0);
+        let item = storage::state::Item::string(b"v", Timestamp::from_wall_ms(5));
         assert_eq!(table.usage(b"hot", item.view()), (0, 5));
         (0..40).for_each(|_| table.record(access_hash(b"hot"), 1 << 40, 1));
         for (keys, count) in [(0..8_000_u32, 40), (8_000..16_000, 20)] {

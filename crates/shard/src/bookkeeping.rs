@@ -36,7 +36,8 @@ impl ShardMachine {
 
     /// How much of the quota is in use.
     pub fn bookkeeping(&self) -> Quota {
-        let (history_bytes, reply_bytes) = (self.arbitration.history_bytes(), self.dedup.ids.table_bytes());
+        let history_bytes = self.arbitration.history_bytes();
+        let reply_bytes = self.dedup.ids.table_bytes();
         Quota { history_bytes, reply_bytes, filter_bytes: self.filter_bytes() }
     }
 

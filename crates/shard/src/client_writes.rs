@@ -145,7 +145,8 @@ impl ShardMachine {
             version = self.apply_script(at, transaction, script, dots);
             return done(script.reply.clone(), version, at);
         }
-        let (mut replies, mut bytes) = (Vec::with_capacity(transaction.steps.len()), 0);
+        let mut replies = Vec::with_capacity(transaction.steps.len());
+        let mut bytes = 0;
         for step in &transaction.steps {
             let reply = match step {
                 Step::Write(write) => {

@@ -218,7 +218,8 @@ fn encode_consumers(group: &Group, out: &mut dyn Output) {
 /// A listpack of stream entries. Entries with the same field names as the first store only values.
 fn packed<'a>(entries: &[EntryView<'a>], back_length: BackLength) -> Vec<u8> {
     let names = |entry: &EntryView<'a>| entry.pieces().step_by(2).collect::<Vec<Piece<'a>>>();
-    let (first, common) = (entries[0].id, names(&entries[0]));
+    let first = entries[0].id;
+    let common = names(&entries[0]);
     let mut pack = Listpack::new(back_length);
     // The counts of entries, deleted entries and shared fields.
     [entries.len() as i64, 0, common.len() as i64].into_iter().for_each(|number| pack.number(number));

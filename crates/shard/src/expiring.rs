@@ -84,7 +84,8 @@ impl ShardMachine {
     /// Arbitration records a key when its item is removed. That is now, unless very many keys
     /// expire together, and in any case before the entry writes the key.
     fn expire_keys(&mut self, at: Timestamp, entry: Option<&LogEntry>) {
-        let (are_left, before) = (self.state.overdue_len() > 0, self.state.last());
+        let are_left = self.state.overdue_len() > 0;
+        let before = self.state.last();
         self.state.advance(at);
         if self.state.overdue_len() == 0 {
             return;
@@ -162,12 +163,15 @@ mod tests {
 
     #[test]
     fn a_hold_survives_a_snapshot_and_an_old_entry_but_not_a_restore() {
-        let (new, proposed) = (|| StateMachine::shard(slot_of(b"k"), 1), Timestamp::from_wall_ms(1_000));
+        let new = || StateMachine::shard(slot_of(b"k"), 1);
+        let proposed = Timestamp::from_wall_ms(1_000);
         let has_key = |machine: &StateMachine| machine.as_shard().unwrap().state.get(b"k").is_some();
         let enter = |machine: &mut StateMachine, stage| {
             machine.apply_decoded(Some(&mut LogEntry::Migration { proposed, stage: Stage(stage) }))
         };
-        let (mut held, mut replica, mut restored) = (new(), new(), new());
+        let mut held = new();
+        let mut replica = new();
+        let mut restored = new();
         held.apply_decoded(Some(&mut LogEntry::Quota { proposed, quota: first_quota(1 << 30, 1), seed: 0 }));
         enter(&mut held, 5);
         let StateMachine::Shard(shard) = &mut held else { unreachable!() };

@@ -273,8 +273,11 @@ impl StateMachine {
         shard.state.lazy_free().absorb(&mut old.into_lazy_free());
         shard.dedup = decoded.dedup;
         shard.rebuilds = decoded.rebuilds;
-        (shard.origins, shard.migration) = (origins, migration);
-        (shard.quota, shard.filters, shard.written_at) = (quota, filters, decoded.last);
+        shard.origins = origins;
+        shard.migration = migration;
+        shard.quota = quota;
+        shard.filters = filters;
+        shard.written_at = decoded.last;
         shard.followed.since = None;
         shard.two_phase = two_phase;
         shard.batches = batches;
@@ -292,7 +295,8 @@ impl StateMachine {
     pub fn take_over(&mut self, other: &StateMachine) {
         let (StateMachine::Shard(shard), StateMachine::Shard(other)) = (self, other) else { return };
         let own = shard.first..Slot(shard.first.0 + shard.count);
-        let (last, slots) = (shard.state.last().max(other.state.last()), other.state.freeze());
+        let last = shard.state.last().max(other.state.last());
+        let slots = other.state.freeze();
         for (slot, content) in slots.into_iter().filter(|(slot, _)| own.contains(slot)) {
             shard.state.replace_slot(slot, content);
         }
@@ -380,7 +384,8 @@ mod tests {
         let StateMachine::Shard(shard) = &mut machine else { unreachable!() };
         shard.state.advance(Timestamp(5));
         shard.state.put(b"k", Item::string(b"value", Timestamp(5)));
-        let (before, digest) = (machine.freeze(), machine.digest());
+        let before = machine.freeze();
+        let digest = machine.digest();
         assert_eq!(machine.reload(), Ok(()));
         let after = machine.freeze();
         assert_eq!((after.keys(), machine.digest()), (1, digest));

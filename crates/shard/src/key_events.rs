@@ -71,8 +71,9 @@ impl ShardMachine {
         if !self.notifications.contains(class) || database == Database::SCRIPTS {
             return;
         }
-        let (number, key, event) =
-            (database.number(), Bytes::copy_from_slice(plain(key)), Bytes::from_static(event.as_bytes()));
+        let number = database.number();
+        let key = Bytes::copy_from_slice(plain(key));
+        let event = Bytes::from_static(event.as_bytes());
         let mut publish = |kind: &str, about: &Bytes, message: &Bytes| {
             let channel = [format!("__{kind}@{number}__:").as_bytes(), about].concat().into();
             self.published.push(Publication { channel, message: message.clone(), is_sharded: false });

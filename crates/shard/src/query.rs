@@ -80,7 +80,8 @@ pub fn serve_within_limit<'a>(shard: impl Into<Committed<'a>>, now_ms: u64, what
     let Some(reply) = work::rejection(work::of_read(shard.state, what)) else {
         return with_local_size(answer(shard, now_ms, what), shard.state, what);
     };
-    let (version, seen) = (Timestamp::ZERO, Timestamp::ZERO);
+    let version = Timestamp::ZERO;
+    let seen = Timestamp::ZERO;
     ReadResult {
         reply,
         version,
@@ -110,7 +111,8 @@ pub fn read(state: &ShardState, now_ms: u64, read: &Read) -> ReadResult {
         && let Some(ItemRef { value, version, .. }) = state.get(key)
         && let Some(content) = value.text().and_then(|text| text.to_bytes(MAX_STRING_REPLY_BYTES))
     {
-        let (reply, mut lookups) = (Reply::Bulk(content), Lookups::default());
+        let reply = Reply::Bulk(content);
+        let mut lookups = Lookups::default();
         lookups.add(true);
         return ReadResult {
             reply,

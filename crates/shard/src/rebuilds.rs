@@ -60,7 +60,8 @@ mod tests {
 
     #[test]
     fn rebuild_from_an_earlier_data_dir_is_ignored() {
-        let (mut rebuilds, replica) = (Rebuilds::default(), ReplicaId(3));
+        let mut rebuilds = Rebuilds::default();
+        let replica = ReplicaId(3);
         assert_eq!(rebuilds.data_dir(replica), 1);
         rebuilds.take_in(replica, Rebuild { nonce: 7, data_dir: 3 });
         rebuilds.take_in(replica, Rebuild { nonce: 5, data_dir: 2 });

@@ -142,7 +142,8 @@ impl Replay {
     /// # Errors
     /// The part cannot be applied.
     pub fn commit(&mut self, batch: &CommittedBatch) -> Result<(), BadEntry> {
-        let (id, proposed) = (batch.id, batch.committed.next());
+        let id = batch.id;
+        let proposed = batch.committed.next();
         let outcome =
             LogEntry::BatchOutcome { is_awaited: false, proposed, id, committed: Some(batch.committed) };
         if self.waiting_batch() == Some(id) { self.apply_entry(Some(outcome), &mut drop) } else { Ok(()) }

@@ -68,7 +68,9 @@ pub fn apply_split(
         // Send only the element, however large the collection is.
         (Write::List(ListWrite::Move { from, to, from_end, to_end }), Reply::Bulk(element)) if from != to => {
             let pop = ListWrite::Pop { key: from.clone(), end: *from_end, count: None };
-            let (key, values, end) = (to.clone(), vec![element.clone()], *to_end);
+            let key = to.clone();
+            let values = vec![element.clone()];
+            let end = *to_end;
             let push = ListWrite::Push { key, values, end, only_if_present: false };
             return (reply, moved(write, Write::List(pop), Write::List(push)));
         }

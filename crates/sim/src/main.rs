@@ -99,9 +99,11 @@ fn one(seed: u64, invocation: &Invocation) -> u8 {
 #[cfg(feature = "planted")]
 fn search_all(targets: &[Target], invocation: &Invocation) -> u8 {
     let began = Instant::now();
-    let (mut caught, mut gravest) = (0, None);
+    let mut caught = 0;
+    let mut gravest = None;
     for &Target { bug, aim, budget } in targets {
-        let (aim, budget) = (invocation.options.aim.unwrap_or(aim), invocation.seeds.unwrap_or(budget));
+        let aim = invocation.options.aim.unwrap_or(aim);
+        let budget = invocation.seeds.unwrap_or(budget);
         let options = Options { aim: Some(aim), ..invocation.options };
         for &start in &invocation.starts {
             let began = Instant::now();
@@ -118,11 +120,13 @@ fn search_all(targets: &[Target], invocation: &Invocation) -> u8 {
                 }
                 Finding::Missed => format!("MISSED by {budget} seeds from {start}"),
             };
-            let (name, seconds) = (format!("{bug:?}"), began.elapsed().as_secs_f64());
+            let name = format!("{bug:?}");
+            let seconds = began.elapsed().as_secs_f64();
             print(&format!("{name:26} {:16} {seconds:5.1} s  {result}\n", aim.word()));
         }
     }
-    let (searches, seconds) = (targets.len() * invocation.starts.len(), began.elapsed().as_secs_f64());
+    let searches = targets.len() * invocation.starts.len();
+    let seconds = began.elapsed().as_secs_f64();
     print(&format!("sim: {caught} of {searches} searches caught their bug, in {seconds:.1} s\n"));
     gravest.map_or(if caught < searches { MISSED } else { 0 }, Class::exit_code)
 }
@@ -180,7 +184,8 @@ fn many(invocation: &Invocation) -> u8 {
         }
     }
     let passed = progress.as_ref().map(|progress| progress.passed.clone()).unwrap_or_default();
-    let (from, count) = (invocation.from, invocation.seeds.unwrap_or(u64::MAX));
+    let from = invocation.from;
+    let count = invocation.seeds.unwrap_or(u64::MAX);
     let skipped = passed.iter().filter(|seed| seed.wrapping_sub(from) < count).count();
     if skipped > 0 {
         print(&format!("sim: skipping {skipped} seeds that have passed\n"));
@@ -225,7 +230,8 @@ fn many(invocation: &Invocation) -> u8 {
         summary.operations as f64 / seconds
     ));
     if !failed.is_empty() {
-        let (count, runs) = (failed.len(), summary.runs);
+        let count = failed.len();
+        let runs = summary.runs;
         print_error(&format!("{count} of {runs} seeds failed, as reported above the summary: {failed:?}\n"));
     }
     // Worlds with prescribed options, and cores with planted bugs, need not reach everything.

@@ -20,10 +20,15 @@ const MARKS: [Mark; 5] = [
 /// How often a short world with these overrides reaches each of `MARKS`.
 fn counts(overrides: &str) -> [u64; 5] {
     let mut params = Params::usual(6);
-    (params.nodes, params.replicas, params.shards, params.max_cores) = (3, 3, 2, 2);
+    params.nodes = 3;
+    params.replicas = 3;
+    params.shards = 2;
+    params.max_cores = 2;
     params.warm_up_ns = 3 * SECOND;
-    (params.fast_paths, params.lease) = (FastPaths::default(), true);
-    (params.safety_ns, params.workload.deadline_ms) = (4 * SECOND, 2_000);
+    params.fast_paths = FastPaths::default();
+    params.lease = true;
+    params.safety_ns = 4 * SECOND;
+    params.workload.deadline_ms = 2_000;
     Overrides::parse(overrides).expect(overrides).apply(&mut params);
     let result = run_with(params, Options::default());
     assert_eq!(result.failure, None);
@@ -48,7 +53,8 @@ fn transactors_read_in_bundles() {
     let mut counts = [0; 3];
     for seed in 0..3 {
         let mut params = Params::aimed(seed, Aim::Sequencers);
-        (params.fast_paths, params.lease) = (FastPaths::default(), true);
+        params.fast_paths = FastPaths::default();
+        params.lease = true;
         let result = run_with(params, Options::default());
         assert_eq!(result.failure, None);
         let branches = result.coverage.of(Family::Branches);

@@ -109,7 +109,9 @@ fn measure(dir: &Path, discard: bool, batch_entries: u64, entry_bytes: usize) {
         LogOwner { cluster: ClusterId([1; 16]), node: NodeId(1), incarnation: Incarnation(1), core: 0 };
     let (mut log, _) = Log::open(&mut disk, &owner).expect("an empty directory");
     let data = Bytes::from(vec![7; entry_bytes]);
-    let (groups, mut next, mut entries) = (8, [1; 8], 0u64);
+    let groups = 8;
+    let mut next = [1; 8];
+    let mut entries = 0u64;
     let mut encoding = Duration::ZERO;
     let start = Instant::now();
     while start.elapsed() < RUN {

@@ -128,7 +128,8 @@ pub fn load(disk: &mut dyn Disk) -> Result<Option<DataDirState>, DataDirError> {
         2 => Phase::Begun,
         _ => return Err(DataDirError::Damaged),
     };
-    let (number, nonce) = (u32::from_le_bytes(array(body, 12)), u64::from_le_bytes(array(body, 16)));
+    let number = u32::from_le_bytes(array(body, 12));
+    let nonce = u64::from_le_bytes(array(body, 16));
     Ok(Some(DataDirState { number, nonce, phase }))
 }
 

@@ -59,7 +59,8 @@ pub fn store_ops(index: LogIndex, state: &[u8]) -> Vec<DiskOp> {
     data.extend_from_slice(&index.0.to_le_bytes());
     data.extend_from_slice(state);
     data.extend_from_slice(&crc32c::crc32c(&data).to_le_bytes());
-    let (file, to) = (TEMPORARY_FILE.to_owned(), METADATA_FILE.to_owned());
+    let file = TEMPORARY_FILE.to_owned();
+    let to = METADATA_FILE.to_owned();
     vec![
         DiskOp::Create { file: file.clone() },
         DiskOp::Write { file: file.clone(), offset: 0, data: data.into() },

@@ -182,7 +182,8 @@ mod tests {
     fn every_certificate_of_an_untidy_bundle_is_read() {
         let [one, other] =
             [(); 2].map(|()| rcgen::generate_simple_self_signed(["ca".to_owned()]).unwrap().cert);
-        let (first, second) = (one.pem(), other.pem());
+        let first = one.pem();
+        let second = other.pem();
         for text in [
             format!("\u{feff}{first}{second}"),
             format!("{}{second}", first.trim_end()),
@@ -206,8 +207,10 @@ mod tests {
     #[test]
     fn errors_name_the_file_and_the_cause() {
         let new = || rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
-        let (one, other) = (new(), new());
-        let (certificate, key) = (one.cert.pem(), one.signing_key.serialize_pem());
+        let one = new();
+        let other = new();
+        let certificate = one.cert.pem();
+        let key = one.signing_key.serialize_pem();
         let error = |certificate: &str, key: &str| {
             identity(&file("c.pem", certificate), &file("k.pem", key)).err().map(|error| error.to_string())
         };

@@ -31,7 +31,8 @@ pub(crate) fn split(bytes: &[u8]) -> Result<(Vec<Section>, bool), &'static str> 
         text.split(['\r', '\n']).filter(|line| !line.trim_start().starts_with('#')).collect();
     let text = lines.join("\n");
     let mut parts = text.split(BEGIN);
-    let (mut sections, mut has_stray_end) = (Vec::new(), parts.next().is_some_and(|text| text.contains(END)));
+    let mut sections = Vec::new();
+    let mut has_stray_end = parts.next().is_some_and(|text| text.contains(END));
     for part in parts {
         let (label, rest) = part
             .split_once(DASHES)

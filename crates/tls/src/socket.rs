@@ -145,7 +145,8 @@ impl Session {
             let state = self.connection.process_new_packets();
             let mut reader = self.connection.reader();
             while let Ok(chunk @ [_, ..]) = reader.fill_buf() {
-                let (fitting, all) = (room.write(chunk).unwrap_or(0), chunk.len());
+                let fitting = room.write(chunk).unwrap_or(0);
+                let all = chunk.len();
                 self.input.extend(&chunk[fitting..]);
                 reader.consume(all);
             }
@@ -163,7 +164,8 @@ impl Session {
     }
 
     fn read(&mut self, tcp: &mut (impl Read + Write), buffer: &mut [u8]) -> io::Result<usize> {
-        let (capacity, mut room) = (buffer.len(), buffer);
+        let capacity = buffer.len();
+        let mut room = buffer;
         if !self.input.is_empty() {
             let (first, second) = self.input.as_slices();
             let taken = room.write(first)? + room.write(second)?;
@@ -200,7 +202,8 @@ impl Session {
     }
 
     fn write(&mut self, tcp: &mut impl Write, mut slices: &mut [IoSlice<'_>]) -> io::Result<usize> {
-        let (offered, mut written) = (slices.iter().map(|slice| slice.len()).sum::<usize>(), 0);
+        let offered = slices.iter().map(|slice| slice.len()).sum::<usize>();
+        let mut written = 0;
         loop {
             match self.flush(tcp) {
                 Ok(()) if self.connection.is_handshaking() => return Err(ErrorKind::WouldBlock.into()),
@@ -208,7 +211,8 @@ impl Session {
                 Err(error) => return if written > 0 { Ok(written) } else { Err(error) },
             }
             let sent = self.encrypted_bytes.min(offered - written);
-            (self.encrypted_bytes, written) = (self.encrypted_bytes - sent, written + sent);
+            self.encrypted_bytes = self.encrypted_bytes - sent;
+            written = written + sent;
             if written == offered {
                 return Ok(written);
             }
@@ -295,7 +299,9 @@ mod tests {
     fn bytes_that_count_as_written_arrive_without_another_write() {
         let (mut client, mut server) = pair();
         let sent: Vec<u8> = (0..3_000_000_u32).map(|at| (at % 251) as u8).collect();
-        let (mut written, mut received, mut buffer) = (0, Vec::new(), vec![0; 50_001]);
+        let mut written = 0;
+        let mut received = Vec::new();
+        let mut buffer = vec![0; 50_001];
         while written < sent.len() {
             let (first, second) = sent[written..].split_at((sent.len() - written) / 3);
             written += server.write_vectored(&[IoSlice::new(first), IoSlice::new(second)]).unwrap();

@@ -47,7 +47,8 @@ pub fn run(access: &Access, prefixes: &[OsString], only: Option<u8>) -> Result<E
     let mut out = OutputBuffer::default();
     sources.iter().for_each(|source| line::write_library(source, &mut out.0));
     let out = Mutex::new(out);
-    let (mut count, mut denied) = (0, Vec::new());
+    let mut count = 0;
+    let mut denied = Vec::new();
     let done = databases.into_iter().try_for_each(|database| {
         let exporter = Exporter { client: client.in_database(database), database, out: &out };
         let exported = patterns.iter().try_for_each(|pattern| {

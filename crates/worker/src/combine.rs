@@ -36,7 +36,9 @@ pub fn elements(reply: Reply) -> Vec<Reply> {
 /// Combines the shards' replies. Shards after the one that completed the count are scanned again by
 /// the next call.
 pub fn scan(count: u32, replies: Vec<Reply>) -> Reply {
-    let (mut to, mut keys, mut looked) = (Reply::Nil, Vec::new(), 0);
+    let mut to = Reply::Nil;
+    let mut keys = Vec::new();
+    let mut looked = 0;
     for reply in replies {
         let Reply::Array(mut parts) = reply else { break };
         if let (Some(Reply::Int(more)), Some(Reply::Array(found)), Some(next)) =

@@ -294,7 +294,8 @@ impl BookkeepingStatus {
         let sum = |one: Quota, other: Quota| {
             Quota::of_parts([0, 1, 2].map(|part| one.parts()[part].saturating_add(other.parts()[part])))
         };
-        let (own, others) = (self.false_match_rates, other.false_match_rates);
+        let own = self.false_match_rates;
+        let others = other.false_match_rates;
         BookkeepingStatus {
             quota: sum(self.quota, other.quota),
             used: sum(self.used, other.used),

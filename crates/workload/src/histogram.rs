@@ -72,7 +72,8 @@ mod tests {
 
     #[test]
     fn merging_equals_recording_into_one_histogram() {
-        let (mut merged, whole) = (histogram(1..=300), histogram(1..=1_000));
+        let mut merged = histogram(1..=300);
+        let whole = histogram(1..=1_000);
         merged.merge(&histogram(301..=1_000));
         merged.merge(&Histogram::default());
         assert_eq!(merged.count(), whole.count());

@@ -184,7 +184,8 @@ fn parse_reply(input: &[u8]) -> Result<Option<(Outcome, usize)>, String> {
         b'-' => Ok(Some((Outcome::Rejected(text.into_owned()), head))),
         b'*' => {
             let count: usize = text.parse().map_err(|_| format!("invalid RESP array length {text:?}"))?;
-            let (mut first, mut whole) = (None, head);
+            let mut first = None;
+            let mut whole = head;
             for _ in 0..count {
                 if input.get(whole) == Some(&b'*') {
                     return Err("unexpected nested RESP array".to_owned());
@@ -214,8 +215,8 @@ mod tests {
 
     #[test]
     fn write_with_too_few_replicas_is_an_error() {
-        let (mut session, mut parsed) =
-            (Session::new(None, Login::default()).waiting_for(Some(Wait::Received(9))), Vec::new());
+        let mut session = Session::new(None, Login::default()).waiting_for(Some(Wait::Received(9)));
+        let mut parsed = Vec::new();
         session.set(b"a", b"1", &mut Vec::new());
         assert_eq!(session.read(b"+OK\r\n:2\r\n", &mut parsed), Ok(9));
         let words = "only 2 of 9 replicas acknowledged a write within 10 s; lower --wait";
@@ -224,8 +225,8 @@ mod tests {
 
     #[test]
     fn a_write_with_waitaof_succeeds_only_if_the_primary_and_the_replicas_fsync_it() {
-        let (mut session, mut parsed) =
-            (Session::new(None, Login::default()).waiting_for(Some(Wait::Fsynced(1))), Vec::new());
+        let mut session = Session::new(None, Login::default()).waiting_for(Some(Wait::Fsynced(1)));
+        let mut parsed = Vec::new();
         let mut sent = Vec::new();
         for _ in 0..3 {
             session.set(b"k", b"v", &mut sent);
@@ -239,8 +240,8 @@ mod tests {
 
     #[test]
     fn replies_complete_only_after_wait_and_the_whole_array() {
-        let (mut session, mut parsed) =
-            (Session::new(None, Login::default()).waiting_for(Some(Wait::Received(1))), Vec::new());
+        let mut session = Session::new(None, Login::default()).waiting_for(Some(Wait::Received(1)));
+        let mut parsed = Vec::new();
         session.set(b"a", b"1", &mut Vec::new());
         session.set(b"b", b"2", &mut Vec::new());
         session.get_all(&[b"a".to_vec(), b"b".to_vec()], &mut Vec::new());

@@ -53,7 +53,9 @@ mod tests {
     #[test]
     fn low_numbers_dominate_and_all_are_in_range() {
         for count in [1, 2, 3, 1_000] {
-            let (zipf, mut rng, mut seen) = (Zipf::new(count), Random::new(0), vec![0_u32; count as usize]);
+            let zipf = Zipf::new(count);
+            let mut rng = Random::new(0);
+            let mut seen = vec![0_u32; count as usize];
             (0..100_000).for_each(|_| seen[zipf.sample(&mut rng) as usize] += 1);
             assert!(seen.is_sorted_by(|first, second| f64::from(*first) * 1.3 + 50.0 > f64::from(*second)));
             if count == 1_000 {
@@ -68,7 +70,8 @@ mod tests {
     fn popular_keys_are_spread_over_the_key_space() {
         let places: Vec<u64> = (0..10).map(|number| scramble(number, 1_000_000)).collect();
         assert!(places.iter().all(|place| *place < 1_000_000));
-        let (least, most) = (places.iter().min().unwrap(), places.iter().max().unwrap());
+        let least = places.iter().min().unwrap();
+        let most = places.iter().max().unwrap();
         assert!(most - least > 500_000, "{places:?}");
     }
 }

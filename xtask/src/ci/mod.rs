@@ -84,7 +84,8 @@ fn run_steps(
         }
         println!("\n=== {}/{} {}", index + 1, steps.len(), step.name);
         progress.record(step.name, false)?;
-        let (begin, mut step_counts) = (Instant::now(), Counts::default());
+        let begin = Instant::now();
+        let mut step_counts = Counts::default();
         let outcome = match run_step(step, context, &mut step_counts) {
             Outcome::Skipped(reason) if options.strict => Outcome::Failed(reason),
             outcome => outcome,

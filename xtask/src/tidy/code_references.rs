@@ -34,7 +34,8 @@ fn problems(tree: &Tree, line: &str) -> Vec<String> {
         };
         let code = source::code(text);
         for (position, pair) in parts[index + 1..].chunks_exact(2).enumerate() {
-            let (separator, name) = (pair[0], pair[1]);
+            let separator = pair[0];
+            let name = pair[1];
             if separator != if position == 0 { " " } else { ", " } || name.ends_with(".rs") {
                 break;
             }

@@ -37,7 +37,8 @@ const NEVER: &[(&str, &str, &str)] = &[
 pub(super) fn check(tree: &Tree) -> Vec<Finding> {
     let mut found = Vec::new();
     for package in &tree.workspace.members {
-        let (name, manifest) = (package.name.as_str(), format!("{}/Cargo.toml", package.dir));
+        let name = package.name.as_str();
+        let manifest = format!("{}/Cargo.toml", package.dir);
         if package.dir.starts_with("crates/") && layer_of(name).is_none() {
             let message = "the crate has no layer; add it to ARCHITECTURE.md and xtask/src/tidy/layers.rs";
             found.push(Finding::new(&manifest, 0, message));

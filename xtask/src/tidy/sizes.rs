@@ -82,7 +82,8 @@ fn count<'a>(path: &'a str, code: &str, structs: &mut BTreeMap<String, Counts<'a
             let fields: Vec<&str> = body.filter(|line| line.starts_with(char::is_alphabetic)).collect();
             let counts = structs.entry(name(rest)).or_default();
             if fields.len() > counts.fields && !fields.iter().all(|field| field.starts_with("pub ")) {
-                (counts.path, counts.fields) = (path, fields.len());
+                counts.path = path;
+                counts.fields = fields.len();
             }
         }
     }

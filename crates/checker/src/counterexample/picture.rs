@@ -92,7 +92,8 @@ impl fmt::Display for Time {
             1_000_000..1_000_000_000 => (1_000_000, "ms"),
             _ => (1_000_000_000, "s"),
         };
-        let (whole, rest) = (self.0 / unit, self.0 % unit * 1_000 / unit);
+        let whole = self.0 / unit;
+        let rest = self.0 % unit * 1_000 / unit;
         let rest = format!("{rest:03}");
         match rest.trim_end_matches('0') {
             "" => write!(f, "{whole} {name}"),

@@ -65,7 +65,9 @@ pub(super) fn shrink(
             if rest.len() < kept.len()
                 && let Some(violation) = trial.reproduces(&rest)
             {
-                (kept, found, shorter) = (rest, Some(violation), true);
+                kept = rest;
+                found = Some(violation);
+                shorter = true;
             } else {
                 at = end;
             }

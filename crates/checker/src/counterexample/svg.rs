@@ -182,7 +182,8 @@ fn one(page: &mut Page, picture: &Picture) {
     let x_of = |ns: u64| left + places[&ns];
     let end_of = |bar: &Bar| bar.to_ns.map_or(left + end + PAD_PX, x_of).max(x_of(bar.from_ns) + 4);
     for bar in &picture.bars {
-        let (x, y) = (x_of(bar.from_ns), y_of(bar));
+        let x = x_of(bar.from_ns);
+        let y = y_of(bar);
         let class = format!(
             "bar{}{}",
             if bar.culprit { " culprit" } else { "" },
@@ -198,13 +199,15 @@ fn one(page: &mut Page, picture: &Picture) {
         page.body.push_str("</g>\n");
     }
     for link in &picture.links {
-        let (from, to) = (&picture.bars[link.from], &picture.bars[link.to]);
+        let from = &picture.bars[link.from];
+        let to = &picture.bars[link.to];
         let (class, tip) = match link.kind {
             Kind::Shows => ("link", "tip"),
             Kind::Token => ("link token", "tip"),
             Kind::Contradicts => ("link contradicts", "badtip"),
         };
-        let (x1, x2) = (end_of(from).min(left + end), x_of(to.from_ns));
+        let x1 = end_of(from).min(left + end);
+        let x2 = x_of(to.from_ns);
         // An arrow leaves the bar of the write at the side of the bar that shows it.
         let (y1, y2) = match y_of(from).cmp(&y_of(to)) {
             std::cmp::Ordering::Less => (y_of(from) + BAR_PX, y_of(to)),

@@ -35,7 +35,8 @@ impl CandidateStates {
             Action::Get { seen } => state(seen),
             Action::Cas { expect, swapped: true, .. } => state(expect),
             Action::Cas { swapped: false, .. } | Action::Incr { .. } | Action::Append { .. } => {
-                (self.any, self.absent) = (true, true);
+                self.any = true;
+                self.absent = true;
             }
             Action::Del { found: true } => self.any = true,
             Action::Del { found: false } => self.absent = true,
@@ -125,7 +126,8 @@ impl Guesses {
     /// The kinds that could lead to a wanted state, directly or through each other.
     pub(super) fn that_help(&self, mut wanted: CandidateStates) -> Vec<usize> {
         if self.compute && (wanted.any || !wanted.values.is_empty()) {
-            (wanted.any, wanted.absent) = (true, true);
+            wanted.any = true;
+            wanted.absent = true;
         }
         if wanted.any {
             let all = (0..self.kinds.len()).filter(|kind| {

@@ -39,13 +39,15 @@ impl Order {
     }
 
     pub(super) fn take_out(&mut self, index: usize) {
-        let (before, behind) = (self.previous[index], self.next[index]);
+        let before = self.previous[index];
+        let behind = self.next[index];
         self.next[before] = behind;
         self.previous[behind] = before;
     }
 
     pub(super) fn put_back(&mut self, index: usize) {
-        let (before, behind) = (self.previous[index], self.next[index]);
+        let before = self.previous[index];
+        let behind = self.next[index];
         self.next[before] = index;
         self.previous[behind] = index;
     }

@@ -52,7 +52,8 @@ impl VersionedState {
         }
         let mut after = self.clone();
         if self.state.is_some() {
-            (after.least, after.exact) = (version, true);
+            after.least = version;
+            after.exact = true;
         }
         after.floor = self.floor.max(version);
         Some(after)

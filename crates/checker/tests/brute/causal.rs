@@ -66,12 +66,13 @@ impl<'a> Past<'a> {
         let replies = (0..self.records.len()).filter(|at| !is_write(self.records[*at]) && self.counts(*at));
         for at in replies {
             // Other checks cover a strong read that shows a write that began later.
-            let (completed_ns, strong) =
-                (self.records[at].return_ns, level(self.records[at]) != Level::Causal);
+            let completed_ns = self.records[at].return_ns;
+            let strong = level(self.records[at]) != Level::Causal;
             let begun = |write: &usize| !strong || Some(self.records[*write].invoke_ns) < completed_ns;
             // A reply also depends on the writes that it names by a dot.
             let named = (0..self.records.len()).filter(|other| {
-                let (write, reply) = (self.records[*other], self.records[at]);
+                let write = self.records[*other];
+                let reply = self.records[at];
                 is_write(write)
                     && write.key == reply.key
                     && reply.state == Some(Commitment::Tentative)

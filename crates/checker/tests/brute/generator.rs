@@ -94,7 +94,8 @@ pub(crate) fn draw(random: &mut Random, options: GeneratorOptions) -> History {
         let unknown = options.unknown_one_in > 0 && !level.is_weak() && op == OpName::Set;
         if unknown && random.one_in(options.unknown_one_in) {
             record.status = Status::Unknown;
-            (record.return_ns, record.version) = (None, None);
+            record.return_ns = None;
+            record.version = None;
         }
         world.line += 1;
         world.history.records.push((world.line, record));
@@ -149,7 +150,8 @@ impl World {
         let version = self.next_version(0);
         let write = self.tentative[at].clone();
         let mut fate = Fate::new(write.dot.clone(), Ending::Committed, Some(version));
-        (fate.seen, fate.time) = (Some(write.seen), Some(write.time));
+        fate.seen = Some(write.seen);
+        fate.time = Some(write.time);
         let strong = self.strong(&write.key, self.log.len());
         let newest = self.last(&write.key, self.log.len()).map_or(0, |entry| entry.version);
         if lost {
@@ -199,13 +201,15 @@ impl World {
                 let time = newest.unwrap_or(0).max(safe * 10) + 1 + random.below(6);
                 record.dots = vec![dot.clone()];
                 record.state = Some(Commitment::Tentative);
-                (record.version, record.as_of) = (Some(version), Some(safe));
+                record.version = Some(version);
+                record.as_of = Some(safe);
                 let value = record.value.clone();
                 self.tentative.push(Tentative { dot, key, value, time, seen: safe, ended: None });
             }
             (_, weak) => {
                 record.value = state.and_then(|entry| entry.value);
-                (record.version, record.as_of) = (Some(version), Some(safe));
+                record.version = Some(version);
+                record.as_of = Some(safe);
                 let strong = self.strong(&key, applied);
                 let winner = self.winner(&key, applied);
                 let overlay =
@@ -231,8 +235,10 @@ pub(crate) fn corrupt(random: &mut Random, history: &mut History) {
     let record = &mut history.records[place].1;
     match random.below(10) {
         0 if record.op == OpName::Get && record.key == other.key => {
-            (record.value, record.version) = (other.value, other.version);
-            (record.state, record.dots) = (other.state, other.dots);
+            record.value = other.value;
+            record.version = other.version;
+            record.state = other.state;
+            record.dots = other.dots;
         }
         1 if record.op == OpName::Get => {
             record.version = record.version.map(|version| version.saturating_sub(1))
@@ -268,7 +274,9 @@ pub(crate) fn corrupt(random: &mut Random, history: &mut History) {
         }
         _ if record.op == OpName::Get && record.state.is_none() => {
             // The session continues as if this reply had come from the beginning.
-            (record.value, record.version, record.as_of) = (None, Some(0), record.as_of.map(|_| 0));
+            record.value = None;
+            record.version = Some(0);
+            record.as_of = record.as_of.map(|_| 0);
         }
         _ => {}
     }

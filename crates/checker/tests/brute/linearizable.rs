@@ -85,7 +85,8 @@ impl Specification for Register {
         };
         let mut after = Key { floor: key.floor.max(version), ..key.clone() };
         if key.value.is_some() {
-            (after.version, after.least) = (Some(version), version);
+            after.version = Some(version);
+            after.least = version;
         }
         (fits, after)
     }

@@ -47,7 +47,10 @@ fn fate(line: &str) -> Fate {
 fn record(line: &str) -> Record {
     let mut words = line.split_whitespace();
     let mut word = || words.next().unwrap_or_else(|| panic!("{line}"));
-    let (session, level, op, key) = (word(), word(), word(), word());
+    let session = word();
+    let level = word();
+    let op = word();
+    let key = word();
     let name = op.trim_end_matches(['!', '?', '#']);
     let op_name = match name {
         "get" => OpName::Get,

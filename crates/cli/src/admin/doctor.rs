@@ -69,7 +69,8 @@ fn survey(access: &Access) -> Result<Survey, Failure> {
         json_of(&reply).and_then(|json| Survey::new(json.as_bytes())).map_err(Failure::bad_input)?;
     let mut members =
         view.nodes.iter().map(|node| Member::new(access, &view, node)).collect::<Result<Vec<_>, _>>()?;
-    let (others, limit) = (survey.others(), ATTEMPT_TIMEOUT.min(access.deadline));
+    let others = survey.others();
+    let limit = ATTEMPT_TIMEOUT.min(access.deadline);
     let replies = connect::in_parallel(&mut members, |member| {
         others.contains(&member.id).then(|| (member.id, member.call(STATUS, limit)))
     });

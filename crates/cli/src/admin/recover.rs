@@ -33,7 +33,8 @@ pub(crate) fn run(arguments: &Recover) -> Result<Exit, Failure> {
     let Recover { groups, force, access } = arguments;
     let targets = Targets::read(groups)?;
     let (cluster, mut members) = Cluster::query(access)?;
-    let (plan, everything) = (cluster.plan(&targets), cluster.plan(&Targets::ALL));
+    let plan = cluster.plan(&targets);
+    let everything = cluster.plan(&Targets::ALL);
     cluster.check(&targets, &plan, &everything)?;
     let rest = everything.rest_after(&plan);
     for line in plan.lines(&cluster, rest.is_some()) {
@@ -84,7 +85,8 @@ impl Targets {
         if words.is_empty() {
             return Ok(Targets::ALL);
         }
-        let (mut metadata, mut shards) = (false, BTreeSet::new());
+        let mut metadata = false;
+        let mut shards = BTreeSet::new();
         for word in words {
             match (word.as_str(), word.parse()) {
                 // `directory` is the released name.
@@ -164,7 +166,8 @@ impl Cluster {
 
     /// Classifies the members by their replies.
     fn of(replies: Vec<(u64, Result<View, String>)>) -> Cluster {
-        let (mut views, mut failed) = (BTreeMap::new(), BTreeMap::new());
+        let mut views = BTreeMap::new();
+        let mut failed = BTreeMap::new();
         for (node, reply) in replies {
             match reply {
                 Ok(view) => drop(views.insert(node, view)),
@@ -406,7 +409,9 @@ fn repeat_until_done(
     members: &mut [Member],
     needed: impl Fn(&View) -> Vec<Request>,
 ) -> Result<(), Failure> {
-    let (end, mut sent_at, mut why) = (Instant::now() + RECOVERY_TIMEOUT, None::<Instant>, String::new());
+    let end = Instant::now() + RECOVERY_TIMEOUT;
+    let mut sent_at = None::<Instant>;
+    let mut why = String::new();
     while Instant::now() < end {
         for at in 0..members.len() {
             let view = match members[at].view(ATTEMPT_TIMEOUT) {
@@ -546,7 +551,8 @@ mod tests {
         assert!(healthy.unreachable.is_empty() && healthy.plan(&Targets::ALL).is_empty());
         assert_eq!(checked(&healthy, ""), Ok(()));
 
-        (first.nodes[3].state, first.nodes[4].state) = ("silent".to_owned(), "silent".to_owned());
+        first.nodes[3].state = "silent".to_owned();
+        first.nodes[4].state = "silent".to_owned();
         let damaged = only_first(&first);
         assert_eq!(damaged.plan(&Targets::ALL).lost, [4, 5].into());
         assert_eq!(checked(&damaged, ""), Err(Exit::Unreachable), "node 2 has the last replica of shard 1");

@@ -77,7 +77,9 @@ impl AdminRequest {
         mut step: impl FnMut() -> Result<Progress, Failure>,
     ) -> Result<Exit, Failure> {
         let started = Instant::now();
-        let (mut sent_at, mut reported, mut reported_at) = (None::<Instant>, String::new(), started);
+        let mut sent_at = None::<Instant>;
+        let mut reported = String::new();
+        let mut reported_at = started;
         loop {
             if sent_at.is_none_or(|sent_at| sent_at.elapsed() >= RESEND_INTERVAL) {
                 sent_at = Some(Instant::now());
@@ -91,7 +93,8 @@ impl AdminRequest {
                 }
                 Progress::Pending(what) if what != reported => {
                     output::eprint(format_args!("{what}"));
-                    (reported, reported_at) = (what, Instant::now());
+                    reported = what;
+                    reported_at = Instant::now();
                 }
                 _ if reported_at.elapsed() >= STALL_TIMEOUT => {
                     reported_at = Instant::now();

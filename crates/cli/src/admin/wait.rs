@@ -21,7 +21,8 @@ const GRACE_PERIOD: Duration = Duration::from_secs(3);
 
 pub(crate) fn run(arguments: &Wait) -> Result<Exit, Failure> {
     let access = arguments.access();
-    let (addresses, connector) = (connect::addresses(&access)?, connect::connector(&access)?);
+    let addresses = connect::addresses(&access)?;
+    let connector = connect::connector(&access)?;
     let unreachable = until_serving(&addresses, &connector, access.deadline, arguments.settled)?;
     if !unreachable.is_empty() {
         let unreachable: Vec<String> = unreachable.iter().map(u64::to_string).collect();
@@ -95,7 +96,8 @@ fn poll(addresses: &[String], connector: &Connector, settled: bool) -> Result<Ve
     let Some(first) = first else { return Err(Problem::Transient(why)) };
     let others = first.nodes.iter().filter(|node| node.id != first.node);
     let mut others: Vec<Member> = others.map(|node| Member::at(addresses, connector, &first, node)).collect();
-    let (mut unreachable, mut views) = (Vec::new(), vec![first]);
+    let mut unreachable = Vec::new();
+    let mut views = vec![first];
     for (id, view) in connect::in_parallel(&mut others, |member| (member.id, member.view(ATTEMPT_TIMEOUT))) {
         match view {
             Ok(view) => views.push(view),

@@ -84,7 +84,8 @@ impl Bucket {
     /// Downloads and verifies a file of the new backup. Returns the error, if any.
     fn read_back(&self, file: &ShardFile) -> Result<Option<String>, Failure> {
         let dir = staging()?;
-        let (key, path) = (self.key(&self.name, &file.name()), dir.path().join(file.name()));
+        let key = self.key(&self.name, &file.name());
+        let path = dir.path().join(file.name());
         if !self.store.download(&key, &path, file.bytes.saturating_add(1))? {
             return Ok(Some("it is missing".to_owned()));
         }
@@ -185,7 +186,8 @@ impl Repository for Bucket {
     }
 
     fn take(&mut self, file: &ShardFile) -> Result<(), Failure> {
-        let (key, path) = (self.key(&self.name, &file.name()), self.staging.path().join(file.name()));
+        let key = self.key(&self.name, &file.name());
+        let path = self.staging.path().join(file.name());
         let mut why = String::new();
         for _ in 0..MAX_UPLOAD_ATTEMPTS {
             let damage = match self.store.upload(&key, &path)? {
@@ -208,7 +210,8 @@ impl Repository for Bucket {
         if let Some(lost) = manifest.shards.iter().find(|file| !is_there(file)) {
             return Err(not_stored(&lost.name(), "it was removed or changed while the backup was running"));
         }
-        let (key, text) = (self.key(&self.name, MANIFEST), manifest.text().into_bytes());
+        let key = self.key(&self.name, MANIFEST);
+        let text = manifest.text().into_bytes();
         for _ in 0..MAX_UPLOAD_ATTEMPTS {
             if self.store.put(&key, &text)? == Upload::Confirmed
                 || self.store.get(&key)?.as_ref() == Some(&text)

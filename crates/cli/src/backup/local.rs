@@ -136,7 +136,8 @@ impl Repository for LocalRepository {
     }
 
     fn reuse(&mut self, from: &str, file: &ShardFile) -> Reuse {
-        let (old, new) = (self.path.join(from).join(file.name()), self.unfinished().join(file.name()));
+        let old = self.path.join(from).join(file.name());
+        let new = self.unfinished().join(file.name());
         let reuse = match self.link_or_copy(&old, &new) {
             Ok(()) => file.check(&self.unfinished()).map_or_else(Reuse::Damaged, |()| Reuse::Done),
             Err(_) => Reuse::Unavailable,
@@ -152,7 +153,8 @@ impl Repository for LocalRepository {
     }
 
     fn complete(&mut self, manifest: &Manifest) -> Result<String, Failure> {
-        let (unfinished, path) = (self.unfinished(), self.path.join(&self.name));
+        let unfinished = self.unfinished();
+        let path = self.path.join(&self.name);
         let mut written = || -> io::Result<()> {
             let mut file = private::create_file(&unfinished.join(MANIFEST))?;
             file.write_all(manifest.text().as_bytes())?;

@@ -51,7 +51,8 @@ pub(crate) fn run(arguments: &Backup) -> Result<Exit, Failure> {
     let earlier = repository.names()?;
     let mut source = snapshot(access)?;
     let mut manifest = source.manifest();
-    let (name, at) = (repository::name_of(Timestamp(manifest.at)), Timestamp(manifest.at));
+    let name = repository::name_of(Timestamp(manifest.at));
+    let at = Timestamp(manifest.at);
     if let Err(failure) = repository.remove_abandoned(at) {
         let why = failure.message.unwrap_or_default();
         output::eprint(format_args!("warning: cannot remove the files of an interrupted backup: {why}"));
@@ -60,7 +61,8 @@ pub(crate) fn run(arguments: &Backup) -> Result<Exit, Failure> {
     let dir = repository.begin(&name)?;
     let mut limiter = RateLimiter::new(*rate);
     let mut progress = Progress::new(false);
-    let (mut unchanged, count) = (0, source.shards().len());
+    let mut unchanged = 0;
+    let count = source.shards().len();
     for shard in source.shards() {
         let known = base.as_ref().and_then(|(name, base)| {
             let same = |file: &&ShardFile| file.shard == shard.shard && file.digest == shard.digest;

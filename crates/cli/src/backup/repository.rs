@@ -118,7 +118,8 @@ pub(super) fn prune(
     cluster: &str,
     keep: usize,
 ) -> Result<usize, Failure> {
-    let (mut ours, mut others) = (Vec::new(), 0);
+    let mut ours = Vec::new();
+    let mut others = 0;
     for name in repository.names()? {
         match repository.manifest(&name)? {
             Some(manifest) if manifest.cluster == cluster => ours.push(name),

@@ -17,7 +17,8 @@ use std::path::Path;
 
 pub(crate) fn restore(arguments: &Restore) -> Result<Exit, Failure> {
     let Restore { locations, data, shards, replicas, .. } = arguments;
-    let (options, mut progress) = (Options { shards: *shards, replicas: *replicas }, Progress::new(false));
+    let options = Options { shards: *shards, replicas: *replicas };
+    let mut progress = Progress::new(false);
     let (restored, origin) = match (&locations[..], locations.iter().find(|path| !is_data_dir(path))) {
         (_, None) => of_data_dirs(arguments, options, &mut progress)?,
         ([location], _) => of_repository(location, arguments, options, &mut progress)?,
@@ -76,7 +77,8 @@ fn of_data_dirs(
     if time.is_some_and(|at| i128::from(at.wall_ms()) > jiff::Timestamp::now().as_millisecond().into()) {
         return Err(rejected("cannot restore a time in the future; omit --time for the latest state"));
     }
-    let (mut directories, mut skipped) = (DataDirs::new(locations), Vec::new());
+    let mut directories = DataDirs::new(locations);
+    let mut skipped = Vec::new();
     let inspected = directories
         .inspect(*time, &mut skipped, |shard| progress.show(format_args!("reading shard {shard}")));
     let inspected = inspected.map_err(rejected)?.map_err(|error| match error {

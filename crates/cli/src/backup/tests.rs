@@ -112,7 +112,8 @@ fn a_damaged_file_is_not_reused() {
 
 #[test]
 fn a_file_of_another_log_index_fails_verification_despite_its_checksum() {
-    let (dir, mut file) = (tempfile::tempdir().unwrap(), manifest("").shards.remove(0));
+    let dir = tempfile::tempdir().unwrap();
+    let mut file = manifest("").shards.remove(0);
     let original = stored().join(file.name());
     assert_eq!(file.check(&stored()), Ok(()));
     file.index += 1;
@@ -156,8 +157,9 @@ fn an_interrupted_backup_is_removed_from_a_directory() {
         std::fs::create_dir(dir.path().join(name)).unwrap();
         dir.path().join(name)
     };
-    let (killed, without_lock, foreign) =
-        (make(&format!(".unfinished-{}", name(1))), make(".unfinished"), make(".unfinished-notes"));
+    let killed = make(&format!(".unfinished-{}", name(1)));
+    let without_lock = make(".unfinished");
+    let foreign = make(".unfinished-notes");
     std::fs::write(killed.join("lock"), "").unwrap();
     let clean = || LocalRepository::open(dir.path()).unwrap().remove_abandoned(time(2)).unwrap();
     clean();
@@ -202,7 +204,8 @@ fn uploads_damaged_by_a_store_that_ignores_checksums_are_detected() {
 
 #[test]
 fn a_multipart_upload_that_the_store_has_lost_is_repeated() {
-    let (mock, mut is_first) = (Mock::start(), true);
+    let mock = Mock::start();
+    let mut is_first = true;
     mock.inject(move |request| {
         let completes = request.method == "POST" && request.query.contains_key("uploadId");
         (completes && std::mem::take(&mut is_first)).then(|| Fault::Error(404, String::new(), "NoSuchUpload"))

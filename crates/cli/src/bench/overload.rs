@@ -35,7 +35,8 @@ fn print(arguments: &Overload, results: &Results) -> Result<(), Failure> {
     let per_second = |count: u64| (count as f64 / flood.duration.as_secs_f64()).round();
     let [offered, completed, rejected, skipped] =
         [flood.offered, flood.completed, flood.rejections.values().sum(), flood.skipped].map(per_second);
-    let (idle, loaded) = (probe_idle.all(), probe_loaded.all());
+    let idle = probe_idle.all();
+    let loaded = probe_loaded.all();
     let recovery_s = recovery.map(|time| time.as_secs_f64());
     let mut report = json!({
         "capacity_per_s": capacity.round(),

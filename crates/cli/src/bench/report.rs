@@ -47,7 +47,8 @@ impl<'a> Report<'a> {
 
     /// The histogram of all requests, followed by those of reads and writes if there were both.
     pub(super) fn kinds(&self) -> Vec<(&'static str, &Histogram)> {
-        let (reads, writes) = (&self.results.stats.reads, &self.results.stats.writes);
+        let reads = &self.results.stats.reads;
+        let writes = &self.results.stats.writes;
         let mut kinds = vec![("all", &self.all)];
         if reads.count() > 0 && writes.count() > 0 {
             kinds.extend([("reads", reads), ("writes", writes)]);

@@ -40,7 +40,8 @@ pub(super) fn run(arguments: &Bench) -> Result<Exit, Failure> {
 }
 
 fn validate(arguments: &Bench, options: &Options) -> Result<(), Failure> {
-    let (load, is_etcd) = (arguments.load, arguments.store == Store::Etcd);
+    let load = arguments.load;
+    let is_etcd = arguments.store == Store::Etcd;
     let can_follow_slots = arguments.store == Store::Quartet
         && options.distribution == Distribution::Uniform
         && !matches!(load, Load::Fill | Load::Toggle);
@@ -75,7 +76,8 @@ fn measure(arguments: &Bench, target: &Target, options: &Options) -> Result<Resu
         }
     }
     throughput::run(target, options, |elapsed: Duration, rate| {
-        let (elapsed, total) = (elapsed.as_secs_f64(), options.duration.as_secs_f64());
+        let elapsed = elapsed.as_secs_f64();
+        let total = options.duration.as_secs_f64();
         let bar = "=".repeat(((elapsed / total).min(1.0) * 20.0) as usize);
         progress.show(format_args!("[{bar:<20}] {elapsed:.0} of {total:.0} s, {rate} requests/s"));
     })

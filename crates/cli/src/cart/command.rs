@@ -125,7 +125,8 @@ impl Shopper<'_> {
             return self.login(name);
         }
         if action == Action::Logout {
-            (self.saved, self.cart) = (None, None);
+            self.saved = None;
+            self.cart = None;
             return state_file::remove(&self.arguments.state).map(|()| Exit::Done);
         }
         let mut cart = match self.cart.take() {

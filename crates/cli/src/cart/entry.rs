@@ -77,7 +77,8 @@ pub(super) fn of_set(members: &[String]) -> Vec<Entry> {
 
 /// The entries of a list that have not been removed, by time.
 pub(super) fn of_list(elements: &[String]) -> Vec<Entry> {
-    let (mut put, mut removed) = (BTreeSet::new(), BTreeSet::new());
+    let mut put = BTreeSet::new();
+    let mut removed = BTreeSet::new();
     for element in elements {
         if let Some(entry) = element.strip_prefix('+').and_then(Entry::parse) {
             put.insert(entry);
@@ -124,7 +125,8 @@ mod tests {
 
     #[test]
     fn a_remove_deletes_seen_entries_in_any_list_order() {
-        let (mine, theirs) = (entry(1, "aaaa", "apple"), entry(1, "bbbb", "apple"));
+        let mine = entry(1, "aaaa", "apple");
+        let theirs = entry(1, "bbbb", "apple");
         let mut list = vec![mine.put_in_list(), theirs.put_in_list(), mine.removed_from_list()];
         assert_eq!(of_list(&list), std::slice::from_ref(&theirs));
         list.reverse();

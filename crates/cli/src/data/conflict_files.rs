@@ -77,13 +77,17 @@ fn read_node(
     let mut first = format!("/admin/conflicts?routine={}", !arguments.skip_routine);
     first.extend(arguments.key.as_ref().map(|key| format!("&key={}", encoded(key.as_bytes()))));
     first.extend(arguments.db.map(|db| format!("&db={db}")));
-    let (mut next, mut errors, mut hidden, mut has_dropped) = (Some(first.clone()), Vec::new(), 0, false);
+    let mut next = Some(first.clone());
+    let mut errors = Vec::new();
+    let mut hidden = 0;
+    let mut has_dropped = false;
     while let Some(path) = next.take() {
         match http::get::<Page>(&node.http, &path, connector, arguments.access.deadline) {
             Ok(page) if (&page.cluster, page.node) == (&view.cluster, node.id) => {
                 page.records.iter().try_for_each(|record| merged.add(record, arguments.json))?;
                 errors.extend(page.errors);
-                (hidden, has_dropped) = (hidden + page.hidden, page.has_dropped);
+                hidden = hidden + page.hidden;
+                has_dropped = page.has_dropped;
                 next = page.cursor.map(|cursor| format!("{first}&cursor={}", encoded(cursor.as_bytes())));
             }
             Ok(_) => errors.push(format!("{} leads to another node", node.http)),
@@ -162,7 +166,8 @@ fn formatted(record: &Value) -> Option<String> {
         ),
         other => (other, String::new()),
     };
-    let (accepted, resolved) = (utc(time(&record["taken"])?), utc(time(&record["decided"])?));
+    let accepted = utc(time(&record["taken"])?);
+    let resolved = utc(time(&record["decided"])?);
     let details = [
         format!("  database    {}", record["db"]),
         format!("  accepted    {accepted} as {}", record["operation"].as_str()?),

@@ -18,7 +18,8 @@ pub(crate) fn run(arguments: &Conflicts) -> Result<Exit, Failure> {
     let Some(key) = arguments.key.as_ref().filter(|_| !arguments.all) else {
         return super::conflict_files::run(arguments);
     };
-    let (command, key) = (operations::conflicts(key.as_bytes()), key.to_string_lossy());
+    let command = operations::conflicts(key.as_bytes());
+    let key = key.to_string_lossy();
     let executor = Executor::new(
         &arguments.access,
         arguments.db.unwrap_or(0),

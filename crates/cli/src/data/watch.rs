@@ -14,7 +14,8 @@ pub(crate) fn run(arguments: &Watch) -> Result<Exit, Failure> {
     let options = arguments.after.into_iter().fold(options, WatchOptions::after);
     let client = connect::client(&arguments.access)?.in_database(arguments.database.number).without_touch();
     let mut watch = client.watch(options)?;
-    let (mut changes, mut is_interrupted) = (0, false);
+    let mut changes = 0;
+    let mut is_interrupted = false;
     while arguments.count != Some(changes) {
         let event = match watch.next_event() {
             Err(error) if error.is_temporary() => {

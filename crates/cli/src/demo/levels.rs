@@ -131,7 +131,8 @@ fn table(demo: &DemoCluster) -> Result<(), Failure> {
         let written: Vec<String> = [&mut left, &mut right]
             .into_iter()
             .map(|side| {
-                let (key, value) = (key(level), side.name.as_bytes());
+                let key = key(level);
+                let value = side.name.as_bytes();
                 let (answer, took) = timed(|| side.session.write(level, &[b"SET", key.as_bytes(), value]));
                 cell::write(&answer, took)
             })
@@ -146,7 +147,8 @@ fn table(demo: &DemoCluster) -> Result<(), Failure> {
             Level::Linearizable | Level::Eventual => reads("", &mut left.session, &mut right.session)?,
             Level::Sequential => {
                 reads(", left's session", &mut left.session, &mut continued_right)?;
-                let (mut one, mut other) = (demo.session(LEFT, TIMEOUT), demo.session(RIGHT, TIMEOUT));
+                let mut one = demo.session(LEFT, TIMEOUT);
+                let mut other = demo.session(RIGHT, TIMEOUT);
                 reads(", new session", &mut one, &mut other)?;
             }
             Level::Causal => {
@@ -175,7 +177,8 @@ fn merging(demo: &DemoCluster) -> Result<Session, Failure> {
     let visits = |write: &mut dyn FnMut(u64, Level, &[&str]) -> String, node, times| {
         (0..times).map(|_| write(node, Level::Causal, &["INCR", VISITS])).last().unwrap_or_default()
     };
-    let (left, right) = (visits(&mut write, LEFT, 3), visits(&mut write, RIGHT, 2));
+    let left = visits(&mut write, LEFT, 3);
+    let right = visits(&mut write, RIGHT, 2);
     row("INCR demo:visits, causal", &format!("3 times: {left}"), &format!("2 times: {right}"))?;
     let left = write(LEFT, Level::Causal, &["SADD", GUESTS, "ann", "bob"]);
     let right = write(RIGHT, Level::Causal, &["SADD", GUESTS, "bob", "cid"]);
@@ -249,7 +252,8 @@ fn superseded(demo: &DemoCluster, isolated: &Session) -> Result<(), Failure> {
             Reply::Error(text) => return output::print(format_args!("  {text}")),
             replies => {
                 for lost in Superseded::read(&replies).unwrap_or_default() {
-                    let (write, by) = (&lost.write, conflicts::winner(&lost.by));
+                    let write = &lost.write;
+                    let by = conflicts::winner(&lost.by);
                     output::print(format_args!("  {key:<15} {write} of {} lost to {by}", lost.operation))?;
                 }
             }

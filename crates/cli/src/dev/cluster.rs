@@ -92,8 +92,8 @@ impl Cluster {
                 // The user did not ask for these ports, so they must not prevent the start.
                 let [standalone, sentinel] =
                     node.optional_ports().map(|(.., port)| availability::is_port_free(&node, port));
-                (node.standalone, node.sentinel) =
-                    (node.standalone.filter(|_| standalone), node.sentinel.filter(|_| sentinel));
+                node.standalone = node.standalone.filter(|_| standalone);
+                node.sentinel = node.sentinel.filter(|_| sentinel);
             }
             cluster.nodes.push(Node { plan: node, process: None });
         }

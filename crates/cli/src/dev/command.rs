@@ -271,7 +271,8 @@ fn example_commands(plan: &Plan, first: u64, program: &str, password_file: Optio
     let nodes = plan.node_plans();
     let last = nodes.len();
     let first = nodes.iter().find(|node| node.id == first).unwrap_or(&nodes[0]);
-    let (host, [port, ..]) = (&first.host, first.ports());
+    let host = &first.host;
+    let [port, ..] = first.ports();
     let fault = if last > 1 { "isolate" } else { "pause" };
     let (password, mut flag) = match (password_file, &plan.password) {
         (Some(file), _) => {
@@ -284,11 +285,14 @@ fn example_commands(plan: &Plan, first: u64, program: &str, password_file: Optio
     };
     let redis = password.as_ref().map_or(String::new(), |password| format!("REDISCLI_AUTH={password} "));
     let mut curl = password.map_or(String::new(), |password| format!("-u default:{password} "));
-    let (mut scheme, mut tls) = ("http", String::new());
+    let mut scheme = "http";
+    let mut tls = String::new();
     if plan.tls.is_some() {
         let ca = format!("--cacert {}", shell_quoted(plan.certificates().join("ca.crt").as_os_str()));
-        (scheme, tls, curl, flag) =
-            ("https", format!("--tls {ca} "), format!("{ca} {curl}"), format!("{flag} {ca}"));
+        scheme = "https";
+        tls = format!("--tls {ca} ");
+        curl = format!("{ca} {curl}");
+        flag = format!("{flag} {ca}");
     }
     vec![
         format!("{redis}redis-cli {tls}-h {host} -p {port} set greeting hello"),

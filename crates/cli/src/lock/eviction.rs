@@ -21,7 +21,8 @@ pub(super) fn warn_if_evictable(client: &blocking::Client, arguments: &Lock) {
     if words("maxmemory-policy").iter().all(|policy| policy == b"noeviction") {
         return;
     }
-    let (prefixes, databases) = (words("maxmemory-prefixes"), words("maxmemory-databases"));
+    let prefixes = words("maxmemory-prefixes");
+    let databases = words("maxmemory-databases");
     if prefixes.is_empty() && databases.is_empty()
         || prefixes.iter().any(|prefix| arguments.key.as_bytes().starts_with(prefix))
         || databases.contains(&arguments.database.number.to_string().into_bytes())

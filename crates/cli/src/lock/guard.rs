@@ -95,8 +95,10 @@ impl Guard {
 
     /// Starts the command, with its first deadline.
     pub(super) fn begin(&mut self, deadline: Order) -> io::Result<()> {
-        let (stdin, mut space) = (io::stdin(), [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))]);
-        let (descriptors, mut control) = ([stdin.as_fd()], SendAncillaryBuffer::new(&mut space));
+        let stdin = io::stdin();
+        let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
+        let descriptors = [stdin.as_fd()];
+        let mut control = SendAncillaryBuffer::new(&mut space);
         control.push(SendAncillaryMessage::ScmRights(&descriptors));
         sendmsg(&self.socket, &[IoSlice::new(&deadline.encode())], &mut control, SendFlags::empty())?;
         self.socket.set_nonblocking(true)
@@ -109,7 +111,8 @@ impl Guard {
 
     pub(super) fn poll(&mut self) -> Option<End> {
         self.tree.reap();
-        let (code, mut last) = (self.tree.code()?, [0]);
+        let code = self.tree.code()?;
+        let mut last = [0];
         Some(match self.socket.read(&mut last) {
             Ok(1) if last == [FINISHED] => End::Finished(code),
             Ok(1) => End::Terminated,
@@ -125,8 +128,8 @@ impl Guard {
 
 /// Receives the first deadline and the command's stdin.
 fn first_order(socket: &UnixStream) -> io::Result<(Order, OwnedFd)> {
-    let (mut bytes, mut space) =
-        ([0; Order::BYTES], [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))]);
+    let mut bytes = [0; Order::BYTES];
+    let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
     let mut control = RecvAncillaryBuffer::new(&mut space);
     recvmsg(socket, &mut [IoSliceMut::new(&mut bytes)], &mut control, RecvFlags::WAITALL)?;
     let stdin = control.drain().find_map(|message| match message {
@@ -150,14 +153,18 @@ pub(super) fn run(command: &[OsString]) -> io::Result<u8> {
     child.args(["--held-by", &std::process::id().to_string(), "--"]).args(command).stdin(stdin);
     let mut tree = Tree::start(&mut child)?;
     drop(child);
-    let (_ignored, group) = (Arrivals::catch()?, group_of(getpid()));
+    let _ignored = Arrivals::catch()?;
+    let group = group_of(getpid());
     setpgid(None, None)?;
     socket.set_read_timeout(Some(POLL_INTERVAL))?;
     let mut last = FINISHED;
     while !tree.reap() {
         let mut bytes = [0; Order::BYTES];
         match socket.read(&mut bytes).map(|count| (count == Order::BYTES).then(|| Order::decode(&bytes))) {
-            Ok(Some(Order::Deadline(next_warning, next_end))) => (warning, end) = (next_warning, next_end),
+            Ok(Some(Order::Deadline(next_warning, next_end))) => {
+                warning = next_warning;
+                end = next_end;
+            }
             Ok(Some(Order::Signal { place, is_for_group })) => {
                 // Once the command has exited, the signal is meant for what it has left behind.
                 let mut targets = tree.child().map_or_else(|| tree.processes(), |child| vec![child]);
@@ -166,7 +173,10 @@ pub(super) fn run(command: &[OsString]) -> io::Result<u8> {
             }
             Err(error) if matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::Interrupted) => {}
             // The holder is gone.
-            Ok(None) | Err(_) => (warning, end) = (Instant::now(), Instant::now()),
+            Ok(None) | Err(_) => {
+                warning = Instant::now();
+                end = Instant::now();
+            }
         }
         if Instant::now() >= warning {
             if Instant::now() < end {

@@ -84,7 +84,8 @@ fn hold(lock: &mut blocking::Lock, arguments: &Lock, client: &blocking::Client) 
         |until: Instant| Order::Deadline(until.checked_sub(arguments.ttl / 10).unwrap_or(until), until);
     let mut witness = Witness::start().map_err(cannot_start)?;
     let mut guard = Guard::start(&arguments.key, lock.token(), &arguments.command).map_err(cannot_start)?;
-    let (arrivals, mut told) = (Arrivals::catch().map_err(cannot_start)?, lock.valid_until());
+    let arrivals = Arrivals::catch().map_err(cannot_start)?;
+    let mut told = lock.valid_until();
     guard.begin(deadline(told)).map_err(cannot_start)?;
     let valid_until = &Mutex::new(told);
     std::thread::scope(|scope| {
@@ -126,7 +127,8 @@ fn hold(lock: &mut blocking::Lock, arguments: &Lock, client: &blocking::Client) 
 fn renew(lock: &mut blocking::Lock, interval: Duration, valid_until: &Mutex<Instant>, stop: &Receiver<()>) {
     let mut pause = interval;
     while stop.recv_timeout(pause) == Err(RecvTimeoutError::Timeout) {
-        let (started, renewed) = (Instant::now(), lock.renew());
+        let started = Instant::now();
+        let renewed = lock.renew();
         *valid_until.lock().unwrap_or_else(PoisonError::into_inner) = lock.valid_until();
         pause = match renewed {
             Ok(true) => interval.saturating_sub(started.elapsed()),

@@ -86,7 +86,9 @@ impl Witness {
 
 /// Runs the witness.
 pub(super) fn witness() -> io::Result<()> {
-    let (arrivals, mut output, mut place) = (Arrivals::catch()?, io::stdout(), [0]);
+    let arrivals = Arrivals::catch()?;
+    let mut output = io::stdout();
+    let mut place = [0];
     output.write_all(&[0])?;
     while output.flush().and_then(|()| io::stdin().read_exact(&mut place)).is_ok() {
         output.write_all(&[place[0], arrivals.take_one(usize::from(place[0])).into()])?;

@@ -28,7 +28,8 @@ pub(super) fn own_program(name: &str) -> io::Result<Command> {
 /// `roots`, followed by their descendants among `all`, which has each process with its parent.
 pub(super) fn family(roots: Vec<Pid>, all: impl Iterator<Item = (Pid, Pid)>) -> Vec<Pid> {
     let mut others: Vec<(Pid, Pid)> = all.filter(|(pid, _)| !roots.contains(pid)).collect();
-    let (mut family, mut next) = (roots, 0);
+    let mut family = roots;
+    let mut next = 0;
     while let Some(&member) = family.get(next) {
         family.extend(others.extract_if(.., |(_, parent)| *parent == member).map(|(pid, _)| pid));
         next += 1;

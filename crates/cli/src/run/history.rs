@@ -62,7 +62,8 @@ impl History {
             if let Some(value) = text_of(&read.reply) {
                 let mut seen = Seen::invoked("before the run", OpName::Set, key, history.at(sent));
                 seen.value = Some(value);
-                (seen.status, seen.return_ns) = (Status::Ok, Some(history.at(started.elapsed())));
+                seen.status = Status::Ok;
+                seen.return_ns = Some(history.at(started.elapsed()));
                 seen.version = Some(read.achieved.version.0);
                 history.write(&seen)?;
             }
@@ -78,7 +79,8 @@ impl History {
             if *lives == 0 { record.name.clone() } else { format!("{}, life {}", record.name, *lives + 1) };
         let seen = seen(client, request, &record.end);
         *lives += u32::from(seen.status == Status::Unknown);
-        let (invoke, end) = (self.at(*sent), self.at(*sent + *took));
+        let invoke = self.at(*sent);
+        let end = self.at(*sent + *took);
         let return_ns = (seen.status != Status::Unknown).then_some(end);
         self.write(&Seen { invoke_ns: invoke, return_ns, ..seen })
     }
@@ -132,7 +134,8 @@ fn seen(client: String, request: &Request, end: &Outcome) -> Seen {
 }
 
 fn fill_in(seen: &mut Seen, achieved: &Achieved, dots: &[String], op: OpName) {
-    (seen.version, seen.as_of) = (Some(achieved.version.0), Some(achieved.as_of.0));
+    seen.version = Some(achieved.version.0);
+    seen.as_of = Some(achieved.as_of.0);
     seen.node = Some(achieved.served_by.to_string());
     seen.state = Some(match achieved.state {
         State::Committed => Commitment::Committed,

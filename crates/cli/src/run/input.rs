@@ -28,12 +28,14 @@ impl<R: BufRead> Input<R> {
     fn read_more(&mut self, mut reader: R) -> std::io::Result<()> {
         let start = self.read.len();
         reader.read_until(b'\n', &mut self.read)?;
-        let (line, before) = (&self.read[start..], self.count);
+        let line = &self.read[start..];
+        let before = self.count;
         let stands_alone = self.is_terminal
             || !text::is_utf16(line) && std::str::from_utf8(line).is_ok_and(spreadsheet::stands_alone);
         if line.ends_with(b"\n") && stands_alone {
             self.parsed.extend(parse_file(line).into_iter().map(|(_, line)| (before + 1, line)));
-            (self.count, self.reader) = (before + 1, Some(reader));
+            self.count = before + 1;
+            self.reader = Some(reader);
         } else {
             reader.read_to_end(&mut self.read)?;
             self.parsed.extend(parse_file(&self.read).into_iter().filter(|(number, _)| *number > before));

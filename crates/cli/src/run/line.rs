@@ -65,7 +65,9 @@ pub(crate) fn parse(line: &str) -> Result<Option<Line>, String> {
         return seconds(time).map(Line::Sleep).map(Some);
     }
     let mut fields = line.splitn(3, ',').map(str::trim);
-    let (level, op, rest) = (fields.next().unwrap_or_default(), fields.next(), fields.next());
+    let level = fields.next().unwrap_or_default();
+    let op = fields.next();
+    let rest = fields.next();
     let level = level_of(level)?;
     let op = op.ok_or("the operation is missing; use LEVEL, 1, KEY ::: VALUE or LEVEL, 2, KEY")?;
     let rest = rest.filter(|rest| !rest.is_empty());

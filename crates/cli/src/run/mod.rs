@@ -47,7 +47,8 @@ const SETTLE_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(crate) fn run(arguments: &Run) -> Result<Exit, Failure> {
     let access = &arguments.access;
-    let (options, connector) = (connect::options(access), connect::connector(access)?);
+    let options = connect::options(access);
+    let connector = connect::connector(access)?;
     let (places, _) = pinned_session::nodes(access)?;
     let scripts = script::read(arguments, places.len())?;
     let name = pinned_session::random_name();
@@ -104,7 +105,8 @@ fn run_client(mut script: Script, mut session: PinnedSession, started: Instant, 
                 continue;
             }
             Ok(Line::Request(request)) => {
-                let (id, sent) = (session.next_id(), started.elapsed());
+                let id = session.next_id();
+                let sent = started.elapsed();
                 let since_1970 = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
                 let sent_at_ms = u64::try_from(since_1970.as_millis()).unwrap_or_default();
                 let replied = send(&mut session, &request);
@@ -118,7 +120,8 @@ fn run_client(mut script: Script, mut session: PinnedSession, started: Instant, 
                 (Some(SentRequest { id, request, sent, sent_at_ms, took }), end)
             }
         };
-        let (client, name) = (script.client.clone(), script.name.clone());
+        let client = script.client.clone();
+        let name = script.name.clone();
         if sender.send(Record { client, name, line: number, sent_request, end }).is_err() {
             return;
         }
@@ -126,7 +129,8 @@ fn run_client(mut script: Script, mut session: PinnedSession, started: Instant, 
 }
 
 fn send(session: &mut PinnedSession, request: &Request) -> Result<Outcome, Error> {
-    let (key, level) = (request.key.as_bytes(), request.level);
+    let key = request.key.as_bytes();
+    let level = request.level;
     let PinnedAnswer { reply, achieved, dots, was_resent } = match &request.action {
         Action::Set(value) => session.write(level, &[b"SET", key, value.as_bytes()])?,
         Action::Get => session.read(level, &[b"GET", key])?,

@@ -219,7 +219,8 @@ mod tests {
             sent_at_ms: 1_795_893_918_007,
             took: Duration::from_micros(250),
         };
-        let (value, dots) = (value.map(str::to_owned), Vec::new());
+        let value = value.map(str::to_owned);
+        let dots = Vec::new();
         let end = Outcome::Replied { node: 2, value, existed: None, achieved, dots, was_resent: false };
         Record {
             client: "a.txt".to_owned(),

@@ -103,7 +103,8 @@ mod tests {
     }
 
     fn replied(level: Level, took_ms: u64) -> Record {
-        let (achieved, dots) = (Achieved::default(), Vec::new());
+        let achieved = Achieved::default();
+        let dots = Vec::new();
         let end = Outcome::Replied { node: 1, value: None, existed: None, achieved, dots, was_resent: false };
         record(level, took_ms, end)
     }

@@ -81,7 +81,8 @@ impl Script {
     /// Takes its lines. Those of standard input are read as they are needed.
     pub(super) fn take_lines(&mut self) -> impl Iterator<Item = NumberedLine> + use<> {
         let mut input = self.reads_input.then(|| Input::new(stdin().lock(), stdin().is_terminal()));
-        let (mut lines, mut last) = (std::mem::take(&mut self.lines).into_iter(), 0);
+        let mut lines = std::mem::take(&mut self.lines).into_iter();
+        let mut last = 0;
         std::iter::from_fn(move || match input.as_mut().and_then(Input::next) {
             Some(line) => Some(line).inspect(|(number, _)| last = *number),
             None => lines.next().map(|(number, line)| (last + number, line)),
@@ -144,7 +145,9 @@ fn of_words(words: &[&str]) -> Script {
 pub(super) fn read_all(bytes: &[u8]) {
     for (_, line) in of_file(String::new(), bytes).lines {
         let Ok(Line::Request(request)) = line else { continue };
-        let (level, op, key) = (request.level.name(), request.op(), &request.key);
+        let level = request.level.name();
+        let op = request.op();
+        let key = &request.key;
         let again = match request.value() {
             Some(value) => format!("{level}, {op}, {key} ::: {value}"),
             None => format!("{level}, {op}, {key}"),

@@ -78,7 +78,8 @@ fn every_node_serves_without_the_primary_and_no_accepted_write_is_lost() {
     }
     uses_the_majority(&cluster, 1);
     let primary = cluster.leader_of("kept");
-    let (one, other) = (primary % 3 + 1, (primary + 1) % 3 + 1);
+    let one = primary % 3 + 1;
+    let other = (primary + 1) % 3 + 1;
 
     // The primary is isolated. The others have a quorum, elect a leader and keep serving.
     isolate(&mut cluster, primary);

@@ -28,8 +28,8 @@ fn idempotent_incr(address: &str) -> Reply {
 /// point in time the first is ahead by one or zero.
 fn assert_point_in_time(client: &Client) -> i64 {
     let pairs = (0..PAIRS).map(|writer| {
-        let (first, second) =
-            (number(client, &format!("first:{writer}")), number(client, &format!("second:{writer}")));
+        let first = number(client, &format!("first:{writer}"));
+        let second = number(client, &format!("second:{writer}"));
         assert!(first == second || first == second + 1, "writer {writer}: {first} and {second}");
         first
     });
@@ -53,10 +53,13 @@ fn a_backup_under_load_is_consistent_and_restores_to_a_cluster_of_any_size() {
     assert_eq!(idempotent_incr(&cluster.node(1).resp), Reply::Int(1));
     let backups = cluster.dir.path().join("backups");
     let to = backups.to_str().expect("a UTF-8 path").to_owned();
-    let (stop, done) = (AtomicBool::new(false), AtomicU64::new(0));
+    let stop = AtomicBool::new(false);
+    let done = AtomicU64::new(0);
     let (first, second) = std::thread::scope(|scope| {
         for writer in 0..PAIRS {
-            let (client, stop, done) = (client.clone(), &stop, &done);
+            let client = client.clone();
+            let stop = &stop;
+            let done = &done;
             scope.spawn(move || {
                 while !stop.load(Ordering::Relaxed) {
                     for counter in ["first", "second"] {

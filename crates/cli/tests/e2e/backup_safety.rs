@@ -365,7 +365,8 @@ fn a_file_with_valid_checksums_that_cannot_be_restored_never_becomes_part_of_a_b
         // A file is a candidate for reuse only while the tables of its shard do not change.
         until("a backup rejects the file", || {
             let mut earlier = made(&make());
-            let (mut manifest, mut disk) = (earlier.manifest().unwrap(), server::DataDirDisk::new(&earlier));
+            let mut manifest = earlier.manifest().unwrap();
+            let mut disk = server::DataDirDisk::new(&earlier);
             let file = manifest.shards.iter_mut().find(|file| file.keys > 0).expect("a shard with keys");
             let group = ShardId(file.shard).group();
             let mut content = snapshot::read(&mut disk, group, LogIndex(file.index)).unwrap();

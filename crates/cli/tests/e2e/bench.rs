@@ -95,7 +95,8 @@ fn invalid_bench_options_are_rejected_before_connecting() {
 #[ignore = "ci: starts processes"]
 fn fill_and_toggle_write_the_expected_keys() {
     let cluster = TestCluster::start(1);
-    let (at, pid) = (&cluster.node(1).resp, cluster.pid(1).expect("the node runs").to_string());
+    let at = &cluster.node(1).resp;
+    let pid = cluster.pid(1).expect("the node runs").to_string();
     let pids = ["--pids", pid.as_str()];
     let pids = if cfg!(target_os = "linux") { &pids[..] } else { &pids[..0] };
     let report = bench_json(at, "--load fill --keys 300 -c 2 --tags a,b", pids);
@@ -114,7 +115,8 @@ fn fill_and_toggle_write_the_expected_keys() {
 #[ignore = "soak: takes several seconds"]
 fn failover_scenario_verifies_every_acknowledged_write() {
     let cluster = TestCluster::start(3);
-    let (at, pid) = (&cluster.node(1).resp, cluster.pid(3).expect("the node runs").to_string());
+    let at = &cluster.node(1).resp;
+    let pid = cluster.pid(3).expect("the node runs").to_string();
     let arguments = "failover -c 3 --fault-after 1s --for 3s --request-timeout 2s";
     let report = bench_json(at, arguments, &["--pinned", "--run", "echo not json"]);
     assert_eq!(report["longest_gap_ms_by_address"].as_object().map(|gaps| gaps.len()), Some(3), "{report}");

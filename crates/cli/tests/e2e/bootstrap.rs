@@ -152,7 +152,9 @@ fn a_node_survives_ignored_signals_and_a_closed_log_pipe() {
 fn signals_stop_a_node_whose_disk_hangs_without_losing_acknowledged_writes() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let library = slow_syncs(dir.path());
-    let (ports, data, hangs) = (Ports::take(), dir.path().join("data"), dir.path().join("hangs"));
+    let ports = Ports::take();
+    let data = dir.path().join("data");
+    let hangs = dir.path().join("hangs");
     let spawn = || {
         let mut command = start(&data, ports.base, &[]);
         command.env("LD_PRELOAD", &library).env("SLOW_SYNC_WHILE", &hangs).stderr(Stdio::piped());

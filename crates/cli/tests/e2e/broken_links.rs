@@ -36,7 +36,8 @@ fn all_nodes_write(cluster: &TestCluster, ids: &[u64], round: &str) {
         // This keeps the connection open without a majority, even at Sentinel's master.
         connection.call(&[b"QUARTET", b"STATUS"], TIMEOUT).expect("a reply");
         for key in 0..12 {
-            let (key, value) = (format!("links:{key}"), format!("{round} of {id}"));
+            let key = format!("links:{key}");
+            let value = format!("{round} of {id}");
             let write = [b"SET", key.as_bytes(), value.as_bytes()];
             loop {
                 let answer = connection.call(&write, TIMEOUT);
@@ -114,7 +115,8 @@ fn hosts_keep_serving_with_silent_and_one_way_link_failures() {
     let mut cluster = TestCluster::start_with(5, |plan| {
         plan.hosts = hosts.plan();
         // Beyond loopback both secrets are required.
-        let (secret, password) = ("links that are cut", "links");
+        let secret = "links that are cut";
+        let password = "links";
         plan.environment.push(("QUARTET_CLUSTER_SECRET".to_owned(), secret.to_owned()));
         plan.environment.push(("QUARTET_REQUIREPASS".to_owned(), password.to_owned()));
         plan.password = Some(password.to_owned());

@@ -251,7 +251,8 @@ fn cart_nodes_are_added_and_one_loses_its_disk_while_1500_clients_shop() {
     };
     std::thread::scope(|scope| {
         for thread in 0..THREADS {
-            let (done, shopper) = (&done, &shopper);
+            let done = &done;
+            let shopper = &shopper;
             scope.spawn(move || {
                 for client in (thread..CLIENTS).step_by(THREADS) {
                     let mut cart = shopper(client);

@@ -119,7 +119,8 @@ impl Flood {
         let stop = Arc::<AtomicBool>::default();
         let flood = |connection: u64| {
             let stop = stop.clone();
-            let (address, password) = (address.to_owned(), password.to_owned());
+            let address = address.to_owned();
+            let password = password.to_owned();
             std::thread::spawn(move || {
                 let mut stream = TcpStream::connect(address).expect("a connection");
                 let mut reader = stream.try_clone().expect("a socket");
@@ -133,7 +134,8 @@ impl Flood {
                     }
                 });
                 write!(stream, "AUTH {password}\r\nCONSISTENCY linearizable DEADLINE 200\r\n").expect("sent");
-                let (mut asked, mut most_ahead) = (0u64, 0);
+                let mut asked = 0u64;
+                let mut most_ahead = 0;
                 while !stop.load(Ordering::Relaxed) {
                     let batch: String =
                         (0..100).map(|n| format!("SET flood:{connection}:{n} v\r\n")).collect();

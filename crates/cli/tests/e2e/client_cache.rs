@@ -28,7 +28,8 @@ impl Client {
     fn pipeline(&mut self, commands: &str) -> Vec<String> {
         let lines = commands.replace("; ", "\n");
         self.0.send(&lines);
-        let (mut received, mut missing) = (Vec::new(), lines.lines().count());
+        let mut received = Vec::new();
+        let mut missing = lines.lines().count();
         while missing > 0 {
             let next = self.next();
             missing -= usize::from(!next.starts_with('>'));
@@ -150,7 +151,8 @@ fn the_invalidation_follows_its_write_directly_and_noloop_suppresses_it() {
 #[test]
 fn a_key_that_a_script_has_read_without_declaring_it_is_tracked() {
     let cluster = TestCluster::with_flags(3, &["--shards", "4"]);
-    let (mut client, mut writer) = (Client::open(&cluster, 1), Client::open(&cluster, 2));
+    let mut client = Client::open(&cluster, 1);
+    let mut writer = Client::open(&cluster, 2);
     client.pipeline("CLIENT TRACKING ON");
     for key in ["a", "b", "c", "d"] {
         writer.pipeline(&format!("SET {key} 1"));

@@ -239,7 +239,8 @@ fn our_own_client_does_every_operation() {
     assert!(
         values.iter().zip(&pairs).all(|(found, (_, written))| found.as_deref() == Some(written.as_bytes()))
     );
-    let (mut cursor, mut found) = (0, BTreeSet::new());
+    let mut cursor = 0;
+    let mut found = BTreeSet::new();
     loop {
         let (next, page) = client.scan(cursor, Some(b"many:*"), 50).unwrap();
         found.extend(page);

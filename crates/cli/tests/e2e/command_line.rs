@@ -356,8 +356,8 @@ fn run_replies_to_each_line_of_its_input_before_the_next() {
     let mut command = Command::new(QUARTET);
     command.args(["run", "-", "--at", &cluster.node(1).resp]).stdin(Stdio::piped()).stdout(Stdio::piped());
     let mut run = command.spawn().expect("it starts");
-    let (mut input, mut lines) =
-        (run.stdin.take().unwrap(), BufReader::new(run.stdout.take().unwrap()).lines());
+    let mut input = run.stdin.take().unwrap();
+    let mut lines = BufReader::new(run.stdout.take().unwrap()).lines();
     for (line, expected) in [("causal, set, color ::: red", "-:1"), ("causal, get, color", "red")] {
         writeln!(input, "{line}").expect("it reads");
         let result = lines.next().expect("a result").expect("text");

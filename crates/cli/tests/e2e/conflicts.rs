@@ -80,7 +80,8 @@ fn every_interface_reports_the_same_conflicts_after_a_partition() {
         (&by["what"], &by["operation"], &by["at"]),
         (&"strong write".into(), &Value::Null, &version.into())
     );
-    let (taken, decided) = (number(&conflict["taken"]), number(&conflict["decided"]));
+    let taken = number(&conflict["taken"]);
+    let decided = number(&conflict["decided"]);
     assert!(taken < decided && number(&by["at"]) < decided, "{conflict}");
     assert_eq!(conflict["taken_ms"], taken >> 16);
     assert_eq!(conflict["decided_ms"], decided >> 16);
@@ -146,8 +147,8 @@ fn conflicts_are_read_at_the_requested_level_and_session() {
 fn whole_records_outlive_the_log_and_a_crash_and_are_listed_once() {
     let mut cluster = TestCluster::start(3);
     isolate(&mut cluster, 3);
-    let (mut lone, mut majority) =
-        (Socket::connect(&cluster.node(3).resp), Socket::connect(&cluster.node(1).resp));
+    let mut lone = Socket::connect(&cluster.node(3).resp);
+    let mut majority = Socket::connect(&cluster.node(1).resp);
     let long = "v".repeat(1_000);
     lone.ok(&format!(r#"SET@causal "{{t}} \xff" "\x00{long}""#));
     majority.ok(r#"SET "{t} \xff" theirs"#);

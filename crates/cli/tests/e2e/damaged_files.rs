@@ -27,7 +27,9 @@ fn files(cluster: &TestCluster, id: u64, prefix: &str) -> Vec<PathBuf> {
 fn with_snapshots(nodes: usize) -> TestCluster {
     let flags = ["--shards", "3", "--cores", "2"];
     let mut cluster = TestCluster::with_flags(nodes, &flags);
-    let (client, ids, filler) = (cluster.client(), cluster.ids(), "x".repeat(750_000));
+    let client = cluster.client();
+    let ids = cluster.ids();
+    let filler = "x".repeat(750_000);
     assert_increments(&cluster, [1; 3]);
     for (shard, key) in KEYS.into_iter().enumerate() {
         for _ in 0..2 {

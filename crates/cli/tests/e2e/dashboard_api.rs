@@ -10,7 +10,8 @@ use std::collections::BTreeSet;
 
 /// All keys of a listing, and the number of its pages.
 fn list(http: &str, query: &str, headers: &[(&str, &str)]) -> (BTreeSet<String>, usize) {
-    let (mut keys, mut cursor) = (BTreeSet::new(), "0".to_owned());
+    let mut keys = BTreeSet::new();
+    let mut cursor = "0".to_owned();
     for pages in 1.. {
         let page = web::request(http, "GET", &format!("/kvs/?{query}&cursor={cursor}"), headers, b"").json();
         for entry in page["keys"].as_array().unwrap_or_else(|| panic!("{page}")) {
@@ -33,7 +34,8 @@ fn play(http: &str, node: u64, level: &str, command: &[&str], session: &Value) -
 #[ignore = "ci: starts processes"]
 fn keys_are_listed_by_prefix_in_pages() {
     let cluster = TestCluster::start(1);
-    let (mut redis, http) = (Socket::connect(&cluster.node(1).resp), &cluster.node(1).http);
+    let mut redis = Socket::connect(&cluster.node(1).resp);
+    let http = &cluster.node(1).http;
     let pairs: String = (0..3_000).map(|number| format!(" user:{number} v")).collect();
     redis.ok(&format!("MSET{pairs} a*b 1 axb 2 cart:{{ann}}:1 3 cart:{{ann}}:2 4"));
     let (users, pages) = list(http, "prefix=user:&limit=500", &[]);
@@ -66,7 +68,8 @@ fn keys_are_listed_by_prefix_in_pages() {
 #[ignore = "ci: starts processes"]
 fn a_listing_has_only_the_details_that_the_user_may_read() {
     let cluster = TestCluster::start(1);
-    let (mut redis, http) = (Socket::connect(&cluster.node(1).resp), &cluster.node(1).http);
+    let mut redis = Socket::connect(&cluster.node(1).resp);
+    let http = &cluster.node(1).http;
     redis.ok("SET cart:1 book EX 100");
     redis.ok("ACL SETUSER ann on >sesame ~cart:* db=0 +scan +type (~other:* +@all)");
     let key = &web::get(http, "/kvs/?prefix=&details=true").json()["keys"][0];
@@ -86,7 +89,8 @@ fn a_listing_has_only_the_details_that_the_user_may_read() {
 #[ignore = "ci: starts processes"]
 fn every_user_learns_its_own_permissions_and_the_name_of_the_cluster() {
     let cluster = TestCluster::start(1);
-    let (mut redis, http) = (Socket::connect(&cluster.node(1).resp), &cluster.node(1).http);
+    let mut redis = Socket::connect(&cluster.node(1).resp);
+    let http = &cluster.node(1).http;
     let anonymous = web::get(http, "/whoami").json();
     assert!(anonymous["login"] == "none" && anonymous["cluster_name"].is_null(), "{anonymous}");
     for name in ["x".repeat(65).as_str(), "\"a\\nb\"", "\"\\xff\""] {
@@ -116,7 +120,8 @@ fn every_user_learns_its_own_permissions_and_the_name_of_the_cluster() {
 #[ignore = "ci: starts processes"]
 fn every_type_is_shown_as_each_replica_holds_it() {
     let cluster = TestCluster::with_flags(3, &["--shards", "2"]);
-    let (mut redis, http) = (Socket::connect(&cluster.node(1).resp), &cluster.node(2).http);
+    let mut redis = Socket::connect(&cluster.node(1).resp);
+    let http = &cluster.node(2).http;
     redis.ok("SELECT 2");
     let long: String = (0..150).map(|number| format!(" {number}")).collect();
     for (command, kind, length, first, shown) in [
@@ -147,7 +152,8 @@ fn every_type_is_shown_as_each_replica_holds_it() {
 #[ignore = "ci: starts processes"]
 fn the_playground_reaches_both_sides_of_a_partition() {
     let mut cluster = TestCluster::with_flags(3, &["--shards", "2"]);
-    let (http, none) = (cluster.node(1).http.clone(), Value::Null);
+    let http = cluster.node(1).http.clone();
+    let none = Value::Null;
     split::isolate(&mut cluster, 3);
     assert!(
         play(&http, 3, "linearizable", &["GET", "k"], &none)["error"]

@@ -269,7 +269,8 @@ fn detached_dev_serves_when_the_command_returns_and_stops_on_request() {
 #[test]
 #[ignore = "ci: starts processes"]
 fn a_region_that_is_cut_off_serves_causal_requests() {
-    let (dir, ports) = (tempfile::tempdir().expect("a temporary directory"), Ports::take());
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let ports = Ports::take();
     let port = ports.base.to_string();
     let mut dev = Dev::start(dir.path(), &["--json", "--regions", "us,eu,ap", "--port", &port]);
     let description = dev.description();

@@ -142,7 +142,8 @@ fn a_long_freeze_of_the_node_does_not_count_as_unread_replies() {
     // A busy node handles input before it checks its timeouts.
     let mut busy = TcpStream::connect(&cluster.node(1).resp).expect("a connection");
     std::thread::spawn(move || {
-        let (commands, mut replies) = ("PING\n".repeat(3_000), vec![0; 1 << 20]);
+        let commands = "PING\n".repeat(3_000);
+        let mut replies = vec![0; 1 << 20];
         while busy.write_all(commands.as_bytes()).is_ok() && busy.read(&mut replies).is_ok() {}
     });
     std::thread::sleep(Duration::from_millis(300));

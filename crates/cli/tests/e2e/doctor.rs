@@ -17,7 +17,8 @@ fn kinds(report: &Value) -> Vec<&str> {
 #[ignore = "ci: starts processes"]
 fn the_command_the_route_and_the_metric_report_real_faults() {
     let cluster = ManualCluster::new();
-    let (join, http) = (cluster.address(0, 200), cluster.address(0, 100));
+    let join = cluster.address(0, 200);
+    let http = cluster.address(0, 100);
     let password = cluster.dir.path().join("password");
     std::fs::write(&password, "sesame").expect("a file");
     let password = password.to_str().expect("text");
@@ -43,7 +44,8 @@ fn the_command_the_route_and_the_metric_report_real_faults() {
     let doctor = || stdout(&cluster.quartet(0, &["doctor"]));
     let metrics = || request(&http, "GET", "/metrics", &[], b"").text();
     assert!(metrics().contains("quartet_finding{kind=\"memory_full\"} 0"), "{}", metrics());
-    let (client, mut key) = (cluster.client(0..1), 0);
+    let client = cluster.client(0..1);
+    let mut key = 0;
     until("the memory of node 1 is full", || {
         key += 1;
         let _maybe_oom = client.set(format!("k{key}"), vec![7; 32 * 1024], &Default::default());

@@ -50,7 +50,8 @@ fn wait_for_link(cluster: &mut TestCluster, node: u64, other: u64, wanted: bool)
 fn an_isolated_leader_serves_no_stale_read_while_the_majority_continues() {
     let mut cluster = TestCluster::start(3);
     let leader = cluster.leader_of("k");
-    let (one, other) = (leader % 3 + 1, (leader + 1) % 3 + 1);
+    let one = leader % 3 + 1;
+    let other = (leader + 1) % 3 + 1;
     assert_eq!(run_at(&cluster, leader, &["SET", "k", "old"]), Reply::OK);
     let isolated = leader.to_string();
     expect_exit(&fault(&cluster, one, &["isolate", &isolated]), 0);
@@ -268,7 +269,8 @@ fn slow_links_delay_strong_writes_but_not_tentative_ones() {
     // Otherwise a planned transfer could make node 1 the key's leader.
     cluster.leads_evenly();
     let key = led_elsewhere(&cluster, 1);
-    let (strong, weak) = (["SET", &key, "v"], ["SET@eventual", &key, "v"]);
+    let strong = ["SET", &key, "v"];
+    let weak = ["SET@eventual", &key, "v"];
     expect_exit(&fault(&cluster, 2, &["delay", "30"]), 0);
     // Four hops: to the leader, to a majority, back, and to the client's node. A tentative write
     // needs none.
@@ -328,7 +330,8 @@ fn slow_links_delay_strong_writes_but_not_tentative_ones() {
 #[test]
 #[ignore = "ci: starts processes"]
 fn faults_require_the_flag_and_the_password() {
-    let (dir, ports) = (tempfile::tempdir().expect("a temporary directory"), Ports::take());
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let ports = Ports::take();
     let resp = format!("127.0.0.1:{}", ports.base);
     let http = format!("127.0.0.1:{}", ports.base + 100);
     let start = |flags: &[&str]| {

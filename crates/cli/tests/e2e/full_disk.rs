@@ -69,7 +69,8 @@ fn a_volume_of_256_mib_takes_writes_of_several_times_its_size() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let disk = SmallDisk::make(dir.path().join("disk"), 256);
     let cluster = TestCluster::start_with(1, |plan| plan.data = disk.0.join("cluster"));
-    let (client, value) = (cluster.client(), vec![b'x'; 100_000]);
+    let client = cluster.client();
+    let value = vec![b'x'; 100_000];
     for number in 0..8_000 {
         client.set(format!("key:{}", number % 300), &value, &SetOptions::default()).expect("there is space");
     }

@@ -31,7 +31,10 @@ fn fewest(before: u64, after: u64) -> u64 {
 /// Replies per second, their p99 latency, the longest gap between a client's replies, and the
 /// number of failed operations.
 fn client_impact(records: &[Record], span: &Range<Duration>) -> String {
-    let (mut took_ns, mut last, mut gap_ns, mut failed) = (Vec::new(), BTreeMap::new(), 0, 0);
+    let mut took_ns = Vec::new();
+    let mut last = BTreeMap::new();
+    let mut gap_ns = 0;
+    let mut failed = 0;
     for record in records.iter().filter(|record| span.contains(&Duration::from_nanos(record.invoke_ns))) {
         let Some(at) = record.return_ns.filter(|_| record.status == Status::Ok) else {
             failed += 1;
@@ -80,7 +83,8 @@ fn soak_a_cluster_grows_to_ten_nodes_and_shrinks_under_faults() {
     let load = Mixed::start_with(&addresses, None, Duration::from_millis(20));
     let mut rows = Vec::new();
     for (before, after) in SIZES.into_iter().zip(SIZES.into_iter().skip(1)) {
-        let (begun, counted) = (load.started.elapsed(), received(&cluster, 0..before));
+        let begun = load.started.elapsed();
+        let counted = received(&cluster, 0..before);
         // The planner moves less if it sees all joining and leaving nodes at once.
         quartet("plan --pause");
         for node in before..after {

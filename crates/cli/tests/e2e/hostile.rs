@@ -67,7 +67,8 @@ fn peer_messages() -> Vec<u8> {
         bytes.extend((payload.len() as u16).to_le_bytes());
         bytes.extend(payload);
     }
-    let (source, destination) = (NodeId(2), NodeId(1));
+    let source = NodeId(2);
+    let destination = NodeId(1);
     let frame = Frame {
         version: Versions::FIRST,
         source,

@@ -65,7 +65,8 @@ fn doctor_leads_to_the_script_that_has_delayed_other_clients() {
     cluster.leads_evenly();
     let leader = cluster.leader_of("report");
     let [own, other] = [1, 2].map(|step| (leader + step - 1) % 5 + 1);
-    let (mut culprit, mut victims) = (cluster.socket(own), cluster.socket(other));
+    let mut culprit = cluster.socket(own);
+    let mut victims = cluster.socket(other);
     let http = cluster.node(other).http.clone();
 
     // The script grows until it is slow on this machine.
@@ -108,7 +109,8 @@ fn doctor_leads_to_the_script_that_has_delayed_other_clients() {
 #[ignore = "ci: starts processes"]
 fn requests_over_http_appear_in_monitor_and_the_statistics() {
     let cluster = TestCluster::with_flags(1, &["--shards", "1"]);
-    let (mut client, mut monitor) = (cluster.socket(1), cluster.socket(1));
+    let mut client = cluster.socket(1);
+    let mut monitor = cluster.socket(1);
     client.ok("CONFIG SET slowlog-log-slower-than 0");
     monitor.ok("MONITOR");
     assert_eq!(web::request(&cluster.node(1).http, "PUT", "/kvs/color", &[], b"red").status, 201);
@@ -146,7 +148,8 @@ fn doctor_leads_to_what_fills_the_memory() {
     assert!(report.contains("MiB for scripts") && !report.contains("delete keys"), "{report}");
     let status = stdout(&cluster.quartet(&["status"]));
     assert!(status.contains("MiB for scripts, ") && status.contains("KiB for database 0"), "{status}");
-    let (used, limit) = (client.info("used_memory"), client.info("maxmemory"));
+    let used = client.info("used_memory");
+    let limit = client.info("maxmemory");
     assert!((limit * 9 / 10..limit * 5 / 4).contains(&used), "{used} of {limit}");
 
     client.ok("SCRIPT FLUSH");

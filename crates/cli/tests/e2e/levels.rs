@@ -65,9 +65,11 @@ fn changed(token: &str) -> String {
 #[ignore = "ci: starts processes"]
 fn a_session_token_works_across_protocols_and_nodes() {
     let cluster = TestCluster::start(3);
-    let (mut one, mut three) = (Socket::resp3(&cluster.node(1).resp), Socket::resp3(&cluster.node(3).resp));
+    let mut one = Socket::resp3(&cluster.node(1).resp);
+    let mut three = Socket::resp3(&cluster.node(3).resp);
     for round in 0..40 {
-        let (key, other) = (format!("handed:{round}"), format!("handed:back:{round}"));
+        let key = format!("handed:{round}");
+        let other = format!("handed:back:{round}");
         assert_eq!(one.text(&format!("SET {key} v{round}")), "OK");
         let token = one.text("SESSION TOKEN");
 
@@ -98,8 +100,10 @@ fn a_session_token_works_across_protocols_and_nodes() {
 #[test]
 #[ignore = "ci: starts processes"]
 fn a_forged_or_foreign_token_is_rejected_and_nothing_is_applied() {
-    let (cluster, foreign) = (TestCluster::start(1), TestCluster::start(1));
-    let (resp, http) = (&*cluster.node(1).resp, &*cluster.node(1).http);
+    let cluster = TestCluster::start(1);
+    let foreign = TestCluster::start(1);
+    let resp = &*cluster.node(1).resp;
+    let http = &*cluster.node(1).http;
     let mut redis = Socket::resp3(resp);
     redis.text("SET mine v");
     let own = redis.text("SESSION TOKEN");
@@ -235,7 +239,8 @@ fn a_shard_that_was_never_written_is_not_as_old_as_the_epoch() {
 #[ignore = "ci: starts processes"]
 fn unknown_and_unsupported_levels_are_errors() {
     let cluster = TestCluster::start(1);
-    let (mut redis, http) = (Socket::resp3(&cluster.node(1).resp), &*cluster.node(1).http);
+    let mut redis = Socket::resp3(&cluster.node(1).resp);
+    let http = &*cluster.node(1).http;
     for level in ["strong", "weak", "quorum"] {
         let why = "unknown consistency level";
         for line in
@@ -376,7 +381,8 @@ fn a_session_ahead_of_the_only_replica_gets_behind_at_its_deadline() {
     let token = client.session().token().expect("it has written");
     cluster.kill_all(&[2, 3]);
     cluster.restart(1).expect("it starts");
-    let (resp, http) = (cluster.node(1).resp.clone(), cluster.node(1).http.clone());
+    let resp = cluster.node(1).resp.clone();
+    let http = cluster.node(1).http.clone();
     eventually(|| Connection::open(&resp, None, Duration::from_secs(1)));
     let mut one = eventually(|| {
         let mut socket = Socket::resp3(&resp);

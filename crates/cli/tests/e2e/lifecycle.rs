@@ -218,7 +218,8 @@ fn a_node_warns_when_it_is_reachable_without_a_password() {
 #[test]
 #[ignore = "ci: starts processes"]
 fn dev_takes_shards_and_replicas_and_rejects_other_values_later() {
-    let (directory, ports) = (tempfile::tempdir().expect("a directory"), Ports::take());
+    let directory = tempfile::tempdir().expect("a directory");
+    let ports = Ports::take();
     let dev = |more: &[&str]| {
         run(Command::new(QUARTET).arg("dev").arg("--data").arg(directory.path()).args(more), b"")
     };

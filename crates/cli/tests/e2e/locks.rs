@@ -109,9 +109,11 @@ fn an_evictable_lock_gets_a_warning() {
 #[ignore = "ci: starts processes"]
 fn the_rust_clients_exclude_each_other() {
     let cluster = TestCluster::start(1);
-    let (client, options) = (cluster.client(), LockOptions::new(Duration::from_secs(3_600)).owner("me"));
+    let client = cluster.client();
+    let options = LockOptions::new(Duration::from_secs(3_600)).owner("me");
     let mut first = client.lock("k", &options).expect("a reply").expect("it is free");
-    let (token, before) = (first.token(), first.valid_until());
+    let token = first.token();
+    let before = first.valid_until();
     assert_eq!((first.renew(), first.token()), (Ok(true), token));
     assert!(
         first.valid_until() > before

@@ -357,7 +357,9 @@ fn replayed_with(
 ) -> [StateMachine; 2] {
     let mut disk = DataDirDisk::new(data);
     let identity = storage::identity::load(&mut disk).expect("it decodes").expect("it exists");
-    let (cluster, node, incarnation) = (identity.cluster, identity.node, identity.incarnation);
+    let cluster = identity.cluster;
+    let node = identity.node;
+    let incarnation = identity.incarnation;
     let bootstrap = StoredBootstrap::decode(&identity.bootstrap_record).expect("it decodes");
     let genesis = MetadataState::genesis(&bootstrap.set);
     let (_, recovered) =

@@ -41,7 +41,8 @@ fn shed_commands_get_an_error_and_are_not_applied() {
     }
     let [redis, http] = frontends(&cluster, CUT_OFF);
     for n in 0..50 {
-        let (key, value) = (format!("small:{n}"), n.to_string());
+        let key = format!("small:{n}");
+        let value = n.to_string();
         redis.set(&key, &value, at("eventual")).expect("a weak write beside the flood");
         let told = http.get(&key, at("eventual")).expect("a weak read beside the flood");
         assert_eq!(told.value, Some(value));
@@ -86,7 +87,8 @@ fn commands_delayed_by_their_own_client_are_not_shed() {
     std::thread::sleep(Duration::from_secs(2));
     let mut lines = BufReader::new(stream).lines();
     for n in 0..30 {
-        let (head, value) = (lines.next(), lines.next());
+        let head = lines.next();
+        let value = lines.next();
         assert_eq!(head.expect("a reply").expect("a line"), "$1048576", "answer {n}");
         assert_eq!(value.expect("a value").expect("a line").len(), 1 << 20);
     }
@@ -148,8 +150,8 @@ fn a_client_that_reads_late_is_served_and_one_that_never_reads_is_closed() {
     const ECHOES: usize = 2_500;
     let cluster = TestCluster::start(1);
     let text = "x".repeat(10_000);
-    let (question, answer) =
-        (format!("*2\r\n$4\r\nECHO\r\n$10000\r\n{text}\r\n"), format!("$10000\r\n{text}\r\n"));
+    let question = format!("*2\r\n$4\r\nECHO\r\n$10000\r\n{text}\r\n");
+    let answer = format!("$10000\r\n{text}\r\n");
     let mut stream = TcpStream::connect(&cluster.node(1).resp).expect("a connection");
     stream.write_all(question.repeat(ECHOES).as_bytes()).expect("all is taken");
     let mut answers = vec![0; answer.len() * ECHOES];

@@ -86,7 +86,8 @@ fn the_backup_restores_whole() {
 #[ignore = "soak: moves hundreds of megabytes"]
 fn oversized_elements_reach_a_rebuilt_replica_other_shards_and_a_new_backup() {
     let (cluster, first) = open_directory("node");
-    let (second, third) = (cluster.join(1, 0), cluster.join(2, 0));
+    let second = cluster.join(1, 0);
+    let third = cluster.join(2, 0);
     cluster.until(0, "three voters", |status| has_voters(status, 3));
     drop(third);
     expect_exit(&run(Command::new(QUARTET).arg("rebuild").arg(cluster.data(2)), b""), 0);

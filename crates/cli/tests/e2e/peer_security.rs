@@ -15,14 +15,16 @@ use std::sync::{Arc, Mutex};
 /// Forwards connections to `target`, and records their bytes. Returns its own address.
 fn recording_proxy(target: String, recorded: &Arc<Mutex<Vec<u8>>>) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
-    let (address, recorded) = (listener.local_addr().expect("an address").to_string(), recorded.clone());
+    let address = listener.local_addr().expect("an address").to_string();
+    let recorded = recorded.clone();
     std::thread::spawn(move || {
         for near in listener.incoming().flatten() {
             let Ok(far) = TcpStream::connect(&target) else { continue };
             for (from, to) in [(&near, &far), (&far, &near)] {
-                let (mut from, mut to) =
-                    (from.try_clone().expect("a socket"), to.try_clone().expect("a socket"));
-                let (recorded, mut piece) = (recorded.clone(), [0; 16 * 1024]);
+                let mut from = from.try_clone().expect("a socket");
+                let mut to = to.try_clone().expect("a socket");
+                let recorded = recorded.clone();
+                let mut piece = [0; 16 * 1024];
                 std::thread::spawn(move || {
                     while let Ok(count @ 1..) = from.read(&mut piece) {
                         recorded.lock().expect("no panic").extend_from_slice(&piece[..count]);
@@ -60,7 +62,8 @@ fn spawn(cluster: &ManualCluster, node: u16, more: &[&str]) -> Process {
 fn a_value_is_readable_on_the_links_only_without_a_secret() {
     const VALUE: &str = "a value that must stay private";
     for has_secret in [false, true] {
-        let (cluster, recorded) = (ManualCluster::new(), Arc::default());
+        let cluster = ManualCluster::new();
+        let recorded = Arc::default();
         let secret = ["--cluster-secret-file", &file(&cluster, "secret")];
         let proxies = [0, 1].map(|node| recording_proxy(cluster.address(node, 200), &recorded));
         let _nodes = [0, 1].map(|node| {
@@ -87,7 +90,8 @@ fn a_value_is_readable_on_the_links_only_without_a_secret() {
 #[ignore = "ci: starts processes"]
 fn the_secret_is_rotated_and_a_ca_introduced_under_load() {
     let cluster = ManualCluster::new();
-    let (old, new) = (file(&cluster, "old"), file(&cluster, "new"));
+    let old = file(&cluster, "old");
+    let new = file(&cluster, "new");
     let [own, other] = ["own", "other"].map(|name| {
         let dir = cluster.dir.path().join(name);
         certs(&dir, &["--host", "127.0.0.1"]);
@@ -128,7 +132,8 @@ fn the_secret_is_rotated_and_a_ca_introduced_under_load() {
 #[ignore = "soak: waits 20 s for leaders"]
 fn a_node_with_a_wrong_secret_is_not_ready_but_one_without_peers_is() {
     let cluster = ManualCluster::new();
-    let (right, wrong) = (file(&cluster, "right"), file(&cluster, "wrong"));
+    let right = file(&cluster, "right");
+    let wrong = file(&cluster, "wrong");
     let mut nodes = [0, 1, 2].map(|node| Some(spawn(&cluster, node, &["--cluster-secret-file", &right])));
     (0..3).for_each(|node| cluster.until(node, "service", hears_all));
     nodes[2] = None;
@@ -137,7 +142,8 @@ fn a_node_with_a_wrong_secret_is_not_ready_but_one_without_peers_is() {
     cluster.until(2, "the end of that wait", |status| status["catching_up"] == 0);
     let readiness = || web::get(&cluster.address(2, 100), "/readyz?scope=node").status;
     assert_eq!(readiness(), 503);
-    (nodes[0], nodes[1]) = (None, None);
+    nodes[0] = None;
+    nodes[1] = None;
     until("it is ready", || readiness() == 200);
     drop(nodes);
 }

@@ -117,7 +117,8 @@ fn every_route_needs_a_login_and_a_permission() {
         let headers: Vec<_> = header.iter().map(|value| ("Authorization", value.as_str())).collect();
         web::request(http, method, path, &headers, b"").status
     };
-    let (document, mut guarded) = (web::get(http, "/openapi.json").json(), 0);
+    let document = web::get(http, "/openapi.json").json();
+    let mut guarded = 0;
     for (path, methods) in document["paths"].as_object().expect("paths") {
         let path = path.replace("{key}", "k");
         for method in methods.as_object().expect("methods").keys().map(|method| method.to_uppercase()) {

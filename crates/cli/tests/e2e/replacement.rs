@@ -74,7 +74,8 @@ fn unsafe_changes_are_rejected_and_a_replacement_is_not_ready_until_it_votes() {
         expect_exit(&rejected, 5);
         assert!(stderr(&rejected).contains("Nothing was changed"), "{}", stderr(&rejected));
         cluster.until(0, "the failure, and no drain", |status| {
-            let (running, stopped) = (&status["nodes"][1], &status["nodes"][2]);
+            let running = &status["nodes"][1];
+            let stopped = &status["nodes"][2];
             stopped["state"] == "silent" && stopped["leaving"] == "no" && running["state"] == "up"
         });
     }
@@ -145,7 +146,8 @@ fn a_node_leaves_through_its_own_port_and_settings_change() {
 fn a_node_cannot_leave_if_its_data_does_not_fit_on_the_others() {
     let cluster = ManualCluster::new();
     let _nodes = grow(&cluster, 4, &["--memory-limit", "4m"]);
-    let (client, value) = (cluster.client(0..4), "v".repeat(10_000));
+    let client = cluster.client(0..4);
+    let value = "v".repeat(10_000);
     for key in 0..440 {
         assert_eq!(client.execute(&["SET", &format!("key:{key}"), &value]), Ok(Reply::OK));
     }

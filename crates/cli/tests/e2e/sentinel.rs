@@ -88,7 +88,8 @@ fn client(address: &str, lines: &[&str]) -> Socket {
 fn a_node_without_the_majority_closes_only_plain_connections() {
     let mut cluster = start();
     let first = agreed_master(&cluster);
-    let (address, other) = (standalone(&cluster, first).to_owned(), first % 3 + 1);
+    let address = standalone(&cluster, first).to_owned();
+    let other = first % 3 + 1;
     let mut plain =
         [&["PING"][..], &["SET k v"], &["SUBSCRIBE news"], &["GET k"]].map(|it| client(&address, it));
     plain[3].send("BLPOP jobs 0");

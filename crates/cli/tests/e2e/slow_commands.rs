@@ -90,7 +90,8 @@ fn a_large_message_reaches_many_subscribers_within_the_reply_limit() {
         subscriber
     };
     let subscribers: Vec<Socket> = (0..SUBSCRIBERS).map(subscribe).collect();
-    let (mut publisher, message) = (Socket::connect(&cluster.node(1).resp), vec![b'x'; 6 << 20]);
+    let mut publisher = Socket::connect(&cluster.node(1).resp);
+    let message = vec![b'x'; 6 << 20];
     assert!(SUBSCRIBERS * message.len() > 4 * MAX_NODE_REPLY_BYTES);
     publisher.send_words(&[b"PUBLISH".as_slice(), b"news", &message]);
     assert_eq!(publisher.reply(), Reply::Int(SUBSCRIBERS as i64));

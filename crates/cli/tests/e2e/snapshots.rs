@@ -41,7 +41,8 @@ fn overwrite(resp: &str, from: u64, to: u64, keys: u64) {
         let end = (n + PIPELINE).min(to);
         let mut commands = Vec::new();
         for write in n..end {
-            let (key, value) = (key(write, keys), value(write));
+            let key = key(write, keys);
+            let value = value(write);
             commands.extend(
                 format!("*3\r\n$3\r\nSET\r\n${}\r\n{key}\r\n${}\r\n", key.len(), value.len()).bytes(),
             );
@@ -110,7 +111,8 @@ fn a_node_past_the_logs_truncation_gets_the_state_though_receiver_and_sender_are
     let resp = cluster.node(1).resp.clone();
     let data_bytes = keys * VALUE_BYTES as u64;
     let mut most_bytes = 0;
-    let (total, step) = (keys + overwrites, (keys + overwrites) / 20);
+    let total = keys + overwrites;
+    let step = (keys + overwrites) / 20;
     let mut n = 0;
     while n < total {
         overwrite(&resp, n, (n + step).min(total), keys);

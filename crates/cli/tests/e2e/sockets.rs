@@ -151,7 +151,8 @@ fn idle_clients_are_probed(cluster: &TestCluster) {
     assert_prefixes(&client.send_commands("PING", 1), &["+PONG"]);
     let port =
         |address: std::io::Result<std::net::SocketAddr>| format!(":{:04X}", address.expect("one").port());
-    let (own, theirs) = (port(client.0.get_ref().local_addr()), port(client.0.get_ref().peer_addr()));
+    let own = port(client.0.get_ref().local_addr());
+    let theirs = port(client.0.get_ref().peer_addr());
     // Until the reply is acknowledged, the table shows the retransmission timer instead.
     until("a keep-alive timer runs", || {
         let table = std::fs::read_to_string("/proc/net/tcp").expect("Linux shows it");
@@ -176,7 +177,8 @@ fn excess_clients_get_an_error_and_the_node_survives(cluster: &mut TestCluster) 
     let mut first = Client::new(cluster);
     assert_prefixes(&first.send_commands("PING", 1), &["+PONG"]);
     let crowd: Vec<Client> = (0..CROWD).map(|_| Client::new(cluster)).collect();
-    let (mut served, mut rejected) = (0, 0);
+    let mut served = 0;
+    let mut rejected = 0;
     for client in &crowd {
         let mut stream = client.0.get_ref();
         // The node may have closed a rejected connection already.

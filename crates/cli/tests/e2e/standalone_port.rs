@@ -66,7 +66,8 @@ fn a_pipelined_record_is_visible_with_its_announcement_and_on_the_standalone_por
     });
     cluster.leads_evenly();
     let led_by = |id| (0..).map(|number| format!("{{{number}}}")).find(|tag| cluster.leader_of(tag) == id);
-    let (near, far) = (led_by(1).expect("a tag"), led_by(2).expect("a tag"));
+    let near = led_by(1).expect("a tag");
+    let far = led_by(2).expect("a tag");
     let [mut near_reader, mut far_reader, mut subscriber] =
         [1, 2, 1].map(|id| Socket::connect(&cluster.node(id).resp));
     subscriber.call("SUBSCRIBE news");
@@ -82,7 +83,8 @@ fn a_pipelined_record_is_visible_with_its_announcement_and_on_the_standalone_por
         (standalone(&cluster, 1), "INCR KEY"),
     ];
     for (number, (mut writer, later)) in cases.into_iter().enumerate() {
-        let (record, key) = (format!("{far}record{number}"), format!("{near}later{number}"));
+        let record = format!("{far}record{number}");
+        let key = format!("{near}later{number}");
         writer.send(&format!("SET {record} data\n{}", later.replace("KEY", &key)));
         if later.starts_with("PUBLISH") {
             assert_eq!(subscriber.next_text(), "message news id");

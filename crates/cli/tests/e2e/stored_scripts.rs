@@ -80,7 +80,8 @@ fn stored_scripts_return_what_eval_returns() {
             replies
         };
         let [write, read] = [INCREMENT, READ].map(|source| load(&mut loader, source, &number.to_string()));
-        let (eval, eval_ro) = (replies(("EVAL", INCREMENT)), replies(("EVAL_RO", READ)));
+        let eval = replies(("EVAL", INCREMENT));
+        let eval_ro = replies(("EVAL_RO", READ));
         if number == 0 {
             assert_eq!([&eval[0], &eval_ro[0]], [&Reply::Int(42), &Reply::Int(2)]);
         }

@@ -26,7 +26,8 @@ fn start(nodes: usize, more: &[&str]) -> TestCluster {
 
 /// Trusts the CA in one directory, and uses the certificate of `ann` from another.
 fn as_ann(ca: &Path, own: &Path) -> Connector {
-    let (certificate, key) = (own.join("ann.crt"), own.join("ann.key"));
+    let certificate = own.join("ann.crt");
+    let key = own.join("ann.key");
     Connector::new().tls(ClientTls::from_files(Some(&ca.join("ca.crt")), Some((&certificate, &key))).unwrap())
 }
 
@@ -42,7 +43,9 @@ fn connect(cluster: &TestCluster, address: &str) -> Stream {
 #[ignore = "ci: starts processes"]
 fn clients_and_commands_use_tls_and_plain_ones_are_told_so() {
     let cluster = start(3, &["--shards", "4"]);
-    let (at, http, dir) = (&cluster.node(1).resp, &cluster.node(1).http, cluster.plan().certificates());
+    let at = &cluster.node(1).resp;
+    let http = &cluster.node(1).http;
+    let dir = cluster.plan().certificates();
     cluster.client().execute(&["ACL", "SETUSER", "ann", "on", "~*", "+get", "+set", "+acl|whoami"]).unwrap();
     certs(&dir, &["--user", "ann"]);
     let ann = as_ann(&dir, &dir);
@@ -65,7 +68,8 @@ fn clients_and_commands_use_tls_and_plain_ones_are_told_so() {
     let plain = cluster.quartet(&["get", "k"]);
     expect_exit(&plain, 2);
     assert!(stderr(&plain).contains("rediss://"), "{}", stderr(&plain));
-    let (ca, backups) = (dir.join("ca.crt"), cluster.dir.path().join("backups"));
+    let ca = dir.join("ca.crt");
+    let backups = cluster.dir.path().join("backups");
     let quartet = |words: &[&str]| cluster.quartet(&[words, &["--cacert", ca.to_str().unwrap()]].concat());
     assert_eq!(stdout(&quartet(&["get", "k"])).trim_end(), "v");
     let bench = ["bench", "-c", "10", "--for", "200ms", "--keys", "10"];
@@ -80,7 +84,8 @@ fn clients_and_commands_use_tls_and_plain_ones_are_told_so() {
 #[ignore = "ci: starts processes"]
 fn optional_tls_serves_both_kinds_and_counts_plain_clients() {
     let cluster = start(1, &["--tls", "optional"]);
-    let (at, http) = (&cluster.node(1).resp, &cluster.node(1).http);
+    let at = &cluster.node(1).resp;
+    let http = &cluster.node(1).http;
     let mut plain = Socket::connect(at);
     plain.ok("SET k v");
     let client = cluster.client();
@@ -95,8 +100,9 @@ fn optional_tls_serves_both_kinds_and_counts_plain_clients() {
 #[ignore = "ci: starts processes"]
 fn certificates_and_cas_are_replaced_under_load() {
     let cluster = start(3, &["--shards", "4", "--tls", "optional"]);
-    let (dir, old, new) =
-        (cluster.plan().certificates(), cluster.dir.path().join("old"), cluster.dir.path().join("new"));
+    let dir = cluster.plan().certificates();
+    let old = cluster.dir.path().join("old");
+    let new = cluster.dir.path().join("new");
     certs(&dir, &["--user", "ann"]);
     certs(&new, &["--host", "127.0.0.1", "--user", "ann"]);
     std::fs::create_dir(&old).unwrap();
@@ -113,7 +119,8 @@ fn certificates_and_cas_are_replaced_under_load() {
     let options = Options { deadline: TIMEOUT, ..Options::default() };
     let client = Client::connect_with(&cluster.addresses(), connector.clone(), options).unwrap();
     client.execute(&["ACL", "SETUSER", "ann", "on", "+acl|whoami"]).unwrap();
-    let (at, http) = (&cluster.node(2).resp, &cluster.node(2).http);
+    let at = &cluster.node(2).resp;
+    let http = &cluster.node(2).http;
     let mut open = Connection::open_with(at, &as_ann(&old, &old), TIMEOUT).unwrap();
     let load = Load::start(&client, "renewal");
 
@@ -162,7 +169,8 @@ fn large_values_and_pipelines_reach_a_slow_reader_that_has_closed_its_side() {
     stream.write_all(format!("GET large\r\n{}", "PING\r\n".repeat(20_000)).as_bytes()).unwrap();
     stream.flush().unwrap();
     stream.tcp().shutdown(Shutdown::Write).unwrap();
-    let (mut received, mut piece) = (Vec::new(), [0; 3000]);
+    let mut received = Vec::new();
+    let mut piece = [0; 3000];
     while let count @ 1.. = stream.read(&mut piece).expect("the replies") {
         received.extend_from_slice(&piece[..count]);
         if received.len() % 64 == 0 {
@@ -184,7 +192,8 @@ fn two_thousand_handshakes_at_once_cause_no_election() {
     )
     .unwrap();
     cluster.leads_evenly();
-    let (client, at) = (cluster.client(), cluster.node(1).resp.clone());
+    let client = cluster.client();
+    let at = cluster.node(1).resp.clone();
     let terms = || {
         let Ok(Reply::Bulk(status)) = client.execute(&["QUARTET", "STATUS"]) else { panic!("no status") };
         let status: serde_json::Value = serde_json::from_slice(&status).unwrap();
@@ -332,7 +341,8 @@ fn a_revoked_certificate_is_the_default_user_only_if_its_name_is_unknown_and_cer
 #[ignore = "ci: starts processes"]
 fn doctor_names_a_new_certificate_that_is_early_or_has_the_wrong_chain_or_host() {
     let cluster = start(1, &["--shards", "2", "--tls", "optional"]);
-    let (own, files) = (cluster.plan().certificates(), tempfile::tempdir().expect("a directory"));
+    let own = cluster.plan().certificates();
+    let files = tempfile::tempdir().expect("a directory");
     let read = |path: std::path::PathBuf| std::fs::read_to_string(path).unwrap();
     let expect = |chain: &str, key: &str, why: &str| {
         std::fs::write(own.join("node.key"), key)
@@ -342,8 +352,8 @@ fn doctor_names_a_new_certificate_that_is_early_or_has_the_wrong_chain_or_host()
         until(why, || format!("{:?}", socket.call("QUARTET DOCTOR")).contains(why));
     };
     let issue = |host: &str, first_year: i32| {
-        let (mut params, key) =
-            (rcgen::CertificateParams::new([host.to_owned()]).unwrap(), rcgen::KeyPair::generate().unwrap());
+        let mut params = rcgen::CertificateParams::new([host.to_owned()]).unwrap();
+        let key = rcgen::KeyPair::generate().unwrap();
         params.not_before = rcgen::date_time_ymd(first_year, 1, 1);
         (params.self_signed(&key).unwrap().pem(), key.serialize_pem())
     };
@@ -362,14 +372,16 @@ fn doctor_names_a_new_certificate_that_is_early_or_has_the_wrong_chain_or_host()
 #[ignore = "ci: starts processes"]
 fn an_expired_ca_logs_no_client_in_and_a_file_without_a_ca_is_not_reloaded() {
     let (cluster, _node, [_, ann, _]) = with_client_auth("certificate");
-    let (dir, other) = (cluster.dir.path().join("tls"), tempfile::tempdir().expect("a directory"));
+    let dir = cluster.dir.path().join("tls");
+    let other = tempfile::tempdir().expect("a directory");
     let of_ca_until = |year: i32| {
         let mut params = rcgen::CertificateParams::default();
         params.distinguished_name.push(rcgen::DnType::CommonName, format!("CA until {year}"));
-        (params.is_ca, params.not_after) =
-            (rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained), rcgen::date_time_ymd(year, 1, 1));
+        params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+        params.not_after = rcgen::date_time_ymd(year, 1, 1);
         let ca = rcgen::CertifiedIssuer::self_signed(params, rcgen::KeyPair::generate().unwrap()).unwrap();
-        let (mut params, key) = (rcgen::CertificateParams::default(), rcgen::KeyPair::generate().unwrap());
+        let mut params = rcgen::CertificateParams::default();
+        let key = rcgen::KeyPair::generate().unwrap();
         params.distinguished_name.push(rcgen::DnType::CommonName, "ann");
         std::fs::write(other.path().join("ann.crt"), params.signed_by(&key, &ca).unwrap().pem()).unwrap();
         std::fs::write(other.path().join("ann.key"), key.serialize_pem()).unwrap();
@@ -393,7 +405,8 @@ fn an_expired_ca_logs_no_client_in_and_a_file_without_a_ca_is_not_reloaded() {
 #[test]
 #[ignore = "ci: starts processes"]
 fn bench_opens_further_connections_only_after_its_first_handshakes() {
-    let (dir, listener) = (tempfile::tempdir().unwrap(), TcpListener::bind("127.0.0.1:0").unwrap());
+    let dir = tempfile::tempdir().unwrap();
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     certs(dir.path(), &["--host", "127.0.0.1"]);
     let at = listener.local_addr().unwrap().to_string();
     let server = std::thread::spawn(move || {

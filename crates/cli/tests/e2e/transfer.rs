@@ -149,8 +149,10 @@ fn asks(client: &Client) -> impl FnMut(&Words) -> Reply {
 #[test]
 #[ignore = "ci: starts processes"]
 fn an_export_of_all_types_imports_to_an_identical_cluster() {
-    let (from, to) = (TestCluster::start(3), TestCluster::start(1));
-    let (old, new) = (patient_client(&from), patient_client(&to));
+    let from = TestCluster::start(3);
+    let to = TestCluster::start(1);
+    let old = patient_client(&from);
+    let new = patient_client(&to);
     fill(asks(&old));
     until("the key expires", || !old.exists("gone").expect("a reply"));
 
@@ -257,7 +259,8 @@ const PASSWORD: &str = "sesame";
 
 impl Redis {
     fn start() -> Redis {
-        let (ports, dir) = (Ports::take(), tempfile::tempdir().expect("a temporary directory"));
+        let ports = Ports::take();
+        let dir = tempfile::tempdir().expect("a temporary directory");
         let port = ports.base.to_string();
         let mut command = Command::new("redis-server");
         command.args(["--bind", "127.0.0.1", "--port", &port, "--save", "", "--requirepass", PASSWORD]);

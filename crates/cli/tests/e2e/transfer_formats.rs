@@ -86,7 +86,8 @@ fn files_and_payloads_of_redis_8_and_valkey_9_give_the_same_data() {
         assert_eq!(ask(&client, "FCALL three 0"), Reply::Int(3));
         assert_eq!(ask(&client.in_database(4), "DBSIZE"), Reply::Int(3));
 
-        let (copies, mut errors) = (client.in_database(9), Vec::new());
+        let copies = client.in_database(9);
+        let mut errors = Vec::new();
         for line in std::fs::read_to_string(of_redis(&format!("{server}.dump"))).expect("a file").lines() {
             let (key, payload) = line.split_once(' ').expect("a key and its payload");
             let payload = STANDARD.decode(payload).expect("base64");

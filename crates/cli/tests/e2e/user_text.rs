@@ -44,7 +44,8 @@ fn on_terminal(at: &str, arguments: &str) -> String {
 /// Runs `test` with the address of a server that returns `reply` to whatever it receives.
 fn with_server(reply: &str, test: impl FnOnce(&str)) {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
-    let (address, reply) = (listener.local_addr().expect("an address").to_string(), reply.to_owned());
+    let address = listener.local_addr().expect("an address").to_string();
+    let reply = reply.to_owned();
     std::thread::spawn(move || {
         for mut stream in listener.incoming().flatten() {
             while stream.read(&mut [0; 4096]).is_ok_and(|count| count > 0) {
@@ -59,7 +60,8 @@ fn with_server(reply: &str, test: impl FnOnce(&str)) {
 #[ignore = "ci: starts processes"]
 fn keys_and_values_are_escaped_for_people_and_unchanged_for_programs() {
     let cluster = TestCluster::with_flags(1, &["--shards", "2"]);
-    let (at, client) = (&cluster.node(1).resp, cluster.client());
+    let at = &cluster.node(1).resp;
+    let client = cluster.client();
     client.set(CONTROLS, CONTROLS, &SetOptions::new()).expect("written");
     client.set("text", "two\n\tlines\n", &SetOptions::new()).expect("written");
 
@@ -157,7 +159,8 @@ fn reports_errors_and_logs_are_escaped() {
 #[ignore = "ci: starts processes"]
 fn no_command_prints_the_password_of_a_url() {
     let cluster = TestCluster::with_flags(1, &["--shards", "2"]);
-    let (at, ports) = (cluster.node(1).resp.as_str(), Ports::take());
+    let at = cluster.node(1).resp.as_str();
+    let ports = Ports::take();
     let closed = format!("127.0.0.1:{}", ports.base);
     let hidden = |arguments: &[&str], environment: &[(&str, &str)]| {
         let defaults = [("QUARTET_AT", at), ("AWS_ACCESS_KEY_ID", "k"), ("AWS_SECRET_ACCESS_KEY", "s")];

@@ -20,7 +20,8 @@ fn can_log_in(address: &str, user: &str, password: &str) -> bool {
 fn a_change_is_enforced_on_every_node_when_it_returns() {
     let mut cluster =
         TestCluster::start_with(3, |plan| plan.environment.push(("QUARTET_CORES".into(), "2".into())));
-    let (mut admin, third) = (Socket::connect(&cluster.node(1).resp), cluster.node(3).resp.clone());
+    let mut admin = Socket::connect(&cluster.node(1).resp);
+    let third = cluster.node(3).resp.clone();
     admin.ok("ACL SETUSER ann on >sesame ~* &* +@all level=sequential");
     let [mut reader, mut queued, mut blocked, mut subscriber, mut watcher, mut cache] =
         [(); 6].map(|()| Socket::log_in(&third, "ann", "sesame"));
@@ -116,7 +117,8 @@ fn a_restarted_node_lets_no_client_in_with_its_earlier_users() {
     cluster.stop(3).expect("it stops");
     Socket::connect(&cluster.node(1).resp).ok("ACL SETUSER default >sesame");
     cluster.restart(3).expect("it starts");
-    let (resp, http) = (&cluster.node(3).resp, &cluster.node(3).http);
+    let resp = &cluster.node(3).resp;
+    let http = &cluster.node(3).http;
     until("it listens", || TcpStream::connect(resp).is_ok() && TcpStream::connect(http).is_ok());
     std::thread::scope(|scope| {
         scope.spawn(|| {
@@ -157,7 +159,8 @@ fn a_node_with_damaged_metadata_is_not_open() {
     cluster.stop_all().expect("the nodes stop");
     std::fs::write(cluster.node(lone).data.join("directory"), b"damaged").unwrap();
     cluster.restart(lone).expect("it starts");
-    let (resp, http) = (cluster.node(lone).resp.clone(), cluster.node(lone).http.clone());
+    let resp = cluster.node(lone).resp.clone();
+    let http = cluster.node(lone).http.clone();
     until("it rejects clients", || {
         TcpStream::connect(&resp).is_ok() && Socket::connect(&resp).error("PING").contains("users")
     });
@@ -190,8 +193,10 @@ fn the_audit_log_records_events_and_nothing_shows_a_password() {
     let cluster = TestCluster::start_with(1, |plan| {
         plan.flags.extend(["--audit-log".into(), plan.data.with_file_name("audit.log").into()]);
     });
-    let (at, log) = (&cluster.node(1).resp, cluster.dir.path().join("audit.log"));
-    let (mut admin, mut monitor) = (Socket::connect(at), Socket::connect(at));
+    let at = &cluster.node(1).resp;
+    let log = cluster.dir.path().join("audit.log");
+    let mut admin = Socket::connect(at);
+    let mut monitor = Socket::connect(at);
     monitor.ok("MONITOR");
     admin.ok("CONFIG SET slowlog-log-slower-than 0");
     admin.ok("ACL SETUSER ann on >hunter2 +get ~a*");
@@ -267,7 +272,8 @@ fn repeated_failed_logins_are_delayed_and_others_are_not_locked_out() {
     let cluster = TestCluster::start(1);
     let at = &cluster.node(1).resp;
     Socket::connect(at).ok("ACL SETUSER ann on >sesame");
-    let (mut guesser, started) = (Socket::connect(at), std::time::Instant::now());
+    let mut guesser = Socket::connect(at);
+    let started = std::time::Instant::now();
     guesser.send(&["AUTH ann wrong"; 10].join("\n"));
     for _ in 0..10 {
         assert!(matches!(guesser.reply(), Reply::Error(text) if text.starts_with("WRONGPASS")));
@@ -308,7 +314,8 @@ fn a_paused_node_commits_nothing_for_a_user_that_was_revoked_meanwhile() {
         plan.flags.extend(["--shards".into(), "6".into()]);
         plan.environment.push(("QUARTET_CORES".into(), "2".into()));
     });
-    let (third, http) = (cluster.node(3).resp.clone(), cluster.node(3).http.clone());
+    let third = cluster.node(3).resp.clone();
+    let http = cluster.node(3).http.clone();
     Socket::connect(&cluster.node(1).resp).ok("ACL SETUSER ann on >sesame ~* +@all");
     let mut writers = [(); 8].map(|()| Socket::log_in(&third, "ann", "sesame"));
     let [mut administrator, mut operator] = [(); 2].map(|()| Socket::log_in(&third, "ann", "sesame"));
@@ -357,10 +364,12 @@ fn a_paused_node_commits_nothing_for_a_user_that_was_revoked_meanwhile() {
 #[ignore = "ci: starts processes"]
 fn a_user_is_blocked_on_a_node_without_a_quorum_until_the_cluster_changes_it() {
     let mut cluster = TestCluster::with_flags(3, &["--shards", "2"]);
-    let (first, third) = (cluster.node(1).resp.clone(), cluster.node(3).resp.clone());
+    let first = cluster.node(1).resp.clone();
+    let third = cluster.node(3).resp.clone();
     Socket::connect(&first).ok("ACL SETUSER ann on >sesame ~* +@all");
     split::isolate(&mut cluster, 3);
-    let (mut admin, mut ann) = (Socket::connect(&third), Socket::log_in(&third, "ann", "sesame"));
+    let mut admin = Socket::connect(&third);
+    let mut ann = Socket::log_in(&third, "ann", "sesame");
     ann.ok("SET@eventual k v");
     assert!(admin.error("QUARTET BLOCK bob").contains("not found"));
     assert!(admin.error("QUARTET BLOCK default").contains("lock you out"));

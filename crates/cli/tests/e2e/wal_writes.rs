@@ -20,7 +20,8 @@ fn a_node_fsyncs_each_batch_where_seccomp_refuses_io_uring() {
     let host = Host { address: "127.0.0.1".to_owned(), launcher };
     let cluster = TestCluster::start_with(1, |plan| plan.hosts = vec![host]);
     let syncs = || std::fs::metadata(&counted).expect("the start has fsyncs").len();
-    let (before, mut socket) = (syncs(), cluster.socket(1));
+    let before = syncs();
+    let mut socket = cluster.socket(1);
     (0..50).for_each(|value| socket.ok(&format!("SET key {value}")));
     assert!(syncs() >= before + 50);
     assert_eq!(metric(&cluster.node(1).http, "quartet_log_ring_batches_total"), 0.0);

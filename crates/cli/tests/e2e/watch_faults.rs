@@ -19,7 +19,8 @@ fn write(client: &Client, rounds: &Arc<AtomicU64>) {
     for number in (0..).take_while(|_| Arc::strong_count(rounds) > 1) {
         // A session would wait for its causal writes at a failed node.
         let client = client.in_session(&Session::new()).with_deadline(Duration::from_secs(2));
-        let (value, key) = (format!("{number}"), format!("w/{}", number % 23));
+        let value = format!("{number}");
+        let key = format!("w/{}", number % 23);
         let pair = client.execute(&["MSET", "w/{a}", &value, "w/{b}", &value]);
         let other = client.execute(&[if number % 5 == 0 { "DEL" } else { "INCR@causal" }, &key]);
         rounds.fetch_add(u64::from(pair.is_ok() && other.is_ok()), Ordering::Relaxed);
@@ -29,7 +30,8 @@ fn write(client: &Client, rounds: &Arc<AtomicU64>) {
 
 /// Reads a watch up to the last key. Returns its copy, and its changes since it was in sync.
 fn follow(watch: &Running) -> (BTreeMap<String, Value>, Vec<Value>) {
-    let (mut copy, mut changes) = (BTreeMap::new(), Vec::new());
+    let mut copy = BTreeMap::new();
+    let mut changes = Vec::new();
     while !copy.contains_key("w/last") {
         let event = watch.json();
         assert_ne!(event["event"], "reset");
@@ -69,8 +71,10 @@ fn all_watchers_get_the_same_changes_through_faults_and_membership_changes() {
     let early: Vec<Running> = (0..3).map(watch).collect();
     early.iter().for_each(|watch| assert_eq!([watch.json(), watch.json()][1]["event"], "synced"));
 
-    let (client, rounds) = (cluster.client(0..4), Arc::new(AtomicU64::new(0)));
-    let (writing, counted) = (client.clone(), rounds.clone());
+    let client = cluster.client(0..4);
+    let rounds = Arc::new(AtomicU64::new(0));
+    let writing = client.clone();
+    let counted = rounds.clone();
     let writer = std::thread::spawn(move || write(&writing, &counted));
     let progress = || {
         let before = rounds.load(Ordering::Relaxed);

@@ -21,10 +21,14 @@ impl Events {
 
     /// The name, the ID and the data of the next event, apart from progress.
     fn next(&mut self) -> Option<(String, Option<String>, Value)> {
-        let (mut name, mut id) = (String::new(), None);
+        let mut name = String::new();
+        let mut id = None;
         for line in (&mut self.0).lines() {
             match line.expect("an event arrives").split_once(": ") {
-                Some(("event", text)) => (name, id) = (text.to_owned(), None),
+                Some(("event", text)) => {
+                    name = text.to_owned();
+                    id = None;
+                }
                 Some(("id", text)) => id = Some(text.to_owned()),
                 Some(("data", text)) if name != "progress" => {
                     return Some((name, id, serde_json::from_str(text).expect("JSON")));
@@ -52,7 +56,8 @@ fn server_sent_events_list_resume_and_reset() {
     let launcher = ["sh", "-c", "ulimit -n 300; exec \"$0\" \"$@\""].map(Into::into).to_vec();
     let host = cli::dev::Host { address: "127.0.0.1".to_owned(), launcher };
     let mut cluster = TestCluster::start_with(1, |plan| plan.hosts = vec![host]);
-    let (http, mut socket) = (cluster.node(1).http.clone(), Socket::connect(&cluster.node(1).resp));
+    let http = cluster.node(1).http.clone();
+    let mut socket = Socket::connect(&cluster.node(1).resp);
     socket.ok("MSET c*/a 1 cx/a 2");
     let mut events = Events::open(&http, "prefix=c*/&initial=true", ACCEPT);
     assert_eq!(events.expect("ready").0, None);
@@ -101,7 +106,8 @@ fn server_sent_events_list_resume_and_reset() {
 #[ignore = "ci: starts processes"]
 fn a_user_gets_only_the_changes_that_it_may_read() {
     let cluster = TestCluster::start(1);
-    let (resp, http) = (&cluster.node(1).resp, &cluster.node(1).http);
+    let resp = &cluster.node(1).resp;
+    let http = &cluster.node(1).http;
     let mut admin = Socket::connect(resp);
     admin.ok("ACL SETUSER ann on >sesame ~mine:* +@read +@transaction \"(~secret:* +strlen)\"");
     admin.call("XADD __changes__:m * secret entry");
@@ -178,7 +184,8 @@ fn the_command_line_watches_one_database_and_a_disconnect_ends_the_read() {
 #[ignore = "ci: starts processes"]
 fn the_wait_of_a_stream_does_not_count_as_latency() {
     let cluster = TestCluster::start(1);
-    let (mut socket, http) = (Socket::connect(&cluster.node(1).resp), &cluster.node(1).http);
+    let mut socket = Socket::connect(&cluster.node(1).resp);
+    let http = &cluster.node(1).http;
     let mut events = Events::open(http, "key=k", "X-Nothing: 1");
     events.expect("ready");
     let served = || web::metric(http, "quartet_level_duration_seconds_count{level=\"sequential\"}");

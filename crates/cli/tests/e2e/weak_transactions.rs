@@ -38,7 +38,8 @@ fn state_of(reply: Reply) -> (Reply, bool) {
 #[ignore = "ci: starts processes"]
 fn an_isolated_node_accepts_transactions_on_one_key() {
     let mut cluster = TestCluster::start(3);
-    let (lone, other) = (cluster.node(3).resp.clone(), cluster.node(1).resp.clone());
+    let lone = cluster.node(3).resp.clone();
+    let other = cluster.node(1).resp.clone();
     Socket::connect(&lone).ok("SET@eventual listed 1");
     isolate(&mut cluster, 3);
     for database in [0, 1] {
@@ -65,7 +66,8 @@ fn an_isolated_node_accepts_transactions_on_one_key() {
     for level in ["causal", "eventual"] {
         let mut state =
             |command: &str| state_of(socket.call(&format!("WITH {level} {level} META DO {command}")));
-        let (committed, tentative) = (Reply::bulk("committed"), Reply::bulk("tentative"));
+        let committed = Reply::bulk("committed");
+        let tentative = Reply::bulk("tentative");
         assert_eq!(state(&format!("GETEX {level} EX 1000")), (committed, false));
         // The key may be on its way to this replica, so the log evaluates the condition.
         assert_eq!(state(&format!("EXPIRE {level} 1000 NX")), (tentative.clone(), true));

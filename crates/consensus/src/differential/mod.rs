@@ -128,7 +128,8 @@ impl Pair {
 
     /// Takes and compares the next work. Returns the steady replica's, and the other's number.
     fn take_work(&mut self, congested: Option<NodeId>) -> Option<(Output, Option<u64>)> {
-        let (mut work, mut lagging) = (Work::default(), Vec::new());
+        let mut work = Work::default();
+        let mut lagging = Vec::new();
         let has_work = self.steady.take_work(|node, _| Some(node) != congested, &mut work);
         self.steady.take_lagging(|node| lagging.push(node));
         let reference = match self.reference.take_work(congested) {
@@ -294,7 +295,8 @@ impl Group {
         let receiver = &self.pair(to).steady;
         let late = append(receiver.view().last, receiver.last_term());
         let sender = &self.pair(from).steady.raft.as_ref().expect("the replica is running").raft;
-        let (tail, index) = (sender.store(), point.index.0 + 1);
+        let tail = sender.store();
+        let index = point.index.0 + 1;
         let has_next = sender.term == term.0 && tail.term_at(index - 1).and(tail.term_at(index)).is_some();
         let next = has_next.then(|| ConsensusMessage {
             entries: vec![tail.entry(index).clone()],
@@ -349,7 +351,8 @@ impl Group {
     }
 
     fn step(&mut self) {
-        let (member, draw) = (self.any_member(), self.draws);
+        let member = self.any_member();
+        let draw = self.draws;
         // Two replicas may both believe that they lead.
         let leaders = self.pairs.iter().map(|pair| &pair.steady).filter(|replica| replica.view().leads);
         let leaders: Vec<ReplicaId> = leaders.map(Replica::id).collect();

@@ -100,7 +100,9 @@ impl Reference {
         let messages = std::mem::take(&mut node.raft.msgs);
         let mut ready = node.ready();
         let state = node.raft.hard_state();
-        let (term, vote, commit) = (Term(state.term), ReplicaId(state.vote), LogIndex(state.commit));
+        let term = Term(state.term);
+        let vote = ReplicaId(state.vote);
+        let commit = LogIndex(state.commit);
         let output = Output {
             number: Some(ready.number()),
             entries: ready.take_entries().into_iter().map(translate::entry_in).collect(),

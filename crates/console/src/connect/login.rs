@@ -57,12 +57,14 @@ pub fn has_password(address: &str) -> bool {
 
 /// The user, the password and the TLS settings. Options and URLs override the environment.
 pub fn connector(access: &Access) -> Result<Connector, Failure> {
-    let (login, urls) = (&access.login, urls(access)?);
+    let login = &access.login;
+    let urls = urls(access)?;
     let is_plain = urls.iter().any(|url| url.starts_with("redis://"));
     let file = |option: &Option<PathBuf>, name| {
         Ok::<_, Failure>(option.clone().or(variable(name)?.filter(|_| !is_plain).map(PathBuf::from)))
     };
-    let (certificate, key) = (file(&login.cert, "QUARTET_CERT")?, file(&login.key, "QUARTET_KEY")?);
+    let certificate = file(&login.cert, "QUARTET_CERT")?;
+    let key = file(&login.key, "QUARTET_KEY")?;
     if certificate.is_some() != key.is_some() {
         return Err(Failure::bad_input(
             "a client certificate needs both --cert and --key, or QUARTET_CERT and QUARTET_KEY",

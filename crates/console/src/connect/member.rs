@@ -57,7 +57,8 @@ impl Member {
                 routes.insert(at, Route { address: node.resp.clone(), is_named: false });
             }
         }
-        let (cluster, connector) = (view.cluster.clone(), connector.clone());
+        let cluster = view.cluster.clone();
+        let connector = connector.clone();
         Member { id: node.id, cluster, connector, advertised: node.resp.clone(), routes, link: None }
     }
 

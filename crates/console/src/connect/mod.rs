@@ -79,7 +79,8 @@ pub fn client_for_large_values(access: &Access) -> Result<Client, Failure> {
 }
 
 fn client_with(access: &Access, options: Options) -> Result<Client, Failure> {
-    let (mut addresses, connector) = (addresses(access)?, connector(access)?);
+    let mut addresses = addresses(access)?;
+    let connector = connector(access)?;
     let mut direct = Vec::new();
     if let Ok(view) = View::from_reply(&send(access, &[b"QUARTET", b"STATUS"], Retry::UntilDeadline)?) {
         let member = |node| Member::at(&addresses, &connector, &view, node);

@@ -44,7 +44,8 @@ pub fn each_page(
 
 /// Runs `work` for each key in parallel. The results are in the order of the keys.
 pub fn for_each_key<K: AsRef<[u8]> + Sync, T: Send>(keys: &[K], work: impl Fn(&[u8]) -> T + Sync) -> Vec<T> {
-    let (share, work) = (keys.len().div_ceil(WORKERS).max(1), &work);
+    let share = keys.len().div_ceil(WORKERS).max(1);
+    let work = &work;
     std::thread::scope(|scope| {
         let workers: Vec<_> = keys
             .chunks(share)

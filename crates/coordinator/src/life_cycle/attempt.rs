@@ -193,7 +193,8 @@ impl Coordinator {
         let mut failed = Vec::new();
         record.attempt.missing = writes.len();
         for (at, (part, action)) in record.attempt.parts.iter_mut().zip(writes).enumerate() {
-            let (waiter, group) = (PartId { record: id, part: at }, part.group);
+            let waiter = PartId { record: id, part: at };
+            let group = part.group;
             let client = record.body.client.clone();
             match if level.is_weak() { WeakAction::try_from(action) } else { Err(action) } {
                 Ok(action) => {
@@ -234,7 +235,8 @@ impl Coordinator {
     /// Sends these parts of a read, and counts them as missing.
     pub(crate) fn send_reads(&mut self, id: RecordId, parts: Range<usize>) {
         let Some(record) = self.requests.peek(id) else { return impossible() };
-        let (level, limit) = (record.schedule.level(), self.fold_limit_of(record));
+        let level = record.schedule.level();
+        let limit = self.fold_limit_of(record);
         let uses_cut = self.uses_cut(record.connection, level);
         let Some(Record { body, schedule, session, attempt, .. }) = self.requests.get_mut(id) else { return };
         self.watermarks.fold_session_until(session, limit);
@@ -342,9 +344,12 @@ impl Coordinator {
         }
         let certificate =
             if let Outcome::Done { certificate, .. } = outcome { Some(certificate) } else { None };
-        (part.outcome, part.early) = (Some(outcome), None);
+        part.outcome = Some(outcome);
+        part.early = None;
         attempt.missing -= 1;
-        let (connection, group, is_last) = (*connection, part.group, attempt.missing == 0);
+        let connection = *connection;
+        let group = part.group;
+        let is_last = attempt.missing == 0;
         let may_continue = attempt.atomic_read.is_some() || !attempt.later.is_empty();
         if plan.ordering == OrderingClass::Read && attempt.atomic_read.is_none() {
             self.advance_read_queue(connection, group, id, certificate.map(|it| it.as_of));

@@ -64,8 +64,10 @@ impl Coordinator {
     pub(crate) fn decide(&mut self, id: RecordId, ending: Ending) {
         use {Ending::*, Obstacle::*};
         let Some(record) = self.requests.get_mut(id) else { return impossible() };
-        let (schedule, now) = (&mut record.schedule, self.clock.now);
-        let (is_late, is_step_over) = (schedule.is_late(self.clock), now >= schedule.step_due(self.clock));
+        let schedule = &mut record.schedule;
+        let now = self.clock.now;
+        let is_late = schedule.is_late(self.clock);
+        let is_step_over = now >= schedule.step_due(self.clock);
         let may_step_down = !is_late && schedule.has_next_step();
         let may_wait = |reason| !(is_late || is_step_over && Reason::WEAK_WRITES.contains(&reason));
         match ending {
@@ -216,7 +218,8 @@ impl Coordinator {
         if record.state() != State::Sent {
             return self.requests.set_state(id, State::Queued);
         }
-        (record.attempt.missing, record.attempt.observed) = (0, Observed::default());
+        record.attempt.missing = 0;
+        record.attempt.observed = Observed::default();
         record.attempt.atomic_read.iter_mut().for_each(|read| read.restart());
         self.send_parts(id, writes);
     }
@@ -267,7 +270,8 @@ impl Coordinator {
         {
             connection.session.clone_from(session);
         }
-        let (level, writes) = (record.schedule.level(), !parts.iter().all(Part::is_read));
+        let level = record.schedule.level();
+        let writes = !parts.iter().all(Part::is_read);
         let is_batched = parts.first().is_some_and(|part| part.group == SEQUENCER_CHANNEL);
         if self.conditions.reports_commits() && !is_batched {
             let logged = parts.iter().filter(|part| matches!(part.what, PartOperation::Write(_)));
@@ -346,8 +350,8 @@ impl Coordinator {
     }
 
     fn deliver(&mut self, record: &Record, outcome: Outcome, mut achieved: Achieved) {
-        let (level, is_read) =
-            (record.schedule.level_if_any().unwrap_or(Level::Linearizable), record.plan.is_read);
+        let level = record.schedule.level_if_any().unwrap_or(Level::Linearizable);
+        let is_read = record.plan.is_read;
         let end = End { outcome: &outcome, level, is_read, me: self.me.node(), clock: self.clock };
         achieved.waited_for = record.waits.cause(record.state(), end);
         let reply = ClientReply { connection: record.connection, request: record.request, outcome, achieved };

@@ -115,8 +115,11 @@ impl RequestPlan {
         let kind = cross_shard::request_in(&operations).map(SequencedKind::of);
         let kind =
             kind.filter(|_| self.ordering != OrderingClass::Either).unwrap_or(SequencedKind::Exclusive);
-        (self.gather, self.operations, self.ordering) = (gather, operations, OrderingClass::Sequenced(kind));
-        (self.scripts, self.script_order) = (None, ScriptOrder::Concurrent);
+        self.gather = gather;
+        self.operations = operations;
+        self.ordering = OrderingClass::Sequenced(kind);
+        self.scripts = None;
+        self.script_order = ScriptOrder::Concurrent;
     }
 
     /// The write channel of a request that has no other path.

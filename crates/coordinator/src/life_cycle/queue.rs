@@ -52,7 +52,8 @@ impl Coordinator {
         mut record: Box<Record>,
         routing: &Routing,
     ) -> RecordId {
-        let (id, connection) = (self.requests.new_id(), record.connection);
+        let id = self.requests.new_id();
+        let connection = record.connection;
         record.parent = Some(parent);
         self.requests.set_state(parent, State::Parked(Reason::SubRequest));
         self.requests.insert(id, record);
@@ -100,7 +101,8 @@ impl Coordinator {
     /// Advances in turn the queues whose channels have room again. Returns whether there were any.
     #[inline]
     pub(crate) fn fill_channels(&mut self, routing: &Routing) -> bool {
-        let (mut last_full, mut has_advanced) = (None, false);
+        let mut last_full = None;
+        let mut has_advanced = false;
         while let Some((reason @ Reason::ChannelRoom(group), record)) = self.requests.next_parked(last_full) {
             if self.channels.pushes_back(group) {
                 last_full = Some(reason);

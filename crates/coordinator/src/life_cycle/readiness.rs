@@ -41,12 +41,15 @@ impl Coordinator {
         if checks_names || matches!(body.command, Command::Blocking(_)) {
             return None;
         }
-        let (now, until, level) = (self.clock.now, schedule.step_due(self.clock), schedule.level());
+        let now = self.clock.now;
+        let until = schedule.step_due(self.clock);
+        let level = schedule.level();
         let is_write = !matches!(plan.ordering, OrderingClass::Read | OrderingClass::OrderedRead);
         if reason_to_wait(session, is_write, level).is_some() {
             self.watermarks.fold_session(session);
         }
-        let (mut forgotten, mut ends) = (Dots::NONE, until);
+        let mut forgotten = Dots::NONE;
+        let mut ends = until;
         if !(session.dots.is_empty() || session.is_causal || self.planted.is(Planted::StrongSessionWaits)) {
             if reason_to_wait(session, is_write, level).is_some() {
                 ends = plan.wait.limit.ends(now, until);

@@ -90,7 +90,9 @@ impl Backoff {
             ReturnReason::Unavailable => UNAVAILABLE_DELAY,
             ReturnReason::NeedsSequencer | ReturnReason::Busy => Duration::ZERO,
         };
-        (self.cause, self.window, self.retry_at) = (reason, 1, self.retry_at.max(now + delay));
+        self.cause = reason;
+        self.window = 1;
+        self.retry_at = self.retry_at.max(now + delay);
     }
 }
 
@@ -145,7 +147,8 @@ impl Coordinator {
         let Some(record) = self.requests.get_mut(id) else { return impossible() };
         let Some(connection) = self.connections.get_mut(&record.connection) else { return impossible() };
         record.waits.note_return(reason);
-        let (group, retry) = (record.attempt.parts[0].group, &mut record.retry);
+        let group = record.attempt.parts[0].group;
+        let retry = &mut record.retry;
         retry.was_returned = true;
         retry.is_overtaken |= record.plan.scripts.is_some() && connection.scripts.is_overtaken(group, id);
         retry.needs_sequencer |= reason == ReturnReason::NeedsSequencer;
@@ -206,7 +209,8 @@ impl Coordinator {
         if self.clock.now < ends {
             return self.requests.wake_by(id, ends);
         }
-        (backoff.returned, backoff.locked_shard) = (0, None);
+        backoff.returned = 0;
+        backoff.locked_shard = None;
         if backoff.has_obstacle() && self.clock.now >= gives_up_at {
             let failure = failure_for(backoff.cause);
             self.decide(id, Ending::NotApplied(Obstacle::Rejected(failure)));
@@ -233,7 +237,8 @@ impl Coordinator {
         for (_, record) in self.requests.parked(Reason::Returned..=Reason::Returned) {
             let backoff = self.connections.get_mut(&record.connection).and_then(|it| it.backoff.as_mut());
             if let Some(backoff) = backoff.filter(|it| it.locked_shard == Some(group)) {
-                (backoff.retry_at, backoff.window) = (Mono::default(), MAX_WRITE_CHANNEL_WINDOW);
+                backoff.retry_at = Mono::default();
+                backoff.window = MAX_WRITE_CHANNEL_WINDOW;
                 self.wakeups.push_back(Wakeup::Queue(record.connection));
             }
         }

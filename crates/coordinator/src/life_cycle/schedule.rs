@@ -87,7 +87,9 @@ impl Schedule {
 
     /// Leaves the request no more time.
     pub(crate) fn expire(&mut self, clock: Clock) {
-        (self.timeout, self.deadline, self.step_end) = (Duration::ZERO, Deadline::fixed(clock.now), None);
+        self.timeout = Duration::ZERO;
+        self.deadline = Deadline::fixed(clock.now);
+        self.step_end = None;
     }
 
     pub(super) fn arrived(&self) -> Mono {
@@ -139,7 +141,8 @@ impl Schedule {
     }
 
     pub(super) fn begin_next_step(&mut self, clock: Clock) {
-        let (left, due) = (&self.steps[self.begun..], self.due(clock));
+        let left = &self.steps[self.begun..];
+        let due = self.due(clock);
         let span = left[0].patience_ms.map_or((due - clock.now) / left.len() as u32, Duration::from_millis);
         self.begun += 1;
         self.step_end = Some(clock.now + span).filter(|end| *end < due);
@@ -149,13 +152,15 @@ impl Schedule {
     /// Lets the request begin its ladder again, unless it `was_returned` and has several steps.
     pub(super) fn rewind(&mut self, was_returned: bool) {
         if !was_returned || self.steps.len() == 1 {
-            (self.begun, self.step_end) = (0, None);
+            self.begun = 0;
+            self.step_end = None;
         }
     }
 
     /// Keeps the request at its step until the deadline.
     pub(super) fn stay_at_step(&mut self) {
-        (self.step_end, self.is_overdue) = (None, true);
+        self.step_end = None;
+        self.is_overdue = true;
     }
 
     /// Keeps the current step from waiting for slow commands. Only a planted bug does that.

@@ -110,11 +110,13 @@ impl ShortRecord {
             ..Request::new(self.command.clone())
         };
         let mut record = Record::new(self.connection, self.request, body, clock);
-        (record.plan.ordering, record.plan.is_read) = (ordering, ordering == OrderingClass::Read);
+        record.plan.ordering = ordering;
+        record.plan.is_read = ordering == OrderingClass::Read;
         record.schedule.set_steps(&record.body.ladder, &self.command, record.plan.is_read);
         record.schedule.begin(clock);
         record.session = Session { is_causal, ..Session::at(self.sent.session_time) };
-        (record.attempt.parts, record.attempt.missing) = (vec![Part::new(group, what)], 1);
+        record.attempt.parts = vec![Part::new(group, what)];
+        record.attempt.missing = 1;
         record.attempt.returns_old_value = self.returns_old_value();
         let due = record.schedule.due(clock);
         (record, due)
@@ -150,7 +152,8 @@ impl Coordinator {
         if !(connection.is_plain() && connection.sequenced.is_idle()) {
             return None;
         }
-        let (group, part) = (routing.shard_of(slot).group(), PartId { record: id, part: 0 });
+        let group = routing.shard_of(slot).group();
+        let part = PartId { record: id, part: 0 };
         let Coordinator { clock, seed, .. } = *self;
         let Session { hlc: session_time, is_causal, .. } = connection.session;
         let due = clock.now + Duration::from_millis(timeout_ms);
@@ -287,7 +290,8 @@ impl Coordinator {
             return Some(answered);
         };
         let Some(short) = self.requests.remove_short(waiter.record) else { return Some(answered) };
-        let (group, as_of) = (short.sent.group, certificate.as_of);
+        let group = short.sent.group;
+        let as_of = certificate.as_of;
         if let Some(connection) = self.connections.get_mut(&short.connection) {
             if connection.order_of_reply(group, waiter, as_of) != ReplyOrder::Now {
                 self.requests.insert_short(waiter.record, short);
@@ -309,9 +313,11 @@ impl Coordinator {
     fn reply_to_short(&mut self, short: &ShortRecord, outcome: Outcome, mut achieved: Achieved) {
         reached(Mark::RequestCompletesOnShortPath);
         let ShortRecord { connection, request, .. } = *short;
-        let (level, is_read) = (short.sent.level, matches!(short.command, Command::Read { .. }));
+        let level = short.sent.level;
+        let is_read = matches!(short.command, Command::Read { .. });
         let end = End { outcome: &outcome, level, is_read, me: self.me.node(), clock: self.clock };
-        (achieved.level, achieved.waited_for) = (level, Waits::cause_if_sent_at(short.sent.clock, end));
+        achieved.level = level;
+        achieved.waited_for = Waits::cause_if_sent_at(short.sent.clock, end);
         self.replies.push(ClientReply { connection, request, outcome, achieved });
     }
 }

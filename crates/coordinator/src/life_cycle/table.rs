@@ -235,7 +235,9 @@ impl Requests {
     /// Also passes each record to `check`, in its expanded form.
     #[cfg(debug_assertions)]
     pub(crate) fn check_invariants(&self, mut check: impl FnMut(RecordId, State, &Record)) {
-        let (mut parked, mut timers, mut waiting) = (0, 0, 0);
+        let mut parked = 0;
+        let mut timers = 0;
+        let mut waiting = 0;
         for (&id, form) in &self.records {
             assert!(id <= self.newest, "a request's ID will be reused");
             let record = match form {

@@ -45,7 +45,8 @@ impl Precedence {
     pub(crate) fn queue_probes(&mut self, reads: &mut PendingReads, now: Mono) {
         while let Some((group, dot)) = self.unsent_probes.pop_first() {
             let demand = ReadRequirement::Everything { after_write: 0, dots: [dot].into_iter().collect() };
-            let (read, deadline) = (Read::Key(KeyRead::Exists { keys: Vec::new() }), now + PROBE_TIMEOUT);
+            let read = Read::Key(KeyRead::Exists { keys: Vec::new() });
+            let deadline = now + PROBE_TIMEOUT;
             let id = reads.ask(PROBE, group, read, demand, Deadline::fixed(deadline));
             self.probes.insert(id, (group, dot, deadline));
         }
@@ -145,7 +146,8 @@ impl Coordinator {
         recovered.for_each(|group| precedence.writes.forget_misses(group));
         precedence.has_news |=
             unreachable != precedence.unreachable || unavailable.clone().ne(precedence.unavailable.clone());
-        (precedence.unreachable, precedence.unavailable) = (unreachable, unavailable);
+        precedence.unreachable = unreachable;
+        precedence.unavailable = unavailable;
     }
 
     /// Examines the waiting requests if something has changed for them. Returns whether there is
@@ -166,7 +168,8 @@ impl Coordinator {
             return;
         }
         record.attempt.awaits_dots = false;
-        let (is_done, limit) = (record.attempt.missing == 0, Some(record.attempt.wait_limit));
+        let is_done = record.attempt.missing == 0;
+        let limit = Some(record.attempt.wait_limit);
         let mut forget =
             |session: &mut Session| self.precedence.forget(&mut session.dots, &self.watermarks, limit);
         let mut forgotten = forget(&mut record.session);

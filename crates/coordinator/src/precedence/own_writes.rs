@@ -154,7 +154,8 @@ mod tests {
 
     #[test]
     fn a_write_that_does_not_fit_counts_for_its_shard_until_it_is_resolved() {
-        let (mut table, limit) = (OwnWrites::new(7), MAX_ORDERED_KEYS as u64);
+        let mut table = OwnWrites::new(7);
+        let limit = MAX_ORDERED_KEYS as u64;
         let awaited = |table: &OwnWrites, group| table.newest(group, Some(b"bystander")).next();
         (1..=limit).for_each(|number| write(&mut table, number));
         assert_eq!(awaited(&table, SHARD), None);

@@ -271,7 +271,8 @@ impl Coordinator {
             Purpose::Versions(stopped) => {
                 let found = std::mem::replace(reply, Reply::Nil);
                 let versions = if let Reply::Array(versions) = found { versions } else { Vec::new() };
-                let (mut rest, tries) = (&versions[..], &client.tries);
+                let mut rest = &versions[..];
+                let tries = &client.tries;
                 client.to_try.retain(|at| {
                     let own = rest.split_off(..awaited(&tries[*at].step).len()).unwrap_or_default();
                     stop_waiting::predates(&tries[*at].step, own, stopped, record.session.hlc)
@@ -306,7 +307,8 @@ impl Coordinator {
         let Some((client, schedule)) = blocking(&mut self.requests, id) else { return impossible() };
         schedule.expire(self.clock);
         if client.trying.is_none() {
-            let (outcome, achieved) = (client.nothing.clone(), std::mem::take(&mut client.achieved));
+            let outcome = client.nothing.clone();
+            let achieved = std::mem::take(&mut client.achieved);
             self.reply(id, outcome, achieved);
         }
     }
@@ -342,7 +344,8 @@ impl Coordinator {
         let Some((client, _)) = blocking(&mut self.requests, id).filter(|(it, _)| it.may_wait) else {
             return;
         };
-        (client.may_wait, client.stopped) = (false, Some(at));
+        client.may_wait = false;
+        client.stopped = Some(at);
         if !client.sent.is_empty() {
             client.to_try.clear();
         }

@@ -145,10 +145,12 @@ impl Coordinator {
             let replicas = routing.replicas(group).iter().map(asking).collect();
             ShardQuery { group, session, replicas, quorum: routing.committed_copies(group) }
         });
-        let (unplaced, quorum) = (connection.written.unplaced.clone(), routing.fewest_committed_copies());
+        let unplaced = connection.written.unplaced.clone();
+        let quorum = routing.fewest_committed_copies();
         let mut wait = WaitTask { wanted, shards: shards.collect(), unplaced, quorum };
         record.schedule = Schedule::fixed(timeout_ms, self.clock);
-        let (mut waiter, until) = (PartId { record: id, part: 0 }, record.schedule.deadline());
+        let mut waiter = PartId { record: id, part: 0 };
+        let until = record.schedule.deadline();
         for asked in &mut wait.shards {
             let is_enough = asked.guaranteed(&self.watermarks) > wanted;
             for asking in &mut asked.replicas {

@@ -67,7 +67,8 @@ impl Coordinator {
         let Some(Task::Watch(client)) = &mut record.task else { return impossible() };
         let Some(watch) = client.unchecked.take() else { return impossible() };
         let WatchRequest { streams, query, timeout_ms, rights, stored } = *watch;
-        let (now, blocks) = (self.clock.now, client.blocks);
+        let now = self.clock.now;
+        let blocks = client.blocks;
         let outcome = match (outcome, stored, streams) {
             _ if let Some(reply) = client.unblocked.take() => plain(reply),
             (failed @ Outcome::Failed(_), ..) => failed,
@@ -77,7 +78,8 @@ impl Coordinator {
                 if !blocks {
                     clear_timeout(&mut record.body);
                 }
-                (record.task, record.schedule) = (None, Schedule::of(&record.body, self.clock));
+                record.task = None;
+                record.schedule = Schedule::of(&record.body, self.clock);
                 let connection = self.connections.entry(record.connection).or_default();
                 connection.blocked_by = None;
                 connection.queue.push_front(id);

@@ -75,7 +75,8 @@ pub(super) fn of_transaction(
     let (Command::Transaction { watches, .. }, false) = (command, needs_copies) else {
         return program(command, seed).map(of_program);
     };
-    let (mut replies, mut steps) = (Vec::with_capacity(commands(command).len()), Vec::new());
+    let mut replies = Vec::with_capacity(commands(command).len());
+    let mut steps = Vec::new();
     for (command, nth) in commands(command).iter().zip(0..) {
         let before = steps.len();
         let how = split(command, routing, seed.wrapping_add(nth), &mut steps)?;

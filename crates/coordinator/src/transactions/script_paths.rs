@@ -38,7 +38,8 @@ impl ScriptHash {
         if request.client.is_some() || routing.map().shards.len() == 1 {
             return None;
         }
-        let (mut hash, mut has_main) = (None, false);
+        let mut hash = None;
+        let mut has_main = false;
         for command in super::plan::commands(&request.command) {
             let Command::Script(script) = command else { continue };
             if script.database != Database::SCRIPTS {

@@ -45,7 +45,10 @@ impl Exchange {
         let deadline =
             Deadline::excusing(MAX_ALLOWANCE, since + Duration::from_millis(MAX_WATCH_SILENCE_MS), excused);
         match self.0.get_mut(&group) {
-            Some(open) if open.kind.is_held() && !kind.is_held() => (open.kind, open.sent) = (kind, None),
+            Some(open) if open.kind.is_held() && !kind.is_held() => {
+                open.kind = kind;
+                open.sent = None;
+            }
             Some(_) => {}
             None => drop(self.0.insert(group, OpenPull { kind, deadline, sent: None })),
         }

@@ -222,7 +222,8 @@ impl Feed {
             page.renewed_ms.filter(|_| was_held || shard.activity == Activity::Quiet)
             && shared_pulls.admit(group, shard.reached)
         {
-            (shard.activity, shard.pending) = (Activity::Asleep { renewed_ms }, VecDeque::new());
+            shard.activity = Activity::Asleep { renewed_ms };
+            shard.pending = VecDeque::new();
             self.exchange.shrink();
         }
     }
@@ -245,7 +246,8 @@ impl Feed {
             shard.reached = shard.reached.max(up_to);
             self.pending_bytes += shard.pending.iter().map(StoredChange::weight_bytes).sum::<usize>();
             if let Some(last) = shard.pending.back() {
-                (self.wanted, shard.activity) = (self.wanted.max(last.at), Activity::Busy);
+                self.wanted = self.wanted.max(last.at);
+                shard.activity = Activity::Busy;
             }
         }
         true
@@ -266,7 +268,8 @@ impl Feed {
         let up_to = if planted.is(Planted::WatchSkipsSlowShard) { times.max() } else { times.min() };
         let Some(up_to) = up_to.filter(|up_to| *up_to > self.up_to) else { return false };
         let was_awaited = self.wanted > self.up_to;
-        (self.up_to, self.waits_since) = (up_to, None);
+        self.up_to = up_to;
+        self.waits_since = None;
         let mut ready = Vec::new();
         for shard in self.shards.values_mut() {
             ready.extend(shard.pending.drain(..shard.pending.partition_point(|change| change.at <= up_to)));
@@ -316,7 +319,8 @@ impl Feed {
                 }
                 shard.wake(group, shared_pulls);
             }
-            let (after, skip) = (shard.reached.max(self.from), shard.skip());
+            let after = shard.reached.max(self.from);
+            let skip = shard.skip();
             // The pages of a busy shard double while the others leave room.
             let has_room = last_bytes <= PULL_BYTES as u64 / 2;
             let max_bytes =
@@ -334,7 +338,9 @@ impl Feed {
 #[cfg(debug_assertions)]
 impl Feed {
     pub(super) fn check_invariants(&self) {
-        let (mut merged_bytes, mut pending_bytes, mut previous) = (0, 0, StreamId::ZERO);
+        let mut merged_bytes = 0;
+        let mut pending_bytes = 0;
+        let mut previous = StreamId::ZERO;
         for merged in &self.merged {
             assert!(previous <= merged.id, "a feed's changes are out of order");
             assert!(merged.change.at <= self.up_to, "a feed has merged a change that others may precede");

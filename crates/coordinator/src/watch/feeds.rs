@@ -153,7 +153,8 @@ impl Feeds {
     /// Drops unused feeds, and lets lost pulls be repeated. Returns the readers of the feeds that
     /// have ended, each with the shard that was silent.
     pub(super) fn check(&mut self, ctx: &WatchContext<'_>, is_crowded: bool) -> Vec<(ReaderId, GroupId)> {
-        let (now, excused) = (ctx.now, ctx.outbox.excused());
+        let now = ctx.now;
+        let excused = ctx.outbox.excused();
         let is_full = self.bytes > MAX_WATCH_BUFFER_BYTES / 2;
         if is_full {
             self.unsettled
@@ -208,15 +209,18 @@ impl Feeds {
 impl Feeds {
     /// Returns the number of readers.
     pub(super) fn check_invariants(&self) -> usize {
-        let (mut readers, mut pulls, mut bytes) = (0, 0, 0);
+        let mut readers = 0;
+        let mut pulls = 0;
+        let mut bytes = 0;
         for (number, feed) in &self.all {
             let is_indexed = self.by_scope.get(&feed.scope).is_some_and(|numbers| numbers.contains(number));
             assert!(is_indexed, "the index lacks a feed");
             let is_listed = self.dirty.contains(number) || self.unsettled.contains(number);
             assert!(is_listed || feed.is_settled(), "nothing will advance a feed");
             feed.check_invariants();
-            (readers, pulls, bytes) =
-                (readers + feed.readers.len(), pulls + feed.shard_count(), bytes + feed.counted_bytes);
+            readers = readers + feed.readers.len();
+            pulls = pulls + feed.shard_count();
+            bytes = bytes + feed.counted_bytes;
         }
         let indexed: usize = self.by_scope.iter().map(|(_, numbers)| numbers.len()).sum();
         assert_eq!(indexed, self.all.len(), "the index has a feed that has ended");

@@ -450,7 +450,8 @@ fn behind(group: GroupId) -> Outcome {
 impl Watches {
     /// Returns the number of requests that are running or have just ended.
     pub(crate) fn check_invariants(&self) -> usize {
-        let (mut timeouts, mut attached) = (0, 0);
+        let mut timeouts = 0;
+        let mut attached = 0;
         for (connection, watcher) in &self.watchers {
             if let Some(until) = watcher.terms.until {
                 assert!(self.timeouts.contains(&(until, *connection)), "a watcher has lost its timeout");

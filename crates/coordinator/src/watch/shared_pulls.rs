@@ -85,7 +85,8 @@ impl SharedPulls {
             self.all.remove(&group);
             return BTreeSet::new();
         };
-        (pull.reached, pull.wanted) = (pull.reached.max(up_to), Timestamp::ZERO);
+        pull.reached = pull.reached.max(up_to);
+        pull.wanted = Timestamp::ZERO;
         take(&mut pull.waiters)
     }
 

@@ -96,7 +96,8 @@ impl Watcher {
         let limit = self.readers.iter().filter(|reader| reader.is_full).filter_map(last).min();
         let end = limit.or_else(|| self.readers.iter().filter_map(last).max());
         let Some(end) = end.filter(|_| self.readers.len() > 1) else { return true };
-        (self.terms.end, self.terms.blocks) = (Some(end), false);
+        self.terms.end = Some(end);
+        self.terms.blocks = false;
         let mut is_aligned = true;
         for reader in &mut self.readers {
             reader.is_full &= last(reader) == Some(end);
@@ -197,8 +198,9 @@ impl Reader {
         if position::time_of(position) > span.present.max(terms.clock) {
             return Err(Reply::error(FROM_THE_FUTURE));
         }
-        (self.stream.start, self.span, self.state) =
-            (Start::After(position), Some(span), ReaderState::Detached);
+        self.stream.start = Start::After(position);
+        self.span = Some(span);
+        self.state = ReaderState::Detached;
         Ok(())
     }
 
@@ -239,7 +241,8 @@ impl Reader {
         if !is_full {
             position = position.max(position::after(feed.up_to()).min(last));
         }
-        (self.stream.start, self.is_full) = (Start::After(position), is_full);
+        self.stream.start = Start::After(position);
+        self.is_full = is_full;
         Ok(is_full || position >= last || !terms.blocks && feed.up_to() >= self.awaited_time(terms))
     }
 }

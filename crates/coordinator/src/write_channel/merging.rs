@@ -49,7 +49,8 @@ impl WriteChannel {
     /// entry must have no request ID, and `slot` is that of its key.
     #[inline]
     pub(crate) fn merge_newest(&mut self, slot: Slot, series: &mut Series) {
-        let (newest, open) = (self.pending.len() - 1, &mut self.open_merge);
+        let newest = self.pending.len() - 1;
+        let open = &mut self.open_merge;
         let is_small = |(key, value): &(&Bytes, &Bytes)| key.len() + value.len() <= MAX_MERGED_SET_BYTES;
         if let Some((key, _)) = self.pending[newest].as_set().filter(is_small) {
             let has_key = |at: usize| self.pending[at].as_set().is_some_and(|(other, _)| other == key);
@@ -62,7 +63,8 @@ impl WriteChannel {
                 && !open.slots.iter().zip(newest - open.slots.len()..).any(|(it, at)| *it == slot && has_key(at));
             if joins {
                 let previous = &mut self.pending[newest - 1];
-                (previous.is_merged_into_next, *series) = (true, previous.series);
+                previous.is_merged_into_next = true;
+                *series = previous.series;
             } else {
                 open.close();
             }
@@ -90,8 +92,9 @@ impl WriteChannel {
     /// The action, session time and deadline with which the entries at these indexes are sent.
     pub(super) fn merged(&self, entries: Range<usize>, excused: Excused) -> (EntryAction, Timestamp, Mono) {
         reached(Mark::SetsMerged);
-        let (mut pairs, mut session, mut deadline) =
-            (Vec::with_capacity(entries.len()), Timestamp::ZERO, Mono(0));
+        let mut pairs = Vec::with_capacity(entries.len());
+        let mut session = Timestamp::ZERO;
+        let mut deadline = Mono(0);
         for pending in self.pending.range(entries) {
             if let Some((key, value)) = pending.as_set() {
                 pairs.push((key.clone(), value.clone()));

@@ -244,7 +244,8 @@ impl WriteChannel {
         if now < self.quiet_until {
             return;
         }
-        let (group, me) = (self.destination(), outbox.coordinator());
+        let group = self.destination();
+        let me = outbox.coordinator();
         let coordinator = if self.group == SEQUENCER_CHANNEL { me.to_sequencer() } else { me };
         if self.sent == 0 {
             self.timeout = outbox.round_trips().request_timeout(target);
@@ -271,7 +272,8 @@ impl WriteChannel {
             };
             let position =
                 ChannelPosition { coordinator, incarnation, number: pending.number, previous, acknowledged };
-            (previous, self.sent) = (pending.number, at + 1);
+            previous = pending.number;
+            self.sent = at + 1;
             let deadline_ms = u32::try_from((deadline - now).as_millis()).unwrap_or(u32::MAX);
             let forward = ForwardedWrite {
                 position,
@@ -302,7 +304,8 @@ impl WriteChannel {
         reached(Mark::WriteChannelProbed);
         self.timeout = outbox.round_trips().request_timeout(target);
         self.probe.back_off_late(now, self.timeout);
-        let (group, acknowledged) = (self.destination(), self.acknowledgement());
+        let group = self.destination();
+        let acknowledged = self.acknowledgement();
         for pending in self.pending.iter_mut().take(self.sent).filter(|pending| !pending.is_answered()) {
             // The probe's rejection must not pass for that of the write.
             pending.sent_to.push(target);
@@ -365,7 +368,8 @@ impl WriteChannel {
         pending.client = None;
         pending.sent_to.push(NodeId(0));
         while let Some(first) = self.pending.front().filter(|first| first.is_answered()) {
-            (self.acknowledged, self.before_pending) = (first.number, first.number);
+            self.acknowledged = first.number;
+            self.before_pending = first.number;
             self.pending.pop_front();
             self.sent = self.sent.saturating_sub(1);
         }
@@ -534,7 +538,9 @@ impl WriteChannel {
         assert!(self.sent <= self.pending.len(), "more writes are sent than pending");
         assert!(self.pending.len() <= MAX_WRITE_CHANNEL_WINDOW, "a write channel exceeds its window");
         self.check_merges();
-        let (mut previous, mut bytes, mut waiters) = (self.acknowledged, 0, 0);
+        let mut previous = self.acknowledged;
+        let mut bytes = 0;
+        let mut waiters = 0;
         for pending in &self.pending {
             assert!(
                 previous < pending.number && pending.number < self.next_number,
@@ -572,7 +578,8 @@ mod tests {
                 .add(waiter, EntryAction::Apply(write.clone()), None, Timestamp::ZERO, DEADLINE)
                 .expect("there is room")
         };
-        let (first, second) = (add(0), add(1));
+        let first = add(0);
+        let second = add(1);
         assert_eq!(channel.withdraw(first), Some(EntryAction::Apply(write.clone())));
         assert_eq!(channel.withdraw(first), None);
         assert_eq!(channel.expire(first), None, "the write was withdrawn");
@@ -599,7 +606,8 @@ mod tests {
 
     #[test]
     fn a_timeout_sends_a_probe_and_only_a_gap_the_write() {
-        let (mut outbox, me) = (Outbox::new(NodeId(1)), NodeId(1));
+        let mut outbox = Outbox::new(NodeId(1));
+        let me = NodeId(1);
         let mut channel = WriteChannel::new(GroupId(1));
         let write = EntryAction::Apply(Write::String(StringWrite::IncrBy {
             key: Bytes::from_static(b"k"),

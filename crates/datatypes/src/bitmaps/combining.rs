@@ -16,7 +16,8 @@ pub(super) fn combine(operation: BitOperation, sources: &[TextRef<'_>], uses_lat
     // A dense result is cheaper to build in one piece.
     let mut result = TextEditor::new(Text::default(), len, !is_dense || len > MAX_VALUE_BYTES);
     let mut rests: Vec<_> = sources.iter().map(|source| source.chunks_from(0).peekable()).collect();
-    let (mut chunks, mut index) = (Vec::with_capacity(sources.len()), 0);
+    let mut chunks = Vec::with_capacity(sources.len());
+    let mut index = 0;
     loop {
         if !fills {
             index = rests.iter_mut().filter_map(|rest| Some(rest.peek()?.0)).min().unwrap_or(len);

@@ -102,7 +102,8 @@ fn edit(
 
 fn set(state: &mut Writer<'_>, key: &[u8], offset: u64, bit: bool) -> Result<Reply, Reply> {
     edit(state, key, offset.saturating_add(1), |bytes| {
-        let (byte, mask) = (byte_at(bytes.view(), offset), 0x80 >> (offset % 8));
+        let byte = byte_at(bytes.view(), offset);
+        let mask = 0x80 >> (offset % 8);
         bytes.write((offset / 8) as usize, &[if bit { byte | mask } else { byte & !mask }]);
         let before = byte & mask != 0;
         (Reply::Int(before.into()), before != bit)
@@ -113,9 +114,11 @@ fn set(state: &mut Writer<'_>, key: &[u8], offset: u64, bit: bool) -> Result<Rep
 fn selected(bytes: TextRef<'_>, range: BitRange) -> Range<u64> {
     let unit = if range.in_bits { 1 } else { 8 };
     let len = bytes.len() as i64 * if range.in_bits { 8 } else { 1 };
-    let (start, end) = (range.start, range.end.unwrap_or(-1));
+    let start = range.start;
+    let end = range.end.unwrap_or(-1);
     let from_front = |at: i64| if at < 0 { at.saturating_add(len).max(0) } else { at };
-    let (start, end) = (from_front(start), from_front(end).min(len - 1));
+    let start = from_front(start);
+    let end = from_front(end).min(len - 1);
     if start > end { 0..0 } else { start as u64 * unit..(end as u64 + 1) * unit }
 }
 
@@ -161,7 +164,8 @@ fn position(bytes: TextRef<'_>, bit: bool, range: BitRange) -> Option<u64> {
 }
 
 fn position_in(bytes: &[u8], bit: bool, within: Range<u64>) -> Option<u64> {
-    let (whole, mut at) = (if bit { 0 } else { 0xFF }, within.start);
+    let whole = if bit { 0 } else { 0xFF };
+    let mut at = within.start;
     while at < within.end {
         let byte = bytes[(at / 8) as usize];
         if at.is_multiple_of(8) && byte == whole {
@@ -203,7 +207,8 @@ fn window_of(bytes: TextRef<'_>, field: BitField) -> (u128, u32) {
 
 /// The value of a field. An unsigned field has at most 63 bits.
 fn number_at(bytes: TextRef<'_>, field: BitField) -> i128 {
-    let (width, (window, after)) = (u32::from(field.width_bits), window_of(bytes, field));
+    let width = u32::from(field.width_bits);
+    let (window, after) = window_of(bytes, field);
     let bits = (window >> after) as i128 & ((1 << width) - 1);
     if field.is_signed && bits >> (width - 1) == 1 { bits - (1 << width) } else { bits }
 }
@@ -243,7 +248,8 @@ fn fields(state: &mut Writer<'_>, key: &[u8], steps: &[BitStep]) -> Result<Reply
 
 /// Returns the reply, and whether a bit has changed.
 fn run_steps(bytes: &mut TextEditor, steps: &[BitStep]) -> (Reply, bool) {
-    let (mut replies, mut has_changed_bits) = (Vec::with_capacity(steps.len()), false);
+    let mut replies = Vec::with_capacity(steps.len());
+    let mut has_changed_bits = false;
     for step in steps {
         let (field, wanted, answers_old, overflow) = match *step {
             BitStep::Get(field) => {
@@ -328,7 +334,8 @@ mod tests {
             if seed % 4 == 1 {
                 bytes.iter_mut().skip(1_024).take(2_048).for_each(|byte| *byte = 0);
             }
-            let (stored, in_bits) = (text(&bytes), random.below(2) == 0);
+            let stored = text(&bytes);
+            let in_bits = random.below(2) == 0;
             let bit_at =
                 |at: u64| bytes.get(at as usize / 8).is_some_and(|byte| byte >> (7 - at % 8) & 1 == 1);
             let span = bytes.len() * if in_bits { 8 } else { 1 } + 2;

@@ -23,7 +23,8 @@ pub(super) fn count_ones(bytes: &[u8]) -> u64 {
     let rows: [&[[u8; 8]]; 7] = std::array::from_fn(|row| &words.as_chunks().0[row * row_len..][..row_len]);
     let in_column = |at: usize| {
         let [a, b, c, d, e, f, g] = rows.map(|row| u64::from_ne_bytes(row[at]));
-        let (first, second) = (add(a, b, c), add(d, e, f));
+        let first = add(a, b, c);
+        let second = add(d, e, f);
         let (carries, ones) = add(first.1, second.1, g);
         let (fours, twos) = add(first.0, second.0, carries);
         4 * u64::from(fours.count_ones()) + 2 * u64::from(twos.count_ones()) + u64::from(ones.count_ones())
@@ -73,7 +74,9 @@ pub(super) fn combine(operation: BitOperation, sources: &[&[u8]]) -> Vec<u8> {
 
 /// Applies `operator` to the bits of the first source, those in any other, and those in several.
 fn compare(first: &[u8], others: &[&[u8]], len: usize, operator: impl Fn(u8, u8, u8) -> u8) -> Vec<u8> {
-    let (mut result, mut any, mut several) = (first.to_vec(), vec![0; len], vec![0; len]);
+    let mut result = first.to_vec();
+    let mut any = vec![0; len];
+    let mut several = vec![0; len];
     for source in others {
         for ((any, several), byte) in any.iter_mut().zip(&mut several).zip(*source) {
             (*any, *several) = (*any | byte, *several | *any & byte);
@@ -108,7 +111,8 @@ mod tests {
     fn model(operation: BitOperation, sources: &[&[u8]]) -> Vec<u8> {
         let is_set = |at: usize, bit: u8| {
             let has = |source: &&&[u8]| source.get(at).is_some_and(|byte| byte & bit != 0);
-            let (first, count) = (has(&&sources[0]), sources.iter().filter(has).count());
+            let first = has(&&sources[0]);
+            let count = sources.iter().filter(has).count();
             match operation {
                 And => count == sources.len(),
                 Or => count > 0,

@@ -256,7 +256,8 @@ mod tests {
     #[test]
     fn the_estimate_covers_the_write_that_unpacks_a_collection() {
         for template in ["SADD k #", "HSET k # v", "HSETEX k EX 9 FIELDS 1 # v", "ZADD k 1 #"] {
-            let (mut state, mut largest) = (ShardState::new(slot_of(b"k"), 1), 0);
+            let mut state = ShardState::new(slot_of(b"k"), 1);
+            let mut largest = 0;
             for number in 0..200 {
                 let line = template.replace('#', &number.to_string());
                 let words: Vec<Bytes> = line.split(' ').map(|word| word.to_owned().into()).collect();

@@ -21,7 +21,8 @@ pub(super) type Edited<R = Reply> = (R, Option<Vec<u8>>);
 
 /// Applies an edit, other than a deletion of the root, to a document that may be absent.
 pub(super) fn edit(text: Option<&[u8]>, edit: &JsonEdit, budget: &mut Budget) -> Result<Edited, Reply> {
-    let (path, values) = (&edit.path, edit.change.values());
+    let path = &edit.path;
+    let values = edit.change.values();
     let editor = |budget| {
         let root = Node::root(text.ok_or_else(errors::missing_key)?);
         Editor::new(root, edit, budget)
@@ -76,7 +77,8 @@ pub(super) fn set(
     if matches.is_empty() {
         return add_member(root, path, value, budget).map(stored);
     }
-    let (mut splices, height) = (Splices::default(), Node::root(value).height());
+    let mut splices = Splices::default();
+    let height = Node::root(value).height();
     for node in outermost(matches) {
         check_depth(node.depth(), height)?;
         splices.replace(node, value);
@@ -97,7 +99,8 @@ fn add_member(root: Node, path: &Path, value: &[u8], budget: &mut Budget) -> Res
         Some(PathStep::Index(_)) | None => return Ok(None),
     };
     let entry = [b",\"", &name[..], b"\":", value].concat();
-    let (mut splices, height) = (Splices::default(), Node::root(value).height());
+    let mut splices = Splices::default();
+    let height = Node::root(value).height();
     for parent in parents.into_iter().filter(|parent| parent.kind() == Kind::Object) {
         check_depth(parent.depth() + 1, height)?;
         splices.append(parent, &entry);
@@ -110,7 +113,9 @@ fn merge(text: Option<&[u8]>, path: &Path, patch: &[u8], budget: &mut Budget) ->
     let Some(text) = text.filter(|_| !matches.is_empty()) else {
         return set(text, path, (&merged(None, patch, budget)?, Presence::Any), budget);
     };
-    let (mut splices, height, mut bytes) = (Splices::default(), Node::root(patch).height(), 0);
+    let mut splices = Splices::default();
+    let height = Node::root(patch).height();
+    let mut bytes = 0;
     for node in outermost(matches) {
         check_depth(node.depth(), height)?;
         let result = merged(Some(node), patch, budget)?;
@@ -137,7 +142,8 @@ impl<'a> Editor<'a> {
     }
 
     fn delete(self) -> Result<Edited, Reply> {
-        let (deleted, mut splices) = (outermost(self.matches), Splices::default());
+        let deleted = outermost(self.matches);
+        let mut splices = Splices::default();
         deleted.iter().for_each(|node| splices.remove(*node, *node));
         Ok((count(deleted.len()), splices.apply(self.root.text())?))
     }
@@ -156,7 +162,8 @@ impl<'a> Editor<'a> {
             | Kind::Null => None,
         };
         self.matches.retain(|node| cleared(node).is_some());
-        let (changed, mut splices) = (outermost(self.matches), Splices::default());
+        let changed = outermost(self.matches);
+        let mut splices = Splices::default();
         changed.iter().for_each(|node| splices.replace(*node, cleared(node).unwrap_or_default()));
         Ok((count(changed.len()), splices.apply(self.root.text())?))
     }
@@ -168,7 +175,8 @@ impl<'a> Editor<'a> {
         kinds: &[Kind],
         mut change: impl FnMut(Node<'a>, &mut Splices<'b>, &mut Budget) -> Result<T, Reply>,
     ) -> Result<Edited<Vec<Option<T>>>, Reply> {
-        let (mut splices, mut results) = (Splices::default(), Vec::with_capacity(self.matches.len()));
+        let mut splices = Splices::default();
+        let mut results = Vec::with_capacity(self.matches.len());
         for &node in &self.matches {
             let changed = kinds.contains(&node.kind()).then(|| change(node, &mut splices, self.budget));
             results.push(changed.transpose()?);

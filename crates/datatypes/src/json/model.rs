@@ -172,7 +172,9 @@ fn clamped(index: i64, len: usize) -> usize {
 /// reply.
 fn random_command(model: &mut Model, random: &mut Random) -> (&'static str, Vec<String>, Value) {
     let path = path(random);
-    let (new, index, other) = (value(random, 2), small(random), small(random));
+    let new = value(random, 2);
+    let index = small(random);
+    let other = small(random);
     let (name, member) = (pick(random, &NAMES), |name: &str| format!("{path}[{}]", json!(name)));
     let with = |more: &[Value]| [path.clone()].into_iter().chain(more.iter().map(Value::to_string)).collect();
     let mut each = |change: &dyn Fn(&mut Value) -> Option<Value>| model.change(&path, change);
@@ -210,7 +212,8 @@ fn random_command(model: &mut Model, random: &mut Random) -> (&'static str, Vec<
         }
         kind @ (7 | 8) => {
             let insert = |it: &mut Value| {
-                let (array, values) = (it.as_array_mut()?, [new.clone(), json!(other)]);
+                let array = it.as_array_mut()?;
+                let values = [new.clone(), json!(other)];
                 let at = if kind == 7 { array.len() } else { 0 };
                 array.splice(at..at, values);
                 Some(array.len().into())
@@ -259,7 +262,9 @@ fn decoded(reply: Reply) -> Value {
 fn random_commands_agree_with_the_model() {
     let mut changes = 0;
     for seed in 0..SEEDS {
-        let (mut random, mut store, mut model) = (Random::new(seed), Store::new(), Model(Value::Null));
+        let mut random = Random::new(seed);
+        let mut store = Store::new();
+        let mut model = Model(Value::Null);
         for _ in 0..COMMANDS {
             if model.0.to_string().len() < 40 {
                 model.0 = value(&mut random, 4);

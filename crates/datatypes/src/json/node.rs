@@ -141,7 +141,8 @@ impl<'a> Iterator for Children<'a> {
 
     #[inline]
     fn next(&mut self) -> Option<Node<'a>> {
-        let (text, entry_start) = (self.head, self.at);
+        let text = self.head;
+        let entry_start = self.at;
         let start = if self.has_names { string_end(text, entry_start) + 1 } else { entry_start };
         let end = match text.get(start)? {
             b'"' => string_end(text, start),
@@ -149,7 +150,8 @@ impl<'a> Iterator for Children<'a> {
             _ => text[start..].iter().position(|byte| *byte == b',').map_or(text.len(), |at| start + at),
         };
         self.at = end + 1;
-        let (entry_start, start) = (entry_start as u32, start as u32);
+        let entry_start = entry_start as u32;
+        let start = start as u32;
         Some(Node { head: &text[..end], entry_start, start, depth: self.depth })
     }
 }
@@ -170,7 +172,8 @@ pub(super) fn string_end(text: &[u8], start: usize) -> usize {
 
 /// The position after the array or object that begins here, and its height.
 fn container_end(text: &[u8], mut at: usize) -> (usize, usize) {
-    let (mut open, mut height) = (0, 0);
+    let mut open = 0;
+    let mut height = 0;
     while let Some(byte) = text.get(at) {
         match byte {
             b'"' => at = string_end(text, at) - 1,

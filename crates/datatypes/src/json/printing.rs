@@ -44,7 +44,10 @@ impl Printer {
     /// The reply, with the white space of a format.
     pub(super) fn finish(self, format: Option<&JsonFormat>) -> Result<Reply, Reply> {
         let Some(format) = format else { return Ok(Reply::bulk(self.0)) };
-        let (text, mut out, mut depth, mut at) = (&self.0, Printer::default(), 0_usize, 0);
+        let text = &self.0;
+        let mut out = Printer::default();
+        let mut depth = 0_usize;
+        let mut at = 0;
         while at < text.len() {
             let end = match text[at..] {
                 [b'"', ..] => string_end(text, at),

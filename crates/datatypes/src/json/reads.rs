@@ -69,7 +69,8 @@ impl Reader {
         format: Option<&JsonFormat>,
     ) -> Result<Reply, Reply> {
         let is_legacy = paths.iter().all(|path| path.is_legacy);
-        let (root, mut out) = (Node::root(document.text()), Printer::default());
+        let root = Node::root(document.text());
+        let mut out = Printer::default();
         let mut put_matches = |out: &mut Printer, path: &Path| {
             let matches = select(root, &path.segments(), &mut self.budget)?;
             match is_legacy {
@@ -110,8 +111,8 @@ impl Reader {
 
     fn inspect(&mut self, text: Option<&[u8]>, path: &Path, property: &JsonProperty) -> Result<Reply, Reply> {
         let Some(text) = text else { return of_missing_key(path, property) };
-        let (matches, kind) =
-            (select(Node::root(text), &path.segments(), &mut self.budget)?, kind_for(property));
+        let matches = select(Node::root(text), &path.segments(), &mut self.budget)?;
+        let kind = kind_for(property);
         let has_kind = |node: &Node<'_>| kind.is_none_or(|kind| node.kind() == kind);
         if !path.is_legacy {
             let result = |node| if has_kind(&node) { self.result(node, property) } else { Ok(Reply::Nil) };

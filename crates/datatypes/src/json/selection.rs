@@ -76,7 +76,8 @@ impl<'a: 'b, 'b> Selection<'a, 'b> {
                 self.keep_children(parent, |own, _, child| own.filter.accepts(terms, child, own.budget))
             }
             &Selector::Slice(start, end, step) if step != 0 && parent.kind() == Kind::Array => {
-                let (len, first) = (self.budget.count(parent)? as i64, self.matches.len());
+                let len = self.budget.count(parent)? as i64;
+                let first = self.matches.len();
                 self.keep_children(parent, |_, index, _| Ok(is_in_slice((start, end, step), len, index)))?;
                 if step < 0 {
                     self.matches[first..].reverse();

@@ -57,7 +57,8 @@ impl<'a> Splices<'a> {
         if len > MAX_VALUE_BYTES.max(text.len()) {
             return Err(SizeLimit::Document.error());
         }
-        let (mut out, mut copied) = (Vec::with_capacity(len), 0);
+        let mut out = Vec::with_capacity(len);
+        let mut copied = 0;
         for Splice { range, text: replacement } in self.0 {
             out.extend_from_slice(&text[copied.min(range.start)..range.start]);
             copied = range.end;

@@ -34,7 +34,8 @@ impl Store {
             };
         command.reply_in(self.version);
         command.revise(self.protocol);
-        let (at, mut report) = (self.state.last().next(), Report::new(true));
+        let at = self.state.last().next();
+        let mut report = Report::new(true);
         let reply = match command.into_step() {
             Some(Step::Write(write)) => apply_reporting(&mut self.state, at, &write, &mut report).reply,
             Some(Step::Read(step)) => read(&self.state, at.wall_ms(), &step),
@@ -254,8 +255,11 @@ fn only_a_change_has_an_event() {
 
 #[test]
 fn an_edit_cannot_exceed_the_limits_of_a_document() {
-    let (mut store, depth) = (Store::new(), MAX_JSON_DEPTH - 2);
-    let (open, close, half) = ("[".repeat(depth), "]".repeat(depth), "x".repeat(MAX_VALUE_BYTES / 2));
+    let mut store = Store::new();
+    let depth = MAX_JSON_DEPTH - 2;
+    let open = "[".repeat(depth);
+    let close = "]".repeat(depth);
+    let half = "x".repeat(MAX_VALUE_BYTES / 2);
     store.check(&format!(
         r#"JSON.SET k $ {{"a":[],"b":""}} → +OK
         JSON.ARRAPPEND k a [{open}{close}] → ERR the document would be nested more than 127
@@ -274,7 +278,8 @@ fn an_edit_cannot_exceed_the_limits_of_a_document() {
 
 #[test]
 fn an_expensive_path_is_stopped_before_it_changes_anything() {
-    let (mut store, nested) = (Store::new(), "[".repeat(100) + &"]".repeat(100));
+    let mut store = Store::new();
+    let nested = "[".repeat(100) + &"]".repeat(100);
     store.check(&format!(
         "JSON.SET k $ {nested} → +OK
         JSON.DEL k $..*..*..*..* → ERR the path matches more than {MAX_JSON_MATCHES} values
@@ -290,7 +295,8 @@ fn an_expensive_path_is_stopped_before_it_changes_anything() {
 #[test]
 fn a_document_takes_the_memory_of_a_string_and_survives_encoding() {
     for bytes in [10, 256, 1_000, 1_024, 1_025, 2_048, 100_000] {
-        let (mut store, text) = (Store::new(), format!("\"{}\"", "x".repeat(bytes - 2)));
+        let mut store = Store::new();
+        let text = format!("\"{}\"", "x".repeat(bytes - 2));
         store.state.use_later_kinds();
         store.check(&format!("JSON.SET d $ {text} → +OK\nSET s {text} → +OK"));
         let [document, string] = [b"d", b"s"].map(|key| store.state.allocated_bytes_of(key).unwrap());

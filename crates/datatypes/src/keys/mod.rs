@@ -169,7 +169,8 @@ pub fn too_large(limit_bytes: usize) -> Reply {
 
 /// The versions of some keys, and a part of their values.
 fn items(state: &ShardState, keys: &[Bytes], part: &ItemPart) -> Reply {
-    let (as_of, mut left) = (Reply::Int(state.last().0 as i64), MAX_COPIED_BYTES);
+    let as_of = Reply::Int(state.last().0 as i64);
+    let mut left = MAX_COPIED_BYTES;
     let mut all = Vec::with_capacity(keys.len());
     for key in keys {
         let item = state.get(key);

@@ -111,15 +111,19 @@ mod tests {
     /// Scans a shard of one slot to its end. Each step inside the shard must report as many keys as
     /// it was asked for. Returns the number of keys, and that of the steps.
     fn scan_all(state: &ShardState, count: u32, pattern: Option<&[u8]>) -> (usize, usize) {
-        let (mut cursor, mut keys, mut steps) = (0, 0, 0);
-        let (pattern, type_filter) = (&pattern.map(Bytes::copy_from_slice), &None);
+        let mut cursor = 0;
+        let mut keys = 0;
+        let mut steps = 0;
+        let pattern = &pattern.map(Bytes::copy_from_slice);
+        let type_filter = &None;
         loop {
             let step = Step { cursor, count, pattern, type_filter };
             let Reply::Array(parts) = scan(state, None, &step) else { panic!("no step") };
             let [Reply::Bulk(next), Reply::Array(found), Reply::Int(looked)] = &parts[..] else {
                 panic!("no step: {parts:?}")
             };
-            (keys, steps) = (keys + found.len(), steps + 1);
+            keys = keys + found.len();
+            steps = steps + 1;
             cursor = std::str::from_utf8(next).expect("text").parse().expect("a number");
             if Cursor::from_number(cursor).expect("a cursor").slot() != state.first_slot() {
                 return (keys, steps);

@@ -34,7 +34,8 @@ fn position(sorted: Option<&SortedSet>, member: &[u8]) -> Option<(f64, f64)> {
 /// The haversine distance in metres.
 fn distance((lon1, lat1): (f64, f64), (lon2, lat2): (f64, f64)) -> f64 {
     let half = |one: f64, other: f64| sin((other - one).to_radians() / 2.0);
-    let (up, across) = (half(lat1, lat2), half(lon1, lon2));
+    let up = half(lat1, lat2);
+    let across = half(lon1, lon2);
     if across == 0.0 {
         return EARTH_M * (lat2 - lat1).to_radians().abs();
     }
@@ -143,7 +144,8 @@ impl Area {
             let middle = f64::midpoint(from, to);
             [(from, middle), (middle, to)]
         };
-        let (across, up) = (halves(self.longitudes), halves(self.latitudes));
+        let across = halves(self.longitudes);
+        let up = halves(self.latitudes);
         [(0, 0), (0, 1), (1, 0), (1, 1)]
             .map(|(x, y): (usize, usize)| Area { longitudes: across[x], latitudes: up[y] })
     }
@@ -152,7 +154,8 @@ impl Area {
 /// The ranges of scores of the cells that an area touches, in their order.
 fn cells(areas: &[Area]) -> Vec<Range<u64>> {
     let whole = Area { longitudes: geo::LONGITUDES, latitudes: geo::LATITUDES };
-    let (mut cells, mut next) = (vec![(0_u64, whole)], Vec::new());
+    let mut cells = vec![(0_u64, whole)];
+    let mut next = Vec::new();
     let mut depth = 0;
     while depth < geo::STEPS {
         next.clear();
@@ -312,7 +315,8 @@ mod tests {
 
     #[test]
     fn a_search_matches_a_full_scan() {
-        let (mut sorted, mut random) = (SortedSet::default(), seeded::Random::new(7));
+        let mut sorted = SortedSet::default();
+        let mut random = seeded::Random::new(7);
         let mut draw =
             |from: f64, to: f64| from + (random.bits() >> 11) as f64 / (1_u64 << 53) as f64 * (to - from);
         for number in 0..4_000 {
@@ -322,7 +326,8 @@ mod tests {
         for round in 0..300 {
             let near_the_edge = round % 3 == 0;
             let longitude = if near_the_edge { draw(175.0, 180.0) } else { draw(-180.0, 180.0) };
-            let (center, size) = ((longitude, draw(-85.0, 85.0)), draw(1_000.0, 4_000_000.0));
+            let center = (longitude, draw(-85.0, 85.0));
+            let size = draw(1_000.0, 4_000_000.0);
             let shape = if round % 2 == 0 {
                 Shape::Radius(size)
             } else {

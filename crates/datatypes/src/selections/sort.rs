@@ -244,7 +244,8 @@ pub(crate) fn store_sorted(
     query: &SortQuery,
     event: Event,
 ) -> Result<Reply, Reply> {
-    let (value, mut list) = (value_of(state, from), List::default());
+    let value = value_of(state, from);
+    let mut list = List::default();
     let shown = shown(state, from, query, sorted(state, from, value.as_deref(), query, true)?)?;
     list.push_all(
         ListEnd::Back,

@@ -306,7 +306,8 @@ fn add(
         return Ok(Reply::Int(0));
     }
     let (added, updated) = state.edit(key, &[Event::sorted_set("zadd")], |sorted: &mut SortedSet| {
-        let (mut added, mut updated) = (0, 0);
+        let mut added = 0;
+        let mut updated = 0;
         for (given, member) in members {
             if let Some(new) = changes(sorted, *given, member) {
                 match sorted.insert(member, new) {
@@ -345,7 +346,8 @@ fn take(state: &mut Writer<'_>, key: &[u8], places: ops::Range<usize>, len: usiz
 
 fn remove_range(state: &mut Writer<'_>, key: &[u8], range: &Range) -> Result<Reply, Reply> {
     let Some(sorted) = look::<SortedSet>(state, key)? else { return Ok(Reply::Int(0)) };
-    let (places, len) = (places(&sorted, range, false), sorted.len());
+    let places = places(&sorted, range, false);
+    let len = sorted.len();
     let gone = places.len();
     let name = match range {
         Range::Rank { .. } => "zremrangebyrank",
@@ -426,7 +428,8 @@ mod tests {
     fn a_range_of_names_over_different_scores_is_the_same_however_the_members_came() {
         let scored =
             |n: u32| (format!("m{:03}", n * 7_919 % 400), Score::new(f64::from(n)).expect("a number"));
-        let (mut by_score, mut by_name) = (SortedSet::default(), SortedSet::default());
+        let mut by_score = SortedSet::default();
+        let mut by_name = SortedSet::default();
         for n in 0..400 {
             let (name, score) = scored(n);
             by_score.insert(name.as_bytes(), score);

@@ -40,7 +40,10 @@ pub(super) fn claim(
     };
     // An impossible time is replaced by the current time, because clients use their own clocks.
     let at_ms = at_ms.and_then(|at| u64::try_from(at).ok()).filter(|at| *at <= now_ms).unwrap_or(now_ms);
-    let (mut replies, mut gone, mut taken, mut bytes) = (Vec::new(), Vec::new(), BTreeMap::new(), 0);
+    let mut replies = Vec::new();
+    let mut gone = Vec::new();
+    let mut taken = BTreeMap::new();
+    let mut bytes = 0;
     for id in ids {
         let given = group.pending_entry(*id);
         let Some(entry) = stream.get(*id) else {
@@ -89,7 +92,10 @@ pub(super) fn auto_claim(
     let ts = state.ts();
     let now_ms = ts.wall_ms();
     let (stream, group) = of_both(state, key, name, "")?;
-    let (mut replies, mut gone, mut taken, mut bytes) = (Vec::new(), Vec::new(), Vec::new(), 0);
+    let mut replies = Vec::new();
+    let mut gone = Vec::new();
+    let mut taken = Vec::new();
+    let mut bytes = 0;
     let mut next = StreamId::ZERO;
     let is_revised = only_ids.is_revised();
     let looked_at = usize::try_from(most.saturating_mul(SCAN_FACTOR)).unwrap_or(usize::MAX);

@@ -35,7 +35,8 @@ pub(super) fn of_group<'a>(
 ) -> Result<(&'a Stream, &'a Group), Reply> {
     let stream = borrow(state, key)?.ok_or_else(needs_stream)?;
     let known = stream.group(group).ok_or_else(|| {
-        let (group, key) = (text(group), text(key));
+        let group = text(group);
+        let key = text(key);
         Reply::error(format!("NOGROUP No such consumer group '{group}' for key name '{key}'"))
     })?;
     Ok((stream, known))
@@ -51,7 +52,8 @@ pub(super) fn of_both<'a>(
     let stream = borrow(state, key)?;
     let both = stream.and_then(|stream| stream.group(group).map(|group| (stream, group)));
     both.ok_or_else(|| {
-        let (group, key) = (text(group), text(key));
+        let group = text(group);
+        let key = text(key);
         Reply::error(format!("NOGROUP No such key '{key}' or consumer group '{group}'{suffix}"))
     })
 }
@@ -120,7 +122,8 @@ pub(super) fn set_id(
 ) -> Result<Reply, Reply> {
     let last = start(of_group(state, key, group)?.0, from);
     edit_group(state, key, group, &[Event::stream("xgroup-setid")], |group| {
-        (group.last, group.read) = (last, read)
+        group.last = last;
+        group.read = read;
     });
     Ok(Reply::OK)
 }
@@ -191,7 +194,8 @@ fn has_gap_from(stream: &Stream, id: StreamId) -> bool {
 
 /// The number of entries up to this ID, if the counters determine it.
 fn entries_up_to(stream: &Stream, id: StreamId) -> Option<u64> {
-    let (counters, len) = (stream.counters(), stream.len() as u64);
+    let counters = stream.counters();
+    let len = stream.len() as u64;
     if counters.added == 0 {
         return Some(0);
     }
@@ -259,7 +263,8 @@ pub(super) fn read(
     for key in keys {
         of_both(state, key, reader.group, " in XREADGROUP with GROUP option")?;
     }
-    let (mut found, mut left_bytes) = (Vec::new(), MAX_POPPED_BYTES);
+    let mut found = Vec::new();
+    let mut left_bytes = MAX_POPPED_BYTES;
     for (key, after) in keys.iter().zip(after) {
         let entries = match (after, reader.no_ack.options()) {
             (Some(after), _) => read_held(state, key, *after, reader, left_bytes)?,
@@ -293,7 +298,9 @@ fn read_idle_and_new(
     };
     let (stream, group) = of_both(state, key, reader.group, "")?;
     let idle = group.claim_queue().take_while(|given| given.claimable_in_ms(min_idle_ms, now_ms) == 0);
-    let (mut entries, mut taken, mut bytes) = (Vec::new(), Vec::new(), 0);
+    let mut entries = Vec::new();
+    let mut taken = Vec::new();
+    let mut bytes = 0;
     for (given, entry) in idle.filter_map(|given| Some((given, stream.get(given.id)?))).take(reader.most) {
         let reply = with_history(shown(entry), now_ms.saturating_sub(given.delivered_ms()), given.times);
         bytes += reply.weight_bytes();
@@ -338,7 +345,9 @@ fn read_new(
         }
         return Ok(None);
     }
-    let (mut read, mut last, oldest) = (group.read, group.last, stream.first().map(|entry| entry.id));
+    let mut read = group.read;
+    let mut last = group.last;
+    let oldest = stream.first().map(|entry| entry.id);
     for entry in &entries {
         read = match (read, is_revised) {
             (Some(read), false) if !has_gap_from(stream, entry.id) => Some(read + 1),
@@ -355,7 +364,8 @@ fn read_new(
         if !reader.no_ack.is_on() {
             ids.iter().for_each(|id| group.deliver(*id, reader.consumer, ts.wall_ms(), 1));
         }
-        (group.last, group.read) = (last, read);
+        group.last = last;
+        group.read = read;
     });
     Ok(Some(shown))
 }
@@ -373,7 +383,9 @@ fn read_held(
     let held = group.consumer(reader.consumer).map(|consumer| consumer.pending_ids());
     let first = held.map_or(0, |held| held.partition_point(|id| *id <= after));
     let ids = held.into_iter().flat_map(|held| held.range(first..usize::MAX)).take(reader.most);
-    let (mut shown_entries, mut again, mut bytes) = (Vec::new(), Vec::new(), 0);
+    let mut shown_entries = Vec::new();
+    let mut again = Vec::new();
+    let mut bytes = 0;
     for id in ids {
         let entry = stream.get(*id);
         let reply = entry.map_or_else(|| Reply::Array(vec![id_reply(*id), Reply::NilArray]), shown);

@@ -27,7 +27,8 @@ pub(super) fn of_stream(state: &ShardState, key: &[u8]) -> Result<Reply, Reply> 
 
 /// XINFO STREAM FULL.
 pub(super) fn full(state: &ShardState, key: &[u8], count: u64, lag: Lag) -> Result<Reply, Reply> {
-    let (stream, most) = (existing(state, key)?, at_most(count));
+    let stream = existing(state, key)?;
+    let most = at_most(count);
     let mut info = head(stream);
     let entries = bounded(stream.iter().take(most).map(shown))?;
     info.push((word("entries"), Reply::Array(entries)));
@@ -126,7 +127,8 @@ fn number_or_nil(known: Option<u64>) -> Reply {
 /// The fields common to both forms of XINFO STREAM. There is no radix tree here; the numbers are
 /// those that Redis would report for this many entries.
 fn head(stream: &Stream) -> Vec<(Reply, Reply)> {
-    let (counters, nodes) = (stream.counters(), stream.len().div_ceil(NODE_ENTRIES));
+    let counters = stream.counters();
+    let nodes = stream.len().div_ceil(NODE_ENTRIES);
     let first = stream.first().map_or(StreamId::ZERO, |entry| entry.id);
     vec![
         (word("length"), count(stream.len())),

@@ -321,7 +321,8 @@ fn range(
 }
 
 fn read_new(state: &ShardState, keys: &[Bytes], after: &[StreamCursor], count: u64) -> Result<Reply, Reply> {
-    let (mut found, mut left_bytes) = (Vec::new(), MAX_COLLECTION_REPLY_BYTES);
+    let mut found = Vec::new();
+    let mut left_bytes = MAX_COLLECTION_REPLY_BYTES;
     for (key, after) in keys.iter().zip(after) {
         let Some(stream) = borrow(state, key)? else { continue };
         let first = match after {

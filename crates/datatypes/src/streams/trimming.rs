@@ -101,7 +101,9 @@ fn acknowledged(stream: &Stream, end: usize, most: usize) -> Vec<Range<usize>> {
         });
         heads.min()
     };
-    let (mut runs, mut left, mut pending) = (Vec::<Range<usize>>::new(), most, next_pending(StreamId::ZERO));
+    let mut runs = Vec::<Range<usize>>::new();
+    let mut left = most;
+    let mut pending = next_pending(StreamId::ZERO);
     for (at, entry) in stream.range(0..end).enumerate() {
         if pending.is_some_and(|id| id < entry.id) {
             pending = next_pending(entry.id);
@@ -156,7 +158,8 @@ mod tests {
     #[test]
     fn a_trim_with_acked_removes_the_oldest_entries_that_no_group_needs() {
         for seed in 0..300 {
-            let (mut random, mut stream) = (Random::new(seed), Stream::default());
+            let mut random = Random::new(seed);
+            let mut stream = Stream::default();
             (1..=400).for_each(|ms| stream.add(Entry::new(id(ms, 0), [].into_iter())));
             let mut some = |below: usize| random.index(below) as u64;
             for name in 0..some(4) {
@@ -166,10 +169,13 @@ mod tests {
                 stream.add_group(group);
             }
             (0..50).for_each(|_| _ = stream.remove(id(some(400), 0)));
-            let (length, from, limit) = (some(400), id(some(400), 0), some(3) * 70);
+            let length = some(400);
+            let from = id(some(400), 0);
+            let limit = some(3) * 70;
             for kept in [TrimStrategy::Newest(length), TrimStrategy::From(from)] {
                 let mut expected: Vec<StreamId> = stream.iter().map(|entry| entry.id).collect();
-                let (before, mut removed) = (expected.len() as u64, 0);
+                let before = expected.len() as u64;
+                let mut removed = 0;
                 expected.retain(|id| {
                     let is_needed =
                         stream.groups().any(|it| it.last < *id || it.pending_entry(*id).is_some());

@@ -40,10 +40,14 @@ pub(super) fn reply(
             matches.push(Reply::Array(parts));
         }
     };
-    let (mut at, mut a, mut b) = (common.len(), first.len(), second.len());
+    let mut at = common.len();
+    let mut a = first.len();
+    let mut b = second.len();
     while a > 0 && b > 0 {
         if first[a - 1] == second[b - 1] {
-            (at, a, b) = (at - 1, a - 1, b - 1);
+            at = at - 1;
+            a = a - 1;
+            b = b - 1;
             common[at] = first[a];
             run = match run {
                 Some(run) if run.first == a + 1 && run.second == b + 1 => {
@@ -129,7 +133,8 @@ mod tests {
 
     #[test]
     fn the_example_of_the_redis_documentation() {
-        let (a, b) = (&b"ohmytext"[..], &b"mynewtext"[..]);
+        let a = &b"ohmytext"[..];
+        let b = &b"mynewtext"[..];
         assert_eq!(reply(a, b, false, false, 0, false), Reply::bulk("mytext"));
         assert_eq!(reply(a, b, true, false, 0, false), Reply::Int(6));
         let expected = |matches| {

@@ -184,11 +184,13 @@ pub(crate) fn read(state: &ShardState, read: &StringRead) -> Reply {
         }
         StringRead::MGet { keys } => either(values(state, keys)),
         StringRead::Lcs { first, second, len_only, idx, min_match_len, with_match_len } => {
-            let (first, second) = (content_of(state, first), content_of(state, second));
+            let first = content_of(state, first);
+            let second = content_of(state, second);
             if let Some(error) = lcs::rejection(first.len(), second.len()) {
                 return error;
             }
-            let (first, second) = (first.slice(0..first.len()), second.slice(0..second.len()));
+            let first = first.slice(0..first.len());
+            let second = second.slice(0..second.len());
             lcs::reply(&first, &second, *len_only, *idx, *min_match_len, *with_match_len)
         }
     }
@@ -196,7 +198,8 @@ pub(crate) fn read(state: &ShardState, read: &StringRead) -> Reply {
 
 /// MGET. Replies share strings that are in one piece, so only the others count against the limit.
 fn values(state: &ShardState, keys: &[Bytes]) -> Result<Reply, Reply> {
-    let (mut replies, mut copied_bytes) = (Vec::with_capacity(keys.len()), 0);
+    let mut replies = Vec::with_capacity(keys.len());
+    let mut copied_bytes = 0;
     for item in keys.iter().map(|key| state.get(key)) {
         let chunked_bytes =
             item.map(content).filter(|text| text.as_slice().is_none()).map_or(0, TextRef::len);
@@ -315,7 +318,8 @@ fn range(len: usize, start: i64, end: i64) -> Range<usize> {
     }
     let length = len as i64;
     let from_front = |offset: i64| if offset < 0 { length.saturating_add(offset).max(0) } else { offset };
-    let (start, end) = (from_front(start), from_front(end).min(length - 1));
+    let start = from_front(start);
+    let end = from_front(end).min(length - 1);
     if start > end { 0..0 } else { start as usize..end as usize + 1 }
 }
 

@@ -85,7 +85,9 @@ impl Leadership {
                 self.preferred.insert(group, leader);
             }
         }
-        (self.eligible, self.fast, self.by_region) = (eligible, fast, by_region);
+        self.eligible = eligible;
+        self.fast = fast;
+        self.by_region = by_region;
     }
 
     /// The preferred leader of a group.
@@ -179,18 +181,21 @@ mod tests {
             BootstrapNode { id: u128::from(number), peer: at.clone(), resp: at.clone(), http: at }
         };
         let members = (1..=4).map(initial_member).collect();
-        let (cluster, token_key) = (ClusterId([0; 16]), [0; 32]);
+        let cluster = ClusterId([0; 16]);
+        let token_key = [0; 32];
         let set =
             BootstrapSet { cluster, token_key, members, replicas: 3, shards: 1, pattern: Pattern::Ring };
         let routing = Routing::new(&MetadataState::genesis(&set));
         let planned = |earlier: Option<&[NodeId]>, replicas: &[NodeId]| {
-            let (mut leadership, all) = (Leadership::default(), BTreeSet::from([1, 2, 3, 4].map(NodeId)));
+            let mut leadership = Leadership::default();
+            let all = BTreeSet::from([1, 2, 3, 4].map(NodeId));
             for replicas in earlier.into_iter().chain([replicas]) {
                 leadership.update(all.clone(), all.clone(), Vec::new(), &routing, replicas, Mono(1));
             }
             leadership.preferred(GroupId::METADATA)
         };
-        let (before, after) = ([1, 2, 3].map(NodeId), [2, 3, 4].map(NodeId));
+        let before = [1, 2, 3].map(NodeId);
+        let after = [2, 3, 4].map(NodeId);
         assert_eq!(planned(Some(&before), &after), planned(None, &after));
         assert_ne!(planned(None, &before), planned(None, &after), "the two plans must differ for this test");
     }

@@ -19,7 +19,8 @@ impl Eviction {
     /// Records the keys that a client's command uses.
     pub fn record_command(&mut self, command: &Command, ctx: &mut EvictionContext<'_>) {
         for_each_key(command, &mut |key| {
-            let (id, hash) = (ctx.routing.shard_of(slot_of(key)).group(), access_hash(key));
+            let id = ctx.routing.shard_of(slot_of(key)).group();
+            let hash = access_hash(key);
             if let Some(group) = ctx.groups.get_mut(&id) {
                 group.record_accesses(&[hash], ctx.now.wall_ms);
             }

@@ -128,7 +128,9 @@ impl Eviction {
         let is_new = settings != self.settings;
         if is_new {
             ctx.memory.set_limit(settings.limit_bytes.into_iter().chain(own_limit_bytes).min());
-            (self.settings, self.threshold, self.spared) = (settings, Threshold::default(), None);
+            self.settings = settings;
+            self.threshold = Threshold::default();
+            self.spared = None;
             self.rest(ctx);
             self.tick(ctx);
         }
@@ -157,7 +159,8 @@ impl Eviction {
     /// Gives each replica the table that the policy needs, and reports accesses.
     pub fn tick(&mut self, ctx: &mut EvictionContext<'_>) {
         let order = self.settings.policy.map(|policy| policy.order);
-        let (epoch, mut accesses) = (ageing::epoch(ctx.memory.workers()), 0);
+        let epoch = ageing::epoch(ctx.memory.workers());
+        let mut accesses = 0;
         for group in ctx.groups.values_mut() {
             let StateMachine::Shard(shard) = &mut group.machine else { continue };
             accesses += shard.age_accesses(order, epoch);
@@ -229,7 +232,8 @@ impl Eviction {
     fn rest(&mut self, ctx: &mut EvictionContext<'_>) {
         self.chosen.clear();
         self.sampler.restart();
-        (self.stalled_since, self.next_sample) = (None, None);
+        self.stalled_since = None;
+        self.next_sample = None;
         self.threshold.rest();
         ctx.memory.set_victims(self.is_on(), false);
     }
@@ -247,7 +251,8 @@ impl Eviction {
                 let before = victims.keys.len();
                 victims.keys.retain(is_present);
                 if victims.keys.len() < before {
-                    (self.stalled_since, self.next_sample) = (None, None);
+                    self.stalled_since = None;
+                    self.next_sample = None;
                     self.has_progressed = true;
                     self.sampler.restart();
                 }
@@ -257,7 +262,8 @@ impl Eviction {
     }
 
     fn send(&mut self, ctx: &mut EvictionContext<'_>) -> bool {
-        let (now, mut has_sent) = (ctx.now.mono, false);
+        let now = ctx.now.mono;
+        let mut has_sent = false;
         for (&group, chosen) in self.chosen.iter_mut().filter(|(_, chosen)| chosen.resend.is_due(now)) {
             if let Some((_, leader)) = ctx.routing.group_leader(group) {
                 ctx.outbox.send(leader, Message::Evict { group, victims: chosen.victims.clone() });

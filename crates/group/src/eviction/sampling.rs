@@ -55,7 +55,8 @@ impl Sampler {
     }
 
     pub(super) fn restart(&mut self) {
-        (self.empty_samples, self.is_exhausted) = (0, false);
+        self.empty_samples = 0;
+        self.is_exhausted = false;
     }
 
     /// Chooses this worker's share of about `wanted_bytes`, in the shards that have no victims yet.
@@ -99,7 +100,9 @@ impl Sampler {
         let data_bytes: u64 = all.map(|(_, shard)| shard.state().allocated_bytes()).sum();
         let has_many_histories = history_bytes > data_bytes / DATA_PER_HISTORY_BYTE;
         let mut found: SmallMap<GroupId, Chosen> = SmallMap::new();
-        let (mut count, mut bytes, mut name_bytes) = (0, 0, 0);
+        let mut count = 0;
+        let mut bytes = 0;
+        let mut name_bytes = 0;
         while count < most && bytes < wanted_bytes && name_bytes < MAX_VICTIM_NAME_BYTES {
             let Candidate { group, shard, key, item, .. } = candidates[count];
             let item_bytes = shard.state().allocated_bytes_of(key).unwrap_or(0);
@@ -109,7 +112,9 @@ impl Sampler {
             chosen.victims.max_history_bytes =
                 has_many_histories.then(|| shard.state().allocated_bytes() / DATA_PER_HISTORY_BYTE);
             chosen.bytes += item_bytes;
-            (count, bytes, name_bytes) = (count + 1, bytes + item_bytes, name_bytes + key.len());
+            count = count + 1;
+            bytes = bytes + item_bytes;
+            name_bytes = name_bytes + key.len();
         }
         found.retain(|id, _| !busy.contains_key(id));
         self.keys = match bytes.checked_div(count as u64) {
@@ -133,7 +138,8 @@ impl Sampler {
         let total: usize = shards.iter().map(|(_, shard)| shard.state().len()).sum();
         let stride = total.div_ceil(self.keys).max(1);
         self.offset = if self.empty_samples == 0 { self.random.below(stride) } else { self.offset + 1 };
-        let (mut skip, mut candidates) = (self.offset % stride, Vec::new());
+        let mut skip = self.offset % stride;
+        let mut candidates = Vec::new();
         let mut bytes = 0;
         for &(group, shard) in shards {
             let before = candidates.len();

@@ -69,12 +69,15 @@ impl Threshold {
         parts.sort_unstable();
         let wanted =
             parts.iter().map(|(_, bytes, _)| bytes).sum::<u64>().div_ceil(CANDIDATES_PER_VICTIM as u64);
-        let (mut threshold, mut below, mut elsewhere) = (Rank::default(), 0, 0);
+        let mut threshold = Rank::default();
+        let mut below = 0;
+        let mut elsewhere = 0;
         for (rank, bytes, is_elsewhere) in parts {
             if below >= wanted && rank > threshold {
                 break;
             }
-            (threshold, below) = (rank, below + bytes);
+            threshold = rank;
+            below = below + bytes;
             elsewhere += if is_elsewhere { bytes } else { 0 };
         }
         (threshold, elsewhere / QUANTILES as u64)
@@ -89,8 +92,10 @@ mod tests {
     #[test]
     fn the_worker_with_most_data_spares_its_hot_keys_until_its_sibling_is_overdue() {
         let ranks = |first: u32, bytes| Ranks::of((first..first + 32).map(|at| (0, at.into())), bytes);
-        let (hot, now) = (ranks(101, 3_000), Mono(0));
-        let (mut threshold, mut workers) = (Threshold::default(), Workers::default());
+        let hot = ranks(101, 3_000);
+        let now = Mono(0);
+        let mut threshold = Threshold::default();
+        let mut workers = Workers::default();
         workers.set_sibling(CoreId(1), WorkerUsage { data_bytes: 1_000, keys: 32, ..WorkerUsage::default() });
         assert!(!hot.reach(threshold.find(&hot, &workers, now).0), "the sibling has not sampled yet");
         threshold.record(CoreId(1), Arc::new(ranks(1, 1_000)), now);

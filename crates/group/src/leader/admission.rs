@@ -331,7 +331,8 @@ impl Admitter<'_> {
             Verdict::Wait => return Admission::Wait,
             Verdict::Reject(reply) => return self.reject(part, PartRejection::TooMuchWork(reply)),
         }
-        let (writes, staged_bytes) = (counted_writes(part), counted_staged_bytes(part));
+        let writes = counted_writes(part);
+        let staged_bytes = counted_staged_bytes(part);
         match self.growing.room_with_staged(self.group, self.shard.state(), writes, staged_bytes, self.memory)
         {
             Room::Available => {}

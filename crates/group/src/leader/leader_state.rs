@@ -119,7 +119,8 @@ impl LeaderState {
         self.expiring = Expiring::Not;
         self.poison_noted = false;
         self.has_seen_lifetime = false;
-        (self.replaced_quota, self.proposed_rules) = (None, 0);
+        self.replaced_quota = None;
+        self.proposed_rules = 0;
         self.rebuilds.clear();
         self.closed.clear();
         self.left.clear();
@@ -476,8 +477,10 @@ impl LeaderState {
         mut stamp: impl FnMut() -> Timestamp,
         mut admit: impl FnMut(usize, &mut Proposal) -> Admission,
     ) -> EncodedBatch {
-        let (mut batch, mut run) = (EncodedBatch::default(), RunBuilder::default());
-        let (mut count, mut bytes) = (0, 0);
+        let mut batch = EncodedBatch::default();
+        let mut run = RunBuilder::default();
+        let mut count = 0;
+        let mut bytes = 0;
         while let Some(next) = self.proposals.front_mut().filter(|_| !batch.prepares) {
             let queued_bytes = weight(next);
             if bytes + queued_bytes > BATCH_BYTES && count > 0 {
@@ -489,7 +492,8 @@ impl LeaderState {
                 Proposal::Tentative(operation) if self.deferred.precede(operation) => Admission::Defer,
                 _ => admit(count, next),
             };
-            let (is_discarded, mut entry_bytes) = (matches!(admission, Admission::Discard), queued_bytes);
+            let is_discarded = matches!(admission, Admission::Discard);
+            let mut entry_bytes = queued_bytes;
             match (admission, &mut *next) {
                 (Admission::Wait, _) => break,
                 (Admission::Defer, _) => {
@@ -498,7 +502,8 @@ impl LeaderState {
                     continue;
                 }
                 (Admission::Replace(action), Proposal::Write { forward, .. }) => {
-                    (entry_bytes, forward.action) = (action.weight_bytes(), *action);
+                    entry_bytes = action.weight_bytes();
+                    forward.action = *action;
                 }
                 (Admission::OutOfMemory, Proposal::Write { refused, .. }) => {
                     reached(Mark::WriteRefusedForMemory);
@@ -524,7 +529,9 @@ impl LeaderState {
                 if !shares {
                     batch.entries.push(run.finish());
                 }
-                (count, bytes, batch.prepares) = (count + 1, bytes + queued_bytes, next.prepares());
+                count = count + 1;
+                bytes = bytes + queued_bytes;
+                batch.prepares = next.prepares();
             }
             let unlocks = matches!(next, Proposal::BatchOutcome { .. } | Proposal::BatchCommit(_));
             self.proposal_bytes -= queued_bytes;
@@ -556,7 +563,9 @@ impl LeaderState {
                 ));
             }
         }
-        (self.proposal_bytes, self.queued_part, self.queued_evictions) = (0, None, 0);
+        self.proposal_bytes = 0;
+        self.queued_part = None;
+        self.queued_evictions = 0;
         self.deferred = Deferred::default();
         self.allowance_from = None;
         if !back.is_empty() {
@@ -575,7 +584,10 @@ impl LeaderState {
 #[cfg(debug_assertions)]
 impl LeaderState {
     pub(crate) fn check_invariants(&self) {
-        let (mut bytes, mut evictions, mut part, mut has_expire) = (0, 0, None, false);
+        let mut bytes = 0;
+        let mut evictions = 0;
+        let mut part = None;
+        let mut has_expire = false;
         let mut order = AcceptedWrites::default();
         for (at, proposal) in self.proposals.iter().chain(self.deferred.iter()).enumerate() {
             bytes += weight(proposal);
@@ -684,7 +696,8 @@ mod tests {
 
     #[test]
     fn time_step_is_logged_once_and_only_after_the_time_has_moved() {
-        let (before, after) = (Timestamp::from_wall_ms(1_000), Timestamp::from_wall_ms(9_000));
+        let before = Timestamp::from_wall_ms(1_000);
+        let after = Timestamp::from_wall_ms(9_000);
         let mut leader_state = LeaderState::default();
         let mut entries_at = |at: Timestamp| -> Vec<LogEntry> {
             leader_state.keep_step(Step { from_ms: 1_000, to_ms: 9_000 }, before, at);
@@ -763,8 +776,10 @@ mod tests {
 
     #[test]
     fn a_lost_leadership_does_not_use_up_the_allowance_of_the_next() {
-        let (mut leader_state, mut excused) = (LeaderState::default(), Excused::default());
-        let (minute, second) = (Duration::from_secs(60), Duration::from_secs(1));
+        let mut leader_state = LeaderState::default();
+        let mut excused = Excused::default();
+        let minute = Duration::from_secs(60);
+        let second = Duration::from_secs(1);
         accept(&mut leader_state, forward(1, 0));
         leader_state.give_up();
         leader_state.begin_leadership();

@@ -81,7 +81,8 @@ impl Group {
 
     /// Proposes one batch of entries. Returns whether another may follow.
     fn propose_batch(&mut self, ctx: &mut GroupContext<'_>) -> bool {
-        let (now, is_quiet) = (ctx.now, self.applied.0 == self.view().last);
+        let now = ctx.now;
+        let is_quiet = self.applied.0 == self.view().last;
         let excused = ctx.outbox.excused();
         let mut admitter = self.machine.as_shard().map(|shard| Admitter {
             group: self.id,

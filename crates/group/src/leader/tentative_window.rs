@@ -47,7 +47,8 @@ impl TentativeWindow {
     }
 
     pub(crate) fn rejected(&mut self) {
-        (self.limit, self.has_opened) = (Some(SMALLEST), true);
+        self.limit = Some(SMALLEST);
+        self.has_opened = true;
     }
 }
 

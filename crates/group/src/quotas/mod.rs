@@ -102,7 +102,8 @@ impl Quotas {
                 })
             })
         };
-        let (mut news, mut pressed) = (News { leader, budget_bytes: ctx.budget_bytes, quotas: 0 }, 0);
+        let mut news = News { leader, budget_bytes: ctx.budget_bytes, quotas: 0 };
+        let mut pressed = 0;
         for QuotaUse { since, quota, used, .. } in uses() {
             news.quotas = news.quotas.wrapping_add(since.0);
             pressed += used
@@ -120,7 +121,9 @@ impl Quotas {
                     Message::QuotaReport { budget_bytes: ctx.budget_bytes, shards: uses().collect() };
                 ctx.outbox.send(node, report);
             }
-            (self.reported, self.reported_at, self.reported_pressed) = (news, ctx.now, pressed);
+            self.reported = news;
+            self.reported_at = ctx.now;
+            self.reported_pressed = pressed;
         }
     }
 

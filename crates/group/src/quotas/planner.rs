@@ -85,8 +85,8 @@ impl Planner {
         }
         self.budgets.retain(|node, _| routing.members().contains_key(node));
         let budget_bytes = self.budgets.values().copied().min().unwrap_or(0);
-        let (budget, first) =
-            (Quota::of_budget(budget_bytes).parts(), first_quota(budget_bytes, count).parts());
+        let budget = Quota::of_budget(budget_bytes).parts();
+        let first = first_quota(budget_bytes, count).parts();
         let planned = [0, 1, 2].map(|nth| {
             let part = |shard: &Shard| Part {
                 quota: shard.report.quota.parts()[nth],
@@ -205,7 +205,8 @@ mod tests {
 
     #[test]
     fn quota_moves_to_the_shards_that_use_it() {
-        let (mut quotas, mut demands) = (vec![FIRST; 32], [0; 32]);
+        let mut quotas = vec![FIRST; 32];
+        let mut demands = [0; 32];
         settle(BUDGET, &mut quotas, &demands);
         assert_eq!(quotas, [FIRST; 32]);
         demands[3] = u64::MAX;
@@ -220,7 +221,8 @@ mod tests {
 
     #[test]
     fn a_busy_shard_gets_what_it_needs_before_others_get_a_reserve() {
-        let (mut quotas, mut demands) = (vec![FIRST; 32], [BUDGET / 100; 32]);
+        let mut quotas = vec![FIRST; 32];
+        let mut demands = [BUDGET / 100; 32];
         demands[3] = BUDGET / 4;
         settle(BUDGET, &mut quotas, &demands);
         assert!(quotas.iter().zip(demands).all(|(quota, demand)| *quota >= demand), "{quotas:?}");

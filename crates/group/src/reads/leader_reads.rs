@@ -80,7 +80,9 @@ impl PendingRead {
         deadline: Mono,
         read: Read,
     ) -> PendingRead {
-        let (after_write, dots, expiry_time_ms) = (0, Dots::NONE, None);
+        let after_write = 0;
+        let dots = Dots::NONE;
+        let expiry_time_ms = None;
         PendingRead {
             coordinator,
             incarnation,
@@ -284,7 +286,8 @@ impl Reads {
     /// Begins a round for the waiting reads. Returns its number for `Replica::read_index`.
     pub(crate) fn begin_round(&mut self, now: Mono) -> u64 {
         self.next_round += 1;
-        (self.last_round, self.must_renew) = (now, false);
+        self.last_round = now;
+        self.must_renew = false;
         self.rounds.push(Round {
             number: self.next_round,
             sent: now,
@@ -442,7 +445,8 @@ mod tests {
 
     #[test]
     fn a_read_that_outlasts_its_lease_gets_a_proof_that_does_not_expire() {
-        let (lease_end, later) = (Mono(100_000_000), Mono(150_000_000));
+        let lease_end = Mono(100_000_000);
+        let later = Mono(150_000_000);
         let mut reads = Reads::default();
         proven_lease(&mut reads);
         reads.add(read());
@@ -497,8 +501,13 @@ mod tests {
 
     fn answer() -> Message {
         let outcome = Outcome::Failed(Failure::unknown());
-        let (seen, dots, state) = (Timestamp::ZERO, Dots::NONE, State::Committed);
-        let (incarnation, id, age_ms, lookups) = (Incarnation(1), 1, 0, Lookups::default());
+        let seen = Timestamp::ZERO;
+        let dots = Dots::NONE;
+        let state = State::Committed;
+        let incarnation = Incarnation(1);
+        let id = 1;
+        let age_ms = 0;
+        let lookups = Lookups::default();
         Message::ReadReply { incarnation, id, outcome, seen, dots, state, age_ms, lookups }
     }
 

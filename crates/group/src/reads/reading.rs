@@ -55,7 +55,8 @@ pub(crate) fn serve_at_entry(
     read: &[u8],
     ctx: &mut GroupContext<'_>,
 ) -> Option<Message> {
-    let (at, read) = (shard.last(), EntryAction::decode_read(read)?);
+    let at = shard.last();
+    let read = EntryAction::decode_read(read)?;
     let (answered, certificate) = serve((group, shard), (position.coordinator, &read), at, at.wall_ms(), ctx);
     Some(Message::WriteReply {
         group,
@@ -136,7 +137,8 @@ impl Group {
             if expiry_time_ms < min_expiry_time_ms
                 && needs_empty_entry(shard.state(), min_expiry_time_ms, &proven.read.read)
             {
-                let (what, why) = (RejectedRequest::Read(id), RejectReason::Busy);
+                let what = RejectedRequest::Read(id);
+                let why = RejectReason::Busy;
                 ctx.outbox.answer(coordinator, Message::NotTaken { group: self.id, incarnation, what, why });
                 continue;
             }

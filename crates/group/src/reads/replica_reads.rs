@@ -190,7 +190,8 @@ mod tests {
     #[test]
     fn resent_read_is_queued_once_and_ready_read_bypasses_the_limit() {
         let mut reads = SafeReads::default();
-        let (late, safe) = (Timestamp(9), Timestamp(5));
+        let late = Timestamp(9);
+        let safe = Timestamp(5);
         for id in 0..MAX_WAITING_READS as u64 {
             assert!(reads.add(read(id), late, late, safe));
         }

@@ -185,7 +185,8 @@ impl Data for ScriptData<'_, '_> {
             }
             Err(rejection) => return to_script_error(rejection),
         };
-        let (rights, database) = (self.script.rights.as_deref(), self.database);
+        let rights = self.script.rights.as_deref();
+        let database = self.database;
         let denial = rights.and_then(|it| Some(it.check(row, argv, database).err()?.script_reply(it.user())));
         let is_denied = denial.is_some();
         let mut reply = denial.unwrap_or_else(|| self.execute(row, argv, version));

@@ -37,7 +37,8 @@ impl Run<'_> {
             && query.by.as_ref().is_some_and(|pattern| !pattern.contains(&b'*'))
             && self.sandbox.state.get(key).is_some_and(|item| matches!(*item.value.open(), Value::Set(_)))
         {
-            (query.by, query.as_text) = (None, true);
+            query.by = None;
+            query.as_text = true;
         }
         if !matches!(step, Step::Read(_)) {
             self.effect_bytes += step.weight_bytes();

@@ -264,7 +264,8 @@ impl Sandbox {
                         work::rejection(run.work).map_or(Ok(reply), Err)?
                     }
                     (Part::Script(script), Some(interpreter)) => {
-                        let (work, mut data) = (run.work, ScriptData::new(&mut run, script, subscribers));
+                        let work = run.work;
+                        let mut data = ScriptData::new(&mut run, script, subscribers);
                         // The script runs on a copy of the state, so a panic leaves nothing behind.
                         let reply = catch_unwind(AssertUnwindSafe(|| interpreter.run(script, &mut data)))
                             .unwrap_or_else(|_| Err(Reply::error(PANICKED)))?;
@@ -290,8 +291,10 @@ impl Sandbox {
         run.sandbox.bytes +=
             run.effect_bytes + run.split_bytes + run.staged_bytes + run.reply_bytes + run.key_bytes;
         let replies = if run.is_elsewhere { Err(Reply::error(ELSEWHERE)) } else { replies };
-        let (is_rejected, uses_unnamed_keys) = (replies.is_err(), run.uses_unnamed_keys && !run.is_elsewhere);
-        let (steps, looked_at) = (run.steps, run.looked_at.into_iter().collect());
+        let is_rejected = replies.is_err();
+        let uses_unnamed_keys = run.uses_unnamed_keys && !run.is_elsewhere;
+        let steps = run.steps;
+        let looked_at = run.looked_at.into_iter().collect();
         let mut rejected_after = Vec::new();
         let (steps, script) = match replies {
             Ok(mut replies) => {

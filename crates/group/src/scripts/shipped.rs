@@ -30,8 +30,10 @@ impl Sandbox {
             self.state.load(name, decode_item(item).ok()?);
         }
         let size = |state: &ShardState| key.and_then(|key| state.bytes_of(key)).unwrap_or(0) as i64;
-        let (before, cost) = (size(&self.state), script_cost::estimate(&self.state, &call.step));
-        let (work, mut effects) = (work::of_step(&self.state, &call.step), Vec::new());
+        let before = size(&self.state);
+        let cost = script_cost::estimate(&self.state, &call.step);
+        let work = work::of_step(&self.state, &call.step);
+        let mut effects = Vec::new();
         let reply = match (work::rejection(work), &call.step) {
             (Some(error), _) => error,
             (None, Step::Read(read)) => query::read(&self.state, self.at.wall_ms(), read).reply,

@@ -110,11 +110,13 @@ impl Claims {
         let claim = self.claims.get_mut(&group)?;
         if let Some(held) = claim.held.as_mut().filter(|held| held.is_declined) {
             held.offer.finish(group, false, outbox);
-            (claim.stage, held.since) = (Stage::Invited, now);
+            claim.stage = Stage::Invited;
+            held.since = now;
             return None;
         }
         let offer = claim.held.take()?.offer;
-        (claim.stage, claim.accepted) = (Stage::Running, Some((offer.from, offer.transfer)));
+        claim.stage = Stage::Running;
+        claim.accepted = Some((offer.from, offer.transfer));
         Some(offer)
     }
 

@@ -303,9 +303,11 @@ impl SnapshotTransfers {
     pub fn offer(&mut self, group: GroupId, wanted: WantedSnapshot, now: Mono, outbox: &mut Outbox) {
         let WantedSnapshot { to, term, point, content } = wanted;
         self.next_transfer += 1;
-        let (transfer, index) = (self.next_transfer, point.index);
+        let transfer = self.next_transfer;
+        let index = point.index;
         let slots = content.slots.iter().map(|(slot, state)| (*slot, state.digest())).collect();
-        let (tables_bytes, rebuilds) = (content.tables.len() as u64, content.rebuilds);
+        let tables_bytes = content.tables.len() as u64;
+        let rebuilds = content.rebuilds;
         let step = SnapshotStep::Offer { transfer, term, point, slots, tables_bytes, rebuilds };
         outbox.send(to.node(), Message::Snapshot { group, step });
         let outgoing = Outgoing {
@@ -358,7 +360,8 @@ impl SnapshotTransfers {
                 outgoing.answer = Answer::Accepted;
             }
             SnapshotStep::Declined { .. } => {
-                (outgoing.answer, outgoing.tables) = (Answer::Declined, Bytes::new());
+                outgoing.answer = Answer::Declined;
+                outgoing.tables = Bytes::new();
                 std::mem::take(&mut outgoing.content)
                     .into_values()
                     .for_each(|slot| self.remains.take_slot(slot));
@@ -436,7 +439,8 @@ impl SnapshotTransfers {
                 && outbox.bulk_room(to.node()) > 0
             {
                 outgoing.last_turn = outbox.bulk_bytes();
-                let (transfer, offset) = (outgoing.transfer, outgoing.tables_sent);
+                let transfer = outgoing.transfer;
+                let offset = outgoing.tables_sent;
                 if offset < outgoing.tables.len() {
                     let end = outgoing.tables.len().min(offset + SNAPSHOT_CHUNK_BYTES);
                     let data = outgoing.tables.slice(offset..end);

@@ -48,7 +48,8 @@ impl PartialFiles {
     /// The job for the queued pieces of one group, unless one is in flight.
     pub fn next_job(&mut self) -> Option<Vec<DiskOp>> {
         let group = self.queue.front().filter(|_| self.writing.is_none())?.0;
-        let (pieces, mut ops) = (self.take_queued(group), Vec::new());
+        let pieces = self.take_queued(group);
+        let mut ops = Vec::new();
         let file = self.files.entry(group).or_insert_with(|| {
             let (file, begin) = Partial::begin(group);
             ops.extend(begin);

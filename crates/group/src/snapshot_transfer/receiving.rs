@@ -53,7 +53,8 @@ impl SnapshotTransfers {
         let Offer { from, transfer, term, point, slots, tables_bytes, .. } = offer;
         let digests: BTreeMap<Slot, u128> = slots.into_iter().collect();
         let attempts = self.attempts.entry(group).or_default();
-        (attempts.count, attempts.idle_since) = (attempts.count.saturating_add(1), None);
+        attempts.count = attempts.count.saturating_add(1);
+        attempts.idle_since = None;
         let kept = std::mem::take(&mut attempts.kept);
         if !kept.is_empty() {
             reached(Mark::SlotsLeftBehindUsed);

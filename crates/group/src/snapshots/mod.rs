@@ -206,7 +206,8 @@ impl Snapshots {
             base.and_then(|base| Some((base.admit_delta(&frozen.slots)?, &*base))).unzip();
         let full = base.is_none().then(|| Base::new(point.index, &frozen.slots));
         let writer = SnapshotWriter::after(base, id, point.clone(), frozen.slots, frozen.tables);
-        let (data_bytes, last) = (data_bytes.unwrap_or(0).max(group.machine.bytes()), group.machine.last());
+        let data_bytes = data_bytes.unwrap_or(0).max(group.machine.bytes());
+        let last = group.machine.last();
         self.in_progress = Some(InProgress {
             group: id,
             point,

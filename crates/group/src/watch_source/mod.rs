@@ -103,7 +103,8 @@ impl Sources {
             PullKind::Page { after, .. } => (after, None),
             PullKind::Keys { .. } | PullKind::Time => (Timestamp::ZERO, None),
         };
-        let (pull, present) = (Pull { scope: pull.scope.detached(), kind: pull.kind }, group.machine.last());
+        let pull = Pull { scope: pull.scope.detached(), kind: pull.kind };
+        let present = group.machine.last();
         source.pulls.insert(
             sender,
             HeldPull { pull, arrived: now, present, scanned, unconfirmed, next_proposal: now },
@@ -114,14 +115,17 @@ impl Sources {
     /// Replies to the pulls of a group that are ready. Returns whether it has queued proposals.
     pub fn serve(&mut self, id: GroupId, group: &mut Group, ctx: &mut SourceContext<'_>) -> bool {
         let Some(source) = self.all.get_mut(&id) else { return false };
-        let (now, last) = (ctx.now.mono, group.machine.last());
+        let now = ctx.now.mono;
+        let last = group.machine.last();
         let view = group.view();
         // A new leader keeps the pulls until it has applied its first entry.
         if view.leads && (!view.serves || source.idle_until.0 == last && now < source.idle_until.1) {
             return false;
         }
         source.idle_until = (last, now + PROPOSAL_INTERVAL);
-        let (mut has_proposed, mut is_truncated, mut unrecorded) = (false, false, Vec::new());
+        let mut has_proposed = false;
+        let mut is_truncated = false;
+        let mut unrecorded = Vec::new();
         let wall_ms = ctx.clock.peek(ctx.now.wall_ms).wall_ms();
         source.pulls.retain(|(sender, pull_id), held| {
             if !view.leads || now - held.arrived >= LIFETIME {
@@ -205,7 +209,9 @@ impl HeldPull {
         (now, wall_ms): (Mono, u64),
         page_bytes: usize,
     ) -> Option<Pulled> {
-        let (arrived, present, wanted) = (self.arrived, self.present, self.pull.kind.wanted());
+        let arrived = self.arrived;
+        let present = self.present;
+        let wanted = self.pull.kind.wanted();
         let is_overdue = |safe: Timestamp| now - arrived >= HOLD && safe >= present;
         let (after, skip, max_bytes) = match self.pull.kind {
             PullKind::Time => {
@@ -227,8 +233,10 @@ impl HeldPull {
             PullKind::Retired(retired) => match retired {},
             PullKind::Page { after, skip, max_bytes, .. } => (after, skip, max_bytes),
         };
-        let (scope, history) = (&self.pull.scope, shard.change_history()?);
-        let (recording, safe) = (history.recording(scope)?, shard.safe_time_for_watch(scope));
+        let scope = &self.pull.scope;
+        let history = shard.change_history()?;
+        let recording = history.recording(scope)?;
+        let safe = shard.safe_time_for_watch(scope);
         if recording.readable_after > self.scanned {
             return Some(Pulled::TooOld { complete_after: recording.readable_after });
         }

@@ -21,7 +21,8 @@ pub(super) fn page<'a>(
     usual_bytes: usize,
     max_bytes: usize,
 ) -> (Vec<StoredChange>, Option<Timestamp>) {
-    let (mut page, mut bytes) = (Vec::<StoredChange>::new(), 0);
+    let mut page = Vec::<StoredChange>::new();
+    let mut bytes = 0;
     for change in changes {
         let sent_bytes = bytes - page.len() * MEMORY_ONLY_BYTES;
         if page
@@ -43,13 +44,16 @@ pub(super) fn changed_keys(shard: &ShardMachine, after: Timestamp) -> (Timestamp
     let Some(history) = shard.change_history().filter(|history| history.has_all_after(after)) else {
         return (up_to, None);
     };
-    let (mut keys, mut bytes, mut last) = (Vec::new(), 0, after);
+    let mut keys = Vec::new();
+    let mut bytes = 0;
+    let mut last = after;
     for change in history.after(after) {
         if change.at > up_to || bytes >= KEYS_BYTES && change.at > last {
             up_to = up_to.min(Timestamp(change.at.0 - 1));
             break;
         }
-        (bytes, last) = (bytes + 4 + change.key.len(), change.at);
+        bytes = bytes + 4 + change.key.len();
+        last = change.at;
         keys.push(change.key.clone());
     }
     (up_to, Some(keys))

@@ -67,7 +67,8 @@ pub struct Joining {
 impl Joining {
     /// Creates the state machine. The first step produces the first outputs.
     pub fn new(me: BootstrapNode, join: Vec<Address>) -> Joining {
-        let (last_reply, status) = (None, String::new());
+        let last_reply = None;
+        let status = String::new();
         Joining { me, join, next_request: None, last_reply, status, status_at: Mono(0), is_over: false }
     }
 
@@ -165,7 +166,8 @@ mod tests {
             shards: 1,
             pattern: Pattern::Striped,
         };
-        let (index, metadata) = (LogIndex(7), Bytes::from_static(b"copy"));
+        let index = LogIndex(7);
+        let metadata = Bytes::from_static(b"copy");
         let stage = Stage::Welcome { set: set.clone(), node: NodeId(2), index, metadata: metadata.clone() };
         let message = BootstrapMessage::about_joining(bootstrap_node(100), bootstrap_node(200).peer, stage);
         assert_eq!(BootstrapMessage::decode(&message.encode()), Ok(message.clone()));

@@ -57,7 +57,8 @@ struct Forecast<'a> {
 
 impl<'a> Forecast<'a> {
     fn new(state: &'a MetadataState, situation: &'a Situation) -> Forecast<'a> {
-        let (mut planner, mut groups) = (Planner::new(state, situation), Vec::new());
+        let mut planner = Planner::new(state, situation);
+        let mut groups = Vec::new();
         for (group, placement) in &state.membership.groups {
             let target = planner.target(*group, &placement.now);
             planner.account(*group, &placement.now, &target.replicas);
@@ -95,7 +96,8 @@ impl<'a> Forecast<'a> {
                 voters.iter().filter(|voter| planner.is_reachable(**voter) && !removed.contains(voter));
             voters.contains(&node) && 2 * left.count() <= voters.len()
         };
-        let (mut warnings, mut danger) = (self.reduced_tolerance(), None);
+        let mut warnings = self.reduced_tolerance();
+        let mut danger = None;
         let is_running = !planner.situation.silent.contains(&node);
         match self.which(lacks_quorum) {
             Some(groups) if is_running => {
@@ -115,8 +117,8 @@ impl<'a> Forecast<'a> {
     }
 
     fn new_replica_count(&self) -> Impact {
-        let (wanted, hosts) =
-            (self.planner.state.map.replication_factor as usize, self.planner.pools.voting_hosts());
+        let wanted = self.planner.state.map.replication_factor as usize;
+        let hosts = self.planner.pools.voting_hosts();
         let mut warnings = self.reduced_tolerance();
         if wanted.is_multiple_of(2) {
             warnings.push(format!("{wanted} replicas tolerate no more failures than {}", wanted - 1));

@@ -100,7 +100,9 @@ fn is_uneven(source: &Host, target: &Host) -> bool {
 
 /// How much the move of a shard lowers the greater of the two loads. `None` if it must not move.
 fn gain(source: &Host, target: &Host, bytes: u128, must_be_efficient: bool) -> Option<u128> {
-    let (before, left, received) = (source.load(), source.load_without(bytes), target.load_with(bytes));
+    let before = source.load();
+    let left = source.load_without(bytes);
+    let received = target.load_with(bytes);
     if source.is_full_cache() && target.is_full_cache() {
         // The target must evict as much as it receives, so small shards are better.
         return Some(left);

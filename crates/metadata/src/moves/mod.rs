@@ -125,7 +125,8 @@ impl<'a> Planner<'a> {
         let hosts: BTreeSet<NodeId> = state.members.keys().copied().filter(is_host).collect();
         let loads = Loads::new(state, &hosts, &situation.capacities);
         let budget = Budget::new(state, &situation.capacities);
-        let (pools, changing) = (Pools::new(&state.geography(), &hosts), BTreeSet::new());
+        let pools = Pools::new(&state.geography(), &hosts);
+        let changing = BTreeSet::new();
         let mut planner =
             Planner { state, situation, successors, hosts, pools, loads, budget, changing, room: MAX_MOVES };
         for (group, placement) in &state.membership.groups {

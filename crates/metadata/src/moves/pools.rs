@@ -69,7 +69,8 @@ impl Pools {
     /// Whether this many voters can be placed so that a quorum survives the loss of any pool.
     /// `None` if only one pool votes.
     pub(super) fn can_survive_loss(&self, voters: usize) -> Option<bool> {
-        let (pools, minority) = (&self.hosts[..self.voting], voters.saturating_sub(1) / 2);
+        let pools = &self.hosts[..self.voting];
+        let minority = voters.saturating_sub(1) / 2;
         (pools.len() > 1).then(|| pools.iter().map(|hosts| minority.min(*hosts)).sum::<usize>() >= voters)
     }
 

@@ -137,7 +137,8 @@ impl Planner<'_> {
     /// Chooses the replicas of every pool. A region that lacks a node for its learner delays
     /// nothing else.
     fn fill(&self, group: GroupId, now: &ReplicaSet, wanted: Share) -> Target {
-        let (mut target, mut learners) = (Target::default(), Vec::new());
+        let mut target = Target::default();
+        let mut learners = Vec::new();
         for (pool, share) in self.pools.shares(group, wanted).into_iter().enumerate() {
             let (mut replicas, shortage) = self.fill_pool(group, now, pool, share);
             if share.voters == 0 {

@@ -190,7 +190,8 @@ mod tests {
 
     #[test]
     fn concurrent_commands_both_take_effect() {
-        let (mut users, mut late) = (Users::default(), proposal(1, set("ann", "+get")));
+        let mut users = Users::default();
+        let mut late = proposal(1, set("ann", "+get"));
         assert_eq!((late.poll(&users), late.poll(&users)), (Progress::New, Progress::Pending));
         let stale = late.change.clone().unwrap();
         run(&mut users, 2, set("ann", "+set"));

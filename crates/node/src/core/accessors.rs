@@ -243,7 +243,8 @@ impl Core {
     /// has one even while it is offline, because its clients have no other.
     pub fn sentinel_master(&self) -> Option<NodeId> {
         let env = &self.env;
-        let (leader, geography) = (self.metadata_leader(), env.routing.geography());
+        let leader = self.metadata_leader();
+        let geography = env.routing.geography();
         let is_near = |node: &NodeId| geography.share_region(env.me, *node);
         let is_usable = |node: &NodeId| env.answers(*node) && !env.metadata.membership.removed.contains(node);
         let near = || env.metadata.members.keys().copied().filter(is_near);

@@ -81,7 +81,8 @@ impl Core {
             }
             Busy::Sequencer => {}
             Busy::Core(core) => {
-                (self.busy.own, self.busy.is_own_new) = (Some(now), true);
+                self.busy.own = Some(now);
+                self.busy.is_own_new = true;
                 self.env.outbox.note_held_up(self.env.me, now);
                 self.coordinator.target_is_busy(self.env.me);
                 if core == CoreId::FIRST && !self.env.layout.is_first() {

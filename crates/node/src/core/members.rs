@@ -194,7 +194,8 @@ impl Core {
     /// The part of that which every worker does. `is_late`: see `revocations`.
     pub(super) fn install_metadata(&mut self, index: LogIndex, state: MetadataState, is_late: bool) {
         self.env.metadata.advance_to(index);
-        let (used, spoken) = (state.protocol(), self.env.config.speaks);
+        let used = state.protocol();
+        let spoken = self.env.config.speaks;
         if used > spoken {
             let message = outdated(used, spoken);
             return self.shutdown.abort(&mut self.env, Output::Fatal { message });
@@ -225,16 +226,16 @@ impl Core {
 
     /// Applies the metadata's memory limit, eviction policy and placement.
     pub(super) fn configure_memory(&mut self) {
-        let (mut settings, own_limit) =
-            (EvictionSettings::of(&self.env.metadata.settings), self.env.config.memory_limit_bytes);
+        let mut settings = EvictionSettings::of(&self.env.metadata.settings);
+        let own_limit = self.env.config.memory_limit_bytes;
         // The source of a migration decides which keys exist.
         settings.policy.take_if(|_| self.env.metadata.stage().is_migrating());
         let old_limit = self.env.memory.limit_bytes();
         if self.with_eviction(|eviction, ctx| eviction.configure(settings, own_limit, ctx)) {
             self.env.memory.nodes_mut().settings_changed(self.env.metadata.index());
         }
-        let (members, groups) =
-            (self.env.metadata.members.keys(), self.env.metadata.membership.groups.iter());
+        let members = self.env.metadata.members.keys();
+        let groups = self.env.metadata.membership.groups.iter();
         self.env.memory.nodes_mut().place(self.env.me, members.copied(), groups);
         if self.env.memory.limit_bytes() != old_limit && has_oversized_history(&self.env) {
             resize_histories(&mut self.env, &mut self.watch_sources);

@@ -112,13 +112,15 @@ impl Core {
     /// Dispatches one message from a peer or from this node itself.
     pub(super) fn message(&mut self, sender: CoordinatorId, message: Message) {
         let env = &mut self.env;
-        let (from, now) = (sender.node(), env.now.mono);
+        let from = sender.node();
+        let now = env.now.mono;
         match message {
             Message::Announce(announce) => self.announced(from, announce),
             Message::Ping { sent_ns } => env.outbox.answer(sender, Message::Pong { sent_ns }),
             Message::Pong { sent_ns } => env.outbox.ponged(from, Mono(sent_ns), now),
             Message::Idle { leads, follows } => {
-                let (leads, follows) = (GroupSet::from_bits(&leads), GroupSet::from_bits(&follows));
+                let leads = GroupSet::from_bits(&leads);
+                let follows = GroupSet::from_bits(&follows);
                 self.timers.offers_received(env, sender, Offers { leads, follows });
             }
             Message::Usage(usage) => self.planner.usage_reported(env, from, usage),

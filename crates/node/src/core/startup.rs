@@ -67,7 +67,8 @@ impl Core {
         let RecoveredCore { data_dir, layout, log, metadata, marks, bases, replicas, tentative, cut, clock } =
             found;
         let RecoveredReplicas { mut groups, rebuilding, damaged, events, partials } = replicas;
-        let (me, incarnation) = (config.identity.node, config.identity.incarnation);
+        let me = config.identity.node;
+        let incarnation = config.identity.incarnation;
         let key = TokenKey::new(config.identity.cluster, config.bootstrap_set.token_key);
         let mut outbox = Outbox::of_core(me, layout);
         outbox.set_version(metadata.1.protocol());

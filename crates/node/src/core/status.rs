@@ -142,9 +142,12 @@ impl Core {
     /// This worker's part of the statistics.
     pub(crate) fn info_stats(&self, now: Now) -> InfoStats {
         let env = &self.env;
-        let (groups, coordinator) = (|| env.groups.values(), &self.coordinator);
+        let groups = || env.groups.values();
+        let coordinator = &self.coordinator;
         let shards = || groups().filter_map(|group| group.shard());
-        let (mut expiring_keys, mut sum_ms, mut numbered_keys) = (0, 0, [(0, 0); 16]);
+        let mut expiring_keys = 0;
+        let mut sum_ms = 0;
+        let mut numbered_keys = [(0, 0); 16];
         for shard in shards() {
             let (count, sum) = shard.state().expiries();
             expiring_keys += count as u64;

@@ -186,7 +186,8 @@ impl Core {
         let now = self.env.now.mono;
         if self.env.layout.is_first() {
             let geography = self.env.routing.geography();
-            let (members, counts) = (geography.active_voting_members(), |node| geography.may_vote(node));
+            let members = geography.active_voting_members();
+            let counts = |node| geography.may_vote(node);
             let news = self.env.time.compare_clocks(now, members, counts, self.env.clock.newest());
             self.env.events.extend(news);
             self.revocations.check_contact(&self.env);

@@ -128,7 +128,9 @@ impl Core {
     fn take_view(&mut self, now: Now, view: NodeView) {
         let env = &mut self.env;
         let NodeView { is_urgent: _, time, peers, slow_nodes, routes, disk_health, log } = view;
-        (env.time, env.peers, env.disk_health) = (time, peers, disk_health);
+        env.time = time;
+        env.peers = peers;
+        env.disk_health = disk_health;
         self.leaders.adopt_slow_nodes(slow_nodes);
         self.revocations.require_revocation(env, false);
         env.outbox.set_routes(routes);

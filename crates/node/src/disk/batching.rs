@@ -75,7 +75,9 @@ impl Batching {
     pub(crate) fn sealed(&mut self, now: Mono, waiters: usize) {
         let extra_waiters = u32::try_from(waiters.saturating_sub(1)).unwrap_or(u32::MAX);
         self.until = now + MAX_DELAY.min(DELAY_PER_WAITER.saturating_mul(extra_waiters));
-        (self.waiters, self.since, self.is_urgent) = (waiters, None, false);
+        self.waiters = waiters;
+        self.since = None;
+        self.is_urgent = false;
     }
 }
 

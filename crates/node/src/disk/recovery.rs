@@ -207,8 +207,10 @@ impl RecoveredCore {
         let metadata = copy.unwrap_or((LogIndex(0), genesis));
         let found =
             logs.into_iter().zip(cores).zip(tentatives).map(|(((layout, log), replicas), tentative)| {
-                let (metadata, marks, bases, cut) =
-                    (metadata.clone(), marks.clone(), bases.clone(), cut.clone());
+                let metadata = metadata.clone();
+                let marks = marks.clone();
+                let bases = bases.clone();
+                let cut = cut.clone();
                 RecoveredCore {
                     data_dir,
                     layout,

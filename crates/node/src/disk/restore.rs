@@ -63,7 +63,9 @@ pub fn restore<E>(
     segment_sizes: SegmentSizes,
     mut state_of: impl FnMut(&ShardPlacement) -> Result<StateMachine, E>,
 ) -> Result<(), RestoreError<E>> {
-    let (cluster, node, incarnation) = (set.cluster, NODE, Incarnation(0));
+    let cluster = set.cluster;
+    let node = NODE;
+    let incarnation = Incarnation(0);
     let map = ShardMap::even(&[NODE], 1, set.shards);
     data_dir::store(disk, &DataDirState { phase: Phase::Begun, ..DataDirState::FIRST })
         .map_err(RestoreError::data_dir)?;
@@ -92,7 +94,8 @@ pub fn restore<E>(
 /// Starts the metadata group's log with committed changes. A snapshot would also fix the node's
 /// addresses, which are not known until its first start.
 fn push_changes(log: &mut Log, changes: &[Change]) {
-    let (group, replica) = (GroupId::METADATA, ReplicaId::of(ReplicaNumber::INITIAL, NODE));
+    let group = GroupId::METADATA;
+    let replica = ReplicaId::of(ReplicaNumber::INITIAL, NODE);
     let SnapshotPoint { index: initial_point, term, .. } = bootstrap_point(vec![replica]);
     let entry = |(change, index): (&Change, u64)| {
         let entry = LogEntry::Metadata { proposed: Timestamp::ZERO, change: change.encode() };

@@ -117,7 +117,8 @@ impl<'a> StoppedNode<'a> {
         } else if !storage::log::exists(&mut disk, 0).map_err(|error| error.to_string())? {
             return Err("it has no log".to_owned());
         }
-        let (cluster, node) = (identity.cluster, identity.node);
+        let cluster = identity.cluster;
+        let node = identity.node;
         let owner = LogOwner { cluster, node, incarnation: Incarnation(identity.incarnation.0 + 1), core: 0 };
         let (_, recovered) = Log::open(&mut disk, &owner).map_err(without_advice)?;
         Ok(StoppedNode { disk, cluster, node, genesis, metadata, groups: recovered.groups })
@@ -143,7 +144,8 @@ impl<'a> StoppedNode<'a> {
 
     /// The state of a shard in its snapshot.
     fn load(&mut self, shard: ShardId, planted: Planted) -> Result<StateMachine, String> {
-        let (id, found) = (shard.group(), &self.groups[&shard.group()]);
+        let id = shard.group();
+        let found = &self.groups[&shard.group()];
         let mut machine = empty_machine(id, &self.genesis, planted);
         let point = newest_point(&mut self.disk, id, vec![self.node], &mut machine, found.mark);
         let point = point.map_err(without_advice)?;
@@ -313,7 +315,8 @@ impl<'a> Salvage<'a> {
                 Err(error) => why = error,
             }
         };
-        let (first, mut applied) = (machine.last(), None);
+        let first = machine.last();
+        let mut applied = None;
         let mut replay = Replay::new(machine, END_OF_TIME).expect("no state is later");
         let replayed = self.nodes[source].replay(shard, &mut replay, &mut |batch| {
             applied = Some(batch.id);
@@ -323,7 +326,8 @@ impl<'a> Salvage<'a> {
         if let Err(bad) = replayed
             && bad.before < self.findings.at
         {
-            (self.findings.at, self.findings.bad_entry) = (bad.before, Some((shard, bad)));
+            self.findings.at = bad.before;
+            self.findings.bad_entry = Some((shard, bad));
         }
         let machine = replay.machine();
         let safe_time = replayed.map_or_else(|bad| bad.before, |()| machine.safe_time());
@@ -343,10 +347,12 @@ impl<'a> Salvage<'a> {
         };
         let torn = self.batches.values().filter(|batch| !is_whole(batch)).map(|batch| batch.committed).min();
         if let Some(committed) = torn.filter(|committed| *committed <= self.findings.at) {
-            (self.findings.at, self.findings.ends_before_transaction) = (Timestamp(committed.0 - 1), true);
+            self.findings.at = Timestamp(committed.0 - 1);
+            self.findings.ends_before_transaction = true;
         }
         let times = |time: fn(&ShardEnd) -> Timestamp| self.ends.values().map(time);
-        let (earliest, safe_time) = (times(|end| end.first).max(), times(|end| end.safe_time).min());
+        let earliest = times(|end| end.first).max();
+        let safe_time = times(|end| end.safe_time).min();
         // Without snapshots, any earlier time would give an empty state.
         let bootstrapped = self.nodes.iter().filter_map(StoppedNode::bootstrapped).min();
         let earliest =

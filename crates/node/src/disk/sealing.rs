@@ -137,15 +137,16 @@ impl WalBatches {
         self.awaited = 0;
         env.disk_health.sync_begins(env.now.mono);
         self.batching.sealed(env.now.mono, waiters);
-        let (own, messages) =
-            (self.close_part(env, tentative, snapshots), std::mem::take(&mut self.handovers).messages);
+        let own = self.close_part(env, tentative, snapshots);
+        let messages = std::mem::take(&mut self.handovers).messages;
         env.job(Lane::Log, ops, Purpose::Batch(Batch { number, bytes, own, messages }));
         true
     }
 
     fn send_records(&mut self, env: &mut Env, tentative: &mut Tentative, snapshots: &mut Snapshots) {
         let waiters = std::mem::take(&mut self.awaited) + tentative.unsealed_replies();
-        let (records, is_urgent) = (env.log.take_records(), self.batching.take_urgency());
+        let records = env.log.take_records();
+        let is_urgent = self.batching.take_urgency();
         env.outbox.post(CoreId::FIRST, WorkerMessage::Records { records, waiters, is_urgent });
         let part = self.close_part(env, tentative, snapshots);
         self.handovers.parts.push_back(part);

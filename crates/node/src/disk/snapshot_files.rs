@@ -52,7 +52,8 @@ pub(crate) fn drive_snapshots(
         Some(JOURNAL) => tentative.pinning_shard(),
         pinning => pinning,
     };
-    let (log_bytes, data_bytes) = (env.log.disk_bytes(), env.node_data_bytes());
+    let log_bytes = env.log.disk_bytes();
+    let data_bytes = env.node_data_bytes();
     snapshots.plan_reclaiming(&env.groups, is_bloated(log_bytes, data_bytes), env.now.mono);
     let for_others = UrgentSnapshots {
         outbox: tentative.pinning_shard().filter(|_| has_outgrown),
@@ -71,7 +72,8 @@ fn may_spend_space(env: &Env) -> bool {
 }
 
 fn log_pressure(env: &Env) -> LogPressure {
-    let (log_bytes, reserve_bytes) = (env.log.disk_bytes(), env.config.disk_reserve_bytes);
+    let log_bytes = env.log.disk_bytes();
+    let reserve_bytes = env.config.disk_reserve_bytes;
     let has_room = |bytes| env.disk_health.has_room_for(bytes, &env.config);
     // A small volume reaches its reserve before the log reaches its usual limit.
     if log_bytes > reserve_bytes / 2 && !has_room(2 * reserve_bytes) {

@@ -64,7 +64,8 @@ pub(crate) fn replica_key<'a>(
     let held = shard.map(|shard| shard.writes_of(machine, key));
     let unresolved = held.unwrap_or_default();
     let now_ms = env.clock.peek(env.now.wall_ms).max(machine.last()).wall_ms();
-    let (applied_at, version) = (machine.last(), machine.state().version_of(key));
+    let applied_at = machine.last();
+    let version = machine.state().version_of(key);
     Some(ReplicaKey {
         applied: group.view().applied,
         applied_at,

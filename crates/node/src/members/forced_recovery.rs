@@ -58,7 +58,8 @@ pub(crate) fn force_recover(
         LogEntry::Metadata { proposed, change: state.encode() }
     } else {
         // This nonce marks the group as force-recovered (`Rebuilds::was_force_recovered`).
-        let (nonce, data_dir) = (replica.0, data_dir.number);
+        let nonce = replica.0;
+        let data_dir = data_dir.number;
         LogEntry::Admitted { proposed, replica, nonce, data_dir, base: 0 }
     };
     let first = Bytes::from(postcard::to_stdvec(&first).expect("writing to memory cannot fail"));

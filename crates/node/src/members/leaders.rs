@@ -26,7 +26,8 @@ pub(crate) struct Leaders {
 impl Leaders {
     /// Checks the peers, sends this node's report if it has one, and updates the marks.
     pub(crate) fn find_slow_nodes(&mut self, env: &mut Env, is_busy: impl Fn(NodeId) -> bool) {
-        let (now, metadata) = (env.now.mono, &env.metadata);
+        let now = env.now.mono;
+        let metadata = &env.metadata;
         let mut regions: Vec<Vec<NodeId>> = env.routing.geography().by_region().into_values().collect();
         regions.iter_mut().for_each(|nodes| nodes.retain(|node| !metadata.is_replaced(*node)));
         let is_peer = |node: &NodeId| *node != env.me && env.routing.geography().share_region(env.me, *node);

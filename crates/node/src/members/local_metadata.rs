@@ -70,7 +70,8 @@ pub(crate) fn propose_metadata(env: &mut Env, change: Bytes) {
 /// Sends the metadata to a node that has an older copy.
 pub(crate) fn metadata_wanted(env: &mut Env, from: NodeId, have: LogIndex) {
     if have < env.metadata.index() {
-        let (index, state) = (env.metadata.index(), env.metadata.encode());
+        let index = env.metadata.index();
+        let state = env.metadata.encode();
         env.outbox.send(from, Message::MetadataCopy { index, state });
     }
 }

@@ -93,7 +93,8 @@ impl Planner {
     /// Keeps a member's report.
     pub(crate) fn usage_reported(&mut self, env: &Env, from: NodeId, usage: Usage) {
         let Usage { memory_limit_bytes, spare_disk_bytes, shard_bytes } = usage;
-        let (known, metadata) = (&mut self.capacities, &env.metadata);
+        let known = &mut self.capacities;
+        let metadata = &env.metadata;
         known.nodes.insert(from, Capacity { memory_limit_bytes, spare_disk_bytes, cache_limit_bytes: None });
         known.nodes.retain(|node, _| metadata.members.contains_key(node));
         let groups = &metadata.membership.groups;
@@ -184,7 +185,8 @@ impl Planner {
 
     /// See `Core::situation`.
     pub(crate) fn situation(&self, env: &Env) -> Situation {
-        let (silent, replace_after) = (&self.silent_since, env.replace_after());
+        let silent = &self.silent_since;
+        let replace_after = env.replace_after();
         let is_lost = |since: &Mono| env.now.mono - *since >= replace_after;
         Situation {
             silent: silent.keys().copied().collect(),
@@ -234,7 +236,8 @@ fn own_removal(env: &Env) -> Change {
 
 /// Proposes this incarnation, its addresses and its region until the cluster metadata has them.
 pub(crate) fn register(env: &mut Env) {
-    let (member, known) = (&env.config.member, env.metadata.members.get(&env.me));
+    let member = &env.config.member;
+    let known = env.metadata.members.get(&env.me);
     if !known.is_some_and(|known| known == member || known.incarnation > member.incarnation) {
         env.propose_to_metadata(&Change::MemberStarted { member: member.clone() });
     }

@@ -88,7 +88,8 @@ pub(crate) fn may_raise_version(env: &Env) -> bool {
 }
 
 pub(crate) fn propose_version(env: &mut Env, version: u8) {
-    let (name, value) = (PROTOCOL_SETTING.to_owned(), version.to_string());
+    let name = PROTOCOL_SETTING.to_owned();
+    let value = version.to_string();
     env.propose_to_metadata(&Change::Setting { name, value });
 }
 

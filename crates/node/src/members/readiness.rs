@@ -157,7 +157,8 @@ impl Readiness {
 
     /// Whether this worker has reached its target in a group. Asks the leader if it has none.
     fn poll_replica(&self, env: &mut Env, id: GroupId, leader: NodeId) -> bool {
-        let (group, catch_up) = (env.groups.get(&id), &self.catch_up);
+        let group = env.groups.get(&id);
+        let catch_up = &self.catch_up;
         if leader == env.me {
             return group.is_none_or(|group| group.view().serves);
         }
@@ -245,7 +246,8 @@ impl Readiness {
             own.filter(|(id, placement)| is_missing(id, placement, hosts)).map(|(id, _)| *id).collect()
         };
         // A peer that is silent for a moment must not end the wait for the votes that follow.
-        let (missing, is_complete) = (missing_with(running), missing_with(possible).is_empty());
+        let missing = missing_with(running);
+        let is_complete = missing_with(possible).is_empty();
         self.takeover.missing = missing;
         self.takeover.is_complete = is_complete;
     }

@@ -192,7 +192,8 @@ impl ReplicaChanges {
     /// Restarts the node if a forced recovery is pending. It waits until the metadata is on disk,
     /// and a little longer, so that one restart covers several lost groups.
     pub(crate) fn restart_for_forced_recovery(&mut self, env: &mut Env, shutdown: &mut Shutdown) {
-        let (now, log) = (env.now.mono, &env.log);
+        let now = env.now.mono;
+        let log = &env.log;
         let is_wanted = |id: &GroupId| {
             forced_recovery::wanted(*id, env.me, &env.metadata, (log.replica(*id), log.gone(*id))).is_some()
         };

@@ -119,8 +119,8 @@ mod tests {
 
     #[test]
     fn timeout_is_three_intervals_and_grows_with_jitter() {
-        let (mut regular, mut irregular) =
-            (FailureDetector::new(ms(0), INTERVAL), FailureDetector::new(ms(0), INTERVAL));
+        let mut regular = FailureDetector::new(ms(0), INTERVAL);
+        let mut irregular = FailureDetector::new(ms(0), INTERVAL);
         let mut at = 0;
         for n in 1..50 {
             regular.beat(ms(n * 100), LONGEST);

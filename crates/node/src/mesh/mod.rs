@@ -187,7 +187,8 @@ impl Mesh {
             .collect();
         let peers_changed = hears != self.hears;
         self.stale |= peers_changed || fresh != self.fresh;
-        (self.hears, self.fresh) = (hears, fresh);
+        self.hears = hears;
+        self.fresh = fresh;
         let changes = if std::mem::take(&mut self.stale) { self.route() } else { Changes::default() };
         (changes, peers_changed)
     }

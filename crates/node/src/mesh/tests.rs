@@ -70,14 +70,16 @@ impl World {
 
     /// The path of a frame as each node relays it. It ends where a node has no next hop.
     fn path(&self, from: u64, to: u64) -> Vec<u64> {
-        let (mut at, mut came_from) = (NodeId(from), NodeId(from));
+        let mut at = NodeId(from);
+        let mut came_from = NodeId(from);
         let mut path = vec![from];
         while at.0 != to && path.len() <= self.meshes.len() {
             let Some(hop) = self.meshes[&at].relay(NodeId(to), came_from) else { break };
             if self.cut.contains(&(at.0, hop.0)) {
                 break;
             }
-            (came_from, at) = (at, hop);
+            came_from = at;
+            at = hop;
             path.push(at.0);
         }
         path

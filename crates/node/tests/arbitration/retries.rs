@@ -11,7 +11,8 @@ use shard::arbitration::KeptValue;
 use shard::arbitration::overlay::OverlayWrite;
 
 fn with_rules(version: Option<u8>) -> Shard {
-    let (mut shard, proposed) = (Shard::new(), Timestamp::ZERO);
+    let mut shard = Shard::new();
+    let proposed = Timestamp::ZERO;
     shard.enter(&LogEntry::Quota { proposed, quota: Quota::of_budget(1 << 20), seed: 7 });
     if let Some(version) = version {
         shard.enter(&LogEntry::Rules { proposed, version });

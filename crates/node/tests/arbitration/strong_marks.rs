@@ -8,7 +8,8 @@ use proto::versions::Versions;
 
 #[test]
 fn the_marks_of_strong_writes_begin_with_the_rules_and_travel_in_snapshots() {
-    let (mut shard, proposed) = (Shard::new(), Timestamp::ZERO);
+    let mut shard = Shard::new();
+    let proposed = Timestamp::ZERO;
     shard.enter(&LogEntry::Quota { proposed, quota: Quota::of_budget(1 << 20), seed: 7 });
     shard.strong("HSET earlier 0 strong");
     shard.enter(&LogEntry::Rules { proposed, version: Versions::MIXED_LEVELS });

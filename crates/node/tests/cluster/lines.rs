@@ -34,7 +34,8 @@ pub(crate) fn lua(lines: &str) -> Bytes {
 
 /// A script in database 0 that declares these keys, and runs these lines as [`lua`] does.
 pub(crate) fn script(keys: &str, lines: &str) -> Command {
-    let (source, keys) = (lua(lines), words(keys));
+    let source = lua(lines);
+    let keys = words(keys);
     Command::Script(Box::new(Script {
         source,
         keys,

@@ -200,7 +200,8 @@ impl Cluster {
         planted: Planted,
     ) -> Cluster {
         let mut cluster = Cluster::stopped(nodes, shards);
-        (cluster.memory_limit_bytes, cluster.planted) = (memory_limit_bytes, planted);
+        cluster.memory_limit_bytes = memory_limit_bytes;
+        cluster.planted = planted;
         (0..cluster.cores.len()).for_each(|at| cluster.start(at));
         cluster
     }
@@ -285,7 +286,8 @@ impl Cluster {
     }
 
     fn begin_workers(&mut self, at: usize) -> Result<Vec<Core>, StartError> {
-        let (config, now) = (self.next_config(at), self.clocks_of(at));
+        let config = self.next_config(at);
+        let now = self.clocks_of(at);
         Core::start_all(&config, &mut self.data_dirs[at], now)
     }
 

@@ -90,10 +90,12 @@ fn filled(mut cluster: Cluster) -> Cluster {
 /// Everything that a read on a new connection yields. One that wants a token is not bundled.
 fn effects(cluster: &mut Cluster, line: &str, wants_token: bool) -> (Outcome, Achieved, Reply, [u64; 2]) {
     let lookups = |it: &Cluster| WholeNode(it.workers().take(1).collect()).info_stats(it.now).lookups;
-    let (connection, before) = (ConnectionId(100 + cluster.next_request), lookups(cluster));
+    let connection = ConnectionId(100 + cluster.next_request);
+    let before = lookups(cluster);
     let request = cluster.send_by(B, connection, Request { wants_token, ..parse(line) });
     let outcome = cluster.outcome_of(B, request, line);
-    let (achieved, after) = (Achieved { token: None, ..cluster.achieved.clone() }, lookups(cluster));
+    let achieved = Achieved { token: None, ..cluster.achieved.clone() };
+    let after = lookups(cluster);
     let token = cluster.send_by(B, connection, parse("SESSION TOKEN"));
     (outcome, achieved, cluster.reply_to(B, token), [after.hits - before.hits, after.misses - before.misses])
 }
@@ -134,7 +136,8 @@ fn a_part_without_a_lease_waits_at_its_leader_and_is_not_sent_again() {
 fn a_part_for_another_worker_is_passed_on() {
     let mut cluster = Cluster::stopped(3, 12);
     cluster.configure = |config| config.cores = 2;
-    let (mut cluster, line) = (filled(cluster), format!("MGET {KEYS}"));
+    let mut cluster = filled(cluster);
+    let line = format!("MGET {KEYS}");
     let expected = cluster.call(B, &line);
     // The second bundle for a node gets the parts of the first.
     let mut moved = None;
@@ -182,7 +185,8 @@ fn keys_that_expire_together_are_read_together_whatever_the_clocks_show() {
         cluster.pass(200);
         warm_up(&mut cluster);
         cluster.lost = Some(Box::new(|message| is_news(message, A, CLIENT)));
-        (cluster.ahead_ms[A], cluster.ahead_ms[CLIENT]) = (400, -lag_ms);
+        cluster.ahead_ms[A] = 400;
+        cluster.ahead_ms[CLIENT] = -lag_ms;
         assert_eq!(cluster.call(B, "GET a"), Reply::Nil);
         assert_eq!(cluster.call(B, "MGET a c"), Reply::Array(vec![Reply::Nil; 2]));
     }
@@ -211,7 +215,8 @@ fn a_pipeline_keeps_its_order() {
 
 #[test]
 fn a_read_is_not_older_than_one_before_it_that_went_to_the_sequencer() {
-    let (mut cluster, mut newest) = (warm_cluster(), Timestamp::ZERO);
+    let mut cluster = warm_cluster();
+    let mut newest = Timestamp::ZERO;
     cluster.tampers = Some(Box::new(move |_, message| shows_newer_version(message, &mut newest)));
     let first = cluster.send(B, "EXISTS b c");
     let (second, frame) = send_delayed(&mut cluster, "EXISTS b a");
@@ -234,7 +239,8 @@ fn a_read_follows_the_weak_writes_of_its_session_and_of_its_node() {
 
 #[test]
 fn a_large_value_has_its_own_reply() {
-    let (mut cluster, large) = (each_leads_its_shard(Planted::Nothing), "x".repeat(MAX_BUNDLE_BYTES + 1));
+    let mut cluster = each_leads_its_shard(Planted::Nothing);
+    let large = "x".repeat(MAX_BUNDLE_BYTES + 1);
     cluster.call(A, &format!("SET a {large}"));
     warm_up(&mut cluster);
     let replies = counter(&mut cluster, |it| matches!(it, Message::ReadReply { .. }));

@@ -97,9 +97,11 @@ fn a_slow_transfer_extends_the_deadlines_of_the_requests_that_wait() {
     let elements = (MAX_COPIED_BYTES / ELEMENT_BYTES) as i64 + 1;
     let mut cluster = with_list(elements);
     cluster.delay_ms = 30;
-    let (started_ms, request) = (cluster.now.wall_ms, cluster.send_request(CLIENT, rename()));
+    let started_ms = cluster.now.wall_ms;
+    let request = cluster.send_request(CLIENT, rename());
     cluster.pass(200);
-    let (push, other) = (cluster.send(A, "RPUSH a late"), cluster.send(B, "MSET {a}1 1 {c}1 1"));
+    let push = cluster.send(A, "RPUSH a late");
+    let other = cluster.send(B, "MSET {a}1 1 {c}1 1");
     assert_eq!(reply_of(&mut cluster, CLIENT, request), Some(Reply::OK));
     assert!(cluster.now.wall_ms > started_ms + DEFAULT_DEADLINE_MS + 1_000);
     assert_eq!(reply_of(&mut cluster, A, push), Some(Reply::Int(elements + 1)));
@@ -238,7 +240,8 @@ fn a_snapshot_waits_until_no_value_is_staged() {
 
 #[test]
 fn a_move_that_is_too_slow_ends_at_its_deadline() {
-    let (mut cluster, mut sent) = (with_list(3 * ELEMENTS), 0);
+    let mut cluster = with_list(3 * ELEMENTS);
+    let mut sent = 0;
     cluster.lost = Some(Box::new(move |message| {
         let is_chunk = chunk_of(message).is_some();
         sent += u32::from(is_chunk);
@@ -252,10 +255,12 @@ fn a_move_that_is_too_slow_ends_at_its_deadline() {
 
 #[test]
 fn chunks_survive_snapshots_and_a_part_that_has_lost_one_is_not_applied() {
-    let (proposed, key, mut list) = (Timestamp(10), Bytes::from("a"), List::default());
+    let proposed = Timestamp(10);
+    let key = Bytes::from("a");
+    let mut list = List::default();
     (0..3).for_each(|byte| list.push(ListEnd::Back, Blob::from(&vec![byte; ELEMENT_BYTES][..])));
-    let (item, id) =
-        (Item::new(list.into_value(), proposed, None), BatchId { time: proposed, ..BatchId::default() });
+    let item = Item::new(list.into_value(), proposed, None);
+    let id = BatchId { time: proposed, ..BatchId::default() };
     let write = Write::Key(KeyWrite::Restore { item: encode_item(&key, &Item::string(b"", proposed)), key });
     let effects = vec![Effect { write, cause: None, staged: Some(StagedValue { index: 0, bytes: 1 }) }];
     let prepare = |part| LogEntry::BatchPrepare { proposed, part: Box::new(BatchPart { id, ..part }) };

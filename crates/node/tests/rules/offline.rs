@@ -175,7 +175,8 @@ fn a_renewed_value_returns_although_another_node_has_tried_to_renew_it_after_its
 
 #[test]
 fn a_value_that_a_late_expiry_removes_is_recorded_if_another_node_has_renewed_it() {
-    let (cluster, renewer) = (&mut Cluster::new(3, 1).upgraded(), 1);
+    let cluster = &mut Cluster::new(3, 1).upgraded();
+    let renewer = 1;
     cluster.call(HOME, "HSET cart old 1");
     cluster.call(HOME, "EXPIRE cart 600");
     cut_off(cluster);
@@ -410,7 +411,8 @@ fn a_key_with_very_many_unresolved_writes_stays_correct_while_both_sides_write()
 
 #[test]
 fn a_healthy_cluster_sends_no_copy_and_keeps_no_permanent_rate_limit() {
-    let (cluster, requests) = (&mut Cluster::new(3, 1).upgraded(), Rc::new(Cell::new(0)));
+    let cluster = &mut Cluster::new(3, 1).upgraded();
+    let requests = Rc::new(Cell::new(0));
     let counted = requests.clone();
     cluster.lost = Some(Box::new(move |message| {
         counted.set(counted.get() + u32::from(matches!(message, Message::CopiesWanted { .. })));
@@ -564,10 +566,11 @@ fn superseded_writes_before_those_that_need_a_copy_cause_no_repeated_proposals()
     pipeline(cluster, AWAY, each("HSET@eventual cart:# lost 1"));
     pipeline(cluster, HOME, each("DEL@eventual cart:#"));
     pipeline(cluster, AWAY, each("HSET@eventual cart:# new 1"));
-    let (entries, sum) = (Rc::new(Cell::new(0)), |message: &Message| match message {
+    let entries = Rc::new(Cell::new(0));
+    let sum = |message: &Message| match message {
         Message::Consensus { message, .. } => message.entries.iter().map(|entry| entry.data.len()).sum(),
         _ => 0,
-    });
+    };
     let counted = entries.clone();
     cluster.lost = Some(Box::new(move |message| {
         counted.set(counted.get() + sum(message));

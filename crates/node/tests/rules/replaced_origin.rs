@@ -21,7 +21,8 @@ fn returned(planted: Planted, keys: &[&str], ttl_ms: u64) -> (Cluster, usize, us
     let has_replica = |cluster: &Cluster, node: usize| {
         cluster.cores[node].iter().any(|it| it.shard_machine(group(0)).is_some())
     };
-    let (home, away) = (0, (1..5).rfind(|node| has_replica(&cluster, *node)).expect("three have one"));
+    let home = 0;
+    let away = (1..5).rfind(|node| has_replica(&cluster, *node)).expect("three have one");
     for key in keys {
         cluster.call(home, &format!("SADD {key} tea milk"));
         cluster.call(home, &format!("PEXPIRE {key} {ttl_ms}"));

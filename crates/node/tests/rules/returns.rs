@@ -72,7 +72,8 @@ fn a_script_holds_back_other_shards_unless_it_has_always_stayed() {
             let mut numbers = (1..).map(|number: u32| number.to_string());
             numbers.find(|key| (cluster.group_of(key) == cluster.group_of("a")) == is_home).expect("a key")
         };
-        let (near, far) = (in_shard(true), in_shard(false));
+        let near = in_shard(true);
+        let far = in_shard(false);
         let name = |key: &str, cluster: &mut Cluster| {
             cluster.call(CLIENT, &format!("SET {{a}}name {}", key.parse::<u32>().unwrap() - 1))
         };

@@ -607,7 +607,8 @@ fn a_session_that_no_reachable_replica_can_serve_fails_or_steps_down_at_once() {
     cut_off(cluster);
     let writer = Client::new(cluster, A);
     writer.ask(cluster, "SET a 2");
-    let (moved, began_ms) = (writer.moved_to(cluster, AWAY), cluster.now.wall_ms);
+    let moved = writer.moved_to(cluster, AWAY);
+    let began_ms = cluster.now.wall_ms;
     for line in ["GET@causal b", "GET@sequential b", "INCR@causal b", "MGET@causal a b"] {
         let request = moved.send(cluster, line, None);
         let outcome = cluster.outcome_of(AWAY, request, line);

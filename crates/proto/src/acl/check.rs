@@ -191,7 +191,9 @@ fn check_unnamed_keys(selector: &Selector, row: &Row, argv: &[Bytes]) -> Result<
 
 /// The prefixes of `CLIENT TRACKING ON BCAST`.
 fn broadcast_prefixes(argv: &[Bytes]) -> Vec<&[u8]> {
-    let (mut prefixes, mut is_broadcast, mut words) = (Vec::new(), false, argv[3..].iter());
+    let mut prefixes = Vec::new();
+    let mut is_broadcast = false;
+    let mut words = argv[3..].iter();
     while let Some(word) = words.next() {
         match &word.to_ascii_uppercase()[..] {
             b"PREFIX" => prefixes.extend(words.next().map(|prefix| &prefix[..])),

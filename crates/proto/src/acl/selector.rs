@@ -133,8 +133,14 @@ impl Selector {
     pub(super) fn apply(&mut self, rule: &str, names: Names) -> Result<(), String> {
         let lower = rule.to_ascii_lowercase();
         match lower.as_str() {
-            "allcommands" | "+@all" => (self.all_commands, self.commands) = (true, Vec::new()),
-            "nocommands" | "-@all" => (self.all_commands, self.commands) = (false, Vec::new()),
+            "allcommands" | "+@all" => {
+                self.all_commands = true;
+                self.commands = Vec::new();
+            }
+            "nocommands" | "-@all" => {
+                self.all_commands = false;
+                self.commands = Vec::new();
+            }
             "allkeys" => self.add_keys("*", Access::BOTH)?,
             "resetkeys" => self.keys.clear(),
             "allchannels" => self.add_channels("*")?,

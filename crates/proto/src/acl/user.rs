@@ -126,7 +126,8 @@ impl User {
         match lower.as_str() {
             "on" | "off" => self.is_enabled = lower == "on",
             "nopass" | "resetpass" => {
-                (self.accepts_any_password, self.passwords) = (lower == "nopass", Vec::new())
+                self.accepts_any_password = lower == "nopass";
+                self.passwords = Vec::new();
             }
             "reset" => *self = User::new(self.name()),
             "resetlevel" => self.level = None,

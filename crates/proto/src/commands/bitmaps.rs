@@ -76,7 +76,8 @@ fn offset(argument: &[u8]) -> Result<u64, Reply> {
 }
 
 fn setbit(_: &Row, argv: &[Bytes]) -> ParseResult {
-    let (key, offset) = (argv[1].clone(), offset(&argv[2])?);
+    let key = argv[1].clone();
+    let offset = offset(&argv[2])?;
     let bit = match &argv[3][..] {
         b"0" => false,
         b"1" => true,
@@ -86,7 +87,8 @@ fn setbit(_: &Row, argv: &[Bytes]) -> ParseResult {
 }
 
 fn getbit(_: &Row, argv: &[Bytes]) -> ParseResult {
-    let (key, offset) = (argv[1].clone(), offset(&argv[2])?);
+    let key = argv[1].clone();
+    let offset = offset(&argv[2])?;
     read(&argv[1], Read::Bitmap(BitmapRead::Get { key, offset }))
 }
 
@@ -110,7 +112,8 @@ fn range(arguments: &[Bytes]) -> Result<Option<BitRange>, Reply> {
 
 fn bitcount(_: &Row, argv: &[Bytes]) -> ParseResult {
     let to_last_byte = |range: BitRange| BitRange { end: range.end.or(Some(-1)), ..range };
-    let (key, range) = (argv[1].clone(), range(&argv[2..])?.map(to_last_byte));
+    let key = argv[1].clone();
+    let range = range(&argv[2..])?.map(to_last_byte);
     read(&argv[1], Read::Bitmap(BitmapRead::Count { key, range }))
 }
 
@@ -177,7 +180,9 @@ fn field(kind: &[u8], at: &[u8]) -> Result<BitField, Reply> {
 }
 
 fn fields(argv: &[Bytes], only_reads: bool) -> ParseResult {
-    let (mut steps, mut overflow, mut rest) = (Vec::new(), Overflow::Wrap, &argv[2..]);
+    let mut steps = Vec::new();
+    let mut overflow = Overflow::Wrap;
+    let mut rest = &argv[2..];
     let integer = super::arguments::integer;
     while let [word, after @ ..] = rest {
         rest = match after {
@@ -224,7 +229,8 @@ fn bitfield_ro(_: &Row, argv: &[Bytes]) -> ParseResult {
 }
 
 fn pfadd(_: &Row, argv: &[Bytes]) -> ParseResult {
-    let (key, elements) = (argv[1].clone(), argv[2..].to_vec());
+    let key = argv[1].clone();
+    let elements = argv[2..].to_vec();
     write(&argv[1], Write::Bitmap(BitmapWrite::HyperLogLogAdd { key, elements }))
 }
 

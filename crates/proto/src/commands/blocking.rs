@@ -144,7 +144,8 @@ fn bzpopmax(_: &Row, argv: &[Bytes]) -> ParseResult {
 
 fn move_element(argv: &[Bytes], from_end: End, to_end: End) -> ParseResult {
     let timeout_ms = timeout(argv.last().expect("it has arguments"))?;
-    let (from, to) = (argv[1].clone(), argv[2].clone());
+    let from = argv[1].clone();
+    let to = argv[2].clone();
     blocking(vec![(slot_of(&from), Write::List(ListWrite::Move { from, to, from_end, to_end }))], timeout_ms)
 }
 

@@ -111,7 +111,8 @@ fn expire(row: &Row, argv: &[Bytes]) -> ParseResult {
     let [nx, xx, gt, lt] = ["NX", "XX", "GT", "LT"].map(|word| is(&argv[3], word));
     let rest = &argv[3 + usize::from(nx || xx || gt || lt)..];
     let fields = fields(rest, "ERR Parameter `numFields` should be greater than 0")?;
-    let (is_relative, condition) = (!row.name.ends_with("at"), ExpireCondition { nx, xx, gt, lt });
+    let is_relative = !row.name.ends_with("at");
+    let condition = ExpireCondition { nx, xx, gt, lt };
     write(
         &argv[1],
         Write::Hash(HashWrite::Expire { key: argv[1].clone(), fields, ms, is_relative, condition }),
@@ -119,7 +120,8 @@ fn expire(row: &Row, argv: &[Bytes]) -> ParseResult {
 }
 
 fn persist(_: &Row, argv: &[Bytes]) -> ParseResult {
-    let (key, fields) = (argv[1].clone(), fields(&argv[2..], NO_COUNT)?);
+    let key = argv[1].clone();
+    let fields = fields(&argv[2..], NO_COUNT)?;
     write(&argv[1], Write::Hash(HashWrite::Persist { key, fields }))
 }
 
@@ -131,7 +133,8 @@ fn time_to_live(row: &Row, argv: &[Bytes]) -> ParseResult {
         "hexpiretime" => TtlUnit::UnixSeconds,
         _ => TtlUnit::UnixMilliseconds,
     };
-    let (key, fields) = (argv[1].clone(), fields(&argv[2..], NO_COUNT)?);
+    let key = argv[1].clone();
+    let fields = fields(&argv[2..], NO_COUNT)?;
     read(&argv[1], Read::Hash(HashRead::Ttl { key, fields, unit }))
 }
 
@@ -150,7 +153,10 @@ fn options<'a>(row: &Row, mut rest: &'a [Bytes]) -> Result<Options<'a>, Reply> {
     let sets = row.name == "hsetex";
     let (keyword, of_keyword, width) =
         if sets { ("KEEPTTL", SetExpiry::Keep, 2) } else { ("PERSIST", SetExpiry::Never, 1) };
-    let (mut words, mut expiry, mut presence, mut key_presence) = (None, None, Presence::Any, Presence::Any);
+    let mut words = None;
+    let mut expiry = None;
+    let mut presence = Presence::Any;
+    let mut key_presence = Presence::Any;
     while let Some(word) = rest.split_off_first() {
         let unit = Unit::named(word);
         if is(word, "FIELDS") {
@@ -194,7 +200,8 @@ fn options<'a>(row: &Row, mut rest: &'a [Bytes]) -> Result<Options<'a>, Reply> {
 fn hsetex(row: &Row, argv: &[Bytes]) -> ParseResult {
     let Options { words, expiry, presence, key_presence } = options(row, &argv[2..])?;
     let fields = words.chunks_exact(2).map(|pair| (pair[0].clone(), pair[1].clone())).collect();
-    let (key, expiry) = (argv[1].clone(), expiry.unwrap_or(SetExpiry::Never));
+    let key = argv[1].clone();
+    let expiry = expiry.unwrap_or(SetExpiry::Never);
     let set = match key_presence {
         Presence::Any => HashWrite::SetEx { key, fields, expiry, presence },
         Presence::Absent | Presence::Present => {
@@ -206,7 +213,8 @@ fn hsetex(row: &Row, argv: &[Bytes]) -> ParseResult {
 
 fn hgetex(row: &Row, argv: &[Bytes]) -> ParseResult {
     let Options { words, expiry, .. } = options(row, &argv[2..])?;
-    let (key, fields) = (argv[1].clone(), words.to_vec());
+    let key = argv[1].clone();
+    let fields = words.to_vec();
     match expiry {
         Some(expiry) => write(&argv[1], Write::Hash(HashWrite::GetEx { key, fields, expiry })),
         None => read(&argv[1], Read::Hash(HashRead::MGet { key, fields })),
@@ -214,6 +222,7 @@ fn hgetex(row: &Row, argv: &[Bytes]) -> ParseResult {
 }
 
 fn hgetdel(_: &Row, argv: &[Bytes]) -> ParseResult {
-    let (key, fields) = (argv[1].clone(), fields(&argv[2..], NO_COUNT)?);
+    let key = argv[1].clone();
+    let fields = fields(&argv[2..], NO_COUNT)?;
     write(&argv[1], Write::Hash(HashWrite::GetDel { key, fields }))
 }

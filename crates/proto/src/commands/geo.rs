@@ -96,7 +96,8 @@ fn number(argument: &[u8], error: &str) -> Result<f64, Reply> {
 const NOT_A_FLOAT: &str = "value is not a valid float";
 
 fn coordinates(longitude: &[u8], latitude: &[u8]) -> Result<(f64, f64, u64), Reply> {
-    let (longitude, latitude) = (number(longitude, NOT_A_FLOAT)?, number(latitude, NOT_A_FLOAT)?);
+    let longitude = number(longitude, NOT_A_FLOAT)?;
+    let latitude = number(latitude, NOT_A_FLOAT)?;
     let place = geo::encode(longitude, latitude).ok_or_else(|| {
         Reply::error(format!("ERR invalid longitude,latitude pair {longitude:.6},{latitude:.6}"))
     })?;
@@ -115,7 +116,8 @@ fn unit(argument: &[u8]) -> Result<f64, Reply> {
 }
 
 fn geoadd(_: &Row, argv: &[Bytes]) -> ParseResult {
-    let (mut options, mut rest) = (AddOptions::default(), &argv[2..]);
+    let mut options = AddOptions::default();
+    let mut rest = &argv[2..];
     while let [word, after @ ..] = rest {
         let flag = match () {
             () if is(word, "NX") => &mut options.nx,
@@ -139,12 +141,14 @@ fn geoadd(_: &Row, argv: &[Bytes]) -> ParseResult {
 }
 
 fn geopos(_: &Row, argv: &[Bytes]) -> ParseResult {
-    let (key, members) = (argv[1].clone(), argv[2..].to_vec());
+    let key = argv[1].clone();
+    let members = argv[2..].to_vec();
     read(&argv[1], Read::Selection(SelectionRead::Positions { key, members }))
 }
 
 fn geohash(_: &Row, argv: &[Bytes]) -> ParseResult {
-    let (key, members) = (argv[1].clone(), argv[2..].to_vec());
+    let key = argv[1].clone();
+    let members = argv[2..].to_vec();
     read(&argv[1], Read::Selection(SelectionRead::Hashes { key, members }))
 }
 
@@ -154,7 +158,9 @@ fn geodist(_: &Row, argv: &[Bytes]) -> ParseResult {
         [name] => unit(name)?,
         _ => return Err(syntax()),
     };
-    let (key, first, second) = (argv[1].clone(), argv[2].clone(), argv[3].clone());
+    let key = argv[1].clone();
+    let first = argv[2].clone();
+    let second = argv[3].clone();
     read(&argv[1], Read::Selection(SelectionRead::Distance { key, first, second, unit_m }))
 }
 
@@ -234,9 +240,11 @@ impl Search {
                     after
                 }
                 [width, height, name, after @ ..] if is_new && is(word, "BYBOX") && self.shape.is_none() => {
-                    let (width, height) = (length(width, "width")?, length(height, "height")?);
+                    let width = length(width, "width")?;
+                    let height = length(height, "height")?;
                     self.unit_m = unit(name)?;
-                    let (width, height) = (width * self.unit_m, height * self.unit_m);
+                    let width = width * self.unit_m;
+                    let height = height * self.unit_m;
                     self.shape = Some(Shape::Box { width, height });
                     after
                 }
@@ -320,7 +328,8 @@ fn georadius_of(argv: &[Bytes], center: Center, rest: &[Bytes], may_store: bool)
         )),
         Some((to, by_distance)) => store(&to, &argv[1], search.query("georadius")?, by_distance),
         None => {
-            let (key, query) = (argv[1].clone(), search.query("georadius")?);
+            let key = argv[1].clone();
+            let query = search.query("georadius")?;
             read(&argv[1], Read::Selection(SelectionRead::GeoSearch { key, query }))
         }
     }

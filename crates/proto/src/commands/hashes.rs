@@ -112,17 +112,22 @@ fn hmset(row: &Row, argv: &[Bytes]) -> ParseResult {
 }
 
 fn hsetnx(_: &Row, argv: &[Bytes]) -> ParseResult {
-    let (key, field, value) = (argv[1].clone(), argv[2].clone(), argv[3].clone());
+    let key = argv[1].clone();
+    let field = argv[2].clone();
+    let value = argv[3].clone();
     write(&argv[1], Write::Hash(HashWrite::SetNx { key, field, value }))
 }
 
 fn hdel(_: &Row, argv: &[Bytes]) -> ParseResult {
-    let (key, fields) = (argv[1].clone(), argv[2..].to_vec());
+    let key = argv[1].clone();
+    let fields = argv[2..].to_vec();
     write(&argv[1], Write::Hash(HashWrite::Delete { key, fields }))
 }
 
 fn hincrby(_: &Row, argv: &[Bytes]) -> ParseResult {
-    let (key, field, delta) = (argv[1].clone(), argv[2].clone(), integer(&argv[3])?);
+    let key = argv[1].clone();
+    let field = argv[2].clone();
+    let delta = integer(&argv[3])?;
     write(&argv[1], Write::Hash(HashWrite::IncrBy { key, field, delta }))
 }
 
@@ -133,17 +138,21 @@ fn hincrbyfloat(_: &Row, argv: &[Bytes]) -> ParseResult {
     if argv[3].iter().any(|byte| byte.eq_ignore_ascii_case(&b'n')) {
         return Err(Reply::error("ERR value is NaN or Infinity"));
     }
-    let (key, field, delta) = (argv[1].clone(), argv[2].clone(), argv[3].clone());
+    let key = argv[1].clone();
+    let field = argv[2].clone();
+    let delta = argv[3].clone();
     write(&argv[1], Write::Hash(HashWrite::IncrByFloat { key, field, delta }))
 }
 
 fn hget(_: &Row, argv: &[Bytes]) -> ParseResult {
-    let (key, field) = (argv[1].clone(), argv[2].clone());
+    let key = argv[1].clone();
+    let field = argv[2].clone();
     read(&argv[1], Read::Hash(HashRead::Get { key, field }))
 }
 
 fn hmget(_: &Row, argv: &[Bytes]) -> ParseResult {
-    let (key, fields) = (argv[1].clone(), argv[2..].to_vec());
+    let key = argv[1].clone();
+    let fields = argv[2..].to_vec();
     read(&argv[1], Read::Hash(HashRead::MGet { key, fields }))
 }
 
@@ -164,17 +173,20 @@ fn hlen(_: &Row, argv: &[Bytes]) -> ParseResult {
 }
 
 fn hexists(_: &Row, argv: &[Bytes]) -> ParseResult {
-    let (key, field) = (argv[1].clone(), argv[2].clone());
+    let key = argv[1].clone();
+    let field = argv[2].clone();
     read(&argv[1], Read::Hash(HashRead::Exists { key, field }))
 }
 
 fn hstrlen(_: &Row, argv: &[Bytes]) -> ParseResult {
-    let (key, field) = (argv[1].clone(), argv[2].clone());
+    let key = argv[1].clone();
+    let field = argv[2].clone();
     read(&argv[1], Read::Hash(HashRead::StrLen { key, field }))
 }
 
 fn hscan(_: &Row, argv: &[Bytes]) -> ParseResult {
-    let (key, (scan, only_names)) = (argv[1].clone(), element_scan_with(argv, "NOVALUES")?);
+    let key = argv[1].clone();
+    let (scan, only_names) = element_scan_with(argv, "NOVALUES")?;
     let scan = if only_names { HashRead::ScanNames { key, scan } } else { HashRead::Scan { key, scan } };
     read(&argv[1], Read::Hash(scan))
 }

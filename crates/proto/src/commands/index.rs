@@ -9,7 +9,8 @@ const MAX_NAME_BYTES: usize = 48;
 
 /// Row indexes by hash slot. Collisions are resolved by linear probing.
 static INDEXES: [u16; SLOTS] = {
-    let (mut places, mut row) = ([EMPTY; SLOTS], 0);
+    let mut places = [EMPTY; SLOTS];
+    let mut row = 0;
     while row < ROWS.len() {
         assert!(ROWS[row].name.len() <= MAX_NAME_BYTES && row < SLOTS / 2);
         let mut slot = first_slot(ROWS[row].name.as_bytes());
@@ -23,7 +24,8 @@ static INDEXES: [u16; SLOTS] = {
 };
 
 const fn first_slot(name: &[u8]) -> usize {
-    let (mut hash, mut at) = (0, 0);
+    let mut hash = 0;
+    let mut at = 0;
     while at < name.len() && at < MAX_NAME_BYTES {
         hash = (hash * 31 + name[at].to_ascii_lowercase() as usize) % SLOTS;
         at += 1;

@@ -248,7 +248,8 @@ fn change_in_place(row: &Row, argv: &[Bytes]) -> ParseResult {
 }
 
 fn calculate(row: &Row, argv: &[Bytes]) -> ParseResult {
-    let (path, operand) = (Path::parse(&argv[2])?, normalize(&argv[3])?);
+    let path = Path::parse(&argv[2])?;
+    let operand = normalize(&argv[3])?;
     if Number::parse(&operand).is_none() {
         return Err(Reply::error("ERR the value must be a JSON number"));
     }
@@ -258,7 +259,8 @@ fn calculate(row: &Row, argv: &[Bytes]) -> ParseResult {
 
 fn strappend(row: &Row, argv: &[Bytes]) -> ParseResult {
     let last = argv.len() - 1;
-    let (path, value) = (optional_path(row, &argv[2..last])?, normalize(&argv[last])?);
+    let path = optional_path(row, &argv[2..last])?;
+    let value = normalize(&argv[last])?;
     if !value.starts_with(b"\"") {
         return Err(Reply::error("ERR the value must be a JSON string, with its double quotes"));
     }
@@ -316,7 +318,8 @@ fn get(_: &Row, argv: &[Bytes]) -> ParseResult {
 
 fn mget(_: &Row, argv: &[Bytes]) -> ParseResult {
     let last = argv.len() - 1;
-    let (keys, path) = (&argv[1..last], Box::new(Path::parse(&argv[last])?));
+    let keys = &argv[1..last];
+    let path = Box::new(Path::parse(&argv[last])?);
     Ok(of_keys(keys.iter(), Step::Read(Read::Json(JsonRead::MGet { keys: keys.to_vec(), path }))))
 }
 

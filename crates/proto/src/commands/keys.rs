@@ -312,7 +312,8 @@ fn persist(_: &Row, argv: &[Bytes]) -> ParseResult {
 }
 
 fn rename_to(argv: &[Bytes], only_if_absent: bool) -> ParseResult {
-    let (from, to) = (argv[1].clone(), argv[2].clone());
+    let from = argv[1].clone();
+    let to = argv[2].clone();
     Ok(of_keys(argv[1..3].iter(), Step::Write(Write::Key(KeyWrite::Rename { from, to, only_if_absent }))))
 }
 
@@ -334,7 +335,9 @@ fn database(argument: &[u8]) -> Result<Database, Reply> {
 
 /// The DB and REPLACE options of COPY.
 fn copy_options(argv: &[Bytes]) -> Result<(Option<Database>, bool), Reply> {
-    let (mut target, mut replace, mut rest) = (None, false, argv[3..].iter());
+    let mut target = None;
+    let mut replace = false;
+    let mut rest = argv[3..].iter();
     while let Some(word) = rest.next() {
         if is(word, "REPLACE") {
             replace = true;
@@ -370,7 +373,8 @@ fn destination(source: &Bytes, key: &Bytes, target: Database) -> Result<Bytes, R
 }
 
 fn copy(_: &Row, argv: &[Bytes]) -> ParseResult {
-    let (from, (target, replace)) = (argv[1].clone(), copy_options(argv)?);
+    let from = argv[1].clone();
+    let (target, replace) = copy_options(argv)?;
     let to = destination(&from, &argv[2], target.unwrap_or(Database::of(&from)))?;
     let keys = vec![from.clone(), to.clone()];
     Ok(Command::of_keys(keys, Step::Write(Write::Key(KeyWrite::Copy { from, to, replace }))))
@@ -396,7 +400,9 @@ fn keys(_: &Row, argv: &[Bytes]) -> ParseResult {
 
 fn scan(_: &Row, argv: &[Bytes]) -> ParseResult {
     let cursor = parse_u64(&argv[1]).ok_or_else(|| Reply::error("ERR invalid cursor"))?;
-    let (mut count, mut pattern, mut type_filter) = (10, None, None);
+    let mut count = 10;
+    let mut pattern = None;
+    let mut type_filter = None;
     let mut rest = argv[2..].iter();
     while let Some(word) = rest.next() {
         let argument = rest.next().ok_or_else(syntax)?;

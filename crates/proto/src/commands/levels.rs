@@ -118,7 +118,8 @@ mod tests {
                 Levels::AllWithout(options) => options,
                 _ => continue,
             };
-            let (name, mut named) = (row.name, 0);
+            let name = row.name;
+            let mut named = 0;
             let words = row.syntax.split(|letter: char| !letter.is_ascii_alphanumeric());
             for option in words.filter(|word| word.starts_with(|first: char| first.is_ascii_uppercase())) {
                 let value = match option {

@@ -111,7 +111,8 @@ pub(super) fn end(word: &[u8]) -> Result<End, Reply> {
 }
 
 fn push(argv: &[Bytes], end: End, only_if_present: bool) -> ParseResult {
-    let (key, values) = (argv[1].clone(), argv[2..].to_vec());
+    let key = argv[1].clone();
+    let values = argv[2..].to_vec();
     write(&argv[1], Write::List(ListWrite::Push { key, values, end, only_if_present }))
 }
 
@@ -168,17 +169,23 @@ fn lmpop(_: &Row, argv: &[Bytes]) -> ParseResult {
 }
 
 fn lset(_: &Row, argv: &[Bytes]) -> ParseResult {
-    let (key, index, value) = (argv[1].clone(), integer(&argv[2])?, argv[3].clone());
+    let key = argv[1].clone();
+    let index = integer(&argv[2])?;
+    let value = argv[3].clone();
     write(&argv[1], Write::List(ListWrite::Set { key, index, value }))
 }
 
 fn lrem(_: &Row, argv: &[Bytes]) -> ParseResult {
-    let (key, count, value) = (argv[1].clone(), integer(&argv[2])?, argv[3].clone());
+    let key = argv[1].clone();
+    let count = integer(&argv[2])?;
+    let value = argv[3].clone();
     write(&argv[1], Write::List(ListWrite::Remove { key, count, value }))
 }
 
 fn ltrim(_: &Row, argv: &[Bytes]) -> ParseResult {
-    let (key, start, stop) = (argv[1].clone(), integer(&argv[2])?, integer(&argv[3])?);
+    let key = argv[1].clone();
+    let start = integer(&argv[2])?;
+    let stop = integer(&argv[3])?;
     write(&argv[1], Write::List(ListWrite::Trim { key, start, stop }))
 }
 
@@ -187,12 +194,15 @@ fn linsert(_: &Row, argv: &[Bytes]) -> ParseResult {
     if !before && !is(&argv[2], "AFTER") {
         return Err(syntax());
     }
-    let (key, pivot, value) = (argv[1].clone(), argv[3].clone(), argv[4].clone());
+    let key = argv[1].clone();
+    let pivot = argv[3].clone();
+    let value = argv[4].clone();
     write(&argv[1], Write::List(ListWrite::Insert { key, before, pivot, value }))
 }
 
 fn move_element(argv: &[Bytes], from_end: End, to_end: End) -> ParseResult {
-    let (from, to) = (argv[1].clone(), argv[2].clone());
+    let from = argv[1].clone();
+    let to = argv[2].clone();
     write_to_keys(argv[1..3].iter(), Write::List(ListWrite::Move { from, to, from_end, to_end }))
 }
 
@@ -205,7 +215,9 @@ fn rpoplpush(_: &Row, argv: &[Bytes]) -> ParseResult {
 }
 
 fn lrange(_: &Row, argv: &[Bytes]) -> ParseResult {
-    let (key, start, stop) = (argv[1].clone(), integer(&argv[2])?, integer(&argv[3])?);
+    let key = argv[1].clone();
+    let start = integer(&argv[2])?;
+    let stop = integer(&argv[3])?;
     read(&argv[1], Read::List(ListRead::Range { key, start, stop }))
 }
 
@@ -214,13 +226,17 @@ fn llen(_: &Row, argv: &[Bytes]) -> ParseResult {
 }
 
 fn lindex(_: &Row, argv: &[Bytes]) -> ParseResult {
-    let (key, index) = (argv[1].clone(), integer(&argv[2])?);
+    let key = argv[1].clone();
+    let index = integer(&argv[2])?;
     read(&argv[1], Read::List(ListRead::Index { key, index }))
 }
 
 fn lpos(_: &Row, argv: &[Bytes]) -> ParseResult {
-    let (key, value) = (argv[1].clone(), argv[2].clone());
-    let (mut rank, mut count, mut max_len) = (1, None, 0);
+    let key = argv[1].clone();
+    let value = argv[2].clone();
+    let mut rank = 1;
+    let mut count = None;
+    let mut max_len = 0;
     let not_negative = |argument: &Bytes, name: &str| {
         let number = parse_i64(argument).and_then(|number| u64::try_from(number).ok());
         number.ok_or_else(|| Reply::error(format!("ERR {name} can't be negative")))

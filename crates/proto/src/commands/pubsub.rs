@@ -97,7 +97,9 @@ pub(super) const ROWS: &[Row] = &[
 ];
 
 fn publish(row: &Row, argv: &[Bytes]) -> ParseResult {
-    let (channel, message, is_sharded) = (argv[1].clone(), argv[2].clone(), row.name == "spublish");
+    let channel = argv[1].clone();
+    let message = argv[2].clone();
+    let is_sharded = row.name == "spublish";
     Ok(Command::ToSubscribers(ToSubscribers::Publish(Publication { channel, message, is_sharded })))
 }
 

@@ -155,7 +155,8 @@ pub(super) fn numkeys_too_few() -> Reply {
 /// The arguments of SSCAN, HSCAN and ZSCAN after the key.
 pub(super) fn element_scan(argv: &[Bytes]) -> Result<ElementScan, Reply> {
     let cursor = parse_u64(&argv[2]).ok_or_else(|| Reply::error("ERR invalid cursor"))?;
-    let (mut count, mut pattern) = (10, None);
+    let mut count = 10;
+    let mut pattern = None;
     let mut rest = argv[3..].iter();
     while let Some(word) = rest.next() {
         let argument = rest.next().ok_or_else(syntax)?;
@@ -178,7 +179,9 @@ pub(super) fn element_scan(argv: &[Bytes]) -> Result<ElementScan, Reply> {
 
 /// The same with an option that has no argument. Also returns whether that was given.
 pub(super) fn element_scan_with(argv: &[Bytes], option: &str) -> Result<(ElementScan, bool), Reply> {
-    let (mut others, mut is_given, mut rest) = (argv[..3].to_vec(), false, argv[3..].iter());
+    let mut others = argv[..3].to_vec();
+    let mut is_given = false;
+    let mut rest = argv[3..].iter();
     while let Some(word) = rest.next() {
         if is(word, option) {
             is_given = true;
@@ -201,12 +204,14 @@ pub(super) fn limit(rest: &[Bytes]) -> Result<u64, Reply> {
 }
 
 fn sadd(_: &Row, argv: &[Bytes]) -> ParseResult {
-    let (key, members) = (argv[1].clone(), argv[2..].to_vec());
+    let key = argv[1].clone();
+    let members = argv[2..].to_vec();
     write(&argv[1], Write::Set(SetWrite::Add { key, members }))
 }
 
 fn srem(_: &Row, argv: &[Bytes]) -> ParseResult {
-    let (key, members) = (argv[1].clone(), argv[2..].to_vec());
+    let key = argv[1].clone();
+    let members = argv[2..].to_vec();
     write(&argv[1], Write::Set(SetWrite::Remove { key, members }))
 }
 
@@ -220,7 +225,9 @@ fn spop(_: &Row, argv: &[Bytes]) -> ParseResult {
 }
 
 fn smove(_: &Row, argv: &[Bytes]) -> ParseResult {
-    let (from, to, member) = (argv[1].clone(), argv[2].clone(), argv[3].clone());
+    let from = argv[1].clone();
+    let to = argv[2].clone();
+    let member = argv[3].clone();
     write_to_keys(argv[1..3].iter(), Write::Set(SetWrite::Move { from, to, member }))
 }
 
@@ -229,12 +236,14 @@ fn smembers(_: &Row, argv: &[Bytes]) -> ParseResult {
 }
 
 fn sismember(_: &Row, argv: &[Bytes]) -> ParseResult {
-    let (key, member) = (argv[1].clone(), argv[2].clone());
+    let key = argv[1].clone();
+    let member = argv[2].clone();
     read(&argv[1], Read::Set(SetRead::IsMember { key, member }))
 }
 
 fn smismember(_: &Row, argv: &[Bytes]) -> ParseResult {
-    let (key, members) = (argv[1].clone(), argv[2..].to_vec());
+    let key = argv[1].clone();
+    let members = argv[2..].to_vec();
     read(&argv[1], Read::Set(SetRead::AreMembers { key, members }))
 }
 
@@ -281,7 +290,8 @@ fn sintercard(_: &Row, argv: &[Bytes]) -> ParseResult {
 }
 
 fn store(argv: &[Bytes], operation: SetOperation) -> ParseResult {
-    let (to, keys) = (argv[1].clone(), argv[2..].to_vec());
+    let to = argv[1].clone();
+    let keys = argv[2..].to_vec();
     write_to_keys(argv[1..].iter(), Write::Set(SetWrite::Store { to, keys, operation }))
 }
 

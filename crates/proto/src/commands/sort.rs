@@ -32,7 +32,8 @@ pub(super) const ROWS: &[Row] = &[
 /// Whether all keys that a BY or GET pattern can name are in the slot of `key`.
 fn stays_in_slot(key: &Bytes, pattern: &Bytes) -> bool {
     let Some(star) = pattern.iter().position(|byte| *byte == b'*') else { return true };
-    let (open, close) = (b'{', b'}');
+    let open = b'{';
+    let close = b'}';
     let prefix = &pattern[..star];
     let tag = prefix.iter().position(|byte| *byte == open).map(|at| &prefix[at + 1..]);
     let has_tag = tag.and_then(|tag| tag.iter().position(|byte| *byte == close)).is_some_and(|len| len > 0);
@@ -42,7 +43,9 @@ fn stays_in_slot(key: &Bytes, pattern: &Bytes) -> bool {
 fn sort_of(argv: &[Bytes], may_store: bool) -> ParseResult {
     let mut query =
         SortQuery { by: None, offset: 0, count: -1, get: Vec::new(), descending: false, as_text: false };
-    let (key, mut to, mut rest) = (&argv[1], None, &argv[2..]);
+    let key = &argv[1];
+    let mut to = None;
+    let mut rest = &argv[2..];
     while let [word, after @ ..] = rest {
         rest = match after {
             _ if is(word, "ASC") || is(word, "DESC") => {
@@ -54,7 +57,8 @@ fn sort_of(argv: &[Bytes], may_store: bool) -> ParseResult {
                 after
             }
             [offset, count, after @ ..] if is(word, "LIMIT") => {
-                (query.offset, query.count) = (integer(offset)?, integer(count)?);
+                query.offset = integer(offset)?;
+                query.count = integer(count)?;
                 after
             }
             [name, after @ ..] if may_store && is(word, "STORE") => {
@@ -73,7 +77,8 @@ fn sort_of(argv: &[Bytes], may_store: bool) -> ParseResult {
         };
     }
     let is_local = query.by.iter().chain(&query.get).all(|pattern| stays_in_slot(key, pattern));
-    let (from, query) = (key.clone(), Box::new(query));
+    let from = key.clone();
+    let query = Box::new(query);
     let keys: Vec<Bytes> = std::iter::once(key).chain(&to).cloned().collect();
     let step = match to {
         Some(to) => Step::Write(Write::Selection(SelectionWrite::Sorted { to, from, query })),

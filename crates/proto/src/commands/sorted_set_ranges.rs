@@ -119,7 +119,10 @@ struct RangeOptions {
 
 /// Parses the two bounds at position `at`, and the options. Also returns whether WITHSCORES is set.
 fn query(argv: &[Bytes], at: usize, implied: &RangeOptions) -> Result<(RangeQuery, bool), Reply> {
-    let (mut by, mut reverse, mut with_scores, mut limit) = (implied.by, implied.reverse, false, None);
+    let mut by = implied.by;
+    let mut reverse = implied.reverse;
+    let mut with_scores = false;
+    let mut limit = None;
     let mut rest = &argv[at + 2..];
     loop {
         rest = match rest {
@@ -147,7 +150,8 @@ fn query(argv: &[Bytes], at: usize, implied: &RangeOptions) -> Result<(RangeQuer
             _ => return Err(syntax()),
         };
     }
-    let (by, reverse) = (by.unwrap_or(By::Rank), reverse.unwrap_or(false));
+    let by = by.unwrap_or(By::Rank);
+    let reverse = reverse.unwrap_or(false);
     // A count of -1 means no limit, so it is allowed everywhere.
     let limit = limit.filter(|(_, count)| by != By::Rank || *count != -1);
     if limit.is_some() && by == By::Rank {
@@ -196,7 +200,8 @@ fn zrevrangebylex(_: &Row, argv: &[Bytes]) -> ParseResult {
 
 fn zrangestore(_: &Row, argv: &[Bytes]) -> ParseResult {
     let (query, _) = query(argv, 3, &RangeOptions { by: None, reverse: None, scores_allowed: false })?;
-    let (to, from) = (argv[1].clone(), argv[2].clone());
+    let to = argv[1].clone();
+    let from = argv[2].clone();
     let store = Write::SortedSet(SortedSetWrite::StoreRange { to, from, query: Box::new(query) });
     write_to_keys(argv[1..3].iter(), store)
 }

@@ -166,17 +166,20 @@ fn zincrby(_: &Row, argv: &[Bytes]) -> ParseResult {
 }
 
 fn zrem(_: &Row, argv: &[Bytes]) -> ParseResult {
-    let (key, members) = (argv[1].clone(), argv[2..].to_vec());
+    let key = argv[1].clone();
+    let members = argv[2..].to_vec();
     write(&argv[1], Write::SortedSet(SortedSetWrite::Remove { key, members }))
 }
 
 fn zscore(_: &Row, argv: &[Bytes]) -> ParseResult {
-    let (key, member) = (argv[1].clone(), argv[2].clone());
+    let key = argv[1].clone();
+    let member = argv[2].clone();
     read(&argv[1], Read::SortedSet(SortedSetRead::Score { key, member }))
 }
 
 fn zmscore(_: &Row, argv: &[Bytes]) -> ParseResult {
-    let (key, members) = (argv[1].clone(), argv[2..].to_vec());
+    let key = argv[1].clone();
+    let members = argv[2..].to_vec();
     read(&argv[1], Read::SortedSet(SortedSetRead::Scores { key, members }))
 }
 
@@ -191,7 +194,8 @@ fn rank(row: &Row, argv: &[Bytes], reverse: bool) -> ParseResult {
         [_] => return Err(syntax()),
         _ => return Err(wrong_number(row.name)),
     };
-    let (key, member) = (argv[1].clone(), argv[2].clone());
+    let key = argv[1].clone();
+    let member = argv[2].clone();
     read(&argv[1], Read::SortedSet(SortedSetRead::Rank { key, member, reverse, with_score }))
 }
 
@@ -204,7 +208,8 @@ fn zrevrank(row: &Row, argv: &[Bytes]) -> ParseResult {
 }
 
 fn zscan(_: &Row, argv: &[Bytes]) -> ParseResult {
-    let (key, (scan, only_names)) = (argv[1].clone(), element_scan_with(argv, "NOSCORES")?);
+    let key = argv[1].clone();
+    let (scan, only_names) = element_scan_with(argv, "NOSCORES")?;
     let scan =
         if only_names { SortedSetRead::ScanNames { key, scan } } else { SortedSetRead::Scan { key, scan } };
     read(&argv[1], Read::SortedSet(scan))
@@ -271,7 +276,9 @@ fn combination(
     scores_allowed: bool,
 ) -> Result<(Combination, bool), Reply> {
     let (keys, rest) = inputs(row, argv, at)?;
-    let (mut weights, mut aggregate, mut with_scores) = (Vec::new(), Aggregate::Sum, false);
+    let mut weights = Vec::new();
+    let mut aggregate = Aggregate::Sum;
+    let mut with_scores = false;
     let mut rest = &argv[rest..];
     let has_scores = operation != SetOperation::Difference;
     loop {
@@ -329,7 +336,8 @@ fn zintercard(row: &Row, argv: &[Bytes]) -> ParseResult {
 
 fn store(row: &Row, argv: &[Bytes], operation: SetOperation) -> ParseResult {
     let (combination, _) = combination(row, argv, 2, operation, false)?;
-    let (to, keys) = (argv[1].clone(), combination.keys.clone());
+    let to = argv[1].clone();
+    let keys = combination.keys.clone();
     let all = std::iter::once(&argv[1]).chain(&keys);
     let combination = Box::new(combination);
     write_to_keys(all, Write::SortedSet(SortedSetWrite::Store { to, combination }))

@@ -124,7 +124,9 @@ fn entries_read(argument: &[u8]) -> Result<Option<u64>, Reply> {
 }
 
 fn create(_: &Row, argv: &[Bytes]) -> ParseResult {
-    let (mut make_stream, mut read, mut rest) = (false, None, &argv[5..]);
+    let mut make_stream = false;
+    let mut read = None;
+    let mut rest = &argv[5..];
     while let [word, after @ ..] = rest {
         rest = match after {
             _ if is(word, "MKSTREAM") => {
@@ -138,7 +140,9 @@ fn create(_: &Row, argv: &[Bytes]) -> ParseResult {
             _ => return Err(subcommand_syntax("XGROUP", &argv[1])),
         };
     }
-    let (key, group, from) = (argv[2].clone(), name(&argv[3])?, place(&argv[4])?);
+    let key = argv[2].clone();
+    let group = name(&argv[3])?;
+    let from = place(&argv[4])?;
     let create = StreamWrite::CreateGroup { key, group, from, entries_read: read, make_stream };
     write(&argv[2], Write::Stream(create))
 }
@@ -149,29 +153,37 @@ fn setid(_: &Row, argv: &[Bytes]) -> ParseResult {
         [word, number] if is(word, "ENTRIESREAD") => entries_read(number)?,
         _ => return Err(subcommand_syntax("XGROUP", &argv[1])),
     };
-    let (key, group, from) = (argv[2].clone(), name(&argv[3])?, place(&argv[4])?);
+    let key = argv[2].clone();
+    let group = name(&argv[3])?;
+    let from = place(&argv[4])?;
     write(&argv[2], Write::Stream(StreamWrite::SetGroup { key, group, from, entries_read }))
 }
 
 fn destroy(_: &Row, argv: &[Bytes]) -> ParseResult {
-    let (key, group) = (argv[2].clone(), name(&argv[3])?);
+    let key = argv[2].clone();
+    let group = name(&argv[3])?;
     write(&argv[2], Write::Stream(StreamWrite::DestroyGroup { key, group }))
 }
 
 fn create_consumer(_: &Row, argv: &[Bytes]) -> ParseResult {
-    let (key, group, consumer) = (argv[2].clone(), name(&argv[3])?, name(&argv[4])?);
+    let key = argv[2].clone();
+    let group = name(&argv[3])?;
+    let consumer = name(&argv[4])?;
     write(&argv[2], Write::Stream(StreamWrite::CreateConsumer { key, group, consumer }))
 }
 
 fn delete_consumer(_: &Row, argv: &[Bytes]) -> ParseResult {
-    let (key, group, consumer) = (argv[2].clone(), name(&argv[3])?, name(&argv[4])?);
+    let key = argv[2].clone();
+    let group = name(&argv[3])?;
+    let consumer = name(&argv[4])?;
     write(&argv[2], Write::Stream(StreamWrite::DeleteConsumer { key, group, consumer }))
 }
 
 fn xreadgroup(_: &Row, argv: &[Bytes]) -> ParseResult {
     let reading = ReadOptions::parse(argv, true)?;
     let (group, consumer) = reading.group.as_ref().ok_or_else(syntax)?;
-    let (group, consumer) = (name(group)?, name(consumer)?);
+    let group = name(group)?;
+    let consumer = name(consumer)?;
     let has_history = reading.ids.iter().any(|id| &id[..] != b">");
     let reading = if has_history { ReadOptions { block: None, ..reading } } else { reading };
     reading.command(|keys, ids| {
@@ -196,7 +208,8 @@ fn xreadgroup(_: &Row, argv: &[Bytes]) -> ParseResult {
 
 fn xack(_: &Row, argv: &[Bytes]) -> ParseResult {
     let ids = argv[3..].iter().map(|argument| id(argument)).collect::<Result<_, _>>()?;
-    let (key, group) = (argv[1].clone(), name(&argv[2])?);
+    let key = argv[1].clone();
+    let group = name(&argv[2])?;
     write(&argv[1], Write::Stream(StreamWrite::Acknowledge { key, group, ids }))
 }
 
@@ -208,7 +221,9 @@ fn xnack(_: &Row, argv: &[Bytes]) -> ParseResult {
         mode if is(mode, "FATAL") => Deliveries::Set(i64::MAX.unsigned_abs()),
         _ => return Err(error("mode must be SILENT, FAIL, or FATAL")),
     };
-    let (mut ids, mut force, mut rest) = (None, false, &argv[4..]);
+    let mut ids = None;
+    let mut force = false;
+    let mut rest = &argv[4..];
     while let [word, after @ ..] = rest {
         rest = match after {
             _ if is(word, "FORCE") => {
@@ -235,7 +250,8 @@ fn xnack(_: &Row, argv: &[Bytes]) -> ParseResult {
     }
     let ids = ids.ok_or_else(|| error("syntax error, expected IDS keyword"))?;
     let ids = ids.iter().map(|argument| id(argument)).collect::<Result<_, _>>()?;
-    let (key, group) = (argv[1].clone(), name(&argv[2])?);
+    let key = argv[1].clone();
+    let group = name(&argv[2])?;
     write(&argv[1], Write::Stream(StreamWrite::Release { key, group, ids, deliveries, force }))
 }
 
@@ -294,7 +310,9 @@ fn xclaim(_: &Row, argv: &[Bytes]) -> ParseResult {
             _ => return Err(unrecognized("XCLAIM", word)),
         };
     }
-    let (key, group, consumer) = (argv[1].clone(), name(&argv[2])?, name(&argv[3])?);
+    let key = argv[1].clone();
+    let group = name(&argv[2])?;
+    let consumer = name(&argv[3])?;
     let claim = StreamWrite::Claim { key, group, consumer, min_idle_ms, ids, options: Box::new(options) };
     write(&argv[1], Write::Stream(claim))
 }
@@ -302,8 +320,11 @@ fn xclaim(_: &Row, argv: &[Bytes]) -> ParseResult {
 fn xautoclaim(_: &Row, argv: &[Bytes]) -> ParseResult {
     /// Redis accepts larger counts, and then runs out of memory.
     const MAX_COUNT: i64 = i64::MAX / 16;
-    let (min_idle_ms, from) = (idle(&argv[4], "XAUTOCLAIM")?, first(&argv[5])?);
-    let (mut count, mut only_ids, mut rest) = (100, false, &argv[6..]);
+    let min_idle_ms = idle(&argv[4], "XAUTOCLAIM")?;
+    let from = first(&argv[5])?;
+    let mut count = 100;
+    let mut only_ids = false;
+    let mut rest = &argv[6..];
     while let [word, after @ ..] = rest {
         rest = match after {
             [number, after @ ..] if is(word, "COUNT") => {
@@ -319,14 +340,17 @@ fn xautoclaim(_: &Row, argv: &[Bytes]) -> ParseResult {
             _ => return Err(syntax()),
         };
     }
-    let (key, group, consumer) = (argv[1].clone(), name(&argv[2])?, name(&argv[3])?);
+    let key = argv[1].clone();
+    let group = name(&argv[2])?;
+    let consumer = name(&argv[3])?;
     let claim =
         StreamWrite::AutoClaim { key, group, consumer, min_idle_ms, from, count, only_ids: only_ids.into() };
     write(&argv[1], Write::Stream(claim))
 }
 
 fn xpending(_: &Row, argv: &[Bytes]) -> ParseResult {
-    let (key, group) = (argv[1].clone(), name(&argv[2])?);
+    let key = argv[1].clone();
+    let group = name(&argv[2])?;
     let (min_idle_ms, rest) = match &argv[3..] {
         [] => return read(&argv[1], Read::Stream(StreamRead::PendingSummary { key, group })),
         [word, ms, rest @ ..] if is(word, "IDLE") => (count(ms)?, rest),
@@ -337,7 +361,9 @@ fn xpending(_: &Row, argv: &[Bytes]) -> ParseResult {
         range if range.len() == 3 => (range, None),
         _ => return Err(syntax()),
     };
-    let (count, first, last) = (count(&range[2])?, first(&range[0])?, last(&range[1])?);
+    let count = count(&range[2])?;
+    let first = first(&range[0])?;
+    let last = last(&range[1])?;
     let pending = StreamRead::Pending { key, group, consumer, min_idle_ms, first, last, count };
     read(&argv[1], Read::Stream(pending))
 }
@@ -347,6 +373,7 @@ fn xinfo_groups(_: &Row, argv: &[Bytes]) -> ParseResult {
 }
 
 fn xinfo_consumers(_: &Row, argv: &[Bytes]) -> ParseResult {
-    let (key, group) = (argv[2].clone(), name(&argv[3])?);
+    let key = argv[2].clone();
+    let group = name(&argv[3])?;
     read(&argv[2], Read::Stream(StreamRead::Consumers { key, group }))
 }

@@ -156,10 +156,12 @@ impl Options {
     fn take(&mut self, rest: &mut &[Bytes]) -> Result<bool, Reply> {
         let [word, after @ ..] = *rest else { return Ok(false) };
         if let (None, Some(rule)) = (self.references, references_named(word)) {
-            (self.references, *rest) = (Some(rule), after);
+            self.references = Some(rule);
+            *rest = after;
             return Ok(true);
         }
-        let (maxlen, minid) = (is(word, "MAXLEN"), is(word, "MINID"));
+        let maxlen = is(word, "MAXLEN");
+        let minid = is(word, "MINID");
         if (maxlen || minid) && !after.is_empty() {
             if self.kept.is_some() {
                 return Err(Reply::error(
@@ -210,7 +212,8 @@ impl Options {
 }
 
 fn xadd(row: &Row, argv: &[Bytes]) -> ParseResult {
-    let (mut options, mut rest) = (Options::default(), &argv[2..]);
+    let mut options = Options::default();
+    let mut rest = &argv[2..];
     while options.take(&mut rest)? || rest.first().is_some_and(|word| is(word, "NOMKSTREAM")) {
         if rest.first().is_some_and(|word| is(word, "NOMKSTREAM")) {
             options.only_if_present = true;
@@ -237,12 +240,14 @@ fn xadd(row: &Row, argv: &[Bytes]) -> ParseResult {
         return Err(SizeLimit::StreamEntry.error());
     }
     let fields = pairs.chunks_exact(2).map(|pair| (pair[0].clone(), pair[1].clone())).collect();
-    let (key, only_if_present) = (argv[1].clone(), options.only_if_present);
+    let key = argv[1].clone();
+    let only_if_present = options.only_if_present;
     write(&argv[1], Write::Stream(StreamWrite::Add { key, id: new, fields, trim, only_if_present }))
 }
 
 fn xtrim(_: &Row, argv: &[Bytes]) -> ParseResult {
-    let (mut options, mut rest) = (Options::default(), &argv[2..]);
+    let mut options = Options::default();
+    let mut rest = &argv[2..];
     while options.take(&mut rest)? {}
     if !rest.is_empty() {
         return Err(syntax());
@@ -261,7 +266,9 @@ fn xdel(_: &Row, argv: &[Bytes]) -> ParseResult {
 /// XDELEX and XACKDEL.
 fn xdelex(row: &Row, argv: &[Bytes]) -> ParseResult {
     let group = (row.name == "xackdel").then(|| argv[2].clone());
-    let (mut references, mut ids, mut rest) = (None, None, &argv[2 + usize::from(group.is_some())..]);
+    let mut references = None;
+    let mut ids = None;
+    let mut rest = &argv[2 + usize::from(group.is_some())..];
     while let Some(word) = rest.split_off_first() {
         if let (None, Some(rule)) = (references, references_named(word)) {
             references = Some(rule);
@@ -278,13 +285,16 @@ fn xdelex(row: &Row, argv: &[Bytes]) -> ParseResult {
         }
     }
     let ids = ids.ok_or_else(syntax)?.iter().map(|argument| id(argument)).collect::<Result<_, _>>()?;
-    let (key, references) = (argv[1].clone(), references.unwrap_or(References::Keep));
+    let key = argv[1].clone();
+    let references = references.unwrap_or(References::Keep);
     write(&argv[1], Write::Stream(StreamWrite::DeleteEx { key, group, ids, references }))
 }
 
 fn xsetid(_: &Row, argv: &[Bytes]) -> ParseResult {
-    let (key, last) = (argv[1].clone(), id(&argv[2])?);
-    let (mut added, mut newest_deleted) = (None, None);
+    let key = argv[1].clone();
+    let last = id(&argv[2])?;
+    let mut added = None;
+    let mut newest_deleted = None;
     for pair in argv[3..].chunks(2) {
         match pair {
             [word, number] if is(word, "ENTRIESADDED") => {
@@ -311,7 +321,9 @@ fn xlen(_: &Row, argv: &[Bytes]) -> ParseResult {
 }
 
 fn range(argv: &[Bytes], (from, to): (&Bytes, &Bytes), is_reverse: bool) -> ParseResult {
-    let (key, first, last) = (argv[1].clone(), first(from)?, last(to)?);
+    let key = argv[1].clone();
+    let first = first(from)?;
+    let last = last(to)?;
     let count = match &argv[4..] {
         [] => None,
         [word, number] if is(word, "COUNT") => Some(count(number)?),
@@ -344,7 +356,8 @@ pub(super) struct ReadOptions {
 
 impl ReadOptions {
     pub(super) fn parse(argv: &[Bytes], has_group: bool) -> Result<ReadOptions, Reply> {
-        let (mut reading, mut rest) = (ReadOptions::default(), &argv[1..]);
+        let mut reading = ReadOptions::default();
+        let mut rest = &argv[1..];
         let only_with_group = |option: &str| {
             Err(Reply::error(format!(
                 "ERR The {option} option is only supported by XREADGROUP. You called XREAD instead."
@@ -369,7 +382,8 @@ impl ReadOptions {
                         )));
                     }
                     let (keys, ids) = after.split_at(after.len() / 2);
-                    (reading.keys, reading.ids) = (keys.to_vec(), ids.to_vec());
+                    reading.keys = keys.to_vec();
+                    reading.ids = ids.to_vec();
                     return match has_group && reading.group.is_none() {
                         true => Err(Reply::error("ERR Missing GROUP option for XREADGROUP")),
                         false => Ok(reading),
@@ -403,7 +417,8 @@ impl ReadOptions {
         if self.block.is_none() && (self.group.is_none() || one_slot(self.keys.iter()).is_some()) {
             return Ok(of_keys(self.keys.iter(), step(&self.keys, &self.ids)?));
         }
-        let (mut tries, mut at) = (Vec::new(), 0);
+        let mut tries = Vec::new();
+        let mut at = 0;
         for run in self.keys.chunk_by(|one, next| slot_of(one) == slot_of(next)) {
             tries.push((slot_of(&run[0]), step(run, &self.ids[at..at + run.len()])?));
             at += run.len();

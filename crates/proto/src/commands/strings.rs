@@ -261,7 +261,8 @@ fn set(row: &Row, argv: &[Bytes]) -> ParseResult {
     } else {
         set_options(row, &argv[3..])?
     };
-    let (key, value) = (argv[1].clone(), argv[2].clone());
+    let key = argv[1].clone();
+    let value = argv[2].clone();
     write(
         &argv[1],
         Write::String(StringWrite::Set { key, value, expiry, condition, get, integer_reply: false }),
@@ -269,7 +270,8 @@ fn set(row: &Row, argv: &[Bytes]) -> ParseResult {
 }
 
 fn setnx(_: &Row, argv: &[Bytes]) -> ParseResult {
-    let (key, value) = (argv[1].clone(), argv[2].clone());
+    let key = argv[1].clone();
+    let value = argv[2].clone();
     let set = StringWrite::Set {
         key,
         value,
@@ -453,7 +455,8 @@ fn msetex(row: &Row, argv: &[Bytes]) -> ParseResult {
 }
 
 fn getrange(_: &Row, argv: &[Bytes]) -> ParseResult {
-    let (start, end) = (integer(&argv[2])?, integer(&argv[3])?);
+    let start = integer(&argv[2])?;
+    let end = integer(&argv[3])?;
     read(&argv[1], Read::String(StringRead::GetRange { key: argv[1].clone(), start, end }))
 }
 
@@ -466,8 +469,12 @@ fn setrange(_: &Row, argv: &[Bytes]) -> ParseResult {
 }
 
 fn lcs(_: &Row, argv: &[Bytes]) -> ParseResult {
-    let (first, second) = (argv[1].clone(), argv[2].clone());
-    let (mut len_only, mut idx, mut min_match_len, mut with_match_len) = (false, false, 0, false);
+    let first = argv[1].clone();
+    let second = argv[2].clone();
+    let mut len_only = false;
+    let mut idx = false;
+    let mut min_match_len = 0;
+    let mut with_match_len = false;
     let mut rest = argv[3..].iter();
     while let Some(word) = rest.next() {
         if is(word, "IDX") {

@@ -44,7 +44,8 @@ impl Argument {
 
 /// Reads arguments up to a closing bracket or the end, and removes them from the text.
 fn parse(text: &mut &'static str) -> Argument {
-    let (mut alternatives, mut row): (Vec<Argument>, Vec<Argument>) = (Vec::new(), Vec::new());
+    let mut alternatives: Vec<Argument> = Vec::new();
+    let mut row: Vec<Argument> = Vec::new();
     loop {
         *text = text.trim_start();
         let Some(first) = text.chars().next() else { break };
@@ -75,7 +76,10 @@ fn parse(text: &mut &'static str) -> Argument {
                 match row.last_mut() {
                     Some(Argument { token: token @ None, kind, optional: false, .. }) if is_value => {
                         match kind {
-                            Kind::Word(before) => (*token, *kind) = (Some(*before), Kind::Value(word)),
+                            Kind::Word(before) => {
+                                *token = Some(*before);
+                                *kind = Kind::Value(word);
+                            }
                             _ => row.push(Argument::new(Kind::Value(word))),
                         }
                     }

@@ -40,7 +40,8 @@ const MODULES: &[&[Row]] = &[
 ];
 
 const COUNT: usize = {
-    let (mut count, mut module) = (0, 0);
+    let mut count = 0;
+    let mut module = 0;
     while module < MODULES.len() {
         count += MODULES[module].len();
         module += 1;
@@ -51,7 +52,8 @@ const COUNT: usize = {
 /// Built by insertion sort, because the sorts of the standard library are not `const`.
 pub(super) static ROWS: [Row; COUNT] = {
     let mut rows = [MODULES[0][0]; COUNT];
-    let (mut len, mut module) = (0, 0);
+    let mut len = 0;
+    let mut module = 0;
     while module < MODULES.len() {
         let mut rest = MODULES[module];
         while let [row, later @ ..] = rest {
@@ -63,7 +65,8 @@ pub(super) static ROWS: [Row; COUNT] = {
                 at -= 1;
             }
             rows[at] = row.categorized();
-            (len, rest) = (len + 1, later);
+            len = len + 1;
+            rest = later;
         }
         module += 1;
     }

@@ -307,7 +307,8 @@ fn each_key_is_reported_with_its_access_flags() {
         };
         keys.iter().map(flags).collect::<Vec<_>>().join(" ")
     };
-    let (read, written) = (r#"[("RO"), ("access")]"#, r#"[("OW"), ("update")]"#);
+    let read = r#"[("RO"), ("access")]"#;
+    let written = r#"[("OW"), ("update")]"#;
     assert_eq!(used("get k"), read);
     assert_eq!(used("set k v"), written);
     assert_eq!(used("set k v get"), r#"[("RW"), ("access"), ("update")]"#);

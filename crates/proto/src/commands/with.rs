@@ -34,8 +34,11 @@ pub(super) fn parse(database: Database, argv: &[Bytes]) -> Result<ParsedRequest,
     if !argv[3..].iter().any(|word| is(word, "DO")) {
         return Err(Reply::error("ERR syntax error, WITH needs DO before the command"));
     }
-    let (mut client, mut session, mut meta) = (None, InSession::Connection, Meta::Off);
-    let (mut at, mut reads_changes) = (3, false);
+    let mut client = None;
+    let mut session = InSession::Connection;
+    let mut meta = Meta::Off;
+    let mut at = 3;
+    let mut reads_changes = false;
     let inner = loop {
         let word = argv.get(at).ok_or_else(syntax)?;
         if is(word, "DO") {

@@ -110,7 +110,8 @@ mod tests {
 
     #[test]
     fn a_result_out_of_range_is_rejected_and_not_rounded() {
-        let (largest, one) = (number("18446744073709551615"), number("1"));
+        let largest = number("18446744073709551615");
+        let one = number("1");
         assert_eq!(number("9223372036854775807").plus(one), Some(number("9223372036854775808")));
         assert_eq!((largest.plus(one), largest.times(largest)), (None, None));
         assert_eq!(number("1e308").times(number("10")), None);

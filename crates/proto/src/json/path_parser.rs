@@ -35,7 +35,8 @@ impl Path {
         let input =
             std::str::from_utf8(text).map_err(|it| JsonError::Path("invalid UTF-8", it.valid_up_to()))?;
         let is_legacy = !matches!(text[..], [b'$'] | [b'$', b'.' | b'[', ..]);
-        let (mut parser, mut segments) = (Parser { input, at: usize::from(!is_legacy) }, Vec::new());
+        let mut parser = Parser { input, at: usize::from(!is_legacy) };
+        let mut segments = Vec::new();
         match text[..] {
             [] | [b'.'] => parser.at = text.len(),
             [b'.' | b'[', ..] => {}
@@ -277,7 +278,8 @@ mod tests {
             (r#"$['a"\'']"#, r#"$["a\"'"]"#, false),
             ("$[?(@.a<1E1&&@.b||!@.c)]", "$[? ((@['a'] < 10.0 && @.b) || !(@.c)) ]", false),
         ] {
-            let (path, standard) = (parse(text).expect(text), parse(standard).expect(standard));
+            let path = parse(text).expect(text);
+            let standard = parse(standard).expect(standard);
             assert_eq!((path.segments, path.is_legacy), (standard.segments, is_legacy), "{text}");
         }
     }

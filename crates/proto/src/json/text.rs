@@ -237,7 +237,8 @@ impl<'a> Normalizer<'a> {
 
     /// Whether two of the members from this one on have the same name.
     fn has_repeated_name(&self, first: usize) -> bool {
-        let (members, name) = (&self.members[first..], |member: &Member| &self.out[member.name.clone()]);
+        let members = &self.members[first..];
+        let name = |member: &Member| &self.out[member.name.clone()];
         if members.len() <= FEW_MEMBERS {
             // A name is compared only if an earlier one has the same bit.
             let mut seen = 0_u64;
@@ -254,7 +255,8 @@ impl<'a> Normalizer<'a> {
     }
 
     fn drop_repetitions(&mut self, first: usize) {
-        let (mut places, mut kept) = (BTreeMap::new(), Vec::new());
+        let mut places = BTreeMap::new();
+        let mut kept = Vec::new();
         for member in &self.members[first..] {
             let text = &self.out[member.name.start..member.end];
             match *places.entry(&self.out[member.name.clone()]).or_insert(kept.len()) {

@@ -223,7 +223,8 @@ mod tests {
     use crate::ops::SetWrite;
 
     fn set(condition: Condition, get: bool, expiry: SetExpiry) -> Write {
-        let (key, value) = (Bytes::from_static(b"k"), Bytes::from_static(b"v"));
+        let key = Bytes::from_static(b"k");
+        let value = Bytes::from_static(b"v");
         Write::String(StringWrite::Set { key, value, expiry, condition, get, integer_reply: false })
     }
 

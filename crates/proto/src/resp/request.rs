@@ -422,7 +422,8 @@ mod tests {
     /// Sends a command and then a PING, in pieces, and returns why the command was rejected. The
     /// decoder must not retain any of it.
     fn error_of_oversized(pieces: impl Iterator<Item = Vec<u8>>) -> String {
-        let (mut decoder, mut buffer) = (RequestDecoder::default(), BytesMut::new());
+        let mut decoder = RequestDecoder::default();
+        let mut buffer = BytesMut::new();
         let mut error = None;
         for piece in pieces.chain([b"PING\r\n".to_vec()]) {
             buffer.extend_from_slice(&piece);

@@ -125,7 +125,8 @@ impl Follower {
 
     /// The next command. It waits for at most `block_ms`, and is safe to repeat.
     pub fn command(&self, block_ms: u64) -> Vec<Bytes> {
-        let (stream, position) = (self.target.stream(), Bytes::from(self.position.to_string()));
+        let stream = self.target.stream();
+        let position = Bytes::from(self.position.to_string());
         let Listing { keys, cursor, .. } = &self.listing;
         let lists = !self.listing.needs_replay();
         match (&self.phase, &self.target) {
@@ -133,12 +134,14 @@ impl Follower {
                 ["DESCRIBE@linearizable".into()].into_iter().chain(keys.iter().take(PAGE).cloned()).collect()
             }
             (Phase::Listing, WatchTarget::Prefix(prefix)) if lists && let Some(cursor) = cursor => {
-                let (scan, pattern) = ("SCAN@linearizable".into(), pattern_of_prefix(prefix));
+                let scan = "SCAN@linearizable".into();
+                let pattern = pattern_of_prefix(prefix);
                 vec![scan, cursor.clone(), "MATCH".into(), pattern, "COUNT".into(), SCAN_COUNT.into()]
             }
             (Phase::Starting | Phase::Listing, _) => vec!["XINFO".into(), "STREAM".into(), stream],
             (Phase::Replaying(end), _) => {
-                let (first, last) = (format!("({}", self.position).into(), end.to_string().into());
+                let first = format!("({}", self.position).into();
+                let last = end.to_string().into();
                 vec!["XRANGE".into(), stream, first, last, "COUNT".into(), REPLAY_PAGE.to_string().into()]
             }
             (Phase::Resuming, _) => vec!["XREAD".into(), "STREAMS".into(), stream, position],
@@ -170,7 +173,8 @@ impl Follower {
                 let end = present()?;
                 let is_recent = end.ms < self.position.ms + REPLAY_MS;
                 self.listing.interval = if is_recent { MAX_STEPS.min(2 * self.listing.interval) } else { 1 };
-                (self.phase, self.listing.steps) = (Phase::Replaying(end), 0);
+                self.phase = Phase::Replaying(end);
+                self.listing.steps = 0;
                 Some(Vec::new())
             }
             Phase::Listing => self.list(reply),
@@ -185,7 +189,8 @@ impl Follower {
             WatchTarget::Prefix(_) => (Vec::new(), Some("0".into())),
         };
         self.listing = Listing { keys, cursor, steps: 0, interval: 2 };
-        (self.position, self.phase) = (present, if self.lists { Phase::Listing } else { Phase::Following });
+        self.position = present;
+        self.phase = if self.lists { Phase::Listing } else { Phase::Following };
         WatchEvent::Ready((!self.lists).then_some(present))
     }
 
@@ -208,7 +213,8 @@ impl Follower {
         let mut events: Vec<_> =
             changes.into_iter().map(|change| WatchEvent::Change(Change { id: None, ..change })).collect();
         if events.len() < REPLAY_PAGE {
-            (self.position, self.phase) = (self.position.max(end), Phase::Listing);
+            self.position = self.position.max(end);
+            self.phase = Phase::Listing;
             if self.listing.is_complete() {
                 self.phase = Phase::Following;
                 events.push(WatchEvent::Synced(self.position));
@@ -226,7 +232,8 @@ impl Follower {
         let ready = (!self.blocks()).then_some(WatchEvent::Ready(Some(self.position)));
         let changes = self.take(entries)?.into_iter().map(WatchEvent::Change);
         let events: Vec<_> = ready.into_iter().chain(changes).collect();
-        (self.position, self.phase) = (self.position.max(reached.unwrap_or_default()), Phase::Following);
+        self.position = self.position.max(reached.unwrap_or_default());
+        self.phase = Phase::Following;
         Some(if events.is_empty() { vec![WatchEvent::Progress(self.position)] } else { events })
     }
 

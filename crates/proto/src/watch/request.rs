@@ -163,7 +163,8 @@ fn parse(step: &Step) -> Result<(WatchQuery, Vec<ChangeStream>), Reply> {
 }
 
 fn stream(stored: &Bytes, start: Start) -> Result<ChangeStream, Reply> {
-    let (database, name) = (Database::of(stored), Bytes::copy_from_slice(plain(stored)));
+    let database = Database::of(stored);
+    let name = Bytes::copy_from_slice(plain(stored));
     let Some(target) = WatchTarget::of_stream(&name) else {
         return Err(Reply::error(
             "ERR one XREAD cannot mix change streams and stored streams; use two connections",

@@ -83,7 +83,8 @@ mod tests {
 
     #[test]
     fn a_key_does_not_cover_the_prefix_of_its_name() {
-        let (key, prefix) = (Scope::Key("a".into()), Scope::Prefix("a".into()));
+        let key = Scope::Key("a".into());
+        let prefix = Scope::Prefix("a".into());
         assert!(prefix.covers(&key) && key.covers(&key) && !key.covers(&prefix));
     }
 }

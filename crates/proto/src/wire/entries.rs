@@ -24,7 +24,8 @@ impl Wire for LogEntry {
     #[inline]
     fn take(input: &mut Reader<'_>) -> Option<LogEntry> {
         if input.skip(WRITE) {
-            let (proposed, position) = (input.take()?, input.take()?);
+            let proposed = input.take()?;
+            let position = input.take()?;
             Some(LogEntry::Write { proposed, position, client: input.take()?, action: input.take()? })
         } else if input.skip(TENTATIVE) {
             Some(LogEntry::Tentative { proposed: input.take()?, operation: input.take()? })

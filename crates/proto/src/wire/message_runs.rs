@@ -112,7 +112,8 @@ impl MessageRuns {
         self.is_timed = input.skip(TIMED);
         if input.skip(NEXT_FORWARD) {
             let (group, position) = self.forward?;
-            let (deadline_ms, session) = (take_deadline_ms(input)?, input.take()?);
+            let deadline_ms = take_deadline_ms(input)?;
+            let session = input.take()?;
             let forward = ForwardedWrite {
                 position,
                 deadline_ms,
@@ -126,7 +127,8 @@ impl MessageRuns {
         } else if input.skip(NEXT_REPLY) {
             let ReplyHeader { group, incarnation, number, at, served_by } = self.reply?;
             let certificate = Certificate { version: at, as_of: at, served_by, ..Certificate::default() };
-            let (outcome, dots) = (Outcome::Done { reply: input.take()?, certificate }, Dots::NONE);
+            let outcome = Outcome::Done { reply: input.take()?, certificate };
+            let dots = Dots::NONE;
             Some(Message::WriteReply {
                 group,
                 incarnation,

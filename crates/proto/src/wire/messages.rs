@@ -39,8 +39,11 @@ impl Wire for ForwardedWrite {
 
     #[inline]
     fn take(input: &mut Reader<'_>) -> Option<ForwardedWrite> {
-        let (position, deadline_ms, session) = (input.take()?, take_deadline_ms(input)?, input.take()?);
-        let (client, action) = (input.take()?, input.take()?);
+        let position = input.take()?;
+        let deadline_ms = take_deadline_ms(input)?;
+        let session = input.take()?;
+        let client = input.take()?;
+        let action = input.take()?;
         Some(ForwardedWrite {
             position,
             deadline_ms,
@@ -87,7 +90,9 @@ macro_rules! wire_message {
             #[inline]
             fn take(input: &mut Reader<'_>) -> Option<Message> {
                 if input.skip(CONSENSUS) {
-                    let (group, from, to) = (input.take()?, input.take()?, input.take()?);
+                    let group = input.take()?;
+                    let from = input.take()?;
+                    let to = input.take()?;
                     return Some(Message::Consensus { group, from, to, message: take_consensus(input)? });
                 }
                 $(if input.skip($number) {
@@ -175,7 +180,10 @@ fn take_consensus(input: &mut Reader<'_>) -> Option<ConsensusMessage> {
         7 => ConsensusKind::HeartbeatResponse,
         _ => return input.derived(),
     };
-    let (term, log_term, index, commit) = (ahead.take()?, ahead.take()?, ahead.take()?, ahead.take()?);
+    let term = ahead.take()?;
+    let log_term = ahead.take()?;
+    let index = ahead.take()?;
+    let commit = ahead.take()?;
     *input = ahead;
     let mut message = ConsensusMessage::new(kind, term, index, commit);
     message.log_term = log_term;
@@ -207,7 +215,8 @@ impl Wire for ConsensusEntry {
 
     #[inline]
     fn take(input: &mut Reader<'_>) -> Option<ConsensusEntry> {
-        let (index, term) = (input.take()?, input.take()?);
+        let index = input.take()?;
+        let term = input.take()?;
         let kind = if input.skip(0) { EntryKind::Normal } else { input.derived()? };
         let data = input.slice().map(|data| input.share(data))?;
         let context = if input.skip(0) { Bytes::new() } else { input.take()? };

@@ -75,7 +75,8 @@ impl Wire for SharedOperation {
     }
 
     fn take(input: &mut Reader<'_>) -> Option<SharedOperation> {
-        let (start, mut write_at) = (input.rest, 0);
+        let start = input.rest;
+        let mut write_at = 0;
         let operation = take_operation(input, |rest| write_at = start.len() - rest.len())?;
         let encoded = input.share(&start[..start.len() - input.rest.len()]);
         Some(SharedOperation(Arc::new(Inner { operation, encoded, write_at })))
@@ -150,8 +151,13 @@ fn plain_details(removes: bool) -> [u8; 8] {
 /// Decodes an operation. `at_write` receives the input from its write on.
 #[inline]
 fn take_operation(input: &mut Reader<'_>, at_write: impl FnOnce(&[u8])) -> Option<Operation> {
-    let (dot, predecessor, time, seen) = (input.take()?, input.take()?, input.take()?, input.take()?);
-    let (held, dep_hlc, dots) = (input.take()?, input.take()?, input.take()?);
+    let dot = input.take()?;
+    let predecessor = input.take()?;
+    let time = input.take()?;
+    let seen = input.take()?;
+    let held = input.take()?;
+    let dep_hlc = input.take()?;
+    let dots = input.take()?;
     let has_heard = input.skip(WITH_HEARD);
     let has_details = has_heard || input.skip(WITH_DETAILS);
     let client = input.take()?;

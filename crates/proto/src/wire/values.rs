@@ -174,8 +174,10 @@ impl Wire for Write {
             && ahead.skip_all(NO_OPTIONS)
         {
             *input = ahead;
-            let (key, value) = (input.share(key), input.share(value));
-            let (expiry, condition) = (SetExpiry::Never, Condition::Always);
+            let key = input.share(key);
+            let value = input.share(value);
+            let expiry = SetExpiry::Never;
+            let condition = Condition::Always;
             return Some(Write::String(StringWrite::Set {
                 key,
                 value,
@@ -232,7 +234,8 @@ impl Wire for EntryAction {
         // The count is only announced.
         let mut pairs = Vec::with_capacity(count.min(16) as usize);
         for _ in 0..count {
-            let (key, value) = (input.slice()?, input.slice()?);
+            let key = input.slice()?;
+            let value = input.slice()?;
             pairs.push((input.share(key), input.share(value)));
         }
         Some(EntryAction::Apply(Write::String(StringWrite::MSet { pairs })))

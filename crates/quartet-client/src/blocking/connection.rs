@@ -158,7 +158,8 @@ impl Connection {
 
     /// Whether the connection is still open and has no unexpected input.
     pub(crate) fn is_reusable(&self) -> bool {
-        let (tcp, mut byte) = (self.stream.tcp(), [0]);
+        let tcp = self.stream.tcp();
+        let mut byte = [0];
         let quiet = tcp.set_nonblocking(true).is_ok()
             && matches!(tcp.peek(&mut byte), Err(error) if error.kind() == IoErrorKind::WouldBlock);
         tcp.set_nonblocking(false).is_ok() && quiet && self.inbox.is_empty()

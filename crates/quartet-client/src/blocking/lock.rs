@@ -22,7 +22,8 @@ impl Client {
     /// # Errors
     /// Any [`ErrorKind`](crate::ErrorKind). Once it waits, it outlasts an unavailable cluster.
     pub fn lock(&self, key: impl AsRef<[u8]>, options: &LockOptions) -> Result<Option<Lock>, Error> {
-        let (client, mut claim) = (self.at(Level::Linearizable), Claim::new(key.as_ref(), options)?);
+        let client = self.at(Level::Linearizable);
+        let mut claim = Claim::new(key.as_ref(), options)?;
         loop {
             let (pause, command) = match claim.next()? {
                 Next::Run(pause, command) => (pause, *command),

@@ -186,7 +186,10 @@ impl Client {
     /// Returns a handle whose operations belong to `session`. By default, a client and its clones
     /// share one session.
     pub fn in_session(&self, session: &Session) -> Client {
-        self.with(|settings| (settings.session, settings.has_own_session) = (session.clone(), false))
+        self.with(|settings| {
+            settings.session = session.clone();
+            settings.has_own_session = false;
+        })
     }
 
     /// Returns a handle that uses this database, 0 to 15. With a higher number, every operation
@@ -399,7 +402,8 @@ impl Client {
 
     fn run(&self, command: Command) -> Result<Answer, Error> {
         let shared = &*self.shared;
-        let (terms, deadline) = (self.settings.terms(), self.settings.deadline);
+        let terms = self.settings.terms();
+        let deadline = self.settings.deadline;
         let after = terms.after.clone();
         let call = locked(&shared.core).begin(shared.now(), command, terms, deadline, shared.options.attempt);
         let mut running = Running { shared, call };

@@ -273,7 +273,9 @@ impl Call {
             None if error.ends_with(&BadToken::Foreign.to_string()) => (SessionReset::Restore, None),
             None => return false,
         };
-        (self.reset, self.terms.after, self.may_reset) = (Some(reset), after, false);
+        self.reset = Some(reset);
+        self.terms.after = after;
+        self.may_reset = false;
         true
     }
 
@@ -383,7 +385,8 @@ mod tests {
             [("EVALSHA s 1 k", "NOSCRIPT No matching"), ("FCALL f 1 k", "ERR Function not found")]
         {
             for (is_resent, kind) in [(false, ErrorKind::Refused), (true, ErrorKind::Unknown)] {
-                let (mut core, mut now) = (core(), Mono(0));
+                let mut core = core();
+                let mut now = Mono(0);
                 let mut call = begin(&mut core, text);
                 if is_resent {
                     attempt(&mut core, &mut call, &mut now);
@@ -398,7 +401,8 @@ mod tests {
 
     #[test]
     fn write_that_cannot_have_a_request_id_is_sent_once_without_one() {
-        let (mut core, mut now) = (core(), Mono(0));
+        let mut core = core();
+        let mut now = Mono(0);
         let mut call = begin(&mut core, "EVAL s 2 a b");
         let first = attempt(&mut core, &mut call, &mut now);
         answer(&mut core, &mut call, now, &first, Reply::error("ERR a write with a request ID must stay"));
@@ -426,7 +430,8 @@ mod tests {
     #[test]
     fn lane_is_used_again_after_a_lost_attempt() {
         for text in ["INCR@causal k", "INCR k"] {
-            let (mut core, mut now) = (core(), Mono(0));
+            let mut core = core();
+            let mut now = Mono(0);
             let mut call = begin(&mut core, text);
             attempt(&mut core, &mut call, &mut now);
             call.failed(now, core.routing(), Failed::Broken, "reset");
@@ -590,9 +595,11 @@ mod tests {
         let stranded = format!("NOQUORUM {}", proto::session::stranded_message("smaller"));
         for (error, next) in [(stranded, "smaller"), (format!("ERR {}", BadToken::Foreign), "new")] {
             for is_implicit in [false, true] {
-                let (mut core, mut now) = (core(), Mono(0));
+                let mut core = core();
+                let mut now = Mono(0);
                 let mut call = begin(&mut core, "SET k v");
-                (call.terms.after, call.may_reset) = (Some("old".into()), is_implicit);
+                call.terms.after = Some("old".into());
+                call.may_reset = is_implicit;
                 let first = attempt(&mut core, &mut call, &mut now);
                 answer(&mut core, &mut call, now, &first, Reply::error(error.clone()));
                 assert_eq!(call.session_reset().is_some(), is_implicit);

@@ -179,7 +179,9 @@ impl Command {
 
     /// Creates a transaction of data commands with keys, which is sent as one `DO MULTI`.
     pub(crate) fn transaction(commands: Vec<Vec<Bytes>>) -> Result<Command, Error> {
-        let (mut words, mut key, mut access) = (vec![Bytes::from_static(b"MULTI")], None, Access::Read);
+        let mut words = vec![Bytes::from_static(b"MULTI")];
+        let mut key = None;
+        let mut access = Access::Read;
         for command in commands {
             let Command { words: own, key: Some(own_key), ladder: None, access: own_access, .. } =
                 Command::from_words(command)?

@@ -58,7 +58,8 @@ mod tests {
     #[test]
     fn a_lane_is_used_again_with_the_next_number_and_never_by_two_writes_at_once() {
         let mut lanes = Lanes::new(0xab);
-        let (first, second) = (lanes.take(), lanes.take());
+        let first = lanes.take();
+        let second = lanes.take();
         assert_eq!(first.id(), format!("{:032x}.1:1", 0xab));
         assert_eq!(second.id(), format!("{:032x}.2:1", 0xab));
         lanes.release(first);

@@ -68,7 +68,8 @@ impl Core {
         let number = command.needs_request_id().then(|| self.lanes.take());
         let wait = if let Wait::Watch(wait) = command.wait() { wait } else { Duration::ZERO };
         // A second node must get its turn after the first has used up the wait.
-        let (deadline, attempt) = (deadline + 2 * wait, attempt + wait);
+        let deadline = deadline + 2 * wait;
+        let attempt = attempt + wait;
         Call::new(command, terms, number, now + deadline, attempt)
     }
 

@@ -166,7 +166,10 @@ impl Client {
     /// Returns a handle whose operations belong to `session`. By default, a client and its clones
     /// share one session.
     pub fn in_session(&self, session: &Session) -> Client {
-        self.with(|settings| (settings.session, settings.has_own_session) = (session.clone(), false))
+        self.with(|settings| {
+            settings.session = session.clone();
+            settings.has_own_session = false;
+        })
     }
 
     /// Returns a handle that calls `listener` whenever one of its operations resets the client's
@@ -366,7 +369,8 @@ impl Client {
 
     async fn run(&self, command: Command) -> Result<Answer, Error> {
         let shared = &*self.shared;
-        let (terms, deadline) = (self.settings.terms(), self.settings.deadline);
+        let terms = self.settings.terms();
+        let deadline = self.settings.deadline;
         let after = terms.after.clone();
         let call = locked(&shared.core).begin(shared.now(), command, terms, deadline, shared.options.attempt);
         let mut running = Running { shared, call };

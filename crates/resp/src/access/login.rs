@@ -50,7 +50,8 @@ pub(crate) fn authenticate(
     password: &[u8],
     context: &Context<'_>,
 ) -> Result<(), Reply> {
-    let (security, remote) = (&context.shared.security, connection.peer().remote);
+    let security = &context.shared.security;
+    let remote = connection.peer().remote;
     let by_certificate = security.users.table().named_by(connection.peer().certificate.names());
     let account = match by_certificate
         .filter(|account| password.is_empty() && account.user.name().as_bytes() == user)

@@ -159,7 +159,8 @@ pub(crate) fn check(
 
 /// Whether a connection may still receive what it has asked for, if it had this account.
 pub(crate) fn may_keep_messages(shared: &Shared, connection: &Connection, account: &Account) -> bool {
-    let (rights, monitor) = (&account.user.rights, [Bytes::from_static(b"MONITOR")]);
+    let rights = &account.user.rights;
+    let monitor = [Bytes::from_static(b"MONITOR")];
     let may_monitor =
         || resolve(&monitor).is_ok_and(|row| rights.check(row, &monitor, Database::MAIN).is_ok());
     let tracking = shared.client_caches.mode(connection.id());

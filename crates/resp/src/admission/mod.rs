@@ -273,7 +273,8 @@ mod tests {
 
     #[test]
     fn the_limit_follows_throughput_and_unloaded_latency() {
-        let (mut admission, mut now) = (Admission::new(1), Mono(0));
+        let mut admission = Admission::new(1);
+        let mut now = Mono(0);
         windows(&mut admission, &mut now, 1, 1, 10 * MS, false);
         windows(&mut admission, &mut now, 5, 50, 90 * MS, true);
         let expected = GAIN * 500;
@@ -288,7 +289,8 @@ mod tests {
 
     #[test]
     fn each_destination_has_its_own_unloaded_latency() {
-        let (mut admission, mut now) = (Admission::new(1), Mono(0));
+        let mut admission = Admission::new(1);
+        let mut now = Mono(0);
         for queued in [0, 0, 200, 200, 200] {
             for _ in 0..100 {
                 now = now + MS;
@@ -312,7 +314,8 @@ mod tests {
             (600, 10 * WINDOW, MIN_LIMIT),
             (9_000, WINDOW, MAX_BATCH_REQUESTS),
         ] {
-            let (mut admission, mut now) = (Admission::new(1), Mono(0) + elapsed);
+            let mut admission = Admission::new(1);
+            let mut now = Mono(0) + elapsed;
             (0..count).for_each(|_| admission.record_batched());
             admission.tick(true, now);
             assert_eq!(admission.limit, limit);
@@ -323,7 +326,8 @@ mod tests {
 
     #[test]
     fn probes_run_periodically_and_only_while_commands_are_queued() {
-        let (mut admission, mut now) = (Admission::new(1), Mono(0));
+        let mut admission = Admission::new(1);
+        let mut now = Mono(0);
         windows(&mut admission, &mut now, 300, 1, MS, false);
         assert_eq!(admission.limit, MIN_LIMIT);
         let mut probes = 0;

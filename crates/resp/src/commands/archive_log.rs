@@ -40,7 +40,8 @@ pub(super) fn run(numbers: &[u64], context: &mut Context<'_>) -> Option<Reply> {
         node.of(place.shard.group()).shard_log(place.shard, after, max_bytes)
     });
     let described = || {
-        let (replicas, settings) = (metadata.map.replication_factor, backups::settings(metadata));
+        let replicas = metadata.map.replication_factor;
+        let settings = backups::settings(metadata);
         serde_json::json!({ "replicas": replicas, "settings": settings, "users": metadata.users.rules() })
             .to_string()
     };

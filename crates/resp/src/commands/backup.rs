@@ -212,7 +212,8 @@ fn read(at: Timestamp, shard: ShardId, offset: u64, context: &mut Context<'_>) -
         lease.reading.as_ref().is_some_and(|reading| reading.shard == shard && reading.chunk.0 == 0);
     if offset == 0 && !is_at_start {
         let CapturedState { point, content, .. } = &**kept;
-        let (slots, tables) = (content.slots.clone(), content.tables.clone());
+        let slots = content.slots.clone();
+        let tables = content.tables.clone();
         let writer = SnapshotWriter::new(shard.group(), point.clone(), slots, tables);
         lease.reading = Some(Reading { shard, writer, chunk: (0, Bytes::new()) });
     }

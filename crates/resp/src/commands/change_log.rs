@@ -29,6 +29,7 @@ pub(crate) fn settings(connection: &Connection, settings: &[(String, String)]) {
 }
 
 fn log(connection: &Connection, command: &str) {
-    let (client, user) = (connection.peer().remote, escape(connection.user()));
+    let client = connection.peer().remote;
+    let user = escape(connection.user());
     tracing::info!("client {client} (user `{user}`) has sent {command}");
 }

@@ -141,7 +141,8 @@ fn nodes(core: &Core, me: NodeId) -> String {
 }
 
 fn info(context: &Context<'_>) -> String {
-    let (core, figures) = (context.core, context.figures().stats);
+    let core = context.core;
+    let figures = context.figures().stats;
     let metadata = core.metadata();
     let is_led = |shard: &metadata::ShardPlacement| core.routing().leader_hint(shard.shard).is_some();
     let state = if metadata.map.shards.iter().all(is_led) { "ok" } else { "fail" };

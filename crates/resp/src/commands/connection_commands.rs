@@ -156,7 +156,8 @@ fn hello(connection: &mut Connection, argv: &[Bytes], context: &Context<'_>) -> 
         Some(Some(_)) => return Reply::error("NOPROTO unsupported protocol version"),
         Some(None) => return Reply::error("ERR Protocol version is not an integer or out of range"),
     };
-    let (mut credentials, mut name) = (None, None);
+    let mut credentials = None;
+    let mut name = None;
     let mut at = 2;
     while at < argv.len() {
         let left = argv.len() - at - 1;

@@ -53,7 +53,8 @@ pub(crate) fn text(sections: &[Bytes], context: &mut Context<'_>) -> String {
     let sections: Vec<String> =
         sections.iter().map(|name| String::from_utf8_lossy(name).to_ascii_lowercase()).collect();
     let has = |wanted: &str| sections.iter().any(|name| name == wanted);
-    let (all, usual) = (has("all") || has("everything"), sections.is_empty() || has("default"));
+    let all = has("all") || has("everything");
+    let usual = sections.is_empty() || has("default");
     let node = context.figures();
     let mut out = String::new();
     for &section in if context.port.is_sentinel() { &SENTINEL_SECTIONS[..] } else { &SECTIONS } {
@@ -131,8 +132,8 @@ fn fields(section: &str, node: &NodeFigures, context: &Context<'_>) -> Vec<Field
             let (numbered, expiring) = numbered_keys
                 .iter()
                 .fold((0, 0), |sum, (keys, expiring)| (sum.0 + *keys as u64, sum.1 + *expiring as u64));
-            let (main, expires) =
-                (status.keys.saturating_sub(numbered), expiring_keys.saturating_sub(expiring));
+            let main = status.keys.saturating_sub(numbered);
+            let expires = expiring_keys.saturating_sub(expiring);
             let keys = format!("keys={main},expires={expires},avg_ttl={mean_ttl_ms}");
             let first = (main > 0).then(|| field("db0", keys));
             // The last one holds scripts.
@@ -187,7 +188,8 @@ fn server(status: &Status, context: &Context<'_>) -> Vec<Field> {
 fn weak_writes(status: &Status, context: &Context<'_>) -> Vec<Field> {
     let BookkeepingStatus { quota, used, false_match_rates: rates } = status.bookkeeping;
     let file = &context.shared.metrics.conflicts;
-    let ([written_lost, written_routine], [dropped_lost, dropped_routine]) = (&file.written, &file.dropped);
+    let [written_lost, written_routine] = &file.written;
+    let [dropped_lost, dropped_routine] = &file.dropped;
     let rate = |rate: f64| format!("{rate:.12}");
     vec![
         field("unresolved_writes", status.undecided),
@@ -226,7 +228,8 @@ fn answers_at(level: Level) -> &'static str {
 
 fn stats(node: &NodeFigures, context: &Context<'_>) -> Vec<Field> {
     let shared = &*context.shared;
-    let (figures, before) = (&node.stats, &shared.figures_before);
+    let figures = &node.stats;
+    let before = &shared.figures_before;
     let [commands, input_bytes, output_bytes] = node.clients.rates;
     let counts = node.clients.counts.with(shared.counts_before, u64::saturating_sub);
     let kilobytes = |bytes: f64| format!("{:.2}", bytes / 1024.0);

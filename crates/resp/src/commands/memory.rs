@@ -61,7 +61,8 @@ pub(super) fn shards(status: &Status) -> Vec<String> {
 /// MEMORY STATS: the fields of Redis that this node measures.
 pub(crate) fn stats(context: &Context<'_>) -> Reply {
     let Status { keys, data_bytes: used, memory: parts, .. } = context.figures().status;
-    let (peak, dataset) = (context.shared.host.peak_data_bytes(used), parts.in_databases());
+    let peak = context.shared.host.peak_data_bytes(used);
+    let dataset = parts.in_databases();
     let buffers = &context.shared.buffers;
     let number = |number: u64| Reply::Int(number as i64);
     let percentage = |part: u64, whole: u64| Reply::Double(100.0 * part as f64 / whole.max(1) as f64);

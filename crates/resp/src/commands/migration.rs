@@ -32,7 +32,9 @@ pub(super) fn record_lag(argv: &[Bytes], context: &Context<'_>) -> Reply {
 
 /// A command on one record.
 pub(crate) fn on_record(words: &[Bytes]) -> Result<Command, Reply> {
-    let (name, record, arguments) = (words[0].to_ascii_lowercase(), &words[1], &words[2..]);
+    let name = words[0].to_ascii_lowercase();
+    let record = &words[1];
+    let arguments = &words[2..];
     let is_allowed = matches!(
         (&name[..], arguments),
         (b"get" | b"del" | b"watch" | b"smembers", []) | (b"set" | b"sadd" | b"srem", [_, ..])

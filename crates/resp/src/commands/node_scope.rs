@@ -71,7 +71,8 @@ pub(crate) fn limit(request: &mut Request, connection: &Connection, core: &Core)
     if !reads_key_space || !applies(connection, core) {
         return ReplyTransform::Unchanged;
     }
-    let (share, all) = (request.shards.insert(share(core)), &core.routing().map().shards);
+    let share = request.shards.insert(share(core));
+    let all = &core.routing().map().shards;
     let Command::Scan { cursor, .. } = &mut request.command else { return ReplyTransform::Unchanged };
     let first_slot = all[usize::from(share.start)].first_slot;
     if let Some(early) = Cursor::from_number(*cursor).filter(|cursor| cursor.slot() < first_slot) {

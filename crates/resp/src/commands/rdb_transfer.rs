@@ -41,7 +41,8 @@ impl SyncOptions {
                 (b"capa" | b"rdb-no-compress" | b"rdb-no-checksum" | b"version", _) => {}
                 (b"rdb-only", b"0" | b"1") => self.is_file_only = value == "1",
                 (b"rdb-filter-only", b"" | b"functions") => {
-                    (self.omits_keys, self.omits_libraries) = (true, value.is_empty())
+                    self.omits_keys = true;
+                    self.omits_libraries = value.is_empty();
                 }
                 _ => return Reply::error(NO_STREAM),
             }
@@ -87,7 +88,8 @@ impl RdbTransfers {
         core: &Core,
         now: Now,
     ) -> Dispatch {
-        let (options, backup) = (connection.session().sync, ["QUARTET", "BACKUP", "KEEP"].map(Bytes::from));
+        let options = connection.session().sync;
+        let backup = ["QUARTET", "BACKUP", "KEEP"].map(Bytes::from);
         let command =
             (resolve(&backup).expect("the table has it"), &backup[..], connection.session().database);
         let started = if !options.is_file_only {
@@ -98,7 +100,8 @@ impl RdbTransfers {
         {
             Err(Reply::error("ERR SYNC and PSYNC are invalid with pending output"))
         } else {
-            let (has_keys, has_libraries) = (!options.omits_keys, !options.omits_libraries);
+            let has_keys = !options.omits_keys;
+            let has_libraries = !options.omits_libraries;
             let members = core.metadata().members.keys().copied().collect();
             access::check(&shared.security, connection, command, Context::TopLevel, now)
                 .and_then(|()| shared.host.start_rdb_file(RdbContent { members, has_keys, has_libraries }))

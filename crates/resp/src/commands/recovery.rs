@@ -254,7 +254,8 @@ mod tests {
             assert!(reply(&all, true, arguments).starts_with("TRYAGAIN "), "{arguments}");
         }
         // Recovery restarts the node after it has removed the lost ones.
-        (all[1].leaving, all[2].leaving) = ("removed", "removed");
+        all[1].leaving = "removed";
+        all[2].leaving = "removed";
         assert_eq!(reply(&all, true, "SHARD 0 1"), "OK");
     }
 }

@@ -23,9 +23,11 @@ const MAX_WRITES: usize = 20;
 pub(super) fn describe(core: &Core, key: &Bytes) -> Value {
     let location = core.locate_key(key);
     let local = core.replica_key(key).map(|replica| {
-        let (committed, visible) = (Reader { key, read: &|read| replica.committed(read) }, Reader { key, read: &|read| replica.visible(read) });
+        let committed = Reader { key, read: &|read| replica.committed(read) };
+        let visible = Reader { key, read: &|read| replica.visible(read) };
         let unresolved = replica.unresolved();
-        let (count, version) = (unresolved.len(), replica.version.to_string());
+        let count = unresolved.len();
+        let version = replica.version.to_string();
         let unresolved = unresolved.skip(count.saturating_sub(MAX_WRITES));
         let unresolved = unresolved.map(|(id, at, write)| json!({ "write": write, "operation": id.to_string(), "taken_ms": at.wall_ms() }));
         let conflicts = Superseded::read(&committed.run("CONFLICTS", "")).unwrap_or_default();
@@ -61,7 +63,8 @@ impl Reader<'_> {
     /// The type, the size and the first elements; `None` if the key is absent.
     fn value(&self, version: &str) -> Option<Value> {
         let kind = json_of(&self.run("TYPE", ""));
-        let (last, count) = (MAX_SHOWN_ITEMS - 1, format!("COUNT {MAX_SHOWN_ITEMS}"));
+        let last = MAX_SHOWN_ITEMS - 1;
+        let count = format!("COUNT {MAX_SHOWN_ITEMS}");
         let scanned = |name| words(&self.run(name, &format!("0 {count}"))).split_off(1);
         let rows = |words: Vec<Bytes>, width| words.chunks(width).map(<[_]>::to_vec).collect::<Vec<_>>();
         let (length, items) = match kind.as_str()? {

@@ -92,7 +92,8 @@ impl Settings {
         session.consistency = self.consistency;
         session.rejections.database(self.rejections.rejects_database());
         session.database = self.database;
-        (session.is_feed, session.sync) = (self.is_feed, self.sync);
+        session.is_feed = self.is_feed;
+        session.sync = self.sync;
     }
 }
 
@@ -186,8 +187,8 @@ impl Rollbacks {
         queues: &mut Queues,
     ) {
         self.restore(connection, exec.checkpoint, shared, queues);
-        let (version, subscriptions) =
-            (connection.session().version, connection.session().subscriptions.clone());
+        let version = connection.session().version;
+        let subscriptions = connection.session().subscriptions.clone();
         let expects_pushes = version == Version::Resp3 || !subscriptions.is_empty();
         let mut position = 0;
         connection.pipeline_mut().revise_from(request, version, |message| {

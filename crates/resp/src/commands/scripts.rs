@@ -90,7 +90,8 @@ impl ScriptCache {
         let is_new = !self.sources.contains(source);
         if is_new {
             // Copied, because the source is a slice of the connection's read buffer.
-            let (name, source) = (Bytes::from(scripts::sha1_hex(source)), Bytes::copy_from_slice(source));
+            let name = Bytes::from(scripts::sha1_hex(source));
+            let source = Bytes::copy_from_slice(source);
             outbox.send_to_all(|_| SiblingMessage::Script(name.clone(), source.clone()));
             self.keep_as(name, source);
         }
@@ -184,7 +185,8 @@ pub(crate) fn call(
     call: StoredCall,
     cache: &ScriptCache,
 ) -> ScriptStep {
-    let (read, name) = (head.take_script(), call.name(&head.argv));
+    let read = head.take_script();
+    let name = call.name(&head.argv);
     let found = if call.is_function {
         // A function is read when its call is queued, which is before a queued change applies.
         let changes = connection.session().transaction.library_changes();
@@ -224,8 +226,9 @@ pub(crate) fn flush(
     core: &mut Core,
     now: Now,
 ) -> ScriptStep {
-    let (names, argv, transaction) =
-        (head.take_script(), &head.argv, &mut connection.session_mut().transaction);
+    let names = head.take_script();
+    let argv = &head.argv;
+    let transaction = &mut connection.session_mut().transaction;
     let is_mode = |word: &Bytes| word.eq_ignore_ascii_case(b"sync") || word.eq_ignore_ascii_case(b"async");
     let planned = match names {
         _ if argv.len() > 3 || !argv[2..].iter().all(is_mode) => {

@@ -89,7 +89,8 @@ impl Sentinel {
     pub(super) fn info(&self, master: Option<NodeId>, core: &Core) -> Vec<String> {
         let sentinels = neighbours(core).count();
         let address = self.address(master.unwrap_or(core.node()), core).unwrap_or_default().join(":");
-        let (status, replicas) = (if master.is_some() { "ok" } else { "odown" }, sentinels.saturating_sub(1));
+        let status = if master.is_some() { "ok" } else { "odown" };
+        let replicas = sentinels.saturating_sub(1);
         let masters = self.names.iter().enumerate().map(|(at, name)| {
             format!("master{at}:name={name},status={status},address={address},slaves={replicas},sentinels={sentinels}")
         });
@@ -108,7 +109,8 @@ impl Sentinel {
         core: &Core,
     ) -> Reply {
         let name = self.names.iter().find(|name| argv.get(2).is_some_and(|asked| asked == name.as_bytes()));
-        let (me, count) = (core.node(), core.metadata().active_members());
+        let me = core.node();
+        let count = core.metadata().active_members();
         let all_but = |excluded: NodeId, role: &str| {
             let others = neighbours(core).filter(|node| *node != excluded);
             Reply::Array(
@@ -241,7 +243,8 @@ pub(crate) struct MasterWatch {
 impl MasterWatch {
     /// The `+switch-master` messages for this node's subscribers.
     pub(crate) fn poll(&mut self, sentinel: &Sentinel, core: &Core, now: Mono) -> Vec<Publication> {
-        let (me, announced) = (core.node(), self.announced.as_ref().map(|(node, _)| *node));
+        let me = core.node();
+        let announced = self.announced.as_ref().map(|(node, _)| *node);
         let next = match core.sentinel_master() {
             Some(leader) => {
                 self.leaderless_since = None;

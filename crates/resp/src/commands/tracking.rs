@@ -64,7 +64,8 @@ fn redirected(id: ConnectionId, context: &Context<'_>) -> i64 {
 
 fn info(id: ConnectionId, context: &Context<'_>) -> Reply {
     let client_caches = &context.shared.client_caches;
-    let (mode, caching) = (client_caches.mode(id).cloned(), client_caches.caching(id));
+    let mode = client_caches.mode(id).cloned();
+    let caching = client_caches.caching(id);
     let is_on = mode.is_some();
     let mode = mode.unwrap_or_default();
     let flags = [
@@ -96,7 +97,9 @@ fn track(
 ) -> Result<Reply, String> {
     let is = |word: &Bytes, name: &str| word.eq_ignore_ascii_case(name.as_bytes());
     let syntax = || "ERR syntax error".to_owned();
-    let (mut mode, mut prefixes, mut is_broadcast) = (Mode::default(), Vec::new(), false);
+    let mut mode = Mode::default();
+    let mut prefixes = Vec::new();
+    let mut is_broadcast = false;
     let mut words = argv[3..].iter();
     while let Some(word) = words.next() {
         if is(word, "REDIRECT") {

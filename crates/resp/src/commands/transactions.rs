@@ -355,7 +355,8 @@ impl Transaction {
     }
 
     pub(crate) fn unwatch(&mut self) {
-        (self.watches, self.is_watch_lost) = (Vec::new(), false);
+        self.watches = Vec::new();
+        self.is_watch_lost = false;
     }
 }
 

@@ -52,7 +52,8 @@ fn reply_of(command: AclCommand, proposal: &Proposal) -> Reply {
 
 /// Whether some user can still apply an ACL file after this one.
 fn keeps_an_administrator(security: &Security, file: &BTreeMap<String, User>) -> bool {
-    let (users, argv) = (&security.users, ["QUARTET", "USERS", ""].map(Bytes::from));
+    let users = &security.users;
+    let argv = ["QUARTET", "USERS", ""].map(Bytes::from);
     let table = users.table();
     let kept = table.accounts().map(|account| &account.user).filter(|user| {
         users.is_fixed(user.name()) || user.name() == DEFAULT_USER && !file.contains_key(DEFAULT_USER)

@@ -52,7 +52,8 @@ pub(crate) fn parse(
     words: &[Bytes],
     now: Now,
 ) -> Result<(ParsedRequest, Vec<QueuedLine>), Reply> {
-    let (database, key) = (connection.session().database, &argv[1]);
+    let database = connection.session().database;
+    let key = &argv[1];
     let permit = |line: &[Bytes]| {
         let row = resolve(line)?;
         access::check(security, connection, (row, line, database), Context::Transaction, now).map(|()| row)
@@ -63,7 +64,9 @@ pub(crate) fn parse(
     let mut parsed = parse_request_in(database, &[options, &write].concat())?;
     permit(&[Bytes::from_static(b"MULTI")])?;
     permit(&[Bytes::from_static(b"EXEC")])?;
-    let (mut commands, mut queued, mut has_key) = (Vec::new(), Vec::new(), false);
+    let mut commands = Vec::new();
+    let mut queued = Vec::new();
+    let mut has_key = false;
     for line in split(words)? {
         let row = permit(line)?;
         let unsupported =

@@ -81,7 +81,8 @@ mod tests {
 
     #[test]
     fn a_message_counts_once_until_the_last_buffer_is_written() {
-        let (mut broadcasts, message) = (Broadcasts::default(), Reply::bulk(vec![b'x'; 10_000]));
+        let mut broadcasts = Broadcasts::default();
+        let message = Reply::bulk(vec![b'x'; 10_000]);
         let mut buffers = [ReplyBuffer::default(), ReplyBuffer::default()];
         let mut broadcast = broadcasts.begin(&message, 2).expect("it is large");
         for buffer in &mut buffers {

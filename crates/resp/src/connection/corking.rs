@@ -95,7 +95,8 @@ mod tests {
 
     #[test]
     fn replies_wait_for_the_last_command_that_came_with_them_and_for_no_later_one() {
-        let (mut corks, mut connection) = (Corks::default(), connection_with(&[Mono(1), Mono(1), Mono(2)]));
+        let mut corks = Corks::default();
+        let mut connection = connection_with(&[Mono(1), Mono(1), Mono(2)]);
         complete(&mut connection, 1, Reply::OK);
         assert!(corks.holds(&mut connection, Mono(5)));
         complete(&mut connection, 2, Reply::OK);
@@ -105,7 +106,8 @@ mod tests {
 
     #[test]
     fn the_wait_counts_from_the_first_reply() {
-        let (mut corks, mut connection) = (Corks::default(), connection_with(&[Mono(1); 3]));
+        let mut corks = Corks::default();
+        let mut connection = connection_with(&[Mono(1); 3]);
         complete(&mut connection, 1, Reply::OK);
         assert!(corks.holds(&mut connection, Mono(5)));
         complete(&mut connection, 2, Reply::OK);
@@ -115,7 +117,8 @@ mod tests {
 
     #[test]
     fn replies_wait_longer_only_while_all_pending_replies_are_small() {
-        let (mut corks, mut connection) = (Corks::default(), connection_with(&[Mono(1)]));
+        let mut corks = Corks::default();
+        let mut connection = connection_with(&[Mono(1)]);
         complete(&mut connection, 1, Reply::OK);
         for (is_small, delay) in [(true, MAX_WAVE_CORK_DELAY), (false, MAX_CORK_DELAY)] {
             let mut pending = Pending::new(Version::Resp2, Default::default(), 0, 0, Mono(1));

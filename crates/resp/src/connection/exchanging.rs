@@ -9,7 +9,8 @@ use proto::time::Mono;
 impl Connection {
     /// Gives it all its input.
     pub(crate) fn begin_exchange(&mut self, exchange: Exchange, commands: BytesMut, now: Mono) {
-        (self.exchange, self.inflow) = (Some(Box::new(exchange)), Inflow::Ended);
+        self.exchange = Some(Box::new(exchange));
+        self.inflow = Inflow::Ended;
         self.input = super::InputBuffer::of(commands, now);
     }
 

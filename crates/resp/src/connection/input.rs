@@ -89,8 +89,10 @@ impl InputBuffer {
             self.partial_since = now;
         }
         let used = before - self.bytes.len();
-        (self.taken, self.examined) = (self.taken + used as u64, 0);
-        let (bytes, arrived) = (std::mem::take(&mut self.partial_bytes) + used, self.arrival_of(used, now));
+        self.taken = self.taken + used as u64;
+        self.examined = 0;
+        let bytes = std::mem::take(&mut self.partial_bytes) + used;
+        let arrived = self.arrival_of(used, now);
         if let Some(argv) = decoded? {
             self.head = Some(ParsedCommand { argv, bytes, arrived, progress: None });
             return Ok(true);
@@ -112,7 +114,8 @@ impl InputBuffer {
         {
             arrived = *then;
             let taken = used.min(*bytes);
-            (used, *bytes) = (used - taken, *bytes - taken);
+            used = used - taken;
+            *bytes = *bytes - taken;
             if *bytes == 0 {
                 self.arrivals.pop_front();
             }

@@ -349,7 +349,8 @@ impl Connection {
     /// Records the start of the command with this row. Returns its error if it relies on an earlier
     /// command that was rejected.
     pub(crate) fn begin_command(&mut self, row: usize, now: Mono) -> Option<Reply> {
-        (self.last_row, self.last_command) = (row, now);
+        self.last_row = row;
+        self.last_command = now;
         self.session.rejections.command(&proto::commands::table()[row], self.input.taken())
     }
 

@@ -447,8 +447,8 @@ impl Pipeline {
                 };
                 let execution = outcome.execution();
                 let (reply, class) = reply_to(outcome, &achieved, front.shape);
-                let (reply, before_bytes) =
-                    (std::mem::take(&mut front.transform).apply(reply), out.len_bytes());
+                let reply = std::mem::take(&mut front.transform).apply(reply);
+                let before_bytes = out.len_bytes();
                 if !front.is_silent {
                     out.push(&reply, front.version);
                 }
@@ -504,8 +504,10 @@ mod tests {
 
     #[test]
     fn replies_are_sent_in_command_order() {
-        let (mut pipeline, mut out) = (Pipeline::default(), ReplyBuffer::default());
-        let (first, second) = (push_request(&mut pipeline), push_request(&mut pipeline));
+        let mut pipeline = Pipeline::default();
+        let mut out = ReplyBuffer::default();
+        let first = push_request(&mut pipeline);
+        let second = push_request(&mut pipeline);
         pipeline.push_reply(Reply::Simple("PONG"), Version::Resp2, Mono(0));
         assert!(pipeline.complete(second, done(Reply::Int(2)), Achieved::default(), Mono(9)));
         assert!(pipeline.pop(&mut out).is_none());
@@ -523,7 +525,8 @@ mod tests {
 
     #[test]
     fn a_reply_reports_arrival_and_start_times() {
-        let (mut pipeline, mut out) = (Pipeline::default(), ReplyBuffer::default());
+        let mut pipeline = Pipeline::default();
+        let mut out = ReplyBuffer::default();
         let mut pending = Pending::new(Version::Resp2, ReplyShape::default(), 0, 10, Mono(3));
         assert_eq!(pending.begun, Mono(3));
         pending.begun = Mono(8);
@@ -535,7 +538,8 @@ mod tests {
 
     #[test]
     fn a_reply_above_the_limit_of_the_node_is_never_encoded() {
-        let (mut pipeline, mut out) = (Pipeline::default(), ReplyBuffer::default());
+        let mut pipeline = Pipeline::default();
+        let mut out = ReplyBuffer::default();
         let request = push_request(&mut pipeline);
         let values = vec![Reply::bulk(vec![0; 1 << 20]); MAX_NODE_REPLY_BYTES >> 20];
         pipeline.complete(request, done(Reply::Array(values)), Achieved::default(), Mono(9));
@@ -567,7 +571,8 @@ mod tests {
 
     #[test]
     fn the_window_shrinks_with_large_replies_and_grows_with_small_ones() {
-        let (mut pipeline, mut out) = (Pipeline::default(), ReplyBuffer::default());
+        let mut pipeline = Pipeline::default();
+        let mut out = ReplyBuffer::default();
         for _ in 0..2 * MAX_PIPELINE_DEPTH {
             let request = push_request(&mut pipeline);
             pipeline.complete(request, done(Reply::OK), Achieved::default(), Mono(9));

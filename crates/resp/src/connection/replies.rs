@@ -90,8 +90,11 @@ fn metadata(certificate: &Certificate, achieved: &Achieved, format: Meta) -> Rep
 
 /// `level state node version as_of age_ms token`, with `-` for an unknown age or no token.
 fn metadata_line(certificate: &Certificate, achieved: &Achieved) -> Reply {
-    let (level, state) = (achieved.level.name(), achieved.state.name());
-    let (node, version, as_of) = (certificate.served_by.0, certificate.version.0, certificate.as_of.0);
+    let level = achieved.level.name();
+    let state = achieved.state.name();
+    let node = certificate.served_by.0;
+    let version = certificate.version.0;
+    let as_of = certificate.as_of.0;
     let age = known_age_ms(achieved).map_or_else(|| "-".to_owned(), |ms| ms.to_string());
     let token = achieved.token.as_deref().unwrap_or("-");
     Reply::bulk(format!("{level} {state} {node} {version} {as_of} {age} {token}"))

@@ -173,7 +173,8 @@ impl Connection {
         }
         let count = written.unwrap_or(0);
         if count > 0 || self.out.is_empty() {
-            (self.last_written, self.unread_sweeps) = (now, 0);
+            self.last_written = now;
+            self.unread_sweeps = 0;
         }
         if let Some(received) = received.filter(|_| self.pipeline.is_empty() && self.out.is_empty()) {
             self.session.rejections.sent(received);
@@ -198,7 +199,8 @@ impl Connection {
             return false;
         }
         transport.end_output();
-        (self.phase, self.input) = (Phase::Lingering(now), Default::default());
+        self.phase = Phase::Lingering(now);
+        self.input = Default::default();
         self.expect_input();
         self.inflow == Inflow::Ended || self.client == ClientSide::Gone
     }

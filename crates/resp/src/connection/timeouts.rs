@@ -40,8 +40,8 @@ impl Connection {
             self.close();
         }
         self.unread_sweeps += u32::from(!self.out.is_empty() && !self.is_exchange());
-        let (unread_for, (partial_bytes, since)) =
-            (SWEEP_INTERVAL * self.unread_sweeps, self.input.partial());
+        let unread_for = SWEEP_INTERVAL * self.unread_sweeps;
+        let (partial_bytes, since) = self.input.partial();
         let is_large = partial_bytes + self.input.unparsed_bytes() > SMALL_BYTES && !self.is_exchange();
         Some(Timeout::Slow(if is_full && is_large && now - since >= PARTIAL_COMMAND_TIMEOUT {
             "it sent a large command too slowly while the node's request buffers were full".to_owned()

@@ -102,7 +102,8 @@ impl Connection {
     /// Sends bytes of that file, or closes the connection if its client has gone.
     pub(crate) fn send_file_part(&mut self, bytes: Bytes, now: Mono) {
         debug_assert!(matches!(self.wait, Wait::File));
-        (self.last_command, self.last_read) = (now, now);
+        self.last_command = now;
+        self.last_read = now;
         if self.client == ClientSide::Gone { self.close() } else { self.out.push_shared(bytes) }
     }
 

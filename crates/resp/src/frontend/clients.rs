@@ -217,8 +217,8 @@ impl RespFrontend {
                 .activity
                 .sample(&self.shared.metrics.levels, self.shared.host.wall_ms());
         }
-        let (is_full, idle_timeout) =
-            (self.shared.buffers.are_requests_full(), self.shared.settings.seconds("timeout"));
+        let is_full = self.shared.buffers.are_requests_full();
+        let idle_timeout = self.shared.settings.seconds("timeout");
         for at in self.connections.indexes() {
             let Some(mut connection) = self.connections.take_at(at) else { continue };
             let timeout = connection.sweep(idle_timeout, is_full, now.mono);

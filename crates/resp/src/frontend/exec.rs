@@ -110,8 +110,8 @@ impl RespFrontend {
             }
         }
         // A queued AUTH takes effect below. The other commands were checked for this user.
-        let (account, restrictions) =
-            (connection.session().account.clone(), connection.restrictions().cloned());
+        let account = connection.session().account.clone();
+        let restrictions = connection.restrictions().cloned();
         let own = commands.iter().filter_map(|queued| match queued {
             Queued::Own(row, _) => Some(*row),
             _ => None,
@@ -160,8 +160,8 @@ impl RespFrontend {
         }
         let is_deferred = exec.has_work();
         if is_deferred {
-            (exec.transform, exec.level_chosen) =
-                (std::mem::take(&mut transform), parsed.request.level_chosen);
+            exec.transform = std::mem::take(&mut transform);
+            exec.level_chosen = parsed.request.level_chosen;
         }
         let meta = CommandMeta { is_silent: meta.is_silent || is_deferred, ..meta };
         let next_account = std::mem::replace(&mut connection.session_mut().account, account);

@@ -159,7 +159,8 @@ impl RespFrontend {
         argv: &[Bytes],
         now: Now,
     ) -> Option<Dispatch> {
-        let (row, unmet) = (&table()[number], connection.begin_command(number, now.mono));
+        let row = &table()[number];
+        let unmet = connection.begin_command(number, now.mono);
         let rejection = access::authorize(&self.shared.security, connection, row, argv, now).or(unmet)?;
         self.shared.command_stats.count(number, Ending::Rejected, 1);
         // The commands of an exchange must not run outside of their transaction.
@@ -178,7 +179,8 @@ impl RespFrontend {
         now: Now,
     ) -> Dispatch {
         let row = &table()[meta.row];
-        let (database, request) = (connection.session().database, connection.pipeline().next_request());
+        let database = connection.session().database;
+        let request = connection.pipeline().next_request();
         let line = self
             .monitors
             .is_active()
@@ -425,8 +427,8 @@ impl RespFrontend {
         if matches!(&own, Reply::Error(text) if text != NO_SUCH_CLIENT) {
             return Dispatch::Reply(own);
         }
-        let (gathered, request) =
-            (Gathered::new(row, connection.restrictions().cloned(), own), connection.reserve_reply(meta));
+        let gathered = Gathered::new(row, connection.restrictions().cloned(), own);
+        let request = connection.reserve_reply(meta);
         connection.await_reply(request, Awaited::Cluster);
         let everywhere = AdminRequest::Everywhere { words: argv.to_vec(), gathered };
         self.outbox.queue_admin((connection.id(), request, everywhere));
@@ -498,7 +500,8 @@ impl Connection {
 
     /// Queues a command for EXEC.
     pub(crate) fn queue(&mut self, row: &'static Row, argv: &[Bytes]) -> Reply {
-        let (port, transaction) = (self.peer().port, &mut self.session_mut().transaction);
+        let port = self.peer().port;
+        let transaction = &mut self.session_mut().transaction;
         let queued = match row.family {
             Family::Data(_) => match parse_request_in(transaction.database(), argv) {
                 // It cannot wait, and no copy of the transaction's writes exists yet.

@@ -145,7 +145,8 @@ impl RespFrontend {
         let Answered { row, ref words, started, begun, class, level, failure, .. } = answered;
         let is_wrapper = matches!(table()[row].family, Family::Wrapper);
         let inner = is_wrapper.then(|| resolve(inner_command(words)?).ok()).flatten();
-        let (counted, took) = (inner.map_or(row, row_number), now.mono - started);
+        let counted = inner.map_or(row, row_number);
+        let took = now.mono - started;
         let spent = answered.spent();
         let ending = match (class, failure) {
             (OutcomeClass::Ok, _) => Ending::Succeeded,

@@ -148,7 +148,9 @@ impl RespFrontend {
         {
             return connection.discard_input(transport, turn.scratch);
         }
-        let (mut read, mut skipped, mut quota) = (0, 0, COMMANDS_PER_VISIT.min(turn.left));
+        let mut read = 0;
+        let mut skipped = 0;
+        let mut quota = COMMANDS_PER_VISIT.min(turn.left);
         loop {
             while quota > 0 && connection.may_parse() {
                 match connection.parse(now.mono) {
@@ -156,7 +158,9 @@ impl RespFrontend {
                         connection.take_head();
                         skipped += 1;
                         if skipped == SKIPS_PER_COMMAND {
-                            (skipped, quota, turn.left) = (0, quota - 1, turn.left - 1);
+                            skipped = 0;
+                            quota = quota - 1;
+                            turn.left = turn.left - 1;
                         }
                     }
                     Ok(true)
@@ -165,7 +169,8 @@ impl RespFrontend {
                             .admits(connection.pipeline().in_flight, connection.accounted().in_flight) =>
                     {
                         let head = connection.take_head().expect("just parsed");
-                        (quota, turn.left) = (quota - 1, turn.left - 1);
+                        quota = quota - 1;
+                        turn.left = turn.left - 1;
                         self.execute(connection, head, turn.core, &mut [], now);
                     }
                     Ok(_) => break,

@@ -276,7 +276,9 @@ impl RespFrontend {
         }
         let version = connection.session().version;
         let mut pending = Pending::new(version, shape, meta.row, meta.bytes, meta.arrived);
-        (pending.begun, pending.is_silent, pending.transform) = (now.mono, meta.is_silent, transform);
+        pending.begun = now.mono;
+        pending.is_silent = meta.is_silent;
+        pending.transform = transform;
         pending.has_small_reply = parsed.request.command.has_small_reply();
         pending.level = parsed.request.ladder.strongest();
         pending.database = connection.session().database;

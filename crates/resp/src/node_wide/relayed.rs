@@ -49,7 +49,8 @@ pub(crate) fn forward(
     meta: CommandMeta,
     outbox: &mut Outbox,
 ) -> Dispatch {
-    let (caller, row) = (Caller::waiting(connection, meta), &table()[meta.row]);
+    let caller = Caller::waiting(connection, meta);
+    let row = &table()[meta.row];
     outbox.send(to, SiblingMessage::Run(Forwarded { caller, row, argv: argv.to_vec() }));
     Dispatch::NoReply
 }

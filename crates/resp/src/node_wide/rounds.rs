@@ -62,7 +62,8 @@ impl<T> Rounds<T> {
     }
 
     pub(crate) fn push(&mut self, request: T, detail: Detail) {
-        (self.newest, self.has_work) = (self.newest + 1, true);
+        self.newest = self.newest + 1;
+        self.has_work = true;
         self.waiting[detail as usize].push_back((self.newest, request));
     }
 
@@ -90,7 +91,8 @@ impl<T> Rounds<T> {
     /// Takes the requests that can be served, at most `limit` of each kind. Also returns whether a
     /// slow worker has not posted for some of them.
     pub(crate) fn take_due(&mut self, limit: usize, is_slow: &dyn Fn(CoreId) -> bool) -> (Vec<T>, bool) {
-        let (mut due, mut newest) = (Vec::new(), 0);
+        let mut due = Vec::new();
+        let mut newest = 0;
         self.has_work = false;
         for detail in [Detail::Figures, Detail::Clients] {
             let awaited = self.siblings.iter().filter(|it| detail == Detail::Clients || !is_slow(it.sibling));

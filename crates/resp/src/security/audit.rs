@@ -96,7 +96,8 @@ pub struct Record {
 impl Record {
     /// A record with the outcome `ok`.
     pub fn new(event: Event, user: &str, address: Option<SocketAddr>, command: &str) -> Record {
-        let (user, command) = (user.to_owned(), command.to_owned());
+        let user = user.to_owned();
+        let command = command.to_owned();
         let (arguments, deleted, detail) = Default::default();
         Record { event, user, address, command, arguments, deleted, outcome: "ok", detail }
     }

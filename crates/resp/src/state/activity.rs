@@ -38,7 +38,8 @@ impl Counts {
         let errors = FAILURES.iter().enumerate();
         let errors = errors
             .map(|(at, (_, error))| (*error, self.failures.iter().map(|counts| counts[at]).sum::<u64>()));
-        let (levels, errors): (BTreeMap<_, _>, BTreeMap<_, _>) = (levels.collect(), errors.collect());
+        let levels: BTreeMap<_, _> = levels.collect();
+        let errors: BTreeMap<_, _> = errors.collect();
         json!({ "time_ms": self.time_ms, "levels": levels, "errors": errors })
     }
 }
@@ -78,7 +79,8 @@ mod tests {
 
     #[test]
     fn the_history_has_one_sample_for_each_of_the_latest_intervals() {
-        let (mut history, metrics) = (ActivityHistory::default(), LevelMetrics::default());
+        let mut history = ActivityHistory::default();
+        let metrics = LevelMetrics::default();
         let mut times_after = |seconds: std::ops::Range<u64>| {
             for wall_ms in seconds.map(|second| second * 1_000 + 7) {
                 if history.is_due(wall_ms) {

@@ -109,7 +109,10 @@ impl CommandStats {
         let calls = slot(&mut self.calls, row);
         match ending {
             Ending::Succeeded => calls.executed += times,
-            Ending::Failed => (calls.executed, calls.failed) = (calls.executed + times, calls.failed + times),
+            Ending::Failed => {
+                calls.executed = calls.executed + times;
+                calls.failed = calls.failed + times;
+            }
             Ending::Rejected => calls.rejected += times,
         }
     }
@@ -119,7 +122,8 @@ impl CommandStats {
     pub(crate) fn count_timed(&mut self, row: usize, ending: Ending, took: Duration) {
         self.count(row, ending, 1);
         if ending != Ending::Rejected {
-            let (calls, us) = (&mut self.calls[row], took.as_micros() as u64);
+            let calls = &mut self.calls[row];
+            let us = took.as_micros() as u64;
             calls.total_us += us;
             *slot(&mut calls.buckets, bucket_of(us)) += 1;
         }
@@ -130,7 +134,8 @@ impl CommandStats {
         self.errors.collect(&mut other.errors);
         for (row, more) in other.calls.iter_mut().enumerate().filter(|(_, it)| it.executed + it.rejected > 0)
         {
-            let (calls, more) = (slot(&mut self.calls, row), std::mem::take(more));
+            let calls = slot(&mut self.calls, row);
+            let more = std::mem::take(more);
             calls.executed += more.executed;
             calls.rejected += more.rejected;
             calls.failed += more.failed;
@@ -206,7 +211,8 @@ mod tests {
     #[test]
     fn the_statistics_of_workers_are_merged() {
         let get = table().iter().position(|row| row.name == "get").unwrap();
-        let (mut first, mut second) = (CommandStats::default(), CommandStats::default());
+        let mut first = CommandStats::default();
+        let mut second = CommandStats::default();
         (0..99).for_each(|_| first.count_timed(get, Ending::Succeeded, Duration::from_micros(7)));
         second.count_timed(get, Ending::Failed, Duration::from_micros(1_000));
         second.count(get, Ending::Rejected, 1);

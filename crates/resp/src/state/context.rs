@@ -199,7 +199,8 @@ impl Shared {
         self.latency.follow(&self.settings);
         self.trace.follow(&other.trace);
         self.pause = other.pause;
-        (self.counts_before, self.figures_before) = (other.counts_before, other.figures_before);
+        self.counts_before = other.counts_before;
+        self.figures_before = other.figures_before;
     }
 }
 

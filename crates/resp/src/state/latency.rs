@@ -92,7 +92,8 @@ impl Latency {
         if !is_meant || self.spikes.is_empty() {
             return Reply::Int(0);
         }
-        (self.spikes, self.longest_ms) = (VecDeque::new(), 0);
+        self.spikes = VecDeque::new();
+        self.longest_ms = 0;
         Reply::Int(1)
     }
 

@@ -69,7 +69,8 @@ mod tests {
 
     #[test]
     fn the_next_highest_peak_follows_one_that_is_too_old() {
-        let (mut peaks, row) = (Peaks::default(), proto::commands::lookup(b"get").unwrap());
+        let mut peaks = Peaks::default();
+        let row = proto::commands::lookup(b"get").unwrap();
         let mut add = |at_s, us| peaks.add(Peak { at_s, took: Duration::from_micros(us), row, cause: None });
         [(0, 5), (1, 9), (1, 8), (2, 3), (600, 7), (601, 1)].into_iter().for_each(|(at_s, us)| add(at_s, us));
         let highest = [601, 901, 1_500, 1_501].map(|now_s| peaks.highest(now_s).map(|it| it.duration_us));
@@ -78,7 +79,8 @@ mod tests {
 
     #[test]
     fn falling_peaks_do_not_accumulate() {
-        let (mut peaks, row) = (Peaks::default(), proto::commands::lookup(b"get").unwrap());
+        let mut peaks = Peaks::default();
+        let row = proto::commands::lookup(b"get").unwrap();
         for step in 0..100_000 {
             peaks.add(Peak {
                 at_s: step / 10,

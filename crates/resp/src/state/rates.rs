@@ -22,7 +22,8 @@ impl Rates {
             };
             self.per_second = [rate(0), rate(1), rate(2)];
         }
-        (self.sampled_at, self.totals) = (now, totals);
+        self.sampled_at = now;
+        self.totals = totals;
     }
 }
 

@@ -236,7 +236,8 @@ impl TruncatedArguments {
     }
 
     fn shown(&self) -> Vec<Reply> {
-        let (mut shown, mut text) = (Vec::new(), self.text.iter().copied());
+        let mut shown = Vec::new();
+        let mut text = self.text.iter().copied();
         for &length in &self.lengths {
             let mut word: Vec<u8> = text.by_ref().take(length.min(MAX_ARGUMENT_BYTES)).collect();
             if length > MAX_ARGUMENT_BYTES {

@@ -82,7 +82,8 @@ impl Trace {
 
     /// Records for as long as another core does.
     pub(crate) fn follow(&mut self, other: &Trace) {
-        (self.until, self.kept.node) = (other.until, other.kept.node);
+        self.until = other.until;
+        self.kept.node = other.kept.node;
     }
 
     /// Sets the time of the records that follow.
@@ -217,7 +218,8 @@ mod tests {
     use proto::peer::Announce;
 
     fn frame(source: u64, destination: u64, messages: Vec<Message>) -> Bytes {
-        let (source, destination) = (NodeId(source), NodeId(destination));
+        let source = NodeId(source);
+        let destination = NodeId(destination);
         let version = proto::versions::Versions::FIRST;
         Frame {
             version,
@@ -245,7 +247,8 @@ mod tests {
 
     #[test]
     fn a_trace_omits_periodic_and_relayed_messages() {
-        let (now, mut trace) = (Now::default(), Trace::default());
+        let now = Now::default();
+        let mut trace = Trace::default();
         let asks = || vec![Message::MetadataWanted { have: proto::ids::LogIndex(1) }; 2];
         trace.sent(&frame(1, 2, asks()));
         trace.begin(NodeId(1), now, Duration::from_secs(1));

@@ -48,7 +48,8 @@ pub fn check(argv: &[Bytes], metadata: &MetadataState, situation: &Situation) ->
     let words: Vec<String> =
         argv[1..].iter().map(|word| String::from_utf8_lossy(word).to_ascii_lowercase()).collect();
     let mut words: Vec<&str> = words.iter().map(String::as_str).collect();
-    let (mut is_forced, mut is_dry_run) = (false, false);
+    let mut is_forced = false;
+    let mut is_dry_run = false;
     while matches!(words[..], ["member", "drain" | "remove", _, _, ..] | ["settings", _, _, _, ..]) {
         match words[words.len() - 1] {
             "unsafe" => is_forced = true,
@@ -58,7 +59,8 @@ pub fn check(argv: &[Bytes], metadata: &MetadataState, situation: &Situation) ->
         words.pop();
     }
     let mut changes = parse(&words, argv).map_err(Rejected::Invalid)?;
-    let (mut warnings, mut after) = (Vec::new(), metadata.clone());
+    let mut warnings = Vec::new();
+    let mut after = metadata.clone();
     for change in &changes {
         after.check_setting(change).map_err(Rejected::Invalid)?;
         if let ChangeOutcome::Rejected(why) = after.apply(change) {

@@ -92,7 +92,8 @@ impl Encoder<'_> {
         {
             return Ok(Some(table.raw_len()));
         }
-        let (mut count, mut last) = (0_i64, 0);
+        let mut count = 0_i64;
+        let mut last = 0;
         for pair in table.pairs::<Value, Value>() {
             self.meter.spend(VALUE_UNITS / 2)?;
             match as_number(&pair?.0) {

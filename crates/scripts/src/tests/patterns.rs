@@ -49,7 +49,8 @@ fn the_fast_paths_agree_with_lua_too() {
 }
 
 fn agree_after(prologue: &str, rounds: usize) {
-    let (original, mut scripts) = (mlua::Lua::new(), LuaScripts::default());
+    let original = mlua::Lua::new();
+    let mut scripts = LuaScripts::default();
     let mut random = seeded::Random::new(1);
     let mut draw = |below| random.index(below);
     for _ in 0..rounds {
@@ -60,7 +61,8 @@ fn agree_after(prologue: &str, rounds: usize) {
                 (0..draw(most + 1)).map(|_| format!("'{}'..", from[draw(from.len())])).collect::<String>()
                     + "''"
             };
-            let (subject, pattern) = (text(LETTERS, 9), text(PIECES, 5));
+            let subject = text(LETTERS, 9);
+            let pattern = text(PIECES, 5);
             cases.push(format!(
                 "check({subject}, {pattern}, {}, {})",
                 draw(16) as i64 - 5,

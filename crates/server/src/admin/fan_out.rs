@@ -60,8 +60,8 @@ impl FanOuts {
             else {
                 return;
             };
-            let (number, missing) =
-                (std::mem::replace(next_number, next_number.wrapping_add(1)), host.reachable_others());
+            let number = std::mem::replace(next_number, next_number.wrapping_add(1));
+            let missing = host.reachable_others();
             for to in &missing {
                 host.send(*to, AdminMessage::Request { number, client: String::new(), words: words.clone() });
             }

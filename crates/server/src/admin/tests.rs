@@ -203,7 +203,8 @@ fn a_lagging_replica_triggers_a_second_survey() {
 
 #[test]
 fn commands_for_all_members_wait_their_turn_and_leave_out_a_silent_one() {
-    let (mut test, words) = (Test::new(), words("CLIENT KILL TYPE normal"));
+    let mut test = Test::new();
+    let words = words("CLIENT KILL TYPE normal");
     let row = proto::commands::resolve(&words).expect("a command");
     for _ in 0..=proto::limits::MAX_FAN_OUTS {
         test.ask(Request::Everywhere {

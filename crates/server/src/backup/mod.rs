@@ -321,8 +321,10 @@ fn with_manifest(dir: &Path) -> Vec<PathBuf> {
 /// # Errors
 /// The file cannot be read.
 pub fn checksum(path: &Path) -> std::io::Result<(String, u64)> {
-    let (mut file, mut hash) = (File::open(path)?, xxhash_rust::xxh3::Xxh3::new());
-    let (mut piece, mut bytes) = (vec![0; PIECE_BYTES], 0);
+    let mut file = File::open(path)?;
+    let mut hash = xxhash_rust::xxh3::Xxh3::new();
+    let mut piece = vec![0; PIECE_BYTES];
+    let mut bytes = 0;
     loop {
         match file.read(&mut piece)? {
             0 => return Ok((format!("{:032x}", hash.digest128()), bytes)),
@@ -366,7 +368,8 @@ struct ReadOnly<'a>(&'a File);
 
 impl ReadOnly<'_> {
     fn rejected(&self) -> DiskError {
-        let (place, message) = ("a backup".to_owned(), "it is read-only".to_owned());
+        let place = "a backup".to_owned();
+        let message = "it is read-only".to_owned();
         DiskError { place, message, full: false, sync: false }
     }
 

@@ -68,7 +68,9 @@ pub(super) fn create(
     let set = bootstrap_set(bootstrap::data_dir_id(&mut disk)?, &manifest, options);
     let (changes, metadata) = setting_changes(&manifest, &set)?;
     let mut old = OldShards { load, files: &manifest.shards, read: None };
-    let (now_ms, mut keys, mut expired_keys) = (crate::os::clock::wall_us() / 1_000, 0, 0);
+    let now_ms = crate::os::clock::wall_us() / 1_000;
+    let mut keys = 0;
+    let mut expired_keys = 0;
     let state_of = |place: &ShardPlacement| {
         each(place.shard.0);
         let machine = old.slots(place)?;
@@ -87,7 +89,8 @@ pub(super) fn create(
         RestoreError::State(error) => error,
     })?;
     target.finish()?;
-    (manifest.replicas, manifest.settings) = (metadata.map.replication_factor, metadata.settings);
+    manifest.replicas = metadata.map.replication_factor;
+    manifest.settings = metadata.settings;
     Ok(Restored { manifest, keys, expired_keys })
 }
 
@@ -97,7 +100,8 @@ pub(super) fn setting_changes(
     manifest: &Manifest,
     set: &BootstrapSet,
 ) -> Result<(Vec<Change>, MetadataState), ServerError> {
-    let (mut changes, mut metadata) = (Vec::new(), MetadataState::genesis(set));
+    let mut changes = Vec::new();
+    let mut metadata = MetadataState::genesis(set);
     let is_restored = |name: &str| {
         ![PROTOCOL_SETTING, metadata::settings::VOTER_REGIONS, proto::migration::SETTING].contains(&name)
     };

@@ -108,7 +108,8 @@ impl<W: Write> RdbExport<W> {
         mut progress: impl FnMut(Exported),
     ) -> Result<Exported, ExportError> {
         let manifest = source.manifest();
-        (self.done.at, self.done.unresolved) = (Timestamp(manifest.at), manifest.undecided);
+        self.done.at = Timestamp(manifest.at);
+        self.done.unresolved = manifest.undecided;
         for shard in source.shards() {
             if self.selection.needs_shard(shard.first_slot..=shard.last_slot) {
                 let fetched = source.fetch(shard.shard, Place::Unnamed(scratch), |_| progress(self.done));
@@ -129,7 +130,8 @@ impl<W: Write> RdbExport<W> {
         mut progress: impl FnMut(Exported),
     ) -> Result<Exported, ExportError> {
         let manifest = super::versions::supported_manifest(from).map_err(failed)?;
-        (self.done.at, self.done.unresolved) = (Timestamp(manifest.at), manifest.undecided);
+        self.done.at = Timestamp(manifest.at);
+        self.done.unresolved = manifest.undecided;
         for shard in &manifest.shards {
             if self.selection.needs_shard(shard.first_slot..=shard.last_slot) {
                 let dir = from.dir_with(shard).map_err(failed)?;
@@ -158,7 +160,9 @@ impl<W: Write> RdbExport<W> {
 
     fn add_key(&mut self, stored: &[u8], item: ItemRef<'_>) -> Result<(), ExportError> {
         let Selection { prefixes, database: only, slots, has_libraries } = &self.selection;
-        let (database, key, value) = (Database::of(stored), plain(stored), item.value.open());
+        let database = Database::of(stored);
+        let key = plain(stored);
+        let value = item.value.open();
         if database == Database::SCRIPTS {
             for library in Hash::of(&value)
                 .filter(|_| *has_libraries && key == LIBRARIES)

@@ -86,13 +86,15 @@ impl RdbJobs {
         members: Vec<NodeId>,
         selection: Selection,
     ) -> Result<RdbJob, Reply> {
-        let (earlier, permit) = (self.metrics.rdb_transfers.inc(), Arc::new(Permit(self.clone())));
+        let earlier = self.metrics.rdb_transfers.inc();
+        let permit = Arc::new(Permit(self.clone()));
         if earlier >= MAX_RDB_TRANSFERS as i64 {
             return Err(Reply::error(format!(
                 "TRYAGAIN this node is already sending {MAX_RDB_TRANSFERS} RDB files"
             )));
         }
-        let (builder, shared) = (std::thread::Builder::new().name("quartet-rdb".to_owned()), permit.clone());
+        let builder = std::thread::Builder::new().name("quartet-rdb".to_owned());
+        let shared = permit.clone();
         match builder.spawn(move || write(&shared, &members, &selection)) {
             Ok(thread) => Ok(RdbJob { thread: Some(thread), file: None, _permit: permit }),
             Err(error) => Err(Reply::error(format!("TRYAGAIN cannot start a thread: {error}"))),
@@ -105,7 +107,8 @@ fn write(permit: &Arc<Permit>, members: &[NodeId], selection: &Selection) -> Res
     let link = |node: NodeId| -> Box<dyn Link> { Box::new(Relayed { jobs: permit.0.clone(), node }) };
     let links = members.iter().map(|node| [link(*node), link(*node)]).collect();
     let text = |(SourceError::Unreachable(why) | SourceError::Rejected(why))| why;
-    let (mut source, dir) = (Source::begin(String::new(), links).map_err(text)?, &permit.0.data_dir);
+    let mut source = Source::begin(String::new(), links).map_err(text)?;
+    let dir = &permit.0.data_dir;
     let mut server = Server::default();
     loop {
         let file = tempfile::tempfile_in(dir).map_err(|error| error.to_string())?;

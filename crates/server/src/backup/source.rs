@@ -84,7 +84,8 @@ impl Source {
         links: Vec<[Box<dyn Link>; 2]>,
         lowest_indexes: Option<Vec<u64>>,
     ) -> Result<Source, SourceError> {
-        let (nodes, [at, newest]) = (links.into_iter().map(Node::new).collect(), [Timestamp::ZERO; 2]);
+        let nodes = links.into_iter().map(Node::new).collect();
+        let [at, newest] = [Timestamp::ZERO; 2];
         let mut source =
             Source { cluster, at, nodes, states: Vec::new(), unreachable: None, lowest_indexes, newest };
         for _ in 0..MAX_ATTEMPTS {

@@ -89,7 +89,8 @@ impl Inspected<'_> {
         each: impl FnMut(u32),
     ) -> Result<Restored, ServerError> {
         let metadata = self.0.metadata();
-        let (settings, users) = (settings(metadata), metadata.users.rules());
+        let settings = settings(metadata);
+        let users = metadata.users.rules();
         let file = |place: &ShardPlacement| ShardFile {
             shard: place.shard.0,
             first_slot: place.first_slot.0,

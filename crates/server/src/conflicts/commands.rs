@@ -151,7 +151,8 @@ fn restoring(encoded: &Bytes) -> Option<Vec<Command>> {
 
 /// Divides elements among commands that are small enough for any node to accept.
 fn divided<const N: usize>(name: &'static str, elements: impl Iterator<Item = [Bytes; N]>) -> Vec<Command> {
-    let (mut commands, mut bytes) = (Vec::<Command>::new(), 0);
+    let mut commands = Vec::<Command>::new();
+    let mut bytes = 0;
     for element in elements {
         let element_bytes = element.iter().map(Bytes::len).sum();
         bytes += element_bytes;

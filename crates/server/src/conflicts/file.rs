@@ -41,7 +41,8 @@ impl ConflictFile {
         limit_bytes: u64,
         metrics: Arc<Metrics>,
     ) -> Result<ConflictFile, DiskError> {
-        let (mut segments, mut newest) = (BTreeMap::new(), [(0, false); 2]);
+        let mut segments = BTreeMap::new();
+        let mut newest = [(0, false); 2];
         for name in Name::all(disk)? {
             segments.insert(name, disk.len_bytes(&name.to_string())?.unwrap_or(0));
             newest[name.series as usize].0 = name.number;
@@ -149,7 +150,8 @@ impl ConflictFile {
         let has_room = |len_bytes: &u64| is_open && *len_bytes < self.limit_bytes / SEGMENTS;
         let continued = self.segments.get(&name).copied().filter(has_room);
         name.number = name.number.saturating_add(u32::from(continued.is_none()));
-        let (file, batch) = (name.to_string(), segment::batch(records));
+        let file = name.to_string();
+        let batch = segment::batch(records);
         let offset = continued.unwrap_or(segment::FIRST_BATCH_BYTES as u64);
         let mut write = || {
             if continued.is_none() {

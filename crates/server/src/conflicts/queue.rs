@@ -72,7 +72,8 @@ impl ConflictQueue {
 
     /// Queues records. If there is no room, routine records are dropped first.
     pub(crate) fn push(&self, records: Vec<ConflictRecord>) {
-        let (mut state, mut dropped) = (locked(&self.state), [0; 2]);
+        let mut state = locked(&self.state);
+        let mut dropped = [0; 2];
         state.pushed += 1;
         for record in records {
             let series = Series::of(&record);

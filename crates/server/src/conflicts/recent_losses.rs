@@ -44,7 +44,8 @@ mod tests {
 
     #[test]
     fn a_loss_counts_for_an_hour_after_its_resolution() {
-        let (mut losses, at) = (RecentLosses::default(), |minute: u64| minute * MINUTE_MS);
+        let mut losses = RecentLosses::default();
+        let at = |minute: u64| minute * MINUTE_MS;
         for minute in [10, 50, 50, 9_999] {
             losses.add(at(minute), at(100));
         }

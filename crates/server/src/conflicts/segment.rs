@@ -139,7 +139,8 @@ pub(super) fn batch(records: &[Stored]) -> Vec<u8> {
 pub(super) fn split(mut payload: Bytes) -> Option<Vec<Stored>> {
     let mut records = Vec::new();
     while !payload.is_empty() {
-        let (id, len_bytes) = (payload.try_get_u64_le().ok()?, payload.try_get_u32_le().ok()? as usize);
+        let id = payload.try_get_u64_le().ok()?;
+        let len_bytes = payload.try_get_u32_le().ok()? as usize;
         records.push(Stored { id, body: (len_bytes <= payload.len()).then(|| payload.split_to(len_bytes))? });
     }
     Some(records)
@@ -157,7 +158,8 @@ pub(super) struct Chunk {
 
 /// Reads about one page of a segment. The first has offset 0.
 pub(super) fn read(disk: &mut dyn Disk, name: Name, offset: u64) -> Chunk {
-    let (mut chunk, file) = (Chunk::default(), name.to_string());
+    let mut chunk = Chunk::default();
+    let file = name.to_string();
     match read_into(&mut chunk, disk, &file, offset) {
         Ok(next) => chunk.next = next,
         // The writer may have dropped the segment meanwhile.
@@ -194,9 +196,10 @@ fn read_into(
             chunk.errors.extend((!is_torn).then(|| format!("{file} is damaged from byte {offset} on")));
             return Ok(None);
         };
-        let (len_bytes, checksum) = (u64::from(fields.get_u32_le()), fields.get_u32_le());
-        let (start, next) =
-            (offset + BATCH_HEADER_BYTES as u64, offset + BATCH_HEADER_BYTES as u64 + len_bytes);
+        let len_bytes = u64::from(fields.get_u32_le());
+        let checksum = fields.get_u32_le();
+        let start = offset + BATCH_HEADER_BYTES as u64;
+        let next = offset + BATCH_HEADER_BYTES as u64 + len_bytes;
         if next > end {
             return Ok(None);
         }

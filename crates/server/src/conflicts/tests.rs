@@ -108,7 +108,8 @@ impl Node {
 #[test]
 fn version_1_is_read_and_written() {
     let fixture = std::fs::read(concat!(env!("CARGO_MANIFEST_DIR"), "/src/conflicts/fixtures/version-1.qc"));
-    let (fixture, at) = (fixture.expect("the fixture"), Timestamp::from_wall_ms(9));
+    let fixture = fixture.expect("the fixture");
+    let at = Timestamp::from_wall_ms(9);
     let item = encode_item(b"k", &Item::string(b"value", at));
     let reasons = [
         SupersedeReason::Strong(at),
@@ -198,7 +199,8 @@ fn the_limit_drops_routine_records_first_and_counts_all() {
         assert!(files.map(|file| file.metadata().expect("a file").len()).sum::<u64>() <= LIMIT_BYTES);
     };
     (1..=5).map(lost).chain((6..=40).map(routine)).for_each(&mut append);
-    let (numbers, status) = (node.listed().0, node.status());
+    let numbers = node.listed().0;
+    let status = node.status();
     assert!(numbers.starts_with(&[1, 2, 3, 4, 5]) && numbers.ends_with(&[40]) && numbers.len() < 40);
     assert_eq!(
         (status.dropped, status.dropped_s_ago),
@@ -207,7 +209,8 @@ fn the_limit_drops_routine_records_first_and_counts_all() {
     assert!(!node.pages()[0].lacks_oldest);
     (41..=80).map(lost).for_each(&mut append);
     append(record(81, Loss::Expired(writes(Database::MAIN, &format!("SET k {}", "v".repeat(200))))));
-    let (numbers, status) = (node.listed().0, node.status());
+    let numbers = node.listed().0;
+    let status = node.status();
     assert!(numbers.iter().copied().eq(81 - numbers.len() as u64..=80), "{numbers:?}");
     assert_eq!(status.dropped, Counts { lost: 45 - numbers.len() as u64, routine: 36 });
     assert!(status.dropped_s_ago.is_some() && node.pages()[0].lacks_oldest);
@@ -231,7 +234,8 @@ fn records_wait_while_the_file_cannot_be_written_and_hold_up_no_job() {
 
 #[test]
 fn a_full_queue_drops_routine_records_first() {
-    let (node, item) = (Node::new(), Bytes::from(vec![0; MAX_QUEUED_CONFLICT_BYTES / 4]));
+    let node = Node::new();
+    let item = Bytes::from(vec![0; MAX_QUEUED_CONFLICT_BYTES / 4]);
     let large = |number| record(number, Loss::LateExpiry(item.clone()));
     node.queue.push([routine(1)].into_iter().chain((2..=5).map(large)).collect());
     assert_eq!(node.status().dropped, Counts { lost: 0, routine: 0 });

@@ -28,7 +28,8 @@ const REPLAY_TIME: Duration = Duration::from_secs(600);
 /// Starts the thread. It runs until the queue is closed.
 pub(crate) fn start(queue: Arc<ConflictQueue>) -> std::io::Result<JoinHandle<()>> {
     std::thread::Builder::new().name("quartet-conflicts".into()).spawn(move || {
-        let (mut writer, started) = (Writer::new(queue.clone()), Instant::now());
+        let mut writer = Writer::new(queue.clone());
+        let started = Instant::now();
         // Opening it now reports damage at the start. After an error, the next round tries again.
         drop(writer.open(&mut DataDirDisk::blocking(&queue.dir)));
         // Each round has its own view, so that the thread keeps no file open.
@@ -89,7 +90,8 @@ impl Writer {
         records: &mut Records,
         free_bytes: impl Fn() -> u64,
     ) -> Result<(), String> {
-        let (metrics, reserve_bytes) = (self.queue.metrics.clone(), self.reserve_bytes);
+        let metrics = self.queue.metrics.clone();
+        let reserve_bytes = self.reserve_bytes;
         let file = self.open(disk)?;
         let is_short = || free_bytes() < 2 * reserve_bytes;
         while is_short() && file.remove_oldest(disk, Series::Routine).map_err(|error| error.to_string())? {}
@@ -121,7 +123,8 @@ impl Drop for Writer {
 
 /// At most a page of new records, or one, and the number of queued records that they cover.
 fn next_batch(file: &ConflictFile, records: &VecDeque<ConflictRecord>) -> (Vec<Stored>, usize) {
-    let (mut batch, mut bytes) = (Vec::new(), 0);
+    let mut batch = Vec::new();
+    let mut bytes = 0;
     for (at, stored) in records.iter().map(Stored::new).enumerate().filter(|(_, stored)| !file.has(stored)) {
         bytes += stored.len_bytes();
         if bytes > MAX_CONFLICT_PAGE_BYTES && !batch.is_empty() {

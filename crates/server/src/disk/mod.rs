@@ -355,7 +355,8 @@ mod tests {
     #[test]
     fn a_file_that_another_view_has_replaced_is_not_written_under_its_old_name() {
         let dir = tempfile::tempdir().expect("a temporary directory");
-        let (mut one, mut other) = (DataDirDisk::new(dir.path()), DataDirDisk::new(dir.path()));
+        let mut one = DataDirDisk::new(dir.path());
+        let mut other = DataDirDisk::new(dir.path());
         one.create("a", 0).expect("created");
         other.rename("a", "b").expect("renamed");
         assert!(one.write("a", 0, b"x").is_err(), "there is no such file now");

@@ -72,7 +72,8 @@ impl DiskThreads {
         registry: &Registry,
         ring_token: Token,
     ) -> io::Result<DiskThreads> {
-        let (dir, metrics) = (&conflicts.dir, &conflicts.metrics);
+        let dir = &conflicts.dir;
+        let metrics = &conflicts.metrics;
         let (finished, done) = channel();
         // The core must know of a full disk before its first WAL batch.
         let free_bytes = Arc::new(AtomicU64::new(free_bytes(dir).unwrap_or(UNKNOWN_BYTES)));
@@ -138,7 +139,8 @@ impl DiskThreads {
         let lane = match job.lane {
             Lane::Log => {
                 assert!(!self.ring.as_ref().is_some_and(Ring::is_busy), "a WAL batch is in flight");
-                (self.segment, self.last_log_job) = (None, Some(job.id));
+                self.segment = None;
+                self.last_log_job = Some(job.id);
                 &self.log
             }
             Lane::Bulk => &self.bulk,

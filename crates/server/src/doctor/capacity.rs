@@ -37,7 +37,9 @@ pub(super) fn check(survey: &Survey, found: &mut Vec<Finding>) {
 }
 
 fn memory(status: &Status, incoming_bytes: u64) -> Option<Finding> {
-    let (node, used, unresolved) = (status.node, status.data_bytes, status.unresolved_bytes);
+    let node = status.node;
+    let used = status.data_bytes;
+    let unresolved = status.unresolved_bytes;
     let Some(limit) = status.memory_limit_bytes else { return unresolved_without_limit(status) };
     if status.paused_learners > 0 {
         return Some(full_learner(status, limit));
@@ -72,7 +74,8 @@ fn memory(status: &Status, incoming_bytes: u64) -> Option<Finding> {
     let (kind, message) = if used >= limit {
         (Kind::MemoryFull, format!("node {node} uses {usage}, so writes that add data fail with OOM"))
     } else if needed >= limit {
-        let (needed, limit) = (size(needed), size(limit));
+        let needed = size(needed);
+        let limit = size(limit);
         (
             Kind::MemoryTooSmall,
             format!("node {node} needs {needed} for its replicas, but its memory limit is {limit}"),
@@ -155,7 +158,9 @@ pub(super) fn unlimited_memory(survey: &Survey) -> Option<Finding> {
 }
 
 fn full_learner(status: &Status, limit_bytes: u64) -> Finding {
-    let (node, needed, limit) = (status.node, size(status.needed_bytes), size(limit_bytes));
+    let node = status.node;
+    let needed = size(status.needed_bytes);
+    let limit = size(limit_bytes);
     Kind::LearnerFull.finding(
         [node],
         format!(
@@ -172,7 +177,9 @@ fn unresolved_without_limit(status: &Status) -> Option<Finding> {
         bytes if bytes >= MAX_HELD_BYTES / 100 * LOW_MEMORY_PERCENT => (Kind::MemoryLow, ""),
         _ => return None,
     };
-    let (node, used, limit) = (status.node, size(status.unresolved_bytes), size(MAX_HELD_BYTES));
+    let node = status.node;
+    let used = size(status.unresolved_bytes);
+    let limit = size(MAX_HELD_BYTES);
     Some(kind.finding(
         [node],
         format!(
@@ -184,7 +191,8 @@ fn unresolved_without_limit(status: &Status) -> Option<Finding> {
 
 fn disk(status: &Status, incoming_bytes: u64) -> Option<Finding> {
     let reserve_bytes = status.process.disk_reserve_bytes.unwrap_or(DISK_RESERVE_BYTES);
-    let (node, reserve) = (status.node, size(reserve_bytes));
+    let node = status.node;
+    let reserve = size(reserve_bytes);
     let enlarge = "free some space, or give it a larger disk";
     let (kind, state, action) = match (status.disk.as_str(), status.disk_free_bytes) {
         ("out", _) => (Kind::DiskFull, "is full, so the node stores no writes".to_owned(), enlarge),
@@ -201,7 +209,8 @@ fn disk(status: &Status, incoming_bytes: u64) -> Option<Finding> {
             "check the machine's kernel log and I/O load",
         ),
         (_, Some(free)) if incoming_bytes > 0 && free < incoming_bytes.saturating_add(reserve_bytes) => {
-            let (free, incoming) = (size(free), size(incoming_bytes));
+            let free = size(free);
+            let incoming = size(incoming_bytes);
             let state = format!(
                 "has {free} free, too little for {incoming} of new replicas and a reserve of {reserve}"
             );

@@ -38,7 +38,8 @@ pub(super) fn notes(survey: &Survey) -> impl Iterator<Item = Finding> {
 }
 
 fn describe(node: u64, Delay { command, duration_us, age_s, .. }: &Delay, verb: &str) -> String {
-    let (command, ms) = (command.replace('|', " ").to_uppercase(), duration_us / 1_000);
+    let command = command.replace('|', " ").to_uppercase();
+    let ms = duration_us / 1_000;
     format!("{age_s} s ago, {command} from a client of node {node} {verb} {ms} ms")
 }
 

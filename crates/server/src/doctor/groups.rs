@@ -133,7 +133,9 @@ fn progress(survey: &Survey, groups: &[Group], found: &mut Vec<Finding>) {
 fn repeated_snapshot(status: &Status) -> Option<Finding> {
     let transfer = status.transfers.iter().max_by_key(|transfer| transfer.attempt)?;
     let attempt = transfer.attempt.filter(|attempt| *attempt > 1)?;
-    let (node, leader, group) = (status.node, transfer.peer, group_list(&[transfer.group()]));
+    let node = status.node;
+    let leader = transfer.peer;
+    let group = group_list(&[transfer.group()]);
     Some(Kind::SnapshotRepeated.finding(
         [node],
         format!("node {node} is fetching a snapshot of {group} again (attempt {attempt})"),

@@ -98,7 +98,9 @@ fn rebuild_shards(status: &mut Value) {
         status["shards"][shard]["rebuilding"] = json!(true);
         status["shards"][shard]["local"] = Value::Null;
     }
-    (status["rebuilding"], status["ready"], status["data_bytes"]) = (json!(2), json!(false), json!(0));
+    status["rebuilding"] = json!(2);
+    status["ready"] = json!(false);
+    status["data_bytes"] = json!(0);
 }
 
 fn lose_metadata_leader(status: &mut Value) {
@@ -210,8 +212,10 @@ fn a_node_that_rebuilds_cannot_vote() {
         "node 3 is rebuilding its replicas of 2 shards;",
     );
     cluster.down(2).finds(&["shard_quorum_lost", "quorum_at_risk", "node_rebuilding", "node_down"]);
-    let metadata =
-        Cluster::of(3).at(3, |status| (status["rebuilding"], status["directory"]) = (json!(1), Value::Null));
+    let metadata = Cluster::of(3).at(3, |status| {
+        status["rebuilding"] = json!(1);
+        status["directory"] = Value::Null;
+    });
     assert_contains(
         &metadata.finds(&["quorum_at_risk", "node_rebuilding"]),
         "replicas of the metadata group",
@@ -239,7 +243,8 @@ fn a_replica_lags_if_it_lacks_what_was_committed_a_moment_ago() {
     assert!(!at(100, 100).needs_second());
     let first = at(5_000, 4_999);
     assert!(first.needs_second());
-    let (mut busy, mut stuck) = (at(9_000, 8_000), at(5_000, 4_999));
+    let mut busy = at(9_000, 8_000);
+    let mut stuck = at(5_000, 4_999);
     busy.follow(&first);
     stuck.follow(&first);
     finds(&busy, &[]);
@@ -334,7 +339,8 @@ fn more_nodes_are_not_advised_for_one_large_shard() {
         let full = |status: &mut Value| {
             status["memory_limit_bytes"] = json!(20 * MIB);
             let replica = &mut status["shards"][1]["local"];
-            (replica["data_bytes"], replica["large_slot"]) = (json!(mib * MIB), slot);
+            replica["data_bytes"] = json!(mib * MIB);
+            replica["large_slot"] = slot;
         };
         let cluster = Cluster::of(3).all(|status| status["supported_protocol"] = json!(15));
         let text = cluster.at(2, full).finds(&["memory_full"]);
@@ -359,7 +365,8 @@ fn workers_without_a_replica_are_noted() {
 #[test]
 fn a_new_node_is_too_small_before_it_is_filled() {
     let small = |status: &mut Value| {
-        (status["memory_limit_bytes"], status["disk_free_bytes"]) = (json!(15 * MIB), json!(270 * MIB));
+        status["memory_limit_bytes"] = json!(15 * MIB);
+        status["disk_free_bytes"] = json!(270 * MIB);
     };
     let spare = Cluster::of(4).at(4, small);
     spare.finds(&[]);
@@ -487,8 +494,10 @@ fn shards_without_room_for_request_ids_or_replies_are_reported() {
 fn a_node_whose_shards_do_not_fit_is_full_or_has_paused() {
     let with = |paused_learners: u64| {
         Cluster::of(3).at(2, |status| {
-            (status["memory_limit_bytes"], status["data_bytes"]) = (json!(64 * MIB), json!(50 * MIB));
-            (status["needed_bytes"], status["paused_learners"]) = (json!(70 * MIB), json!(paused_learners));
+            status["memory_limit_bytes"] = json!(64 * MIB);
+            status["data_bytes"] = json!(50 * MIB);
+            status["needed_bytes"] = json!(70 * MIB);
+            status["paused_learners"] = json!(paused_learners);
         })
     };
     with(0).finds(&["memory_full"]);
@@ -499,8 +508,10 @@ fn a_node_whose_shards_do_not_fit_is_full_or_has_paused() {
 fn memory_of_unresolved_writes_is_not_blamed_on_keys() {
     let with = |limit: Option<u64>, mib: u64, can_evict: bool| {
         Cluster::of(3).at(2, |status| {
-            (status["memory_limit_bytes"], status["can_evict"]) = (json!(limit), json!(can_evict));
-            (status["data_bytes"], status["unresolved_bytes"]) = (json!((20 + mib) * MIB), json!(mib * MIB));
+            status["memory_limit_bytes"] = json!(limit);
+            status["can_evict"] = json!(can_evict);
+            status["data_bytes"] = json!((20 + mib) * MIB);
+            status["unresolved_bytes"] = json!(mib * MIB);
         })
     };
     for cluster in [with(Some(64 * MIB), 44, false), with(Some(64 * MIB), 44, true), with(None, 1024, false)]

@@ -24,8 +24,8 @@ impl Driver {
                 Relayer::Playground(node, number) => self.playground.reply((node, number), reply),
             }
         }
-        let (of_http, of_resp) =
-            (self.runtime.calls.admin_requests(), self.worker.resp.outbox().admin_requests());
+        let of_http = self.runtime.calls.admin_requests();
+        let of_resp = self.worker.resp.outbox().admin_requests();
         if !of_http.is_empty() || !of_resp.is_empty() || self.admin.wants_a_turn(now.mono) {
             self.admin.turn(&mut self.worker, of_http, of_resp, self.runtime.clock.now());
             self.drain()?;

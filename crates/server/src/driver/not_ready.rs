@@ -55,7 +55,8 @@ impl Unready {
         if now < *self.next_line.get_or_insert(now + FIRST_LOG_DELAY) {
             return Report::Nothing;
         }
-        (self.next_line, self.has_logged) = (Some(now + LOG_INTERVAL), true);
+        self.next_line = Some(now + LOG_INTERVAL);
+        self.has_logged = true;
         Report::Waits
     }
 }

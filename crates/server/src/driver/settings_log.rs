@@ -21,10 +21,13 @@ impl SettingsLog {
             value.map_or("its default".to_owned(), |value| format!("`{}`", escape(value)))
         };
         for name in self.0.keys().chain(settings.keys()).collect::<BTreeSet<_>>() {
-            let (old, new) = (self.0.get(name), settings.get(name));
+            let old = self.0.get(name);
+            let new = settings.get(name);
             // Every new cluster sets its protocol version.
             if old != new && !(name == PROTOCOL_SETTING && old.is_none()) {
-                let (name, old, new) = (escape(name), shown(old), shown(new));
+                let name = escape(name);
+                let old = shown(old);
+                let new = shown(new);
                 tracing::info!("the cluster setting `{name}` has changed from {old} to {new}");
             }
         }

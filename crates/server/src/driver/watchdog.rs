@@ -73,11 +73,14 @@ impl Watchdog {
 
     /// Checks all workers once. Returns whether the peers must get a busy notice.
     fn check(&self, samples: &mut [Sample], mut is_computing: impl FnMut(&Slot, &mut u64) -> bool) -> bool {
-        let (mut is_busy, mut is_stuck) = (false, false);
+        let mut is_busy = false;
+        let mut is_stuck = false;
         for (core, (slot, seen)) in self.slots.iter().zip(samples).enumerate() {
-            let (progress, turn) = (slot.progress(), slot.turn.load(Ordering::Relaxed));
+            let progress = slot.progress();
+            let turn = slot.turn.load(Ordering::Relaxed);
             if turn != seen.turn || turn.is_multiple_of(2) {
-                (seen.turn, seen.checks) = (turn, 0);
+                seen.turn = turn;
+                seen.checks = 0;
                 continue;
             }
             seen.checks += 1;
@@ -217,7 +220,8 @@ mod tests {
 
     #[test]
     fn a_long_turn_is_busy_and_then_stuck_until_it_ends() {
-        let (watchdog, mut samples) = (Arc::new(Watchdog::default()), [Sample::default(); 2]);
+        let watchdog = Arc::new(Watchdog::default());
+        let mut samples = [Sample::default(); 2];
         let mut check = |is_computing: bool| watchdog.check(&mut samples, |_, _| is_computing);
         let mut first = Watched::new(watchdog.clone(), CoreId(0));
         let mut second = Watched::new(watchdog.clone(), CoreId(1));
@@ -237,7 +241,8 @@ mod tests {
 
     #[test]
     fn a_worker_is_slow_by_its_cpu_time_and_only_until_its_flush_ends() {
-        let (watchdog, mut samples) = (Arc::new(Watchdog::default()), [Sample::default()]);
+        let watchdog = Arc::new(Watchdog::default());
+        let mut samples = [Sample::default()];
         let mut worker = Watched::new(watchdog.clone(), CoreId(0));
         worker.begin_turn();
         let mut is_slow_after = |spent: u64| {

@@ -331,7 +331,8 @@ mod tests {
 
     #[test]
     fn valid_commands_are_parsed() {
-        let (one, two) = (NodeId(1), NodeId(2));
+        let one = NodeId(1);
+        let two = NodeId(2);
         assert_eq!(parse(""), Ok(FaultCommand::List));
         assert_eq!(parse("list"), Ok(FaultCommand::List));
         assert_eq!(parse("CUT 1 2"), Ok(FaultCommand::Cut(one, two)));

@@ -71,7 +71,9 @@ mod tests {
 
     #[test]
     fn directions_are_cut_and_healed_one_by_one() {
-        let (one, two, three) = (NodeId(1), NodeId(2), NodeId(3));
+        let one = NodeId(1);
+        let two = NodeId(2);
+        let three = NodeId(3);
         let mut cuts = Cuts::default();
         cuts.cut(&Direction::both(one, two));
         cuts.cut(&Direction::both(one, two));

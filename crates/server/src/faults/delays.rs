@@ -71,7 +71,9 @@ mod tests {
 
     #[test]
     fn a_link_has_one_delay_whichever_end_is_named_first() {
-        let (one, two, three) = (NodeId(1), NodeId(2), NodeId(3));
+        let one = NodeId(1);
+        let two = NodeId(2);
+        let three = NodeId(3);
         let mut delays = Delays::default();
         delays.delay(&[Delay { nodes: [two, one], ms: 10 }, Delay { nodes: [one, three], ms: 7 }]);
         delays.delay(&[Delay { nodes: [one, two], ms: 20 }, Delay { nodes: [one, one], ms: 20 }]);

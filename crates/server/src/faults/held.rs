@@ -56,7 +56,8 @@ mod tests {
 
     #[test]
     fn a_partition_waits_for_the_cut_and_is_not_overtaken() {
-        let (mut held, isolate) = (HeldFaults::new(), FaultCommand::Isolate(NodeId(3)));
+        let mut held = HeldFaults::new();
+        let isolate = FaultCommand::Isolate(NodeId(3));
         held.push(1, isolate.clone(), None, Mono(0));
         held.push(2, isolate, Some(Duration::from_millis(100)), Mono(0));
         held.push(3, FaultCommand::Heal, Some(Duration::ZERO), Mono(0));

@@ -144,7 +144,8 @@ mod tests {
             stream.extend_from_slice(&message.encode());
             stream.push(HEARTBEAT);
         }
-        let (mut buffer, mut heard) = (BytesMut::new(), Vec::new());
+        let mut buffer = BytesMut::new();
+        let mut heard = Vec::new();
         for byte in stream {
             buffer.extend_from_slice(&[byte]);
             heard.extend(FaultMessage::take(&mut buffer).expect("a valid message"));

@@ -164,8 +164,8 @@ impl PendingFaults {
     fn send_request(&mut self, mut command: Command, now: Mono) {
         command.is_sent = true;
         command.answers.retain(|_, reply| *reply == NodeReply::Down);
-        let (recipients, request) =
-            (command.without_reply(&command.plan.recipients), command.plan.request.clone());
+        let recipients = command.without_reply(&command.plan.recipients);
+        let request = command.plan.request.clone();
         self.send(command, &recipients, &request, now);
     }
 
@@ -267,7 +267,8 @@ impl Command {
     }
 
     fn report(&self, me: NodeId) -> Report {
-        let (mut cuts, mut delays) = (BTreeSet::new(), BTreeSet::new());
+        let mut cuts = BTreeSet::new();
+        let mut delays = BTreeSet::new();
         let nodes = self.plan.recipients.iter().map(|&node| {
             let (answer, known) = match self.answers.get(&node) {
                 None => ("silent", None),
@@ -289,7 +290,8 @@ impl Command {
         });
         let nodes = nodes.collect();
         let done = (self.command != FaultCommand::List).then(|| self.command.to_string());
-        let (cuts, delays) = (cuts.into_iter().collect(), delays.into_iter().collect());
+        let cuts = cuts.into_iter().collect();
+        let delays = delays.into_iter().collect();
         Report { node: me, done, cuts, delays, nodes }
     }
 
@@ -500,7 +502,8 @@ mod tests {
 
     #[test]
     fn an_unenforceable_fault_is_rejected_and_not_recorded() {
-        let (two, three) = (NodeId(2), NodeId(3));
+        let two = NodeId(2);
+        let three = NodeId(3);
         for command in [
             FaultCommand::Cut(two, three),
             FaultCommand::Oneway(two, three),

@@ -151,7 +151,8 @@ mod tests {
 
     #[test]
     fn a_node_that_does_not_allow_faults_rejects_every_request() {
-        let (one, two) = (NodeId(1), NodeId(2));
+        let one = NodeId(1);
+        let two = NodeId(2);
         let mut faults = Faults::new(false);
         for request in
             [FaultRequest::Cut(Direction::both(one, two).into()), FaultRequest::Pause(1), FaultRequest::Query]
@@ -163,7 +164,8 @@ mod tests {
 
     #[test]
     fn faults_last_until_healed_and_pauses_are_bounded() {
-        let (one, two) = (NodeId(1), NodeId(2));
+        let one = NodeId(1);
+        let two = NodeId(2);
         let mut faults = Faults::new(true);
         assert_eq!(faults.take_changes().map(|view| view.cuts.len()), Some(0));
         faults.apply(&FaultRequest::Cut(vec![Direction { from: one, to: two }]), one);

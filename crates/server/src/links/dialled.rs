@@ -340,7 +340,8 @@ impl Dialled {
         self.queue.clear();
         self.held.clear();
         self.answers.clear();
-        (self.is_readable, self.is_peer_busy) = (false, false);
+        self.is_readable = false;
+        self.is_peer_busy = false;
         if self.last_error == why {
             return None;
         }

@@ -95,7 +95,8 @@ impl Links {
     pub(super) fn faults_changed(&mut self, now: Mono) {
         for at in 0..self.outgoing.len() {
             let Some(out) = &self.outgoing[at] else { continue };
-            let (is_cut, delay) = (self.is_cut(&out.target), self.delay(&out.target));
+            let is_cut = self.is_cut(&out.target);
+            let delay = self.delay(&out.target);
             let Some(Outgoing { link, .. }) = &mut self.outgoing[at] else { continue };
             if link.is_cut
                 && !is_cut
@@ -109,7 +110,8 @@ impl Links {
             link.is_cut = is_cut;
             link.set_delay(delay);
         }
-        let (faults, me) = (&self.faults, self.me.node);
+        let faults = &self.faults;
+        let me = self.me.node;
         for slot in &mut self.accepted {
             // The peer sees this attempt fail, and makes another.
             if slot

@@ -94,7 +94,8 @@ impl Links {
         let linked = if link.peer.is_some() { Vec::new() } else { self.linked() };
         let me = self.me.node;
         let admission = Admission { me: &self.me, members: &self.members, linked };
-        let (faults, events) = (&mut self.faults, &mut self.events);
+        let faults = &mut self.faults;
+        let events = &mut self.events;
         let mut answers = Vec::new();
         // Fault requests are never cut: see `crate::faults`.
         let is_cut = |faults: &Faults, hello: &Hello| {

@@ -40,7 +40,8 @@ impl LinkSecurity {
 
     /// Begins one side of a handshake.
     pub(super) fn open(&self, role: Role, hello: Hello, is_loopback: bool) -> Opening {
-        let (tls, mut out) = (self.certificates.for_peers(), BytesMut::new());
+        let tls = self.certificates.for_peers();
+        let mut out = BytesMut::new();
         let handshake = Handshake::new(role, hello, self.secret.clone(), is_loopback, &mut out);
         Opening { role, handshake, tls, out }
     }

@@ -30,7 +30,8 @@ mod tests {
 
     #[test]
     fn a_reminder_comes_once_per_period_and_node() {
-        let (mut reminders, start) = (Reminders::default(), Mono::default());
+        let mut reminders = Reminders::default();
+        let start = Mono::default();
         assert!(reminders.is_due(NodeId(3), start) && reminders.is_due(NodeId(4), start));
         assert!(!reminders.is_due(NodeId(3), start + REMINDER_PERIOD / 2));
         assert!(reminders.is_due(NodeId(3), start + REMINDER_PERIOD));

@@ -97,7 +97,8 @@ fn is_up(node: &Node, peer: u64) -> bool {
 
 fn pair(secrets: [Option<&str>; 2]) -> (Node, Node) {
     let clock = Clock::start();
-    let (mut one, mut two) = (Node::new(secrets[0], clock), Node::new(secrets[1], clock));
+    let mut one = Node::new(secrets[0], clock);
+    let mut two = Node::new(secrets[1], clock);
     one.is(1, 1);
     two.is(2, 1);
     let members = [one.member(1, 1), two.member(2, 1)];
@@ -152,7 +153,8 @@ fn different_secrets_make_no_link() {
 #[test]
 fn a_node_on_an_old_copy_of_its_data_dir_must_stop() {
     let clock = Clock::start();
-    let (mut old, mut new) = (Node::new(None, clock), Node::new(None, clock));
+    let mut old = Node::new(None, clock);
+    let mut new = Node::new(None, clock);
     old.is(1, 3);
     new.is(2, 1);
     let members = [old.member(1, 4), new.member(2, 1)];
@@ -273,7 +275,8 @@ fn frames(node: &Node) -> usize {
 
 /// Applies a fault request from the node's own client.
 fn applies(node: &mut Node, request: &FaultRequest) {
-    let (me, now) = (node.links.me.node, node.clock.mono());
+    let me = node.links.me.node;
+    let now = node.clock.mono();
     node.links.send_fault(me, 0, request, now).expect("the local node replies immediately");
 }
 

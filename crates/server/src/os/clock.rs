@@ -100,7 +100,8 @@ mod tests {
             let before = Instant::now();
             let clock = start();
             assert!(clock.mono() < Mono::default() + before.elapsed() + Duration::from_millis(10));
-            let (then, begun) = (clock.mono(), Instant::now());
+            let then = clock.mono();
+            let begun = Instant::now();
             let mut last = then;
             while begun.elapsed() < Duration::from_millis(20) {
                 let now = clock.mono();

@@ -211,7 +211,9 @@ fn restart(
     identity::store(disk, &identity).map_err(|error| ServerError::new(error.to_string()))?;
     let set = stored.set.clone();
     let bootstrap = set.member(id).cloned().map(|me| {
-        let (expect, replicas, shards) = (set.members.len(), set.replicas, set.shards);
+        let expect = set.members.len();
+        let replicas = set.replicas;
+        let shards = set.shards;
         let protocol = bootstrap::offered_protocol(config);
         let wanted = BootstrapOptions { expect, join: Vec::new(), replicas, shards, protocol };
         Box::new(BootstrapRound::new(me, wanted, bootstrap::proposed_identity(), Some(stored)))
@@ -252,7 +254,8 @@ fn start_cores(
     settings.holds_upgrade = config.holds_upgrade;
     settings.memory_limit_bytes = config.memory_limit_bytes;
     let volume = crate::disk::volume::Volume::of(&config.data);
-    (settings.segment_sizes, settings.disk_reserve_bytes) = (volume.segment_sizes(), volume.reserve_bytes());
+    settings.segment_sizes = volume.segment_sizes();
+    settings.disk_reserve_bytes = volume.reserve_bytes();
     settings.region.clone_from(&config.region);
     let mut defaults = config.level_ports.iter().map(|(ladder, _)| ladder).chain([&config.http_level]);
     settings.expects_causal = config.expects_causal || defaults.any(|ladder| ladder.has(Level::Causal));
@@ -292,7 +295,9 @@ mod tests {
     use proto::ids::ClusterId;
 
     fn uses_leases(clock: Clock) -> bool {
-        let (cluster, node, incarnation) = (ClusterId([1; 16]), NodeId(1), Incarnation(1));
+        let cluster = ClusterId([1; 16]);
+        let node = NodeId(1);
+        let incarnation = Incarnation(1);
         let identity =
             Identity { cluster, node, incarnation, cores: LOGS, bootstrap_record: Default::default() };
         let set = BootstrapSet {

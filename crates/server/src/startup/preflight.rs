@@ -35,7 +35,8 @@ pub(crate) fn restored(
     let failed = |error: DiskError| ServerError::new(format!("cannot start the node: {error}"));
     let had_conflict = disk.len_bytes(CONFLICT_FILE).map_err(failed)?.is_some();
     // Other restored nodes must see in the handshake that this one has data.
-    let (cluster, start) = (Some(identity.cluster), crate::os::random::number());
+    let cluster = Some(identity.cluster);
+    let start = crate::os::random::number();
     runtime.links.set_identity(LocalIdentity {
         cluster,
         node: identity.node,

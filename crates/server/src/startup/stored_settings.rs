@@ -59,7 +59,8 @@ pub(crate) fn log_ignored(config: &Config, metadata: &MetadataState, has_served:
 }
 
 fn ignored(config: &Config, metadata: &MetadataState, has_served: bool) -> Option<String> {
-    let (nodes, layout) = (metadata.members.len(), Layout::of(metadata));
+    let nodes = metadata.members.len();
+    let layout = Layout::of(metadata);
     let mut options = Vec::new();
     // In a larger cluster these two are the normal command line, whatever its size is by now.
     if nodes == 1 && has_served {
@@ -121,7 +122,9 @@ mod tests {
         config.join = vec![Address::new("127.0.0.1", 7201)];
         assert_eq!(ignored(&config, &cluster(1), true), None, "it names this node alone");
         config.join.push(Address::new("127.0.0.1", 7202));
-        (config.bootstrap_expect, config.shards, config.replicas) = (Some(3), Some(32), None);
+        config.bootstrap_expect = Some(3);
+        config.shards = Some(32);
+        config.replicas = None;
         let message = ignored(&config, &cluster(1), true).expect("three machines, each started alone before");
         assert!(message.contains("a cluster of 1 node with"), "{message}");
         assert!(message.contains("--join and --bootstrap-expect 3 have no effect"), "{message}");

@@ -97,7 +97,8 @@ impl Trigger {
         let is_due = unused_bytes > data_bytes / 10 + OVERHEAD_BYTES
             && (has_changed && has_rested(REST_AFTER_CHANGES) || has_spread && has_rested(REST));
         if is_due {
-            (self.most_data_bytes, self.least_unused_bytes) = (data_bytes, Some(unused_bytes));
+            self.most_data_bytes = data_bytes;
+            self.least_unused_bytes = Some(unused_bytes);
             self.first_data_bytes = data_bytes;
         }
         is_due
@@ -181,7 +182,8 @@ mod tests {
 
     #[test]
     fn the_buffers_of_a_first_load_cause_no_pass() {
-        let (empty, loaded) = ([(17, 0); 3], [(49, 14); 100]);
+        let empty = [(17, 0); 3];
+        let loaded = [(49, 14); 100];
         assert_eq!(passes_during(empty.into_iter().chain(loaded)), [0; 0]);
     }
 

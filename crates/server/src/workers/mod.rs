@@ -79,10 +79,12 @@ impl WorkerThreads {
             let sockets = ClientSockets::new(std::mem::take(&mut ports), poll.registry().try_clone()?)?;
             Ok(Worker::new(core, resp, mailbox, sockets, runtime))
         };
-        let (first, mut loans) = (worker(&runtime.poll)?, Vec::new());
+        let first = worker(&runtime.poll)?;
+        let mut loans = Vec::new();
         for poll in polls {
-            let (worker, (lend, lent), (give_back, given_back)) =
-                (worker(&poll)?, sync_channel(1), sync_channel(1));
+            let worker = worker(&poll)?;
+            let (lend, lent) = sync_channel(1);
+            let (give_back, given_back) = sync_channel(1);
             loans.push(Loan { give: give_back, take: lent });
             let loan = Loan { give: lend, take: given_back };
             let metrics = runtime.metrics.clone();
@@ -149,7 +151,8 @@ impl WorkerThreads {
 }
 
 fn serve(mut worker: Worker, mut poll: Poll, loan: &Loan, metrics: &Metrics) -> Option<()> {
-    let (mut events, mut poller) = (Events::with_capacity(EVENTS_PER_POLL), Poller::default());
+    let mut events = Events::with_capacity(EVENTS_PER_POLL);
+    let mut poller = Poller::default();
     let mut scratch = vec![0; SCRATCH_BYTES];
     worker.watched.attach();
     loop {

@@ -36,8 +36,10 @@ impl Worker {
         sockets: ClientSockets,
         runtime: &Runtime,
     ) -> Worker {
-        let (watched, clock) = (Watched::new(runtime.watchdog.clone(), core.layout().me), runtime.clock);
-        let (compactor, backup_files) = (Compactor::default(), BackupFiles::new(runtime.data_dir.clone()));
+        let watched = Watched::new(runtime.watchdog.clone(), core.layout().me);
+        let clock = runtime.clock;
+        let compactor = Compactor::default();
+        let backup_files = BackupFiles::new(runtime.data_dir.clone());
         Worker {
             core: ManuallyDrop::new(core),
             resp,

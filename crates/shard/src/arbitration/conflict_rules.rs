@@ -57,7 +57,8 @@ impl Known {
                 &implied
             }
         };
-        let (is_partial, forgotten) = (history.later.coverage.is_partial, history.later.forgotten);
+        let is_partial = history.later.coverage.is_partial;
+        let forgotten = history.later.forgotten;
         Known {
             strong: history.strong,
             winner: history.winner,
@@ -104,7 +105,9 @@ impl Contest<'_> {
     /// The write follows all commits up to this time: those that its node had seen or heard of,
     /// and if it is prompt, all up to the end of the millisecond in which it was accepted.
     pub(super) fn follows(&self) -> Timestamp {
-        let (operation, planted, heard) = (self.operation, self.arbitration.planted, self.heard());
+        let operation = self.operation;
+        let planted = self.arbitration.planted;
+        let heard = self.heard();
         let at = if planted.is(Planted::LateWriteIsPrompt) { operation.time } else { self.place.log_time() };
         match operation.is_prompt_at(at) && !planted.is(Planted::PromptWriteLoses) {
             true => heard.max(Timestamp(Timestamp::from_wall_ms(operation.time.wall_ms() + 1).0 - 1)),
@@ -115,7 +118,8 @@ impl Contest<'_> {
     /// Why an assignment loses to a write of the whole key that the shard no longer has a history
     /// of.
     pub(super) fn unrecorded(&self) -> Option<SupersedeReason> {
-        let (gc_floor, known) = (self.arbitration.gc_floor, &self.known);
+        let gc_floor = self.arbitration.gc_floor;
+        let known = &self.known;
         let of_database = || self.unseen(self.arbitration.flush_of_database(self.key));
         if self.is_blind_hint() {
             // A present key without a history counts as written strongly, and the histories that
@@ -260,7 +264,8 @@ impl Contest<'_> {
             };
             return self.unseen(self.history().map_or(self.known.strong, |it| it.whole)).or_else(forgotten);
         };
-        let (follows, retries) = (self.follows(), self.retries());
+        let follows = self.follows();
+        let retries = self.retries();
         let unobserved =
             element.adds.iter().find(|add| !has_observed(self.operation, follows, retries, **add));
         let newer = unobserved.map(|&(dot, at)| SupersedeReason::Newer { dot, at });

@@ -96,7 +96,8 @@ fn split(operation: &Operation) -> (impl Iterator<Item = &Write> + Clone, Option
 
 impl Contest<'_> {
     fn plan(&self, lifetime: Lifetime) -> Plan {
-        let (operation, now_ms) = (self.operation, self.place.at().wall_ms());
+        let operation = self.operation;
+        let now_ms = self.place.at().wall_ms();
         // A leader asks about a time that its state has not reached yet.
         let item = self.state.get(self.key).filter(|item| item.expires_at_ms().is_none_or(|at| at > now_ms));
         if operation.write.is_expire_nx() && item.is_none_or(|item| item.expires_at_ms().is_some()) {
@@ -145,7 +146,8 @@ impl Contest<'_> {
 
     /// When the value began for clients. That of a batch is born at the outcome, after the reply.
     fn began_ms(&self, item: ItemRef<'_>) -> u64 {
-        let (born_ms, strong) = (item.past.born_ms(), self.known.strong);
+        let born_ms = item.past.born_ms();
+        let strong = self.known.strong;
         if born_ms == strong.wall_ms() { self.arbitration.commit_time(strong).wall_ms() } else { born_ms }
     }
 
@@ -193,7 +195,8 @@ impl Contest<'_> {
 
     /// Whether the key has certainly had no strong or forgotten write after this time.
     fn may_restore_after(&self, seen: Timestamp) -> bool {
-        let (arbitration, known) = (self.arbitration, &self.known);
+        let arbitration = self.arbitration;
+        let known = &self.known;
         let unattributed = self.history().map_or(Timestamp::ZERO, |history| history.unattributed());
         let latest = known.strong.max(arbitration.gc_floor).max(arbitration.flush_of_database(self.key));
         arbitration.planted.is(Planted::CopyOverStrongWrite)
@@ -259,7 +262,8 @@ impl Resolver<'_> {
         copy: Option<ValueCopy<Item>>,
         expiry_loses: Option<SupersedeReason>,
     ) -> Resolution {
-        let (operation, key) = (self.operation, self.key);
+        let operation = self.operation;
+        let key = self.key;
         let is_transaction = operation.writes().nth(1).is_some();
         if is_transaction {
             let item = copy.as_ref().map(|copy| copy.item.view()).or_else(|| self.state.get(key));
@@ -276,7 +280,8 @@ impl Resolver<'_> {
         let own_until_ms = lifetime.until_ms;
         let lifetime = Lifetime { until_ms: newer_expiry.unwrap_or(own_until_ms), ..lifetime };
         let mut is_open = copy.is_some() || self.state.get(key).is_some_and(|item| item.past.is_open());
-        let (mut sets_expiry, mut is_new) = (copy.is_some(), false);
+        let mut sets_expiry = copy.is_some();
+        let mut is_new = false;
         if let Some(copy) = copy {
             self.restore(copy, lifetime);
         }
@@ -299,7 +304,8 @@ impl Resolver<'_> {
             result = Resolution { losses: result.losses, replaces: result.replaces || part.replaces, ..part };
             let assigns_expiry = write.replaces_value() || write.changes_only_expiry();
             is_open = (is_open || creates) && !assigns_expiry;
-            (is_new, sets_expiry) = (is_new || creates, sets_expiry || creates || assigns_expiry);
+            is_new = is_new || creates;
+            sets_expiry = sets_expiry || creates || assigns_expiry;
         }
         result.verdict = Verdict::Applied;
         result
@@ -329,7 +335,8 @@ impl Resolver<'_> {
 
     /// The result for a transaction of which a write would return an error on this value.
     fn rejection(&self, item: Option<ItemRef<'_>>) -> Option<Resolution> {
-        let (mut trial, at) = (ShardState::sparse(Timestamp::ZERO), Timestamp::ZERO);
+        let mut trial = ShardState::sparse(Timestamp::ZERO);
+        let at = Timestamp::ZERO;
         if let Some(item) = item {
             trial.put(self.key, item.to_item());
         }

@@ -211,13 +211,15 @@ mod tests {
             at: Timestamp(at),
         };
         arbitration.raise_floor(Timestamp(5), &[watermark(1, 7, 30), watermark(2, 2, 99)]);
-        let (mut dots, mut seen) = (Dots::NONE, Timestamp::ZERO);
+        let mut dots = Dots::NONE;
+        let mut seen = Timestamp::ZERO;
         arbitration.join_dependencies(b"dotted", &mut dots, &mut seen);
         assert_eq!((dots.iter().collect::<Vec<_>>(), seen), (vec![dot(2, 3)], Timestamp(30)));
         arbitration.raise_floor(Timestamp(4), &[watermark(2, 4, 40)]);
         assert!(arbitration.keys.get(b"dotted").is_none());
         assert_eq!(arbitration.floor(), Timestamp(5));
-        let (mut dots, mut seen) = (Dots::NONE, Timestamp::ZERO);
+        let mut dots = Dots::NONE;
+        let mut seen = Timestamp::ZERO;
         arbitration.join_dependencies(b"dotted", &mut dots, &mut seen);
         assert_eq!((dots, seen), (Dots::NONE, Timestamp(99)), "its slot remembers");
         arbitration.raise_floor(Timestamp(9), &[]);
@@ -260,7 +262,8 @@ mod tests {
         arbitration.bound_histories_to(1);
         assert_eq!((arbitration.len(), arbitration.floor()), (1, Timestamp(7)));
         arbitration.bound_histories_to(0);
-        let (mut dots, mut seen) = (Dots::NONE, Timestamp::ZERO);
+        let mut dots = Dots::NONE;
+        let mut seen = Timestamp::ZERO;
         arbitration.join_dependencies(b"a", &mut dots, &mut seen);
         assert_eq!(dots.of(dot(1, 1).origin), 1);
         assert!(arbitration.wants_floor());

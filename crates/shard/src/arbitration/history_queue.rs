@@ -163,7 +163,8 @@ mod tests {
 
     #[test]
     fn histories_stay_in_the_order_of_their_last_writes() {
-        let (mut queue, mut expected) = (HistoryQueue::new(3), Vec::new());
+        let mut queue = HistoryQueue::new(3);
+        let mut expected = Vec::new();
         for step in 0..5_000_u64 {
             let key = [xxh3_64_with_seed(&step.to_le_bytes(), 0) as u8];
             let removes = step % 3 == 0 || step > 4_000;

@@ -89,7 +89,9 @@ impl KeptValue {
     }
 
     fn absent(as_of: Timestamp, includes: Dots) -> KeptValue {
-        let (history, zero, duplicates) = (KeyHistory::default(), Timestamp::ZERO, BTreeSet::new());
+        let history = KeyHistory::default();
+        let zero = Timestamp::ZERO;
+        let duplicates = BTreeSet::new();
         let commit_times = CommitTimes::default();
         KeptValue {
             item: None,
@@ -118,8 +120,10 @@ impl KeptValue {
         let mut history = arbitration.keys.get(key).map_or_else(implied, KeyHistory::clone);
         arbitration.join_dependencies(key, &mut history.dots, &mut history.folded);
         let flushed = arbitration.flush_of_database(key);
-        (history.strong, history.whole) = (history.strong.max(flushed), history.whole.max(flushed));
-        let (gc_floor, horizon) = (arbitration.gc_floor, arbitration.horizon());
+        history.strong = history.strong.max(flushed);
+        history.whole = history.whole.max(flushed);
+        let gc_floor = arbitration.gc_floor;
+        let horizon = arbitration.horizon();
         let mut commit_times = CommitTimes::default();
         for applied in [history.strong, history.whole] {
             let committed = arbitration.commit_time(applied);
@@ -197,7 +201,8 @@ impl KeptValue {
         arbitration.keys.put(key, std::mem::take(&mut self.history));
         let no_filters = OriginFilters::default();
         let filters = shard.map_or(&no_filters, |shard| &shard.filters);
-        let (mut ids, mut ended) = (BTreeMap::new(), Vec::new());
+        let mut ids = BTreeMap::new();
+        let mut ended = Vec::new();
         for &OverlayWrite { operation, lifetime, took_effect } in writes {
             let is_repeat = operation.details.as_ref().is_some_and(|details| details.is_repeat);
             if operation.dot.number <= self.includes.of(operation.dot.origin) {
@@ -339,7 +344,8 @@ impl KeptValue {
         let encoded = match self.rules {
             (0, _) => postcard::to_stdvec(&stored),
             rules => {
-                let (strong, retries) = (&self.history.elements.strong, self.history.later.retries());
+                let strong = &self.history.elements.strong;
+                let retries = self.history.later.retries();
                 postcard::to_stdvec(&(stored, rules, strong, &self.commit_times, retries))
             }
         };
@@ -350,7 +356,8 @@ impl KeptValue {
     pub fn decode(bytes: &[u8]) -> Option<KeptValue> {
         let ((item, mut history, mut later, [gc_floor, horizon, as_of], includes, duplicates), rest) =
             postcard::take_from_bytes::<Stored>(bytes).ok()?;
-        let (mut rules, mut commit_times) = ((0, Timestamp::ZERO), CommitTimes::default());
+        let mut rules = (0, Timestamp::ZERO);
+        let mut commit_times = CommitTimes::default();
         if !rest.is_empty() {
             let retries;
             (rules, history.elements.strong, commit_times, retries) = postcard::from_bytes(rest).ok()?;

@@ -387,7 +387,8 @@ impl KeyHistories {
         new: impl FnOnce() -> KeyHistory,
         change: impl FnOnce(&mut KeyHistory),
     ) {
-        let (queued, key) = (self.take_queued(key), Name::from_slice(key));
+        let queued = self.take_queued(key);
+        let key = Name::from_slice(key);
         let mark = match self.keys.entry(Name::from_slice(&key)) {
             Entry::Vacant(entry) => entry.insert(queued.unwrap_or_else(|| Box::new(new()))),
             Entry::Occupied(entry) => {

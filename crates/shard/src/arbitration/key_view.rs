@@ -228,7 +228,9 @@ impl KeyView {
         let scene = (&mut self.state, &mut self.history, &shard.shard.filters);
         let resolution = rule(scene, place, operation, lifetime, copy, &mut Report::new(false));
         if resolution.replaces {
-            (self.replaced, self.shown, self.lacks_copy) = (self.newest, None, false);
+            self.replaced = self.newest;
+            self.shown = None;
+            self.lacks_copy = false;
         }
         if matches!(resolution.verdict, Verdict::Applied | Verdict::Expired) {
             self.shown = self.shown.max(Some(operation.dep_hlc));
@@ -372,7 +374,8 @@ mod tests {
     #[test]
     fn a_write_from_a_fast_clock_does_not_move_the_view_ahead() {
         let machine = StateMachine::shard(Slot(0), 16_384);
-        let (shard, key) = (machine.as_shard().unwrap().into(), Bytes::from("k"));
+        let shard = machine.as_shard().unwrap().into();
+        let key = Bytes::from("k");
         let operation = Operation::new(
             Dot { origin: Origin::first_of(NodeId(1)), number: 1 },
             0,

@@ -118,7 +118,8 @@ impl WeakWrites {
 impl KeyHistory {
     /// The same history, of a key whose earlier writes may be in the filters.
     pub(super) fn with_unknown_past(mut self, is_partial: bool, forgotten: Timestamp) -> KeyHistory {
-        (self.later.coverage.is_partial, self.later.forgotten) = (is_partial, forgotten);
+        self.later.coverage.is_partial = is_partial;
+        self.later.forgotten = forgotten;
         self
     }
 

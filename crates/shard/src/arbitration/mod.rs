@@ -211,7 +211,8 @@ impl Arbitration {
 
     /// What a snapshot needs once the shard has had a `LogEntry::Rules`.
     pub(super) fn mixed_parts(&self) -> MixedParts<'_> {
-        let (queue, commit_times) = (self.keys.stored_queue(), self.commit_times.clone());
+        let queue = self.keys.stored_queue();
+        let commit_times = self.commit_times.clone();
         MixedParts { since: self.mixed_since, queue, commit_times }
     }
 
@@ -311,7 +312,8 @@ impl Arbitration {
 
     /// Completes a state that was just deserialized. Returns `false` if the parts do not fit.
     pub(super) fn restore(&mut self, (compacted, flushed_databases, histories): LaterParts) -> bool {
-        (self.compacted, self.flushed_databases) = (compacted, flushed_databases);
+        self.compacted = compacted;
+        self.flushed_databases = flushed_databases;
         self.keys.restore(histories)
     }
 
@@ -423,7 +425,8 @@ impl Arbitration {
     /// The dots of these keys, and the time by which others were resolved. `None` if there are
     /// none: nearly always.
     pub(crate) fn sources(&self, keys: &[Bytes]) -> Option<(Dots, Timestamp)> {
-        let (mut dots, mut folded) = (Dots::NONE, Timestamp::ZERO);
+        let mut dots = Dots::NONE;
+        let mut folded = Timestamp::ZERO;
         for history in keys.iter().filter_map(|key| self.keys.indexed(key)) {
             dots.join(&history.dots);
             folded = folded.max(history.folded);
@@ -528,7 +531,8 @@ impl Arbitration {
     pub(crate) fn copy_key(&mut self, source: &Arbitration, key: &[u8], saved: Option<&SavedHistory>) {
         if let Some(saved) = saved {
             if saved.gc_floor < self.gc_floor {
-                (self.gc_floor, self.earlier_commit_times) = (saved.gc_floor, saved.commit_times.clone());
+                self.gc_floor = saved.gc_floor;
+                self.earlier_commit_times = saved.commit_times.clone();
             }
             self.compacted = self.compacted.min(saved.compacted);
         }

@@ -81,10 +81,12 @@ pub fn read_views(
     }
     let above = query::with_local_size(query::read(&visible, now_ms, read), &visible, read);
     if !matches!(read, Read::Key(KeyRead::Conflicts { .. })) {
-        (result.reply, result.lookups) = (above.reply, above.lookups);
+        result.reply = above.reply;
+        result.lookups = above.lookups;
     }
     if shows_writes {
-        (result.state, result.dots) = (State::Tentative, Dots::NONE);
+        result.state = State::Tentative;
+        result.dots = Dots::NONE;
         views.iter().for_each(|(_, view)| view.join_dependencies(shard, &mut result.dots, &mut result.seen));
         for key in keys.iter().flatten().filter(|key| !has_view(views, key)) {
             shard.arbitration.join_dependencies(key, &mut result.dots, &mut result.seen);

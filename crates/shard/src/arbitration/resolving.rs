@@ -128,7 +128,8 @@ pub(crate) fn resolve(
     operation: &Operation,
     report: &mut Report,
 ) -> Verdict {
-    let (origin, arbitration) = (operation.dot.origin, &shard.arbitration);
+    let origin = operation.dot.origin;
+    let arbitration = &shard.arbitration;
     let mark = arbitration.resolved_number(origin);
     if operation.dot.number <= mark {
         return Verdict::Repeated;

@@ -86,7 +86,9 @@ pub(super) struct Resolution {
 
 impl Resolution {
     pub(super) fn nothing() -> Resolution {
-        let (verdict, reply, version) = (Verdict::Applied, Reply::Nil, Timestamp::ZERO);
+        let verdict = Verdict::Applied;
+        let reply = Reply::Nil;
+        let version = Timestamp::ZERO;
         Resolution { verdict, reply, version, losses: Vec::new(), replaces: false }
     }
 
@@ -191,8 +193,8 @@ impl<'a> Resolver<'a> {
 
     /// Changes the key's history, which begins with what was known if there is none.
     pub(super) fn update_history(&mut self, change: impl FnOnce(&mut KeyHistory, Timestamp)) {
-        let (Known { strong, deleted, is_partial, forgotten, .. }, at) =
-            (self.known, self.place.resolved_at());
+        let Known { strong, deleted, is_partial, forgotten, .. } = self.known;
+        let at = self.place.resolved_at();
         // The history must hold all that hints lose to. A deletion at or below the gc floor may
         // have been forgotten, so it counts as a strong write from now on. Other assignments lose
         // nothing by that: whatever is above the gc floor has seen the deletion.
@@ -220,7 +222,8 @@ impl<'a> Resolver<'a> {
 
     /// The same for a write that supersedes no older SET or DEL.
     pub(super) fn note_without_winning(&mut self, note: impl FnOnce(&mut KeyHistory, Timestamp)) {
-        let (operation, removes) = (self.operation, self.removes);
+        let operation = self.operation;
+        let removes = self.removes;
         let mut dots = operation.dots.clone();
         // Once a write is resolved, the key's version stands for it. Its own dot would make readers
         // wait for unrelated writes of its origin. Entries of protocol 13 record it nevertheless,
@@ -303,7 +306,8 @@ impl<'a> Resolver<'a> {
     }
 
     fn note_assignment(&mut self, keeps_value: bool) {
-        let (stamp, overtaken) = (self.operation.stamp(), self.contest().overtaken_attempt());
+        let stamp = self.operation.stamp();
+        let overtaken = self.contest().overtaken_attempt();
         let forgets_strong = self.arbitration.planted.is(Planted::StrongTimeForgotten);
         self.note(|history, at| {
             if !keeps_value {
@@ -336,7 +340,8 @@ impl<'a> Resolver<'a> {
             return resolution.refused(write);
         }
         self.removes |= !write.is_effect() && present.contains(&true);
-        let (operation, gc_floor) = (self.operation, self.arbitration.gc_floor);
+        let operation = self.operation;
+        let gc_floor = self.arbitration.gc_floor;
         let puts_in = matches!(write, Write::Set(_) | Write::SortedSet(_));
         // The write that added the element may have been forgotten. If only the hint were recorded,
         // a later removal by its holder would count as having observed everything.
@@ -415,8 +420,10 @@ impl<'a> Resolver<'a> {
     /// It counts as superseded only where a strong write or a forgotten one stopped it. For keys
     /// without a history not every strong add is recorded, and below the gc floor none is.
     fn remove_elements(&mut self, write: &Write, names: &[&Bytes]) -> Resolution {
-        let (mut stays, mut loses) = (BTreeSet::new(), BTreeSet::new());
-        let (mut why, contest) = (None, self.contest());
+        let mut stays = BTreeSet::new();
+        let mut loses = BTreeSet::new();
+        let mut why = None;
+        let contest = self.contest();
         for &name in names {
             let Some(reason) = contest.add_wins(name) else { continue };
             self.place.reached(Mark::AddWins);

@@ -228,7 +228,9 @@ impl StrongWrite<'_> {
         let at = self.at;
         let were_there: Vec<bool> = keys.iter().map(|key| self.state.get(key).is_some()).collect();
         let applied = self.run();
-        let (mut dots, mut folded, mut answered) = (Dots::NONE, Timestamp::ZERO, Dots::NONE);
+        let mut dots = Dots::NONE;
+        let mut folded = Timestamp::ZERO;
+        let mut answered = Dots::NONE;
         for key in keys {
             if looks || reveals_presence(self.write) {
                 self.arbitration.join_dependencies(key, &mut answered, &mut Timestamp::default());
@@ -431,7 +433,9 @@ impl StrongWrite<'_> {
 
     #[inline]
     fn mark(&mut self, key: &[u8], located: Located, names: Names<'_>, is_modified: bool) {
-        let (at, gc_floor, seed) = (self.at, self.arbitration.gc_floor, self.arbitration.keys.seed());
+        let at = self.at;
+        let gc_floor = self.arbitration.gc_floor;
+        let seed = self.arbitration.keys.seed();
         self.arbitration.keys.write_strongly(key, located, |history| {
             history.strong = at;
             history.advance(at, is_modified);
@@ -442,7 +446,8 @@ impl StrongWrite<'_> {
     /// Applies EXPIRE or PERSIST to a collection. A string has no elements to spare.
     fn change_expiry(&mut self, key: &Bytes) -> Option<(Applied, Dots)> {
         let item = self.state.get(key).filter(|item| item.value.text().is_none())?;
-        let (was_permanent, at) = (item.expires_at_ms().is_none(), self.at);
+        let was_permanent = item.expires_at_ms().is_none();
+        let at = self.at;
         let result = self.write_unnamed(key, self.locate(key), |history, is_changed| {
             if was_permanent && is_changed {
                 history.later.timed = at;
@@ -453,7 +458,8 @@ impl StrongWrite<'_> {
 
     /// Applies a removal such as SPOP, which counts for all elements and so starts no history.
     fn remove_unnamed(&mut self, key: &Bytes) -> Option<(Applied, Dots)> {
-        let (located, at) = (self.arbitration.keys.locate(key)?, self.at);
+        let located = self.arbitration.keys.locate(key)?;
+        let at = self.at;
         Some(self.write_unnamed(key, located, |history, _| history.whole = at))
     }
 
@@ -464,7 +470,8 @@ impl StrongWrite<'_> {
         located: Located,
         note: impl FnOnce(&mut KeyHistory, bool),
     ) -> (Applied, Dots) {
-        let (len, at) = (self.state.len(), self.at);
+        let len = self.state.len();
+        let at = self.at;
         let result = self.execute(key);
         let is_changed = self.report.has_changes();
         if is_changed || self.counts_as_write(key, &result.0) {
@@ -482,8 +489,8 @@ impl StrongWrite<'_> {
 
     /// Applies SMOVE, as a removal and an addition. Both keys get the dependencies of both.
     fn move_member(&mut self, keys: [&Bytes; 2], member: &Bytes) -> (Applied, Dots) {
-        let (located, sources) =
-            (keys.map(|key| self.locate(key)), self.arbitration.sources(&keys.map(Bytes::clone)));
+        let located = keys.map(|key| self.locate(key));
+        let sources = self.arbitration.sources(&keys.map(Bytes::clone));
         let (applied, mut dots) = self.execute(keys[0]);
         self.arbitration.join_dependencies(keys[1], &mut dots, &mut Timestamp::default());
         if applied.reply == Reply::Int(1) {

@@ -181,7 +181,8 @@ mod tests {
     #[test]
     fn every_mark_above_the_floor_is_found_and_few_others_are_kept() {
         for names in [5, 40, 700, 100_000] {
-            let (mut marks, mut expected) = (StrongMarks::new(7), BTreeMap::new());
+            let mut marks = StrongMarks::new(7);
+            let mut expected = BTreeMap::new();
             let name = |number: u64| (hash_of_element(&number.to_le_bytes(), 1) % names).to_le_bytes();
             for at in 1..20_000_u64 {
                 let floor = Timestamp(at.saturating_sub(3_000));

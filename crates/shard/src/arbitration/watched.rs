@@ -56,7 +56,8 @@ impl Watched {
             || now.wall_ms() > self.newer_began.wall_ms() + WATCHED_ABSENT_RETENTION_MS
         {
             self.older = std::mem::take(&mut self.newer);
-            (self.newer_bytes, self.newer_began) = (0, now);
+            self.newer_bytes = 0;
+            self.newer_began = now;
         }
         self.newer_bytes += bytes;
         self.newer.insert(Bytes::copy_from_slice(key), complete_after);
@@ -84,7 +85,8 @@ impl Arbitration {
 
     /// Moves a watch up to the present if its key has certainly been absent throughout.
     pub(crate) fn renew(&self, state: &ShardState, watch: &mut Watch) {
-        let (key, as_of) = (&watch.key, watch.as_of);
+        let key = &watch.key;
+        let as_of = watch.as_of;
         if watch.version.is_none()
             && self.watched.complete_after(key).is_some_and(|after| after <= as_of)
             && self.keys.get(key).is_none_or(|history| history.modified_at() <= as_of)
@@ -134,7 +136,8 @@ mod tests {
 
     #[test]
     fn a_full_table_drops_the_keys_that_were_not_watched_again() {
-        let (mut watched, now) = (Watched::default(), Timestamp(7));
+        let mut watched = Watched::default();
+        let now = Timestamp(7);
         watched.add(b"once", now);
         watched.add(b"often", now);
         for number in 0..=MAX_WATCHED_ABSENT_BYTES / 4_096 {

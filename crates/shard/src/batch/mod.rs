@@ -285,7 +285,8 @@ impl ShardMachine {
             let notifications = self.notifications;
             self.notifications = prepared.notifications.unwrap_or(notifications);
             self.apply_part(at, &prepared);
-            (self.change_history, self.notifications) = (history, notifications);
+            self.change_history = history;
+            self.notifications = notifications;
             self.batches.previous = Some((id, at));
             if prepared.part.writes().next().is_some() {
                 self.arbitration.note_batch(at, committed);

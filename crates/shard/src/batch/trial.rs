@@ -97,7 +97,8 @@ impl<'a> Trial<'a> {
 
     /// The shard with the writes so far, for a read that lists or counts keys.
     fn whole_shard(&mut self) -> &ShardState {
-        let (at, mut keys) = (self.shard.state.last(), Vec::new());
+        let at = self.shard.state.last();
+        let mut keys = Vec::new();
         let state = self.whole.get_or_insert_with(|| {
             keys.extend(self.prepared.locks.named());
             self.shard.state.overlay()
@@ -177,7 +178,8 @@ impl ShardMachine {
     }
 
     fn run_steps(&self, prepared: &PreparedPart, vote: &mut Vote, clock: ExecutionClock) {
-        let (mut trial, mut bytes) = (Trial::new(self, prepared), 0);
+        let mut trial = Trial::new(self, prepared);
+        let mut bytes = 0;
         for effect in &prepared.part.effects {
             trial.effect(effect);
         }

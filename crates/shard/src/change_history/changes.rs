@@ -155,7 +155,9 @@ impl Changes {
 impl Changes {
     /// `last` is the time of the shard's last entry.
     pub(super) fn check_invariants(&self, last: Timestamp) {
-        let (mut kept, mut backlog, mut number) = (0, 0, 0);
+        let mut kept = 0;
+        let mut backlog = 0;
+        let mut number = 0;
         for (place, entry) in &self.all {
             assert!(number < place.1 && place.0 <= last, "the history of changes is out of order");
             number = place.1;

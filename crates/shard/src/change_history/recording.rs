@@ -23,7 +23,8 @@ use storage::state::{Item, ShardState};
 
 /// The change that has left a key as it is in `state`.
 fn change_of(state: &ShardState, key: &[u8], event: &'static str) -> StoredChange {
-    let (at, item) = (state.last(), state.get(key));
+    let at = state.last();
+    let item = state.get(key);
     let version = item.map_or(at, |item| item.version);
     StoredChange {
         at,
@@ -156,7 +157,8 @@ impl ShardMachine {
     ) {
         let now = self.state.last();
         let committed = if self.arbitration.planted.is(Planted::ChangeAtEntryTime) { now } else { committed };
-        let (mut later, mut unseen_expiries) = (Vec::new(), Vec::<Entry>::new());
+        let mut later = Vec::new();
+        let mut unseen_expiries = Vec::<Entry>::new();
         let taken = history.take_after(prepared.locked_at);
         history.move_dropped_expiries(prepared, now);
         for mut entry in taken {
@@ -164,7 +166,8 @@ impl ShardMachine {
             if is_unseen_expiry(prepared, change)
                 && !self.arbitration.planted.is(Planted::ExpiryPrecedesBatch)
             {
-                (change.at, change.version) = (now, now);
+                change.at = now;
+                change.version = now;
                 unseen_expiries.push(entry);
             } else if change.at <= committed || prepared.locks.names(&change.key) {
                 change.at = change.at.min(committed);
@@ -185,7 +188,8 @@ impl ShardMachine {
         prepared: &PreparedPart,
         committed: Timestamp,
     ) -> BTreeSet<Bytes> {
-        let (part, mut changed) = (&prepared.part, BTreeSet::new());
+        let part = &prepared.part;
+        let mut changed = BTreeSet::new();
         let is_watched = |write: &Write| {
             keys_of_write(write).is_none_or(|keys| keys.iter().any(|key| history.records(key)))
         };
@@ -204,7 +208,8 @@ impl ShardMachine {
         for (write, effect) in
             effects.chain(part.steps.iter().filter_map(Step::as_write).map(|write| (write, None)))
         {
-            let (before, mut report) = (history.before(&trial.scratch, write), Report::new(true));
+            let before = history.before(&trial.scratch, write);
+            let mut report = Report::new(true);
             match effect {
                 Some(effect) => trial.effect_reporting(effect, &mut report),
                 None => drop(trial.write_reporting(write, &mut report)),

@@ -67,7 +67,8 @@ fn the_largest_scope_loses_its_changes_also_in_a_restored_history() {
 
 #[test]
 fn the_backlog_has_one_commit_of_any_size_for_a_limited_time() {
-    let (mut history, period) = (history(Rules::Accounts), Duration::from_millis(WATCH_BACKLOG_MS));
+    let mut history = history(Rules::Accounts);
+    let period = Duration::from_millis(WATCH_BACKLOG_MS);
     history.renew(&[prefix("")], Timestamp(1), SMALL);
     history.limit_backlog(1_000, Mono::default());
     [2].into_iter().chain([3; 100]).chain(4..8).for_each(|at| history.push(deletion("k", at)));
@@ -103,7 +104,8 @@ fn too_many_scopes_record_the_whole_database() {
 
 #[test]
 fn unused_scopes_make_room_and_leave_their_changes_to_wider_ones() {
-    let (mut history, late) = (history(Rules::Accounts), Timestamp::from_wall_ms(UNUSED_MS + SWEEP_MS));
+    let mut history = history(Rules::Accounts);
+    let late = Timestamp::from_wall_ms(UNUSED_MS + SWEEP_MS);
     let scopes: Vec<Scope> = (0..MIN_WATCH_SCOPES).map(|number| prefix(&number.to_string())).collect();
     history.renew(&scopes, Timestamp(1), 2_000);
     history.push(deletion("10", 2));
@@ -116,7 +118,8 @@ fn unused_scopes_make_room_and_leave_their_changes_to_wider_ones() {
 #[test]
 fn a_recording_ends_unless_it_is_renewed() {
     for (rules, delay_ms) in [(Rules::OneQueue, 0), (Rules::Accounts, SWEEP_MS)] {
-        let (mut history, at) = (history(rules), Timestamp::from_wall_ms);
+        let mut history = history(rules);
+        let at = Timestamp::from_wall_ms;
         for (text, ms) in [("a", 0), ("b", 0), ("b", delay_ms + 5)] {
             history.renew(&[prefix(text)], at(ms), SMALL);
         }

@@ -194,7 +194,8 @@ impl DedupTable {
 impl DedupTable {
     pub(super) fn check_invariants(&self) {
         for row in self.coordinators.values() {
-            let (mut previous, mut bytes) = (0, 0);
+            let mut previous = 0;
+            let mut bytes = 0;
             for (number, outcome) in &row.replies {
                 assert!(
                     previous < *number && *number <= row.mark,

@@ -454,7 +454,9 @@ impl RequestIds {
                 return false;
             }
             self.clients.values_mut().zip(dropped).for_each(|(client, dropped)| client.dropped = dropped);
-            (self.quota, self.seed, self.filter) = (Some(quota), seed, filter);
+            self.quota = Some(quota);
+            self.seed = seed;
+            self.filter = filter;
         }
         self.index_by_age();
         for (name, client) in &self.clients {
@@ -513,12 +515,15 @@ impl RequestIds {
 #[cfg(debug_assertions)]
 impl RequestIds {
     pub(super) fn check_invariants(&self) {
-        let (mut bytes, mut replies, mut numbers) = (0, 0, 0);
+        let mut bytes = 0;
+        let mut replies = 0;
+        let mut numbers = 0;
         for (name, client) in &self.clients {
             assert!(self.by_age.contains(&(client.last, name.clone())), "a client would never be dropped");
             assert!(client.len() <= MAX_REPLIES_PER_CLIENT, "a client's window is too wide");
             assert!(client.dropped.is_sorted(), "a client's numbers are out of order");
-            let (mut previous, mut of_client) = (None, 0);
+            let mut previous = None;
+            let mut of_client = 0;
             for (number, outcome) in &client.replies {
                 assert!(previous.replace(*number) < Some(*number), "a client's replies are out of order");
                 assert!(client.dropped.binary_search(number).is_err(), "a reply is both stored and dropped");
@@ -637,7 +642,8 @@ mod tests {
 
     #[test]
     fn more_names_than_protocol_13_allows_are_accepted_and_remembered() {
-        let (mut table, names) = (table(Some(LARGE)), MAX_IDEMPOTENT_CLIENTS + 5_000);
+        let mut table = table(Some(LARGE));
+        let names = MAX_IDEMPOTENT_CLIENTS + 5_000;
         assert!((0..names).all(|name| write(&mut table, &id(name, 1), 1, 1)));
         assert!((0..names).all(|name| table.repeated(&id(name, 1)).is_some()));
         assert!(table.clients.len() < names && !table.is_full());
@@ -681,13 +687,15 @@ mod tests {
     #[test]
     fn predictions_for_a_batch_come_true_and_snapshots_lose_nothing() {
         let mut table = table(Some(Quota { filter_bytes: 4_000_000, ..SMALL }));
-        let (mut applied, mut predicted) = (BTreeSet::new(), 0);
+        let mut applied = BTreeSet::new();
+        let mut predicted = 0;
         for batch in 0..30_u64 {
             let ids = (0..200_u64).map(|place| {
                 let random = xxhash_rust::xxh3::xxh3_64_with_seed(&place.to_le_bytes(), batch);
                 id(if place % 4 == 0 { random % 50 } else { 0 }, batch * 150 + (random >> 32) % 300)
             });
-            let (before, mut earlier) = (table.clone(), BTreeSet::new());
+            let before = table.clone();
+            let mut earlier = BTreeSet::new();
             for id in ids {
                 let is_predicted = before.stays_new(&id, &earlier);
                 let is_applied = write(&mut table, &id, 100, 1 + batch * 5_000);
@@ -703,7 +711,8 @@ mod tests {
 
     #[test]
     fn the_tables_of_two_shards_are_merged() {
-        let (mut one, mut two) = (table(None), table(Some(SMALL)));
+        let mut one = table(None);
+        let mut two = table(Some(SMALL));
         write(&mut one, &id("a", 1), 1, 5);
         write(&mut two, &id("b", 7), 1, 1);
         (0..20).for_each(|name| assert!(write(&mut two, &id(name, 1), 1_000, 2)));
@@ -722,7 +731,8 @@ mod tests {
 
     #[test]
     fn a_client_is_forgotten_when_the_time_has_passed_and_not_when_clocks_were_set_forward() {
-        let (mut table, hour_ms) = (table(None), 3_600_000);
+        let mut table = table(None);
+        let hour_ms = 3_600_000;
         write(&mut table, &id("c", 1), 1, 1_000);
         table.keep_longer(hour_ms);
         table.age(ms(2_000 + hour_ms));

@@ -144,7 +144,8 @@ impl EarlierVersions {
 
     /// Starts again from the present state, after a change that earlier versions cannot undo.
     fn rebase(&mut self, base: Timestamp, base_dots: Dots, remains: &mut LazyFree) {
-        let (first, dropped) = (self.taken(), self.dropped);
+        let first = self.taken();
+        let dropped = self.dropped;
         let new = EarlierVersions {
             first,
             checked: first,
@@ -204,7 +205,8 @@ impl EarlierVersions {
     }
 
     fn push(&mut self, earlier: EarlierVersion) {
-        let (number, hash) = (self.taken(), self.hash(&earlier.key));
+        let number = self.taken();
+        let hash = self.hash(&earlier.key);
         let of_key = self.by_key.entry(hash).or_default();
         of_key.numbers.push_back(number);
         match earlier.write.as_deref() {
@@ -246,9 +248,11 @@ impl EarlierVersions {
             let earlier = &mut self.queue[place as usize];
             earlier.at = if written(&earlier.key) { until } else { earlier.at.max(until) };
             earlier.lock = earlier.lock.map(|(since, _)| (since, until));
-            let (at, hash) = (earlier.at, xxh3_64_with_seed(&earlier.key, self.seed));
+            let at = earlier.at;
+            let hash = xxh3_64_with_seed(&earlier.key, self.seed);
             if let Some(of_key) = self.by_key.get_mut(&hash) {
-                (of_key.strong_at, of_key.foreign_at) = (of_key.strong_at.max(at), of_key.foreign_at.max(at));
+                of_key.strong_at = of_key.strong_at.max(at);
+                of_key.foreign_at = of_key.foreign_at.max(at);
             }
         }
     }

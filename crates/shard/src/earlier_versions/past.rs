@@ -46,7 +46,8 @@ fn item_of(earlier: &EarlierVersion, time: Timestamp) -> Option<Item> {
 
 /// The end of an earlier version's lock, if at this time it delays an expiry at `expiry_ms`.
 fn delaying_lock_end(earlier: &EarlierVersion, expiry_ms: Option<u64>, time: Timestamp) -> Option<Timestamp> {
-    let ((since, until), expiry_ms) = (earlier.lock?, expiry_ms?);
+    let (since, until) = earlier.lock?;
+    let expiry_ms = expiry_ms?;
     (time < until && since.wall_ms() < expiry_ms && expiry_ms <= time.wall_ms()).then_some(until)
 }
 
@@ -110,8 +111,8 @@ impl ShardMachine {
 
     /// These keys at a time from the shard's base on.
     pub fn past_of(&self, keys: &[&Bytes], time: Timestamp) -> PastState {
-        let (mut state, mut arbitration) =
-            (ShardState::sparse(Timestamp::ZERO), self.arbitration.without_keys());
+        let mut state = ShardState::sparse(Timestamp::ZERO);
+        let mut arbitration = self.arbitration.without_keys();
         if self.state.records_births() {
             state.record_births();
             state.use_later_kinds();
@@ -210,14 +211,16 @@ mod tests {
                     other => panic!("{other:?}"),
                 }
             };
-            let (id, steps) = (BatchId { time: at(ms), node: NodeId(1) }, lines.iter().map(step).collect());
+            let id = BatchId { time: at(ms), node: NodeId(1) };
+            let steps = lines.iter().map(step).collect();
             let part = Box::new(BatchPart { id, attempt: 1, time: at(ms), steps, ..BatchPart::default() });
             self.0.apply_decoded(Some(&mut LogEntry::BatchPrepare { proposed: at(ms), part }));
         }
 
         fn commit(&mut self, commit_ms: u64, outcome_ms: u64) {
             let id = self.shard().batches.prepared().unwrap().part.id;
-            let (proposed, committed) = (at(outcome_ms), Some(at(commit_ms)));
+            let proposed = at(outcome_ms);
+            let committed = Some(at(commit_ms));
             let mut entry = LogEntry::BatchOutcome { is_awaited: false, proposed, id, committed };
             self.0.apply_decoded(Some(&mut entry));
         }
@@ -240,7 +243,8 @@ mod tests {
 
     #[test]
     fn an_earlier_state_has_the_marks_and_commit_times_of_its_time() {
-        let (mut log, proposed) = (Log::with(&["HSET k old 1"]), at(4));
+        let mut log = Log::with(&["HSET k old 1"]);
+        let proposed = at(4);
         log.0.apply_decoded(Some(&mut LogEntry::Quota { proposed, quota: first_quota(1 << 30, 1), seed: 7 }));
         log.0.apply_decoded(Some(&mut LogEntry::Rules { proposed, version: Versions::MIXED_LEVELS }));
         log.begin_versions();

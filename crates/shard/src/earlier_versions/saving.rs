@@ -106,7 +106,8 @@ impl ShardMachine {
 
     /// Makes the present state the oldest that can be read.
     pub(crate) fn rebase(&mut self) {
-        let (base, dots) = (self.state.last(), self.earlier_versions.as_ref().map(|_| self.base_dots()));
+        let base = self.state.last();
+        let dots = self.earlier_versions.as_ref().map(|_| self.base_dots());
         if let (Some(versions), Some(dots)) = (&mut self.earlier_versions, dots) {
             versions.rebase(base, dots, self.state.lazy_free());
         }
@@ -131,7 +132,8 @@ impl ShardMachine {
         let part = self.batches.prepared().filter(|part| part.locks.cover(Some([&key])));
         let item = part.and_then(|part| part.saved.get(&key).cloned()).or(item);
         let lock = part.map(|part| (part.locked_at, Timestamp(u64::MAX)));
-        let (history, bytes) = (self.arbitration.save(&key), (VERSION_BYTES + key.len()) as u64);
+        let history = self.arbitration.save(&key);
+        let bytes = (VERSION_BYTES + key.len()) as u64;
         EarlierVersion {
             key,
             at,
@@ -299,7 +301,8 @@ impl ShardMachine {
         written.retain(|earlier| !unchanged.contains(&earlier.key));
         written.sort_by(|one, other| one.key.cmp(&other.key));
         for earlier in written.iter_mut() {
-            (earlier.at, earlier.lock) = (until, earlier.lock.map(|(since, _)| (since, until)));
+            earlier.at = until;
+            earlier.lock = earlier.lock.map(|(since, _)| (since, until));
         }
         versions.unlock(until, |key| written.binary_search_by(|earlier| earlier.key[..].cmp(key)).is_ok());
     }

@@ -150,7 +150,8 @@ impl HashSet {
         let (&start, page) =
             self.pages.range(..=self.cursor).next_back().expect("the first page begins at 0");
         let mut later = self.pages.range(start..).skip(1);
-        let (next, before) = (later.next(), self.bytes());
+        let next = later.next();
+        let before = self.bytes();
         let following = match next.filter(|(_, next)| page.bytes() + next.bytes() <= PAGE_BYTES / 2) {
             Some((&next, _)) => {
                 let following = later.next().map(|(start, _)| *start);
@@ -252,7 +253,8 @@ mod tests {
         let roomy = filled(20_000, 80_000);
         assert!(false_matches(&roomy) == 0 && roomy.false_match_rate() < 1e-5, "32 bits each");
         let tight = filled(20_000, 30_000);
-        let (found, estimate) = (false_matches(&tight) as f64 / 4_000.0, tight.false_match_rate());
+        let found = false_matches(&tight) as f64 / 4_000.0;
+        let estimate = tight.false_match_rate();
         assert!(found > 0.0 && found < 0.02 && found < 2.0 * estimate, "12 bits each: {found}, {estimate}");
         assert_eq!(false_matches(&filled(20_000, 0)), 4_000);
     }

@@ -159,7 +159,8 @@ mod tests {
 
     #[test]
     fn a_name_matches_until_its_generation_is_released() {
-        let (mut filter, name) = (Filter::default(), |number| Name::new(b"client", number));
+        let mut filter = Filter::default();
+        let name = |number| Name::new(b"client", number);
         filter.insert(7, name(1), Timestamp(10));
         filter.release(Timestamp(5));
         filter.insert(7, name(2), Timestamp(20));

@@ -19,7 +19,8 @@ impl Packed {
     pub(super) fn new(base: u64, numbers: &[u64]) -> Packed {
         let Some(last) = numbers.last() else { return Packed::default() };
         let width = ((last - base) / numbers.len() as u64).checked_ilog2().unwrap_or(0);
-        let (mut out, mut next) = (BitWriter::default(), base);
+        let mut out = BitWriter::default();
+        let mut next = base;
         out.bytes.reserve(numbers.len() * (width as usize + 3) / 8 + 8);
         for &number in numbers {
             let gap = number - next;
@@ -45,7 +46,8 @@ impl Packed {
 
     /// The numbers. Corrupt bits can end them early, but never cause a panic or another order.
     pub(super) fn iter(&self, base: u64) -> impl Iterator<Item = u64> {
-        let (mut input, mut next) = (BitReader { rest: &self.bits, buffer: 0, held: 0 }, Some(base));
+        let mut input = BitReader { rest: &self.bits, buffer: 0, held: 0 };
+        let mut next = Some(base);
         let width = u32::from(self.width.min(63));
         (0..self.len).map_while(move |_| {
             let gap = input.unary()?.checked_mul(1 << width)? | input.take(width)?;
@@ -70,7 +72,8 @@ impl BitWriter {
         self.held += bits;
         if self.held >= 64 {
             self.bytes.extend_from_slice(&(self.buffer as u64).to_le_bytes());
-            (self.buffer, self.held) = (self.buffer >> 64, self.held - 64);
+            self.buffer = self.buffer >> 64;
+            self.held = self.held - 64;
         }
     }
 
@@ -95,7 +98,8 @@ impl BitReader<'_> {
             None => (self.rest.iter().rfold(0, |word, byte| word << 8 | u64::from(*byte)), self.rest.len()),
         };
         self.buffer |= u128::from(word) << self.held;
-        (self.rest, self.held) = (&self.rest[bytes..], self.held + 8 * bytes as u32);
+        self.rest = &self.rest[bytes..];
+        self.held = self.held + 8 * bytes as u32;
         Some(())
     }
 
@@ -104,7 +108,8 @@ impl BitReader<'_> {
             self.refill()?;
         }
         let value = self.buffer as u64 & ((1 << bits) - 1);
-        (self.buffer, self.held) = (self.buffer >> bits, self.held - bits);
+        self.buffer = self.buffer >> bits;
+        self.held = self.held - bits;
         Some(value)
     }
 
@@ -116,7 +121,8 @@ impl BitReader<'_> {
             self.refill()?;
         }
         let zeros = self.buffer.trailing_zeros();
-        (self.buffer, self.held) = (self.buffer >> zeros >> 1, self.held - zeros - 1);
+        self.buffer = self.buffer >> zeros >> 1;
+        self.held = self.held - zeros - 1;
         Some(skipped + u64::from(zeros))
     }
 }

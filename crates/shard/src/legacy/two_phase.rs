@@ -164,7 +164,8 @@ impl ShardMachine {
         committed: Option<Timestamp>,
     ) -> Applied {
         let prepared = self.two_phase.prepared.take_if(|prepared| prepared.id == id);
-        let (mut outcome, mut dots) = (None, Dots::NONE);
+        let mut outcome = None;
+        let mut dots = Dots::NONE;
         if let Some(committed) = committed {
             if let Some(prepared) = prepared {
                 outcome = Some(self.apply_atomic(at, &prepared.transaction, &mut dots));

@@ -103,7 +103,8 @@ impl Elements for ValueBuilder<'_> {
             Text::Whole(text) => Ok(text),
             Text::TooLong(_) => Err(Rejected(SizeLimit::Element.error())),
         };
-        let (first, second) = (whole(first)?, second.map(whole).transpose()?);
+        let first = whole(first)?;
+        let second = second.map(whole).transpose()?;
         self.bytes += logged_bytes(&first);
         self.bytes += if self.kind == Kind::SortedSet {
             size_of::<f64>()
@@ -216,8 +217,12 @@ fn commands(
 /// `max_bytes` limits the size of the commands in the log.
 pub fn parse(database: Database, argv: &[Bytes], max_bytes: usize) -> Result<Restore, Reply> {
     check_key(&argv[1], database)?;
-    let (key, ttl_ms, payload) = (&argv[1], parse_i64(&argv[2]), &argv[3]);
-    let (mut replaces, mut is_absolute, mut words) = (false, false, argv[4..].iter());
+    let key = &argv[1];
+    let ttl_ms = parse_i64(&argv[2]);
+    let payload = &argv[3];
+    let mut replaces = false;
+    let mut is_absolute = false;
+    let mut words = argv[4..].iter();
     while let Some(option) = words.next() {
         // Access time and frequency are not stored.
         match option.to_ascii_lowercase().as_slice() {

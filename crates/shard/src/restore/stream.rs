@@ -85,7 +85,8 @@ impl RestoredStream {
             if let Some((added, newest_deleted)) = more {
                 let is_possible = (counters.added..=MAX_COUNTER).contains(&added);
                 require(is_possible, "the count of added entries does not match the stream")?;
-                (counters.added, counters.newest_deleted) = (added, newest_deleted);
+                counters.added = added;
+                counters.newest_deleted = newest_deleted;
             }
         }
         self.stream.set_counters(counters);

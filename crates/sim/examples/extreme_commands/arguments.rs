@@ -114,7 +114,8 @@ impl<'a> Drawing<'a> {
     fn values_of(&self, name: &str) -> Vec<String> {
         let list = |words: &str| words.split(' ').map(str::to_owned).collect::<Vec<_>>();
         let with = |words: &str, more: String| [list(words), vec![more]].concat();
-        let (most, least) = (i64::MAX / 2, -i64::MAX / 2);
+        let most = i64::MAX / 2;
+        let least = -i64::MAX / 2;
         match (name, self.row.group) {
             ("key" | "key1" | "key2" | "source" | "src" | "sourcekey", _) => list(KEY),
             ("destination" | "destkey" | "dst" | "newkey", _) => list(&format!("{KEY} {TARGET}")),

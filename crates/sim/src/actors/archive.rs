@@ -37,7 +37,8 @@ pub(super) fn launch(launcher: &mut Launcher<'_>) {
 
 async fn store(mut client: Client, count: usize) {
     let file = |_| (format!("{}file:{}", super::KEY_MARK, client.unique()), Versions::default());
-    let (mut files, mut next): (Vec<_>, usize) = ((0..count).map(file).collect(), 0);
+    let mut files: Vec<_> = (0..count).map(file).collect();
+    let mut next: usize = 0;
     while client.continues().await {
         let content = client.random.chance(9, 10).then(|| client.unique());
         let (key, versions) = &mut files[if content.is_some() { next } else { client.random.index(count) }];

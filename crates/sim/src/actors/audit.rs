@@ -15,7 +15,8 @@ const RECEIPTS: u64 = 4;
 const RECEIPT_BYTES: usize = 6_000;
 
 pub(super) fn launch(launcher: &mut Launcher<'_>) {
-    let (deployment, style) = (launcher.deployment, launcher.common);
+    let deployment = launcher.deployment;
+    let style = launcher.common;
     for node in 0..deployment.nodes {
         launcher.world.spawn(node, style, |client| till(client, deployment));
         let style = Style { think_ns: 2 * style.think_ns, ..style };

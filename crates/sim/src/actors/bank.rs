@@ -38,7 +38,8 @@ type Transfers = Rc<RefCell<Vec<(Transfer, CallResult)>>>;
 type Accounts = [String; ACCOUNTS];
 
 pub(super) fn launch(launcher: &mut Launcher<'_>) {
-    let (deployment, transfers) = (launcher.deployment, Transfers::default());
+    let deployment = launcher.deployment;
+    let transfers = Transfers::default();
     let accounts: Accounts = std::array::from_fn(|nth| deployment.key(format_args!("account:{nth}")));
     for _ in 0..TELLERS {
         let style = launcher.style();
@@ -64,7 +65,8 @@ async fn teller(mut client: Client, deployment: Deployment, accounts: Accounts, 
 
 async fn send(client: &mut Client, accounts: &Accounts, transfer: &Transfer) -> CallResult {
     let Transfer { amount, receipt, .. } = transfer;
-    let (from, to) = (&accounts[transfer.from], &accounts[transfer.to]);
+    let from = &accounts[transfer.from];
+    let to = &accounts[transfer.to];
     let is_oversized = client.random.chance(1, 100);
     let scan = if is_oversized { vec![0; MAX_VALUE_BYTES + 1].into() } else { client.value("paid") };
     let store = Call::new(format!("SET {receipt}")).arg(scan.clone());
@@ -108,7 +110,8 @@ async fn auditor(mut client: Client, accounts: Accounts, transfers: Transfers) {
         }
     }
     client.settle().await;
-    let (transfers, mut expected) = (transfers.take(), [0; ACCOUNTS]);
+    let transfers = transfers.take();
+    let mut expected = [0; ACCOUNTS];
     let receipts = client
         .read_settled(transfers.iter().map(|(it, _)| Call::new(format!("EXISTS {}", it.receipt))))
         .await;

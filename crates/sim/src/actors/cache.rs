@@ -44,7 +44,8 @@ impl Cache {
 }
 
 pub(super) fn launch(launcher: &mut Launcher<'_>) {
-    let (deployment, style) = (launcher.deployment, launcher.style());
+    let deployment = launcher.deployment;
+    let style = launcher.style();
     launcher.spawn(style, |client| edit(client, deployment));
     for _ in 0..READERS {
         let style = Style { has_resp3: true, connections: 1, ..launcher.style() };
@@ -58,7 +59,8 @@ fn draw_page(client: &mut Client, deployment: Deployment) -> String {
 
 async fn edit(mut client: Client, deployment: Deployment) {
     while client.continues().await {
-        let (page, revision) = (draw_page(&mut client, deployment), client.unique());
+        let page = draw_page(&mut client, deployment);
+        let revision = client.unique();
         let write = Call::new("SET").arg(page).arg(client.value(&revision)).at(client.level());
         client.call_all(vec![write, Call::new(format!("PUBLISH news {revision}"))]).await;
     }
@@ -76,7 +78,8 @@ async fn read(mut client: Client, deployment: Deployment) {
             cache.session = subscribe(&mut client).await.ok().and(client.session());
             continue;
         }
-        let (page, level) = (draw_page(&mut client, deployment), client.level());
+        let page = draw_page(&mut client, deployment);
+        let level = client.level();
         // A page that is cached must not be read again, or that would hide a missing invalidation.
         let is_cached = cache.pages.contains_key(&page);
         let call = if is_cached { Call::new("PING") } else { Call::new(format!("GET {page}")).at(level) };

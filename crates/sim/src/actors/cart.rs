@@ -31,7 +31,8 @@ struct Item {
 }
 
 pub(super) fn launch(launcher: &mut Launcher<'_>) {
-    let (deployment, ledger) = (launcher.deployment, Rc::new(RefCell::default()));
+    let deployment = launcher.deployment;
+    let ledger = Rc::new(RefCell::default());
     for node in 0..deployment.nodes {
         let mut style = launcher.style();
         if launcher.random.chance(1, 3) {
@@ -53,7 +54,9 @@ fn draw_cart(client: &mut Client, deployment: Deployment, level: Level) -> Strin
 async fn shop(mut client: Client, deployment: Deployment, ledger: Rc<RefCell<Ledger>>) {
     let mut items = Vec::new();
     while client.continues().await {
-        let (level, name, product) = (client.level(), client.unique(), client.random.index(PRODUCTS));
+        let level = client.level();
+        let name = client.unique();
+        let product = client.random.index(PRODUCTS);
         let cart = draw_cart(&mut client, deployment, level);
         let sent = client.now();
         let mut add = Call::new(format!("HSET {cart} {name}")).arg(client.value(&name));

@@ -38,7 +38,8 @@ impl Document {
 
     /// The command for an action.
     pub(super) fn command(&self, action: &Action) -> Call {
-        let (key, seconds) = (&self.key, |days: &u8| i64::from(*days) * DAY_S);
+        let key = &self.key;
+        let seconds = |days: &u8| i64::from(*days) * DAY_S;
         Call::new(match (action, self.kind) {
             (Action::Set(value, None), _) => format!("SET {key} {value}"),
             (Action::Set(value, Some(days)), _) => format!("SET {key} {value} EX {}", seconds(days)),
@@ -81,7 +82,9 @@ impl Document {
         mut action: Action,
         call: Call,
     ) -> Option<Reply> {
-        let (node, sent, errors) = (client.node(), client.now(), client.errors());
+        let node = client.node();
+        let sent = client.now();
+        let errors = client.errors();
         client.take_metadata();
         let reply = match client.call(call.clone()).await {
             Ok(reply) if call.is_transaction() => Some(elements(&reply)[0].clone()),

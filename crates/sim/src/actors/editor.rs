@@ -35,7 +35,8 @@ pub(super) fn launch(launcher: &mut Launcher<'_>) {
 }
 
 async fn work(mut client: Client, deployment: Deployment) {
-    let (mut documents, mut shelved) = (Vec::new(), Vec::new());
+    let mut documents = Vec::new();
+    let mut shelved = Vec::new();
     while client.continues().await {
         // These keys would not be checked. A few still give a new cluster writes to resolve.
         let has_rules = client.timeline().has_rules(client.now());
@@ -128,7 +129,8 @@ async fn edit(
 
 /// Draws a key's request with this number, from 1. No two have the same value or expiry.
 fn draw_action(kind: Type, number: u8, random: &mut Random) -> Action {
-    let (name, value) = (random.below(2) as u8, 10 * i64::from(number));
+    let name = random.below(2) as u8;
+    let value = 10 * i64::from(number);
     match (random.below(if number == 1 { 5 } else { 12 }), kind) {
         (0, Type::String) => Action::Increment,
         (1..=4, Type::String) => Action::Set(value, random.chance(1, 2).then_some(number)),

@@ -31,7 +31,8 @@ struct Resource {
 }
 
 pub(super) fn launch(launcher: &mut Launcher<'_>) {
-    let (deployment, resource) = (launcher.deployment, Rc::new(Resource::default()));
+    let deployment = launcher.deployment;
+    let resource = Rc::new(Resource::default());
     for _ in 0..WORKERS {
         let style = launcher.style();
         launcher.spawn(style, |client| work(client, deployment, resource.clone()));
@@ -41,7 +42,8 @@ pub(super) fn launch(launcher: &mut Launcher<'_>) {
 async fn work(mut client: Client, deployment: Deployment, resource: Rc<Resource>) {
     let lock = deployment.key("lock");
     while client.continues().await {
-        let (name, valid_until) = (client.unique(), client.now().after((TTL_MS - SKEW_MS) * MILLISECOND));
+        let name = client.unique();
+        let valid_until = client.now().after((TTL_MS - SKEW_MS) * MILLISECOND);
         let result = client.call(Call::new(format!("SET {lock} {name} NX PX {TTL_MS}"))).await;
         if matches!(result, Ok(Reply::Nil) | Err(_)) || client.now() >= valid_until {
             continue;

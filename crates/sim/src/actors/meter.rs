@@ -37,7 +37,9 @@ async fn measure(mut client: Client, deployment: Deployment) {
             continue;
         }
         let (key, bounds) = &mut counters[client.random.index(COUNTERS)];
-        let (level, errors, sent) = (client.level(), client.errors(), client.now());
+        let level = client.level();
+        let errors = client.errors();
+        let sent = client.now();
         let count = if client.random.chance(1, 100) { 150 } else { 3 };
         if client.random.chance(2, 3) {
             let key = deployment.key(format_args!("reading:{}", client.unique()));

@@ -139,9 +139,13 @@ pub(crate) struct Bounds {
 impl Bounds {
     pub(crate) fn add(&mut self, amount: i64, result: &CallResult) {
         match result {
-            Ok(_) => (self.least, self.most) = (self.least + amount, self.most + amount),
+            Ok(_) => {
+                self.least = self.least + amount;
+                self.most = self.most + amount;
+            }
             Err(CallError::Unknown) => {
-                (self.least, self.most) = (self.least + amount.min(0), self.most + amount.max(0))
+                self.least = self.least + amount.min(0);
+                self.most = self.most + amount.max(0);
             }
             Err(CallError::Rejected) => {}
         }
@@ -162,7 +166,8 @@ impl World {
             self.begin_timeline();
         }
         let compacts = self.params.budget_per_shard_bytes.is_some();
-        let (nodes, is_uneven) = (self.nodes(), params.is_uneven);
+        let nodes = self.nodes();
+        let is_uneven = params.is_uneven;
         let deployment =
             Deployment { nodes, is_fully_replicated: self.params.replicas >= nodes, is_uneven, compacts };
         for (number, &actor) in (self.params.workload.clients..).zip(&params.actors) {

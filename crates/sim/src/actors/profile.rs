@@ -33,7 +33,8 @@ struct Visit {
 }
 
 pub(super) fn launch(launcher: &mut Launcher<'_>) {
-    let (deployment, ledger) = (launcher.deployment, Ledger::default());
+    let deployment = launcher.deployment;
+    let ledger = Ledger::default();
     for node in 0..deployment.nodes {
         let mut style = launcher.style();
         if launcher.random.chance(1, 2) {
@@ -48,7 +49,8 @@ pub(super) fn launch(launcher: &mut Launcher<'_>) {
 
 async fn device(mut client: Client, deployment: Deployment, ledger: Ledger) {
     let key = |profile: usize| deployment.key(format_args!("profile:{profile}"));
-    let (mut visits, mut exists) = (Vec::new(), [false; PROFILES]);
+    let mut visits = Vec::new();
+    let mut exists = [false; PROFILES];
     // The session that has created or found each document.
     let mut seen = [None; PROFILES];
     while client.continues().await {
@@ -60,7 +62,8 @@ async fn device(mut client: Client, deployment: Deployment, ledger: Ledger) {
             seen[profile] = client.session().filter(|_| client.errors() == errors);
             continue;
         }
-        let (name, level) = (client.unique(), client.level());
+        let name = client.unique();
+        let level = client.level();
         let mut set = Call::new(format!("JSON.SET {key} $['{name}'] true"));
         if profile == 0 && client.random.chance(1, 2) {
             set = Call::transaction([set, Call::new(format!("EXPIRE {key} 86400"))]);
@@ -74,7 +77,8 @@ async fn device(mut client: Client, deployment: Deployment, ledger: Ledger) {
         ledger.borrow_mut()[profile].add(1, &counted);
         // At causal, a deletion follows the assignment of its own session.
         let follows = set.is_ok() && level == Level::Causal && client.random.chance(1, 3);
-        let (session, delete) = (client.session(), Call::new(format!("JSON.DEL {key} $['{name}']")));
+        let session = client.session();
+        let delete = Call::new(format!("JSON.DEL {key} $['{name}']"));
         let deleted = if follows { Some(client.call(delete.at(level)).await) } else { None };
         let is_same_session = session.is_some() && session == client.session();
         let deleted = deleted.map(|result| if is_same_session { result } else { Err(CallError::Unknown) });

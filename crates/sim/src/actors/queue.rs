@@ -32,7 +32,8 @@ struct Job {
 type Jobs = Rc<RefCell<BTreeMap<String, Job>>>;
 
 pub(super) fn launch(launcher: &mut Launcher<'_>) {
-    let (deployment, jobs) = (launcher.deployment, Jobs::default());
+    let deployment = launcher.deployment;
+    let jobs = Jobs::default();
     for consumer in 0..CONSUMERS {
         let styles = [launcher.style(), launcher.style()];
         launcher.spawn(styles[0], |client| produce(client, styles[0].pipelines, deployment, jobs.clone()));
@@ -43,7 +44,9 @@ pub(super) fn launch(launcher: &mut Launcher<'_>) {
 
 async fn produce(mut client: Client, pipelines: bool, deployment: Deployment, jobs: Jobs) {
     while client.continues().await {
-        let (id, levels, errors) = (client.unique(), [client.level(), client.level()], client.errors());
+        let id = client.unique();
+        let levels = [client.level(), client.level()];
+        let errors = client.errors();
         let store = Call::new("SET").arg(deployment.key(format_args!("job:{id}"))).arg(client.value(&id));
         let push = Call::new(format!("RPUSH {} {id}", deployment.key("queue")));
         let began = client.now();
@@ -61,13 +64,15 @@ async fn produce(mut client: Client, pipelines: bool, deployment: Deployment, jo
         }
         let mut jobs = jobs.borrow_mut();
         let job = jobs.entry(id).or_default();
-        (job.pushed, job.is_stored_first) = (Some(pushed), is_stored_first);
+        job.pushed = Some(pushed);
+        job.is_stored_first = is_stored_first;
         job.causal_since = is_causal.then_some(began);
     }
 }
 
 async fn consume(mut client: Client, consumer: usize, deployment: Deployment, jobs: Jobs) {
-    let (queue, taken) = (deployment.key("queue"), deployment.key(format_args!("taken:{consumer}")));
+    let queue = deployment.key("queue");
+    let taken = deployment.key(format_args!("taken:{consumer}"));
     while !client.must_stop() {
         let moved = client.call(Call::new(format!("BLMOVE {queue} {taken} LEFT RIGHT 0.5"))).await;
         let Some(id) = moved.ok().as_ref().and_then(text) else { continue };

@@ -16,7 +16,8 @@ const PAUSE_NS: u64 = 300 * MILLISECOND;
 const PAUSE_ROUND_TRIPS: u64 = 10;
 
 pub(super) fn launch(launcher: &mut Launcher<'_>) {
-    let (deployment, style) = (launcher.deployment, Style { think_ns: 50 * MILLISECOND, ..Style::PLAIN });
+    let deployment = launcher.deployment;
+    let style = Style { think_ns: 50 * MILLISECOND, ..Style::PLAIN };
     let pause_ns = PAUSE_NS + PAUSE_ROUND_TRIPS * 2 * launcher.world.params.network.latency_ns;
     launcher.spawn(style, |client| report(client, deployment, pause_ns));
 }
@@ -27,7 +28,8 @@ async fn report(mut client: Client, deployment: Deployment, pause_ns: u64) {
     while client.continues().await {
         let span_ms = *client.random.pick(&[1_200, 2_500, 5_000, 7_000, 7_000]);
         let rows = deployment.key(format_args!("{{{}}}", client.unique()));
-        let (slow, is_script) = (format!("slow:{span_ms}ms:{rows}"), client.random.chance(2, 3));
+        let slow = format!("slow:{span_ms}ms:{rows}");
+        let is_script = client.random.chance(2, 3);
         let mut calls = vec![match is_script {
             true => Call::script("return redis.call('INCR', KEYS[2])", &[&slow, &rows]),
             false => Call::new(format!("INCR {slow}")),

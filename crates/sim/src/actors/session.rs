@@ -37,7 +37,8 @@ async fn visit(client: &mut Client, session: &mut Document) -> Option<()> {
     // An absent session is read as 0.
     let mut values = vec![0];
     for nth in 0..client.random.between(1, 3) {
-        let (level, value) = (client.level(), client.random.between(1, 1 << 40) as i64);
+        let level = client.level();
+        let value = client.random.between(1, 1 << 40) as i64;
         let (action, call) = if nth == 0 || client.random.chance(3, 4) {
             values.push(value);
             let call = Call::new(format!("SETEX {} 86400", session.key()));
@@ -47,7 +48,8 @@ async fn visit(client: &mut Client, session: &mut Document) -> Option<()> {
         };
         session.send(client, action, call.at(level)).await?;
     }
-    let (level, renews) = (client.level(), client.random.chance(1, 2));
+    let level = client.level();
+    let renews = client.random.chance(1, 2);
     let action = if renews { Action::Renew(2) } else { Action::Read(Elements::new()) };
     let call = session.command(&action).at(level);
     let found = match renews || level == Level::Linearizable {

@@ -44,7 +44,8 @@ impl World {
             }
             for (group, ..) in cores.views() {
                 let Some(shard) = cores.of(group).shard_machine(group) else { continue };
-                let (histories, bytes) = (shard.arbitration().len(), shard.origin_filter_bytes());
+                let histories = shard.arbitration().len();
+                let bytes = shard.origin_filter_bytes();
                 if histories > 0 || bytes > 0 {
                     return remains(format!(
                         "{histories} histories and {bytes} bytes of hashes in group {group}"

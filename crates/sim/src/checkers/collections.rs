@@ -228,7 +228,8 @@ impl Collection {
             }
             Change::Sets(fields) => {
                 for (name, value) in *fields {
-                    let (value, newest) = (Some(value.clone()), None);
+                    let value = Some(value.clone());
+                    let newest = None;
                     self.hash().insert(name.clone(), Field { value, strong: at, newest });
                 }
                 self.strong = at;
@@ -241,7 +242,8 @@ impl Collection {
             }
             Change::Increments(name, delta) => {
                 let field = self.hash().entry((*name).clone()).or_default();
-                (field.strong, field.newest) = (at, None);
+                field.strong = at;
+                field.newest = None;
                 increment(field, *delta);
                 self.strong = at;
             }
@@ -262,7 +264,8 @@ impl Collection {
         change: &Change<'_>,
         why: Option<SupersedeReason>,
     ) -> Result<(), String> {
-        let (place, retried) = ((operation.time, operation.dot), self.retried_before(operation));
+        let place = (operation.time, operation.dot);
+        let retried = self.retried_before(operation);
         match (change, why) {
             (_, Some(SupersedeReason::Newer { dot, .. })) if retried.contains(&dot) => {
                 return Err(format!("{} lost to {dot}, although it follows a retry of it", operation.dot));
@@ -327,7 +330,9 @@ impl Collection {
             }
             Change::Deletes => {
                 may_win(operation, at, self.strong, self.newest, &retried)?;
-                let (strong, whole, newest) = (self.strong, self.whole, self.newest.max(Some(place)));
+                let strong = self.strong;
+                let whole = self.whole;
+                let newest = self.newest.max(Some(place));
                 let retries = std::mem::take(&mut self.retries);
                 *self = Collection {
                     strong,
@@ -350,7 +355,9 @@ impl Collection {
         operation: &Operation,
         at: Timestamp,
     ) -> Result<(), String> {
-        let (whole, whole_newest, retried) = (self.whole, self.whole_newest, self.retried_before(operation));
+        let whole = self.whole;
+        let whole_newest = self.whole_newest;
+        let retried = self.retried_before(operation);
         let field = self.hash().entry(name.clone()).or_default();
         let newest = if field.strong > whole { field.newest } else { field.newest.max(whole_newest) };
         may_win(operation, at, field.strong.max(whole), newest, &retried)
@@ -427,7 +434,8 @@ fn may_win(
     newest: Option<(Timestamp, Dot)>,
     retried: &[Dot],
 ) -> Result<(), String> {
-    let (dot, seen) = (operation.dot, follows(operation, at));
+    let dot = operation.dot;
+    let seen = follows(operation, at);
     if strong > seen {
         return Err(format!(
             "{dot} took effect over the strong write at {strong:?}, but follows only those up to {seen:?}"
@@ -660,7 +668,9 @@ mod tests {
     #[test]
     fn pushes_apply_once_and_in_log_order() {
         let push = |value| {
-            let (key, values, end) = (name("l"), vec![name(value)], End::Right);
+            let key = name("l");
+            let values = vec![name(value)];
+            let end = End::Right;
             Write::List(ListWrite::Push { key, values, end, only_if_present: false })
         };
         let held = |values: &[&'static str]| {
@@ -686,7 +696,8 @@ mod tests {
     #[test]
     fn a_field_that_wins_although_it_should_lose_is_found() {
         let set = |value| {
-            let (key, fields) = (name("h"), vec![(name("f"), name(value))]);
+            let key = name("h");
+            let fields = vec![(name("f"), name(value))];
             Write::Hash(HashWrite::Set { key, fields, ok_reply: false })
         };
         let mut all = Collections::default();
@@ -700,7 +711,8 @@ mod tests {
         assert_eq!(all.differs(&name("h"), &held("c")), None);
         assert!(all.differs(&name("h"), &held("d")).is_some());
         // Of two fields one loses, and the other takes effect.
-        let (key, fields) = (name("h"), vec![(name("f"), name("e")), (name("g"), name("e"))]);
+        let key = name("h");
+        let fields = vec![(name("f"), name("e")), (name("g"), name("e"))];
         let both = Write::Hash(HashWrite::Set { key, fields, ok_reply: false });
         let mut all = Collections::default();
         all.strong(Timestamp(8), None, &set("b"));

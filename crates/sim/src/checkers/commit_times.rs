@@ -167,7 +167,8 @@ mod tests {
     #[test]
     fn a_push_in_a_part_with_chunks_counts_for_the_contents() {
         let mut contents = Contents::default();
-        let (key, value) = (Bytes::from("list"), Bytes::from("element"));
+        let key = Bytes::from("list");
+        let value = Bytes::from("element");
         let values = vec![value.clone()];
         let push = ListWrite::Push { key: key.clone(), values, end: End::Left, only_if_present: false };
         part_with_chunk(Write::List(push)).iter().for_each(|entry| contents.applied(entry).unwrap());

@@ -213,7 +213,9 @@ impl Contents {
                 let Some(reply) = core.look(&read) else { continue };
                 self.compared += 1;
                 if let Some(why) = shard.collections.differs(&key, &reply) {
-                    let (node, key, index) = (id_of(node), key.escape_ascii(), shard.applied);
+                    let node = id_of(node);
+                    let key = key.escape_ascii();
+                    let index = shard.applied;
                     return Err(wrong(format!(
                         "node {node}, group {group}, index {index}, key {key}: {why}"
                     )));
@@ -233,7 +235,8 @@ impl Contents {
             let count: u64 = self.shards.values().map(|shard| shard.collections.pushes(key, value)).sum();
             let is_mistaken = || self.shards.values().any(|shard| shard.collections.was_mistaken(key, value));
             if !Excuse::MistakenId.applies(count == 0 && is_mistaken()) && count != 1 {
-                let (key, value) = (key.escape_ascii(), value.escape_ascii());
+                let key = key.escape_ascii();
+                let value = value.escape_ascii();
                 let explanation = format!("the push of {value} to {key} took effect {count} times");
                 return Err(wrong(explanation));
             }

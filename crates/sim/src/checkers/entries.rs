@@ -30,13 +30,15 @@ fn number((index, offset): (LogIndex, u32)) -> u64 {
 impl Entries {
     /// Records that a replica loaded its state from disk at startup, or from a snapshot.
     pub(super) fn restored(&mut self, node: usize, group: GroupId, applied: LogIndex) {
-        let (group, replica) = (u64::from(group.0), node as u64 + 1);
+        let group = u64::from(group.0);
+        let replica = node as u64 + 1;
         self.by_stream.restored(group, replica, number((applied, LAST_OFFSET)));
         self.by_client.restored(group, replica, number((applied, LAST_OFFSET)));
     }
 
     pub(super) fn applied(&mut self, node: usize, entry: AppliedEntry) -> Result<(), Failure> {
-        let (group, replica) = (u64::from(entry.group.0), node as u64 + 1);
+        let group = u64::from(entry.group.0);
+        let replica = node as u64 + 1;
         let place = number(entry.place());
         let Some(data) = entry.data else {
             self.restored(node, entry.group, entry.index);

@@ -193,7 +193,8 @@ impl Key {
         self.note_additions(&added_by(writes.iter().copied()), at, at);
         let is_replaced = writes.iter().any(|write| replaces(write));
         if has_new_version || is_replaced || change.before.is_some() && change.after.is_none() {
-            (self.strong, self.exists_since_strong) = (at, has_new_version);
+            self.strong = at;
+            self.exists_since_strong = has_new_version;
         }
         if change.before.is_none() || is_replaced {
             self.began_ms = if change.before.is_none() { at.wall_ms() } else { 0 };
@@ -233,7 +234,8 @@ impl Key {
     /// Checks the verdict on the first attempt of a tentative write.
     fn check_verdict(&self, operation: &Operation, verdict: Verdict, change: &Change) -> Result<(), Broken> {
         let Change { at, before, after, old, new } = change;
-        let (own, lifetime) = (added_by(operation.writes()), operation.lifetime().unwrap_or_default());
+        let own = added_by(operation.writes());
+        let lifetime = operation.lifetime().unwrap_or_default();
         let added = own.iter().filter(|element| new.contains(element) && !old.contains(element)).count();
         require(verdict == Verdict::Applied || added == 0, ONCE, "it has an effect despite its verdict")?;
         let can_lose = self.strong > Timestamp::ZERO || self.has_removals;
@@ -286,7 +288,8 @@ impl Key {
 
     /// Records the first attempt of a tentative write. Returns the elements that it has lost.
     fn tentative(&mut self, operation: &Operation, verdict: Verdict, change: &Change) -> Vec<Element> {
-        let (own, lifetime) = (added_by(operation.writes()), operation.lifetime().unwrap_or_default());
+        let own = added_by(operation.writes());
+        let lifetime = operation.lifetime().unwrap_or_default();
         let writes: Vec<&Write> = operation.writes().collect();
         let is_over = lifetime.is_over_at(change.at.wall_ms());
         let mut lost: Vec<Element> = Vec::new();
@@ -412,7 +415,9 @@ impl Lifetimes {
         let Err((invariant, why)) = checked else { return Ok(()) };
         let earlier = self.describe(&after.key);
         let Change { before, after, .. } = change;
-        let (group, index, decision) = (entry.group, entry.index, entry.decision);
+        let group = entry.group;
+        let index = entry.index;
+        let decision = entry.decision;
         let explanation = format!(
             "{why}: group {group} index {index} changed {before:?} to {after:?} by {decision:?} on {decoded:?}{earlier}"
         );

@@ -344,7 +344,8 @@ pub fn as_far_as_known(mut history: History) -> History {
     let known: BTreeSet<_> = history.fates.iter().map(|(_, fate)| fate.dot.clone()).collect();
     for (_, record) in &mut history.records {
         if record.op != OpName::Get && record.dots.iter().any(|dot| !known.contains(dot)) {
-            (record.status, record.return_ns) = (Status::Unknown, None);
+            record.status = Status::Unknown;
+            record.return_ns = None;
             record.dots.clear();
         }
     }

@@ -55,7 +55,8 @@ pub(super) fn check(history: &History) -> Result<(), Failure> {
             let before = answers.partition_point(|(return_ns, ..)| *return_ns <= record.invoke_ns);
             let Some((_, at, dot)) = before.checked_sub(1).map(|last| answers[last]) else { continue };
             if version <= at {
-                let (op, key) = (record.op.as_str(), &record.key);
+                let op = record.op.as_str();
+                let key = &record.key;
                 return Err(Failure::safety(
                     "a strong write is ordered after its session's dependencies",
                     format!(

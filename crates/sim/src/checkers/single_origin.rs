@@ -78,7 +78,8 @@ impl PrivateKey {
         }
         let mut lacked_large_copy = false;
         let compared = self.compare(lifetimes, &mut lacked_large_copy);
-        let (key, differs) = (&self.key, compared.is_err());
+        let key = &self.key;
+        let differs = compared.is_err();
         let has_expired_write = || lifetimes.writes_of(key).any(|it| it.verdict == Verdict::Expired);
         if Excuse::LargeValue.applies(differs && lacked_large_copy && records.has_value_of(key))
             || Excuse::FirstWritesExpired.applies(differs && self.lost_replica && has_expired_write())
@@ -92,7 +93,9 @@ impl PrivateKey {
     /// Finds the first difference from the reference.
     fn compare(&self, lifetimes: &Lifetimes, lacked_large_copy: &mut bool) -> Result<(), String> {
         let key = &self.key;
-        let (mut item, mut written_ms, mut last) = (None, 0, None);
+        let mut item = None;
+        let mut written_ms = 0;
+        let mut last = None;
         for Exchange { command, reply, dot, is_retry, earliest_ms, latest_ms } in &self.exchanges {
             if Excuse::NewEstimate.applies(*is_retry) {
                 continue;
@@ -117,7 +120,9 @@ impl PrivateKey {
                 return Err(explanation);
             }
             if resolved.is_some() {
-                (item, written_ms, last) = (after, times_ms[0], resolved);
+                item = after;
+                written_ms = times_ms[0];
+                last = resolved;
             }
         }
         let Some(last) = last.filter(|_| self.is_complete) else { return Ok(()) };

@@ -64,7 +64,9 @@ impl World {
         let node = *self.random.pick(&serving);
         let place = if is_backlog { "the isolated node" } else { "node" };
         let what = format!("{writes} {level} writes of {value_bytes} bytes at {place} {}", id_of(node));
-        let (began, before, elections) = (self.now(), self.wires.sent_bytes(), self.coverage.elections);
+        let began = self.now();
+        let before = self.wires.sent_bytes();
+        let elections = self.coverage.elections;
         if is_backlog {
             (0..self.nodes())
                 .filter(|other| *other != node)

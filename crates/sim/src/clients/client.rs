@@ -263,7 +263,8 @@ impl Client {
             carried = token.ok().as_ref().and_then(text).map(|token| (connection, token));
         }
         self.disconnect().await;
-        (self.node, self.carried) = (node, carried);
+        self.node = node;
+        self.carried = carried;
     }
 
     async fn change_node(&mut self) {
@@ -332,7 +333,8 @@ impl Client {
 
     /// Sends a pipeline on the current connection. Returns `None` if that was not open.
     async fn exchange(&mut self, calls: &[Call]) -> Option<Vec<CallResult>> {
-        let (mut connection, sent) = (self.pool[self.current]?, self.now());
+        let mut connection = self.pool[self.current]?;
+        let sent = self.now();
         connection.is_causal |= calls.iter().any(|call| call.weakest() == Level::Causal);
         let completion = self.handle.perform(Action::Exchange(connection.socket, calls.to_vec())).await;
         self.pool[self.current] = completion.socket.and(Some(connection));

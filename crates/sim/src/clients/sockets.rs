@@ -142,7 +142,8 @@ fn outcome_of(reply: &Reply) -> Outcome {
 /// A port whose connections are linearizable by default, and have this deadline. Unlike the main
 /// port, it keeps them open when the node loses the majority.
 pub(crate) fn level_port(deadline_ms: u64) -> Port {
-    let (ladder, deadline_ms) = (Some(Default::default()), Some(deadline_ms));
+    let ladder = Some(Default::default());
+    let deadline_ms = Some(deadline_ms);
     Port { consistency: Consistency { ladder, deadline_ms, ..Consistency::default() }, ..Port::default() }
 }
 
@@ -185,7 +186,8 @@ impl World {
     pub(crate) fn connect_to(&mut self, node: usize, port: Port, owner: Owner) -> Option<SocketId> {
         self.serving_process(node)?;
         self.sockets.count += 1;
-        let (id, now) = (SocketId(self.sockets.count), self.machines[node].clocks.now(self.now()));
+        let id = SocketId(self.sockets.count);
+        let now = self.machines[node].clocks.now(self.now());
         self.machines[node].cores()?.open(id, port, now.mono);
         let next_host = Host::Client(self.sockets.hosts.len());
         let host = *self.sockets.hosts.entry(owner).or_insert(next_host);
@@ -199,8 +201,12 @@ impl World {
     /// Sends a call on an open connection, without waiting for earlier ones.
     pub(crate) fn send_call(&mut self, id: SocketId, call: &Call) {
         let socket = self.sockets.open.get_mut(&id).expect("the connection is open");
-        let (node, lines, mut bytes) = (socket.node, call.lines(&mut socket.defaults), BytesMut::new());
-        let (owner, host, source) = (socket.owner, socket.host, ReplySource::of(call));
+        let node = socket.node;
+        let lines = call.lines(&mut socket.defaults);
+        let mut bytes = BytesMut::new();
+        let owner = socket.owner;
+        let host = socket.host;
+        let source = ReplySource::of(call);
         socket.waiting.push_back(Waiting { missing_replies: lines.len(), has_meta: call.has_meta(), source });
         for argv in lines {
             encode(&Reply::Array(argv.into_iter().map(Reply::Bulk).collect()), Version::Resp2, &mut bytes);
@@ -255,7 +261,9 @@ impl World {
     fn client_receives(&mut self, written: Written, stamp: Stamp) {
         let Written { socket: id, bytes, outcomes, is_last } = written;
         let Some(socket) = self.sockets.open.get_mut(&id) else { return };
-        let (owner, host, node) = (socket.owner, socket.host, socket.node);
+        let owner = socket.owner;
+        let host = socket.host;
+        let node = socket.node;
         socket.input.unsplit(bytes);
         socket.outcomes.extend(outcomes);
         while let Some(socket) = self.sockets.open.get_mut(&id) {

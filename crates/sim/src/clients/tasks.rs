@@ -257,8 +257,9 @@ impl World {
         handle.now.set(self.schedule.now());
         handle.completion.set(Some(completion));
         let has_ended = future.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_ready();
-        let (action, violations, failed_calls) =
-            (handle.action.take(), handle.violations.take(), handle.failed_calls.take());
+        let action = handle.action.take();
+        let violations = handle.violations.take();
+        let failed_calls = handle.failed_calls.take();
         assert_eq!(has_ended, action.is_none(), "a task awaits only its own client");
         violations.into_iter().for_each(|failure| self.fail(failure));
         failed_calls.iter().for_each(|call| self.check_failed_call(call));

@@ -107,7 +107,8 @@ impl Archive {
             let machine = machine_of(place, &chain.base).with_planted(planted);
             let Some(mut replay) = Replay::new(machine, backup.at) else { continue };
             let failure = |why: String| {
-                let (base, end) = (chain.base.point.index, chain.end.index);
+                let base = chain.base.point.index;
+                let end = chain.end.index;
                 let explanation =
                     format!("as of {}, shard {shard}, entries {base} to {end}: {why}", backup.at);
                 Failure::safety(

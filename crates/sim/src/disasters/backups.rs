@@ -186,7 +186,8 @@ impl World {
             return;
         };
         let core = self.machines[first].core().expect("it serves");
-        let (at, count) = (core.first().next_point_in_time(LEAD), core.first().metadata().map.shards.len());
+        let at = core.first().next_point_in_time(LEAD);
+        let count = core.first().metadata().map.shards.len();
         self.note(first, "backup", || format!("as of {at}"));
         self.send_to_serving_nodes(|| Input::KeepPointInTime { at });
         let backup = Backup { at, shards: BTreeMap::new() };
@@ -236,7 +237,8 @@ impl World {
         let mut names: Vec<&String> = names.into_iter().collect();
         self.backups.random.shuffle(&mut names);
         names.truncate(MAX_KEYS);
-        let (at, now) = (in_progress.backup.at, self.now());
+        let at = in_progress.backup.at;
+        let now = self.now();
         let machines: Vec<_> = in_progress.backup.machines().collect();
         let read = |read: &Read| {
             let slot = proto::slots::slot_of(keys_of_read(read)?.first()?);
@@ -267,7 +269,9 @@ impl World {
                 _ => continue,
             };
             let mut record = Record::invoked(session.clone(), OpName::Get, name.clone(), in_progress.begun.0);
-            (record.status, record.return_ns, record.value) = (Status::Ok, Some(now.0), value);
+            record.status = Status::Ok;
+            record.return_ns = Some(now.0);
+            record.value = value;
             record.version = Some(shard.state().version_of(name.as_bytes()).0);
             record.as_of = Some(as_of.0);
             record.level = Some(Level::Sequential.as_str().to_owned());

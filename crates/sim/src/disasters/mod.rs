@@ -103,7 +103,8 @@ fn until(world: &mut World, invariant: &'static str, mut is_true: impl FnMut(&mu
 fn work(world: &mut World, random: &Random) {
     (0..world.workload.clients()).for_each(|client| world.hang_up(client));
     let mut params = world.params.workload;
-    (params.starts_after_disaster, params.checks_expiry) = (true, false);
+    params.starts_after_disaster = true;
+    params.checks_expiry = false;
     // Some shards have only one replica now.
     params.weak.acks_percent = 0;
     world.workload = Workload::new(params, world.nodes(), random.fork("later clients", 0));

@@ -26,7 +26,8 @@ const WORKED_JOBS: i64 = 3;
 pub(super) fn run(world: &mut World, layout: &Layout, random: &mut Random) -> Result<(), Failure> {
     let mut shards: Vec<usize> = layout.shards().collect();
     random.shuffle(&mut shards);
-    let (queue, done) = (layout.key(shards[0], "jobs"), layout.key(shards[1], "done"));
+    let queue = layout.key(shards[0], "jobs");
+    let done = layout.key(shards[1], "done");
     let caller = Caller::connect(world, *random.pick(layout.serving()));
     let job = "j".repeat(JOB_BYTES);
     let jobs = fill(world, caller, &format!("RPUSH {queue} {job}"))?;

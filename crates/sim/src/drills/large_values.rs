@@ -114,7 +114,8 @@ pub(super) fn run(world: &mut World, layout: &Layout, random: &mut Random) -> Re
     }
     world.trace.add(world.schedule.now(), None, "drill", &[], || "a large value".to_owned());
     world.workload.stats.drills.large_values += 1;
-    let (shard, shape) = (*random.pick(&remote), random.pick(&SHAPES));
+    let shard = *random.pick(&remote);
+    let shape = random.pick(&SHAPES);
     let others: Vec<usize> = layout.shards().filter(|other| *other != shard).collect();
     let mut lines = Lines {
         large: layout.key(shard, "large"),
@@ -158,7 +159,9 @@ impl Meter {
 
     /// Runs a request until its outcome has had time to reach all replicas.
     fn call(&self, world: &mut World, caller: Caller, call: Call, allowed: u64) -> Result<Reply, Failure> {
-        let (began, before, command) = (world.now(), world.wires.sent_bytes(), call.to_string());
+        let began = world.now();
+        let before = world.wires.sent_bytes();
+        let command = call.to_string();
         let reply = caller.call(world, call)?;
         world.run_until(world.now().after(SECOND / 50 + 4 * world.round_ns()));
         let idle_bytes = self.idle_bytes_per_second * (world.now().0 - began.0) / SECOND;
@@ -185,7 +188,9 @@ mod tests {
     fn a_sequencer_that_copies_the_value_exceeds_the_bound() {
         let failure = |small_value_bytes: usize| {
             let mut world = World::idle_with(|params| {
-                (params.replicas, params.shards, params.small_value_bytes) = (1, 3, small_value_bytes);
+                params.replicas = 1;
+                params.shards = 3;
+                params.small_value_bytes = small_value_bytes;
                 params.protocol = Protocol::Newest;
             });
             // The cluster switches to that protocol.

@@ -158,7 +158,8 @@ impl Outage {
         }
         let survivors: Vec<usize> =
             layout.serving().iter().copied().filter(|node| !victims.contains(node)).collect();
-        let (now, rounds_ns) = (world.now(), ROUNDS * world.round_ns());
+        let now = world.now();
+        let rounds_ns = ROUNDS * world.round_ns();
         let connect = |role: Role| {
             let caller = Caller::connect(world, *random.pick(&survivors));
             Client { role, caller, sent: None, sends_at: now, acknowledged: 0 }
@@ -173,13 +174,15 @@ impl Outage {
 
     fn run_clients(&mut self, world: &mut World, until: Instant, random: &mut Random) -> Result<(), Failure> {
         while world.now() < until {
-            let (now, is_early) = (world.now(), world.now() < self.pause_ends);
+            let now = world.now();
+            let is_early = world.now() < self.pause_ends;
             for client in self.clients.iter_mut().filter(|client| client.sent.is_none()) {
                 if now >= client.sends_at
                     && let Some(call) = self.keys.draw_request(client.role, is_early, random)
                 {
                     client.caller.send(world, call);
-                    (client.sent, client.sends_at) = (Some(now), now.after(random.below(INTERVAL_NS)));
+                    client.sent = Some(now);
+                    client.sends_at = now.after(random.below(INTERVAL_NS));
                 }
             }
             self.step(world)?;

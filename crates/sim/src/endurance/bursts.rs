@@ -42,7 +42,8 @@ pub(super) fn launch(
 }
 
 async fn step(app: &mut App, burst: Burst, numbers: &[u64], retries: &Retries) {
-    let (counter, keys) = (app.key(0), Vec::from_iter(numbers.iter().map(|number| app.key(*number))));
+    let counter = app.key(0);
+    let keys = Vec::from_iter(numbers.iter().map(|number| app.key(*number)));
     let set_all = |value: &str| keys.iter().map(|key| Call::new(format!("SET {key} {value}"))).collect();
     match burst {
         // The data does not grow, but the absent node has not seen the deletions.

@@ -169,7 +169,9 @@ impl<'a> Cluster<'a> {
     ) -> Rc<AppState> {
         let (successes, may_fail_until, must_stop, has_ended) = Default::default();
         let state = Rc::new(AppState { name, node, level, successes, may_fail_until, must_stop, has_ended });
-        let (own, shared, tags) = (state.clone(), self.shared.clone(), self.tags(node));
+        let own = state.clone();
+        let shared = self.shared.clone();
+        let tags = self.tags(node);
         self.world.spawn(node, Style::PLAIN, |client| async move {
             program(App::new(client, own.clone(), shared, tags)).await;
             own.has_ended.set(true);

@@ -78,7 +78,8 @@ fn start(cluster: &mut Cluster<'_>) -> Result<(), Failure> {
     for node in SHOPS {
         cluster.change(&Change::Admit { newcomer: bootstrap::initial_member(node) })?;
         let (index, metadata) = cluster.node(0).first().metadata_copy();
-        let (metadata, set) = (metadata.clone(), bootstrap::ready_set(&cluster.world.params));
+        let metadata = metadata.clone();
+        let set = bootstrap::ready_set(&cluster.world.params);
         store_welcome(&mut cluster.world.machines[node].disk, set, id_of(node), index, &metadata);
         cluster.world.start_node(node).map_err(Failure::crash)?;
     }
@@ -113,7 +114,8 @@ async fn sell(mut app: App, total: &'static str, interval_ms: u64) {
     let mut sold = [0; PRODUCTS as usize];
     let price = |product: u64| format!("app:price:{}", product % PRODUCTS);
     while let Some(step) = app.next_step(interval_ms).await {
-        let (key, sold) = (app.key(step % PRODUCTS), &mut sold[(step % PRODUCTS) as usize]);
+        let key = app.key(step % PRODUCTS);
+        let sold = &mut sold[(step % PRODUCTS) as usize];
         *sold += app.increment(std::slice::from_ref(&key)).await as i64;
         if !app.level().is_weak() {
             let _ = app.send(format!("GET {total}")).await;

@@ -34,7 +34,8 @@ pub(super) fn launch(cluster: &mut Cluster<'_>, victim: usize, majority: &[usize
     let watchers: Vec<_> =
         majority.iter().map(|node| cluster.spawn("watch", *node, Linearizable, watch)).collect();
     cluster.wait_until("the watches have begun", |_| watchers.iter().all(|it| it.successes.get() > 0))?;
-    let (case, holder) = (cluster.case, Rc::new(Holder::default()));
+    let case = cluster.case;
+    let holder = Rc::new(Holder::default());
     let ttl_s = (cluster.outage_ns / SECOND / 4).max(8);
     for node in 0..case.nodes {
         cluster.spawn("orders", node, Linearizable, orders);
@@ -80,7 +81,8 @@ async fn watch(mut app: App) {
     const INVARIANT: &str = "a watcher gets every change once";
     let Ok(info) = app.send(format!("XINFO STREAM __changes__:{ORDERS}")).await else { return };
     let mut position = field(&info, "last-generated-id").expect("a stream has a last ID");
-    let (mut seen, mut has_settled) = (BTreeSet::new(), false);
+    let mut seen = BTreeSet::new();
+    let mut has_settled = false;
     loop {
         if !has_settled && app.next_step(250).await.is_none() {
             app.client.settle().await;
@@ -134,7 +136,8 @@ async fn sessions(mut app: App, ttl_s: u64) {
     let safe_ns = (ttl_s - 2) * SECOND;
     let mut members: [Option<(String, Instant)>; 3] = Default::default();
     while let Some(step) = app.next_step(250).await {
-        let (key, safe_until) = (app.local_key(step / 3 * 4 + step % 3), app.client.now().after(safe_ns));
+        let key = app.local_key(step / 3 * 4 + step % 3);
+        let safe_until = app.client.now().after(safe_ns);
         let place = &mut members[step as usize % 3];
         if let Some((member, before)) = place.take() {
             let until = app.send(format!("EXPIRE {member} {ttl_s}")).await.map_or(before, |_| safe_until);
@@ -163,7 +166,8 @@ async fn carts(mut app: App, lacks_shards: bool) {
         app.ladder = "causal, eventual".parse().ok();
     }
     while let Some(step) = app.next_step(100).await {
-        let (cart, item) = (app.local_key(step % 6), step % 5);
+        let cart = app.local_key(step % 6);
+        let item = step % 5;
         let result = app.send(format!("HINCRBY {cart} {item} 1")).await;
         app.count(format!("HGET {cart} {item}"), &result);
         let _ = app.send(format!("HGETALL {cart}")).await;
@@ -263,7 +267,8 @@ struct Holder {
 async fn lock(mut app: App, holder: Rc<Holder>) {
     const HOLD_NS: u64 = 200 * MILLISECOND;
     while app.next_step(500).await.is_some() {
-        let (owner, valid_until) = (app.client.unique(), app.client.now().after(4 * SECOND));
+        let owner = app.client.unique();
+        let valid_until = app.client.now().after(4 * SECOND);
         let mut take = Call::new(format!("SET app:lock {owner} NX EX 5"));
         take.wants_meta = true;
         let Ok(reply) = app.call(take).await else { continue };
@@ -272,8 +277,8 @@ async fn lock(mut app: App, holder: Rc<Holder>) {
             continue;
         }
         let token = app.client.take_metadata().version;
-        let (earlier, until) =
-            (holder.token.replace(token), holder.until.replace(valid_until.min(now.after(HOLD_NS))));
+        let earlier = holder.token.replace(token);
+        let until = holder.until.replace(valid_until.min(now.after(HOLD_NS)));
         app.client.check(earlier < token && until <= now, "a lock has one holder at a time", || {
             format!("the token {token} follows {earlier}, which is valid until {until}")
         });
@@ -291,7 +296,8 @@ async fn shop(mut app: App) {
     let mut customers: BTreeMap<u64, (Option<Bytes>, i64)> = BTreeMap::new();
     while let Some(step) = app.next_step(100).await {
         let customer = if step.is_multiple_of(4) { REGULARS + step } else { step % REGULARS };
-        let (cart, (token, items)) = (app.key(customer), customers.entry(customer).or_default());
+        let cart = app.key(customer);
+        let (token, items) = customers.entry(customer).or_default();
         let read = format!("HGET {cart} tea");
         let added = send_in_session(&mut app, &format!("HINCRBY {cart} tea 1"), token).await;
         *items += i64::from(added.is_ok());
@@ -306,7 +312,8 @@ async fn shop(mut app: App) {
 
 async fn send_in_session(app: &mut App, line: &str, token: &mut Option<Bytes>) -> CallResult {
     let mut call = Call::new(line);
-    (call.token, call.wants_meta) = (token.clone(), true);
+    call.token = token.clone();
+    call.wants_meta = true;
     let reply = app.call(call).await?;
     *token = Some(app.client.take_metadata().token.expect("the call has asked for a token").into());
     Ok(reply)

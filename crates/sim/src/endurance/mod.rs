@@ -60,9 +60,12 @@ impl Endurance {
     pub(crate) fn params(self, seed: u64) -> Params {
         let case = self.case;
         let mut params = Params::scripted(case.nodes, case.shards);
-        (params.seed, params.max_cores) = (seed, case.workers);
-        (params.endurance, params.safety_ns) = (Some(self), self.outage_ns);
-        (params.drift_ppm, params.wall_offset_ms) = (100, 5);
+        params.seed = seed;
+        params.max_cores = case.workers;
+        params.endurance = Some(self);
+        params.safety_ns = self.outage_ns;
+        params.drift_ppm = 100;
+        params.wall_offset_ms = 5;
         params.memory_limit_bytes = Some(case.memory_limit_bytes);
         params.disk.operation_ns = case.disk_operation_ns;
         params.snapshot_log_bytes /= SCALE;
@@ -78,7 +81,8 @@ impl Endurance {
     pub(crate) fn world(self, params: Params, trace: TraceParams) -> World {
         let budgets = CatchUpBudgets::scaled(TAIL_BYTES, params.shards);
         let mut world = World::scripted(params, move |config| config.catch_up = budgets);
-        (world.timing, world.trace) = (Timing::Drawn, Trace::new(self.case.nodes, trace));
+        world.timing = Timing::Drawn;
+        world.trace = Trace::new(self.case.nodes, trace);
         world.workload.close();
         world
     }

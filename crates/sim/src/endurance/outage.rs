@@ -24,7 +24,8 @@ const RUSH_NS: u64 = SECOND;
 
 /// Runs the case, and returns how long the recovery took.
 pub(super) fn run(cluster: &mut Cluster<'_>) -> Result<u64, Failure> {
-    let (case, victim) = (cluster.case, start(cluster)?);
+    let case = cluster.case;
+    let victim = start(cluster)?;
     let majority: Vec<usize> = (0..case.nodes).filter(|node| *node != victim).collect();
     let loaded = cluster.note("the load begins");
     mix::launch(cluster, victim, &majority)?;

@@ -55,8 +55,8 @@ impl World {
     /// this fault, because tentative writes accepted until then would be lost.
     pub(crate) fn misdirect(&mut self, node: usize, length_ns: u64) {
         self.clear_rebuilt();
-        let (tolerates_more, is_fully_replicated) =
-            (self.tolerates_more_damage(), self.is_fully_replicated());
+        let tolerates_more = self.tolerates_more_damage();
+        let is_fully_replicated = self.is_fully_replicated();
         let machine = &mut self.machines[node];
         let may = is_fully_replicated
             && tolerates_more
@@ -64,7 +64,8 @@ impl World {
             && !self.params.workload.weak.is_on()
             && machine.core().is_some_and(|core| core.rebuilding().next().is_none());
         if may {
-            (machine.is_damaged, machine.is_misdirected) = (true, true);
+            machine.is_damaged = true;
+            machine.is_misdirected = true;
             machine.disk.misdirects_next = true;
             self.coverage.incident(Incident::WriteMisdirected);
             self.schedule.after(length_ns + SECOND / 2, Event::FaultEnds(Ending::PowerFails(node)));

@@ -271,7 +271,9 @@ impl Plan {
             random.span(self.params.length_ns).clamp(50 * MILLISECOND, 8 * SECOND)
         };
         self.drawn += 1;
-        let (number, shape, detail) = (self.drawn, *random.pick(&Shape::ALL), random.bits());
+        let number = self.drawn;
+        let shape = *random.pick(&Shape::ALL);
+        let detail = random.bits();
         let fault = Fault { number, kind, victim, shape, length_ns, detail };
         (random.span(self.params.calm_ns), fault)
     }

@@ -158,7 +158,8 @@ mod tests {
                 (fate, now + deliveries[0])
             })
         };
-        let (early, late) = (hit(10 * MILLISECOND), hit(90 * MILLISECOND));
+        let early = hit(10 * MILLISECOND);
+        let late = hit(90 * MILLISECOND);
         let held = early
             .iter()
             .position(|(fate, _)| *fate == Some(FrameOutcome::HeldUp))

@@ -133,14 +133,17 @@ impl Timeline {
 impl World {
     /// Starts the timeline. Worlds without actors have none.
     pub(crate) fn begin_timeline(&mut self) {
-        let (nodes, travel_ns) = (vec![Node::default(); self.nodes()], HOPS * self.params.network.latency_ns);
+        let nodes = vec![Node::default(); self.nodes()];
+        let travel_ns = HOPS * self.params.network.latency_ns;
         self.timeline.replace(Timeline { nodes, travel_ns, ..Timeline::default() });
         self.poll_presence();
     }
 
     /// Adds the present moment to the timeline.
     pub(crate) fn extend_timeline(&self) {
-        let (mut timeline, now, nodes) = (self.timeline.borrow_mut(), self.now(), 0..self.nodes());
+        let mut timeline = self.timeline.borrow_mut();
+        let now = self.now();
+        let nodes = 0..self.nodes();
         if timeline.nodes.is_empty() {
             return;
         }

@@ -43,7 +43,8 @@ pub(super) fn shops(params: &mut Params, random: &mut Random) {
     use_actors(params, &[Actor::Cart, second], think_ms, random);
     let first = if span_s > 60 { Kind::Outage } else { Kind::SecondFault };
     require_availability(params, &[first, Kind::SecondFault, Kind::SlowLink]);
-    (params.warm_up_ns, params.faults.length_ns) = (SECOND, 2 * SECOND);
+    params.warm_up_ns = SECOND;
+    params.faults.length_ns = 2 * SECOND;
     params.faults.calm_ns = span_s * SECOND / 12;
     params.shards = params.shards.max(2);
     params.inject_faults_for(span_s * SECOND);
@@ -53,8 +54,12 @@ pub(super) fn backlogs(params: &mut Params, random: &mut Random) {
     use_actors(params, &[Actor::Audit], 150, random);
     // The first fault should begin an outage, so that the slow link hits the returning node.
     require_availability(params, &[Kind::SecondFault, Kind::SecondFault, Kind::SecondFault, Kind::SlowLink]);
-    (params.nodes, params.max_cores, params.shards) = (3, 1, params.shards.max(2));
-    (params.warm_up_ns, params.faults.length_ns, params.faults.calm_ns) = (SECOND, 4 * SECOND, SECOND / 4);
+    params.nodes = 3;
+    params.max_cores = 1;
+    params.shards = params.shards.max(2);
+    params.warm_up_ns = SECOND;
+    params.faults.length_ns = 4 * SECOND;
+    params.faults.calm_ns = SECOND / 4;
     params.inject_faults_for(12 * SECOND);
 }
 
@@ -71,9 +76,11 @@ pub(super) fn mixing(params: &mut Params, random: &mut Random) {
 pub(super) fn rivals(params: &mut Params, random: &mut Random) {
     let second = *random.pick(&[Kind::Outage, Kind::SecondFault, Kind::Kill, Kind::PowerLoss]);
     use_editors(params, &[Kind::Outage, second], 400, random);
-    (params.warm_up_ns, params.faults.calm_ns) = (3 * SECOND, 1_500 * MILLISECOND);
+    params.warm_up_ns = 3 * SECOND;
+    params.faults.calm_ns = 1_500 * MILLISECOND;
     if random.chance(1, 6) {
-        (params.protocol, params.warm_up_ns) = (Protocol::Upgraded { at_percent: 10 }, 5 * SECOND);
+        params.protocol = Protocol::Upgraded { at_percent: 10 };
+        params.warm_up_ns = 5 * SECOND;
     }
     params.inject_faults_for(4 * SECOND);
 }
@@ -82,8 +89,11 @@ pub(super) fn stranded(params: &mut Params, random: &mut Random) {
     use_actors(params, &[Actor::Courier], 150, random);
     require_availability(params, &[Kind::Outage]);
     // Each node lacks one shard.
-    (params.nodes, params.shards, params.actors.is_uneven) = (4, 4, false);
-    (params.warm_up_ns, params.faults.calm_ns) = (2 * SECOND, 2 * SECOND);
+    params.nodes = 4;
+    params.shards = 4;
+    params.actors.is_uneven = false;
+    params.warm_up_ns = 2 * SECOND;
+    params.faults.calm_ns = 2 * SECOND;
     params.inject_faults_for(6 * SECOND);
 }
 
@@ -95,14 +105,17 @@ fn use_editors(params: &mut Params, faults: &[Kind], think_ms: u64, random: &mut
     // Histories are compacted, but the filters keep their whole hashes.
     params.budget_per_shard_bytes = random.chance(1, 5).then_some(16 << 10);
     if random.chance(1, 2) {
-        (params.wall_offset_ms, params.wall_drift_ppm, params.drift_ppm) = (0, 0, 0);
+        params.wall_offset_ms = 0;
+        params.wall_drift_ppm = 0;
+        params.drift_ppm = 0;
     }
 }
 
 pub(super) fn slow_commands(params: &mut Params, random: &mut Random) {
     use_actors(params, &[Actor::Report, Actor::Meter, *random.pick(&APPLICATIONS)], 400, random);
     require_availability(params, &[]);
-    (params.shards, params.max_cores) = (*random.pick(&[1, 2, 3, 3]), *random.pick(&[1, 3]));
+    params.shards = *random.pick(&[1, 2, 3, 3]);
+    params.max_cores = *random.pick(&[1, 3]);
     params.inject_faults_for(12 * SECOND);
 }
 
@@ -125,6 +138,8 @@ fn require_availability(params: &mut Params, faults: &[Kind]) {
     params.actors.requires_availability = true;
     params.faults.kinds = faults.to_vec();
     let network = &mut params.network;
-    (network.loss_ppm, network.duplication_ppm, network.reordering_ppm) = (0, 0, 0);
+    network.loss_ppm = 0;
+    network.duplication_ppm = 0;
+    network.reordering_ppm = 0;
     network.notice_ns = 500 * MILLISECOND;
 }

@@ -10,9 +10,12 @@ use crate::world::schedule::{MILLISECOND, SECOND};
 
 pub(super) fn returns(params: &mut Params, random: &mut Random) {
     let clients = only_offline_clients(params, random);
-    (clients.turn_ns, clients.ttl_turns, clients.focus) = (80 * MILLISECOND, 8, None);
+    clients.turn_ns = 80 * MILLISECOND;
+    clients.ttl_turns = 8;
+    clients.focus = None;
     // Most keys then get their last renewal during the outage in which the log expires them.
-    (clients.private_keys, clients.key_turns) = (4, 7);
+    clients.private_keys = 4;
+    clients.key_turns = 7;
     params.faults.calm_ns = 200 * MILLISECOND;
     params.network.latency_ns = *random.pick(&[5, 20, 40]) * MILLISECOND;
     params.faults.kinds = vec![Kind::SecondFault];
@@ -25,8 +28,10 @@ pub(super) fn outages(params: &mut Params, random: &mut Random) {
     // Everything is in proportion to the length, which is four minutes in some worlds.
     let length_ns = if random.chance(1, 10) { 240 } else { 20 } * SECOND;
     let clients = only_offline_clients(params, random);
-    (clients.turn_ns, clients.ttl_turns) = (length_ns / 80, 12);
-    (clients.focus, clients.sharers) = (Some(SharedKind::Cart), 1);
+    clients.turn_ns = length_ns / 80;
+    clients.ttl_turns = 12;
+    clients.focus = Some(SharedKind::Cart);
+    clients.sharers = 1;
     params.nodes = 4;
     params.moves = MoveParams { is_on: true, replace_after_ns: length_ns / 10 };
     params.faults.kinds = vec![Kind::Outage];
@@ -37,8 +42,10 @@ pub(super) fn outages(params: &mut Params, random: &mut Random) {
 
 pub(super) fn late_writes(params: &mut Params, random: &mut Random) {
     let clients = only_offline_clients(params, random);
-    (clients.turn_ns, clients.ttl_turns) = (40 * MILLISECOND, random.between(3, 5));
-    (clients.private_keys, clients.focus) = (2, None);
+    clients.turn_ns = 40 * MILLISECOND;
+    clients.ttl_turns = random.between(3, 5);
+    clients.private_keys = 2;
+    clients.focus = None;
     params.budget_per_shard_bytes = Some(*random.pick(&[8 << 10, 16 << 10]));
     params.network.latency_ns = *random.pick(&[60, 120]) * MILLISECOND;
     params.network.bits_per_second = Some(10_000_000);
@@ -50,7 +57,8 @@ pub(super) fn late_writes(params: &mut Params, random: &mut Random) {
 
 fn only_offline_clients<'a>(params: &'a mut Params, random: &mut Random) -> &'a mut OfflineParams {
     params.use_weak_levels(random);
-    (params.workload.clients, params.bootstraps_by_messages) = (0, false);
+    params.workload.clients = 0;
+    params.bootstraps_by_messages = false;
     params.shards = *random.pick(&[1, 1, 1, 2]);
     params.snapshot_log_bytes = *random.pick(&[16, 256]) * 1_024;
     params.offline.insert(OfflineParams::draw(random))

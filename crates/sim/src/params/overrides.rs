@@ -120,16 +120,21 @@ impl Without {
             Without::Duplication => params.network.duplication_ppm = 0,
             Without::Reordering => params.network.reordering_ppm = 0,
             Without::Latency => params.network.latency_ns = 100_000,
-            Without::Drift => (params.drift_ppm, params.wall_drift_ppm) = (0, 0),
+            Without::Drift => {
+                params.drift_ppm = 0;
+                params.wall_drift_ppm = 0;
+            }
             Without::Skew => params.wall_offset_ms = 0,
             Without::Memory => params.memory_limit_bytes = None,
             Without::Bootstrap => params.bootstraps_by_messages = false,
             Without::Batching => params.batch_ns = 0,
             Without::SlowDisks => {
-                (params.disk.sync_ns, params.disk.operation_ns) = (100_000, 10_000);
+                params.disk.sync_ns = 100_000;
+                params.disk.operation_ns = 10_000;
             }
             Without::Snapshots => {
-                (params.segment_bytes, params.snapshot_log_bytes) = (1 << 26, 1 << 26);
+                params.segment_bytes = 1 << 26;
+                params.snapshot_log_bytes = 1 << 26;
             }
             Without::Pipelines => params.workload.pipeline = 1,
             Without::LargeValues => params.workload.cold_value_bytes = 16,

@@ -33,7 +33,8 @@ pub(super) fn uneven(params: &mut Params, random: &mut Random) {
 
 pub(super) fn filling(params: &mut Params, random: &mut Random) {
     reshape(params, (FILES * FILE_BYTES) as u64 / random.between(2, 5));
-    (params.workload.clients, params.budget_per_shard_bytes) = (0, None);
+    params.workload.clients = 0;
+    params.budget_per_shard_bytes = None;
     params.moves.is_on = random.chance(1, 2);
     if random.chance(1, 2) {
         params.faults.kinds.clear();
@@ -44,8 +45,12 @@ pub(super) fn filling(params: &mut Params, random: &mut Random) {
 }
 
 fn reshape(params: &mut Params, lowest_limit_bytes: u64) {
-    (params.nodes, params.replicas, params.max_cores, params.shards) = (LIMIT_FACTORS.len(), 3, 4, 4);
-    (params.memory_limit_bytes, params.has_unequal_limits) = (Some(lowest_limit_bytes), true);
+    params.nodes = LIMIT_FACTORS.len();
+    params.replicas = 3;
+    params.max_cores = 4;
+    params.shards = 4;
+    params.memory_limit_bytes = Some(lowest_limit_bytes);
+    params.has_unequal_limits = true;
     params.actors.actors.push(Actor::Archive);
     params.actors.is_uneven = true;
     // A cross-shard request takes four round trips if its node, the sequencer and the leaders all

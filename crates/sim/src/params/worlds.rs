@@ -30,13 +30,20 @@ pub(super) fn strong(params: &mut Params, random: &mut Random) {
 }
 
 pub(super) fn pipelines(params: &mut Params, random: &mut Random) {
-    (params.network.latency_ns, params.network.reordering_ppm) = (5 * MILLISECOND, 200_000);
+    params.network.latency_ns = 5 * MILLISECOND;
+    params.network.reordering_ppm = 200_000;
     params.inject_faults_for(SECOND);
     params.max_cores = *random.pick(&[1, 2]);
     let work = &mut params.workload;
-    (work.clients, work.style, work.pipeline) = (3, ClientStyle::Pipelining, random.between(3, 6) as usize);
-    (work.focus, work.hot_keys, work.think_ns) = (Some(KeyFamily::Counters), 1, 5 * MILLISECOND);
-    (work.reads_percent, work.sequential_percent, work.moves_one_in) = (80, 0, 100);
+    work.clients = 3;
+    work.style = ClientStyle::Pipelining;
+    work.pipeline = random.between(3, 6) as usize;
+    work.focus = Some(KeyFamily::Counters);
+    work.hot_keys = 1;
+    work.think_ns = 5 * MILLISECOND;
+    work.reads_percent = 80;
+    work.sequential_percent = 0;
+    work.moves_one_in = 100;
 }
 
 pub(super) fn bursts(params: &mut Params, random: &mut Random) {
@@ -45,29 +52,41 @@ pub(super) fn bursts(params: &mut Params, random: &mut Random) {
     params.faults.kinds[0] = Kind::LossStorm;
     params.inject_faults_for(SECOND);
     let work = &mut params.workload;
-    (work.clients, work.think_ns, work.reads_percent, work.deadline_ms) = (16, MILLISECOND, 10, 2_000);
-    (work.focus, work.cold_value_bytes) = (Some(KeyFamily::Cold), *random.pick(&[16, 4_096]));
+    work.clients = 16;
+    work.think_ns = MILLISECOND;
+    work.reads_percent = 10;
+    work.deadline_ms = 2_000;
+    work.focus = Some(KeyFamily::Cold);
+    work.cold_value_bytes = *random.pick(&[16, 4_096]);
 }
 
 pub(super) fn lagging(params: &mut Params, random: &mut Random) {
     params.faults.kinds = vec![Kind::SlowDisk, *random.pick(&[Kind::LateReplica, Kind::Clog])];
-    (params.shards, params.disk.sync_ns) = (1, 2 * MILLISECOND);
+    params.shards = 1;
+    params.disk.sync_ns = 2 * MILLISECOND;
     let work = &mut params.workload;
-    (work.style, work.moves_one_in, work.deadline_ms) = (ClientStyle::Roaming, 2, 200);
-    (work.focus, work.hot_keys) = (Some(KeyFamily::Counters), 1);
-    (work.reads_percent, work.sequential_percent) = (70, 50);
+    work.style = ClientStyle::Roaming;
+    work.moves_one_in = 2;
+    work.deadline_ms = 200;
+    work.focus = Some(KeyFamily::Counters);
+    work.hot_keys = 1;
+    work.reads_percent = 70;
+    work.sequential_percent = 50;
 }
 
 pub(super) fn snapshots(params: &mut Params, random: &mut Random) {
     any_clients(params, random);
     params.faults.kinds[0] = *random.pick(&[Kind::Kill, Kind::PowerLoss, Kind::GracefulStop]);
-    (params.faults.calm_ns, params.faults.length_ns) = (SECOND, SECOND);
-    (params.snapshot_log_bytes, params.segment_bytes) = (1_024, 64 << 10);
+    params.faults.calm_ns = SECOND;
+    params.faults.length_ns = SECOND;
+    params.snapshot_log_bytes = 1_024;
+    params.segment_bytes = 64 << 10;
     params.workload.cold_value_bytes = 4_096;
     if random.chance(1, 3) {
         // Transfers take long enough to be interrupted, and the run outlasts their timeout.
         params.faults.kinds[1] = Kind::HalfDead;
-        (params.network.latency_ns, params.workload.think_ns) = (20 * MILLISECOND, 200 * MILLISECOND);
+        params.network.latency_ns = 20 * MILLISECOND;
+        params.workload.think_ns = 200 * MILLISECOND;
         params.faults.length_ns = 2 * SECOND;
         params.inject_faults_for(12 * SECOND);
     }
@@ -76,7 +95,8 @@ pub(super) fn snapshots(params: &mut Params, random: &mut Random) {
 pub(super) fn crashes(params: &mut Params, random: &mut Random) {
     let other = [Kind::Kill, Kind::PowerLoss, Kind::KillAmongOutputs, Kind::PowerLossAmongOutputs];
     params.faults.kinds = vec![Kind::PowerLossOfAll, *random.pick(&other)];
-    (params.faults.calm_ns, params.faults.length_ns) = (700 * MILLISECOND, 150 * MILLISECOND);
+    params.faults.calm_ns = 700 * MILLISECOND;
+    params.faults.length_ns = 150 * MILLISECOND;
     params.disk.sync_ns = *random.pick(&[2, 8, 20]) * MILLISECOND;
     params.snapshot_log_bytes = *random.pick(&[2, 4, 64]) * 1_024;
 }
@@ -92,7 +112,8 @@ pub(super) fn disks(params: &mut Params, random: &mut Random) {
 
 pub(super) fn elections(params: &mut Params, random: &mut Random) {
     params.nodes = *random.pick(&[3, 5, 5]);
-    (params.replicas, params.shards) = (params.nodes, 6);
+    params.replicas = params.nodes;
+    params.shards = 6;
     params.network.latency_ns = *random.pick(&[5, 20]) * MILLISECOND;
     params.faults.kinds = vec![Kind::PowerLossOfAll, Kind::VoterDies, Kind::LateVotes];
     params.faults.calm_ns = 700 * MILLISECOND;
@@ -105,15 +126,20 @@ pub(super) fn stale_leaders(params: &mut Params, random: &mut Random) {
     // The other two nodes need time to elect a leader and to acknowledge writes.
     params.faults.kinds[0] = Kind::WakesCutOff;
     params.faults.kinds.truncate(*random.pick(&[1, 1, 2]));
-    (params.faults.calm_ns, params.faults.length_ns) = (2 * SECOND, 600 * MILLISECOND);
+    params.faults.calm_ns = 2 * SECOND;
+    params.faults.length_ns = 600 * MILLISECOND;
     params.network.notice_ns = 4 * SECOND;
     params.inject_faults_for(4 * SECOND);
     let work = &mut params.workload;
     // Clients switch nodes often. Some requests then reach a paused leader after its successor has
     // acknowledged a write.
-    (work.clients, work.think_ns, work.moves_one_in) = (16, 160 * MILLISECOND, *random.pick(&[2, 3]));
-    (work.focus, work.hot_keys) = (Some(KeyFamily::Counters), 1);
-    (work.reads_percent, work.sequential_percent) = (75, 0);
+    work.clients = 16;
+    work.think_ns = 160 * MILLISECOND;
+    work.moves_one_in = *random.pick(&[2, 3]);
+    work.focus = Some(KeyFamily::Counters);
+    work.hot_keys = 1;
+    work.reads_percent = 75;
+    work.sequential_percent = 0;
     params.lease = false;
 }
 
@@ -133,24 +159,34 @@ pub(super) fn partial_cuts(params: &mut Params, random: &mut Random) {
 
 pub(super) fn skewed_sessions(params: &mut Params, random: &mut Random) {
     // Replication passes a leader's time on, so clocks stay furthest apart without it.
-    (params.nodes, params.replicas, params.shards) = (3, 1, 3);
+    params.nodes = 3;
+    params.replicas = 1;
+    params.shards = 3;
     params.wall_offset_ms = 240;
     // A request often overtakes the messages that would have advanced its leader's clock.
-    (params.network.latency_ns, params.network.reordering_ppm) = (3 * MILLISECOND, 400_000);
+    params.network.latency_ns = 3 * MILLISECOND;
+    params.network.reordering_ppm = 400_000;
     params.disk.sync_ns = MILLISECOND / 10;
     params.faults.kinds = vec![Kind::Clog, Kind::HalfDead];
     params.use_weak_levels(random);
     let work = &mut params.workload;
-    (work.clients, work.style, work.think_ns) = (3, ClientStyle::Roaming, 3 * MILLISECOND);
-    (work.focus, work.hot_keys, work.deadline_ms) = (Some(KeyFamily::Counters), 6, 200);
-    (work.reads_percent, work.sequential_percent) = (20, *random.pick(&[50, 80]));
+    work.clients = 3;
+    work.style = ClientStyle::Roaming;
+    work.think_ns = 3 * MILLISECOND;
+    work.focus = Some(KeyFamily::Counters);
+    work.hot_keys = 6;
+    work.deadline_ms = 200;
+    work.reads_percent = 20;
+    work.sequential_percent = *random.pick(&[50, 80]);
     work.weak =
         WeakParams { percent: 50, eventual_percent: 0, ladder_percent: 0, hops_one_in: 10, ..work.weak };
 }
 
 pub(super) fn wrong_clocks(params: &mut Params, random: &mut Random) {
-    (params.wall_offset_ms, params.wall_drift_ppm) = (params.wall_offset_ms.min(50), 0);
-    (params.workload.checks_expiry, params.workload.think_ns) = (true, 120 * MILLISECOND);
+    params.wall_offset_ms = params.wall_offset_ms.min(50);
+    params.wall_drift_ppm = 0;
+    params.workload.checks_expiry = true;
+    params.workload.think_ns = 120 * MILLISECOND;
     let other = *random.pick(&[Kind::GracefulStop, Kind::Kill, Kind::Partition]);
     params.faults =
         FaultParams { kinds: vec![Kind::WallHoursOff, other], calm_ns: SECOND, length_ns: SECOND };
@@ -164,10 +200,12 @@ pub(super) fn clock_steps(params: &mut Params, random: &mut Random) {
     (params.nodes, params.replicas) = *random.pick(&[(1, 1), (3, 3)]);
     params.faults.kinds[0] = Kind::WallFarAhead;
     params.faults.kinds.truncate(random.between(1, 2) as usize);
-    (params.faults.calm_ns, params.faults.length_ns) = (2 * SECOND, 4 * SECOND);
+    params.faults.calm_ns = 2 * SECOND;
+    params.faults.length_ns = 4 * SECOND;
     params.inject_faults_for(10 * SECOND);
     params.use_weak_levels(random);
-    (params.workload.focus, params.workload.think_ns) = (Some(KeyFamily::Expiring), 200 * MILLISECOND);
+    params.workload.focus = Some(KeyFamily::Expiring);
+    params.workload.think_ns = 200 * MILLISECOND;
 }
 
 pub(super) fn weak(params: &mut Params, random: &mut Random) {
@@ -184,23 +222,31 @@ pub(super) fn conflicts(params: &mut Params, random: &mut Random) {
     params.network.latency_ns = *random.pick(&[5, 20]) * MILLISECOND;
     let work = &mut params.workload;
     let families = [KeyFamily::Registers, KeyFamily::Numbers];
-    (work.focus, work.hot_keys, work.reads_percent) = (Some(*random.pick(&families)), 1, 25);
-    (work.weak.percent, work.weak.eventual_percent, work.deadline_ms) = (80, 90, 200);
+    work.focus = Some(*random.pick(&families));
+    work.hot_keys = 1;
+    work.reads_percent = 25;
+    work.weak.percent = 80;
+    work.weak.eventual_percent = 90;
+    work.deadline_ms = 200;
 }
 
 pub(super) fn collections(params: &mut Params, random: &mut Random) {
     conflicts(params, random);
-    (params.workload.focus, params.workload.reads_percent) = (Some(KeyFamily::Collections), 10);
+    params.workload.focus = Some(KeyFamily::Collections);
+    params.workload.reads_percent = 10;
 }
 
 pub(super) fn hints(params: &mut Params, random: &mut Random) {
     conflicts(params, random);
     (params.nodes, params.replicas) = *random.pick(&[(3, 1), (3, 1), (5, 3)]);
-    (params.faults.kinds[0], params.faults.calm_ns) = (Kind::CutOff, 2 * SECOND);
-    (params.faults.length_ns, params.network.notice_ns) = (800 * MILLISECOND, 200 * MILLISECOND);
+    params.faults.kinds[0] = Kind::CutOff;
+    params.faults.calm_ns = 2 * SECOND;
+    params.faults.length_ns = 800 * MILLISECOND;
+    params.network.notice_ns = 200 * MILLISECOND;
     params.inject_faults_for(5 * SECOND);
     // Keys stay unwritten for long enough to lose their histories.
-    (params.workload.hot_keys, params.workload.think_ns) = (20, 100 * MILLISECOND);
+    params.workload.hot_keys = 20;
+    params.workload.think_ns = 100 * MILLISECOND;
 }
 
 pub(super) fn sessions(params: &mut Params, random: &mut Random) {
@@ -209,18 +255,24 @@ pub(super) fn sessions(params: &mut Params, random: &mut Random) {
     params.faults.kinds = vec![Kind::LossStorm, *random.pick(&[Kind::Clog, Kind::HalfDead, Kind::CutOff])];
     params.network.latency_ns = *random.pick(&[5, 20]) * MILLISECOND;
     let work = &mut params.workload;
-    (work.focus, work.deadline_ms) = (Some(KeyFamily::Registers), 200);
+    work.focus = Some(KeyFamily::Registers);
+    work.deadline_ms = 200;
     work.style = *random.pick(&[ClientStyle::Mixed, ClientStyle::Roaming]);
-    (work.clients, work.hot_keys, work.reads_percent) = (6, 2, 60);
+    work.clients = 6;
+    work.hot_keys = 2;
+    work.reads_percent = 60;
     work.weak =
         WeakParams { percent: 90, eventual_percent: 0, ladder_percent: 0, hops_one_in: 2, ..work.weak };
 }
 
 pub(super) fn causal(params: &mut Params, random: &mut Random) {
     sessions(params, random);
-    (params.shards, params.network.latency_ns) = (1, MILLISECOND);
-    (params.faults.kinds, params.faults.calm_ns) = (vec![Kind::CutOff, Kind::HalfDead], SECOND);
-    (params.workload.focus, params.workload.weak.percent) = (Some(KeyFamily::Counters), 100);
+    params.shards = 1;
+    params.network.latency_ns = MILLISECOND;
+    params.faults.kinds = vec![Kind::CutOff, Kind::HalfDead];
+    params.faults.calm_ns = SECOND;
+    params.workload.focus = Some(KeyFamily::Counters);
+    params.workload.weak.percent = 100;
     params.workload.style = ClientStyle::Roaming;
 }
 
@@ -229,13 +281,16 @@ pub(super) fn origins(params: &mut Params, random: &mut Random) {
     params.faults.kinds = vec![Kind::OriginDies, *random.pick(&[Kind::CutOff, Kind::PowerLoss])];
     params.disk.sync_ns = *random.pick(&[2, 8]) * MILLISECOND;
     let work = &mut params.workload;
-    (work.focus, work.reads_percent, work.deadline_ms) = (Some(KeyFamily::Numbers), 20, 200);
+    work.focus = Some(KeyFamily::Numbers);
+    work.reads_percent = 20;
+    work.deadline_ms = 200;
     work.weak = WeakParams { percent: 95, eventual_percent: 90, ladder_percent: 0, ..work.weak };
 }
 
 pub(super) fn cores(params: &mut Params, random: &mut Random) {
     random.pick::<Shaping>(&[origins, origins, sessions, weak])(params, random);
-    (params.max_cores, params.shards) = (*random.pick(&[2, 4]), 3);
+    params.max_cores = *random.pick(&[2, 4]);
+    params.shards = 3;
 }
 
 pub(super) fn busy_workers(params: &mut Params, random: &mut Random) {
@@ -245,7 +300,8 @@ pub(super) fn busy_workers(params: &mut Params, random: &mut Random) {
 
 pub(super) fn offline(params: &mut Params, random: &mut Random) {
     params.use_weak_levels(random);
-    (params.offline, params.workload.clients) = (Some(OfflineParams::draw(random)), 0);
+    params.offline = Some(OfflineParams::draw(random));
+    params.workload.clients = 0;
     // Nodes without a replica store hints.
     params.nodes = *random.pick(&[3, 3, 4]);
     params.budget_per_shard_bytes = random.chance(1, 2).then(|| *random.pick(&BUDGET_PER_SHARD_BYTES));
@@ -255,7 +311,8 @@ pub(super) fn offline(params: &mut Params, random: &mut Random) {
 }
 
 pub(super) fn transactions(params: &mut Params, random: &mut Random) {
-    (params.has_transactors, params.workload.clients) = (true, 0);
+    params.has_transactors = true;
+    params.workload.clients = 0;
     // With fewer replicas than nodes, the sequencer lacks some shards.
     (params.nodes, params.replicas) = *random.pick(&[(3, 3), (3, 3), (3, 1), (4, 3)]);
     params.shards = random.between(2, 3) as u32;
@@ -268,11 +325,15 @@ pub(super) fn transactions(params: &mut Params, random: &mut Random) {
 }
 
 pub(super) fn sequencers(params: &mut Params, random: &mut Random) {
-    (params.has_transactors, params.prefers_counters, params.workload.clients) = (true, true, 0);
-    (params.shards, params.scenario_ns) = (2, 40 * MILLISECOND);
+    params.has_transactors = true;
+    params.prefers_counters = true;
+    params.workload.clients = 0;
+    params.shards = 2;
+    params.scenario_ns = 40 * MILLISECOND;
     params.network.latency_ns = *random.pick(&[2, 5]) * MILLISECOND;
     params.faults.kinds = vec![Kind::Kill, *random.pick(&[Kind::GracefulStop, Kind::HalfDead, Kind::Pause])];
-    (params.faults.calm_ns, params.faults.length_ns) = (700 * MILLISECOND, 300 * MILLISECOND);
+    params.faults.calm_ns = 700 * MILLISECOND;
+    params.faults.length_ns = 300 * MILLISECOND;
     params.inject_faults_for(3 * SECOND);
 }
 
@@ -284,7 +345,9 @@ pub(super) fn contention(params: &mut Params, random: &mut Random) {
 
 pub(super) fn lost_shards(params: &mut Params, random: &mut Random) {
     (params.nodes, params.replicas) = *random.pick(&[(3, 1), (3, 1), (3, 1), (5, 3)]);
-    (params.shards, params.workload.clients, params.drills) = (6, 0, vec![Drill::Outage]);
+    params.shards = 6;
+    params.workload.clients = 0;
+    params.drills = vec![Drill::Outage];
     params.inject_faults_for(0);
 }
 
@@ -303,7 +366,8 @@ pub(super) fn cache(params: &mut Params, random: &mut Random) {
         params.workload.focus = Some(KeyFamily::Cold);
     } else {
         transactions(params, random);
-        (params.memory_limit_bytes, params.has_cache) = (Some(random.between(20, 40) * 1_024), true);
+        params.memory_limit_bytes = Some(random.between(20, 40) * 1_024);
+        params.has_cache = true;
     }
 }
 
@@ -313,13 +377,16 @@ pub(super) fn watches(params: &mut Params, random: &mut Random) {
 }
 
 pub(super) fn users(params: &mut Params, random: &mut Random) {
-    (params.administrators, params.workload.clients, params.shards) = (random.between(2, 3) as usize, 0, 1);
+    params.administrators = random.between(2, 3) as usize;
+    params.workload.clients = 0;
+    params.shards = 1;
     params.nodes = *random.pick(&[3, 3, 4]);
 }
 
 pub(super) fn members(params: &mut Params, random: &mut Random) {
     random.pick::<Shaping>(&[strong, weak, sessions, sessions])(params, random);
-    (params.nodes, params.replicas) = (*random.pick(&[4, 4, 4, 5]), 3);
+    params.nodes = *random.pick(&[4, 4, 4, 5]);
+    params.replicas = 3;
     params.moves = MoveParams { is_on: true, replace_after_ns: 4 * SECOND };
     params.faults.kinds[0] = *random.pick(&[Kind::Kill, Kind::PartialPartition, Kind::Clog]);
     params.faults.kinds.extend([Kind::ReplicaMoves; 2]);
@@ -372,8 +439,10 @@ pub(super) fn wan(params: &mut Params, random: &mut Random) {
 pub(super) fn regions(params: &mut Params, random: &mut Random) {
     widen(params, random);
     let layout = Layout::draw(random);
-    (params.nodes, params.network.regions) = (layout.nodes(), Some(layout));
-    (params.moves.is_on, params.pins_sessions) = (true, true);
+    params.nodes = layout.nodes();
+    params.network.regions = Some(layout);
+    params.moves.is_on = true;
+    params.pins_sessions = true;
     // The nodes of a region share a cut only while there are causal requests.
     params.use_weak_levels(random);
     params.faults.kinds[0] = Kind::Partition;
@@ -383,7 +452,8 @@ pub(super) fn regions(params: &mut Params, random: &mut Random) {
 pub(super) fn large(params: &mut Params, random: &mut Random) {
     long(params, random);
     params.inject_faults_for(4 * SECOND);
-    (params.shards, params.scenario_ns) = (params.shards.max(2), 250 * MILLISECOND);
+    params.shards = params.shards.max(2);
+    params.scenario_ns = 250 * MILLISECOND;
     params.faults.calm_ns = 300 * MILLISECOND;
     params.faults.length_ns = params.faults.length_ns.min(800 * MILLISECOND);
     params.drills = params.drills.get(random.index(3)).copied().into_iter().collect();
@@ -396,7 +466,8 @@ pub(super) fn long(params: &mut Params, random: &mut Random) {
     } else {
         random.between(1, nodes as u64) as usize
     };
-    (params.nodes, params.shards) = (nodes, random.between(1, 8) as u32);
+    params.nodes = nodes;
+    params.shards = random.between(1, 8) as u32;
     params.max_cores = *random.pick(&[1, 1, 1, 2, 4]);
     params.snapshot_log_bytes = *random.pick(&[16, 64, 256]) * 1_024;
     params.inject_faults_for(random.between(60, 75) * SECOND);
@@ -410,11 +481,12 @@ pub(super) fn long(params: &mut Params, random: &mut Random) {
     params.members = MemberParams::draw(random, params);
     params.protocol = Protocol::draw(random, params);
     all_clients(params, random);
-    (params.has_contention, params.drills) =
-        (true, vec![Drill::LargeValues, Drill::Outage, Drill::Migration]);
+    params.has_contention = true;
+    params.drills = vec![Drill::LargeValues, Drill::Outage, Drill::Migration];
     if random.chance(1, 8) {
         limit_memory(params, random);
-        (params.has_cache, params.drills) = (random.chance(1, 2), vec![Drill::FullMemory]);
+        params.has_cache = random.chance(1, 2);
+        params.drills = vec![Drill::FullMemory];
     }
     if params.disasters.at_end != Disaster::None {
         params.drills.clear();
@@ -424,10 +496,14 @@ pub(super) fn long(params: &mut Params, random: &mut Random) {
 /// Gives a world many clients of many kinds, which pause for longer.
 fn all_clients(params: &mut Params, random: &mut Random) {
     let work = &mut params.workload;
-    (work.clients, work.think_ns) = (random.between(6, 14) as usize, random.between(40, 160) * MILLISECOND);
-    (work.hot_keys, work.cold_keys, work.focus) = (random.between(2, 5), random.between(20, 400), None);
+    work.clients = random.between(6, 14) as usize;
+    work.think_ns = random.between(40, 160) * MILLISECOND;
+    work.hot_keys = random.between(2, 5);
+    work.cold_keys = random.between(20, 400);
+    work.focus = None;
     work.deadline_ms = *random.pick(&[500, 1_000, 2_000, 4_000]);
-    (params.has_transactors, params.scenario_ns) = (true, 800 * MILLISECOND);
+    params.has_transactors = true;
+    params.scenario_ns = 800 * MILLISECOND;
     params.administrators = *random.pick(&[0, 0, 0, 0, 2, 3]);
     params.watch_history_bytes = random.chance(1, 5).then(|| *random.pick(&WATCH_HISTORY_BYTES));
     if random.chance(4, 5) {
@@ -444,7 +520,11 @@ fn all_clients(params: &mut Params, random: &mut Random) {
 fn any_clients(params: &mut Params, random: &mut Random) {
     match random.below(4) {
         0 => {}
-        1 => (params.has_transactors, params.workload.clients, params.shards) = (true, 0, 2),
+        1 => {
+            params.has_transactors = true;
+            params.workload.clients = 0;
+            params.shards = 2;
+        }
         _ => params.use_weak_levels(random),
     }
 }
@@ -452,7 +532,8 @@ fn any_clients(params: &mut Params, random: &mut Random) {
 fn limit_memory(params: &mut Params, random: &mut Random) {
     params.memory_limit_bytes = Some(random.between(100, 600) * 256);
     // Small values would never fill the memory, and without deletions it would never be free again.
-    (params.workload.cold_value_bytes, params.workload.cold_deletes_percent) = (8_192, 30);
+    params.workload.cold_value_bytes = 8_192;
+    params.workload.cold_deletes_percent = 30;
 }
 
 /// Gives a world a wide-area network, and scales its clients and faults to the round trips.
@@ -463,7 +544,9 @@ fn widen(params: &mut Params, random: &mut Random) {
     let network = &mut params.network;
     network.latency_ns = round_trip_ns / 3;
     network.bits_per_second = Some(*random.pick(&[10, 20, 20, 100]) * 1_000_000);
-    (network.loss_ppm, network.duplication_ppm, network.reordering_ppm) = (network.loss_ppm.min(1_000), 0, 0);
+    network.loss_ppm = network.loss_ppm.min(1_000);
+    network.duplication_ppm = 0;
+    network.reordering_ppm = 0;
     params.workload.deadline_ms += 8 * round_trip_ns / MILLISECOND;
     params.workload.think_ns += round_trip_ns / 4;
     params.scenario_ns += 8 * round_trip_ns;

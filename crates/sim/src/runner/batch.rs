@@ -31,7 +31,8 @@ pub fn run_seeds(
     let (results, inbox) = mpsc::sync_channel(threads);
     thread::scope(|scope| {
         for _ in 0..threads {
-            let (next, results) = (&next, results.clone());
+            let next = &next;
+            let results = results.clone();
             scope.spawn(move || {
                 loop {
                     let seed = next

@@ -189,7 +189,8 @@ pub fn run_with(params: Params, options: Options) -> RunResult {
         world.planted = options.planted;
     }
     let mut checked = CheckedCounts::default();
-    let (mut healing_ns, mut report) = (0, String::new());
+    let mut healing_ns = 0;
+    let mut report = String::new();
     let run = || {
         healing_ns = match params.endurance {
             Some(endurance) => endurance.run(&mut world, &mut report),
@@ -209,8 +210,10 @@ pub fn run_with(params: Params, options: Options) -> RunResult {
     world.coverage.verdicts(world.checkers.evidence().verdicts);
     world.coverage.merge(&world.workload.coverage);
     world.coverage.take_marks();
-    let (fingerprint, events) = (world.trace.fingerprint(), world.trace.events());
-    let (virtual_ns, evidence) = (world.now().0, world.checkers.evidence());
+    let fingerprint = world.trace.fingerprint();
+    let events = world.trace.events();
+    let virtual_ns = world.now().0;
+    let evidence = world.checkers.evidence();
     let (lines, shiviz) = world.trace.into_text();
     RunResult {
         params,
@@ -281,7 +284,9 @@ fn phases(world: &mut World, checked: &mut CheckedCounts) -> u64 {
         }
     }
     if world.failure.is_none() {
-        (world.transacting, world.offline, world.pinned) = (None, None, None);
+        world.transacting = None;
+        world.offline = None;
+        world.pinned = None;
         if is_undisturbed {
             crate::drills::run(world);
         }
@@ -409,9 +414,14 @@ mod tests {
         let mut params = Params::usual(seed);
         params.use_weak_levels(&mut Random::new(seed));
         params.workload.think_ns = 100 * MILLISECOND;
-        (params.nodes, params.replicas, params.shards, params.max_cores) = (2, 1, 2, 1);
-        (params.network.loss_ppm, params.bootstraps_by_messages) = (0, false);
-        (params.workload.clients, params.workload.checks_expiry) = (4, false);
+        params.nodes = 2;
+        params.replicas = 1;
+        params.shards = 2;
+        params.max_cores = 1;
+        params.network.loss_ppm = 0;
+        params.bootstraps_by_messages = false;
+        params.workload.clients = 4;
+        params.workload.checks_expiry = false;
         params.workload.weak.acks_percent = 0;
         let mut world = World::new(params, TraceParams::default());
         world.plan = None;

@@ -98,7 +98,8 @@ impl Shrinker<'_> {
                 ..smaller.clone()
             });
             let worlds: Vec<Overrides> = worlds.collect();
-            let (seed, options) = (self.seed, self.options);
+            let seed = self.seed;
+            let options = self.options;
             let result: Vec<RunResult> = thread::scope(|scope| {
                 let runs: Vec<_> = worlds
                     .iter()
@@ -112,7 +113,8 @@ impl Shrinker<'_> {
                 .zip(result)
                 .find(|(_, result)| is_like(result.failure.as_ref(), &self.wanted));
             if let Some((overrides, result)) = found {
-                (self.best.overrides, self.best.result) = (overrides, result);
+                self.best.overrides = overrides;
+                self.best.result = result;
                 return true;
             }
         }

@@ -123,7 +123,8 @@ pub fn measure(seed: u64, nodes: usize, replicas: usize, breakage: Breakage) -> 
     let majority = world.network.largest_part();
     let writers = world.writers.as_mut().expect("just made");
     for writer in &mut writers.writers {
-        (writer.last, writer.longest_ns) = (CUT_AT, 0);
+        writer.last = CUT_AT;
+        writer.longest_ns = 0;
     }
     let acknowledged = writers.acknowledged;
     if flaps {
@@ -197,7 +198,8 @@ impl World {
         let Some(mut all) = self.writers.take() else { return };
         for writer in &mut all.writers {
             if let Some(response) = self.sockets.take_response(|socket| socket == writer.socket) {
-                (writer.in_flight, writer.ask_at) = (false, now.after(THINK_NS));
+                writer.in_flight = false;
+                writer.ask_at = now.after(THINK_NS);
                 if matches!(response.outcome, Outcome::Done { .. }) {
                     writer.longest_ns = writer.longest_ns.max(now.0 - writer.last.0);
                     writer.last = now;

@@ -40,12 +40,14 @@ impl Cluster {
     /// `at-most bytes=8MB elections=0 time=15s`. `from=3` and `to=1` select the links whose bytes
     /// count. An election is a new term of any group, whether or not a node wins it.
     pub(super) fn at_most(&self, words: &[String]) -> Result<(), String> {
-        let (mark, now) = (self.mark.as_ref().ok_or("'at-most' needs an earlier 'mark'")?, self.counts());
+        let mark = self.mark.as_ref().ok_or("'at-most' needs an earlier 'mark'")?;
+        let now = self.counts();
         let end = |name: &str| {
             let found = words.iter().map(|word| syntax::setting(word)).find(|(key, _)| *key == name);
             found.map(|(_, node)| syntax::node(node, self.world.nodes())).transpose()
         };
-        let (from, to) = (end("from")?, end("to")?);
+        let from = end("from")?;
+        let to = end("to")?;
         let links: Vec<((usize, usize), u64)> = (now.sent_bytes.iter())
             .filter(|(link, _)| from.is_none_or(|from| from == link.0) && to.is_none_or(|to| to == link.1))
             .map(|(link, bytes)| (*link, bytes - mark.sent_bytes[link]))

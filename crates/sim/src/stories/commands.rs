@@ -148,7 +148,8 @@ impl Cluster {
         }
         let message = timeout_now(term);
         let replica_on = |node| ReplicaId::of(ReplicaNumber::INITIAL, id_of(node));
-        let (from, to) = (replica_on(leader), replica_on(node));
+        let from = replica_on(leader);
+        let to = replica_on(node);
         let frame = Frame {
             version: proto::versions::Versions::FIRST,
             source: id_of(leader),
@@ -172,7 +173,8 @@ impl Cluster {
             _ => return Err("usage: move A to B".to_owned()),
         };
         let group = GroupId(u32::try_from(shard).unwrap_or_default() + 1);
-        let (from, to) = (id_of(syntax::node(from, nodes)?), id_of(syntax::node(to, nodes)?));
+        let from = id_of(syntax::node(from, nodes)?);
+        let to = id_of(syntax::node(to, nodes)?);
         let at = self
             .world
             .machines
@@ -191,7 +193,8 @@ impl Cluster {
     /// `fill 1 keys=200 bytes=1000` writes that many keys through node 1; `empty 1 keys=200`
     /// deletes them.
     fn fill(&mut self, words: &[String], name: &str) -> Result<(), String> {
-        let (mut keys, mut bytes) = (100, 1_000);
+        let mut keys = 100;
+        let mut bytes = 1_000;
         let (who, settings) = words.split_first().ok_or("missing node number")?;
         for word in settings {
             match numbered(word)? {

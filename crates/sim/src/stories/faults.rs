@@ -63,7 +63,10 @@ impl Cluster {
         match words.iter().map(String::as_str).collect::<Vec<_>>()[..] {
             ["slow", span] => machine.disk_slowness = syntax::span_ns(span)? / EXACT_JOB_NS,
             ["fails"] => machine.disk.fails_next_sync = true,
-            ["usual"] => (machine.disk_slowness, machine.disk.fails_next_sync) = (1, false),
+            ["usual"] => {
+                machine.disk_slowness = 1;
+                machine.disk.fails_next_sync = false;
+            }
             ["flip", what] => flip(&mut machine.disk, what)?,
             ["lose"] => disk::lose(&mut machine.disk).map_err(|error| error.to_string())?,
             _ => return Err(format!("unknown disk fault '{}'", words.join(" "))),

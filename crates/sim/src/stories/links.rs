@@ -35,7 +35,8 @@ impl Cluster {
                 self.world.network.cut_direction(syntax::node(from, nodes)?, syntax::node(other, nodes)?);
             }
             [a, b] => {
-                let (a, b) = (syntax::node(a, nodes)?, syntax::node(b, nodes)?);
+                let a = syntax::node(a, nodes)?;
+                let b = syntax::node(b, nodes)?;
                 self.world.network.cut_direction(a, b);
                 self.world.network.cut_direction(b, a);
             }
@@ -51,7 +52,8 @@ impl Cluster {
         let at = words.iter().position(|word| word == "from").ok_or("usage: split A B from C D")?;
         for a in &words[..at] {
             for b in &words[at + 1..] {
-                let (a, b) = (syntax::node(a, nodes)?, syntax::node(b, nodes)?);
+                let a = syntax::node(a, nodes)?;
+                let b = syntax::node(b, nodes)?;
                 self.world.network.cut_direction(a, b);
                 self.world.network.cut_direction(b, a);
             }

@@ -29,9 +29,13 @@ impl Cluster {
         let (first, settings) = arguments.split_first().ok_or("missing number of nodes")?;
         let nodes: usize = first.parse().map_err(|_| format!("invalid number of nodes '{first}'"))?;
         let mut params = Params::scripted(nodes, 1);
-        (params.lease, params.moves.is_on, params.segment_bytes) = (false, false, SEGMENT_BYTES);
-        let (mut settle, mut protocol) = (Duration::from_secs(3_600), Versions::OURS.newest);
-        let (mut port, mut idle_ticks) = (level_port(DEADLINE_MS), None);
+        params.lease = false;
+        params.moves.is_on = false;
+        params.segment_bytes = SEGMENT_BYTES;
+        let mut settle = Duration::from_secs(3_600);
+        let mut protocol = Versions::OURS.newest;
+        let mut port = level_port(DEADLINE_MS);
+        let mut idle_ticks = None;
         for word in settings {
             let (key, value) = syntax::setting(word);
             let number = || value.parse::<u64>().map_err(|_| format!("invalid number '{value}'"));
@@ -58,7 +62,8 @@ impl Cluster {
         }
         params.nodes += params.members.newcomers;
         let mut world = World::scripted(params, move |config| {
-            (config.settle, config.speaks) = (settle, protocol);
+            config.settle = settle;
+            config.speaks = protocol;
             config.idle_ticks = idle_ticks.unwrap_or(config.idle_ticks);
             config.segment_sizes.largest_bytes = SEGMENT_BYTES;
             config.catch_up =

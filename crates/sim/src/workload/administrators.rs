@@ -97,7 +97,8 @@ impl World {
     pub(crate) fn administrator_acts(&mut self, number: usize) {
         let running = &mut self.administrators.running[number];
         running.take_if(|command| self.machines[command.node].process(command.process).is_none());
-        let (is_idle, is_healed) = (running.is_none(), self.plan.is_none());
+        let is_idle = running.is_none();
+        let is_healed = self.plan.is_none();
         if !is_idle || !is_healed {
             self.schedule_administrator(number);
         }
@@ -147,7 +148,9 @@ impl World {
 
     /// Returns the command unless it has ended.
     fn advance_user_command(&mut self, mut command: RunningCommand) -> Option<RunningCommand> {
-        let (now, node, id) = (self.now(), command.node, command.id);
+        let now = self.now();
+        let node = command.node;
+        let id = command.id;
         let core = &self.machines[node].core().expect("it serves").0[command.core];
         let progress = command.proposal.poll(&core.metadata().users);
         match progress {

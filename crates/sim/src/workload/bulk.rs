@@ -38,7 +38,8 @@ pub(crate) struct BulkWriter {
 impl BulkWriter {
     /// A client whose keys differ from those of clients with other numbers, if the node serves.
     pub(crate) fn connect(world: &mut World, node: usize, number: u64, bulk: Bulk) -> Option<BulkWriter> {
-        let (socket, value) = (world.connect(node, Owner::Controller)?, vec![b'x'; bulk.value_bytes].into());
+        let socket = world.connect(node, Owner::Controller)?;
+        let value = vec![b'x'; bulk.value_bytes].into();
         Some(BulkWriter { bulk, number, socket, value, sent: 0, acknowledged: 0, failures: Vec::new() })
     }
 

@@ -29,7 +29,8 @@ end
 
 /// A script that runs these lines, and declares the keys of the first `declared`.
 pub(crate) fn script(name: &str, declared: usize, lines: &[String]) -> Call {
-    let (mut source, mut arguments) = (format!("-- {name}\nlocal r = {{}}\n"), Vec::new());
+    let mut source = format!("-- {name}\nlocal r = {{}}\n");
+    let mut arguments = Vec::new();
     if lines.iter().any(|line| line.starts_with("SCANALL")) {
         source += SCAN_ALL;
     }

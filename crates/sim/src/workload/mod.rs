@@ -244,7 +244,8 @@ impl Workload {
             // A retry may use another connection, so the order of its first session no longer
             // applies.
             for record in &operation.records {
-                (self.history[*record].session, self.history[*record].joins) = (None, Vec::new());
+                self.history[*record].session = None;
+                self.history[*record].joins = Vec::new();
             }
         }
         let client = &mut self.clients[client_index];
@@ -261,7 +262,8 @@ impl Workload {
         call.id = operation.number.clone();
         // Only a command with a key can carry a token. The others are not in the history.
         if client.carries_session && call.keys().next().is_some() {
-            (call.token, call.wants_meta) = (client.token.clone().map(|(token, _)| token), true);
+            call.token = client.token.clone().map(|(token, _)| token);
+            call.wants_meta = true;
         }
         client.in_flight.insert(request, operation);
         Some((request, call))
@@ -324,7 +326,8 @@ impl Workload {
     fn next_pipelined(&mut self, index: usize, now: Instant) -> Option<ClientRequest> {
         let client = &mut self.clients[index];
         if client.pipeline > 1 && client.pipelined.is_empty() && self.pipelining.chance(1, 6) {
-            let (hot, count) = (self.pipelining.below(self.params.hot_keys), self.pipelining.between(3, 12));
+            let hot = self.pipelining.below(self.params.hot_keys);
+            let count = self.pipelining.between(3, 12);
             client.pipelined = self.chooser.alternating(now, hot, count);
         }
         client.pipelined.pop_front()

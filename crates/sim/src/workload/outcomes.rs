@@ -49,11 +49,12 @@ impl Workload {
                     self.clients[client_index].read_order.record(request, slot, certificate.as_of, access)?;
                 }
                 let records: Vec<&mut Record> = {
-                    let (first, count) =
-                        (operation.records.first().copied().unwrap_or(0), operation.records.len());
+                    let first = operation.records.first().copied().unwrap_or(0);
+                    let count = operation.records.len();
                     self.history[first..first + count].iter_mut().collect()
                 };
-                let (achieved, is_repeated) = (&achieved, operation.may_have_been_applied);
+                let achieved = &achieved;
+                let is_repeated = operation.may_have_been_applied;
                 let client_reply = ClientReply { reply, certificate, achieved, is_repeated };
                 match self.chooser.interpret(&operation.asked, client_reply, now.0, records)? {
                     ReplyMeaning::Succeeded => {

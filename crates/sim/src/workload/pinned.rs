@@ -59,7 +59,8 @@ impl World {
 
     /// Lets a node's session send a request, until the faults end.
     pub(crate) fn pinned_session_acts(&mut self, node: usize) {
-        let (serving, now) = (self.serving_process(node), self.now());
+        let serving = self.serving_process(node);
+        let now = self.now();
         let Some(all) = self.pinned.as_mut().filter(|_| self.plan.is_some()) else { return };
         self.schedule.after(all.random.span(THINK_NS), Event::PinnedActs { node });
         let client = &mut all.clients[node];
@@ -67,7 +68,8 @@ impl World {
             return;
         }
         if all.random.chance(1, 40) {
-            (client.token, client.is_excused) = (String::new(), !client.is_promised);
+            client.token = String::new();
+            client.is_excused = !client.is_promised;
         }
         let keys = self.checkers.changed_keys();
         let counter = format!("{KEY_PREFIX}pinned-{}}}", all.random.below(COUNTERS));
@@ -78,8 +80,8 @@ impl World {
             None => Call::new("INCR").arg(counter),
         };
         let mut call = call.at(Level::Causal).within_ms(DEADLINE_MS);
-        (call.token, call.wants_meta) =
-            ((!client.token.is_empty()).then(|| client.token.clone().into()), true);
+        call.token = (!client.token.is_empty()).then(|| client.token.clone().into());
+        call.wants_meta = true;
         client.sent = Some(now);
         let socket = self.connect(node, Owner::Pinned(node)).expect("the node serves");
         self.send_call(socket, &call);
@@ -117,7 +119,8 @@ impl World {
         node: usize,
         response: &Response,
     ) -> Result<(), Failure> {
-        let (now, connection) = (self.now(), response.socket);
+        let now = self.now();
+        let connection = response.socket;
         self.close(connection);
         let core = self.machines[node].core().map(|core| core.first());
         let peers = core.map(|core| core.region_peers().to_vec()).unwrap_or_default();

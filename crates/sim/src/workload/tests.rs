@@ -13,7 +13,9 @@ use proto::reply::Reply;
 /// Two clients that only write. The second one numbers its writes and has a connection.
 fn writers() -> Workload {
     let mut params = Params::usual(1).workload;
-    (params.clients, params.reads_percent, params.sequential_percent) = (2, 0, 0);
+    params.clients = 2;
+    params.reads_percent = 0;
+    params.sequential_percent = 0;
     let mut workload = Workload::new(params, 3, Random::new(1));
     workload.connected(1, 0, SocketId(1));
     workload
@@ -65,8 +67,12 @@ fn an_idempotent_write_is_retried_until_its_outcome_is_known() {
 fn weak(ladder_percent: u64) -> Workload {
     let mut params = Params::usual(1).workload;
     params.weak = WeakParams { percent: 100, hops_one_in: 100, ..params.weak };
-    (params.clients, params.reads_percent, params.pipeline) = (3, 0, 1);
-    let (eventual_percent, deletes_percent, joins_one_in) = (0, 30, 1_000_000);
+    params.clients = 3;
+    params.reads_percent = 0;
+    params.pipeline = 1;
+    let eventual_percent = 0;
+    let deletes_percent = 30;
+    let joins_one_in = 1_000_000;
     params.weak =
         WeakParams { ladder_percent, eventual_percent, deletes_percent, joins_one_in, ..params.weak };
     let mut workload = Workload::new(params, 3, Random::new(1));
@@ -95,7 +101,8 @@ fn dot(number: u64) -> Dot {
 }
 
 fn taken(number: u64) -> Achieved {
-    let (level, state) = (Level::Causal, State::Tentative);
+    let level = Level::Causal;
+    let state = State::Tentative;
     Achieved { level, state, dot: Some(dot(number)), ..Achieved::default() }
 }
 
@@ -105,7 +112,8 @@ fn done(workload: &Workload, record: usize) -> Outcome {
         checker::OpName::Incr | checker::OpName::Append | checker::OpName::Del => Reply::Int(1),
         _ => Reply::OK,
     };
-    let (version, as_of) = (Timestamp(7), Timestamp(9));
+    let version = Timestamp(7);
+    let as_of = Timestamp(9);
     let served_by = proto::ids::NodeId(2);
     Outcome::Done { reply, certificate: Certificate { version, as_of, served_by, ..Certificate::default() } }
 }
@@ -191,7 +199,8 @@ fn an_imported_token_applies_only_to_its_connection() {
         workload.answered(0, request, nothing, Achieved::default(), Instant(5)).unwrap();
     };
     assert_eq!(call.parsed(), Command::SessionResume { token: Bytes::from_static(b"token") });
-    let (reply, certificate) = (Reply::OK, Certificate::default());
+    let reply = Reply::OK;
+    let certificate = Certificate::default();
     workload
         .answered(0, request, Outcome::Done { reply, certificate }, Achieved::default(), Instant(6))
         .unwrap();

@@ -73,7 +73,8 @@ impl World {
     pub(crate) fn watcher_receives(&mut self, client: usize, response: &Response) -> Result<(), Failure> {
         self.close(response.socket);
         let Some(all) = &mut self.watchers else { return Ok(()) };
-        let (watcher, now) = (&mut all.clients[client], self.schedule.now());
+        let watcher = &mut all.clients[client];
+        let now = self.schedule.now();
         let mut pause_ns = all.random.below(20 * MILLISECOND);
         if let Outcome::Done { reply, certificate } = &response.outcome {
             let name = watcher.follower.command(BLOCK_MS).swap_remove(0);
@@ -91,7 +92,8 @@ impl World {
                 |reply| Failure::safety("replies are valid", format!("watcher {client} got {reply:?}"));
             watcher.received.events.extend(events.map_err(invalid)?);
         } else {
-            (watcher.node, pause_ns) = (all.random.index(self.machines.len()), 100 * MILLISECOND);
+            watcher.node = all.random.index(self.machines.len());
+            pause_ns = 100 * MILLISECOND;
         }
         if self.plan.is_some() && all.random.chance(1, 100) {
             pause_ns = all.random.below(3 * SECOND);

@@ -32,7 +32,9 @@ impl Clocks {
         let mut either_way = |most: u64| random.between(0, 2 * most) as i64 - most as i64;
         let drift_ppm = either_way(drift_ppm);
         let wall_offset_ms = either_way(wall_offset_ms);
-        let (process_began, mono_at_begin, wall_drift_ppm) = (Instant(0), 0, 0);
+        let process_began = Instant(0);
+        let mono_at_begin = 0;
+        let wall_drift_ppm = 0;
         Clocks { drift_ppm, wall_offset_ms, wall_drift_ppm, process_began, mono_at_begin }
     }
 
@@ -50,7 +52,9 @@ impl Clocks {
     /// Starts a process whose monotonic clock begins at a fixed number and runs this much too fast,
     /// in parts per million.
     pub fn begin_process_with_drift(&mut self, at: Instant, drift_ppm: i64) {
-        (self.process_began, self.mono_at_begin, self.drift_ppm) = (at, 1_000 * MILLISECOND, drift_ppm);
+        self.process_began = at;
+        self.mono_at_begin = 1_000 * MILLISECOND;
+        self.drift_ppm = drift_ppm;
     }
 
     /// Sets the wall clock forward or back.

@@ -181,7 +181,8 @@ impl Cores {
     }
 
     fn begin_turn(&mut self, core: usize, now: Now) {
-        let (thread, core) = (&mut self.threads[core], &mut self.node.0[core]);
+        let thread = &mut self.threads[core];
+        let core = &mut self.node.0[core];
         thread.frontend.resp.begin_turn(core, now);
         while let Some(busy) = thread.busy_cores.pop_first() {
             core.step(now, Input::Busy(Busy::Core(busy)));
@@ -203,7 +204,8 @@ impl Cores {
         }
         let is_slow = |thread: &Thread| thread.long_turn.as_ref().is_some_and(LongTurn::is_noticed);
         let slow: Vec<usize> = (0..self.threads.len()).filter(|at| is_slow(&self.threads[*at])).collect();
-        let (thread, core) = (&mut self.threads[at], &mut self.node.0[at]);
+        let thread = &mut self.threads[at];
+        let core = &mut self.node.0[at];
         thread.due = None;
         thread.frontend.read_clients(core, read_at);
         thread.frontend.resp.serve_statistics(core, read_at, |worker| slow.contains(&worker.index()));
@@ -268,7 +270,8 @@ impl Cores {
                 output => outputs.extend(output),
             }
         }
-        let (resp, core) = (&mut self.threads[at].frontend.resp, &mut self.node.0[at]);
+        let resp = &mut self.threads[at].frontend.resp;
+        let core = &mut self.node.0[at];
         // The driver schedules the second clock reading for a lease, because a pause can precede
         // it.
         let flushes_again = resp.finish_delivery(core, || now) && !core.needs_lease_recheck();

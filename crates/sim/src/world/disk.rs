@@ -198,7 +198,8 @@ impl SimDisk {
         self.stats.crashes_with_loss += u64::from(unsynced);
         let touched: BTreeSet<String> = self.names.keys().chain(self.durable_names.keys()).cloned().collect();
         for name in touched {
-            let (seen, durable) = (self.names.get(&name).copied(), self.durable_names.get(&name).copied());
+            let seen = self.names.get(&name).copied();
+            let durable = self.durable_names.get(&name).copied();
             if seen != durable && keeps() {
                 match seen {
                     Some(file) => self.durable_names.insert(name, file),
@@ -253,7 +254,8 @@ impl SimDisk {
             return false;
         }
         self.misdirects_next = false;
-        let (name, data) = (file.to_owned(), Bytes::copy_from_slice(data));
+        let name = file.to_owned();
+        let data = Bytes::copy_from_slice(data);
         self.misdirected = Some(Misdirected { file: name, offset, data: data.clone(), is_followed: false });
         if let Ok(file) = self.file_mut(file) {
             file.seen.write(elsewhere, &data);
@@ -278,7 +280,8 @@ impl SimDisk {
         if bytes <= self.free_bytes() {
             return Ok(());
         }
-        let (place, message) = (file.to_owned(), "no space left".to_owned());
+        let place = file.to_owned();
+        let message = "no space left".to_owned();
         Err(DiskError { place, message, full: true, sync: false })
     }
 
@@ -373,7 +376,8 @@ impl Disk for SimDisk {
         if std::mem::take(&mut self.fails_next_sync) {
             let mut draws = Random::new(self.stats.syncs);
             self.file_mut(file)?.fail_sync(|| draws.chance(1, 2));
-            let (place, message) = (file.to_owned(), "simulated fsync failure".to_owned());
+            let place = file.to_owned();
+            let message = "simulated fsync failure".to_owned();
             return Err(DiskError { place, message, full: false, sync: true });
         }
         self.file_mut(file)?.sync();

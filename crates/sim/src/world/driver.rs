@@ -185,7 +185,8 @@ impl World {
             core.step(clocks_now, input);
         }
         let mut outputs = core.flush(clocks_now, drained_at);
-        let (has_written, is_busy) = (core.has_written(), core.take_busy_notice());
+        let has_written = core.has_written();
+        let is_busy = core.take_busy_notice();
         let deadline = core.next_deadline();
         let reads_by_lease = core.needs_lease_recheck();
         let dies = machine.dies_among_outputs.filter(|_| !outputs.is_empty());
@@ -402,7 +403,8 @@ impl World {
     }
 
     fn begin_first_job(&mut self, node: usize, lane: usize) {
-        let (disk, machine) = (self.params.disk, &mut self.machines[node]);
+        let disk = self.params.disk;
+        let machine = &mut self.machines[node];
         let Some(process) = &machine.process else { return };
         let Some(job) = process.lanes[lane].front() else { return };
         let delay = self.timing.disk_job_ns(job, disk, machine.disk_slowness, &mut machine.random);

@@ -91,9 +91,11 @@ impl io::Write for SimTransport {
     }
 
     fn write_vectored(&mut self, slices: &[io::IoSlice<'_>]) -> io::Result<usize> {
-        let (mut kernel, mut bytes) = (locked(&self.kernel), BytesMut::new());
+        let mut kernel = locked(&self.kernel);
+        let mut bytes = BytesMut::new();
         slices.iter().for_each(|slice| bytes.extend_from_slice(slice));
-        let (len, outcomes) = (bytes.len(), std::mem::take(&mut kernel.stream(self.socket).outcomes));
+        let len = bytes.len();
+        let outcomes = std::mem::take(&mut kernel.stream(self.socket).outcomes);
         kernel.written.push(Written { socket: self.socket, bytes, outcomes, is_last: false });
         Ok(len)
     }

@@ -9,14 +9,19 @@ use std::collections::BTreeSet;
 impl World {
     /// Three nodes without clients or faults, which have converged.
     pub(crate) fn idle(replicas: usize, shards: u32) -> World {
-        World::idle_with(|params| (params.replicas, params.shards) = (replicas, shards))
+        World::idle_with(|params| {
+            params.replicas = replicas;
+            params.shards = shards;
+        })
     }
 
     /// The same with other parameters.
     pub(crate) fn idle_with(change: impl FnOnce(&mut Params)) -> World {
         let mut params = Params::usual(1);
-        (params.nodes, params.max_cores) = (3, 1);
-        (params.network.loss_ppm, params.bootstraps_by_messages) = (0, false);
+        params.nodes = 3;
+        params.max_cores = 1;
+        params.network.loss_ppm = 0;
+        params.bootstraps_by_messages = false;
         params.limits.only_clients = Some(BTreeSet::new());
         change(&mut params);
         let mut world = World::new(params, TraceParams::default());

@@ -280,7 +280,8 @@ impl Network {
         self.random.shuffle(&mut order);
         let mut directions = Vec::new();
         let mut cut = |from: usize, to: usize| directions.push((from, to));
-        let (first, rest) = (order[0], &order[1..]);
+        let first = order[0];
+        let rest = &order[1..];
         match shape {
             Shape::Split => {
                 let side = self.random.between(1, nodes.max(2) as u64 - 1) as usize;

@@ -132,7 +132,8 @@ mod tests {
     fn a_scripted_run_does_not_depend_on_the_random_streams() {
         let fingerprint = |variant| {
             let mut params = Params::scripted(3, 2);
-            (params.max_cores, params.limits.variant) = (2, variant);
+            params.max_cores = 2;
+            params.limits.variant = variant;
             let mut world = World::scripted(params, |_| {});
             world.start_cluster().unwrap();
             world.crash_node(0, Crash::Torn);

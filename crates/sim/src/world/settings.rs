@@ -28,7 +28,8 @@ impl World {
         set: BootstrapSet,
         random: &mut Random,
     ) -> Config {
-        let (params, options) = (&self.params, &self.machines[node].options);
+        let params = &self.params;
+        let options = &self.machines[node].options;
         let member =
             bootstrap::member(options.address_of.unwrap_or(node), identity.node, identity.incarnation);
         let mut config = Config::new(identity, set, member, params.seed ^ (node as u64) << 32);
@@ -51,7 +52,8 @@ impl World {
         config.record_applied = true;
         if let Some(bytes) = params.watch_history_bytes {
             config.watch_history_bytes = bytes;
-            (config.watch_backlog_bytes, config.watch_page_bytes) = (bytes, bytes as usize / 64);
+            config.watch_backlog_bytes = bytes;
+            config.watch_page_bytes = bytes as usize / 64;
         }
         #[cfg(feature = "planted")]
         {
@@ -84,7 +86,8 @@ fn stress(config: &mut Config, params: &Params, random: &mut Random) {
     config.catch_up = CatchUpBudgets::scaled(params.snapshot_log_bytes, params.shards);
     // Snapshots are small and quick, so otherwise none would be declined.
     if !params.seed.is_multiple_of(3) {
-        (config.catch_up.snapshot_bytes, config.decline_snapshot_after) = (0, Duration::ZERO);
+        config.catch_up.snapshot_bytes = 0;
+        config.decline_snapshot_after = Duration::ZERO;
     }
     // With 0, every expiry takes the bulk path.
     config.expired_at_once = 0;

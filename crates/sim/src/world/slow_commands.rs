@@ -102,7 +102,8 @@ impl LongTurn {
         if now < self.next_notice {
             return false;
         }
-        (self.next_notice, self.is_noticed) = (now + NOTICE_INTERVAL, true);
+        self.next_notice = now + NOTICE_INTERVAL;
+        self.is_noticed = true;
         now < self.stuck_at
     }
 

@@ -8,7 +8,8 @@ fn half_close(wire: &mut Wire) {
 }
 
 fn reset(wire: &mut Wire) {
-    (wire.is_half_closed, wire.write_error) = (true, Some(io::ErrorKind::ConnectionReset));
+    wire.is_half_closed = true;
+    wire.write_error = Some(io::ErrorKind::ConnectionReset);
 }
 
 #[test]
@@ -47,7 +48,8 @@ fn a_disconnect_at_any_byte_applies_the_complete_commands_and_no_part_of_a_trans
 #[test]
 fn the_reads_of_a_departed_client_are_skipped_and_its_writes_are_not() {
     let mut node = Node::start();
-    let (client, observer) = (node.connect(), node.connect());
+    let client = node.connect();
+    let observer = node.connect();
     let reads = "GET k; GET@eventual k; WITH k sequential DO GET k; ".repeat(1_000);
     let writes = "MSET a 1 DO HGET x y; MULTI; GET k; INCR b; EXEC; XREAD BLOCK 0 STREAMS s $; INCR c";
     // The node notices the reset when it writes, and a large reply is written at once.
@@ -75,7 +77,8 @@ fn a_client_that_has_half_closed_gets_all_replies() {
 #[test]
 fn commands_wait_behind_a_blocking_one_until_it_has_an_element_or_times_out() {
     let mut node = Node::start();
-    let (waiter, other) = (node.connect(), node.connect());
+    let waiter = node.connect();
+    let other = node.connect();
     assert_eq!(node.call(&waiter, "PING; BLPOP q 0; INCR n; BLPOP q 1; INCR n"), "+PONG");
     assert_eq!(node.call(&other, "GET n; RPUSH q x"), "$-1 :1");
     assert_eq!(waiter.replies(), "*2 $1 q $1 x :1");
@@ -102,7 +105,8 @@ fn a_blocked_client_that_disconnects_at_any_moment_takes_no_element_and_runs_not
 #[test]
 fn a_blocking_command_ends_when_its_permission_does() {
     let mut node = Node::start();
-    let (waiter, admin) = (node.connect(), node.connect());
+    let waiter = node.connect();
+    let admin = node.connect();
     node.call(&admin, "ACL SETUSER ann on >secret ~* +@all");
     assert_eq!(node.call(&waiter, "AUTH ann secret; BLPOP q 0; PING"), "+OK");
     node.call(&admin, "ACL SETUSER ann -blpop");
@@ -113,7 +117,8 @@ fn a_blocking_command_ends_when_its_permission_does() {
 #[test]
 fn a_transaction_that_does_not_commit_leaves_the_connection_unchanged() {
     let mut node = Node::start();
-    let (client, other) = (node.connect(), node.connect());
+    let client = node.connect();
+    let other = node.connect();
     node.call(&client, "WATCH k");
     node.call(&other, "SET k 0");
     let replies = node.call(&client, "MULTI; SELECT 1; SET k 1; EXEC; GET k");
@@ -140,7 +145,8 @@ fn an_oversized_command_aborts_its_transaction_unless_that_bug_is_planted() {
 #[test]
 fn a_paused_command_runs_afterwards_unless_its_client_has_left() {
     let mut node = Node::start();
-    let (stays, leaves) = (node.connect(), node.connect());
+    let stays = node.connect();
+    let leaves = node.connect();
     assert_eq!(node.call(&stays, "CLIENT PAUSE 500 WRITE; RESET; INCR n"), "+OK +RESET");
     assert_eq!(node.call(&leaves, "INCR n"), "");
     node.signal(&leaves, half_close);

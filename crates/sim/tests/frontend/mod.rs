@@ -128,7 +128,8 @@ impl Node {
     fn signal(&mut self, client: &Client, change: impl FnOnce(&mut Wire)) {
         let mut wire = locked(&client.wire);
         change(&mut wire);
-        let (is_hung_up, is_read_closed) = (wire.is_half_closed, wire.is_half_closed);
+        let is_hung_up = wire.is_half_closed;
+        let is_read_closed = wire.is_half_closed;
         let readiness = Readiness { is_readable: true, is_writable: true, is_hung_up, is_read_closed };
         self.0.with_frontend(0, |frontend, _, _| frontend.ready(client.id, readiness));
     }
@@ -160,7 +161,8 @@ impl Node {
 fn the_same_inputs_give_the_same_replies_in_any_node_of_a_process() {
     let run = || {
         let mut node = Node::start();
-        let (monitor, client) = (node.connect(), node.connect());
+        let monitor = node.connect();
+        let client = node.connect();
         node.call(&monitor, "CONFIG SET slowlog-log-slower-than 0; MONITOR");
         node.call(&client, r#"EVAL "return redis.call('set', 'k', math.random(1000000))" 1 k"#);
         let commands =

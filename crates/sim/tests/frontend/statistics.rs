@@ -29,7 +29,8 @@ fn counts(node: &mut Node, name: &str) -> [u64; 3] {
 #[test]
 fn a_monitor_sees_the_commands_that_have_run_in_the_order_of_their_connection() {
     let mut node = Node::start();
-    let (monitor, client) = (node.connect(), node.connect());
+    let monitor = node.connect();
+    let client = node.connect();
     node.call(&monitor, "MONITOR");
     let script = r#"EVAL "redis.call('incr', 'a') redis.call('decr', 'b')" 0"#;
     node.call(
@@ -69,7 +70,8 @@ fn a_retry_and_a_conflict_count_no_inner_command() {
 #[test]
 fn a_long_script_is_counted_in_full_and_shown_in_part() {
     let mut node = Node::start();
-    let (monitor, client) = (node.connect(), node.connect());
+    let monitor = node.connect();
+    let client = node.connect();
     node.call(&monitor, "MONITOR");
     node.call(&client, r#"EVAL "for _ = 1, 500 do redis.call('set', 'k', string.rep('x', 2000)) end" 1 k"#);
     let lines = shown(&monitor);

@@ -12,7 +12,8 @@ fn two_workers() -> Node {
 #[test]
 fn a_slow_worker_is_represented_by_its_periodic_figures() {
     let mut node = two_workers();
-    let (slow, client) = (node.connect(), node.connect());
+    let slow = node.connect();
+    let client = node.connect();
     node.call(&client, "SET b 1");
     node.pass(1_100);
     node.call(&slow, "SET slow:3s:{b} 1");
@@ -51,8 +52,8 @@ fn relayed_commands_that_wait_for_a_slow_worker_are_limited() {
     let argv = ["QUARTET", "WHERE", "b"].map(bytes::Bytes::from);
     let rejected = node.0.with_frontend(0, |frontend, core, now| {
         for number in 0..=resp::limits::MAX_ADMIN_MESSAGES as u64 {
-            let (from, row) =
-                (resp::Relayer::Admin(core.node(), number), proto::commands::resolve(&argv).unwrap());
+            let from = resp::Relayer::Admin(core.node(), number);
+            let row = proto::commands::resolve(&argv).unwrap();
             frontend.begin_relayed(from, row, &argv, core, now);
         }
         frontend.outbox().relayed_replies()

@@ -198,7 +198,9 @@ mod tests {
     fn pending_mark_unpins_the_segment_and_resets_the_byte_count() {
         let mut ledger = Ledger::default();
         ledger.segments.push_back(SegmentState::new(1, 4_096));
-        let (group, other, first) = (GroupId(1), GroupId(2), LogIndex(1));
+        let group = GroupId(1);
+        let other = GroupId(2);
+        let first = LogIndex(1);
         ledger.apply(Effect::Entries { group, first, last: LogIndex(9), bytes: 900 });
         ledger.apply(Effect::Entries { group: other, first, last: LogIndex(3), bytes: 300 });
         let pin = |ledger: &Ledger, mark: u64| {

@@ -139,7 +139,8 @@ impl Cursor<'_> {
             ENTRIES => Record::Entries { group, entries: self.entries()? },
             HARD_STATE => Record::HardState { group, state: self.hard_state()? },
             MARK => {
-                let (index, term) = (LogIndex(self.u64()?), Term(self.u64()?));
+                let index = LogIndex(self.u64()?);
+                let term = Term(self.u64()?);
                 Record::SnapshotMark { group, index, term, reset: self.flag()? }
             }
             GROUP => return self.group(group).map(Item::Group),
@@ -166,7 +167,8 @@ impl Cursor<'_> {
                 2 => EntryKind::ConfigurationChangeV2,
                 _ => return None,
             };
-            let (data_bytes, context_bytes) = (self.u32()? as usize, self.u32()? as usize);
+            let data_bytes = self.u32()? as usize;
+            let context_bytes = self.u32()? as usize;
             // Copies, so that a small entry does not keep a whole segment in memory.
             let data = Bytes::copy_from_slice(self.take(data_bytes)?);
             let context = Bytes::copy_from_slice(self.take(context_bytes)?);

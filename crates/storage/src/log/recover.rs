@@ -111,7 +111,8 @@ pub(super) fn open(
     let Replayed { ledger, groups, deferred } = replay.finish(owner.core)?;
     // If the last segment was never begun, the log ends in the one before it.
     let bytes = last_bytes.map_or_else(|| read_whole(disk, &newest.batches.file), Ok)?;
-    let (truncated_tail, tail) = (repair_tail(disk, newest, &bytes)?, newest.tail);
+    let truncated_tail = repair_tail(disk, newest, &bytes)?;
+    let tail = newest.tail;
     never_begun.iter().try_for_each(|file| disk.remove(file))?;
     let spare_bytes = keep_spare(disk, owner)?;
     disk.sync_dir()?;
@@ -152,8 +153,10 @@ fn read_whole(disk: &mut dyn Disk, file: &str) -> Result<Bytes, LogError> {
 /// Creates the first segment of an empty log.
 fn create(disk: &mut dyn Disk, owner: &LogOwner, sizes: &SegmentSizes) -> Result<Opened, LogError> {
     let spare_bytes = keep_spare(disk, owner)?;
-    let (number, mut ledger) = (1, Ledger::default());
-    let (file, len_bytes) = (segments::segment_name(owner.core, number), sizes.of(number));
+    let number = 1;
+    let mut ledger = Ledger::default();
+    let file = segments::segment_name(owner.core, number);
+    let len_bytes = sizes.of(number);
     let first = segments::preamble(owner, number, len_bytes, 1, 0, segments::checkpoint_frame(&ledger));
     disk.create(&file, len_bytes)?;
     disk.write(&file, 0, &first.bytes)?;
@@ -243,7 +246,8 @@ fn check_owner(file: &str, header: &SegmentHeader, owner: &LogOwner) -> Result<(
         return foreign(format!("it belongs to cluster {}, not to {}", header.cluster, owner.cluster));
     }
     if header.node != owner.node || header.core != owner.core {
-        let (node, core) = (header.node, header.core);
+        let node = header.node;
+        let core = header.core;
         return foreign(format!(
             "it belongs to core {core} of node {node}, not to core {} of node {}",
             owner.core, owner.node
@@ -311,7 +315,9 @@ fn repair_tail(
     newest: &ScannedSegment,
     bytes: &[u8],
 ) -> Result<Option<TruncatedTail>, LogError> {
-    let (file, salt, cut) = (&newest.batches.file, newest.batches.salt, newest.tail.offset);
+    let file = &newest.batches.file;
+    let salt = newest.batches.salt;
+    let cut = newest.tail.offset;
     let torn = frame::frame_header_at(bytes, salt, cut)
         .filter(|torn| torn.sequence == newest.tail.next_sequence && torn.previous == newest.tail.checksum);
     let last_block = torn.map_or(cut, |torn| cut + torn.frame_bytes() - BLOCK_BYTES);

@@ -64,7 +64,9 @@ impl ReplayedGroup {
 
 impl<'a> Replay<'a> {
     pub(super) fn new(budget: EntryBudget<'a>) -> Replay<'a> {
-        let (ledger, held, newest) = (Ledger::default(), BTreeMap::new(), VecDeque::new());
+        let ledger = Ledger::default();
+        let held = BTreeMap::new();
+        let newest = VecDeque::new();
         Replay { ledger, held, budget, newest, newest_bytes: 0, records: 0 }
     }
 
@@ -125,7 +127,8 @@ impl<'a> Replay<'a> {
             }
             Item::Record(Record::Entries { group, entries }) => {
                 let (mark, last_before) = self.bounds(group);
-                let (first, last) = (entries[0].index, entries[entries.len() - 1].index);
+                let first = entries[0].index;
+                let last = entries[entries.len() - 1].index;
                 // A group's log starts at the index that bootstrap sets, with no entry before it.
                 let begins = mark.0 == 0 && last_before.0 == 0;
                 if first <= mark || (first.0 > last_before.0 + 1 && !begins) {
@@ -215,7 +218,8 @@ impl<'a> Replay<'a> {
 
     /// The ledger and the groups, once all segments are read.
     pub(super) fn finish(self, core: u16) -> Result<Replayed, LogError> {
-        let (mut groups, mut deferred) = (BTreeMap::new(), BTreeMap::new());
+        let mut groups = BTreeMap::new();
+        let mut deferred = BTreeMap::new();
         for (group, held) in self.held {
             let state = &self.ledger.groups[&group];
             let mark: Option<(LogIndex, Term)> = state.mark;

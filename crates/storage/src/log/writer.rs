@@ -139,7 +139,8 @@ impl Log {
         );
         let opened = recover::open(disk, owner, &sizes, budget)?;
         let heads = opened.ledger.groups.iter().map(|(group, entry)| {
-            let (mark, last) = (entry.mark_index(), entry.last);
+            let mark = entry.mark_index();
+            let last = entry.last;
             (*group, GroupHead { mark, last, replica: entry.replica, gone: entry.gone })
         });
         let log = Log {
@@ -248,7 +249,8 @@ impl Log {
             Some(Effect::Entries { group: of, last: end, bytes: sum, .. })
                 if *of == group && end.0 + 1 == first.0 =>
             {
-                (*end, *sum) = (last, *sum + bytes);
+                *end = last;
+                *sum = *sum + bytes;
             }
             _ => self.queued_effects.push(Effect::Entries { group, first, last, bytes }),
         }

@@ -41,7 +41,8 @@ impl Base {
     /// Counts a delta of these slots, and returns the size of the data in both files. `None` if a
     /// full snapshot is due.
     pub fn admit_delta(&mut self, slots: &[(Slot, Arc<SlotState>)]) -> Option<u64> {
-        let (mut kept_bytes, mut changed_bytes) = (0, 0);
+        let mut kept_bytes = 0;
+        let mut changed_bytes = 0;
         for (position, (_, state)) in slots.iter().enumerate() {
             *if self.has(position, state) { &mut kept_bytes } else { &mut changed_bytes } += state.bytes();
         }

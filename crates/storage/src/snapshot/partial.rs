@@ -41,7 +41,8 @@ impl Partial {
     /// The operations that append a piece of a slot. The first piece of a slot overwrites an
     /// unfinished slot before it.
     pub fn append(&mut self, slot: Slot, piece: SlotPiece) -> Vec<DiskOp> {
-        let (file, salt) = (file_name(self.group), FileSalt::new(self.group, LogIndex(0)));
+        let file = file_name(self.group);
+        let salt = FileSalt::new(self.group, LogIndex(0));
         if piece.number == 0 {
             self.offset = self.whole_through;
             self.synced = self.synced.min(self.offset);

@@ -303,8 +303,10 @@ mod tests {
             name[..4].copy_from_slice(&number.to_le_bytes());
             name
         };
-        let (mut set, mut hash) = (Set::default(), Hash::default());
-        let (mut list, mut sorted) = (List::default(), SortedSet::default());
+        let mut set = Set::default();
+        let mut hash = Hash::default();
+        let mut list = List::default();
+        let mut sorted = SortedSet::default();
         for number in 0..elements {
             set.insert(&name(number)[..]);
             hash.insert(&name(number), &name(number));

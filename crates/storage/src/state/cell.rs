@@ -98,7 +98,8 @@ pub(super) struct Cells<'a>(pub(super) &'a [u8]);
 
 /// The size of a cell by its first byte. For long text, that of its head.
 static SIZES: [u8; 256] = {
-    let (mut sizes, mut index) = ([0; 256], 0);
+    let mut sizes = [0; 256];
+    let mut index = 0;
     while index < sizes.len() {
         sizes[index] = match index as u8 {
             tag @ ..SMALL => 1 + tag,
@@ -127,7 +128,8 @@ impl Cells<'_> {
     /// The cells that follow the first `count`.
     #[inline]
     pub(super) fn after(self, mut count: usize) -> Self {
-        let (bytes, mut at) = (self.0, 0);
+        let bytes = self.0;
+        let mut at = 0;
         while count > 0 && at < bytes.len() {
             at = at.wrapping_add(size_at(bytes, at));
             count -= 1;
@@ -138,10 +140,14 @@ impl Cells<'_> {
     /// The index of the first cell that equals this one. It compares encodings, and decodes
     /// nothing.
     pub(super) fn index_of(self, wanted: Cell<'_>) -> Option<usize> {
-        let ((head, head_bytes), text) = (wanted.head(), wanted.text());
+        let (head, head_bytes) = wanted.head();
+        let text = wanted.text();
         // Names often differ only at their end.
-        let (size, last) = (head_bytes + text.len(), *text.last().unwrap_or(&head[head_bytes - 1]));
-        let (bytes, mut at, mut index) = (self.0, 0, 0_usize);
+        let size = head_bytes + text.len();
+        let last = *text.last().unwrap_or(&head[head_bytes - 1]);
+        let bytes = self.0;
+        let mut at = 0;
+        let mut index = 0_usize;
         while at < bytes.len() {
             let end = at.wrapping_add(size_at(bytes, at));
             if end.wrapping_sub(at) == size
@@ -150,7 +156,8 @@ impl Cells<'_> {
             {
                 return Some(index);
             }
-            (at, index) = (end, index.wrapping_add(1));
+            at = end;
+            index = index.wrapping_add(1);
         }
         None
     }
@@ -179,9 +186,11 @@ impl<'a> Iterator for Cells<'a> {
             ..SMALL => Cell::Text(&bytes[1..size]),
             SMALL..POSITIVE => Cell::Integer((tag - SMALL) as i64),
             POSITIVE..LONG_TEXT => {
-                let (mut number, mut at) = (0, size - 1);
+                let mut number = 0;
+                let mut at = size - 1;
                 while at > 0 {
-                    (number, at) = (number << 8 | bytes[at] as i64, at - 1);
+                    number = number << 8 | bytes[at] as i64;
+                    at = at - 1;
                 }
                 Cell::Integer(if *tag < NEGATIVE { number } else { !number })
             }

@@ -139,10 +139,12 @@ impl Chunks {
     pub(super) fn write(&mut self, mut offset: usize, mut bytes: &[u8]) {
         assert!(offset + bytes.len() <= self.len, "a write goes beyond the end of its string");
         while !bytes.is_empty() {
-            let (index, within) = (offset / CHUNK_BYTES, offset % CHUNK_BYTES);
+            let index = offset / CHUNK_BYTES;
+            let within = offset % CHUNK_BYTES;
             let (part, rest) = bytes.split_at(bytes.len().min(CHUNK_BYTES - within));
             self.write_within(index, within..within + part.len(), part);
-            (offset, bytes) = (offset + part.len(), rest);
+            offset = offset + part.len();
+            bytes = rest;
         }
     }
 

@@ -12,10 +12,13 @@ impl ShardState {
     /// tentative writes executes writes speculatively on it.
     pub fn excerpt(&self, keys: &[&[u8]]) -> ShardState {
         let slots = || keys.iter().map(|key| slot_of(key).0);
-        let (first, last) = (slots().min().unwrap_or(self.first.0), slots().max().unwrap_or(self.first.0));
+        let first = slots().min().unwrap_or(self.first.0);
+        let last = slots().max().unwrap_or(self.first.0);
         let mut excerpt = ShardState::new(Slot(first), last - first + 1);
-        (excerpt.shared_names, excerpt.uses_later_kinds) = (SharedNames::off(), self.uses_later_kinds);
-        (excerpt.last, excerpt.records_births) = (self.last, self.records_births);
+        excerpt.shared_names = SharedNames::off();
+        excerpt.uses_later_kinds = self.uses_later_kinds;
+        excerpt.last = self.last;
+        excerpt.records_births = self.records_births;
         excerpt.holds_expiry = self.holds_expiry;
         for &key in keys {
             excerpt.note_deletion(key, self.newest_deletion(slot_of(key)));
@@ -30,7 +33,8 @@ impl ShardState {
     /// including overdue items. It has expiry counts but no expiry index, so its time must not
     /// advance.
     pub fn overlay(&self) -> ShardState {
-        let (slots, expiry) = (self.slots.clone(), self.expiry.counts());
+        let slots = self.slots.clone();
+        let expiry = self.expiry.counts();
         ShardState {
             slots,
             expiry,

@@ -67,7 +67,8 @@ fn is_long(pair: Pair<'_>) -> bool {
 
 /// The memory that an element occupies.
 fn allocated_bytes_of(pair: Pair<'_>) -> u64 {
-    let (name, value) = (pair.name.as_slice().len(), pair.value.as_slice().len());
+    let name = pair.name.as_slice().len();
+    let value = pair.value.as_slice().len();
     if !is_long(pair) {
         return allocation::in_pages(INDEX_BYTES + usize::from(value > 0) + name + value);
     }
@@ -186,7 +187,8 @@ impl<E: Element> ElementTree<E> {
     fn store(&mut self, position: u64, pair: Pair<'_>, spot: Spot, is_new: bool) -> Option<Long> {
         self.totals = self.totals.plus(Totals::of::<E>(pair));
         let held = is_long(pair).then(|| Arc::new([pair.name.to_blob(), pair.value.to_blob()]));
-        let (name, position_bytes) = (pair.name.as_slice(), position.to_le_bytes());
+        let name = pair.name.as_slice();
+        let position_bytes = position.to_le_bytes();
         let length = [name.len() as u8];
         let parts: [&[u8]; 3] = match held {
             Some(_) => [&position_bytes, &[], &[]],
@@ -209,12 +211,14 @@ impl<E: Element> ElementTree<E> {
         pair: Pair<'_>,
         replaced: impl FnOnce(Pair<'_>) -> R,
     ) -> (Option<R>, Option<Long>) {
-        let (name, position) = (pair.name.as_slice(), position_of(pair.name.as_slice()));
+        let name = pair.name.as_slice();
+        let position = position_of(pair.name.as_slice());
         let Some((spot, record)) = self.find(position, name) else {
             let (spot, _) = self.tree.place(position, |record| name_in::<E>(record).cmp(name));
             return (None, self.store(position, pair, spot, true));
         };
-        let (old, result) = (Totals::of::<E>(pair_in::<E>(record)), replaced(pair_in::<E>(record)));
+        let old = Totals::of::<E>(pair_in::<E>(record));
+        let result = replaced(pair_in::<E>(record));
         self.totals = self.totals.minus(old);
         (Some(result), self.store(position, pair, spot, false))
     }
@@ -222,7 +226,8 @@ impl<E: Element> ElementTree<E> {
     /// Appends an element, and returns it if it is long. `None` if it does not sort after all
     /// others.
     pub(super) fn push(&mut self, pair: Pair<'_>) -> Option<Option<Long>> {
-        let (name, position) = (pair.name.as_slice(), position_of(pair.name.as_slice()));
+        let name = pair.name.as_slice();
+        let position = position_of(pair.name.as_slice());
         let (spot, last) = self.tree.end();
         let follows =
             last.is_none_or(|last| (ByName::<E>::rank(last), name_in::<E>(last)) < (position, name));
@@ -232,7 +237,8 @@ impl<E: Element> ElementTree<E> {
     /// Removes the element with this name, and returns the result of `removed` for it.
     pub(super) fn remove<R>(&mut self, name: &[u8], removed: impl FnOnce(Pair<'_>) -> R) -> Option<R> {
         let (spot, record) = self.find(position_of(name), name)?;
-        let (totals, result) = (Totals::of::<E>(pair_in::<E>(record)), removed(pair_in::<E>(record)));
+        let totals = Totals::of::<E>(pair_in::<E>(record));
+        let result = removed(pair_in::<E>(record));
         self.forget(spot, totals);
         Some(result)
     }

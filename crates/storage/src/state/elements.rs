@@ -110,7 +110,8 @@ impl Element for Scored {
 fn hash_of(start: &[u8], pieces: &[Piece<'_>]) -> u128 {
     let size =
         pieces.iter().fold(start.len(), |size, piece| size + size_of::<u32>() + piece.as_slice().len());
-    let (mut short, mut long) = ([0; 160], Vec::new());
+    let mut short = [0; 160];
+    let mut long = Vec::new();
     let bytes = short.get_mut(..size).unwrap_or_else(|| {
         long.resize(size, 0);
         &mut long
@@ -134,13 +135,16 @@ pub(super) fn scan_step<T>(
     count: usize,
     max_bytes: usize,
 ) -> (Vec<T>, Option<u64>) {
-    let (mut found, mut bytes, mut last) = (Vec::new(), 0, None);
+    let mut found = Vec::new();
+    let mut bytes = 0;
+    let mut last = None;
     for (position, weight, element) in elements {
         if (found.len() >= count || bytes >= max_bytes) && last != Some(position) {
             return (found, Some(position));
         }
         found.push(element);
-        (bytes, last) = (bytes + weight as usize, Some(position));
+        bytes = bytes + weight as usize;
+        last = Some(position);
     }
     (found, None)
 }

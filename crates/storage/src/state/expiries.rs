@@ -76,7 +76,8 @@ impl Expiries {
 
     /// Like [`Expiries::counts`], as if the time had not passed this millisecond.
     pub(super) fn counts_before(&self, ms: u64) -> Expiries {
-        let (mut counts, ms) = (self.counts(), ms.min(self.passed_ms));
+        let mut counts = self.counts();
+        let ms = ms.min(self.passed_ms);
         for due in self.keys.range(self.keys.count_by(ms)..self.keys.count_by(self.passed_ms)) {
             counts.remove(due);
             counts.ahead = (counts.ahead.0 + 1, counts.ahead.1 + u128::from(due.0));

@@ -32,7 +32,8 @@ fn add(a: u64, b: u64) -> u64 {
 
 /// By Fermat's little theorem, this is the power `PRIME - 2`.
 const fn inverse(mut base: u64) -> u64 {
-    let (mut result, mut exponent) = (1, PRIME - 2);
+    let mut result = 1;
+    let mut exponent = PRIME - 2;
     while exponent > 0 {
         if exponent & 1 == 1 {
             result = multiply(result, base);
@@ -44,7 +45,8 @@ const fn inverse(mut base: u64) -> u64 {
 }
 
 const fn powers_of(bases: [u64; 2]) -> [[u64; 2]; LEAF_ITEMS + 1] {
-    let (mut powers, mut at) = ([[1; 2]; LEAF_ITEMS + 1], 0);
+    let mut powers = [[1; 2]; LEAF_ITEMS + 1];
+    let mut at = 0;
     while at < LEAF_ITEMS {
         powers[at + 1] = multiply_both(powers[at], bases);
         at += 1;

@@ -142,13 +142,16 @@ mod tests {
 
     #[test]
     fn a_flush_equals_the_removal_of_each_item_whatever_the_sizes_of_the_databases() {
-        let (prefixes, sizes) = (prefixes(), [0, 4, 200]);
+        let prefixes = prefixes();
+        let sizes = [0, 4, 200];
         for case in 0..54 {
             let counts = [case % 3, case / 3 % 3, case / 9 % 3].map(|index| sizes[index]);
             let database = [Database::MAIN, numbered()][case / 27];
             let mut state = filled(&prefixes, counts);
             assert_eq!(state.len_in(database), state.iter_database(database).count());
-            let (mut expected, mut overlay, at) = (state.clone(), state.overlay(), state.last());
+            let mut expected = state.clone();
+            let mut overlay = state.overlay();
+            let at = state.last();
             for (_, content) in state.freeze() {
                 for (key, _) in content.iter().filter(|(key, _)| Database::of(key) == database) {
                     expected.take_out(key, at);

@@ -89,11 +89,12 @@ mod tests {
     #[test]
     fn a_hash_matches_a_vector_through_all_forms_and_snapshots() {
         for longest in [10, 3_000] {
-            let (mut rng, mut hash) = (Random::new(longest as u64), Hash::created(true));
+            let mut rng = Random::new(longest as u64);
+            let mut hash = Hash::created(true);
             let mut model: Vec<(Vec<u8>, Vec<u8>)> = Vec::new();
             for step in 0..3_000 {
-                let (name, value) =
-                    (rng.index(500).to_string().into_bytes(), random_content(&mut rng, longest));
+                let name = rng.index(500).to_string().into_bytes();
+                let value = random_content(&mut rng, longest);
                 let known = model.iter().position(|(other, _)| *other == name);
                 if step % 1_500 < 1_000 && rng.index(10) > 0 || model.len() < 2 {
                     assert_eq!(hash.insert(&name, &value), known.is_none());
@@ -119,7 +120,8 @@ mod tests {
 
     #[test]
     fn a_hash_permanently_loses_its_order_with_its_513th_field() {
-        let (mut hash, mut plain) = (Hash::created(true), Hash::default());
+        let mut hash = Hash::created(true);
+        let mut plain = Hash::default();
         for number in 0..513_u32 {
             assert_ne!(item(&hash).digest(b"k"), item(&plain).digest(b"k"));
             assert!(hash.insert(&number.to_le_bytes(), b"v") && plain.insert(&number.to_le_bytes(), b"v"));
@@ -132,7 +134,8 @@ mod tests {
 
     #[test]
     fn the_order_counts_in_the_digest_but_not_in_the_weight() {
-        let (one, other) = (item(&ordered(&[b"a", b"b"])), item(&ordered(&[b"b", b"a"])));
+        let one = item(&ordered(&[b"a", b"b"]));
+        let other = item(&ordered(&[b"b", b"a"]));
         assert!(one != other && one.digest(b"k") != other.digest(b"k"));
         assert_eq!((one.value.weight(), other.value.weight()), (128 + 2 * 72, 128 + 2 * 72));
     }

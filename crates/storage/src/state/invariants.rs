@@ -14,8 +14,10 @@ impl ShardState {
     /// # Panics
     /// If a count or an index is wrong.
     pub fn check_invariants(&self) {
-        let (mut counts, mut sizes) = (super::ItemCounts::new(self.slots.len()), Sizes::default());
-        let (mut expiry, mut field_expiries) = (Expiries::default(), FieldExpiries::default());
+        let mut counts = super::ItemCounts::new(self.slots.len());
+        let mut sizes = Sizes::default();
+        let mut expiry = Expiries::default();
+        let mut field_expiries = FieldExpiries::default();
         let mut held = Vec::new();
         expiry.pass(self.expired_by_ms(self.last));
         for (slot, content) in self.slots().zip(&self.slots) {

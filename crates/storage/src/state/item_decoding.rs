@@ -154,9 +154,11 @@ fn decode_flat(input: &mut &[u8]) -> Result<Value, ItemError> {
 fn decode_chunked(input: &mut &[u8], flags: u8) -> Result<Value, ItemError> {
     let len =
         Some(number::<4>(input)? as usize).filter(|len| (CHUNK_BYTES + 1..=MAX_STRING_BYTES).contains(len));
-    let (mut chunks, count) = (Chunks::zeros(len.ok_or(ItemError::Size)?), number::<4>(input)?);
+    let mut chunks = Chunks::zeros(len.ok_or(ItemError::Size)?);
+    let count = number::<4>(input)?;
     for _ in 0..count {
-        let (index, bytes) = (number::<4>(input)? as usize, piece(input)?);
+        let index = number::<4>(input)? as usize;
+        let bytes = piece(input)?;
         if bytes.len() > CHUNK_BYTES {
             return Err(ItemError::Size);
         }

@@ -153,7 +153,8 @@ impl<'a> ItemRef<'a> {
         let (head, head_bytes) = self.head(kind_of(&value), key, 0);
         let len = self.value.text().map_or_else(|| value.elements(), |text| text.len()) as u64;
         let pieces = [&head[..head_bytes], key, &len.to_le_bytes(), &value.sum().to_le_bytes()];
-        let (mut joined, mut end) = ([0; 192], 0);
+        let mut joined = [0; 192];
+        let mut end = 0;
         if pieces.iter().map(|piece| piece.len()).sum::<usize>() > joined.len() {
             return hash_pieces(&pieces);
         }
@@ -289,7 +290,9 @@ fn encode_run<E>(
 
 /// All records of an item.
 pub fn encode_item<'a>(key: &[u8], item: impl Into<ItemRef<'a>>) -> Bytes {
-    let (item, mut out, mut from) = (item.into(), BytesMut::new(), Some(0));
+    let item = item.into();
+    let mut out = BytesMut::new();
+    let mut from = Some(0);
     while let Some(at) = from {
         from = encode_view(&mut out, key, item, at);
     }

@@ -113,10 +113,13 @@ fn split(record: Record<'_, Held>) -> (&[u8], &[u8]) {
 /// The fields between the key and the value, and their size.
 #[inline(always)]
 fn head_of(item: ItemRef<'_>, form: Inline, names: Option<u8>) -> ([u8; MAX_HEAD_BYTES], usize) {
-    let (mut head, mut end, mut flags) = ([0; MAX_HEAD_BYTES], 1, form as u8);
+    let mut head = [0; MAX_HEAD_BYTES];
+    let mut end = 1;
+    let mut flags = form as u8;
     let mut put = |flag: u8, bytes: &[u8]| {
         head[end..end + bytes.len()].copy_from_slice(bytes);
-        (flags, end) = (flags | flag, end + bytes.len());
+        flags = flags | flag;
+        end = end + bytes.len();
     };
     put(0, &item.version.0.to_le_bytes());
     if let Some(at_ms) = item.expires_at_ms() {
@@ -227,7 +230,8 @@ impl ItemPages {
     #[inline(always)]
     fn open<'a>(&'a self, record: Record<'a, Held>) -> (&'a [u8], ItemRef<'a>, Option<u8>) {
         let (key, mut rest) = split(record);
-        let (flags, version) = (take::<1>(&mut rest) as u8, Timestamp(take::<8>(&mut rest)));
+        let flags = take::<1>(&mut rest) as u8;
+        let version = Timestamp(take::<8>(&mut rest));
         let expires_at_ms = (flags & EXPIRES != 0).then(|| take::<8>(&mut rest));
         let past = match flags & PAST {
             BORN_AT_VERSION => Past::born_at(version.wall_ms()),
@@ -268,7 +272,8 @@ impl ItemPages {
             value => Held::WithKey(Box::new((Blob::from(key), value))),
         });
         let (form, bytes, names) = inline.unwrap_or((Inline::Text, &[], None));
-        let ((head, head_bytes), long_key) = (head_of(item, form, names), position.to_le_bytes());
+        let (head, head_bytes) = head_of(item, form, names);
+        let long_key = position.to_le_bytes();
         let (length, name) = if is_short { (key.len() as u8, key) } else { (LONG_KEY, &long_key[..]) };
         let new =
             NewRecord { tag: position as u8, parts: &[&[length], name, &head[..head_bytes], bytes], held };

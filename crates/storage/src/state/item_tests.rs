@@ -132,8 +132,11 @@ fn truncated_records_and_invalid_headers_are_rejected() {
 fn an_oversized_element_is_decoded_but_a_log_entry_has_one_only_after_its_marker() {
     for len in [MAX_VALUE_BYTES, MAX_VALUE_BYTES + 1] {
         let long = vec![b'x'; len];
-        let (mut set, mut list, mut sorted) = (Set::default(), List::default(), SortedSet::default());
-        let (mut by_field, mut by_value) = (Hash::default(), Hash::default());
+        let mut set = Set::default();
+        let mut list = List::default();
+        let mut sorted = SortedSet::default();
+        let mut by_field = Hash::default();
+        let mut by_value = Hash::default();
         set.insert(&long[..]);
         list.push(ListEnd::Back, Blob::from(&long[..]));
         sorted.insert(&long, proto::score::Score::new(1.0).expect("a number"));
@@ -144,7 +147,8 @@ fn an_oversized_element_is_decoded_but_a_log_entry_has_one_only_after_its_marker
         for value in
             [set.into_value(), list.into_value(), sorted.into_value(), string].into_iter().chain(hashes)
         {
-            let (item, fits) = (Item::new(value, Timestamp(1), None), len == MAX_VALUE_BYTES);
+            let item = Item::new(value, Timestamp(1), None);
+            let fits = len == MAX_VALUE_BYTES;
             let records = encode_item(b"", &item);
             assert!(decode_item(&records).as_ref() == Ok(&item));
             assert_eq!(decode_logged_item(&records).is_ok(), fits);

@@ -115,7 +115,8 @@ impl LazyFree {
     pub fn take_slot(&mut self, slot: Arc<SlotState>) {
         // A slot that is empty, or that something else still holds, takes no time to drop.
         if let Some(slot) = Arc::into_inner(slot).filter(|slot| !slot.is_empty()) {
-            let (bytes, items) = (slot.sizes().allocated, slot.len());
+            let bytes = slot.sizes().allocated;
+            let items = slot.len();
             self.push(Part::Items(slot.into_pages()), bytes, items);
         }
     }
@@ -204,7 +205,8 @@ mod tests {
         let names: Vec<String> = (0..100_000).map(|number| format!("m{number}")).collect();
         let ranked =
             names.iter().map(|name| Ranked { name: name.as_bytes().into(), score: Score::default() });
-        let (mut set, mut queue) = (SortedSet::of_distinct(ranked), LazyFree::default());
+        let mut set = SortedSet::of_distinct(ranked);
+        let mut queue = LazyFree::default();
         queue.take_value(&set.clone().into_value());
         set.remove(b"m7");
         queue.free(1_000);

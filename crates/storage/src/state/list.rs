@@ -116,7 +116,8 @@ impl List {
 
     /// Removes up to `count` elements at an end.
     pub fn pop(&mut self, end: ListEnd, count: usize) {
-        let (len, count) = (self.len(), count.min(self.len()));
+        let len = self.len();
+        let count = count.min(self.len());
         self.0.remove(if end == ListEnd::Front { 0..count } else { len - count..len });
     }
 
@@ -209,10 +210,12 @@ mod tests {
     #[test]
     fn a_list_matches_a_vector_of_blobs() {
         for longest in [10, 2_200, 6_000] {
-            let (mut rng, mut list, mut model) = (Random::new(longest as u64), List::default(), Vec::new());
+            let mut rng = Random::new(longest as u64);
+            let mut list = List::default();
+            let mut model = Vec::new();
             for step in 0..1_500 {
-                let (element, at) =
-                    (Blob::from(random_content(&mut rng, longest)), rng.index(model.len() + 1));
+                let element = Blob::from(random_content(&mut rng, longest));
+                let at = rng.index(model.len() + 1);
                 let end = [ListEnd::Front, ListEnd::Back][rng.index(2)];
                 let earlier = (step % 60 == 0).then(|| (list.clone(), model.clone()));
                 match rng.index(if step % 750 < 500 { 6 } else { 12 }) {
@@ -275,7 +278,8 @@ mod tests {
 
     #[test]
     fn a_long_element_is_shared_with_replies() {
-        let (mut list, element) = (List::default(), Blob::from(vec![7; 5_000]));
+        let mut list = List::default();
+        let element = Blob::from(vec![7; 5_000]);
         list.push(ListEnd::Back, element.clone());
         assert_eq!(list.get(0).map(|it| it.to_bytes().as_ptr()), Some(element.as_slice().as_ptr()));
     }
@@ -291,7 +295,8 @@ mod tests {
         assert_ne!(of(&[1, 2]), of(&[1, 2, 2]));
         // Each step doubles the length and swaps the halves. Polynomials modulo a power of two
         // collide on such lists.
-        let (mut a, mut b) = (vec![1], vec![2]);
+        let mut a = vec![1];
+        let mut b = vec![2];
         for _ in 0..10 {
             (a, b) = ([a.clone(), b.clone()].concat(), [b, a].concat());
             assert_ne!(of(&a), of(&b));

@@ -61,7 +61,8 @@ impl ListLeaf {
 
     /// The inverse of [`ListLeaf::cells`].
     pub(super) fn of_cells(cells: &[u8]) -> ListLeaf {
-        let (mut bytes, mut len) = (Vec::new(), 0);
+        let mut bytes = Vec::new();
+        let mut len = 0;
         splice(&mut bytes, 0..0, cells);
         let (fingerprint, weight) = sum_up(Cells(cells).map(Cell::piece).inspect(|_| len += 1), 0);
         ListLeaf { content: Content::Packed(bytes), len, weight, fingerprint }
@@ -78,7 +79,8 @@ impl ListLeaf {
 
     /// Replaces elements of a packed leaf by one or none.
     fn replace(&mut self, old: Range<usize>, new: Option<Piece<'_>>) {
-        let (len, new_end) = (self.len(), old.start + usize::from(new.is_some()));
+        let len = self.len();
+        let new_end = old.start + usize::from(new.is_some());
         let Content::Packed(bytes) = &mut self.content else { unreachable!("the leaf is packed") };
         let from = if old.start == len { Cells(&[]) } else { Cells(bytes).after(old.start) };
         let rest = from.after(old.len());
@@ -93,7 +95,8 @@ impl ListLeaf {
         self.fingerprint = before.plus(added).plus(others.minus(before).moved(old.end, new_end));
         self.weight = self.weight - gone_weight + added_weight;
         self.len = (new_end + len - old.end) as u32;
-        let (replaced, mut cell) = (bytes.len() - from.0.len()..bytes.len() - rest.0.len(), Vec::new());
+        let replaced = bytes.len() - from.0.len()..bytes.len() - rest.0.len();
+        let mut cell = Vec::new();
         new.iter().for_each(|element| Cell::of(element.as_slice()).put(&mut cell));
         splice(bytes, replaced, &cell);
     }

@@ -49,7 +49,9 @@ impl ShardState {
     ) -> (Vec<(&[u8], ItemRef<'_>)>, Option<Cursor>) {
         // Database 0 spans all slots.
         let database = only.unwrap_or(Database::MAIN);
-        let (mut found, mut looked_at, mut bytes) = (Vec::new(), 0, 0);
+        let mut found = Vec::new();
+        let mut looked_at = 0;
+        let mut bytes = 0;
         let slots = || self.slots_of(database);
         for slot in slots().filter(|&slot| slot >= from.slot() && !self.slot(slot).is_empty()) {
             let start = if slot == from.slot() { from.position() } else { 0 };

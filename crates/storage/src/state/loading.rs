@@ -30,7 +30,9 @@ impl ShardState {
 
     /// Indexes a step's items from this position on. Returns the next position, if any is left.
     fn index_items(&mut self, slot: Slot, content: &mut Arc<SlotState>, from: u64) -> Option<u64> {
-        let (mut hashes, mut last, mut next) = (Vec::new(), from, None);
+        let mut hashes = Vec::new();
+        let mut last = from;
+        let mut next = None;
         for (count, (position, key, item)) in content.iter_from(from).enumerate() {
             // Keys can share a position.
             if count >= ITEMS_PER_STEP && position != last {
@@ -69,7 +71,8 @@ impl ShardLoader {
         let mut items = 0;
         while items < ITEMS_PER_STEP {
             let Some(mut first) = self.remaining.first_entry() else { return false };
-            let (slot, from) = (*first.key(), std::mem::take(&mut self.position));
+            let slot = *first.key();
+            let from = std::mem::take(&mut self.position);
             items += first.get().len();
             match self.state.index_items(slot, first.get_mut(), from) {
                 Some(next) => self.position = next,
@@ -95,7 +98,8 @@ mod tests {
 
     #[test]
     fn a_large_slot_is_indexed_in_steps() {
-        let (mut content, count) = (SlotState::default(), 3 * ITEMS_PER_STEP + 1);
+        let mut content = SlotState::default();
+        let count = 3 * ITEMS_PER_STEP + 1;
         for number in 0..count {
             let item = Item::new(Item::string(b"v", Timestamp(1)).value, Timestamp(1), Some(5));
             content.put(format!("{{tag}}{number}").as_bytes(), item);

@@ -64,7 +64,8 @@ mod tests {
         let slot = numbered.slot().expect("it has a slot");
         let mut tags = (0..u32::MAX).map(|number| format!("{{{number}}}"));
         let tag = tags.find(|tag| slot_of(tag.as_bytes()) == slot).expect("every slot has a tag");
-        let (mut state, at) = (ShardState::new(slot, 1), Timestamp(1));
+        let mut state = ShardState::new(slot, 1);
+        let at = Timestamp(1);
         for number in 0..3_000 {
             state.put_string(&numbered.stored(&Bytes::from(number.to_string())), b"v", at, None);
             state.put_string(format!("{tag}{}", number / 100).as_bytes(), b"v", at, None);

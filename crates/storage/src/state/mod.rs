@@ -415,7 +415,8 @@ impl ShardState {
     /// Changes the past of a key's item, even if it is overdue. Its version stays.
     pub fn change_past(&mut self, key: &[u8], change: impl FnOnce(Past) -> Past) {
         let Some(old) = self.stored(key).map(|item| item.past) else { return };
-        let (index, past) = (self.index(slot_of(key)), change(old));
+        let index = self.index(slot_of(key));
+        let past = change(old);
         if past != old {
             Arc::make_mut(&mut self.slots[index]).edit(key, |item| item.past = past);
         }
@@ -464,7 +465,8 @@ impl ShardState {
 
     fn store(&mut self, key: &[u8], mut item: ItemRef<'_>, kept: Kept) {
         self.settle(key);
-        let (slot, expired_by_ms) = (slot_of(key), self.expired_by_ms(self.last));
+        let slot = slot_of(key);
+        let expired_by_ms = self.expired_by_ms(self.last);
         let index = self.index(slot);
         let content = Arc::make_mut(&mut self.slots[index]);
         self.sizes -= content.sizes();
@@ -501,7 +503,8 @@ impl ShardState {
         at: Timestamp,
         change: impl FnOnce(&mut Value) -> (R, E),
     ) -> Option<R> {
-        let (index, expired_by_ms) = (self.index(slot_of(key)), self.expired_by_ms(self.last));
+        let index = self.index(slot_of(key));
+        let expired_by_ms = self.expired_by_ms(self.last);
         // A shared slot is copied only if it has the key.
         if Arc::strong_count(&self.slots[index]) > 1 {
             self.get(key)?;
@@ -509,14 +512,16 @@ impl ShardState {
         let content = Arc::make_mut(&mut self.slots[index]);
         let before = content.sizes();
         let (result, emptied) = content.edit_at(key, expired_by_ms, |item| {
-            let (before_ms, modified_at) = (item.view().field_expiry_ms(), item.view().modified_at());
+            let before_ms = item.view().field_expiry_ms();
+            let modified_at = item.view().modified_at();
             let held = held_by(item.view().value);
             let (result, edited) = change(&mut item.value);
             self.shared_names.edited(key, held, &mut item.value);
             let edited = edited.into();
             self.field_expiries.moved(key, before_ms, item.view().field_expiry_ms());
             if edited != Edited::No {
-                (item.version, item.past) = (at, item.past.after_write());
+                item.version = at;
+                item.past = item.past.after_write();
                 lengthen(&mut item.value, self.uses_later_kinds);
             }
             if edited == Edited::Quietly {

@@ -155,7 +155,8 @@ impl<E: Element> Packed<E> {
         (names, shared): (&[&[u8]], Option<Names>),
         values: &[&[u8]],
     ) -> Option<Self> {
-        let (name_bytes, value_bytes) = (total_bytes(names), total_bytes(values));
+        let name_bytes = total_bytes(names);
+        let value_bytes = total_bytes(values);
         if len > MAX_ROWS || name_bytes + value_bytes > MAX_BYTES {
             return None;
         }
@@ -188,7 +189,9 @@ impl<E: Element> Packed<E> {
         with_row: impl Fn(T, &mut dyn FnMut(Row<'_>)),
     ) -> Option<Self> {
         let len = Some(elements.len()).filter(|len| *len <= MAX_ROWS)?;
-        let (mut names, mut values, mut fits) = (Vec::new(), Vec::new(), true);
+        let mut names = Vec::new();
+        let mut values = Vec::new();
+        let mut fits = true;
         for element in elements {
             with_row(element, &mut |row| fits = fits && Self::put(row, &mut names, &mut values));
         }
@@ -256,7 +259,8 @@ impl<E: Element> Packed<E> {
 
     /// All rows, in order.
     pub(super) fn rows(&self) -> Rows<'_> {
-        let ((names, values), order_bytes) = (self.columns(), if self.is_ordered { self.len() } else { 0 });
+        let (names, values) = self.columns();
+        let order_bytes = if self.is_ordered { self.len() } else { 0 };
         Rows { names: Cells(&names[..names.len() - order_bytes]), values: Cells(values) }
     }
 
@@ -326,12 +330,16 @@ impl<E: Element> Packed<E> {
 
     /// The number of rows for which `before` holds. They must come first.
     pub(super) fn partition_point(&self, before: impl Fn(Row<'_>) -> bool) -> usize {
-        let (mut rows, mut passed, mut left) = (self.rows(), 0, self.len());
+        let mut rows = self.rows();
+        let mut passed = 0;
+        let mut left = self.len();
         while left > 0 {
             let half = left / 2;
             let mut rest = rows.after(half);
             if rest.next().is_some_and(&before) {
-                (rows, passed, left) = (rest, passed + half + 1, left - half - 1);
+                rows = rest;
+                passed = passed + half + 1;
+                left = left - half - 1;
             } else {
                 left = half;
             }
@@ -341,7 +349,8 @@ impl<E: Element> Packed<E> {
 
     /// A copy in which `new` replaces these rows; `None` if that would exceed a limit.
     fn spliced(&self, old: Range<usize>, new: Option<Row<'_>>) -> Option<Self> {
-        let (mut name, mut value) = (Vec::new(), Vec::new());
+        let mut name = Vec::new();
+        let mut value = Vec::new();
         if !new.is_none_or(|row| Self::put(row, &mut name, &mut value)) {
             return None;
         }
@@ -349,7 +358,8 @@ impl<E: Element> Packed<E> {
         let from = all.after(old.start);
         let rest = from.after(old.len());
         let totals = || {
-            let (gone, added) = (Self::totals_of(from.take(old.len())), Self::totals_of(new.into_iter()));
+            let gone = Self::totals_of(from.take(old.len()));
+            let added = Self::totals_of(new.into_iter());
             let Totals { sum, weight } = self.totals();
             let sum = sum.wrapping_sub(gone.sum).wrapping_add(added.sum);
             Totals { sum, weight: weight - gone.weight + added.weight }

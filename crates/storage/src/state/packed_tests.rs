@@ -46,13 +46,16 @@ fn check_encoding<E: Element>(value: Value, model: &Elements<E>) {
 
 fn pairs_match_a_tree<E: Paired, P: elements::Element>(into_value: impl Fn(Pairs<P>) -> Value) {
     for longest in [40, 300, 9_000] {
-        let (mut rng, mut pairs, mut model) =
-            (Random::new(longest as u64), Pairs::<P>::default(), Elements::<E>::default());
+        let mut rng = Random::new(longest as u64);
+        let mut pairs = Pairs::<P>::default();
+        let mut model = Elements::<E>::default();
         let mut changes_of_form = 0;
         for step in 0..STEPS {
-            let (name, value) = (random_content(&mut rng, longest), random_content(&mut rng, longest));
+            let name = random_content(&mut rng, longest);
+            let value = random_content(&mut rng, longest);
             let value = if P::HAS_VALUE { Piece::from(&value[..]) } else { Piece::EMPTY };
-            let (pair, was_packed) = (Pair { name: name[..].into(), value }, pairs.packed().is_some());
+            let pair = Pair { name: name[..].into(), value };
+            let was_packed = pairs.packed().is_some();
             if adds(&mut rng, step) {
                 assert_eq!(pairs.insert(pair), model.insert(E::of(pair)).is_none());
             } else if step % 4 == 0 {
@@ -71,7 +74,8 @@ fn pairs_match_a_tree<E: Paired, P: elements::Element>(into_value: impl Fn(Pairs
             assert_eq!(pairs.contains(&name), model.contains(&name));
             assert!(!P::HAS_VALUE || pairs.value(&name) == model.get(&name).map(|it| it.pair().value));
             if step % 8 == 0 {
-                let (from, position) = (rng.index(model.len() + 2), (rng.index(256) as u64) << 40);
+                let from = rng.index(model.len() + 2);
+                let position = (rng.index(256) as u64) << 40;
                 assert!(pairs.iter_from(from).eq(model.iter_from(from).map(E::pair)));
                 let (found, next) = model.scan(position, 9, 200);
                 assert_eq!(pairs.scan(position, 9, 200), (found.into_iter().map(E::pair).collect(), next));
@@ -101,10 +105,12 @@ fn a_sorted_set_matches_a_tree() {
     const SCORES: [f64; 8] =
         [f64::NEG_INFINITY, f64::INFINITY, 0.5, 1e300, i64::MAX as f64, i64::MIN as f64, 1e18, 1e-9];
     for longest in [40, 9_000] {
-        let (mut rng, mut sorted, mut model) =
-            (Random::new(longest as u64), SortedSet::default(), SortedTree::default());
+        let mut rng = Random::new(longest as u64);
+        let mut sorted = SortedSet::default();
+        let mut model = SortedTree::default();
         for step in 0..STEPS {
-            let (name, number) = (random_content(&mut rng, longest), rng.index(40));
+            let name = random_content(&mut rng, longest);
+            let number = rng.index(40);
             let score =
                 Score::new(SCORES.get(number).copied().unwrap_or(number as f64 - 20.0)).expect("a number");
             let start = rng.index(model.len() + 1);
@@ -133,8 +139,8 @@ fn a_sorted_set_matches_a_tree() {
             assert!(sorted.range(ranks).rev().map(|it| (it.score, it.name)).eq(expected));
             if step % 8 == 0 {
                 let position = (rng.index(256) as u64) << 40;
-                let ((found, next), expected) =
-                    (sorted.scan(position, 9, 200), members.scan(position, 9, 200));
+                let (found, next) = sorted.scan(position, 9, 200);
+                let expected = members.scan(position, 9, 200);
                 assert!(
                     found.iter().map(|it| it.name).eq(expected.0.iter().map(|it| Piece::from(it.name())))
                 );
@@ -149,9 +155,11 @@ fn a_sorted_set_matches_a_tree() {
 fn a_collection_that_is_built_at_once_equals_one_that_has_grown() {
     for seed in 1..200 {
         let mut rng = Random::new(seed);
-        let (len, longest) = (rng.index(300), [3, 40, 400][rng.index(3)]);
+        let len = rng.index(300);
+        let longest = [3, 40, 400][rng.index(3)];
         let names: Vec<Vec<u8>> = (0..len).map(|_| random_content(&mut rng, longest)).collect();
-        let (mut set, mut sorted) = (Set::default(), SortedSet::default());
+        let mut set = Set::default();
+        let mut sorted = SortedSet::default();
         for name in &names {
             set.insert(&name[..]);
             sorted.insert(name, Score::new(rng.index(9) as f64 / 2.0).expect("a number"));

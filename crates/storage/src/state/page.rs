@@ -142,7 +142,8 @@ impl<H: Clone> Page<H> {
     /// The end of the record before this index with its mark, or zero. The index may be the length.
     #[inline(always)]
     fn end_before(&self, index: usize) -> u16 {
-        let (bytes, at) = (&self.0.slice, self.len() + 2 * index);
+        let bytes = &self.0.slice;
+        let at = self.len() + 2 * index;
         if index == 0 { 0 } else { bytes[at - 2] as u16 | (bytes[at - 1] as u16) << 8 }
     }
 
@@ -156,7 +157,8 @@ impl<H: Clone> Page<H> {
     #[inline(always)]
     fn locate(&self, index: usize) -> (Range<usize>, bool) {
         assert!(index < self.len(), "there is no such record");
-        let (first, end) = (INDEX_BYTES * self.len(), self.end_before(index + 1));
+        let first = INDEX_BYTES * self.len();
+        let end = self.end_before(index + 1);
         (first + self.start(index)..first + (end & !HOLDS) as usize, end & HOLDS != 0)
     }
 
@@ -165,7 +167,8 @@ impl<H: Clone> Page<H> {
     #[inline(always)]
     pub(super) fn next_with(&self, tag: u8, mut from: usize) -> Option<usize> {
         const ONES: u64 = u64::from_le_bytes([1; 8]);
-        let (bytes, len) = (&self.0.slice, self.len());
+        let bytes = &self.0.slice;
+        let len = self.len();
         while from < len {
             let zero_if_equal =
                 u64::from_le_bytes(*bytes[from..].first_chunk()?) ^ ONES.wrapping_mul(tag as u64);
@@ -207,7 +210,9 @@ impl<H: Clone> Page<H> {
 
     /// Moves the records to a new allocation with at least this much room.
     pub(super) fn reallocate(&mut self, room: usize) {
-        let (mut new, (len, used)) = (Page::with_room(room), (self.0.header.len, self.0.header.used));
+        let mut new = Page::with_room(room);
+        let len = self.0.header.len;
+        let used = self.0.header.used;
         let held = self.take_held();
         let (head, bytes) = new.parts_mut();
         bytes[..usize::from(used)].copy_from_slice(&self.0.slice[..usize::from(used)]);
@@ -253,7 +258,10 @@ impl<H: Clone> Page<H> {
     /// room for it, or if only one of them holds something.
     #[inline]
     pub(super) fn overwrite<'a>(&mut self, index: usize, new: NewRecord<'a, H>) -> Option<NewRecord<'a, H>> {
-        let ((old, holds), len, used, size) = (self.locate(index), self.len(), self.used(), new.len());
+        let (old, holds) = self.locate(index);
+        let len = self.len();
+        let used = self.used();
+        let size = new.len();
         if used - old.len() + size > self.room() || holds != new.held.is_some() {
             return Some(new);
         }
@@ -279,8 +287,13 @@ impl<H: Clone> Page<H> {
     /// # Panics
     /// If the page has no room for it.
     pub(super) fn insert(&mut self, index: usize, new: NewRecord<'_, H>) {
-        let (len, used, start, size) = (self.len(), self.used(), self.start(index), new.len());
-        let (at, end_at, held_at) = (INDEX_BYTES * len + start, len + 2 * index, self.held_before(index));
+        let len = self.len();
+        let used = self.used();
+        let start = self.start(index);
+        let size = new.len();
+        let at = INDEX_BYTES * len + start;
+        let end_at = len + 2 * index;
+        let held_at = self.held_before(index);
         let (head, bytes) = self.parts_mut();
         bytes.copy_within(at..used, at + INDEX_BYTES + size);
         bytes.copy_within(end_at..at, end_at + INDEX_BYTES);
@@ -289,7 +302,8 @@ impl<H: Clone> Page<H> {
         bytes[end_at + 1..][..2].copy_from_slice(&(start as u16 | new.mark()).to_le_bytes());
         shift(&mut bytes[end_at + 1..INDEX_BYTES * (len + 1)], size as u16);
         new.copy_to(&mut bytes[at + INDEX_BYTES..][..size]);
-        (head.len, head.used) = (head.len + 1, (used + INDEX_BYTES + size) as u16);
+        head.len = head.len + 1;
+        head.used = (used + INDEX_BYTES + size) as u16;
         if let Some(held) = new.held {
             if head.held.len() == head.held.capacity() {
                 head.held.reserve_exact(1 + head.held.len() / 8);
@@ -300,14 +314,18 @@ impl<H: Clone> Page<H> {
 
     /// Removes a record.
     pub(super) fn remove(&mut self, index: usize) {
-        let (len, used, (range, holds)) = (self.len(), self.used(), self.locate(index));
-        let (end_at, held_at) = (len + 2 * index, self.held_before(index));
+        let len = self.len();
+        let used = self.used();
+        let (range, holds) = self.locate(index);
+        let end_at = len + 2 * index;
+        let held_at = self.held_before(index);
         let (head, bytes) = self.parts_mut();
         shift(&mut bytes[end_at..INDEX_BYTES * len], (range.len() as u16).wrapping_neg());
         bytes.copy_within(index + 1..end_at, index);
         bytes.copy_within(end_at + 2..range.start, end_at - 1);
         bytes.copy_within(range.end..used, range.start - INDEX_BYTES);
-        (head.len, head.used) = (head.len - 1, (used - INDEX_BYTES - range.len()) as u16);
+        head.len = head.len - 1;
+        head.used = (used - INDEX_BYTES - range.len()) as u16;
         if holds {
             head.held.remove(held_at);
             if head.held.len() < head.held.capacity() / 2 {
@@ -318,7 +336,8 @@ impl<H: Clone> Page<H> {
 
     #[cfg(any(test, debug_assertions))]
     pub(super) fn check_invariants(&self) {
-        let (len, held) = (self.len(), self.0.header.held.len());
+        let len = self.len();
+        let held = self.0.header.held.len();
         assert_eq!(INDEX_BYTES * len + self.start(len), self.used(), "a page has miscounted its bytes");
         assert_eq!((0..len).filter(|index| self.locate(*index).1).count(), held, "a page has lost a value");
     }
@@ -363,8 +382,9 @@ impl<H: Clone> Spread<H> {
     }
 
     fn extend(&mut self, page: &Page<H>, records: Range<usize>) {
-        let (first, start, end) =
-            (INDEX_BYTES * page.len(), page.start(records.start), page.start(records.end));
+        let first = INDEX_BYTES * page.len();
+        let start = page.start(records.start);
+        let end = page.start(records.end);
         let by = (self.bytes.len() as u16).wrapping_sub(start as u16);
         self.tags.extend_from_slice(&page.tags()[records.clone()]);
         self.ends.extend(page.ends()[records].iter().map(|end| u16::from_le_bytes(*end).wrapping_add(by)));
@@ -383,7 +403,9 @@ impl<H: Clone> Spread<H> {
     /// The first record of each of `count` pages that are about equally full; `None` if the records
     /// do not fit. There are fewer pages if there are fewer records.
     fn starts(&self, count: usize) -> Option<Vec<usize>> {
-        let (len, mut starts, mut start) = (self.tags.len(), Vec::with_capacity(count), 0);
+        let len = self.tags.len();
+        let mut starts = Vec::with_capacity(count);
+        let mut start = 0;
         let all = self.used_by(len);
         for left in (1..=count).rev() {
             if start == len {
@@ -393,10 +415,12 @@ impl<H: Clone> Spread<H> {
             let share = (all - before).div_ceil(left);
             // A record goes to the page that has its middle.
             let is_taken = |index: usize| {
-                let (from, to) = (self.used_by(index) - before, self.used_by(index + 1) - before);
+                let from = self.used_by(index) - before;
+                let to = self.used_by(index + 1) - before;
                 to <= PAGE_BYTES && from + to <= 2 * share
             };
-            let (mut low, mut high) = (start + 1, len);
+            let mut low = start + 1;
+            let mut high = len;
             while low < high {
                 let middle = low.midpoint(high);
                 (low, high) = if is_taken(middle) { (middle + 1, high) } else { (low, middle) };
@@ -415,8 +439,10 @@ impl<H: Clone> Spread<H> {
         pages.extend(repeat_n(PAGE_BYTES, starts.len() - pages.len()).map(Page::with_room));
         let mut end = self.tags.len();
         for (page, start) in pages.iter_mut().zip(starts).rev() {
-            let (len, (head, bytes)) = (end - start, page.parts_mut());
-            let (ends, from) = (&self.ends[start + 1..=end], self.start(start));
+            let len = end - start;
+            let (head, bytes) = page.parts_mut();
+            let ends = &self.ends[start + 1..=end];
+            let from = self.start(start);
             let records = &self.bytes[from..self.start(end)];
             bytes[..len].copy_from_slice(&self.tags[start..end]);
             for (out, end) in bytes[len..INDEX_BYTES * len].as_chunks_mut().0.iter_mut().zip(ends) {

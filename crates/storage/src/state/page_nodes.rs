@@ -71,7 +71,8 @@ impl<H: Clone> Child<H> {
     }
 
     pub(super) fn of_children(children: Children<H>) -> Child<H> {
-        let (low, len) = (children[0].low, children.iter().map(|child| child.len).sum());
+        let low = children[0].low;
+        let len = children.iter().map(|child| child.len).sum();
         Child { low, len, used: 0, node: Node::Inner(Arc::new(children)) }
     }
 
@@ -93,7 +94,8 @@ fn widen<H>(
     let used = |at: usize| children.get(at).map_or(usize::MAX, |child| usize::from(child.used));
     let mut all = used(range.start);
     while range.len() < NEIGHBOURS.min(children.len()) {
-        let (left, right) = (used(range.start.wrapping_sub(1)), used(range.end));
+        let left = used(range.start.wrapping_sub(1));
+        let right = used(range.end);
         *range = if left < right { range.start - 1..range.end } else { range.start..range.end + 1 };
         all += left.min(right);
         if suffices(range.len(), all) {
@@ -111,7 +113,8 @@ fn spread<O: Order>(
     count: usize,
     new: Option<(usize, usize, NewRecord<'_, O::Held>)>,
 ) {
-    let (first, low) = (range.start, children[range.start].low);
+    let first = range.start;
+    let low = children[range.start].low;
     let mut pages = Vec::with_capacity(range.len() + 1);
     pages.extend(children.drain(range).map(|child| match child.node {
         Node::Page(page) => page,
@@ -134,8 +137,11 @@ pub(super) fn insert<O: Order>(
     is_last: bool,
     new: NewRecord<'_, O::Held>,
 ) {
-    let ((at, spot), count, size) = (spot.step(), children.len(), new.size());
-    let (is_last, child) = (is_last && at + 1 == count, &mut children[at]);
+    let (at, spot) = spot.step();
+    let count = children.len();
+    let size = new.size();
+    let is_last = is_last && at + 1 == count;
+    let child = &mut children[at];
     match &mut child.node {
         Node::Inner(below) => {
             let below = Arc::make_mut(below);
@@ -153,7 +159,8 @@ pub(super) fn insert<O: Order>(
                 page.reallocate(page.used() + size);
             }
             page.insert(spot.index, new);
-            (child.len, child.used) = (child.len + 1, page.used() as u16);
+            child.len = child.len + 1;
+            child.used = page.used() as u16;
         }
         // Records that arrive in order, as from a snapshot, leave their pages full.
         Node::Page(page) if is_last && spot.index == page.len() => {
@@ -163,7 +170,8 @@ pub(super) fn insert<O: Order>(
             children.push(Child::of_page(O::rank(page.record(0)), page));
         }
         Node::Page(_) => {
-            let (mut range, room) = (at..at + 1, PAGE_BYTES - SPARE_BYTES.max(size / 2));
+            let mut range = at..at + 1;
+            let room = PAGE_BYTES - SPARE_BYTES.max(size / 2);
             let fits = widen(children, &mut range, |count, used| used + size <= count * room);
             spread::<O>(
                 children,

@@ -50,8 +50,10 @@ fn put(tree: &mut PageTree<Numbered>, (number, padding, held): (u32, usize, Opti
 #[test]
 fn a_tree_and_its_clones_match_a_sorted_vector() {
     for (seed, longest) in [(1, 20), (2, 150), (3, 660)] {
-        let (mut rng, mut tree, mut model, mut clones) =
-            (Random::new(seed), PageTree::default(), Model::new(), vec![]);
+        let mut rng = Random::new(seed);
+        let mut tree = PageTree::default();
+        let mut model = Model::new();
+        let mut clones = vec![];
         for step in 0..12_000 {
             let adds = rng.index(10) < if step < 5_000 { 9 } else { 2 };
             let number = if adds || model.is_empty() {
@@ -96,7 +98,8 @@ fn pages_stay_full_whatever_the_order_of_insertions_and_removals() {
     let orders: [(NumberAt, usize); 3] =
         [(|step| step, 97), (|step| 20_000 - step, 75), (|step| step.wrapping_mul(2_654_435_761), 86)];
     for (number_at, least) in orders {
-        let (mut tree, mut rng) = (PageTree::default(), Random::new(1));
+        let mut tree = PageTree::default();
+        let mut rng = Random::new(1);
         (0..8_000).for_each(|step| put(&mut tree, (number_at(step), 43, None)));
         assert!(fill(&tree) >= least, "{} % after insertions", fill(&tree));
         while tree.len() > 1_000 {
@@ -110,8 +113,9 @@ fn pages_stay_full_whatever_the_order_of_insertions_and_removals() {
 fn value(rng: &mut Random) -> Value {
     let elements: Vec<Vec<u8>> =
         (0..[1, 3, 30, 200][rng.index(4)]).map(|_| random_content(rng, 400)).collect();
-    let (mut set, mut hash, mut sorted) =
-        (Set::default(), Hash::created(rng.index(2) == 0), SortedSet::default());
+    let mut set = Set::default();
+    let mut hash = Hash::created(rng.index(2) == 0);
+    let mut sorted = SortedSet::default();
     match rng.index(12) {
         0 => elements.iter().for_each(|name| _ = set.insert(&name[..])),
         1 => elements.iter().for_each(|name| _ = hash.insert(name, b"v")),
@@ -131,7 +135,8 @@ fn value(rng: &mut Random) -> Value {
 }
 
 fn item(rng: &mut Random) -> Item {
-    let (now_ms, expiry) = (1 << 40, [None, Some(1 << 44), Some(u64::MAX)][rng.index(3)]);
+    let now_ms = 1 << 40;
+    let expiry = [None, Some(1 << 44), Some(u64::MAX)][rng.index(3)];
     let mut item = Item::new(value(rng), Timestamp::from_wall_ms(now_ms), expiry);
     let born_ms = [0, now_ms, now_ms - 1, now_ms - u64::from(u32::MAX), 5, now_ms + 1][rng.index(6)];
     item.past = Past::born_at(born_ms).with_open(rng.index(5) == 0).with_compacted(rng.index(5) == 0);
@@ -140,7 +145,9 @@ fn item(rng: &mut Random) -> Item {
 
 #[test]
 fn items_of_every_form_match_a_trie() {
-    let (mut rng, mut pages, mut trie) = (Random::new(5), ItemPages::default(), ItemTrie::default());
+    let mut rng = Random::new(5);
+    let mut pages = ItemPages::default();
+    let mut trie = ItemTrie::default();
     for step in 0..2_500 {
         let number = rng.index(600);
         let key = format!("{number:0width$}", width = [1, 16, 200, 201, 5_000][number % 5]).into_bytes();
@@ -187,7 +194,8 @@ fn a_slot_stores_hashes_with_more_lists_of_names_than_its_table_has() {
 
 #[test]
 fn compaction_moves_what_no_snapshot_shares_and_changes_nothing_else() {
-    let (mut rng, mut state) = (Random::new(9), ShardState::new(slot_of(b"k"), 2));
+    let mut rng = Random::new(9);
+    let mut state = ShardState::new(slot_of(b"k"), 2);
     state.use_later_kinds();
     (0..400).for_each(|number| state.put(format!("{{k}}{number}").as_bytes(), item(&mut rng)));
     state.put_string(b"{k}flat", &[1; 5_000], Timestamp(1), None);
@@ -204,7 +212,9 @@ fn compaction_moves_what_no_snapshot_shares_and_changes_nothing_else() {
         let step = |place: &Place| state.compact(*place, 8_192, &mut super::Targets::ignored());
         std::iter::successors(Some(Place::default()), step).count()
     };
-    let (before, old, snapshot) = (content(&state), addresses(&state), state.freeze());
+    let before = content(&state);
+    let old = addresses(&state);
+    let snapshot = state.freeze();
     pass(&mut state);
     assert_eq!(addresses(&state), old, "a snapshot shares everything");
     drop(snapshot);

@@ -40,13 +40,18 @@ impl<O: Order> PageTree<O> {
     /// The page of the last child at each level for which `starts_before` holds, or of the first.
     #[inline]
     fn descend(&self, starts_before: impl Fn(&Child<O::Held>) -> bool) -> Option<(u64, &Page<O::Held>)> {
-        let (mut children, mut path, mut shift) = (&self.root[..], 0, 0);
+        let mut children = &self.root[..];
+        let mut path = 0;
+        let mut shift = 0;
         loop {
             let at = if let [_] = children { 0 } else { children.get(1..)?.partition_point(&starts_before) };
             path |= (at as u64) << shift;
             match &children[at].node {
                 Node::Page(page) => return Some((path, page)),
-                Node::Inner(below) => (children, shift) = (below, shift + 8),
+                Node::Inner(below) => {
+                    children = below;
+                    shift = shift + 8;
+                }
             }
         }
     }
@@ -123,7 +128,8 @@ impl<O: Order> PageTree<O> {
 
     /// The number of records before a spot.
     pub(super) fn index_of(&self, mut spot: Spot) -> usize {
-        let (mut children, mut passed) = (&self.root[..], 0);
+        let mut children = &self.root[..];
+        let mut passed = 0;
         loop {
             let at;
             (at, spot) = spot.step();
@@ -137,16 +143,22 @@ impl<O: Order> PageTree<O> {
 
     /// The spot and the page of the record with this index.
     fn locate(&self, mut index: usize) -> Option<(Spot, &Page<O::Held>)> {
-        let (mut children, mut path, mut shift) = (&self.root[..], 0, 0);
+        let mut children = &self.root[..];
+        let mut path = 0;
+        let mut shift = 0;
         loop {
             let mut at = 0;
             while let Some(rest) = index.checked_sub(children.get(at)?.len as usize) {
-                (at, index) = (at + 1, rest);
+                at = at + 1;
+                index = rest;
             }
             path |= (at as u64) << shift;
             match &children[at].node {
                 Node::Page(page) => return Some((Spot { path, index }, page)),
-                Node::Inner(below) => (children, shift) = (below, shift + 8),
+                Node::Inner(below) => {
+                    children = below;
+                    shift = shift + 8;
+                }
             }
         }
     }
@@ -204,7 +216,8 @@ impl<O: Order> PageTree<O> {
     #[inline]
     pub(super) fn replace(&mut self, spot: Spot, new: NewRecord<'_, O::Held>) {
         let (page, used) = self.page_mut(spot);
-        let (rest, is_alone) = (page.overwrite(spot.index, new), page.len() == 1);
+        let rest = page.overwrite(spot.index, new);
+        let is_alone = page.len() == 1;
         let has_shrunk =
             std::mem::replace(used, page.used() as u16) > *used && page.used() < page.room() * 3 / 4;
         match rest {
@@ -276,7 +289,8 @@ impl<O: Order> PageTree<O> {
         moves_page: bool,
         effort: &mut Effort,
     ) -> Option<&mut O::Held> {
-        let (mut spot, mut children) = (self.locate(index)?.0, &mut self.root);
+        let mut spot = self.locate(index)?.0;
+        let mut children = &mut self.root;
         let page = loop {
             if moves_page && spot.path == 0 && spot.index == 0 && children.spilled() {
                 effort.relocate(children, SmallVec::as_slice, |all| {
@@ -328,7 +342,8 @@ impl<O: Order> PageTree<O> {
 
 /// The index of the first record of a page for which `before` does not hold.
 fn first_in<'a, H: Clone>(page: &'a Page<H>, before: impl Fn(Record<'a, H>) -> bool) -> usize {
-    let (mut low, mut high) = (0, page.len());
+    let mut low = 0;
+    let mut high = page.len();
     while low < high {
         let middle = low.midpoint(high);
         (low, high) = if before(page.record(middle)) { (middle + 1, high) } else { (low, middle) };

@@ -29,7 +29,9 @@ impl Piece<'_> {
     /// The decimal text of a number.
     #[inline]
     pub fn of_integer(number: i64) -> Piece<'static> {
-        let (mut digits, mut start, mut rest) = ([b'-'; MAX_DIGITS], MAX_DIGITS, number.unsigned_abs());
+        let mut digits = [b'-'; MAX_DIGITS];
+        let mut start = MAX_DIGITS;
+        let mut rest = number.unsigned_abs();
         loop {
             start -= 1;
             digits[start] = b'0' + (rest % 10) as u8;

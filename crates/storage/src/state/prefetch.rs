@@ -23,7 +23,8 @@ pub fn prefetch<'a>(keys: impl Iterator<Item = (&'a ShardState, &'a [u8])>) {
         Some((state.slots.get(index)?, position_of(key)))
     });
     while let Some(first) = places.next() {
-        let (mut some, mut len) = ([first; KEYS_AT_ONCE], 1);
+        let mut some = [first; KEYS_AT_ONCE];
+        let mut len = 1;
         for place in places.by_ref().take(KEYS_AT_ONCE - 1) {
             some[len] = place;
             len += 1;

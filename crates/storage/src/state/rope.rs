@@ -34,7 +34,8 @@ pub(super) fn is_small(len: usize, bytes: usize) -> bool {
 
 /// Replaces a part of a leaf's bytes. The capacity stays in the size class of the length.
 pub(super) fn splice(bytes: &mut Vec<u8>, old: Range<usize>, new: &[u8]) {
-    let (old_len, new_len) = (bytes.len(), bytes.len() - old.len() + new.len());
+    let old_len = bytes.len();
+    let new_len = bytes.len() - old.len() + new.len();
     if bytes.capacity() == block_bytes(new_len) {
         bytes.resize(old_len.max(new_len), 0);
         bytes.copy_within(old.end..old_len, old.start + new.len());
@@ -122,7 +123,8 @@ fn totals_of<L: Leaf>(branches: &[Branch<L>]) -> Totals<L::Digest> {
 fn place<L: Leaf>(branches: &[Branch<L>], mut index: usize) -> (usize, usize) {
     let mut at = 0;
     while at + 1 < branches.len() && index >= branches[at].totals.len {
-        (index, at) = (index - branches[at].totals.len, at + 1);
+        index = index - branches[at].totals.len;
+        at = at + 1;
     }
     (at, index)
 }
@@ -204,9 +206,11 @@ impl<L: Leaf> Node<L> {
             Node::Leaf(leaf) => return leaf.remove(range),
             Node::Inner(totals, branches) => (totals, branches),
         };
-        let (first, mut end) = (place(branches, range.start).0, 0);
+        let first = place(branches, range.start).0;
+        let mut end = 0;
         branches.retain_mut(|branch| {
-            let (start, len) = (end, branch.totals.len);
+            let start = end;
+            let len = branch.totals.len;
             end += len;
             let within = range.start.clamp(start, end) - start..range.end.clamp(start, end) - start;
             if !within.is_empty() && within.len() < len {
@@ -326,7 +330,8 @@ impl<L: Leaf> Rope<L> {
     /// The first leaf for which `before` does not hold, or else the last one, with the index of its
     /// first element. `before` gets the totals of a run and the index of its first element.
     pub(super) fn find(&self, before: impl Fn(&Totals<L::Digest>, usize) -> bool) -> (&L, usize) {
-        let (mut node, mut start) = (&self.0, 0);
+        let mut node = &self.0;
+        let mut start = 0;
         loop {
             let branches = match node {
                 Node::Leaf(leaf) => return (leaf, start),
@@ -334,7 +339,8 @@ impl<L: Leaf> Rope<L> {
             };
             let mut at = 0;
             while at + 1 < branches.len() && before(&branches[at].totals, start) {
-                (start, at) = (start + branches[at].totals.len, at + 1);
+                start = start + branches[at].totals.len;
+                at = at + 1;
             }
             node = &branches[at].node;
         }
@@ -511,7 +517,9 @@ mod tests {
 
     #[test]
     fn a_rope_matches_a_vector() {
-        let (mut rng, mut rope, mut model) = (Random::new(3), Rope::default(), Vec::new());
+        let mut rng = Random::new(3);
+        let mut rope = Rope::default();
+        let mut model = Vec::new();
         for step in 0..12_000 {
             let at = [0, model.len(), rng.index(model.len() + 1)][rng.index(3)];
             if rng.index(100) < if step % 4_000 < 3_000 { 97 } else { 30 } {
@@ -551,7 +559,8 @@ mod tests {
             assert_eq!((rope.totals().digest, original.totals().digest), (10, len as u64));
             WORK.get()
         };
-        let (small, large) = (work(2_000), work(200_000));
+        let small = work(2_000);
+        let large = work(200_000);
         assert!(large < 2 * small, "{small} and {large} steps");
     }
 }

@@ -18,18 +18,21 @@ impl ShardState {
         mut visit: impl FnMut(&'a [u8], ItemRef<'a>),
     ) -> usize {
         // The slot that the search has reached, and the index of its first item.
-        let (mut slot, mut first) = (0, 0);
+        let mut slot = 0;
+        let mut first = 0;
         while let Some((near, offset)) = self.counts.locate(skip * RUN_KEYS) {
             let mut index = skip * RUN_KEYS;
             if near > slot {
-                (slot, first) = (near, index - offset);
+                slot = near;
+                first = index - offset;
             }
             let end = self.counts.total().min(index + RUN_KEYS);
             while index < end {
                 let content = &self.slots[slot];
                 let count = end.min(first + content.len()).saturating_sub(index);
                 if count == 0 {
-                    (slot, first) = (slot + 1, first + content.len());
+                    slot = slot + 1;
+                    first = first + content.len();
                     continue;
                 }
                 let items = content.pages().iter_from(index - first).take(count);
@@ -53,7 +56,8 @@ mod tests {
     #[test]
     fn the_samples_of_one_stride_divide_the_keys_evenly() {
         for (keys, tags, stride) in [(0, 1, 2), (5, 5, 1), (1_001, 1_001, 7), (1_001, 3, 7)] {
-            let (mut state, mut seen) = (ShardState::new(Slot(0), SLOT_COUNT), BTreeSet::new());
+            let mut state = ShardState::new(Slot(0), SLOT_COUNT);
+            let mut seen = BTreeSet::new();
             for key in 0..keys {
                 state.put_string(format!("{{{}}}{key}", key % tags).as_bytes(), b"v", Timestamp(1), None);
             }

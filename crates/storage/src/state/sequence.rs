@@ -149,7 +149,8 @@ impl<T: Clone> Node<T> {
     fn remove_all(&mut self, indices: &[usize], mut start: usize) {
         match self {
             Node::Leaf(items) => {
-                let (mut at, mut next) = (start, indices.iter().peekable());
+                let mut at = start;
+                let mut next = indices.iter().peekable();
                 items.retain(|_| {
                     at += 1;
                     next.next_if(|index| **index == at - 1).is_none()
@@ -158,7 +159,8 @@ impl<T: Clone> Node<T> {
             Node::Inner(branches) => {
                 let mut rest = indices;
                 branches.retain_mut(|branch| {
-                    let (from, count) = (start, branch.count);
+                    let from = start;
+                    let count = branch.count;
                     start += count;
                     let (here, behind) = rest.split_at(rest.partition_point(|index| *index < start));
                     rest = behind;
@@ -342,7 +344,8 @@ impl<T: Clone> Sequence<T> {
 
     /// The number of elements for which `before` holds. They must come first in the sequence.
     pub fn partition_point(&self, before: impl Fn(&T) -> bool) -> usize {
-        let (mut node, mut passed) = (&self.root, 0);
+        let mut node = &self.root;
+        let mut passed = 0;
         loop {
             match node {
                 Node::Leaf(items) => return passed + items.partition_point(&before),
@@ -361,13 +364,15 @@ impl<T: Clone> Sequence<T> {
         if index >= self.len {
             return None;
         }
-        let (mut node, mut within) = (&self.root, index);
+        let mut node = &self.root;
+        let mut within = index;
         loop {
             match node {
                 Node::Leaf(items) => return Some((items, index - within)),
                 Node::Inner(branches) => {
                     let (at, rest) = place(branches, within, false);
-                    (node, within) = (&branches[at].node, rest);
+                    node = &branches[at].node;
+                    within = rest;
                 }
             }
         }
@@ -489,7 +494,9 @@ mod tests {
     #[test]
     fn sequence_matches_a_vector() {
         for (seed, bias) in [(1, 60), (2, 50), (3, 40), (4, 90)] {
-            let (mut rng, mut sequence, mut model) = (Random::new(seed), Sequence::default(), Vec::new());
+            let mut rng = Random::new(seed);
+            let mut sequence = Sequence::default();
+            let mut model = Vec::new();
             for step in 0..6000 {
                 // Waves of growing and shrinking, at random places and at the ends.
                 let bias = if (step / 1500) % 2 == 0 { bias } else { 100 - bias };
@@ -516,7 +523,8 @@ mod tests {
                 }
             }
             check(&sequence, &model);
-            let (from, to) = (model.len() / 3, model.len() / 2);
+            let from = model.len() / 3;
+            let to = model.len() / 2;
             assert!(sequence.range(from..to).eq(model[from..to].iter()));
             assert!(sequence.range(from..usize::MAX).rev().eq(model[from..].iter().rev()));
             while !model.is_empty() {
@@ -566,7 +574,8 @@ mod tests {
         *copy.get_mut(50_000) = 7;
         copy.remove(70_000);
         check(&original, &(0..100_000).collect::<Vec<_>>());
-        let (mut before, mut after) = (Vec::new(), Vec::new());
+        let mut before = Vec::new();
+        let mut after = Vec::new();
         leaves(&original.root, &mut before);
         leaves(&copy.root, &mut after);
         let kept = after.iter().filter(|leaf| before.contains(leaf)).count();
@@ -593,7 +602,8 @@ mod tests {
         let mut changed = original.clone();
         *changed.get_mut(5) = 7;
         let steps_for = |sequence: Sequence<u32>| {
-            let (mut nodes, mut rounds) = (sequence.into_nodes(), 1);
+            let mut nodes = sequence.into_nodes();
+            let mut rounds = 1;
             while !nodes.free(&mut 100) {
                 rounds += 1;
             }

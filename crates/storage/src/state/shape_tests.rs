@@ -26,10 +26,12 @@ fn check<C: Collection>(
     most: f64,
     add: impl Fn(&mut C, usize, usize),
 ) {
-    let (at, mut state, mut only_keys) =
-        (Timestamp(1), ShardState::new(slot_of(b"k"), 1), ShardState::sparse(Timestamp(1)));
+    let at = Timestamp(1);
+    let mut state = ShardState::new(slot_of(b"k"), 1);
+    let mut only_keys = ShardState::sparse(Timestamp(1));
     for number in 0..keys {
-        let (key, mut first) = (format!("{{k}}{number}").into_bytes(), C::created(true));
+        let key = format!("{{k}}{number}").into_bytes();
+        let mut first = C::created(true);
         add(&mut first, 0, number * size);
         state.put(&key, Item::new(first.into_value(), at, None));
         only_keys.put_string(&key, b"", at, None);
@@ -87,8 +89,9 @@ fn lists_and_streams_are_compact() {
     check("large list", (1, 20_000), 26.5, push(ListEnd::Back));
     check("large list, pushed at the head", (1, 20_000), 26.5, push(ListEnd::Front));
     check("stream", (1, 20_000), 29.6, |stream: &mut Stream, index, _| {
-        let (sensor, value, trace) =
-            ((index % 999).to_string(), (mix(index) % 100_000).to_string(), text(index, 16));
+        let sensor = (index % 999).to_string();
+        let value = (mix(index) % 100_000).to_string();
+        let trace = text(index, 16);
         let fields = [(&b"sensor"[..], sensor.as_bytes()), (b"value", value.as_bytes()), (b"trace", &trace)];
         stream.add(Entry::new(
             StreamId { ms: 1_800_000_000_000 + 10 * index as u64, number: 0 },

@@ -233,7 +233,8 @@ mod tests {
 
     #[test]
     fn hashes_from_snapshots_and_other_shards_share_the_names_of_their_new_shard() {
-        let (source, mut slot) = (records(10), SlotState::default());
+        let source = records(10);
+        let mut slot = SlotState::default();
         for (key, item) in source.freeze()[0].1.iter() {
             slot.put(key, decode_item(&encode_item(key, item)).expect("an item"));
         }
@@ -241,7 +242,8 @@ mod tests {
         state.replace_slot(slot_of(b"k"), Arc::new(slot));
         assert_eq!(state.slot_digests(), source.slot_digests());
         assert!(matches!(holders(&state)[..], [9 | 10]));
-        let (mut empty, item) = (shard(), source.get(&key(5)).expect("a key"));
+        let mut empty = shard();
+        let item = source.get(&key(5)).expect("a key");
         empty.put(&key(5), item.to_item());
         assert_eq!(holders(&empty), [1]);
     }

@@ -166,7 +166,8 @@ impl SlotState {
 
     #[inline(never)]
     fn index_new_key(&mut self, position: u64, key: &[u8]) {
-        let (main, other) = (self.len() - self.tagged_len(), self.tagged_len());
+        let main = self.len() - self.tagged_len();
+        let other = self.tagged_len();
         match &mut self.main_keys {
             Some(index) if index.is_full() => self.main_keys = None,
             Some(index) if Database::of(key) == Database::MAIN => index.insert(position),
@@ -351,7 +352,8 @@ mod tests {
             (0..count).for_each(|number| assert!(slot.put(&number.to_le_bytes(), item(number))));
             slot
         };
-        let (grown, mut shrunk) = (with(300), with(600));
+        let grown = with(300);
+        let mut shrunk = with(600);
         (300..600_u64).for_each(|number| drop(shrunk.remove(&number.to_le_bytes())));
         assert!((0..100).all(|number| grown.pick(number) == shrunk.pick(number)));
     }

@@ -36,7 +36,8 @@ impl Ranked<'_> {
     }
 
     fn with_row<R>(self, action: impl FnOnce(Row<'_>) -> R) -> R {
-        let (number, bytes) = (self.score.get(), self.score.get().to_le_bytes());
+        let number = self.score.get();
+        let bytes = self.score.get().to_le_bytes();
         let is_whole = number as i64 as f64 == number;
         let value = if is_whole { Cell::Integer(number as i64) } else { Cell::Text(&bytes) };
         action(Row { name: Cell::of(self.name.as_slice()), value })

@@ -139,7 +139,8 @@ impl SortedTree {
     }
 
     fn add_to_order(&mut self, name: &[u8], score: Score, held: Option<Long>) {
-        let (score_bytes, spot) = (score.get().to_le_bytes(), self.place(score, name).0);
+        let score_bytes = score.get().to_le_bytes();
+        let spot = self.place(score, name).0;
         let parts = [&score_bytes[..], if held.is_some() { &[] } else { name }];
         self.order_bytes +=
             allocation::in_pages(INDEX_BYTES + 8 + held.as_ref().map_or(name.len(), size_of_val));

@@ -185,7 +185,8 @@ impl Stream {
     /// Changes a group; `None` if there is none with this name.
     pub fn edit_group<R>(&mut self, name: &[u8], change: impl FnOnce(&mut Group) -> R) -> Option<R> {
         let group = Arc::make_mut(self.groups.get_mut(&Blob::from(name))?);
-        let (sum, bytes) = (group.sum(), group.bytes());
+        let sum = group.sum();
+        let bytes = group.bytes();
         let result = change(group);
         self.group_sum = self.group_sum.wrapping_sub(sum).wrapping_add(group.sum());
         self.group_weight = self.group_weight - bytes + group.bytes();
@@ -240,7 +241,8 @@ impl Stream {
         match part {
             Part::Counters(counters, modified_at) => {
                 let is_first = *self == Stream::default();
-                (self.counters, self.modified_at) = (counters, modified_at);
+                self.counters = counters;
+                self.modified_at = modified_at;
                 return is_first;
             }
             Part::Entry(entry) => {
@@ -314,13 +316,15 @@ mod tests {
     }
 
     fn entry(ms: u64) -> Entry {
-        let (name, value) = (format!("field {}", ms % 5), "v".repeat(ms as usize % 50));
+        let name = format!("field {}", ms % 5);
+        let value = "v".repeat(ms as usize % 50);
         Entry::new(id(ms), [(name.as_bytes(), value.as_bytes())].into_iter())
     }
 
     /// Rebuilds a stream from its parts, `size` parts per record.
     fn rebuilt(stream: &Stream, size: usize) -> Stream {
-        let (mut copy, mut at) = (Stream::default(), 0);
+        let mut copy = Stream::default();
+        let mut at = 0;
         while at < stream.part_count() {
             let parts: Vec<Part> = stream.parts_from(at).take(size).collect();
             for part in &parts {
@@ -372,7 +376,8 @@ mod tests {
 
     /// The digest of an entry by the format in `stream_part`.
     fn digest_of(Entry { id, content }: &Entry) -> u128 {
-        let (content, id) = (content.as_slice(), [id.ms.to_le_bytes(), id.number.to_le_bytes()].concat());
+        let content = content.as_slice();
+        let id = [id.ms.to_le_bytes(), id.number.to_le_bytes()].concat();
         xxh3_128(&[&[2], &id[..], &(content.len() as u32).to_le_bytes(), content].concat())
     }
 
@@ -394,8 +399,9 @@ mod tests {
     #[test]
     fn a_stream_matches_a_vector_of_entries() {
         for longest in [10, 2_200] {
-            let (mut rng, mut stream, mut model) =
-                (Random::new(longest as u64), Stream::default(), Vec::<Entry>::new());
+            let mut rng = Random::new(longest as u64);
+            let mut stream = Stream::default();
+            let mut model = Vec::<Entry>::new();
             for step in 0..6_000 {
                 let at = rng.index(model.len() + 1);
                 let id = model.get(at).map_or(StreamId::MAX, |entry| entry.id);

@@ -101,10 +101,12 @@ fn put_id(out: &mut Vec<u8>, id: StreamId, previous: StreamId) {
 /// represent it. A decoded entry may have any content.
 fn columns_of(entry: EntryView<'_>) -> Option<[Vec<u8>; 2]> {
     let mut left = Some(entry.content_bytes()).filter(|bytes| *bytes <= MAX_PACKED_BYTES)?;
-    let (mut columns, mut count) = ([Vec::with_capacity(left), Vec::with_capacity(left)], 0_usize);
+    let mut columns = [Vec::with_capacity(left), Vec::with_capacity(left)];
+    let mut count = 0_usize;
     for piece in entry.pieces() {
         Cell::of(piece.as_slice()).put(&mut columns[count % 2]);
-        (left, count) = (left - 4 - piece.as_slice().len(), count + 1);
+        left = left - 4 - piece.as_slice().len();
+        count = count + 1;
     }
     (left == 0 && count.is_multiple_of(2)).then_some(columns)
 }
@@ -161,7 +163,8 @@ impl<'a> Iterator for Entries<'a> {
             return None;
         }
         self.previous = take_id(rest, self.previous);
-        let (more_bytes, size) = (rest.take_integer(), rest.take_integer());
+        let more_bytes = rest.take_integer();
+        let size = rest.take_integer();
         let (names, size) = if size < 0 { (take_names(rest), !size) } else { (self.names, size) };
         Some(EntryView::packed(self.previous, (size + more_bytes) as usize, names, take_cells(rest, size)))
     }
@@ -206,14 +209,17 @@ impl StreamLeaf {
             assert!(is_packed, "a short entry fits into an empty leaf");
         }
         let leaf = new.as_mut().unwrap_or(self);
-        (leaf.len, leaf.weight, leaf.digest) = (leaf.len + 1, leaf.weight + weight, leaf.digest.then(digest));
+        leaf.len = leaf.len + 1;
+        leaf.weight = leaf.weight + weight;
+        leaf.digest = leaf.digest.then(digest);
         new
     }
 
     /// Appends the bytes of an entry, if they fit.
     fn try_pack(&mut self, entry: EntryView<'_>, [names, values]: &[Vec<u8>; 2]) -> bool {
         let Content::Packed(bytes) = &mut self.content else { return false };
-        let (mut new, size) = (Vec::with_capacity(32 + names.len() + values.len()), values.len() as i64);
+        let mut new = Vec::with_capacity(32 + names.len() + values.len());
+        let size = values.len() as i64;
         if bytes.is_empty() {
             put_names(&mut new, names);
         }
@@ -274,7 +280,8 @@ impl Leaf for StreamLeaf {
             Content::Packed(bytes) if range.len() < self.len as usize => bytes,
             Content::Packed(_) | Content::Whole(_) => return *self = StreamLeaf::default(),
         };
-        let (from, mut id) = (Entries::of(bytes).after(range.start), Vec::new());
+        let from = Entries::of(bytes).after(range.start);
+        let mut id = Vec::new();
         let (sum, weight) = sum_up(from.take(range.len()));
         let rest = from.after(range.len()).rebase(&mut id, from.previous).rest;
         if range.end == self.len as usize {
@@ -323,7 +330,8 @@ impl Leaf for StreamLeaf {
         assert_eq!(ids.len(), self.len as usize, "a leaf has miscounted its entries");
         assert_eq!(ids.last().copied().unwrap_or_default(), self.digest.last, "a leaf has a wrong last ID");
         if let (Content::Packed(bytes), Some(newest)) = (&self.content, self.newest) {
-            let (found, last) = (Entries::of(bytes).newest(newest), Entries::of(bytes).after(ids.len() - 1));
+            let found = Entries::of(bytes).newest(newest);
+            let last = Entries::of(bytes).after(ids.len() - 1);
             assert_eq!(
                 (found.rest.0, found.previous),
                 (last.rest.0, last.previous),

@@ -113,12 +113,15 @@ impl Part {
                 active_ms: Some(number::<8>(input)?).filter(|ms| *ms > 0),
             },
             5 => {
-                let (group, consumer, id) = (name(input)?, name(input)?, take_id(input)?);
+                let group = name(input)?;
+                let consumer = name(input)?;
+                let id = take_id(input)?;
                 let holder = Holder::Consumer { name: consumer, since_ms: number::<8>(input)? };
                 Part::PendingEntry { group, pending: PendingEntry { id, holder, times: number::<8>(input)? } }
             }
             7 => {
-                let (group, id) = (name(input)?, take_id(input)?);
+                let group = name(input)?;
+                let id = take_id(input)?;
                 let holder = Holder::Released { turn: number::<8>(input)? };
                 Part::PendingEntry { group, pending: PendingEntry { id, holder, times: number::<8>(input)? } }
             }

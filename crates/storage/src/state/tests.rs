@@ -27,7 +27,8 @@ fn keys_expire_exactly_at_their_expiry() {
     state.advance(at(99));
     assert_eq!(state.len(), 3);
     state.advance(at(100));
-    let (key, item) = (b"a".to_vec(), state.stored(b"a").map(ItemRef::to_item));
+    let key = b"a".to_vec();
+    let item = state.stored(b"a").map(ItemRef::to_item);
     assert_eq!(state.sweep(9), [Expired { key, version: at(1), at: at(100), past: Past::NONE, item }]);
     assert!(state.get(b"a").is_none() && state.get(b"b").is_some());
     assert_eq!(state.version_of(b"a"), at(100));
@@ -235,7 +236,8 @@ fn set(members: std::ops::Range<u32>) -> Value {
 
 #[test]
 fn edit_in_place_equals_put() {
-    let (mut edited, mut put) = (shard(), shard());
+    let mut edited = shard();
+    let mut put = shard();
     for state in [&mut edited, &mut put] {
         state.put(b"k", Item::new(set(0..1000), at(1), Some(900)));
     }
@@ -277,7 +279,8 @@ fn observe(state: &ShardState, names: &[String]) -> Vec<String> {
         format!("{}", state.random_key(Database::MAIN, 5).is_none()),
     ];
     for name in names {
-        let (key, slot) = (name.as_bytes(), slot_of(name.as_bytes()));
+        let key = name.as_bytes();
+        let slot = slot_of(name.as_bytes());
         observe.push(format!("{name} {:?} {} {}", state.get(key), state.version_of(key), state.len_of(slot)));
         observe.push(format!(
             "{} {}",
@@ -290,7 +293,8 @@ fn observe(state: &ShardState, names: &[String]) -> Vec<String> {
 
 #[test]
 fn overdue_items_are_indistinguishable_from_removed_ones() {
-    let (mut lazy, mut eager) = (shard(), shard());
+    let mut lazy = shard();
+    let mut eager = shard();
     let names: Vec<String> =
         (0..600).map(|n| if n % 3 == 0 { format!("{{tag}}{n}") } else { format!("key:{n}") }).collect();
     for state in [&mut lazy, &mut eager] {
@@ -338,11 +342,13 @@ fn overdue_items_are_indistinguishable_from_removed_ones() {
 fn deleted_values_are_freed_incrementally_and_counted_until_then() {
     let mut state = shard();
     let rounds = |state: &mut ShardState| {
-        let (mut rounds, mut bytes) = (0, state.lazy_free().bytes());
+        let mut rounds = 0;
+        let mut bytes = state.lazy_free().bytes();
         while !state.lazy_free().is_empty() {
             state.lazy_free().free(1_000);
             assert!(state.lazy_free().bytes() <= bytes);
-            (rounds, bytes) = (rounds + 1, state.lazy_free().bytes());
+            rounds = rounds + 1;
+            bytes = state.lazy_free().bytes();
         }
         assert_eq!(bytes, 0);
         rounds
@@ -382,11 +388,13 @@ fn databases_are_isolated() {
     }
     let counts = |state: &ShardState| {
         let scanned = |database| {
-            let (mut cursor, mut found) = (Cursor::from_number(0), 0);
+            let mut cursor = Cursor::from_number(0);
+            let mut found = 0;
             while let Some(from) = cursor {
                 let (keys, next) = state.scan(database, from, 7, usize::MAX);
                 assert!(keys.iter().all(|(key, _)| Database::of(key) == database));
-                (cursor, found) = (next, found + keys.len());
+                cursor = next;
+                found = found + keys.len();
             }
             found
         };
@@ -414,7 +422,8 @@ fn databases_are_isolated() {
 
 #[test]
 fn overwrite_in_place_equals_put_and_preserves_snapshots() {
-    let (key, at) = (b"key", Timestamp(9));
+    let key = b"key";
+    let at = Timestamp(9);
     let olds: [fn() -> Item; 4] = [
         || Item::string(&[1; 100], Timestamp(1)),
         || Item::string(&[1; 50], Timestamp(1)),

@@ -113,7 +113,9 @@ impl Text {
 
     /// A long string that was not edited.
     pub(super) fn long_of_chunks(chunks: Chunks) -> Text {
-        let (len, stored, sum) = (chunks.len(), chunks.stored(), chunks.sum());
+        let len = chunks.len();
+        let stored = chunks.stored();
+        let sum = chunks.sum();
         let text = Text::of_chunks(chunks, false);
         if is_dense(len, stored) { Text::flat(text.view().slice(0..len).into(), stored, sum) } else { text }
     }
@@ -219,7 +221,8 @@ impl Text {
 
 impl PartialEq for Text {
     fn eq(&self, other: &Text) -> bool {
-        let (own, others) = (self.view(), other.view());
+        let own = self.view();
+        let others = other.view();
         (own.is_edited(), self.summary(), own.content())
             == (others.is_edited(), other.summary(), others.content())
     }
@@ -323,7 +326,8 @@ impl<'a> TextRef<'a> {
 
     /// The parts of a range with their offsets, in order. The bytes between them are zeros.
     pub fn runs(self, range: Range<usize>) -> impl Iterator<Item = (usize, &'a [u8])> {
-        let (start, end) = (range.start, range.end.min(self.len()));
+        let start = range.start;
+        let end = range.end.min(self.len());
         let all = match self.content() {
             Ok(bytes) => Either::Packed(std::iter::once((0, bytes))),
             Err(_) => {

@@ -25,10 +25,13 @@ fn check(text: &Text, model: &[u8]) {
 #[test]
 fn an_edited_string_and_its_clones_match_a_vector() {
     for (seed, longest) in [(1, 900), (2, 4_000), (3, 300_000)] {
-        let (mut rng, mut text, mut model, mut clones) =
-            (Random::new(seed), Text::default(), Vec::new(), vec![]);
+        let mut rng = Random::new(seed);
+        let mut text = Text::default();
+        let mut model = Vec::new();
+        let mut clones = vec![];
         for step in 0..300 {
-            let (offset, byte) = (rng.index(longest), [0, rng.index(256) as u8][rng.index(2)]);
+            let offset = rng.index(longest);
+            let byte = [0, rng.index(256) as u8][rng.index(2)];
             let bytes = vec![byte; [1, 9, 100, 3_000][rng.index(4)].min(longest / 8)];
             text = written(text, offset, &bytes);
             model.resize(model.len().max(offset + bytes.len()), 0);

@@ -162,7 +162,8 @@ impl Disk for FaultyDisk {
     fn write(&mut self, file: &str, offset: u64, data: &[u8]) -> Result<(), DiskError> {
         let number = self.number(file)?;
         let content = &mut self.files[number];
-        let (start, end) = (offset as usize, offset as usize + data.len());
+        let start = offset as usize;
+        let end = offset as usize + data.len();
         let from = start.min(content.seen.len());
         if content.seen.len() < end {
             content.seen.resize(end, 0);

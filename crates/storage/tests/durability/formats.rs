@@ -129,7 +129,8 @@ fn log_version_1_is_readable_and_upgrades_to_version_2() {
 fn log_version_2_matches_its_fixture() {
     let replica = |number| ReplicaId::of(ReplicaNumber(number), NodeId(2));
     let born = |group, number| Record::ReplicaCreated { group, replica: replica(number) };
-    let (metadata, state) = (GroupId::METADATA, Record::HardState { group: GROUP, state: STATE });
+    let metadata = GroupId::METADATA;
+    let state = Record::HardState { group: GROUP, state: STATE };
     let mut disk = FaultyDisk::default();
     let (mut log, _) = Log::open_sized(&mut disk, &owner(1), SIZES).expect("opened");
     append(&mut disk, &mut log, &[born(GROUP, 0), born(metadata, 0), entries(1, 1, 3, 5, 2), state]);
@@ -146,7 +147,8 @@ fn log_version_2_matches_its_fixture() {
     assert_eq!(Log::open_sized(&mut earlier, &owner(2), SIZES).expect("opened").1, recovered);
     compared(&mut earlier, LOG_2_CONTINUED);
     assert_eq!(recovered.groups[&GROUP], RecoveredGroup { replica: Some(replica(0)), ..content() });
-    let (here, gone) = (Some(replica(3)), Some(replica(0)));
+    let here = Some(replica(3));
+    let gone = Some(replica(0));
     let expected = RecoveredGroup { replica: here, gone, ..RecoveredGroup::default() };
     assert_eq!(recovered.groups[&metadata], expected);
     assert_eq!(recovered.truncated_tail, None);
@@ -182,7 +184,8 @@ fn snapshot_version_1_matches_its_fixture() {
 
 #[test]
 fn snapshot_version_2_matches_its_fixture() {
-    let (mut disk, old) = (recorded(&SNAPSHOT_2[..1]), slots(6, 40, 3));
+    let mut disk = recorded(&SNAPSHOT_2[..1]);
+    let old = slots(6, 40, 3);
     let new = with_key(&old, "{1}a");
     write_all(&mut disk, writer(Some(&Base::new(LogIndex(44), &old)), 50, &new), 1);
     assert_reads_as(&mut compared(&mut disk, SNAPSHOT_2), 50, &new);

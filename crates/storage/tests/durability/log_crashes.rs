@@ -65,7 +65,8 @@ impl Model {
 /// A record that is valid after those in the model.
 pub(crate) fn random_record(rng: &mut Random, model: &Model, term: &mut u64) -> Record {
     let group = GroupId(rng.below(GROUPS) as u32);
-    let (mark, last) = (model.mark(group), model.last(group));
+    let mark = model.mark(group);
+    let last = model.last(group);
     *term += u64::from(rng.one_in(20));
     match rng.below(20) {
         0..=1 => {
@@ -403,7 +404,8 @@ fn the_disk_stays_bounded_and_a_quiet_group_pins_until_it_is_snapshotted() {
 fn removed_replica_is_remembered_after_its_segments_are_released() {
     let mut disk = FaultyDisk::default();
     let (mut log, _) = Log::open_sized(&mut disk, &owner(1), SIZES).expect("opened");
-    let (group, replica) = (GroupId(7), |number| ReplicaId::of(ReplicaNumber(number), NodeId(2)));
+    let group = GroupId(7);
+    let replica = |number| ReplicaId::of(ReplicaNumber(number), NodeId(2));
     let born = |number| Record::ReplicaCreated { group, replica: replica(number) };
     let gone = |number| Record::ReplicaRemoved { group, replica: replica(number) };
     append(&mut disk, &mut log, &[born(0), entries(7, 1, 3, 2000, 1), gone(0)]);

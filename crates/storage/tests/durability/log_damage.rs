@@ -24,12 +24,14 @@ fn meaningful(offset: u64, data: &[u8]) -> Vec<u64> {
 #[test]
 #[ignore = "ci: slow"]
 fn every_flipped_bit_before_the_last_batch_is_damage() {
-    let (mut rejected, mut cut) = (0, 0);
+    let mut rejected = 0;
+    let mut cut = 0;
     for seed in 0..600 {
         let mut rng = Random::new(seed);
         let mut disk = FaultyDisk::default();
         let (mut log, _) = Log::open_sized(&mut disk, &owner(1), SIZES).expect("opened");
-        let (mut model, mut before) = (Model::default(), Model::default());
+        let mut model = Model::default();
+        let mut before = Model::default();
         let mut term = 1;
         let mut writes: BTreeMap<String, Vec<(u64, Vec<u8>)>> = BTreeMap::new();
         for _ in 0..1 + rng.below(60) {

@@ -88,10 +88,12 @@ impl Disk for CountingDisk {
 
 /// A log with one batch of each size. Three groups take turns.
 fn log_of(batch_bytes: impl IntoIterator<Item = u64>) -> (CountingDisk, Model) {
-    let (mut disk, mut model) = (FaultyDisk::default(), Model::default());
+    let mut disk = FaultyDisk::default();
+    let mut model = Model::default();
     let (mut log, _) = Log::open_sized(&mut disk, &owner(1), LARGE).expect("an empty directory");
     for (number, len_bytes) in (0..).zip(batch_bytes) {
-        let (index, data) = (LogIndex(1 + number / 3), Bytes::from(vec![number as u8; len_bytes as usize]));
+        let index = LogIndex(1 + number / 3);
+        let data = Bytes::from(vec![number as u8; len_bytes as usize]);
         let entry =
             ConsensusEntry { index, term: Term(1), kind: EntryKind::Normal, data, context: Bytes::new() };
         let record = Record::Entries { group: GroupId(number as u32 % 3), entries: vec![entry] };
@@ -169,8 +171,10 @@ fn a_bit_that_flips_between_the_two_readings_is_damage() {
 fn replaced_covered_and_removed_entries_are_not_read_again() {
     let mut deferred_groups = 0;
     for seed in 0..300 {
-        let (mut rng, mut disk, mut model, mut term) =
-            (Random::new(seed), FaultyDisk::default(), Model::default(), 1);
+        let mut rng = Random::new(seed);
+        let mut disk = FaultyDisk::default();
+        let mut model = Model::default();
+        let mut term = 1;
         let (mut log, _) = Log::open_sized(&mut disk, &owner(1), SIZES).expect("an empty directory");
         for _ in 0..40 {
             let records = [(); 5].map(|()| {

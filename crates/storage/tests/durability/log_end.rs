@@ -107,7 +107,9 @@ fn a_crash_at_any_step_of_a_new_or_reused_segment_is_no_damage_and_a_later_loss_
     let mut disk = FaultyDisk::default();
     let (mut log, _) = Log::open_sized(&mut disk, &owner(1), SIZES).expect("opened");
     log.set_reuse_limit(1 << 20);
-    let (mut created, mut reused, mut reserved) = (0, 0, 0);
+    let mut created = 0;
+    let mut reused = 0;
+    let mut reserved = 0;
     for index in 1..=18 {
         log.push(entries(1, index, 1, 20_000, 1));
         if index % 8 == 0 {

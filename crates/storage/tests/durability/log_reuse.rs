@@ -22,7 +22,8 @@ fn maintain(disk: &mut FaultyDisk, log: &mut Log) -> usize {
 
 /// A log with this many entries, and how many segments were zeroed after its second snapshot.
 fn written(reuse_limit_bytes: u64, count: u64) -> (FaultyDisk, Log, usize) {
-    let (mut disk, mut zeroed) = (FaultyDisk::default(), 0);
+    let mut disk = FaultyDisk::default();
+    let mut zeroed = 0;
     let (mut log, _) = Log::open_sized(&mut disk, &owner(1), SIZES).expect("opened");
     log.set_reuse_limit(reuse_limit_bytes);
     for index in 1..=count {
@@ -70,7 +71,8 @@ fn a_start_finds_no_old_entry_in_a_reused_segment_and_removes_the_reserved_ones(
 #[test]
 fn batches_wait_only_for_small_segments_while_the_spare_is_late() {
     let (mut disk, mut log, _) = written(0, 10);
-    let (mut late, mut zeroed) = (None, Vec::new());
+    let mut late = None;
+    let mut zeroed = Vec::new();
     for index in 11..=40 {
         log.push(entries(1, index, 1, 4_000, 1));
         let (batch, ops) = log.seal().expect("a batch");

@@ -86,7 +86,8 @@ fn a_damaged_missing_or_different_base_is_rejected() {
 #[test]
 fn a_crash_at_any_step_of_a_delta_or_a_merge_leaves_the_recorded_snapshot() {
     let first = slots(20, 500, 1);
-    let (base, second) = (Base::new(LogIndex(1), &first), with_key(&first, "{1}a"));
+    let base = Base::new(LogIndex(1), &first);
+    let second = with_key(&first, "{1}a");
     let third = with_key(&second, "{2}a");
     for (base, obsolete) in [(Some(&base), &[2][..]), (None, &[1, 2])] {
         let mut writer = writer(base, 3, &third);

@@ -112,7 +112,8 @@ fn every_bit_flip_and_truncation_is_rejected() {
 
 #[test]
 fn a_crash_leaves_a_whole_snapshot_or_none() {
-    let (mut whole, mut none) = (0, 0);
+    let mut whole = 0;
+    let mut none = 0;
     for seed in 0..300 {
         let mut rng = Random::new(seed);
         let mut disk = FaultyDisk::default();
@@ -160,7 +161,8 @@ fn only_stale_files_are_removed() {
 
 #[test]
 fn complete_slots_of_a_partial_snapshot_survive_a_crash() {
-    let (mut kept_some, mut kept_all) = (0, 0);
+    let mut kept_some = 0;
+    let mut kept_all = 0;
     for seed in 0..300 {
         let mut rng = Random::new(seed);
         let mut disk = FaultyDisk::default();
@@ -205,14 +207,16 @@ fn complete_slots_of_a_partial_snapshot_survive_a_crash() {
 #[test]
 fn a_large_slot_is_visited_in_parts_with_whole_values() {
     let mut state = SlotState::default();
-    let (mut list, value) = (List::default(), vec![1; SNAPSHOT_CHUNK_BYTES / 10]);
+    let mut list = List::default();
+    let value = vec![1; SNAPSHOT_CHUNK_BYTES / 10];
     for number in 0..100 {
         state.put(format!("{{tag}}{number}").as_bytes(), Item::string(&value, Timestamp(1)));
         list.push(ListEnd::Back, Blob::from(&value[..]));
     }
     state.put(b"{tag}list", Item::new(list.into_value(), Timestamp(1), None));
     state.note_deletion(Timestamp(12));
-    let (mut disk, mut keys) = (FaultyDisk::default(), Vec::new());
+    let mut disk = FaultyDisk::default();
+    let mut keys = Vec::new();
     let writer = SnapshotWriter::new(GROUP, point(1), vec![(slot_of(b"tag"), Arc::new(state))], Bytes::new());
     write_all(&mut disk, writer, 4 * SNAPSHOT_CHUNK_BYTES);
     snapshot::visit_slots(&mut disk, GROUP, LogIndex(1), &mut |part| keys.push(part.len()))

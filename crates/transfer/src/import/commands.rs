@@ -83,8 +83,10 @@ fn fill(
     elements: impl Iterator<Item = (Bytes, Option<Bytes>)>,
 ) -> (Vec<Step>, u64) {
     let fits = |word: &Bytes| word.len() <= MAX_VALUE_BYTES;
-    let (mut steps, mut too_long) = (Vec::new(), 0);
-    let (mut words, mut bytes) = (Vec::new(), 0);
+    let mut steps = Vec::new();
+    let mut too_long = 0;
+    let mut words = Vec::new();
+    let mut bytes = 0;
     for (first, second) in elements {
         if !fits(&first) || !second.as_ref().is_none_or(fits) {
             too_long += 1;
@@ -116,7 +118,8 @@ fn expire_fields(key: &Bytes, mut fields: Vec<(Bytes, u64)>) -> Vec<Step> {
 
 /// Makes a group in a stream that has no entries.
 fn make_group(key: &Bytes, mut group: rdb::Group) -> Vec<Step> {
-    let (name, released) = (group.name.clone(), group.take_released());
+    let name = group.name.clone();
+    let released = group.take_released();
     let xgroup = |verb, arguments: Vec<Bytes>| {
         vec![[vec![word("XGROUP"), word(verb), key.clone(), name.clone()], arguments].concat()]
     };

@@ -60,7 +60,8 @@ impl Connection {
     pub(crate) fn open(address: &Address, timeout: Duration) -> Result<Connection, Failure> {
         let stream = Stream::connect(&address.at, address.tls.as_ref(), timeout)
             .map_err(|error| connection_error(address, &error.to_string()))?;
-        let (inbox, decoder) = (BytesMut::new(), ReplyDecoder::default());
+        let inbox = BytesMut::new();
+        let decoder = ReplyDecoder::default();
         let mut server = Connection {
             address: address.clone(),
             timeout,

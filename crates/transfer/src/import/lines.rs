@@ -194,7 +194,9 @@ mod tests {
         let issues = |lines: &[&str]| -> Vec<String> {
             all(lines.concat().as_bytes()).into_iter().filter(|line| line.starts_with("line ")).collect()
         };
-        let (first, last, other) = (part("a", 1, true), part("a", 2, false), part("b", 1, false));
+        let first = part("a", 1, true);
+        let last = part("a", 2, false);
+        let other = part("b", 1, false);
         assert!(issues(&[&first, "\n", &last, &other]).is_empty());
         for next in ["", &other, &last[..20], &part("a", 1, false)] {
             let issues = issues(&[&first, next]);

@@ -319,7 +319,8 @@ impl LiveSource {
     ) -> Result<(), Failure> {
         let owner = KeyInfo { database: self.server.database(), key: key.clone(), expires_at_ms };
         let mut pages = Pages::of(key.clone(), kind);
-        let (mut number, mut expiries_error) = (0, None);
+        let mut number = 0;
+        let mut expiries_error = None;
         while let Some(request) = pages.request() {
             let reply = match self.try_send(request) {
                 Ok(reply) => reply,
@@ -475,7 +476,9 @@ mod tests {
         let at = listener.local_addr().unwrap().to_string();
         let server = std::thread::spawn(move || {
             let (mut stream, _) = listener.accept().unwrap();
-            let (mut inbox, mut decoder, mut buffer) = (BytesMut::new(), RequestDecoder::default(), [0; 512]);
+            let mut inbox = BytesMut::new();
+            let mut decoder = RequestDecoder::default();
+            let mut buffer = [0; 512];
             while let Ok(count @ 1..) = stream.read(&mut buffer) {
                 inbox.extend_from_slice(&buffer[..count]);
                 let mut out = BytesMut::new();
@@ -490,7 +493,8 @@ mod tests {
             Address { at, user: None, password: Some("sesame".to_owned()), database: Some(2), tls: None };
         let mut live = LiveSource::open(&address, Duration::from_secs(30)).unwrap();
         assert_eq!(live.cluster().unwrap(), None, "Redis is not a Quartet node");
-        let (mut parts, mut issues) = (Vec::new(), Vec::new());
+        let mut parts = Vec::new();
+        let mut issues = Vec::new();
         live.read(&mut |found| {
             match found {
                 ImportItem::Part(part) => parts.push(part),

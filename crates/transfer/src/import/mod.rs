@@ -67,7 +67,8 @@ pub fn run(arguments: &Import) -> Result<Exit, Failure> {
         }
     };
     let writers = Writers::start(&client, arguments.keep_existing);
-    let (mut databases, mut order) = (Databases::new(only, arguments.into_db), StreamOrder::default());
+    let mut databases = Databases::new(only, arguments.into_db);
+    let mut order = StreamOrder::default();
     let mut count = 0;
     let mut sink = |found: ImportItem| {
         let part: Part = match found {

@@ -139,8 +139,8 @@ mod tests {
         let expected =
             [(1, group.clone()), (2, entry("1-0")), (3, entry("2-0")), (4, counters), string.clone()];
         for max_bytes in [0, entry("1-0").weight_bytes(), usize::MAX] {
-            let (mut order, mut written) =
-                (StreamOrder { max_bytes, held: BufferedParts::default() }, Vec::new());
+            let mut order = StreamOrder { max_bytes, held: BufferedParts::default() };
+            let mut written = Vec::new();
             for read in [(1, entry("1-0")), (2, entry("2-0")), (3, group.clone()), string.clone()] {
                 let mut next = |part| {
                     written.push(part);

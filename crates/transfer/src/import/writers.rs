@@ -159,7 +159,8 @@ impl Lane {
         if part.number > 1 && self.skipped_key.as_ref() == Some(&part.key) {
             return;
         }
-        let (key, is_first) = (part.key.clone(), part.number == 1);
+        let key = part.key.clone();
+        let is_first = part.number == 1;
         let subject = Subject { line: part.line, database: part.database, key: &key };
         self.skipped_key = None;
         match self.write(part, subject) {
@@ -224,7 +225,8 @@ impl Lane {
 
 /// How many of these steps make the next batch: at least one.
 fn batch_len(steps: &[Step]) -> usize {
-    let (mut bytes, mut words) = (0, 0);
+    let mut bytes = 0;
+    let mut words = 0;
     let fits = |step: &&Step| {
         bytes += step.iter().flatten().map(Bytes::len).sum::<usize>();
         words += step.iter().map(Vec::len).sum::<usize>();

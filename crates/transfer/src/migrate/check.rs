@@ -64,8 +64,9 @@ struct Report {
 }
 
 pub(super) fn run(Check { skip, psync_command, sides }: &Check) -> Result<Exit, Failure> {
-    let (mut source, mut report, mut progress) =
-        (Source::open(sides)?, Report::default(), Progress::new(false));
+    let mut source = Source::open(sides)?;
+    let mut report = Report::default();
+    let mut progress = Progress::new(false);
     let primaries = source.primaries()?;
     for primary in &primaries {
         let mut reader = Reader::open(&source.address(&primary.at), source.timeout)?;
@@ -215,7 +216,8 @@ impl Report {
         if let (Err(why), [_, ..]) = (selectable(database), &names[..]) {
             self.add_problem(format!("database {database} has keys, but {why}"));
         }
-        let (mut whole, mut sample) = (Vec::new(), Vec::new());
+        let mut whole = Vec::new();
+        let mut sample = Vec::new();
         let replies = reader.each("TYPE KEY", &names)?.into_iter().zip(reader.each(SIZE, &names)?);
         let encodings = reader.each("OBJECT ENCODING KEY", &names)?;
         for ((name, (kind, bytes)), encoding) in names.into_iter().zip(replies).zip(encodings) {
@@ -323,7 +325,8 @@ impl Report {
 
     /// Checks the cluster, if there already is one.
     fn inspect_target(&mut self, access: &Access, sizes: &BTreeMap<u64, u64>) -> Result<(), Failure> {
-        let (addresses, connector) = (connect::addresses(access)?, connect::connector(access)?);
+        let addresses = connect::addresses(access)?;
+        let connector = connect::connector(access)?;
         let Some(view) = addresses
             .iter()
             .find_map(|address| connect::view(address, &connector, Duration::from_secs(1)).ok())

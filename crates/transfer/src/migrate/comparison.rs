@@ -71,7 +71,8 @@ impl Comparison {
         let plan =
             plan.ok_or_else(|| rejected("no migration is in progress; `quartet migrate follow` begins one"))?;
         let plan = check_plan(Some(plan.clone()), plan.round)?;
-        let (addresses, timeout) = (source.primaries_of(&plan)?, source.timeout);
+        let addresses = source.primaries_of(&plan)?;
+        let timeout = source.timeout;
         let open = |at: String| Reader::open(&source.address(&at), timeout).map(|reader| (at, reader));
         let primaries = addresses.into_iter().map(open).collect::<Result<_, _>>()?;
         let copy = Reader::of_cluster(&target, timeout)?;
@@ -90,7 +91,8 @@ impl Comparison {
     /// Waits until a feed has confirmed all that its primary has written so far.
     pub(super) fn catch_up(&mut self, feed: usize) -> Result<Position, Failure> {
         let (at, primary) = &mut self.primaries[feed];
-        let (began, info) = (Instant::now(), Info::of(primary.server(), "replication")?);
+        let began = Instant::now();
+        let info = Info::of(primary.server(), "replication")?;
         info.require_current(at)?;
         loop {
             self.interruption.check()?;
@@ -166,7 +168,8 @@ impl Comparison {
     /// Compares keys of one feed. The findings are complete after [`Comparison::settle`].
     pub(super) fn compare(&mut self, feed: usize, database: u8, keys: &[Bytes]) -> Result<(), Failure> {
         let primary = self.primaries[feed].1.select(database.into())?;
-        let (mut small, mut doubtful) = (Vec::new(), Vec::new());
+        let mut small = Vec::new();
+        let mut doubtful = Vec::new();
         for (key, size) in keys.iter().zip(primary.each("MEMORY USAGE KEY", keys)?) {
             if matches!(size, Reply::Int(..SMALL_BYTES)) { &mut small } else { &mut doubtful }
                 .push(key.clone());
@@ -213,7 +216,8 @@ impl Comparison {
     /// others, and those that expiries keep changing.
     pub(super) fn compare_unchecked_briefly(&mut self) -> Result<Vec<Key>, Failure> {
         let unchecked = self.target.unchecked()?;
-        let (mut keys, mut sizes) = (self.migrated(&unchecked), Vec::new());
+        let mut keys = self.migrated(&unchecked);
+        let mut sizes = Vec::new();
         let mut left = keys.split_off(keys.len().min(MAX_MIGRATION_SWITCH_KEYS));
         for ((feed, database), names) in self.by_feed(keys) {
             let replies = self.primaries[feed].1.select(database.into())?.each("MEMORY USAGE KEY", &names)?;
@@ -223,7 +227,8 @@ impl Comparison {
             );
         }
         sizes.sort();
-        let (mut chosen, mut room_bytes) = (Vec::new(), MAX_MIGRATION_SWITCH_BYTES);
+        let mut chosen = Vec::new();
+        let mut room_bytes = MAX_MIGRATION_SWITCH_BYTES;
         for (bytes, key) in sizes {
             room_bytes -= bytes;
             if room_bytes >= 0 { &mut chosen } else { &mut left }.push(key);
@@ -250,7 +255,8 @@ impl Comparison {
     fn settle(&mut self) -> Result<(), Failure> {
         let doubtful = std::mem::take(&mut self.doubtful);
         for ((feed, database), mut names) in self.by_feed(doubtful) {
-            let (mut earlier, mut unequal) = (BTreeMap::new(), BTreeMap::new());
+            let mut earlier = BTreeMap::new();
+            let mut unequal = BTreeMap::new();
             for _ in 0..ATTEMPTS {
                 earlier = std::mem::replace(&mut unequal, self.unequal(feed, database, &names)?);
                 names.retain(|name| unequal.contains_key(name));

@@ -39,7 +39,8 @@ impl Digest {
             ImportItem::Issue(issue) => return self.problem = Some(issue.obstacle()),
             ImportItem::Library(_) => return,
         };
-        (self.kind, self.expires_at_ms) = (Some(part.content.kind().of_key()), part.expires_at_ms);
+        self.kind = Some(part.content.kind().of_key());
+        self.expires_at_ms = part.expires_at_ms;
         let Digest { elements, value, details, entries_read, field_expires_at_ms, .. } = self;
         match &part.content {
             // The same registers have several encodings, and a cached count.

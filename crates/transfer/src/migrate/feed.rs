@@ -99,7 +99,8 @@ impl<'a> Feed<'a> {
 
     fn connect(&mut self) -> Result<Input, Failure> {
         let at = self.source.primaries_of(self.plan)?.swap_remove(self.number);
-        let (mut server, position) = (self.source.connect(&at)?, self.writer.position());
+        let mut server = self.source.connect(&at)?;
+        let position = self.writer.position();
         let (replid, offset) = match &position.replid {
             Some(id) if Info::of(&mut server, "replication")?.continues(position) => {
                 (id.clone(), (position.confirmed.offset + 1).to_string())
@@ -135,7 +136,9 @@ impl<'a> Feed<'a> {
         };
         self.writer.set_replid(Some(replid.clone()), point)?;
         self.observed.lock().replid = Some(replid.clone());
-        let (mut due, mut repairs, mut listing) = (Instant::now(), Repairs::default(), None);
+        let mut due = Instant::now();
+        let mut repairs = Repairs::default();
+        let mut listing = None;
         loop {
             self.observe_position();
             let has_marks = !self.writer.marks().is_empty();
@@ -167,7 +170,8 @@ impl<'a> Feed<'a> {
     }
 
     fn observe_position(&self) {
-        let (mut observed, position) = (self.observed.lock(), self.writer.position());
+        let mut observed = self.observed.lock();
+        let position = self.writer.position();
         observed.applied = position.applied.offset;
         observed.unrepaired = (position.marked.len(), position.stale_slots.len());
     }
@@ -202,7 +206,8 @@ impl<'a> Feed<'a> {
     /// reached.
     fn repair(&mut self, repairs: &mut Repairs, replid: &str, point: StreamPoint) -> Result<(), Failure> {
         if repairs.may_read() {
-            let (server, is_cluster) = (self.server()?, self.filter().slots.is_some());
+            let server = self.server()?;
+            let is_cluster = self.filter().slots.is_some();
             repairs.read(server, replid, self.writer.marks().begin_read(), is_cluster)?;
         }
         if !repairs.is_due(point.offset) {
@@ -272,7 +277,8 @@ impl<'a> Feed<'a> {
 
     /// Reads the commands whose replies an earlier follower may not have seen.
     fn skip_applied(&mut self, input: &mut Input) -> Result<StreamPoint, Failure> {
-        let (mut point, mut keys) = (self.writer.position().confirmed, Vec::new());
+        let mut point = self.writer.position().confirmed;
+        let mut keys = Vec::new();
         while point.offset < self.writer.position().applied.offset {
             self.next_action(input, &mut point)?.into_iter().for_each(|action| add_keys(action, &mut keys));
         }
@@ -305,7 +311,9 @@ impl<'a> Feed<'a> {
     /// Replaces the feed's keys by those of the RDB file. Returns the database of the next command.
     fn copy(&mut self, input: &mut Input, outage: &str) -> Result<u64, Failure> {
         let mut observed = self.observed.lock();
-        (observed.replid, observed.copied_keys, observed.copies) = (None, 0, observed.copies + 1);
+        observed.replid = None;
+        observed.copied_keys = 0;
+        observed.copies = observed.copies + 1;
         if observed.copies >= MAX_MIGRATION_COPIES {
             return Err(rejected(format!(
                 "the source needs a full copy for the third time in a row, because the link keeps breaking: {outage}; raise --spool-size, or the source's repl-backlog-size and client-output-buffer-limit for replicas"
@@ -371,7 +379,8 @@ impl<'a> Feed<'a> {
         point: StreamPoint,
         read: impl FnOnce(&mut Sink<'_>) -> Result<T, Failure>,
     ) -> Result<T, Failure> {
-        let (mut order, filter) = (StreamOrder::default(), self.filter());
+        let mut order = StreamOrder::default();
+        let filter = self.filter();
         let result = read(&mut |item| match item {
             ImportItem::Part(part) if filter.skips(&part.key) || !filter.owns(&part.key) => Ok(()),
             ImportItem::Part(part) => order.add(part, &mut |part| self.write(part, point)),

@@ -160,7 +160,8 @@ fn drain_quiet(comparison: &mut Comparison, source: &mut Source) -> Result<Drain
     let changes_before = SourceCounts::of(comparison)?.changes;
     std::thread::sleep(QUIET_TIME);
     let drained = drain(comparison, source);
-    let ((writes, deletions), counts) = (sums(&comparison.catch_up_all()?), SourceCounts::of(comparison)?);
+    let (writes, deletions) = sums(&comparison.catch_up_all()?);
+    let counts = SourceCounts::of(comparison)?;
     // In the stream, a client's deletion looks like an expiry. Changes may be those of skipped
     // keys.
     let has_deleted = counts.changes != changes_before

@@ -30,7 +30,8 @@ pub(super) fn run(arguments: &Follow) -> Result<Exit, Failure> {
     if arguments.spool_size < MIN_SPOOL_BYTES {
         return Err(Failure::bad_input("--spool-size must be at least 64k"));
     }
-    let (mut source, mut target) = (Source::open(&arguments.sides)?, Target::open(&arguments.sides.access)?);
+    let mut source = Source::open(&arguments.sides)?;
+    let mut target = Target::open(&arguments.sides.access)?;
     let mut plan = join(arguments, &mut source, &mut target)?;
     let mut progress = Progress::new(false);
     progress.eprint(format_args!(
@@ -66,10 +67,13 @@ fn follow(
     let (ends, first_end) = sync_channel(1);
     let mut gauges = Vec::new();
     for number in 0..plan.feeds.len() {
-        let (writer, observed) = (Writer::claim(target.patient(), number, plan.round)?, Observed::default());
+        let writer = Writer::claim(target.patient(), number, plan.round)?;
+        let observed = Observed::default();
         gauges.push(LagGauge::new(observed.clone()));
-        let (plan, source, spool_bytes, psync) =
-            (plan.clone(), source.clone(), arguments.spool_size, arguments.psync_command.clone());
+        let plan = plan.clone();
+        let source = source.clone();
+        let spool_bytes = arguments.spool_size;
+        let psync = arguments.psync_command.clone();
         spawn(&ends, move || {
             Err(Feed {
                 plan: &plan,
@@ -84,13 +88,18 @@ fn follow(
             .run())
         });
     }
-    let ((reports, reported), reporter, round) = (sync_channel(0), target.patient(), plan.round);
+    let (reports, reported) = sync_channel(0);
+    let reporter = target.patient();
+    let round = plan.round;
     spawn(&ends, move || report(reporter, round, &reported));
     let feeds: Vec<Observed> = gauges.iter().map(|gauge| gauge.observed.clone()).collect();
     let are_slots_moving = Arc::new(AtomicBool::new(false));
-    let (watched, plan, is_moving) = (source.clone(), plan.clone(), are_slots_moving.clone());
+    let watched = source.clone();
+    let plan = plan.clone();
+    let is_moving = are_slots_moving.clone();
     spawn(&ends, move || watch_primaries(watched, &plan, &feeds, &is_moving));
-    let (mut logged, mut was_caught_up) = (None::<Instant>, false);
+    let mut logged = None::<Instant>;
+    let mut was_caught_up = false;
     loop {
         if let Ok(end) = first_end.recv_timeout(SAMPLE_INTERVAL) {
             gauges.iter().for_each(|gauge| gauge.observed.retire());
@@ -149,7 +158,8 @@ fn join(arguments: &Follow, source: &mut Source, target: &mut Target) -> Result<
     }
     target.set_migrating(true)?;
     // A client has written just before. Another follower would have stored its plan first.
-    let (has_keys, stored) = (target.has_keys()?, target.plan()?);
+    let has_keys = target.has_keys()?;
+    let stored = target.plan()?;
     if has_keys && stored.is_none() {
         return target.set_migrating(false).and(Err(not_empty()));
     }
@@ -227,7 +237,8 @@ fn watch_primaries(
     feeds: &[Observed],
     is_moving: &AtomicBool,
 ) -> Result<(), Failure> {
-    let (mut latest, mut steady_checks) = (Vec::new(), 0);
+    let mut latest = Vec::new();
+    let mut steady_checks = 0;
     while steady_checks < STEADY_CHECKS {
         std::thread::sleep(TOPOLOGY_INTERVAL);
         let links: Vec<_> = feeds.iter().map(|feed| feed.lock().link.clone()).collect();

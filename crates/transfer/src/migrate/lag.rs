@@ -58,7 +58,8 @@ impl LagGauge {
 
     /// A time up to which the feed has applied all writes.
     pub(super) fn measure(&mut self, source: &Source) -> Option<Instant> {
-        let (asked, at) = (Instant::now(), self.observed.lock().link.as_ref().map(|(at, _)| at.clone()));
+        let asked = Instant::now();
+        let at = self.observed.lock().link.as_ref().map(|(at, _)| at.clone());
         self.stale = None;
         let info = at.and_then(|at| {
             let known = self.server.take().filter(|(known, _)| *known == at).map(|(_, server)| server);

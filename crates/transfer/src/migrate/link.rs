@@ -36,8 +36,10 @@ pub(super) fn start(socket: Stream, request: [String; 3], spool: Spool) {
 fn copy(mut socket: Stream, request: [String; 3], spool: &Spool) -> io::Result<()> {
     send(&mut socket, request)?;
     socket.tcp().set_read_timeout(Some(POLL_INTERVAL))?;
-    let (mut buffer, mut unspooled) = (vec![0; BUFFER_BYTES], 0..0);
-    let (mut heard, mut acknowledged) = (Instant::now(), Instant::now());
+    let mut buffer = vec![0; BUFFER_BYTES];
+    let mut unspooled = 0..0;
+    let mut heard = Instant::now();
+    let mut acknowledged = Instant::now();
     let mut has_reply = false;
     while !spool.is_closed() {
         if has_reply && acknowledged.elapsed() >= ACKNOWLEDGE_INTERVAL {

@@ -145,7 +145,8 @@ mod tests {
 
     #[test]
     fn keys_that_mark_each_other_are_replaced_together() {
-        let (mut marks, [a, b]) = (Marks::default(), [key(0, "a"), key(0, "b")]);
+        let mut marks = Marks::default();
+        let [a, b] = [key(0, "a"), key(0, "b")];
         marks.add([a.clone()]);
         marks.begin_read();
         marks.admit(0, &words("RPOPLPUSH a b"));

@@ -163,7 +163,9 @@ impl Repairs {
         }
         let earlier_count = self.readings.len();
         for key in keys.iter().cloned() {
-            let (_, payload, expiry) = (self.next(server)?, self.next(server)?, self.next(server)?);
+            let _ = self.next(server)?;
+            let payload = self.next(server)?;
+            let expiry = self.next(server)?;
             let payload = if let Scalar::Bulk(payload) = payload { Some(payload) } else { None };
             let is_stored = queries.is_replica && matches!(self.next(server)?, Scalar::Number(_));
             if is_stored && payload.is_none() {

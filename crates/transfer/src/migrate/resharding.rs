@@ -144,7 +144,8 @@ mod tests {
         let marked = [kept.clone(), lost].into();
         let position =
             Position { marked, stale_slots: Slots(vec![(7, 9), (16_000, 16_001)]), ..Position::default() };
-        let (before, now) = (Slots(vec![(5, 4_000), (15_000, 16_383)]), Slots(vec![(0, 4_001)]));
+        let before = Slots(vec![(5, 4_000), (15_000, 16_383)]);
+        let now = Slots(vec![(0, 4_001)]);
         let next = moved(&position, &before, &now, 2);
         assert_eq!(
             (next.stale_slots, next.marked),

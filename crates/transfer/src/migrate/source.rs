@@ -200,7 +200,9 @@ fn monitored(sentinel: &mut Connection, chosen: Option<&String>) -> Result<Strin
 
 /// Parses `CLUSTER NODES`. A node may not know its own address, so that is `guide`.
 fn cluster_nodes(text: &str, guide: &str) -> Result<(Vec<Primary>, Vec<String>), Failure> {
-    let (mut primaries, mut others, mut count) = (Vec::new(), Vec::new(), 0);
+    let mut primaries = Vec::new();
+    let mut others = Vec::new();
+    let mut count = 0;
     for line in text.lines() {
         let [_, address, flags, _, _, _, _, _, ranges @ ..] = &line.split(' ').collect::<Vec<_>>()[..] else {
             continue;

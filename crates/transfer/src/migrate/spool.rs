@@ -103,7 +103,8 @@ impl Read for Spool {
             if ring.written > KEPT_BYTES {
                 ring.file.set_len(0)?;
             }
-            (ring.read, ring.written) = (0, 0);
+            ring.read = 0;
+            ring.written = 0;
         }
         self.0.1.notify_all();
         Ok(count)
@@ -117,7 +118,8 @@ mod tests {
     #[test]
     fn a_full_spool_takes_nothing_and_keeps_the_order_around_its_end() {
         let mut spool = Spool::new(5).unwrap();
-        let (writer, mut rest) = (spool.clone(), Vec::new());
+        let writer = spool.clone();
+        let mut rest = Vec::new();
         let push = |bytes: &[u8]| writer.push(bytes, Duration::ZERO).unwrap();
         assert_eq!((push(b"abcdefgh"), push(b"fgh")), (5, 0));
         spool.read_exact(&mut [0; 2]).unwrap();

@@ -107,8 +107,8 @@ pub(super) fn snapshot(from: &mut impl BufRead, sink: &mut Sink<'_>) -> Result<u
 }
 
 pub(super) fn command(from: &mut impl BufRead) -> Result<Command, Failure> {
-    let (mut command, mut buffer) =
-        (Command { words: Vec::new(), omitted: Vec::new(), bytes: 0 }, Vec::new());
+    let mut command = Command { words: Vec::new(), omitted: Vec::new(), bytes: 0 };
+    let mut buffer = Vec::new();
     let mut held_bytes = 0;
     let count = line(from, &mut buffer, &mut command.bytes)?.strip_prefix(b"*").and_then(parse_u64);
     for _ in 0..count.unwrap_or(0) {
@@ -184,7 +184,8 @@ mod tests {
                 b"*1\r\n$4\r\nPING\r\n",
             ]
             .concat();
-            let (from, mut items) = (&mut &all[..], Vec::new());
+            let from = &mut &all[..];
+            let mut items = Vec::new();
             assert_eq!(start(from).unwrap(), Start::Copy { replid: "id".into(), offset: 7 });
             let sink = &mut |item| {
                 items.push(item);

@@ -48,7 +48,8 @@ pub(super) struct Target {
 
 impl Target {
     pub(super) fn open(access: &Access) -> Result<Target, Failure> {
-        let (view, connector) = (connect::status(access)?, connect::connector(access)?);
+        let view = connect::status(access)?;
+        let connector = connect::connector(access)?;
         let mut members = Member::all_up(access, &view)?;
         let mut nodes = connect::addresses(access)?;
         let direct = connect::in_parallel(&mut members, |member| member.direct_address());
@@ -68,7 +69,9 @@ impl Target {
 
     /// Another connection, for a thread that outlasts any outage.
     pub(super) fn patient(&self) -> Target {
-        let (access, connector, nodes) = (self.access.clone(), self.connector.clone(), self.nodes.clone());
+        let access = self.access.clone();
+        let connector = self.connector.clone();
+        let nodes = self.nodes.clone();
         Target { access, connector, nodes, connection: None, is_patient: true, ..*self }
     }
 
@@ -98,8 +101,8 @@ impl Target {
     }
 
     fn send(&mut self, commands: &[Vec<Bytes>]) -> Result<Vec<Reply>, Error> {
-        let (deadline_ms, timeout) =
-            (self.access.deadline.as_millis().to_string(), self.access.deadline + CONNECT_TIMEOUT);
+        let deadline_ms = self.access.deadline.as_millis().to_string();
+        let timeout = self.access.deadline + CONNECT_TIMEOUT;
         if let Some(connection) = &mut self.connection {
             return connection.pipeline(commands, timeout);
         }
@@ -284,7 +287,8 @@ impl Target {
 
     /// Begins or ends a migration, and waits until all shards and all reachable nodes know.
     pub(super) fn set_migrating(&mut self, is_migrating: bool) -> Result<(), Failure> {
-        let (began, next) = (Instant::now(), self.stage.next(now_ms()).0.to_string());
+        let began = Instant::now();
+        let next = self.stage.next(now_ms()).0.to_string();
         let status = self.call(words(&[b"QUARTET", b"STATUS"]))?;
         let mut members =
             Member::all_up(&self.access, &connect::view::View::from_reply(&status).map_err(rejected)?)?;

@@ -76,7 +76,9 @@ impl<'a> Filter<'a> {
         };
         // The source has sent MSETNX only because it took effect.
         let name = Bytes::from_static(if width == 1 { b"DEL" } else { b"MSET" });
-        let (mut parts, mut part, mut bytes) = (Vec::new(), vec![name.clone()], 0);
+        let mut parts = Vec::new();
+        let mut part = vec![name.clone()];
+        let mut bytes = 0;
         for (at, unit) in (1..).step_by(width).zip(words[1..].chunks(width)) {
             if omitted.binary_search(&(at + width - 1)).is_ok() {
                 parts.push(self.translate_whole(

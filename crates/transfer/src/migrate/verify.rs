@@ -79,7 +79,9 @@ fn compare_source_keys(comparison: &mut Comparison, progress: &mut Progress) -> 
 }
 
 fn find_surplus_keys(comparison: &mut Comparison, progress: &mut Progress) -> Result<(), Failure> {
-    let (mut count, mut database, mut cursor) = (0, 0, None);
+    let mut count = 0;
+    let mut database = 0;
+    let mut cursor = None;
     while database < DATABASES && !comparison.findings.are_full() {
         let page = comparison.target.scan(database, &mut cursor)?;
         count += page.len() as u64;

@@ -68,7 +68,8 @@ fn taken_over() -> Failure {
 impl Writer {
     /// Takes a feed over.
     pub(super) fn claim(target: Target, feed: usize, round: u64) -> Result<Writer, Failure> {
-        let (position, queue) = (Position::default(), Vec::new());
+        let position = Position::default();
+        let queue = Vec::new();
         let mut writer = Writer {
             target,
             feed,
@@ -159,9 +160,11 @@ impl Writer {
         self.queued_bytes +=
             entry.step.iter().flatten().map(|word| word.len() + size_of::<Bytes>()).sum::<usize>();
         self.queue.push(entry);
-        let (mut commands, mut bytes) = (MAX_MIGRATION_BATCH_COMMANDS, MAX_MIGRATION_BATCH_BYTES);
+        let mut commands = MAX_MIGRATION_BATCH_COMMANDS;
+        let mut bytes = MAX_MIGRATION_BATCH_BYTES;
         if self.is_in_transaction {
-            (commands, bytes) = (commands + MAX_TRANSACTION_COMMANDS, bytes + MAX_COMMAND_BYTES);
+            commands = commands + MAX_TRANSACTION_COMMANDS;
+            bytes = bytes + MAX_COMMAND_BYTES;
         }
         if self.queued_commands >= commands || self.queued_bytes >= bytes { self.flush() } else { Ok(()) }
     }
@@ -177,7 +180,8 @@ impl Writer {
     /// Applies the queue, and confirms what was applied before.
     pub(super) fn flush(&mut self) -> Result<(), Failure> {
         let mut entries = std::mem::take(&mut self.queue);
-        (self.queued_commands, self.queued_bytes) = (0, 0);
+        self.queued_commands = 0;
+        self.queued_bytes = 0;
         self.apply(&mut entries)
     }
 
@@ -201,7 +205,8 @@ impl Writer {
                 "the cluster cannot run the commands of more than {MAX_MIGRATION_MARKED_KEYS} keys"
             )));
         }
-        let (commands, mut next) = (with_databases(entries), self.position.clone());
+        let commands = with_databases(entries);
+        let mut next = self.position.clone();
         next.applied = entries.last().map_or(next.applied, |entry| entry.point);
         next.confirmed = if commands.is_empty() { next.applied } else { self.position.applied };
         for Sent { words, .. } in
@@ -263,7 +268,8 @@ impl Writer {
 
     /// `Unknown` means here that the commands were applied, and their replies lost.
     fn commit(&mut self, commands: &[Sent], mut next: Position) -> Result<Executed, Failure> {
-        let (migration, own) = (self.target.migration(), Record::Position(self.feed));
+        let migration = self.target.migration();
+        let own = Record::Position(self.feed);
         next.transactions = self.position.transactions + 1;
         next.marked.clone_from(self.marks.keys());
         next.stale_slots.clone_from(self.marks.stale_slots());
@@ -311,7 +317,8 @@ struct Sent {
 
 /// The commands of a transaction, which begins and ends in database 0.
 fn with_databases(entries: &[Entry]) -> Vec<Sent> {
-    let (mut commands, mut selected) = (Vec::with_capacity(entries.len()), 0);
+    let mut commands = Vec::with_capacity(entries.len());
+    let mut selected = 0;
     let selection = |database| Sent { database, words: select(database), is_streamed: false };
     for &Entry { database, ref step, is_streamed, .. } in
         entries.iter().filter(|entry| !entry.step.is_empty())

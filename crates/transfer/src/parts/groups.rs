@@ -41,14 +41,16 @@ pub(crate) fn flat(group: rdb::Group) -> Group {
 /// The group of a flat list. `None` if the list is malformed.
 pub(crate) fn parse((name, flat): &Group) -> Option<rdb::Group> {
     let mut flat = flat.iter();
-    let (last, read) = (StreamId::parse(flat.next()?, 0)?, flat.next()?);
+    let last = StreamId::parse(flat.next()?, 0)?;
+    let read = flat.next()?;
     let read = if read.is_empty() { None } else { Some(parse_u64(read)?) };
     let mut consumers = Vec::new();
     while let Some(name) = flat.next() {
         let mut pending = Vec::new();
         for _ in 0..parse_u64(flat.next()?)? {
             let id = StreamId::parse(flat.next()?, 0)?;
-            let (delivered_ms, deliveries) = (parse_u64(flat.next()?)?, parse_u64(flat.next()?)?);
+            let delivered_ms = parse_u64(flat.next()?)?;
+            let deliveries = parse_u64(flat.next()?)?;
             pending.push(Pending { id, delivered_ms, deliveries });
         }
         consumers.push(Consumer { name: name.clone(), pending, ..Consumer::default() });
@@ -77,7 +79,8 @@ pub(crate) fn read(key: &Bytes, send: &mut SendCommand<'_>) -> Result<State, Rea
     for group in list(&[b"XINFO", b"GROUPS", key], send)? {
         let name = field(&group, "name").ok_or_else(malformed)?;
         let last = id(&group, "last-delivered-id").ok_or_else(malformed)?;
-        let (read, consumers) = (count(&group, "entries-read"), consumers(key, &name, send)?);
+        let read = count(&group, "entries-read");
+        let consumers = consumers(key, &name, send)?;
         groups.push(flat(rdb::Group { name, last, read, consumers }));
     }
     let Some(info) = reply(&[b"XINFO", b"STREAM", key], send)? else { return Ok(State::default()) };

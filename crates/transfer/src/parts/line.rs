@@ -224,7 +224,8 @@ pub(crate) fn read_marked(line: &[u8]) -> Result<(Line, bool), String> {
     if content.len() == 0 {
         return Err(format!("an empty {} cannot be stored; remove the line", kind.name()));
     }
-    let (database, expires_at_ms) = (read.db.unwrap_or(0), read.expires_at_ms);
+    let database = read.db.unwrap_or(0);
+    let expires_at_ms = read.expires_at_ms;
     Ok((Line::Part(Part { database, key, number, expires_at_ms, content, line: None }), read.more))
 }
 

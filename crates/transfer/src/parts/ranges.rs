@@ -11,7 +11,8 @@ const BLOCK_BYTES: usize = 1024;
 
 /// The part for the bytes at this offset; `None` if they are all zeros.
 pub(crate) fn within(offset: usize, bytes: &[u8]) -> Option<Content> {
-    let (mut ranges, mut start) = (Vec::new(), None);
+    let mut ranges = Vec::new();
+    let mut start = None;
     let blocks = bytes.chunks(BLOCK_BYTES).chain([&[][..]]).zip((0..).step_by(BLOCK_BYTES));
     for (block, at) in blocks {
         if block.iter().fold(0, |bits, byte| bits | byte) != 0 {
@@ -60,8 +61,10 @@ mod tests {
         for last in [0, 9] {
             let mut string = vec![0; 3 * WINDOW_BYTES + 5];
             string[WINDOW_BYTES - 2_000..WINDOW_BYTES + 1].fill(7);
-            (string[0], string[3 * WINDOW_BYTES + 4]) = (1, last);
-            let (mut rebuilt, mut sent) = (Vec::new(), 0);
+            string[0] = 1;
+            string[3 * WINDOW_BYTES + 4] = last;
+            let mut rebuilt = Vec::new();
+            let mut sent = 0;
             for part in parts(string.len(), [(0, &string[..])].into_iter()).skip(1) {
                 let Content::Ranges(ranges) = part else { panic!("{part:?}") };
                 for (offset, bytes) in ranges {

@@ -159,7 +159,8 @@ impl StableReads {
         };
         if let Some(cut) = recorded {
             reached(Mark::CutRecovered);
-            let (status, announced) = (StableStatus::Starting, cut.clone());
+            let status = StableStatus::Starting;
+            let announced = cut.clone();
             stable.state =
                 Publication { epoch: 1, status, restart_cause: None, is_serving: true, cut, announced };
             stable.update_versions(groups);
@@ -266,7 +267,8 @@ impl StableReads {
 
     /// Returns whether the target is new.
     fn join_hurry(&mut self, target: &Session, until: Mono) -> bool {
-        let (asked, changes) = (Timestamp::ZERO, u64::MAX);
+        let asked = Timestamp::ZERO;
+        let changes = u64::MAX;
         let hurry = self.hurry.get_or_insert(Hurry { target: Session::default(), until, asked, changes });
         let is_new = !hurry.target.covers(target);
         hurry.target.join(target);
@@ -352,7 +354,9 @@ impl StableReads {
         let before = std::mem::replace(&mut self.state, state);
         self.is_due |= before.announced.dots != self.state.announced.dots && self.publisher.is_none();
         if before.epoch != self.state.epoch {
-            (self.reported, self.is_due, self.hurry) = (None, true, None);
+            self.reported = None;
+            self.is_due = true;
+            self.hurry = None;
             shards(ctx.groups).for_each(|group| group.machine_mut().end_versions());
             self.budget.forget_excess();
         }
@@ -426,7 +430,9 @@ impl StableReads {
             return false;
         }
         self.follow_hurry(ctx);
-        let (report, hurries, mut is_announced) = (self.report(ctx), self.hurry.is_some(), false);
+        let report = self.report(ctx);
+        let hurries = self.hurry.is_some();
+        let mut is_announced = false;
         if self.reported.as_ref() != Some(&report) {
             self.reported = Some(report.clone());
             match &mut self.publisher {
@@ -479,7 +485,8 @@ impl StableReads {
     }
 
     fn report(&self, ctx: &mut StableContext<'_>) -> ShardsReport {
-        let (never, zero) = (Timestamp(u64::MAX), Timestamp::ZERO);
+        let never = Timestamp(u64::MAX);
+        let zero = Timestamp::ZERO;
         let mut report = ShardsReport {
             shards: self.site.shards.clone(),
             time: never,
@@ -505,7 +512,8 @@ impl StableReads {
                 report.base = report.base.max(shard.base()).max(ctx.tentative.promised(id));
                 report.newest = report.newest.max(shard.last());
             } else {
-                (report.time, report.base) = (zero, never);
+                report.time = zero;
+                report.base = never;
             }
             report.covered =
                 Some(report.covered.map_or_else(|| covered.clone(), |others| meet(&others, &covered)));
@@ -524,7 +532,8 @@ impl StableReads {
     /// The node's status. Only the first worker knows all of it.
     pub fn status(&self, now: Now) -> StableReport {
         let cut_ms = self.cut().map(|cut| cut.time.wall_ms());
-        let (status, publisher) = (self.state.status, self.publisher.as_ref());
+        let status = self.state.status;
+        let publisher = self.publisher.as_ref();
         let newest_ms = publisher.map_or(0, |publisher| publisher.newest().wall_ms());
         StableReport {
             status,
@@ -562,7 +571,8 @@ mod tests {
     fn a_session_that_has_seen_the_announced_cut_at_a_sibling_is_served_from_it() {
         let layout = Layout { me: CoreId(1), last: CoreId(1), shards: 2 };
         let at = |time| Cut { time: Timestamp(time), horizon: Timestamp(time), ..Cut::default() };
-        let (worker, groups) = ((layout, Origin::first_of(NodeId(1))), &mut GroupMap::default());
+        let worker = (layout, Origin::first_of(NodeId(1)));
+        let groups = &mut GroupMap::default();
         let mut stable = StableReads::recover(worker, (0, Planted::Nothing), Some(at(10)), groups, Mono(0));
         stable.state.announced = at(20);
         let cut_for = |time| stable.cut_for(&Session::at(Timestamp(time))).cloned();

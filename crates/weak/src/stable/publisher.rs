@@ -64,7 +64,9 @@ impl Publisher {
     }
 
     pub(super) fn configure(&mut self, mode: StableReadsMode, expects_use: bool, site: Site) {
-        (self.mode, self.expects_use, self.site) = (mode, expects_use, site);
+        self.mode = mode;
+        self.expects_use = expects_use;
+        self.site = site;
     }
 
     pub(super) fn take_peer_report(&mut self, from: NodeId, report: Option<NodeReport>, now: Mono) {
@@ -110,7 +112,8 @@ impl Publisher {
 
     /// Switches stable reads on or off in `state`. Called once per tick.
     pub(super) fn tick(&mut self, ctx: &mut StableContext<'_>, state: &mut Publication, is_isolated: bool) {
-        let (now, has_protocol) = (ctx.now.mono, !ctx.routing.awaits_protocol());
+        let now = ctx.now.mono;
+        let has_protocol = !ctx.routing.awaits_protocol();
         if self.expects_use {
             self.switch.note_use(now, Duration::ZERO);
         }
@@ -179,7 +182,9 @@ impl Publisher {
 
     fn forget_cut(&mut self, ctx: &mut StableContext<'_>) {
         self.reports.fill(None);
-        (self.unsynced, self.announced_report, self.report) = (None, None, None);
+        self.unsynced = None;
+        self.announced_report = None;
+        self.report = None;
         if ctx.takes_entries && ctx.tentative.recorded_cut().is_some() {
             ctx.tentative.record_cut(ctx.log, None);
         }
@@ -224,7 +229,8 @@ impl Publisher {
 
     /// The stable dots that follow from the reports, with `first` in place of the first worker's.
     pub(super) fn dots_with(&self, first: Option<&Dots>, state: &Publication) -> Dots {
-        let (mut dots, shards) = (state.announced.dots.clone(), &self.site.shards);
+        let mut dots = state.announced.dots.clone();
+        let shards = &self.site.shards;
         if let Some((covered, peers)) =
             self.coverage(first, shards, state).zip(self.region_peers.all(&self.site, shards))
         {
@@ -237,11 +243,14 @@ impl Publisher {
     /// The cut that follows from the reports, and the node's own report; `None` until all workers
     /// have reported on the node's present shards.
     fn next_cut(&self, own: Origin, state: &Publication) -> Option<(Cut, NodeReport)> {
-        let (before, shards) = (&state.announced, &self.site.shards);
+        let before = &state.announced;
+        let shards = &self.site.shards;
         let first = self.reports[0].as_ref().filter(|report| report.shards == *shards)?.covered.as_ref();
         let covered = self.coverage(first, shards, state)?;
         let reached = self.reports.iter().flatten().map(|report| report.time).min()?;
-        let (dots, (mut time, mut horizon)) = (self.dots_with(first, state), (before.time, before.horizon));
+        let dots = self.dots_with(first, state);
+        let mut time = before.time;
+        let mut horizon = before.horizon;
         if let Some(peers) = self.region_peers.all(&self.site, shards) {
             horizon = peers.iter().map(|peer| peer.time).fold(reached, Timestamp::min).max(horizon);
             time = peers.iter().map(|peer| peer.horizon).fold(horizon, Timestamp::min).max(time);
@@ -278,7 +287,9 @@ impl Publisher {
         let is_recorded =
             (state.is_serving || self.reaches_bases(cut.time)) && !ctx.planted.is(Planted::CutNotDurable);
         self.unsynced = Some(ctx.tentative.record_cut(ctx.log, is_recorded.then(|| cut.clone())));
-        (self.next_cut, state.announced, self.announced_report) = (ctx.now.mono + CUT_INTERVAL, cut, report);
+        self.next_cut = ctx.now.mono + CUT_INTERVAL;
+        state.announced = cut;
+        self.announced_report = report;
         true
     }
 

@@ -35,7 +35,8 @@ pub(super) struct Site {
 
 impl Site {
     pub(super) fn of(metadata: &MetadataState, me: NodeId) -> Site {
-        let (region, all) = (metadata.regions.of(me), &metadata.map.shards);
+        let region = metadata.regions.of(me);
+        let all = &metadata.map.shards;
         let count = |node: NodeId| all.iter().filter(|shard| shard.replicas.contains(&node)).count();
         let is_near =
             |node: &NodeId| *node == me || !region.is_empty() && metadata.regions.of(*node) == region;

@@ -208,9 +208,11 @@ impl Tentative {
             return Err(NotAccepted::Over);
         };
         let mut session = request.session.clone();
-        let (mut replies, mut drafts, mut version) =
-            (Vec::with_capacity(parts.len()), Vec::new(), Timestamp::ZERO);
-        let (mut is_tentative, mut awaited) = (false, Session::default());
+        let mut replies = Vec::with_capacity(parts.len());
+        let mut drafts = Vec::new();
+        let mut version = Timestamp::ZERO;
+        let mut is_tentative = false;
+        let mut awaited = Session::default();
         for part in parts {
             let (Some(key), Some(shard)) = (part.key().cloned(), self.shards.get_mut(&id)) else {
                 return Err(NotAccepted::Over);
@@ -279,7 +281,8 @@ impl Tentative {
             return impossible();
         };
         let Weak::Write { client, required_replicas, .. } = &request.what else { return impossible() };
-        let (origin, resolved) = (self.origin, machine.resolved());
+        let origin = self.origin;
+        let resolved = machine.resolved();
         // Readers of this write, and later requests in its session, need a state that lists its
         // origin.
         let is_seen = !ctx.config.planted.is(Planted::ListingUnseen);
@@ -342,7 +345,8 @@ impl Tentative {
         }
         // A command that logs nothing still waits for the writes that its reply shows.
         let required_replicas = if last.is_some() { *required_replicas } else { 1 };
-        let (at, number) = (self.journal.newest(), self.newest);
+        let at = self.journal.newest();
+        let number = self.newest;
         self.pending_replies.push_back(PendingReply {
             at,
             group: id,

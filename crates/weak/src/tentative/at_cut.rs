@@ -115,7 +115,8 @@ impl Views<'_> {
 
     /// Whether only own writes that the lens shows have changed a key since its time.
     fn is_unchanged(&self, lens: &Lens, key: &Bytes) -> bool {
-        let (machine, time) = (self.source.machine, lens.time());
+        let machine = self.source.machine;
+        let time = lens.time();
         let changes = machine.earlier_versions().and_then(|versions| versions.after(key, time));
         changes.is_none_or(|it| it.foreign_at <= time && lens.allows(it.own_needs.hlc, &it.own_needs.dots))
             && !machine.is_absent_since_after(key, time)

@@ -62,7 +62,8 @@ impl Tentative {
         let removed = machine.origins().iter().filter(is_removed);
         let gone: BTreeSet<Origin> =
             earlier.chain(removed).filter(|origin| resolved.of(*origin) < LAST_NUMBER).collect();
-        let (now, me) = (ctx.now.mono, ctx.outbox.me());
+        let now = ctx.now.mono;
+        let me = ctx.outbox.me();
         if gone.is_empty() {
             shard.leftovers.clear.clear();
             return;
@@ -128,7 +129,8 @@ impl Tentative {
     /// unresolved ones from the other replicas.
     pub fn replica_rebuilt(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
         let Some(machine) = ctx.groups.shard(id) else { return };
-        let (resolved, last) = (machine.resolved(), machine.last());
+        let resolved = machine.resolved();
+        let last = machine.last();
         let own = resolved.of(self.origin);
         self.newest = self.newest.max(own);
         self.durable = self.durable.max(own);

@@ -30,7 +30,8 @@ impl DelayedReplies {
     /// Sends a reply, now or after its delay. This origin's writes are resolved up to `resolved`.
     pub(super) fn send(&mut self, ctx: &mut TentativeContext<'_>, reply: PendingReply, resolved: u64) {
         if reply.needs_delay && reply.number > resolved && self.0.len() < MAX_DELAYED_REPLIES {
-            let (now, round_trips) = (ctx.now.mono, ctx.outbox.round_trips());
+            let now = ctx.now.mono;
+            let round_trips = ctx.outbox.round_trips();
             let margin = round_trips.reply_timeout(reply.coordinator.node()) + ctx.config.tick;
             if let Some(spare) = (reply.deadline - now).checked_sub(margin) {
                 return self.0.push((now + round_trips.broadcast_timeout().min(spare / 2), reply));

@@ -91,7 +91,9 @@ impl<'a> Trial<'a> {
         if let Some(error) = work::rejection(work::of_steps(&self.state, &steps)) {
             return error;
         }
-        let (mut replies, mut reply_bytes, mut write_bytes) = (Vec::with_capacity(steps.len()), 0, 0);
+        let mut replies = Vec::with_capacity(steps.len());
+        let mut reply_bytes = 0;
+        let mut write_bytes = 0;
         for step in steps {
             let logged = self.writes.len();
             let reply = match step {
@@ -108,7 +110,8 @@ impl<'a> Trial<'a> {
             }
             replies.push(reply);
         }
-        (self.is_rewritten, self.returns_value) = (true, false);
+        self.is_rewritten = true;
+        self.returns_value = false;
         Reply::Array(replies)
     }
 
@@ -129,7 +132,8 @@ impl<'a> Trial<'a> {
             Err(reply) => return reply,
         };
         let expiry = |state: &ShardState| state.get(self.key).map(ItemRef::expires_at_ms);
-        let (before, at) = (expiry(&self.state), self.state.last());
+        let before = expiry(&self.state);
+        let at = self.state.last();
         let replaces_element = match write.weak_semantics() {
             Some(WeakSemantics::AssignsElements(names) | WeakSemantics::ImprovesElements(names)) => {
                 names.iter().any(|name| is_there(&self.state, self.key, name))
@@ -279,7 +283,8 @@ impl Views<'_> {
         action: WeakAction,
         client: Option<&ClientRequestId>,
     ) -> Result<Estimate, MissingDependency> {
-        let (source, committed) = (self.source, scene.committed(self.source));
+        let source = self.source;
+        let committed = scene.committed(self.source);
         let beneath = scene.version_beneath(source, key);
         let version = beneath.unwrap_or_else(|| committed.state.version_of(key));
         let mut estimate = Estimate {

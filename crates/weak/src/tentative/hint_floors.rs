@@ -92,7 +92,8 @@ impl Tentative {
         let (Some((machine, _)), Some(shard)) = (ctx.groups.led(id), self.shards.get_mut(&id)) else {
             return;
         };
-        let (Informant { told, pause, repeat }, now) = (&mut shard.informant, ctx.now.mono);
+        let Informant { told, pause, repeat } = &mut shard.informant;
+        let now = ctx.now.mono;
         let repeats = machine.arbitration().mixes_levels() && repeat.poll(now, REPEAT_INTERVAL);
         if repeats || *told < machine.written_at() && pause.poll(now, ctx.config.announce_interval) {
             *told = machine.last();
@@ -111,7 +112,8 @@ impl Tentative {
         (at, clock): (Timestamp, Timestamp),
         wants_promise: bool,
     ) {
-        let (wall_ms, replicas) = (ctx.now.wall_ms, ctx.routing.replicas(id));
+        let wall_ms = ctx.now.wall_ms;
+        let replicas = ctx.routing.replicas(id);
         // Only a replica can vouch for a log that is far ahead of the clocks.
         let is_credible = replicas.contains(&from) || ctx.clock.accepts(at, wall_ms);
         if id.shard().is_none() || replicas.is_empty() || !is_credible {

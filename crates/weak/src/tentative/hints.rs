@@ -219,8 +219,9 @@ impl Tentative {
         let parts = action.split(now_ms, client.is_some()).map_err(Outcome::Failed)?;
         let certificate = Certificate { served_by: ctx.outbox.me(), ..Certificate::default() };
         let ShardHints { holdings, overlays, .. } = self.hints.shards.entry(id).or_default();
-        let (mut replies, mut drafts, kept) =
-            (Vec::with_capacity(parts.len()), Vec::new(), KeptValues::default());
+        let mut replies = Vec::with_capacity(parts.len());
+        let mut drafts = Vec::new();
+        let kept = KeptValues::default();
         for part in parts {
             let Some(key) = part.key().cloned() else { return Err(Outcome::Failed(needs_strong_level())) };
             let nothing = StateMachine::shard(slot_of(&key), 1);
@@ -262,7 +263,8 @@ impl Tentative {
             if ctx.config.planted.is(Planted::HintHearsNothing) { Timestamp::ZERO } else { ctx.heard.of(id) };
         ctx.merge_heard(id);
         let heard = Some(Heard { time, is_live: false });
-        let (mut last, mut at) = (None, self.journal.newest());
+        let mut last = None;
+        let mut at = self.journal.newest();
         for draft in drafts {
             *newest = self.layout.number_after(*newest);
             let dot = Dot { origin: *origin, number: *newest };
@@ -283,7 +285,8 @@ impl Tentative {
             last = Some(dot);
         }
         let answer = request.answer(outcome, Session::default(), last);
-        let (number, coordinator) = (*newest, request.coordinator);
+        let number = *newest;
+        let coordinator = request.coordinator;
         self.pending_replies.push_back(PendingReply {
             at,
             group: id,
@@ -304,7 +307,8 @@ impl Tentative {
     pub(super) fn send_hints(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
         let Hints { origin, shards, wait_for_room, .. } = &mut self.hints;
         let Some(ShardHints { holdings, resolved_up_to, handover, .. }) = shards.get_mut(&id) else { return };
-        let (now, leader) = (ctx.now.mono, ctx.routing.group_leader(id));
+        let now = ctx.now.mono;
+        let leader = ctx.routing.group_leader(id);
         let mut targets =
             leader.map(|(_, node)| node).into_iter().chain(ctx.routing.replicas(id).iter().copied());
         // The shard may have moved here, and have no other replica.
@@ -323,12 +327,14 @@ impl Tentative {
         });
         let timeout = ctx.outbox.round_trips().request_timeout(target);
         if handover.sent <= *resolved_up_to {
-            (handover.sent, handover.oldest_sent_at) = (*resolved_up_to, now);
+            handover.sent = *resolved_up_to;
+            handover.oldest_sent_at = now;
             handover.timer.start(now, timeout);
         } else if handover.timer.is_due(now) && ctx.outbox.has_delivered(target, handover.oldest_sent_at) {
             let operations = holdings.after(*origin, *resolved_up_to, 1);
             handover.sent = operations.last().map_or(*resolved_up_to, |oldest| oldest.dot.number);
-            (handover.oldest_sent_at, handover.is_probing) = (now, true);
+            handover.oldest_sent_at = now;
+            handover.is_probing = true;
             handover.timer.back_off(now, timeout);
             ctx.outbox.send_bulk(target, Message::HandOffHints { group: id, operations });
         }
@@ -338,7 +344,8 @@ impl Tentative {
                 *wait_for_room = true;
                 break;
             };
-            (handover.sent, handover.sent_at) = (last.dot.number, now);
+            handover.sent = last.dot.number;
+            handover.sent_at = now;
             ctx.outbox.send_bulk(target, Message::HandOffHints { group: id, operations });
         }
     }
@@ -419,7 +426,8 @@ impl Tentative {
             self.hints.count(ctx.memory);
             if let Some(handover) = self.hints.shards.get_mut(&id).and_then(|hinted| hinted.handover.as_mut())
             {
-                (handover.oldest_sent_at, handover.is_probing) = (handover.sent_at, false);
+                handover.oldest_sent_at = handover.sent_at;
+                handover.is_probing = false;
                 handover.timer.start(ctx.now.mono, ctx.outbox.round_trips().request_timeout(handover.target));
             }
             self.send_hints(ctx, id);

@@ -68,7 +68,8 @@ impl Tentative {
         else {
             return;
         };
-        let (log, records) = (ctx.takes_entries.then_some(&mut *ctx.log), &mut *ctx.conflict_records);
+        let log = ctx.takes_entries.then_some(&mut *ctx.log);
+        let records = &mut *ctx.conflict_records;
         let journal = &mut self.journal;
         let mut keeper =
             Keeper { group: id, own: self.origin, now: ctx.now, holdings, journal, log, records };
@@ -98,7 +99,8 @@ impl Tentative {
         id: GroupId,
         report: &ValuesReport,
     ) -> bool {
-        let (mut keys, mut is_repeat) = (Vec::new(), false);
+        let mut keys = Vec::new();
+        let mut is_repeat = false;
         let checks_values = !ctx.config.planted.is(Planted::LeftValuesNotChecked);
         self.with_keeper(ctx, id, |kept, keeper, _| {
             if checks_values {

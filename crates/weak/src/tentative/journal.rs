@@ -119,7 +119,9 @@ impl Journal {
 
     fn append(&mut self, log: &mut SharedLog, data: Bytes) {
         self.newest = LogIndex(self.newest.0 + 1);
-        let (index, term, context) = (self.newest, Term(0), Bytes::new());
+        let index = self.newest;
+        let term = Term(0);
+        let context = Bytes::new();
         log.push_journal(ConsensusEntry { index, term, kind: EntryKind::Normal, data, context });
     }
 
@@ -384,8 +386,13 @@ mod tests {
     fn operation(number: u64) -> JournalEntry {
         let dot = Dot { origin: Origin::first_of(NodeId(1)), number };
         let write = Write::String(StringWrite::IncrBy { key: Bytes::from_static(b"k"), delta: 1 });
-        let (time, seen, dep_hlc) = (Timestamp(9), Timestamp(1), Timestamp(2));
-        let (held, dots, client, predecessor) = (Dots::NONE, Dots::NONE, None, number - 1);
+        let time = Timestamp(9);
+        let seen = Timestamp(1);
+        let dep_hlc = Timestamp(2);
+        let held = Dots::NONE;
+        let dots = Dots::NONE;
+        let client = None;
+        let predecessor = number - 1;
         JournalEntry::Operation(
             SHARD,
             Operation { dot, predecessor, time, seen, held, dep_hlc, dots, client, details: None, write },
@@ -524,7 +531,9 @@ mod tests {
 
     impl Node {
         fn new() -> Node {
-            let (cluster, node, incarnation) = (ClusterId([1; 16]), NodeId(1), Incarnation(1));
+            let cluster = ClusterId([1; 16]);
+            let node = NodeId(1);
+            let incarnation = Incarnation(1);
             let owner = LogOwner { cluster, node, incarnation, core: 0 };
             let sizes = SegmentSizes { first_bytes: 64 << 10, largest_bytes: 64 << 10 };
             let (log, _) =
@@ -542,7 +551,8 @@ mod tests {
                 let JournalEntry::Operation(_, mut taken) = operation(self.tentative.newest + 1) else {
                     panic!()
                 };
-                let (key, value) = (Bytes::from_static(b"k"), Bytes::from(vec![0; len_bytes]));
+                let key = Bytes::from_static(b"k");
+                let value = Bytes::from(vec![0; len_bytes]);
                 taken.write = Write::String(StringWrite::Append { key, value });
                 self.tentative.newest += 1;
                 let at = self
@@ -571,8 +581,11 @@ mod tests {
         /// perhaps not for the first.
         fn fill(&mut self, len_bytes: usize) {
             for _ in 0..6 {
-                let (group, index, term) = (GroupId(7), LogIndex(self.filled.0 + 1), Term(0));
-                let (data, context) = (Bytes::from(vec![0; len_bytes]), Bytes::new());
+                let group = GroupId(7);
+                let index = LogIndex(self.filled.0 + 1);
+                let term = Term(0);
+                let data = Bytes::from(vec![0; len_bytes]);
+                let context = Bytes::new();
                 let entry = ConsensusEntry { index, term, kind: EntryKind::Normal, data, context };
                 self.log.push(Record::Entries { group, entries: vec![entry] });
                 self.log.push(Record::SnapshotMark { group, index, term, reset: false });

@@ -62,7 +62,8 @@ impl Tentative {
 
     /// Queries the leaders of the shards that have left writes behind here. Called once per tick.
     pub(super) fn query_left_behind(&mut self, ctx: &mut TentativeContext<'_>) {
-        let (now, origin) = (ctx.now.mono, self.origin);
+        let now = ctx.now.mono;
+        let origin = self.origin;
         for (id, shard) in self.shards.iter_mut() {
             let is_left = is_left_behind(ctx, *id);
             let Some((_, leader)) = ctx.routing.group_leader(*id).filter(|_| is_left) else { continue };
@@ -99,7 +100,8 @@ impl Tentative {
             leader_state.propose_left(origin, since.unwrap_or_default());
             ctx.dirty.insert(id);
         }
-        let (resolved, at) = (machine.resolved().clone(), machine.last());
+        let resolved = machine.resolved().clone();
+        let at = machine.last();
         ctx.outbox.send(from, Message::OriginState { group: id, origin, resolved, at, since: listed });
     }
 

@@ -163,7 +163,8 @@ mod tests {
     #[test]
     fn a_write_proceeds_without_lost_predecessors() {
         let resolved: Dots = [dot(1, 4), dot(2, 7)].into_iter().collect();
-        let (mut too_early, sent) = (TooEarly::default(), operation(9, 6, &[dot(2, 8), dot(3, 1)]));
+        let mut too_early = TooEarly::default();
+        let sent = operation(9, 6, &[dot(2, 8), dot(3, 1)]);
         assert_eq!(tries(&mut too_early, &sent, &resolved, false), None, "another node may have it");
         assert_eq!(tries(&mut too_early, &sent, &resolved, true), Some(TRIES));
         let mut next = operation(10, 4, &[dot(2, 8), dot(3, 1)]);
@@ -178,7 +179,8 @@ mod tests {
 
     #[test]
     fn a_write_waits_for_predecessors_that_are_still_held() {
-        let (mut too_early, resolved) = (TooEarly::default(), Dots::NONE);
+        let mut too_early = TooEarly::default();
+        let resolved = Dots::NONE;
         let earlier = Operation { dot: dot(2, 5), ..operation(5, 3, &[]) };
         let later = operation(9, 0, &[dot(2, 8)]);
         for _ in 1..TRIES {
@@ -191,7 +193,8 @@ mod tests {
 
     #[test]
     fn a_write_waits_while_its_predecessors_make_progress() {
-        let (mut too_early, later) = (TooEarly::default(), operation(9, 0, &[dot(2, 99)]));
+        let mut too_early = TooEarly::default();
+        let later = operation(9, 0, &[dot(2, 99)]);
         for number in 1..3 * u64::from(TRIES) {
             let resolved: Dots = [dot(2, number)].into_iter().collect();
             assert_eq!(tries_once(&mut too_early, &later, &resolved), later);
@@ -199,7 +202,8 @@ mod tests {
     }
 
     fn tries_once(too_early: &mut TooEarly, sent: &Operation, resolved: &Dots) -> Operation {
-        let (leader_state, mut operation) = (&LeaderState::default(), sent.clone());
+        let leader_state = &LeaderState::default();
+        let mut operation = sent.clone();
         too_early.record_arrival(
             &mut operation,
             true,

@@ -215,7 +215,9 @@ impl Tentative {
         let origin = Origin::of_data_dir(node, data_dir_number);
         let (journal, kept) = Journal::recover(found)?;
         let mut shards: GroupMap<Shard> = GroupMap::default();
-        let (mut newest, mut own, mut clock) = (0, OwnWatermark::default(), Timestamp::ZERO);
+        let mut newest = 0;
+        let mut own = OwnWatermark::default();
+        let mut clock = Timestamp::ZERO;
         for group in groups {
             let shard = shards.get_or_insert_with(*group, Default::default);
             let Some((resolved_dots, last)) = resolved(*group) else {
@@ -319,7 +321,9 @@ impl Tentative {
         cores[0].shared.shares = shares::Shares::new(layout);
         for (core, me) in cores.iter_mut().zip(0..) {
             core.layout = Layout { me: CoreId(me), ..layout };
-            (core.newest, core.durable, core.hints.newest) = (newest, newest, newest_hint);
+            core.newest = newest;
+            core.durable = newest;
+            core.hints.newest = newest_hint;
         }
     }
 
@@ -494,7 +498,8 @@ impl Tentative {
 
 impl UnresolvedWrites for Tentative {
     fn is_settled(&self, group: GroupId, dots: &Dots, machine: &ShardMachine) -> bool {
-        let (resolved, origins) = (machine.resolved(), machine.origins());
+        let resolved = machine.resolved();
+        let origins = machine.origins();
         let settles = |shard: &Shard| shard.holdings.is_settled(dots, resolved, origins, self.own());
         dots.is_empty() || self.shards.get(&group).is_some_and(settles)
     }

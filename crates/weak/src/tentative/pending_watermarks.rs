@@ -114,7 +114,8 @@ impl PendingWatermarks {
         unknown: &mut BTreeSet<(GroupId, Origin)>,
     ) -> Watermark {
         let mut watermark = pending.watermark;
-        let (origin, planted) = (watermark.origin, ctx.config.planted);
+        let origin = watermark.origin;
+        let planted = ctx.config.planted;
         for (id, number) in &pending.unresolved {
             // Use only the marks of a local replica, not its list of origins: the replica may be
             // behind and not list the origin yet.
@@ -178,9 +179,11 @@ impl Tentative {
         to_complete.resolved.retain(|(_, origin), (number, _)| {
             to_complete.pending.contains_key(origin) || watermarks.newest_of(*origin) < *number
         });
-        let (now, me) = (ctx.now.mono, ctx.outbox.me());
+        let now = ctx.now.mono;
+        let me = ctx.outbox.me();
         let timeout = ctx.outbox.round_trips().request_timeout(me);
-        let (mut completed, mut unknown) = (Vec::new(), BTreeSet::new());
+        let mut completed = Vec::new();
+        let mut unknown = BTreeSet::new();
         if to_complete.removals.poll(now, timeout) {
             let last = last_watermarks(ctx, watermarks);
             let parts = last.iter().map(|pending| to_complete.complete(ctx, pending, &mut unknown));
@@ -190,13 +193,15 @@ impl Tentative {
             }
         }
         for (origin, all) in to_complete.pending.iter().filter(|(it, all)| all.is_overdue(ctx, it.node)) {
-            let (mut number, mut best) = (watermarks.newest_of(*origin), None);
+            let mut number = watermarks.newest_of(*origin);
+            let mut best = None;
             for received in all.received.iter().rev() {
                 if received.number() > number
                     && let part = to_complete.complete(ctx, &received.pending, &mut unknown)
                     && part.number > number
                 {
-                    (number, best) = (part.number, Some(part));
+                    number = part.number;
+                    best = Some(part);
                 }
             }
             completed.extend(best);
@@ -230,7 +235,8 @@ impl Tentative {
         origin: Origin,
     ) {
         if let Some((machine, _)) = ctx.groups.led(id) {
-            let (number, at) = (resolved(machine, ctx.routing, origin), machine.last());
+            let number = resolved(machine, ctx.routing, origin);
+            let at = machine.last();
             ctx.outbox.answer(from, Message::Resolved { group: id, origin, number, at });
         }
     }

@@ -31,8 +31,11 @@ impl Tentative {
             return;
         };
         let holdings = &*holdings;
-        let (resolved, wall_ms, own) = (machine.resolved(), ctx.now.wall_ms, self.origin);
-        let (replicas, at) = (ctx.routing.replicas(id), ctx.clock.peek(wall_ms));
+        let resolved = machine.resolved();
+        let wall_ms = ctx.now.wall_ms;
+        let own = self.origin;
+        let replicas = ctx.routing.replicas(id);
+        let at = ctx.clock.peek(wall_ms);
         let mut proposer = Proposer {
             group: id,
             machine,
@@ -107,7 +110,9 @@ impl Tentative {
         let mut too_early = machine.rebuilds().was_force_recovered().then_some(too_early);
         let is_all_there =
             too_early.is_some() && ctx.routing.members().keys().all(|node| ctx.outbox.reaches(*node));
-        let (own, replicas, at) = (self.origin, ctx.routing.replicas(id), ctx.clock.peek(ctx.now.wall_ms));
+        let own = self.origin;
+        let replicas = ctx.routing.replicas(id);
+        let at = ctx.clock.peek(ctx.now.wall_ms);
         let mut proposer = Proposer {
             group: id,
             machine,

@@ -171,7 +171,9 @@ impl Tentative {
 
     /// Sends the ready streams as far as the windows allow. Returns the shards of the writes sent.
     fn send_streams(&mut self, ctx: &mut TentativeContext<'_>) -> Vec<GroupId> {
-        let (own, mut peer, mut groups) = (self.own(), NodeId(0), Vec::new());
+        let own = self.own();
+        let mut peer = NodeId(0);
+        let mut groups = Vec::new();
         while let Some(next) = self.streams.ready_peer_after(peer) {
             let room = ctx.outbox.bulk_room(next);
             if room == 0 {
@@ -245,7 +247,8 @@ impl Tentative {
         let Some(shard) = self.shards.get_mut(&id) else { return impossible() };
         let reached = if is_complete { covered } else { shard.holdings.reached(origin) };
         shard.holdings.reach(origin, reached);
-        let (at, number) = (self.journal.newest(), shard.holdings.reached(origin));
+        let at = self.journal.newest();
+        let number = shard.holdings.reached(origin);
         self.pending.push_back((at, Pending::Covered(id, Dot { origin, number })));
         if at <= self.journal.durable() {
             self.journal_durable(ctx, at);
@@ -310,14 +313,16 @@ impl Tentative {
 
     /// Handles a replica's report of the numbers up to which it has the writes of a shard.
     pub(super) fn wanted(&mut self, ctx: &mut TentativeContext<'_>, from: NodeId, id: GroupId, has: &Dots) {
-        let (own, now) = (self.own(), ctx.now.mono);
+        let own = self.own();
+        let now = ctx.now.mono;
         let Some(shard) = self.shards.get(&id) else { return };
         let mut known = shard.holdings.all_covered();
         known.retain(|dot| dot.origin != own.origin);
         known.add(own);
         // No reader sees hints before they are resolved, so only the log needs them.
         for dot in known.iter().filter(|dot| !dot.origin.is_hints()) {
-            let (origin, newest) = (dot.origin, shard.holdings.last_number(dot.origin));
+            let origin = dot.origin;
+            let newest = shard.holdings.last_number(dot.origin);
             let stream = StreamId { peer: from, origin, group: id };
             if shard.holdings.holds(origin) && shard.forwards(origin, now, ctx.outbox) {
                 self.streams.reported(stream, has.of(origin).min(newest), now, ctx.outbox);
@@ -369,7 +374,8 @@ impl Tentative {
         }
         let Some(shard) = self.shards.get_mut(&id) else { return };
         shard.count(ctx.memory, ctx.config.planted);
-        let (holdings, mut peers) = (&shard.holdings, Vec::new());
+        let holdings = &shard.holdings;
+        let mut peers = Vec::new();
         shard.turned_away.retain(|origin, peer| {
             peers.extend((!holdings.holds(*origin)).then_some(*peer));
             holdings.holds(*origin)
@@ -382,7 +388,8 @@ impl Tentative {
 
     /// The planted bug: coverage is sent apart from the writes.
     pub fn send_coverage(&mut self, ctx: &mut TentativeContext<'_>) {
-        let (Dot { origin, number: covered }, operations) = (self.own(), Vec::new());
+        let Dot { origin, number: covered } = self.own();
+        let operations = Vec::new();
         let me = ctx.outbox.me();
         for id in self.shards.keys() {
             for &peer in ctx.routing.replicas(*id).iter().filter(|peer| **peer != me) {
@@ -397,7 +404,8 @@ impl Tentative {
 /// Whether this is a valid write for an origin of this shard.
 pub(super) fn is_valid(operation: &Operation, id: GroupId, routing: &Routing) -> bool {
     let is_ours = |key: &Bytes| routing.shard_of(slot_of(key)).group() == id;
-    let (key, dots) = (single_key(&operation.write), [&operation.held, &operation.dots]);
+    let key = single_key(&operation.write);
+    let dots = [&operation.held, &operation.dots];
     let is_free = !operation.dot.origin.is_hints() || hints::depends_on_nothing(operation);
     operation.dot.number <= LAST_NUMBER
         && is_free

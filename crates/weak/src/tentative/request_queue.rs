@@ -143,7 +143,8 @@ impl Tentative {
                 if matches!(request.what, Weak::Write { .. }) {
                     self.shared.request_numbers(ctx);
                 }
-                let (excused, planted) = (ctx.outbox.excused(), ctx.config.planted);
+                let excused = ctx.outbox.excused();
+                let planted = ctx.config.planted;
                 if planted.is(Planted::ReplicaKeepsDeadline)
                     || planted.is(Planted::WriteExpiresWithoutNumbers) && !self.shared.has_numbers()
                 {
@@ -188,13 +189,17 @@ impl Tentative {
 
     /// Tries each waiting request once.
     fn try_waiting(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
-        let (now, excused) = (ctx.now.mono, ctx.outbox.excused());
+        let now = ctx.now.mono;
+        let excused = ctx.outbox.excused();
         let Some(shard) = self.shards.get_mut(&id).filter(|shard| !shard.waiting.is_empty()) else {
             return;
         };
         let requests = std::mem::take(&mut shard.waiting.requests);
-        let (mut wanted, mut lacks, mut still) = (Timestamp::ZERO, false, Vec::new());
-        let (mut holds_writes, mut holds_causal_writes) = (false, false);
+        let mut wanted = Timestamp::ZERO;
+        let mut lacks = false;
+        let mut still = Vec::new();
+        let mut holds_writes = false;
+        let mut holds_causal_writes = false;
         for mut waiting in requests {
             waiting.awaits_result = false;
             let is_write = waiting.is_write();
@@ -276,7 +281,8 @@ impl Tentative {
         let news = wanted > shard.waiting.wanted || (lacks && !shard.waiting.lacks);
         still.append(&mut shard.waiting.requests);
         shard.waiting.requests = still;
-        (shard.waiting.wanted, shard.waiting.lacks) = (wanted, lacks);
+        shard.waiting.wanted = wanted;
+        shard.waiting.lacks = lacks;
         if news || shard.query.is_due(now) {
             self.request_missing(ctx, id);
         }
@@ -292,7 +298,8 @@ impl Tentative {
     /// the client. The coordinator of a write receives a rejection and may try the next ladder
     /// step.
     pub(super) fn drop_overdue(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
-        let (now, excused) = (ctx.now.mono, ctx.outbox.excused());
+        let now = ctx.now.mono;
+        let excused = ctx.outbox.excused();
         let Some(shard) = self.shards.get_mut(&id) else { return };
         let overdue = shard.waiting.requests.extract_if(.., |it| it.is_overdue(now, excused));
         for WaitingRequest { request, .. } in overdue {

@@ -127,7 +127,8 @@ impl Tentative {
 
     /// Probes the replicas of a shard for each origin whose oldest write makes no progress.
     fn probe_overdue(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
-        let (now, me) = (ctx.now.mono, ctx.outbox.me());
+        let now = ctx.now.mono;
+        let me = ctx.outbox.me();
         let shard = self.shards.get_mut(&id).expect("the caller checked that the shard exists");
         shard.oldest.retain(|origin, _| shard.holdings.holds(*origin));
         if shard.holdings.is_empty() {
@@ -194,8 +195,9 @@ impl Tentative {
                 awaited.entry(waiting.group).or_insert(waiting.number);
             }
         }
-        let (now, me, timeout) =
-            (ctx.now.mono, ctx.outbox.me(), ctx.outbox.round_trips().broadcast_timeout());
+        let now = ctx.now.mono;
+        let me = ctx.outbox.me();
+        let timeout = ctx.outbox.round_trips().broadcast_timeout();
         if awaited.is_empty() {
             return self.acknowledgement_query.start(now, timeout);
         }
@@ -226,7 +228,8 @@ impl Tentative {
     /// Requests the missing dependencies of waiting requests: a later safe time from the leader,
     /// and writes from the other replicas.
     pub(super) fn request_missing(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
-        let (now, me) = (ctx.now.mono, ctx.outbox.me());
+        let now = ctx.now.mono;
+        let me = ctx.outbox.me();
         let lacks_for_strong_reads = ctx.groups.has_reads_with_dots(id);
         let Some(shard) = self.shards.get_mut(&id) else { return };
         let (wanted, lacks) = shard.waiting.wants();

@@ -131,7 +131,8 @@ impl Tentative {
             }
             OriginMessage::NumbersGranted(number) => {
                 self.numbered(planted, number);
-                (self.shared.activity, self.shared.told) = (Activity::Active, None);
+                self.shared.activity = Activity::Active;
+                self.shared.told = None;
                 self.resume_writes(ctx);
             }
             OriginMessage::Numbered(number) => self.numbered(planted, number),
@@ -233,7 +234,8 @@ impl Tentative {
         };
         let awaits_time = !self.own.awaited().is_empty();
         if self.shared.told.replace((progress, awaits_time)) != self.shared.told {
-            let (at, unresolved) = (self.own.latest(), self.own.unresolved());
+            let at = self.own.latest();
+            let unresolved = self.own.unresolved();
             let share = OriginShare { progress, at, awaits_time, unresolved };
             outbox.post(CoreId::FIRST, WorkerMessage::Origin(OriginMessage::Share(share)));
         }

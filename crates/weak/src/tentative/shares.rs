@@ -39,13 +39,15 @@ impl Shares {
     /// Stores a sibling's report.
     pub(super) fn insert(&mut self, from: CoreId, share: OriginShare) {
         let sibling = self.0.entry(from).or_default();
-        (sibling.share, sibling.is_busy) = (share, false);
+        sibling.share = share;
+        sibling.is_busy = false;
     }
 
     /// Counts an idle sibling as active from this point on.
     pub(super) fn activate(&mut self, id: CoreId, progress: Progress) {
         let sibling = self.0.entry(id).or_default();
-        (sibling.share.progress, sibling.is_busy) = (Some(progress), false);
+        sibling.share.progress = Some(progress);
+        sibling.is_busy = false;
     }
 
     /// Leaves a sibling out of the releases until its next message.

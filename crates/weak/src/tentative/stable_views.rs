@@ -68,7 +68,8 @@ impl<'a> StableSource<'a> {
 
     /// The writes of a key beyond `progress` that the lens shows, in the order of their stamps.
     fn examine(self, key: &'a Bytes, viewer: Viewer, progress: &mut Progress) -> Vec<OverlayWrite<'a>> {
-        let (Source { machine, holdings, .. }, lens) = (self.newest, self.lens);
+        let Source { machine, holdings, .. } = self.newest;
+        let lens = self.lens;
         let mut shown = Vec::new();
         let mut after = progress.dots.clone();
         for (write @ OverlayWrite { operation, .. }, at) in
@@ -110,7 +111,8 @@ impl<'a> StableSource<'a> {
     /// The value that a write has found and that has expired by the node's clock, without anything
     /// that the lens hides.
     fn supply(self, key: &'a Bytes, operation: &Operation) -> Supply {
-        let (Source { machine, kept, own, .. }, time) = (self.newest, self.lens.time());
+        let Source { machine, kept, own, .. } = self.newest;
+        let time = self.lens.time();
         let mut held = operation.held.clone();
         held.add(Dot { origin: operation.dot.origin, number: operation.predecessor });
         let mut writes = self.examine(key, Viewer::Writer, &mut Progress::default());
@@ -120,7 +122,8 @@ impl<'a> StableSource<'a> {
             value.exclude(writes.iter().filter(is_retry).map(|retry| retry.operation.dot));
             value.add(key, Some(machine), &writes, &held);
         };
-        let (mut includes, mut hides_resolved) = (machine.resolved().clone(), false);
+        let mut includes = machine.resolved().clone();
+        let mut hides_resolved = false;
         for (OverlayWrite { operation: later, .. }, _) in self.resolved_after(key, time) {
             hides_resolved |= !self.lens.shows(later);
             let Dot { origin, number } = later.dot;
@@ -183,7 +186,8 @@ impl<'a> StableSource<'a> {
     /// Whether the value with this time of birth was not in the log by the lens's time. The writes
     /// that the lens shows are then all that its sessions can know of it.
     fn is_created_later(self, key: &'a Bytes, born_ms: u64) -> bool {
-        let (Source { machine, holdings, .. }, time) = (self.newest, self.lens.time());
+        let Source { machine, holdings, .. } = self.newest;
+        let time = self.lens.time();
         let creates = |write: &Operation| {
             write.time.wall_ms() == born_ms && write.found().is_none_or(|it| it.born_ms != born_ms)
         };

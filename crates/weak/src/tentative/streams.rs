@@ -52,7 +52,8 @@ struct Stream {
 impl Stream {
     fn note_delivery(&mut self, peer: NodeId, outbox: &Outbox) {
         if outbox.has_delivered(peer, self.sent_at) {
-            (self.delivered, self.checkpoint) = (self.sent, None);
+            self.delivered = self.sent;
+            self.checkpoint = None;
             return;
         }
         if let Some((number, _)) = self.checkpoint.take_if(|(_, at)| outbox.has_delivered(peer, *at)) {
@@ -62,7 +63,9 @@ impl Stream {
     }
 
     fn continue_after(&mut self, number: u64) {
-        (self.sent, self.delivered, self.checkpoint) = (number, number, None);
+        self.sent = number;
+        self.delivered = number;
+        self.checkpoint = None;
         self.resumed = number;
     }
 }
@@ -114,7 +117,8 @@ impl Streams {
         let stream = self.streams.entry(id).or_default();
         stream.note_delivery(id.peer, outbox);
         if stream.gap.take_if(|gap| has > *gap).is_some() {
-            (stream.is_refused, stream.pause) = (false, ResendTimer::default());
+            stream.is_refused = false;
+            stream.pause = ResendTimer::default();
         }
         if has >= stream.sent {
             stream.continue_after(has);
@@ -134,7 +138,8 @@ impl Streams {
         if let Some(stream) = self.streams.get_mut(&id)
             && stream.gap.take_if(|gap| number > *gap).is_some()
         {
-            (stream.is_refused, stream.pause) = (false, ResendTimer::default());
+            stream.is_refused = false;
+            stream.pause = ResendTimer::default();
         }
     }
 
@@ -202,7 +207,8 @@ impl Streams {
             let (Some(last), Some(stream)) = (operations.last(), self.streams.get_mut(id)) else {
                 return false;
             };
-            (stream.sent, stream.sent_at) = (last.dot.number, now);
+            stream.sent = last.dot.number;
+            stream.sent_at = now;
             true
         });
         taken
@@ -250,7 +256,8 @@ mod tests {
     }
 
     fn holding(numbers: &[u64]) -> Unresolved {
-        let (mut holdings, mut predecessor) = (Unresolved::default(), 0);
+        let mut holdings = Unresolved::default();
+        let mut predecessor = 0;
         for &number in numbers {
             let operation = Operation::new(
                 Dot { origin: stream(1).origin, number },
@@ -284,7 +291,8 @@ mod tests {
 
     #[test]
     fn writes_are_sent_in_number_order_across_shards() {
-        let (mut streams, shards) = (Streams::default(), [holding(&[2, 3, 6]), holding(&[1, 4, 5])]);
+        let mut streams = Streams::default();
+        let shards = [holding(&[2, 3, 6]), holding(&[1, 4, 5])];
         let sent: Vec<u64> = (0..7).flat_map(|_| take(&mut streams, &shards, 1, Mono(0))).collect();
         assert_eq!(sent, [1, 2, 3, 4, 5, 6]);
         assert!(!streams.has_ready());
@@ -292,7 +300,9 @@ mod tests {
 
     #[test]
     fn write_is_resent_only_once_it_has_left_the_link_and_then_with_a_pause() {
-        let (mut streams, shards, mut outbox) = (Streams::default(), [holding(&[1, 2])], linked_outbox());
+        let mut streams = Streams::default();
+        let shards = [holding(&[1, 2])];
+        let mut outbox = linked_outbox();
         assert_eq!(take(&mut streams, &shards, usize::MAX, Mono(1)), [1, 2]);
         streams.reported(stream(1), 1, Mono(2), &outbox);
         assert_eq!(take(&mut streams, &shards, usize::MAX, Mono(2)), [], "it may still be on the way");

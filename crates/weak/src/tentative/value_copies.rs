@@ -127,7 +127,8 @@ fn previous_write<'a>(
     holdings: &'a Unresolved,
     operation: &'a Operation,
 ) -> Option<&'a Operation> {
-    let (key, Dot { origin, number }) = (single_key(&operation.write)?, operation.dot);
+    let key = single_key(&operation.write)?;
+    let Dot { origin, number } = operation.dot;
     let held = holdings.first_attempts(key, origin, machine.resolved().of(origin), number - 1).next_back()?;
     Some(&held.operation)
 }
@@ -222,7 +223,8 @@ impl ValueCopies {
         mut operation: SharedOperation,
         later: &mut dyn FnMut() -> LaterWrites<'a>,
     ) -> Option<SharedOperation> {
-        let (dot, origin) = (operation.dot, operation.dot.origin);
+        let dot = operation.dot;
+        let origin = operation.dot.origin;
         if spare_copy(&operation).is_some() {
             operation.edit().details.iter_mut().for_each(|details| details.copy = None);
         }
@@ -261,7 +263,9 @@ impl ValueCopies {
     pub(super) fn follow_snapshots(&mut self, needs_snapshot: impl Fn(NodeId) -> bool) {
         for (origin, request) in self.requests.iter_mut() {
             if !request.is_urgent && needs_snapshot(origin.node) {
-                (request.is_urgent, request.timer, request.sent_at) = (true, ResendTimer::default(), Mono(0));
+                request.is_urgent = true;
+                request.timer = ResendTimer::default();
+                request.sent_at = Mono(0);
             }
         }
     }
@@ -274,8 +278,8 @@ impl ValueCopies {
         else {
             return;
         };
-        let (is_heard, timeout) =
-            (outbox.may_hand_to(origin.node), outbox.round_trips().request_timeout(origin.node));
+        let is_heard = outbox.may_hand_to(origin.node);
+        let timeout = outbox.round_trips().request_timeout(origin.node);
         let is_in_flight =
             is_heard && request.sent_at > Mono(0) && !outbox.has_delivered(origin.node, request.sent_at);
         if !request.timer.is_due(*now) || is_in_flight {
@@ -358,11 +362,13 @@ impl Tentative {
     }
 
     fn send_copies(&self, ctx: &mut TentativeContext<'_>, from: NodeId, id: GroupId, dots: &[Dot]) {
-        let (mut copies, mut bytes) = (Vec::new(), 0);
+        let mut copies = Vec::new();
+        let mut bytes = 0;
         for &dot in dots.iter().take(MAX_COPIES_WANTED) {
             let found = self.shards.get(&id).and_then(|shard| {
                 let operation = &shard.holdings.get(dot)?.operation;
-                let (kept, machine) = (&shard.kept, ctx.groups.shard(id));
+                let kept = &shard.kept;
+                let machine = ctx.groups.shard(id);
                 let copy = match dot.origin == self.origin {
                     true => kept.copy_to_send(machine, &shard.holdings, operation)?,
                     false => kept

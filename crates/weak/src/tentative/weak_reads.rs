@@ -97,20 +97,24 @@ impl Tentative {
         let mut taken = Vec::with_capacity(keys.len());
         let has_all =
             keys.iter().try_for_each(|key| views.take(scene, key, Viewer::Reader).map(|it| taken.push(it)));
-        let (committed, mut hidden) = (scene.committed(source), Session::default());
+        let committed = scene.committed(source);
+        let mut hidden = Session::default();
         let borrowed: Vec<_> = keys.iter().copied().zip(taken.iter().map(|view| &**view)).collect();
         let shown = has_all.map(|()| overlay::read_views(committed, &borrowed, source.now_ms, read));
         let has_expiry = taken.iter().any(|view| view.is_ahead_of(committed))
             || query::needs_empty_entry(committed.state, source.now_ms, read);
-        let (is_plain, lacks_copy) =
-            (taken.iter().all(|it| it.only_assigns()), taken.iter().any(|it| it.lacks_copy()));
+        let is_plain = taken.iter().all(|it| it.only_assigns());
+        let lacks_copy = taken.iter().any(|it| it.lacks_copy());
         for (key, view) in keys.iter().zip(taken) {
             scene.join_hidden(source, key, &view, &mut hidden);
             views.put_back(scene, Viewer::Reader, view);
         }
-        let (mut shown, now_ms, as_of) = (shown?, source.now_ms, turn.lens.map_or(safe, Lens::time));
+        let mut shown = shown?;
+        let now_ms = source.now_ms;
+        let as_of = turn.lens.map_or(safe, Lens::time);
         if let Some(version) = beneath {
-            (shown.version, shown.state) = (shown.version.min(version), State::Tentative);
+            shown.version = shown.version.min(version);
+            shown.state = State::Tentative;
             shown.dots.join(&own_dots);
         }
         if request.session.is_some() {
@@ -123,7 +127,8 @@ impl Tentative {
             if lacks_copy {
                 return Err(MissingDependency::Operations);
             }
-            let (needed, result) = (Some(safe).filter(|_| !is_plain), (&mut shown.seen, &mut shown.dots));
+            let needed = Some(safe).filter(|_| !is_plain);
+            let result = (&mut shown.seen, &mut shown.dots);
             self.check_dependencies((id, machine), turn, self.own(), needed, result)?;
         }
         reply(ctx, request, shown, as_of, timer.stop());
@@ -139,7 +144,8 @@ impl Tentative {
         turn: Turn<'_>,
     ) -> Result<(), MissingDependency> {
         let (Some(machine), Some(session)) = (ctx.groups.shard(id), &request.session) else { return Ok(()) };
-        let (keys, now_ms) = (distinct_keys(read), ctx.now_ms(machine));
+        let keys = distinct_keys(read);
+        let now_ms = ctx.now_ms(machine);
         let time = turn.lens.map_or_else(|| machine.safe_time_for_read(read), Lens::time);
         if turn.lens.is_none() && machine.shows_later_version(read) {
             return Err(MissingDependency::Time(machine.last()));
@@ -172,7 +178,8 @@ impl Tentative {
         let timer = ctx.config.execution_clock.start();
         let mut shown = query::serve_within_limit(committed, now_ms, read);
         if let Some(lens) = turn.lens {
-            (shown.seen, shown.dots) = (lens.cap(shown.seen), lens.cap_dots(&shown.dots));
+            shown.seen = lens.cap(shown.seen);
+            shown.dots = lens.cap_dots(&shown.dots);
         }
         reply(ctx, request, shown, time, timer.stop());
         Ok(())

@@ -280,7 +280,8 @@ impl Tentative {
         if dots.is_empty() {
             return Ok(());
         }
-        let (resolved, origins) = (machine.resolved(), machine.origins());
+        let resolved = machine.resolved();
+        let origins = machine.origins();
         let unstable = lens.map(|lens| lens.unstable(dots));
         let dots = unstable.as_ref().unwrap_or(dots);
         let has_all =

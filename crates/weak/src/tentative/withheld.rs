@@ -38,7 +38,9 @@ impl Tentative {
     pub(super) fn withheld(&self, id: GroupId, machine: &ShardMachine) -> Withheld {
         let mut withheld = Withheld::default();
         let Some(holdings) = self.shard(id).map(|shard| &shard.holdings) else { return withheld };
-        let (resolved, safe, own) = (machine.resolved(), machine.safe_time(), self.own());
+        let resolved = machine.resolved();
+        let safe = machine.safe_time();
+        let own = self.own();
         let others = holdings.origins().filter(|origin| *origin != own.origin);
         let oldest = |origin| holdings.run(origin, resolved.of(origin)).take(MAX_EXAMINED_WRITES);
         let mut writes: Vec<&Operation> = others.flat_map(oldest).map(|it| &**it).collect();

@@ -86,7 +86,8 @@ impl DiskHealth {
 
     /// Records the start of a WAL write.
     pub fn sync_begins(&mut self, now: Mono) {
-        (self.syncing_since, self.sealed) = (Some(now), Some(now));
+        self.syncing_since = Some(now);
+        self.sealed = Some(now);
     }
 
     /// The core was busy for this long. That time does not count against the disk.
@@ -156,7 +157,8 @@ impl DiskHealth {
         if let Some(free) = self.out_of_space.as_ref().map(|_| 0).or(self.free_bytes) {
             let reserve = config.disk_reserve_bytes;
             let needed = if self.is_low { reserve / 100 * HYSTERESIS_PERCENT } else { reserve };
-            let (was_low, was_out) = (self.is_low, self.is_out);
+            let was_low = self.is_low;
+            let was_out = self.is_out;
             self.is_low = free < needed;
             self.is_out = log.lacks_spare() && free < segment_with_margin(config);
             if (was_low, was_out) != (self.is_low, self.is_out) {

@@ -85,7 +85,8 @@ mod tests {
 
     /// The ceilings for a limit of 1,600, with the used, needed and freed bytes of each second.
     fn ceilings<const N: usize>(evicts: bool, fills: [(u64, u64, u64); N]) -> [u64; N] {
-        let (mut ceiling, mut now) = (Ceiling::default(), Mono(0));
+        let mut ceiling = Ceiling::default();
+        let mut now = Mono(0);
         fills.map(|(used_bytes, needed_bytes, freed_bytes)| {
             now = Mono(now.0 + 1_000_000_000);
             let fill = Fill { limit_bytes: 1_600, used_bytes, needed_bytes, freed_bytes, evicts };
@@ -102,7 +103,8 @@ mod tests {
 
     #[test]
     fn a_cache_makes_way_while_it_catches_up_and_then_returns_to_its_limit() {
-        let (first, second) = ((100, 5_000, 0), (100, 5_100, 0));
+        let first = (100, 5_000, 0);
+        let second = (100, 5_100, 0);
         let fills = [first, first, second, second, (4_000, 4_000, 1_200), (1_500, 1_500, 2_500)];
         assert_eq!(ceilings(true, fills), [1_600, 5_100, 5_100, 5_300, 4_700, 1_600]);
     }

@@ -203,7 +203,8 @@ impl Memory {
 
     /// Records that tentative writes were resolved.
     pub fn note_resolved(&mut self) {
-        (self.unresolved_since, self.is_stalled) = (None, false);
+        self.unresolved_since = None;
+        self.is_stalled = false;
     }
 
     /// Whether a client's weak write is rejected. A write that cannot grow the data still needs
@@ -294,7 +295,9 @@ impl Memory {
 
     /// Sets or removes the node's limit.
     pub fn set_limit(&mut self, limit_bytes: Option<u64>) {
-        (self.limit_bytes, self.reported_bytes, self.is_new) = (limit_bytes, None, true);
+        self.limit_bytes = limit_bytes;
+        self.reported_bytes = None;
+        self.is_new = true;
     }
 
     /// Whether some worker expects to free memory by eviction.
@@ -309,7 +312,8 @@ impl Memory {
 
     /// Records whether this worker may, and whether their removal has stalled.
     pub fn set_victims(&mut self, has_victims: bool, is_stalled: bool) {
-        (self.eviction.has_victims, self.eviction.evicts) = (has_victims, has_victims && !is_stalled);
+        self.eviction.has_victims = has_victims;
+        self.eviction.evicts = has_victims && !is_stalled;
     }
 
     /// Records another worker's part in eviction.
@@ -374,7 +378,9 @@ impl Memory {
 
     /// Starts a recount. Waiting groups queue again.
     pub fn begin_count(&mut self) {
-        (self.used_bytes, self.in_flight_bytes, self.eviction.wanted_bytes) = (self.held_bytes, 0, 0);
+        self.used_bytes = self.held_bytes;
+        self.in_flight_bytes = 0;
+        self.eviction.wanted_bytes = 0;
         self.turns.clear();
     }
 
@@ -618,7 +624,8 @@ impl Memory {
     /// The counts include a removed group until the next recount, so they may exceed the sums.
     pub fn check_invariants(&self, groups: &mut dyn Iterator<Item = &GroupGrowth>) {
         self.nodes.check_invariants();
-        let (mut used_bytes, mut in_flight_bytes) = (0, 0);
+        let mut used_bytes = 0;
+        let mut in_flight_bytes = 0;
         for group in groups {
             used_bytes += group.counted_bytes;
             in_flight_bytes += group.in_flight.iter().map(|write| write.bytes).sum::<u64>();
@@ -640,7 +647,8 @@ impl Memory {
 impl GroupGrowth {
     /// Panics if an invariant of this type is violated.
     pub fn check_invariants(&self, applied: LogIndex) {
-        let (mut previous, mut argument_bytes) = (applied, 0);
+        let mut previous = applied;
+        let mut argument_bytes = 0;
         for write in &self.in_flight {
             let index = write.index.expect("memory is reserved only for proposed writes");
             assert!(applied < index && previous <= index, "memory stays reserved for an applied write");
@@ -666,7 +674,8 @@ mod tests {
     }
 
     fn far(name: &'static str) -> Write {
-        let (offset, value) = (MIB - 1, Bytes::from_static(b"x"));
+        let offset = MIB - 1;
+        let value = Bytes::from_static(b"x");
         Write::String(StringWrite::SetRange { key: key(name), offset, value })
     }
 
@@ -686,7 +695,9 @@ mod tests {
 
     #[test]
     fn growth_in_flight_counts_before_it_is_applied() {
-        let (state, mut memory, mut growing) = (state(), Memory::new(Some(64 * MIB)), GroupGrowth::default());
+        let state = state();
+        let mut memory = Memory::new(Some(64 * MIB));
+        let mut growing = GroupGrowth::default();
         growing.count(state.allocated_bytes(), &mut memory);
         let names = ["b", "c", "d", "e", "f"];
         let rooms = names.map(|name| growing.room_for(GROUP, &state, [&far(name)], &mut memory));
@@ -704,7 +715,8 @@ mod tests {
 
     #[test]
     fn a_sibling_evicts_for_a_large_write_of_a_worker_without_evictable_keys() {
-        let (mut writer, mut cache) = (Memory::new(Some(100 * MIB)), Memory::new(Some(100 * MIB)));
+        let mut writer = Memory::new(Some(100 * MIB));
+        let mut cache = Memory::new(Some(100 * MIB));
         GroupGrowth::default().count(90 * MIB, &mut cache);
         cache.set_victims(true, false);
         writer.set_elsewhere(CoreId(1), WorkerMemory { bytes: 90 * MIB, held_bytes: 0 });
@@ -718,7 +730,9 @@ mod tests {
 
     #[test]
     fn copy_waits_until_its_source_is_applied() {
-        let (state, mut memory, mut growing) = (state(), Memory::new(Some(64 * MIB)), GroupGrowth::default());
+        let state = state();
+        let mut memory = Memory::new(Some(64 * MIB));
+        let mut growing = GroupGrowth::default();
         assert_eq!(growing.room_for(GROUP, &state, [&copy("a", "b")], &mut memory), Room::Available);
         assert_eq!(growing.room_for(GROUP, &state, [&copy("b", "c")], &mut memory), Room::Unknown);
         growing.proposed(LogIndex(2));
@@ -728,7 +742,9 @@ mod tests {
 
     #[test]
     fn growth_is_rejected_at_the_limit_and_earlier_for_large_writes() {
-        let (state, mut memory, mut growing) = (state(), Memory::new(Some(64 * MIB)), GroupGrowth::default());
+        let state = state();
+        let mut memory = Memory::new(Some(64 * MIB));
+        let mut growing = GroupGrowth::default();
         growing.count(63 * MIB, &mut memory);
         assert_eq!(growing.room_for(GROUP, &state, [&copy("a", "b")], &mut memory), Room::Available);
         growing.applied(None, &mut memory);
@@ -752,8 +768,10 @@ mod tests {
 
     #[test]
     fn a_large_write_gets_its_turn_between_small_ones_of_other_groups() {
-        let (state, mut memory) = (state(), Memory::new(Some(8 * MIB)));
-        let (mut large, mut busy) = (GroupGrowth::default(), GroupGrowth::default());
+        let state = state();
+        let mut memory = Memory::new(Some(8 * MIB));
+        let mut large = GroupGrowth::default();
+        let mut busy = GroupGrowth::default();
         assert_eq!(busy.room_for(OTHER, &state, [&small("s")], &mut memory), Room::Available);
         busy.proposed(LogIndex(1));
         assert_eq!(large.room_for(GROUP, &state, [&copy("a", "b")], &mut memory), Room::Unknown);

@@ -96,13 +96,17 @@ impl NodeLimits {
     ) {
         let mut old = std::mem::take(&mut self.nodes);
         let emptied = |id| (id, Node { shards: 0, needed_bytes: 0, ..old.remove(&id).unwrap_or_default() });
-        (self.me, self.nodes, self.learners) = (me, members.map(emptied).collect(), GroupSet::default());
+        self.me = me;
+        self.nodes = members.map(emptied).collect();
+        self.learners = GroupSet::default();
         for (&id, Placement { now, next, .. }) in groups.filter(|(id, _)| id.shard().is_some()) {
             let shard = self.shards.get_or_insert_with(id, Shard::default);
-            (shard.nodes, shard.voters) = (now.iter().map(ReplicaId::node).collect(), now.voters.len());
+            shard.nodes = now.iter().map(ReplicaId::node).collect();
+            shard.voters = now.voters.len();
             for node in &shard.nodes {
                 let node = self.nodes.entry(*node).or_default();
-                (node.shards, node.needed_bytes) = (node.shards + 1, node.needed_bytes + shard.bytes());
+                node.shards = node.shards + 1;
+                node.needed_bytes = node.needed_bytes + shard.bytes();
             }
             let is_here = |replicas: &[ReplicaId]| replicas.iter().any(|replica| replica.node() == me);
             if is_here(&now.learners) && !next.as_ref().is_some_and(|next| is_here(&next.voters)) {
@@ -136,7 +140,8 @@ impl NodeLimits {
         match report {
             MemoryReport::Limit(limit) => {
                 is_new = !node.has_reported || node.limit != *limit;
-                (node.has_reported, node.limit) = (true, *limit);
+                node.has_reported = true;
+                node.limit = *limit;
             }
             MemoryReport::Sizes(sizes) => {
                 for &(id, bytes) in sizes {
@@ -157,7 +162,8 @@ impl NodeLimits {
     /// Changes a shard, and the sums that include it. Returns its size before and after.
     fn change(&mut self, id: GroupId, change: impl FnOnce(&mut Shard)) -> Option<(u64, u64)> {
         let shard = self.shards.get_mut(&id)?;
-        let (before, unreported) = (shard.bytes(), shard.unreported_bytes());
+        let before = shard.bytes();
+        let unreported = shard.unreported_bytes();
         change(shard);
         self.unreported_bytes = self.unreported_bytes + shard.unreported_bytes() - unreported;
         for node in &shard.nodes {
@@ -340,7 +346,8 @@ impl NodeLimits {
 
     /// The sizes of the shards that this worker leads: all, or those that have changed.
     pub fn take_report(&mut self, is_complete: bool) -> Option<MemoryReport> {
-        (self.unreported_bytes, self.is_report_due) = (0, false);
+        self.unreported_bytes = 0;
+        self.is_report_due = false;
         let unsent = self.shards.iter_mut().filter_map(|(id, shard)| {
             let (bytes, sent) = shard.led.as_mut()?;
             (std::mem::replace(sent, *bytes) != *bytes || is_complete).then_some((*id, *bytes))

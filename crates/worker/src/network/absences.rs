@@ -52,7 +52,8 @@ mod tests {
 
     #[test]
     fn a_member_is_absent_only_after_an_unbroken_grace_period() {
-        let (mut absences, node) = (Absences::default(), NodeId(2));
+        let mut absences = Absences::default();
+        let node = NodeId(2);
         let mut after = |ms: u64, unreachable: &[NodeId]| {
             absences.update(unreachable, Mono(ms * 1_000_000));
             absences.has(node)

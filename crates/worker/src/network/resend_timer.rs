@@ -59,7 +59,8 @@ impl ResendTimer {
     fn back_off_after(&mut self, steady_repeats: u8, now: Mono, timeout: Duration) {
         self.repeats = (self.repeats + 1).min(16);
         let doublings = self.repeats.saturating_sub(steady_repeats);
-        (self.started, self.due) = (now, now + doubled(timeout, doublings));
+        self.started = now;
+        self.due = now + doubled(timeout, doublings);
     }
 
     /// Returns whether it has expired, and if so starts it again without backing off. This is for

@@ -63,7 +63,8 @@ impl RoundTrip {
         }
         self.deviation = (self.deviation * 3 + sample.abs_diff(self.mean)) / 4;
         self.mean = (self.mean * 7 + sample) / 8;
-        (self.latest, self.echoed) = (sample, echoed);
+        self.latest = sample;
+        self.echoed = echoed;
         self.samples_in_period = (self.samples_in_period + 1) % SAMPLES_PER_PERIOD;
         self.minima = match self.samples_in_period {
             0 => [self.minima[1], sample],

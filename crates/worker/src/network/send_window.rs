@@ -220,7 +220,8 @@ impl SendWindow {
         let sizes = MIN_SEND_WINDOW_BYTES..=MAX_SEND_WINDOW_BYTES;
         assert!(sizes.contains(&self.size_bytes), "a send window is outside its limits");
         assert!(self.flights.len() <= MAX_UNANSWERED_PINGS, "too many pings are in flight");
-        let (mut load, mut previous) = (self.unmarked, Mono(0));
+        let mut load = self.unmarked;
+        let mut previous = Mono(0);
         for flight in &self.flights {
             assert!(previous <= flight.sent_at, "pings are out of order");
             previous = flight.sent_at;
@@ -246,8 +247,11 @@ mod tests {
     /// Sends bulk data for 30 s. Returns the share of the link that it used in the last 20 s, in
     /// per cent, and the longest queue.
     fn saturate(bytes_per_s: u64, round_trip: Duration) -> (u64, Duration) {
-        let (mut window, mut pongs) = (SendWindow::default(), VecDeque::new());
-        let (mut free_at, mut sent_bytes, mut longest) = (Mono(0), 0, Duration::ZERO);
+        let mut window = SendWindow::default();
+        let mut pongs = VecDeque::new();
+        let mut free_at = Mono(0);
+        let mut sent_bytes = 0;
+        let mut longest = Duration::ZERO;
         for step in 0..30_000 {
             let now = Mono(step * 1_000_000);
             let pong = pongs.pop_front_if(|(arrival, _)| *arrival <= now);

@@ -166,7 +166,8 @@ impl CountExchange {
         now: Mono,
     ) -> Vec<(NodeId, u64, CountReport)> {
         self.next_heartbeat = now + HEARTBEAT_INTERVAL;
-        let (changed, mut reports) = (std::mem::take(&mut self.unsent), Vec::new());
+        let changed = std::mem::take(&mut self.unsent);
+        let mut reports = Vec::new();
         let Some(all) = counts.nodes.get(&me).filter(|all| !all.is_empty() || !changed.is_empty()) else {
             return reports;
         };
@@ -196,7 +197,8 @@ impl CountExchange {
         let is_next = received.newest == (incarnation, number.wrapping_sub(1));
         received.is_complete = report.replaces_all || received.is_complete && is_next;
         report.replaces_all |= incarnation != received.newest.0;
-        (received.newest, received.expires) = ((incarnation, number), Some(now + REPORT_TIMEOUT));
+        received.newest = (incarnation, number);
+        received.expires = Some(now + REPORT_TIMEOUT);
         Some(report)
     }
 
@@ -210,14 +212,17 @@ impl CountExchange {
     pub fn take_expired(&mut self, now: Mono) -> Option<NodeId> {
         let (node, from) =
             self.received.iter_mut().find(|(_, from)| from.expires.is_some_and(|at| now >= at))?;
-        (from.expires, from.is_complete) = (None, false);
+        from.expires = None;
+        from.is_complete = false;
         Some(*node)
     }
 }
 
 /// The counts in one or more reports.
 fn split(counts: &Counts, replaces_all: bool) -> Vec<CountReport> {
-    let (mut full, mut last, mut bytes) = (Vec::new(), CountReport { replaces_all, counts: Vec::new() }, 0);
+    let mut full = Vec::new();
+    let mut last = CountReport { replaces_all, counts: Vec::new() };
+    let mut bytes = 0;
     for (subscription, count) in counts {
         if bytes >= REPORT_BYTES {
             full.push(std::mem::take(&mut last));
@@ -287,11 +292,13 @@ mod tests {
         let mut pair = Pair::default();
         pair.set("old", 1);
         assert_eq!(pair.deliver(), 1);
-        (pair.sender, pair.incarnation) = (Default::default(), Incarnation(2));
+        pair.sender = Default::default();
+        pair.incarnation = Incarnation(2);
         pair.set("new", 1);
         pair.send();
         assert_eq!([pair.deliver(), pair.deliver()], [0, 1]);
-        let (exchange, later) = (&mut pair.receiver.0, pair.now + REPORT_TIMEOUT);
+        let exchange = &mut pair.receiver.0;
+        let later = pair.now + REPORT_TIMEOUT;
         assert_eq!(
             [pair.now, later, later].map(|now| exchange.take_expired(now)),
             [None, Some(SENDER), None]

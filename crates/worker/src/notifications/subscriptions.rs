@@ -138,7 +138,8 @@ impl Subscriptions {
         out: &mut Vec<Output>,
     ) -> usize {
         let Publication { channel, message, is_sharded } = publication;
-        let (channel_word, message_word) = (Reply::Bulk(channel.clone()), Reply::Bulk(message.clone()));
+        let channel_word = Reply::Bulk(channel.clone());
+        let message_word = Reply::Bulk(message.clone());
         let mut receivers = 0;
         let me = outbox.coordinator().core();
         let mut notified = BTreeSet::new();
@@ -182,7 +183,8 @@ impl Subscriptions {
         outbox: &mut Outbox,
         out: &mut Vec<Output>,
     ) -> Option<Reply> {
-        let (mut replies, mut missing) = (vec![self.execute(&order, true, outbox, out)], BTreeSet::new());
+        let mut replies = vec![self.execute(&order, true, outbox, out)];
+        let mut missing = BTreeSet::new();
         self.last += 1;
         for (node, assumed) in others {
             let step = SubscribersStep::Request(order.clone());
@@ -312,7 +314,8 @@ fn client_reply(order: &ToSubscribers, all: Reply) -> Reply {
 impl Subscriptions {
     /// Panics if an invariant of this type is violated.
     pub fn check_invariants(&self) {
-        let (mut pairs, mut patterns) = (0, 0);
+        let mut pairs = 0;
+        let mut patterns = 0;
         for (subscription, clients) in &self.subscribers {
             assert!(!clients.is_empty(), "a channel is listed without subscribers");
             for client in clients {
@@ -356,7 +359,8 @@ mod tests {
     #[test]
     fn message_reaches_current_channel_and_pattern_subscribers() {
         let mut subscriptions = Subscriptions::default();
-        let (one, two) = ((CoreId::FIRST, ConnectionId(1)), (CoreId::FIRST, ConnectionId(2)));
+        let one = (CoreId::FIRST, ConnectionId(1));
+        let two = (CoreId::FIRST, ConnectionId(2));
         subscriptions.set(one, Subscription::Channel(name("news")), true);
         subscriptions.set(two, Subscription::Channel(name("news")), true);
         subscriptions.set(two, Subscription::Pattern(name("n*")), true);

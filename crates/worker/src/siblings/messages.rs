@@ -316,7 +316,9 @@ fn no_offers() -> Message {
 }
 
 fn frame_of(messages: Vec<Message>) -> Bytes {
-    let (source, destination, cores) = (NodeId(0), NodeId(0), FrameCores::default());
+    let source = NodeId(0);
+    let destination = NodeId(0);
+    let cores = FrameCores::default();
     Frame { version: 0, source, destination, cores, hops_left: 0, first_sent_ms: 0, messages }.encode()
 }
 
@@ -327,8 +329,8 @@ mod tests {
     #[test]
     fn a_frame_with_any_other_message_is_urgent() {
         let some: maps::GroupSet = [GroupId(900)].into_iter().collect();
-        let (offers, ping) =
-            (Message::Idle { leads: some.to_bits(), follows: some.to_bits() }, Message::Ping { sent_ns: 0 });
+        let offers = Message::Idle { leads: some.to_bits(), follows: some.to_bits() };
+        let ping = Message::Ping { sent_ns: 0 };
         let frames = [vec![offers.clone()], vec![offers, ping.clone()], vec![ping], vec![]].map(frame_of);
         assert!(frames[0][HEADER_BYTES + 1] < 0x80, "the tag has one byte");
         assert_eq!(frames.map(|frame| has_only_offers(&frame)), [true, false, false, false]);

@@ -165,7 +165,8 @@ impl Layout {
 
     /// The next number after this one that no sibling uses.
     pub fn number_after(self, number: u64) -> u64 {
-        let (next, count) = (number + 1, self.count() as u64);
+        let next = number + 1;
+        let count = self.count() as u64;
         next + (u64::from(self.me.0) + count - next % count) % count
     }
 

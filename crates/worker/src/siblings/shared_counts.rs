@@ -59,7 +59,8 @@ mod tests {
     #[test]
     fn a_busy_sibling_gets_a_limited_number_of_versions_and_then_the_newest() {
         let layout = Layout { me: CoreId::FIRST, last: CoreId(1), shards: 2 };
-        let (mut first, mut sibling) = (SharedCounts::default(), SharedCounts::default());
+        let mut first = SharedCounts::default();
+        let mut sibling = SharedCounts::default();
         let newest = 10 * MAX_QUEUED_CHANGES;
         let queued: Vec<u64> = (1..=newest).filter(|it| first.recipients(layout, *it).count() == 1).collect();
         assert_eq!(queued, Vec::from_iter(1..=MAX_QUEUED_CHANGES));

@@ -201,7 +201,8 @@ mod tests {
         let mut admit = |time| clock.admit_operation(at(time), 1_002);
         assert_eq!(admit(9_000), None, "the write waits for its time");
         assert_eq!(admit(1_400), Some(at(1_400)));
-        let (first, second) = (admit(3_600_000), admit(3_600_001));
+        let first = admit(3_600_000);
+        let second = admit(3_600_001);
         assert!(first < second && second.is_some_and(|at| at.wall_ms() == 1_400), "{first:?} {second:?}");
     }
 

@@ -90,7 +90,8 @@ impl ClockHealth {
     /// Records one comparison. Returns whether `is_wrong` changed.
     fn observe(&mut self, is_off: bool, now: Mono) -> bool {
         if is_off {
-            (self.strikes, self.last_strike) = (self.strikes.saturating_add(1), now);
+            self.strikes = self.strikes.saturating_add(1);
+            self.last_strike = now;
         } else if now - self.last_strike >= RECOVERY_PERIOD {
             self.strikes = 0;
         }
@@ -262,7 +263,8 @@ impl ClusterTime {
     /// The time that some log has reached according to at least two peers. A majority of a log's
     /// replicas has each of its entries, and one node alone may be damaged.
     pub fn witnessed(&self) -> Timestamp {
-        let (mut first, mut second) = (Timestamp::ZERO, Timestamp::ZERO);
+        let mut first = Timestamp::ZERO;
+        let mut second = Timestamp::ZERO;
         for peer in self.peers.values() {
             second = second.max(peer.newest.min(first));
             first = first.max(peer.newest);
@@ -344,7 +346,8 @@ impl ClusterTime {
         // A majority replaces an estimate immediately.
         if is_near || self.basis != Basis::Majority {
             self.replace_guess(agreed_us);
-            (self.basis, self.strays_since) = (Basis::Majority, None);
+            self.basis = Basis::Majority;
+            self.strays_since = None;
             return;
         }
         if now - *self.strays_since.get_or_insert(now) < STEP_AFTER {
@@ -359,7 +362,8 @@ impl ClusterTime {
             true => Step { from_ms: wall_ms(now, self.anchor_us), to_ms: wall_ms(now, agreed_us) },
             false => Step::default(),
         };
-        (self.anchor_us, self.strays_since) = (agreed_us, None);
+        self.anchor_us = agreed_us;
+        self.strays_since = None;
         events.push(Event::TimeStepped { by_ms });
     }
 
@@ -629,7 +633,8 @@ mod tests {
     #[test]
     fn isolated_node_waits_longer_before_logs_use_its_clock() {
         let mut nodes = Nodes::new(&[HOUR_MS, 0, 0]);
-        (nodes.times[1], nodes.times[2]) = (None, None);
+        nodes.times[1] = None;
+        nodes.times[2] = None;
         let known = |nodes: &Nodes| {
             let time = nodes.times[0].as_ref().expect("the node is running");
             (time.is_known(), time.is_known_for_logs())
@@ -755,7 +760,8 @@ mod tests {
     fn partitioned_node_ignores_a_clock_jump() {
         let mut nodes = Nodes::new(&[0, 0, 0]);
         nodes.pass(2_000);
-        (nodes.times[1], nodes.times[2]) = (None, None);
+        nodes.times[1] = None;
+        nodes.times[2] = None;
         nodes.pass(5_000);
         nodes.off_ms[0] = HOUR_MS;
         nodes.pass(60_000);

@@ -115,7 +115,9 @@ pub fn run(
     options: &Options,
     inject_fault: impl FnOnce() -> Result<(), String>,
 ) -> Result<Results, String> {
-    let (mut poll, mut events, start) = (new_poll()?, Events::with_capacity(1024), Instant::now());
+    let mut poll = new_poll()?;
+    let mut events = Events::with_capacity(1024);
+    let start = Instant::now();
     let new_writer = |index: usize| {
         let first = (index as u64 + 1) * KEYS_PER_WRITER;
         Writer {
@@ -128,8 +130,10 @@ pub fn run(
         }
     };
     let mut writers: Vec<Writer> = (0..options.writers).map(new_writer).collect();
-    let (mut results, mut replies) = (Results::default(), Vec::new());
-    let (mut inject_fault, mut last_error) = (Some(inject_fault), "timed out".to_owned());
+    let mut results = Results::default();
+    let mut replies = Vec::new();
+    let mut inject_fault = Some(inject_fault);
+    let mut last_error = "timed out".to_owned();
     while inject_fault.is_some() || start.elapsed() < options.duration {
         if let Some(inject) = inject_fault.take_if(|_| start.elapsed() >= options.fault_after) {
             inject()?;
@@ -181,7 +185,8 @@ pub fn run(
             }
         }
     }
-    let (end, mut written) = (Instant::now(), Vec::new());
+    let end = Instant::now();
+    let mut written = Vec::new();
     results.duration = end - start;
     for (index, mut writer) in writers.into_iter().enumerate() {
         writer.end_gap(end);
@@ -227,7 +232,9 @@ fn verify_at(
     in_flight: &mut Vec<u64>,
     results: &mut Results,
 ) -> Result<(), String> {
-    let (mut poll, mut events, mut replies) = (new_poll()?, Events::with_capacity(16), Vec::new());
+    let mut poll = new_poll()?;
+    let mut events = Events::with_capacity(16);
+    let mut replies = Vec::new();
     let mut connection = target.connect(&poll, Token(0), index)?;
     while !(unread.is_empty() && in_flight.is_empty()) {
         while in_flight.len() < VERIFY_PIPELINE

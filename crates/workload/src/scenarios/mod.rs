@@ -164,7 +164,8 @@ fn poll_events(poll: &mut Poll, events: &mut Events, timeout: Duration) -> Resul
 
 /// Waits for the TLS handshakes of new connections, and sends their logins.
 fn complete_handshakes(poll: &mut Poll, connections: &mut [Connection]) -> Result<(), String> {
-    let (start, mut events) = (Instant::now(), Events::with_capacity(MAX_HANDSHAKES));
+    let start = Instant::now();
+    let mut events = Events::with_capacity(MAX_HANDSHAKES);
     while let Some(waiting) = connections.iter().find(|connection| connection.is_handshaking()) {
         let Some(timeout) = REPLY_TIMEOUT.checked_sub(start.elapsed()) else {
             return Err(format!("{}: no TLS handshake for {} s", waiting.address(), REPLY_TIMEOUT.as_secs()));

@@ -130,7 +130,8 @@ fn with_probe<T>(
 }
 
 fn run_probe(target: &Target, options: &Options, stop: &AtomicBool) -> Result<Stats, String> {
-    let (mut probe, mut rng) = (Probe::connect(target, options.value_bytes)?, Random::new(0));
+    let mut probe = Probe::connect(target, options.value_bytes)?;
+    let mut rng = Random::new(0);
     loop {
         let number = rng.below(options.keys);
         probe.request(!options.reads, &key(&[], number), number)?;
@@ -160,7 +161,8 @@ impl<'a> Pool<'a> {
     }
 
     fn send(&mut self, index: usize) {
-        let (connection, number) = (&mut self.connections[index], self.rng.below(self.options.keys));
+        let connection = &mut self.connections[index];
+        let number = self.rng.below(self.options.keys);
         if self.options.reads {
             connection.get(&key(&[], number), number);
         } else {
@@ -187,7 +189,8 @@ impl<'a> Pool<'a> {
         let pipeline = self.options.pipeline;
         let mut idle: Vec<usize> =
             (0..self.connections.len()).flat_map(|index| std::iter::repeat_n(index, pipeline)).collect();
-        let (mut window_start, mut completed) = (Instant::now(), 0_u64);
+        let mut window_start = Instant::now();
+        let mut completed = 0_u64;
         loop {
             idle.drain(..).for_each(|index| self.send(index));
             self.exchange(|index, outcome| {
@@ -198,14 +201,17 @@ impl<'a> Pool<'a> {
                 if on_window(completed as f64 / window_start.elapsed().as_secs_f64()) {
                     return Ok(());
                 }
-                (window_start, completed) = (Instant::now(), 0);
+                window_start = Instant::now();
+                completed = 0;
             }
         }
     }
 
     /// Returns the median throughput after the warmup.
     fn capacity(self) -> Result<f64, String> {
-        let (start, options, mut windows) = (Instant::now(), self.options, Vec::new());
+        let start = Instant::now();
+        let options = self.options;
+        let mut windows = Vec::new();
         self.closed_loop(|rate| {
             let elapsed = start.elapsed();
             if elapsed >= options.warmup {
@@ -221,7 +227,8 @@ impl<'a> Pool<'a> {
     fn flood(mut self, rate: f64) -> Result<Flood, String> {
         let pids = &self.options.pids;
         let mut flood = Flood { peak_resident_mib: processes::resident_mib(pids), ..Flood::default() };
-        let (start, mut memory_checked_at) = (Instant::now(), Instant::now());
+        let start = Instant::now();
+        let mut memory_checked_at = Instant::now();
         while start.elapsed() < self.options.duration {
             let due = (start.elapsed().as_secs_f64() * rate) as u64;
             for request in flood.offered + flood.skipped..due {
@@ -249,7 +256,8 @@ impl<'a> Pool<'a> {
 
     /// Returns the time until the start of the first window in which throughput has recovered.
     fn recovery(self, capacity: f64) -> Result<Option<Duration>, String> {
-        let (start, mut recovery) = (Instant::now(), None);
+        let start = Instant::now();
+        let mut recovery = None;
         self.closed_loop(|rate| {
             recovery =
                 (rate >= RECOVERED_FRACTION * capacity).then(|| start.elapsed().saturating_sub(WINDOW));

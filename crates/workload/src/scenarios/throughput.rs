@@ -238,7 +238,8 @@ impl<'a> Generator<'a> {
     }
 
     fn write(&mut self, connection: usize, number: u64, due: Instant) {
-        let (options, tag) = (self.options, self.tag(Request { due, number, then_writes: false }));
+        let options = self.options;
+        let tag = self.tag(Request { due, number, then_writes: false });
         self.connections[connection].set(
             &key(&options.tags, number),
             &value(number, options.value_bytes),
@@ -254,7 +255,8 @@ impl<'a> Generator<'a> {
         let number =
             removed.unwrap_or_else(|| self.rng.below(self.keys) / stride * stride + connection as u64);
         self.removed_members[connection] = removed.is_none().then_some(number);
-        let (set, tag) = (set_key(&self.options.tags), self.tag(Request { due, number, then_writes: false }));
+        let set = set_key(&self.options.tags);
+        let tag = self.tag(Request { due, number, then_writes: false });
         self.connections[connection].toggle(&set, &member(number), removed.is_some(), tag);
     }
 
@@ -298,7 +300,8 @@ impl<'a> Generator<'a> {
         timeout: Duration,
         mut on_reply: impl FnMut(&mut Self, Request, usize, Outcome),
     ) -> Result<(), String> {
-        let (mut events, mut replies) = (Events::with_capacity(1024), Vec::new());
+        let mut events = Events::with_capacity(1024);
+        let mut replies = Vec::new();
         poll_events(&mut self.poll, &mut events, timeout)?;
         for event in &events {
             let index = event.token().0;
@@ -321,7 +324,8 @@ impl<'a> Generator<'a> {
 /// A connection failed, or a write was rejected or timed out.
 pub fn fill(target: &Target, options: &Options, mut progress: impl FnMut(u64)) -> Result<Results, String> {
     let mut generator = Generator::connect(target, options)?;
-    let (mut recorder, mut unwritten) = (Recorder::start(&options.pids), 0..options.keys);
+    let mut recorder = Recorder::start(&options.pids);
+    let mut unwritten = 0..options.keys;
     let connections = (0..options.connections).cycle().take(options.connections * FILL_PIPELINE);
     for (index, number) in connections.zip(unwritten.by_ref()) {
         generator.write(index, number, Instant::now());
@@ -355,13 +359,16 @@ pub fn run(
     mut progress: impl FnMut(Duration, u64),
 ) -> Result<Results, String> {
     let mut generator = Generator::connect(target, options)?;
-    let (mut recorder, mut is_warm) = (Recorder::start(&options.pids), false);
+    let mut recorder = Recorder::start(&options.pids);
+    let mut is_warm = false;
     if options.rate.is_none() {
         for index in 0..options.connections {
             (0..options.pipeline).for_each(|_| generator.send(index, Instant::now()));
         }
     }
-    let (start, mut sent, mut next_connection) = (Instant::now(), 0_u64, 0);
+    let start = Instant::now();
+    let mut sent = 0_u64;
+    let mut next_connection = 0;
     loop {
         let mut timeout = POLL_INTERVAL;
         if let Some(rate) = options.rate {
@@ -395,7 +402,8 @@ pub fn run(
         })?;
         if !is_warm {
             if start.elapsed() >= options.warmup {
-                (recorder, is_warm) = (Recorder::start(&options.pids), true);
+                recorder = Recorder::start(&options.pids);
+                is_warm = true;
             }
             continue;
         }

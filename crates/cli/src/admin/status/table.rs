@@ -80,7 +80,8 @@ fn node_summary(view: &View) -> Vec<Line> {
     }));
     let limit =
         view.memory_limit_bytes.map_or("no limit".to_owned(), |limit| format!("limit {}", size(limit)));
-    let (data, log) = (size(view.data_bytes), size(view.log.disk_bytes));
+    let data = size(view.data_bytes);
+    let log = size(view.log.disk_bytes);
     lines.push((
         Severity::Plain,
         format!("storage  {data} of data ({limit}), {log} of WAL, {} fsyncs", view.log.syncs),

@@ -76,7 +76,8 @@ pub(super) fn all(
         let settings =
             config_file::parse(&bytes).map_err(|(line, why)| format!("{}: {why}", location(line)))?;
         for setting in &settings {
-            let (name, location) = (&setting.name, location(setting.line));
+            let name = &setting.name;
+            let location = location(setting.line);
             let located = |why: String| format!("{location}: {why}");
             let option = options.iter().find(|option| option.name == *name).ok_or_else(|| {
                 located(format!("`quartet start` has no option --{name}; `quartet start --help` lists them"))

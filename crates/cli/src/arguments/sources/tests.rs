@@ -135,7 +135,8 @@ fn data_at_a_path_that_was_misread_earlier_stops_the_start() {
     let dir = tempfile::tempdir().expect("a directory");
     let data = format!("{}/d", dir.path().display());
     for rest in ["   # the fast disk", "\rshards = 2"] {
-        let (file, legacy) = (format!("data = {data}{rest}"), format!("{data}{rest}"));
+        let file = format!("data = {data}{rest}");
+        let legacy = format!("{data}{rest}");
         std::fs::create_dir(&legacy).expect("created");
         assert!(read(&file).is_ok(), "an empty directory has no data");
         std::fs::write(Path::new(&legacy).join("identity"), "").expect("written");

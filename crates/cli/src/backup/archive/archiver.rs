@@ -190,7 +190,8 @@ impl Archiver<'_> {
             _ => return Ok(()),
         }
         let Backup { location, access, rate, .. } = self.arguments;
-        let (cluster, indexes) = (self.reader.cluster.clone(), self.reader.indexes());
+        let cluster = self.reader.cluster.clone();
+        let indexes = self.reader.indexes();
         if indexes.is_empty() {
             return Err("it has no base".to_owned());
         }
@@ -219,11 +220,13 @@ impl Archiver<'_> {
 
     /// Queues what was read as the next object of each chain.
     fn queue_object(&mut self) {
-        let (builder, restorable) = (std::mem::take(&mut self.object), self.reader.restorable());
+        let builder = std::mem::take(&mut self.object);
+        let restorable = self.reader.restorable();
         let bytes = builder.bytes() as u64;
         let object = builder.finish(self.reader.cluster.clone(), restorable);
         let name_in = |chain: &mut OpenChain| {
-            (chain.objects, chain.entry_bytes) = (chain.objects + 1, chain.entry_bytes + bytes);
+            chain.objects = chain.objects + 1;
+            chain.entry_bytes = chain.entry_bytes + bytes;
             let name = ObjectName {
                 number: chain.objects,
                 has_base: matches!(chain.base, Base::Stored(..)),
@@ -301,8 +304,9 @@ impl Archiver<'_> {
             return;
         };
         self.next_retention = Instant::now() + RETENTION_INTERVAL;
-        let (location, cluster, now) =
-            (self.arguments.location.clone(), self.reader.cluster.clone(), self.reader.now);
+        let location = self.arguments.location.clone();
+        let cluster = self.reader.cluster.clone();
+        let now = self.reader.now;
         let cutoff = Timestamp::from_wall_ms(now.wall_ms().saturating_sub(keep_for.as_millis() as u64));
         std::thread::spawn(move || {
             if let Err(failure) =
@@ -318,7 +322,8 @@ impl Archiver<'_> {
 
     /// Stores the entries up to now. Only the shards' safe times prove that none is missing.
     fn stop(mut self) -> Result<Exit, Failure> {
-        let (end, mut wanted) = (Instant::now() + STOP_TIMEOUT, None);
+        let end = Instant::now() + STOP_TIMEOUT;
+        let mut wanted = None;
         while !self.chains.is_empty()
             && wanted.is_none_or(|wanted| self.reader.restorable() < wanted)
             && Instant::now() < end - STOP_TIMEOUT / 2

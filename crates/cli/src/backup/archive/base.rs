@@ -31,8 +31,9 @@ impl BaseJob {
     /// Decodes and stores one shard after the other, and the manifest last. It gives up when
     /// nothing holds `is_wanted` any more.
     pub(super) fn run(self, is_wanted: &Weak<()>) -> Result<Manifest, Failure> {
-        let (store, staging, view) =
-            (Store::open(&self.location)?, staging()?, connect::status(&self.access)?);
+        let store = Store::open(&self.location)?;
+        let staging = staging()?;
+        let view = connect::status(&self.access)?;
         if view.cluster != self.cluster {
             return Err(rejected(format!("--at now leads to another cluster, {}", view.cluster)));
         }
@@ -44,14 +45,18 @@ impl BaseJob {
         let mut source =
             Source::begin_base(self.cluster.clone(), links(&self.access, &view)?, self.indexes.clone())
                 .map_err(source_failure)?;
-        let (mut limiter, mut files, mut shown) = (RateLimiter::new(self.rate), Vec::new(), Instant::now());
+        let mut limiter = RateLimiter::new(self.rate);
+        let mut files = Vec::new();
+        let mut shown = Instant::now();
         let shards = source.shards();
         for shard in &shards {
             is_wanted.upgrade().ok_or_else(|| rejected("its chain has ended"))?;
             let fetched = source.fetch(shard.shard, Place::Named(staging.path()), |bytes| {
                 limiter.sent(bytes);
                 if shown.elapsed() >= PROGRESS_INTERVAL {
-                    let (done, count, mib) = (files.len(), shards.len(), limiter.bytes >> 20);
+                    let done = files.len();
+                    let count = shards.len();
+                    let mib = limiter.bytes >> 20;
                     output::eprint(format_args!("copying a base: {done} of {count} shards, {mib} MiB"));
                     shown = Instant::now();
                 }
@@ -60,7 +65,8 @@ impl BaseJob {
             put(&file.name())?;
             files.push(file);
         }
-        let (manifest, path) = (source.base_manifest(files), staging.path().join(BASE_MANIFEST));
+        let manifest = source.base_manifest(files);
+        let path = staging.path().join(BASE_MANIFEST);
         manifest.check().map_err(rejected)?;
         std::fs::write(&path, manifest.text()).map_err(|error| failed(&path, &error))?;
         put(BASE_MANIFEST).map(|()| manifest)

@@ -95,13 +95,16 @@ impl<T: Clone + Send + 'static> Calls<T> {
         for mut member in self.idle.extract_if(.., is_due) {
             self.busy.insert(member.id);
             awaited.extend(Some(member.id).filter(|node| !self.failures.contains_key(node)));
-            let (numbers, asked, ended) = (numbers_for(member.id), asked.clone(), self.ended.0.clone());
+            let numbers = numbers_for(member.id);
+            let asked = asked.clone();
+            let ended = self.ended.0.clone();
             std::thread::spawn(move || {
                 let result = call(&mut member, &numbers);
                 let _stopped = ended.send((member, asked, result));
             });
         }
-        let (end, mut answers) = (Instant::now() + BRIEF_TIMEOUT, Vec::new());
+        let end = Instant::now() + BRIEF_TIMEOUT;
+        let mut answers = Vec::new();
         loop {
             let next = match (awaited.is_empty(), answers.is_empty()) {
                 (true, _) => self.ended.1.try_recv().ok(),

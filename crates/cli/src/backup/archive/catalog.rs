@@ -312,8 +312,10 @@ mod tests {
         let stored =
             Catalog::open(&Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/stored/archive-1"), None)
                 .unwrap();
-        let (chain, location) = (&stored.chains[0], tempfile::tempdir().unwrap());
-        let (end, store) = (chain.end(), Store::open(location.path()).unwrap());
+        let chain = &stored.chains[0];
+        let location = tempfile::tempdir().unwrap();
+        let end = chain.end();
+        let store = Store::open(location.path()).unwrap();
         // The second has a snapshot of a base that is being copied.
         for number in 0..3 {
             for file in chain.files.iter().filter(|file| number != 1 || file.starts_with("snapshot-1")) {

@@ -64,7 +64,8 @@ fn require_none(problems: &[String]) -> Result<Exit, Failure> {
 
 /// Replays every chain. Returns whether there is one.
 pub(in crate::backup) fn verify(location: &Path) -> Result<bool, Failure> {
-    let (catalog, mut progress) = (Catalog::open(location, None)?, Progress::new(false));
+    let catalog = Catalog::open(location, None)?;
+    let mut progress = Progress::new(false);
     require_none(&catalog.problems())?;
     for (at, chain) in catalog.chains.iter().enumerate() {
         let Some((from, to)) = chain.range() else { continue };

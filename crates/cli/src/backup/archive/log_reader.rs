@@ -130,7 +130,8 @@ impl LogReader {
         wants_time: bool,
     ) -> Polled {
         let before = self.now;
-        let (mut replies, mut polled) = (self.call(reported, wants_time), Polled::CaughtUp);
+        let mut replies = self.call(reported, wants_time);
+        let mut polled = Polled::CaughtUp;
         for (_, reply) in &mut replies {
             if let Some(json) = reply.metadata.take().filter(|_| reply.metadata_index >= self.metadata.0) {
                 if json != self.metadata.1 {
@@ -167,7 +168,8 @@ impl LogReader {
                 if page.entries.iter().any(|data| !data.is_empty() && count_awaited(data) > 0) {
                     self.written_at = self.written_at.max(page.end.last);
                 }
-                (cursor.position, cursor.safe_time) = (page.end, cursor.safe_time.max(page.safe_time));
+                cursor.position = page.end;
+                cursor.safe_time = cursor.safe_time.max(page.safe_time);
             }
             // Replicas differ by a few entries under load, which is no reason to poll again at
             // once.
@@ -175,7 +177,8 @@ impl LogReader {
             if is_behind && polled == Polled::CaughtUp {
                 polled = Polled::Behind;
             }
-            (cursor.source, cursor.lacking_since) = (best, None);
+            cursor.source = best;
+            cursor.lacking_since = None;
         }
         polled
     }

@@ -17,7 +17,8 @@ pub(super) struct ObjectName {
 impl ObjectName {
     pub(super) fn parse(file: &str) -> Option<ObjectName> {
         let mut parts = file.strip_prefix("entries-")?.strip_suffix(".qa")?.split('-');
-        let (number, restorable) = (parts.next()?.parse().ok()?, Timestamp(parts.next()?.parse().ok()?));
+        let number = parts.next()?.parse().ok()?;
+        let restorable = Timestamp(parts.next()?.parse().ok()?);
         let name = ObjectName {
             number,
             restorable,
@@ -28,8 +29,8 @@ impl ObjectName {
     }
 
     pub(super) fn file(self) -> String {
-        let (early, flush) =
-            (if self.has_base { "" } else { "-early" }, if self.has_flush { "-flush" } else { "" });
+        let early = if self.has_base { "" } else { "-early" };
+        let flush = if self.has_flush { "-flush" } else { "" };
         format!("entries-{:08}-{}{early}{flush}.qa", self.number, self.restorable.0)
     }
 }

@@ -139,7 +139,8 @@ fn walk(dir: &Path, depth: usize) -> io::Result<Vec<String>> {
 }
 
 fn copy(from: &Path, to: &Path) -> io::Result<()> {
-    let (dir, unfinished) = (to.parent().unwrap_or(to), to.with_extension("unfinished"));
+    let dir = to.parent().unwrap_or(to);
+    let unfinished = to.with_extension("unfinished");
     if !dir.is_dir() {
         private::ensure_dir(dir)?;
         // The chain, the cluster and the archive may all be new.

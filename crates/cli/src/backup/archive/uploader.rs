@@ -43,7 +43,8 @@ pub(super) struct Uploader {
 
 impl Uploader {
     pub(super) fn start(location: &Path) -> Result<Uploader, Failure> {
-        let (store, (jobs, queued)) = (Store::open(location)?, sync_channel::<Job>(MAX_WAITING_OBJECTS));
+        let store = Store::open(location)?;
+        let (jobs, queued) = sync_channel::<Job>(MAX_WAITING_OBJECTS);
         let (finished, done) = sync_channel(MAX_WAITING_OBJECTS);
         std::thread::spawn(move || {
             for Job { path, names } in queued {
@@ -67,8 +68,8 @@ impl Uploader {
         content: &[u8],
     ) -> Result<(), Failure> {
         self.count += 1;
-        let (path, bytes) =
-            (self.spool.path().join(self.count.to_string()), (content.len() as u64).max(MIN_OBJECT_BYTES));
+        let path = self.spool.path().join(self.count.to_string());
+        let bytes = (content.len() as u64).max(MIN_OBJECT_BYTES);
         std::fs::write(&path, content).map_err(|error| failed(&path, &error))?;
         self.jobs.send(Job { path, names: names.clone() }).expect("the thread runs as long as the uploader");
         self.waiting.push_back(Upload { names, restorable, bytes });

@@ -97,7 +97,8 @@ impl Store {
 
     /// All objects whose keys begin with this prefix, in the order of their keys.
     pub(super) fn list(&self, prefix: &str) -> Result<Vec<Object>, Failure> {
-        let (mut found, mut from) = (Vec::new(), None::<String>);
+        let mut found = Vec::new();
+        let mut from = None::<String>;
         loop {
             let mut action = self.bucket.list_objects_v2(Some(&self.credentials));
             action.with_prefix(prefix);
@@ -131,8 +132,8 @@ impl Store {
         let action = self.bucket.get_object(Some(&self.credentials), key);
         let here = |error: std::io::Error| Error::Permanent(format!("{}: {error}", path.display()));
         let written = self.transport.send(action, &[], |response| {
-            let (mut from, mut piece) =
-                (response.into_body().into_reader().take(max_bytes), vec![0; 1024 * 1024]);
+            let mut from = response.into_body().into_reader().take(max_bytes);
+            let mut piece = vec![0; 1024 * 1024];
             let mut file = server::private::create_file(path).map_err(here)?;
             loop {
                 match from.read(&mut piece).map_err(|error| Error::Transient(error.to_string(), None))? {
@@ -194,7 +195,8 @@ impl Store {
     fn upload_parts(&self, key: &str, id: &str, path: &Path, part_bytes: u64) -> Result<Upload, Failure> {
         let credentials = Some(&self.credentials);
         let file = File::open(path).map_err(|error| failed(path, &error))?;
-        let (mut tags, mut is_confirmed) = (Vec::new(), true);
+        let mut tags = Vec::new();
+        let mut is_confirmed = true;
         loop {
             let mut part = Vec::new();
             (&file).take(part_bytes).read_to_end(&mut part).map_err(|error| failed(path, &error))?;

@@ -12,7 +12,8 @@ fn store(bucket: &str, settings: &[(&str, &str)]) -> Result<Store, Failure> {
 
 /// A server that returns this error `times` times, and works afterwards.
 fn failing(mut times: usize, status: u16, headers: &str, code: &'static str) -> Mock {
-    let (mock, headers) = (Mock::start(), headers.to_owned());
+    let mock = Mock::start();
+    let headers = headers.to_owned();
     mock.inject(move |_| {
         times = times.checked_sub(1)?;
         Some(Fault::Error(status, headers.clone(), code))
@@ -119,7 +120,8 @@ fn an_upload_follows_a_temporary_redirect_and_no_redirect_loop() {
 #[test]
 fn a_body_damaged_in_transit_is_resent() {
     for content in [&b"one"[..], b"several parts"] {
-        let (mock, mut is_first) = (Mock::start(), true);
+        let mock = Mock::start();
+        let mut is_first = true;
         mock.inject(move |request| {
             if request.method == "PUT" && std::mem::take(&mut is_first) {
                 request.body[0] ^= 1;
@@ -133,7 +135,8 @@ fn a_body_damaged_in_transit_is_resent() {
 
 #[test]
 fn a_lost_completion_response_is_not_a_failure() {
-    let (mock, mut is_first) = (Mock::start(), true);
+    let mock = Mock::start();
+    let mut is_first = true;
     mock.inject(move |request| {
         (completes(request) && std::mem::take(&mut is_first)).then_some(Fault::LostResponse)
     });
@@ -151,7 +154,8 @@ fn a_failed_multipart_upload_is_aborted() {
 
 #[test]
 fn a_proxy_for_https_is_not_used_for_an_http_endpoint() {
-    let (mock, proxy) = (Mock::start(), Mock::start());
+    let mock = Mock::start();
+    let proxy = Mock::start();
     let store = store("bucket", &[("AWS_ENDPOINT_URL", &mock.endpoint), ("HTTPS_PROXY", &proxy.endpoint)]);
     assert_eq!(store.unwrap().get("k").unwrap(), None);
     assert_eq!(mock.state().requests.len(), 1);

@@ -84,7 +84,9 @@ impl Transport {
         body: &[u8],
         read: impl Fn(Response<Body>) -> Result<T, Error>,
     ) -> Result<T, Error> {
-        let (mut backoff, mut waited, mut attempts) = (FIRST_BACKOFF, Duration::ZERO, 0);
+        let mut backoff = FIRST_BACKOFF;
+        let mut waited = Duration::ZERO;
+        let mut attempts = 0;
         let mut first_failure = None;
         loop {
             let (why, retry_after) = match self.send_once(&mut action, body).and_then(&read) {
@@ -110,7 +112,8 @@ impl Transport {
         action: &mut A,
         body: &[u8],
     ) -> Result<Response<Body>, Error> {
-        let (mut url, mut agent) = (action.sign(SIGNATURE_LIFETIME), self.agent.clone());
+        let mut url = action.sign(SIGNATURE_LIFETIME);
+        let mut agent = self.agent.clone();
         for _ in 0..=MAX_REDIRECTS {
             let response = exchange(&agent, &url, action, body)?;
             self.has_responded.set(true);

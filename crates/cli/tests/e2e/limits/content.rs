@@ -34,7 +34,8 @@ impl Output for Compressing {
     /// LZF, with references only to the previous byte.
     fn text(&mut self, text: &[u8]) {
         const RUN: usize = 264;
-        let (mut packed, mut at) = (Vec::new(), 0);
+        let mut packed = Vec::new();
+        let mut at = 0;
         while at < text.len() {
             if at > 0 && at + RUN <= text.len() && text[at..][..RUN] == text[at - 1..][..RUN] {
                 packed.extend_from_slice(&[0xe0, 0xff, 0]);
@@ -152,7 +153,8 @@ impl Content {
 }
 
 fn encode_stream(values: &[String], group: &str, consumer: &str) -> Vec<u8> {
-    let (mut out, count) = (Compressing(Vec::new()), values.len() as u64);
+    let mut out = Compressing(Vec::new());
+    let count = values.len() as u64;
     out.number(count);
     for (value, ms) in values.iter().zip(1_u128..) {
         out.text(&(ms << 64).to_be_bytes());

@@ -93,8 +93,10 @@ fn assert_survives(mut cluster: TestCluster, check: impl Fn(&str, &str)) {
 /// Tries two sizes beyond the edge, and then the edge. Returns the last case.
 fn probe(cluster: &TestCluster, way: Way, limit: Limit, random: &mut Random) -> Case {
     let mut below = |end: usize| random.below(end as u64) as usize;
-    let (name, node) = (format!("{way:?}-{limit:?}-{}", below(1_000_000)), 1 + below(3) as u64);
-    let (address, edge) = (&cluster.node(node).resp, way.edge(limit, &name));
+    let name = format!("{way:?}-{limit:?}-{}", below(1_000_000));
+    let node = 1 + below(3) as u64;
+    let address = &cluster.node(node).resp;
+    let edge = way.edge(limit, &name);
     eprintln!("{name} at node {node}");
     // One read must be able to return a string.
     let size = if limit == Limit::String { edge.min(MAX_STRING_REPLY_BYTES) } else { edge };
@@ -105,7 +107,8 @@ fn probe(cluster: &TestCluster, way: Way, limit: Limit, random: &mut Random) -> 
         let others = ["DBSIZE", "GET witness", "FUNCTION STATS"].map(|line| socket.call(line));
         (socket.call_words(&accepted.read()), others)
     };
-    let (before, variants) = (state(), way.variants(&accepted));
+    let before = state();
+    let variants = way.variants(&accepted);
     let further = (2 + below(edge / 8), below(variants));
     for (excess, variant) in (0..variants).map(|variant| (1, variant)).chain([further]) {
         let what = format!("{name}, variant {variant}, {excess} beyond the edge");
@@ -128,7 +131,8 @@ fn probe(cluster: &TestCluster, way: Way, limit: Limit, random: &mut Random) -> 
 
 fn run_matrix(seed: u64, pairs: impl IntoIterator<Item = (Way, Limit)>) {
     eprintln!("QUARTET_LIMITS_SEED={seed}");
-    let (cluster, mut random) = (start(3), Random::new(seed));
+    let cluster = start(3);
+    let mut random = Random::new(seed);
     let accepted: Vec<Case> =
         pairs.into_iter().map(|(way, limit)| probe(&cluster, way, limit, &mut random)).collect();
     assert_survives(cluster, |address, level| {

@@ -12,7 +12,8 @@ use quartet_client::Reply;
 #[test]
 #[ignore = "soak: restarts and restores a cluster"]
 fn an_error_that_quotes_a_long_name_is_forwarded_logged_and_stored() {
-    let (cluster, group) = (start(3), "g".repeat(MAX_KEY_BYTES));
+    let cluster = start(3);
+    let group = "g".repeat(MAX_KEY_BYTES);
     let command = |line: &str| words(line, "stream", &group);
     let fails = |reply: Reply| {
         let error = first_error(&reply).expect("an error");
@@ -67,7 +68,8 @@ fn a_compressed_payload_never_becomes_an_entry_that_exceeds_a_frame() {
 #[test]
 #[ignore = "soak: writes a line of 144 MiB"]
 fn an_export_whose_escapes_multiply_its_size_is_imported() {
-    let (cluster, zeros) = (start(1), "\0".repeat(MAX_VALUE_BYTES));
+    let cluster = start(1);
+    let zeros = "\0".repeat(MAX_VALUE_BYTES);
     let mut socket = connect(&cluster.node(1).resp, "linearizable", 0);
     assert_eq!(socket.call_words(&words("RPUSH K ? ? ?", "list", &zeros)), Reply::Int(3));
     let exported = cluster.quartet(&["export", "--deadline", "5m"]);

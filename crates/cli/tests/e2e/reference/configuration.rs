@@ -54,7 +54,8 @@ fn start_options_are_documented() {
 
 #[test]
 fn cluster_settings_are_documented() {
-    let (min_seconds, max_days) = (MIN_REPLACE_AFTER_MS / 1_000, MAX_REPLACE_AFTER_MS / 86_400_000);
+    let min_seconds = MIN_REPLACE_AFTER_MS / 1_000;
+    let max_days = MAX_REPLACE_AFTER_MS / 86_400_000;
     let table = format!(
         "| Setting | Default | Range | Description |\n\
          |---|---|---|---|\n\

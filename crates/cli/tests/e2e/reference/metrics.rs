@@ -11,7 +11,9 @@ use worker::event::Event;
 
 /// A scrape with a sample in every family, because only samples show the label names.
 fn scrape() -> String {
-    let (metrics, mut tally, node) = (Metrics::new(), Tally::default(), NodeId(1));
+    let metrics = Metrics::new();
+    let mut tally = Tally::default();
+    let node = NodeId(1);
     tally.count("get", OutcomeClass::Ok, Duration::ZERO);
     tally.answered(Level::Linearizable);
     metrics.add("resp", &tally);
@@ -63,7 +65,8 @@ fn the_table_lists_every_metric_family() {
 
 #[test]
 fn the_page_names_only_metrics_that_exist() {
-    let (page, families) = (include_str!("../../../../../docs/reference/metrics.md"), families());
+    let page = include_str!("../../../../../docs/reference/metrics.md");
+    let families = families();
     let (before, rest) = page.split_once("<!-- generated").expect("a start marker");
     let (_, after) = rest.split_once("<!-- end generated").expect("an end marker");
     let words =

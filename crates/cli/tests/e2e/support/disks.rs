@@ -44,7 +44,8 @@ impl LoopDisk {
 
     /// The same with the file system that this program makes.
     pub(crate) fn formatted(dir: &Path, mkfs: &str) -> LoopDisk {
-        let (image, mount) = (dir.join("disk.img"), dir.join("disk"));
+        let image = dir.join("disk.img");
+        let mount = dir.join("disk");
         std::fs::create_dir(&mount).expect("a mount point");
         std::fs::File::create(&image).and_then(|file| file.set_len(2 << 30)).expect("a disk image");
         let line = LoopDisk { image, mount };

@@ -97,8 +97,8 @@ impl Frontend {
 }
 
 fn redis(address: &str, inner: &[&str], options: RequestOptions<'_>) -> Result<Served, String> {
-    let (deadline, staleness) =
-        (options.deadline_ms.to_string(), options.max_staleness_ms.map(|ms| ms.to_string()));
+    let deadline = options.deadline_ms.to_string();
+    let staleness = options.max_staleness_ms.map(|ms| ms.to_string());
     let mut words = vec!["WITH", inner[1], options.consistency];
     words.extend(options.after.iter().flat_map(|token| ["AFTER", token]));
     words.extend(staleness.iter().flat_map(|ms| ["MAXSTALE", ms]));
@@ -123,7 +123,8 @@ fn redis(address: &str, inner: &[&str], options: RequestOptions<'_>) -> Result<S
         Some((_, Reply::Bulk(bytes))) => Some(String::from_utf8_lossy(bytes).into_owned()),
         _ => None,
     };
-    let (level, state) = (achieved("level").expect("a level"), achieved("state").expect("a state"));
+    let level = achieved("level").expect("a level");
+    let state = achieved("state").expect("a state");
     Ok(Served { value, level, state, token: achieved("token") })
 }
 

@@ -44,7 +44,8 @@ impl Hosts {
     }
 
     fn add(&self, host: u64) -> bool {
-        let (space, outer) = (self.space(host), self.outer_end(host));
+        let space = self.space(host);
+        let outer = self.outer_end(host);
         ip(&["netns", "add", &space])
             && ip(&["link", "add", &outer, "type", "veth", "peer", "name", "eth0", "netns", &space])
             && ip(&["link", "set", &outer, "master", &self.bridge(), "up"])

@@ -24,8 +24,8 @@ impl Running {
         command.args(arguments).env("QUARTET_AT", at).env_remove("QUARTET_REQUIREPASS");
         let mut child =
             command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().expect("the command starts");
-        let (stdout, (sender, lines)) =
-            (BufReader::new(child.stdout.take().expect("it is piped")), sync_channel(MAX_UNREAD_LINES));
+        let stdout = BufReader::new(child.stdout.take().expect("it is piped"));
+        let (sender, lines) = sync_channel(MAX_UNREAD_LINES);
         std::thread::spawn(move || {
             stdout.lines().map_while(Result::ok).try_for_each(|line| sender.send(line))
         });

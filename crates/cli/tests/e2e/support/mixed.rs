@@ -60,8 +60,9 @@ impl Mixed {
     /// The same, with another pause between two operations of one thread, for a test that takes
     /// long.
     pub(crate) fn start_with(addresses: &[String], password: Option<&str>, pause: Duration) -> Mixed {
-        let (stop, done, started) =
-            (Arc::<AtomicBool>::default(), Arc::<AtomicU64>::default(), Instant::now());
+        let stop = Arc::<AtomicBool>::default();
+        let done = Arc::<AtomicU64>::default();
+        let started = Instant::now();
         let threads = (0..THREADS)
             .map(|thread| {
                 let worker = Worker {
@@ -74,7 +75,8 @@ impl Mixed {
                     random: Random::new(thread),
                     records: Vec::new(),
                 };
-                let (stop, done) = (stop.clone(), done.clone());
+                let stop = stop.clone();
+                let done = done.clone();
                 std::thread::spawn(move || worker.run(&stop, &done))
             })
             .collect();
@@ -190,7 +192,8 @@ impl Worker {
                 match word {
                     "NOQUORUM" | "BEHIND" | "CLUSTERDOWN" | "LOADING" | "OVERLOADED" | "TRYAGAIN"
                     | "DISKFULL" => {
-                        (record.status, record.return_ns) = (Status::Fail, Some(returned));
+                        record.status = Status::Fail;
+                        record.return_ns = Some(returned);
                     }
                     "UNKNOWN" => record.status = Status::Unknown,
                     _ => panic!("{op:?} {key} at {level}: {text}"),
@@ -223,7 +226,8 @@ fn fill_in(record: &mut Record, meta: &Reply) {
         Some(Reply::Bulk(bytes)) => Some(String::from_utf8_lossy(bytes).into_owned()),
         _ => None,
     };
-    (record.version, record.as_of) = (number("version"), number("as_of"));
+    record.version = number("version");
+    record.as_of = number("as_of");
     record.level = text("level");
     record.node = number("node").map(|node| node.to_string());
     record.state = match text("state").as_deref() {

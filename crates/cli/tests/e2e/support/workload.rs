@@ -59,7 +59,8 @@ impl Load {
                     random: Random::new(thread as u64),
                     history: History::default(),
                 };
-                let (stop, done) = (stop.clone(), done.clone());
+                let stop = stop.clone();
+                let done = done.clone();
                 std::thread::spawn(move || worker.run(&stop, &done))
             })
             .collect();
@@ -152,7 +153,8 @@ impl Worker {
     }
 
     fn operation(&mut self, count: u64, era: u64) -> bool {
-        let (name, thread) = (self.name.clone(), self.thread);
+        let name = self.name.clone();
+        let thread = self.thread;
         let register = format!("{name}:register:{era}:{}", self.random.below(REGISTERS));
         let unique = format!("{thread}-{count}");
         match self.random.below(8) {

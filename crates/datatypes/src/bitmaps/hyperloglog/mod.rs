@@ -55,8 +55,8 @@ impl<'a> Sketch<'a> {
         text: TextRef<'_>,
         action: impl FnOnce(Sketch<'_>) -> Result<R, Corrupted>,
     ) -> Result<R, Reply> {
-        let (bytes, not_one) =
-            (text.up_to(MAX_VALUE_BYTES), "WRONGTYPE Key is not a valid HyperLogLog string value.");
+        let bytes = text.up_to(MAX_VALUE_BYTES);
+        let not_one = "WRONGTYPE Key is not a valid HyperLogLog string value.";
         Ok(action(bytes.as_deref().and_then(Sketch::parse).ok_or_else(|| Reply::error(not_one))?)?)
     }
 

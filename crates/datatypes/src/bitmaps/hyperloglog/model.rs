@@ -18,14 +18,17 @@ const MAX_SPARSE_VALUE: u8 = 32;
 
 /// The register at this place in a dense sketch, without its header.
 fn register(body: &[u8], at: usize) -> u8 {
-    let (byte, shift) = (at * 6 / 8, at * 6 % 8);
+    let byte = at * 6 / 8;
+    let shift = at * 6 % 8;
     let next = body.get(byte + 1).copied().unwrap_or(0);
     ((u16::from(body[byte]) | u16::from(next) << 8) >> shift & 0x3F) as u8
 }
 
 fn set_register(body: &mut [u8], at: usize, value: u8) {
-    let (byte, shift) = (at * 6 / 8, at * 6 % 8);
-    let (bits, mask) = (u16::from(value) << shift, !(0x3F_u16 << shift));
+    let byte = at * 6 / 8;
+    let shift = at * 6 % 8;
+    let bits = u16::from(value) << shift;
+    let mask = !(0x3F_u16 << shift);
     body[byte] = body[byte] & mask as u8 | bits as u8;
     if shift > 2 {
         body[byte + 1] = body[byte + 1] & (mask >> 8) as u8 | (bits >> 8) as u8;
@@ -56,7 +59,8 @@ impl HyperLogLog {
             }
             return Ok(HyperLogLog((0..REGISTERS).map(|at| register(body, at)).collect()));
         }
-        let (mut registers, mut rest) = (Vec::with_capacity(REGISTERS), body);
+        let mut registers = Vec::with_capacity(REGISTERS);
+        let mut rest = body;
         while let Some((&first, after)) = rest.split_first() {
             let (value, run, after) = match first >> 6 {
                 0 => (0, usize::from(first & 0x3F) + 1, after),

@@ -40,7 +40,9 @@ impl Span {
     /// Visits each run and its value, in order. Its registers are always within the span.
     #[inline]
     fn for_each_run(&self, body: &[u8], mut visit: impl FnMut(Span, u8)) -> Result<(), Corrupted> {
-        let (body, mut at, mut start) = (&body[..self.bytes.end], self.bytes.start, self.registers.start);
+        let body = &body[..self.bytes.end];
+        let mut at = self.bytes.start;
+        let mut start = self.registers.start;
         while let Some(&first) = body.get(at) {
             let (value, extra, len) = match first >> 6 {
                 0 => (0, usize::from(first), 1),
@@ -54,7 +56,8 @@ impl Span {
                 return Err(Corrupted);
             }
             visit(Span { bytes: at..at + len, registers: start..end }, value);
-            (at, start) = (at + len, end);
+            at = at + len;
+            start = end;
         }
         if start == self.registers.end { Ok(()) } else { Err(Corrupted) }
     }
@@ -98,7 +101,8 @@ impl Raises {
 
     /// Whether any register of `body` is below its minimum.
     pub(super) fn change(&self, body: &[u8]) -> Result<bool, Corrupted> {
-        let (mut rest, mut changes) = (self.0.as_slice(), false);
+        let mut rest = self.0.as_slice();
+        let mut changes = false;
         Span::whole(body).for_each_run(body, |run, value| {
             while let Some((_, least)) = take_before(&mut rest, run.registers.end) {
                 changes |= least > value;
@@ -113,17 +117,20 @@ impl Raises {
     fn affected(&self, body: &[u8]) -> Result<Span, Corrupted> {
         let whole = Span::whole(body);
         let (Some(&(first, _)), Some(&(last, _))) = (self.0.first(), self.0.last()) else { return Ok(whole) };
-        let (mut span, mut is_canonical) = (whole.clone(), true);
+        let mut span = whole.clone();
+        let mut is_canonical = true;
         // The value that the next run of a canonical body cannot have.
         let mut exhausted = None;
         whole.for_each_run(body, |Span { bytes, registers }, value| {
             is_canonical &= exhausted != Some(value) && (bytes.len() == 1 || registers.len() > SHORT_ZEROS);
             exhausted = (value == 0 || registers.len() < LONGEST_VALUE_RUN).then_some(value);
             if value == 0 && registers.start < first {
-                (span.bytes.start, span.registers.start) = (bytes.start, registers.start);
+                span.bytes.start = bytes.start;
+                span.registers.start = registers.start;
             }
             if value == 0 && registers.end > last + 1 && registers.end < span.registers.end {
-                (span.bytes.end, span.registers.end) = (bytes.end, registers.end);
+                span.bytes.end = bytes.end;
+                span.registers.end = registers.end;
             }
         })?;
         Ok(if is_canonical { span } else { whole })
@@ -131,7 +138,8 @@ impl Raises {
 
     /// Encodes the raised registers of `body`. It copies the runs that they do not affect.
     pub(super) fn apply(&self, body: &[u8], encoder: &mut Encoder) -> Result<(), Corrupted> {
-        let (span, mut rest) = (self.affected(body)?, self.0.as_slice());
+        let span = self.affected(body)?;
+        let mut rest = self.0.as_slice();
         encoder.copy(&body[..span.bytes.start], span.registers.start);
         span.for_each_run(body, |Span { mut registers, .. }, value| {
             while let Some((at, least)) = take_before(&mut rest, registers.end) {

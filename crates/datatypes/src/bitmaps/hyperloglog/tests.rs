@@ -55,7 +55,8 @@ fn elements(numbers: impl Iterator<Item = usize>) -> Vec<Bytes> {
 
 /// A valid sparse body whose runs are divided at random. `gap` bounds the length of a run of zeros.
 fn sparse_body(random: &mut SeededRandom, gap: usize) -> Vec<u8> {
-    let (mut body, mut left) = (Vec::new(), REGISTERS);
+    let mut body = Vec::new();
+    let mut left = REGISTERS;
     while left > 0 {
         let is_zero = random.below(2) == 0;
         let extra = random.below(left.min(if is_zero { gap } else { 4 }));
@@ -104,7 +105,8 @@ fn any_command(random: &mut SeededRandom) -> Command {
         0 => Command::Merge(key, keys),
         1 | 2 => Command::Count(keys),
         _ => {
-            let (count, range) = ([0, 1, 1, 5, 700][random.below(5)], [3, 1_000_000][random.below(2)]);
+            let count = [0, 1, 1, 5, 700][random.below(5)];
+            let range = [3, 1_000_000][random.below(2)];
             Command::Add(key, elements((0..count).map(|_| random.below(range))))
         }
     }
@@ -112,7 +114,8 @@ fn any_command(random: &mut SeededRandom) -> Command {
 
 #[test]
 fn commands_have_the_replies_events_and_bytes_of_the_model() {
-    let (mut store, mut model) = (Store::new(false), Store::new(true));
+    let mut store = Store::new(false);
+    let mut model = Store::new(true);
     let mut errors = std::collections::BTreeSet::new();
     for seed in 0..120 {
         let mut random = SeededRandom::new(seed);
@@ -135,7 +138,8 @@ fn commands_have_the_replies_events_and_bytes_of_the_model() {
 
 #[test]
 fn a_sketch_becomes_dense_at_the_same_element_as_in_the_model() {
-    let (mut store, mut model) = (Store::new(false), Store::new(true));
+    let mut store = Store::new(false);
+    let mut model = Store::new(true);
     let mut longest_sparse = 0;
     for numbers in std::iter::once(0..1_550).chain((1_550..1_800).map(|number| number..number + 1)) {
         let command = Command::Add(KEYS[0], elements(numbers.clone()));
@@ -153,7 +157,8 @@ fn a_sketch_becomes_dense_at_the_same_element_as_in_the_model() {
 #[test]
 fn raised_registers_are_encoded_as_in_the_model_at_every_boundary() {
     let check = |raises: &[(usize, u8)]| {
-        let (mut registers, mut bytes) = (vec![0; REGISTERS], [SPARSE_HEADER, EMPTY_BODY].concat());
+        let mut registers = vec![0; REGISTERS];
+        let mut bytes = [SPARSE_HEADER, EMPTY_BODY].concat();
         for some in raises.chunks(raises.len().div_ceil(15)) {
             some.iter().for_each(|(at, value)| registers[*at] = registers[*at].max(*value));
             let raised = Sketch::parse(&bytes).expect("a header").raised(some.iter().copied());
@@ -181,7 +186,8 @@ fn raised_registers_are_encoded_as_in_the_model_at_every_boundary() {
 #[test]
 fn a_single_redundant_run_far_from_the_raised_register_is_made_canonical() {
     let short_zeros_in_two_bytes: &[u8] = &[0x40, 63, 0x80];
-    let (divided_zeros, divided_values): (&[u8], &[u8]) = (&[31, 31, 0x80], &[59, 0x82, 0x81]);
+    let divided_zeros: &[u8] = &[31, 31, 0x80];
+    let divided_values: &[u8] = &[59, 0x82, 0x81];
     for first_65 in [short_zeros_in_two_bytes, divided_zeros, divided_values] {
         let stored = [SPARSE_HEADER, first_65, &(0x4000 | (REGISTERS as u16 - 66)).to_be_bytes()].concat();
         let [found, expected] = [false, true].map(|is_model| {
@@ -195,7 +201,8 @@ fn a_single_redundant_run_far_from_the_raised_register_is_made_canonical() {
 
 #[test]
 fn the_error_of_the_estimate_stays_small() {
-    let (mut store, mut added) = (Store::new(false), 0);
+    let mut store = Store::new(false);
+    let mut added = 0;
     for exact in [0, 1, 10, 100, 1_000, 10_000, 200_000] {
         let mut report = Report::new(false);
         let state = &mut Writer::new(&mut store.state, &mut report);

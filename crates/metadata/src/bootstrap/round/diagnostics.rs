@@ -182,7 +182,9 @@ fn unconfirmed(bootstrap: &BootstrapRound, set: &BootstrapSet) -> String {
         peers(&set.members)
     )];
     let others = || set.members.iter().filter(|member| member.id != bootstrap.me.id);
-    let (mut silent, mut replaced, mut bound_elsewhere) = (Vec::new(), Vec::new(), Vec::new());
+    let mut silent = Vec::new();
+    let mut replaced = Vec::new();
+    let mut bound_elsewhere = Vec::new();
     // Nodes that are known to be waiting like this one, so their data directories can be emptied.
     let mut waiting = vec![&bootstrap.me.peer];
     for member in others() {

@@ -58,7 +58,8 @@ fn lost_disks_never_make_two_clusters_and_are_named() {
 }
 
 fn lost_disks(seeds: Range<u64>) {
-    let (mut bootstrapped, mut stuck) = (0, 0);
+    let mut bootstrapped = 0;
+    let mut stuck = 0;
     for seed in seeds {
         let mut world = random_run(seed, true, 0);
         world.run(80);
@@ -108,7 +109,8 @@ fn with_more_nodes_than_expected_n_bootstrap_and_the_others_join() {
 }
 
 fn more_nodes(seeds: Range<u64>) {
-    let (mut bootstrapped, mut stuck) = (0, 0);
+    let mut bootstrapped = 0;
+    let mut stuck = 0;
     for seed in seeds {
         let mut world = random_run(seed, false, 3);
         world.run(80);
@@ -151,7 +153,8 @@ fn one_command_line(seeds: Range<u64>) {
         (0..expect).for_each(|at| world.start(at));
         world.run(30);
         assert_eq!(world.bootstrapped.len(), 1, "seed {seed}");
-        (world.loss, world.delay_ms) = (random.below(30), 1 + random.below(500));
+        world.loss = random.below(30);
+        world.delay_ms = 1 + random.below(500);
         // The node that keeps its disk may be down for the whole time.
         if random.percent(50) {
             (0..expect).for_each(|at| world.crash(at));

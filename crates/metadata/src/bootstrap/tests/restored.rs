@@ -12,7 +12,8 @@ fn address(node: usize) -> Address {
 }
 
 fn restored_set(me: &Address) -> BootstrapSet {
-    let (cluster, members) = (ClusterId([me.port as u8; 16]), vec![bootstrap_node(u128::from(me.port), me)]);
+    let cluster = ClusterId([me.port as u8; 16]);
+    let members = vec![bootstrap_node(u128::from(me.port), me)];
     BootstrapSet { cluster, token_key: [0; 32], members, replicas: 3, shards: 8, pattern: Pattern::Ring }
 }
 
@@ -35,7 +36,8 @@ struct Restored {
 #[test]
 fn at_most_one_of_three_restored_nodes_serves() {
     let join: Vec<Address> = (0..3).map(address).collect();
-    let (mut served, mut conflicts) = (0, 0);
+    let mut served = 0;
+    let mut conflicts = 0;
     for seed in 0..500 {
         let mut random = Random::new(seed);
         let mut nodes: [Restored; 3] = Default::default();
@@ -56,8 +58,14 @@ fn at_most_one_of_three_restored_nodes_serves() {
                 _ => Probe::Member { cluster: ClusterId([to.port as u8; 16]), node: NodeId(1) },
             };
             match running.step(millis(100 * step), None, probe).pop() {
-                Some(RestoreCheckOutput::Passed) => (node.check, node.serves) = (None, true),
-                Some(RestoreCheckOutput::Conflict(_)) => (node.check, node.had_conflict) = (None, true),
+                Some(RestoreCheckOutput::Passed) => {
+                    node.check = None;
+                    node.serves = true;
+                }
+                Some(RestoreCheckOutput::Conflict(_)) => {
+                    node.check = None;
+                    node.had_conflict = true;
+                }
                 _ if random.percent(10) => node.check = None,
                 _ => {}
             }

@@ -134,7 +134,8 @@ impl World {
     }
 
     pub(super) fn start(&mut self, at: usize) {
-        let (join, protocol) = (self.joins[at].clone(), self.protocol_of(at));
+        let join = self.joins[at].clone();
+        let protocol = self.protocol_of(at);
         let wanted = BootstrapOptions { join, protocol, ..self.wanted.clone() };
         self.start_with(at, wanted);
     }
@@ -166,7 +167,9 @@ impl World {
             self.make_durable(at, storing);
         }
         let node = &mut self.nodes[at];
-        (node.running, node.joining, node.is_up) = (None, None, false);
+        node.running = None;
+        node.joining = None;
+        node.is_up = false;
     }
 
     pub(super) fn wipe(&mut self, at: usize) {
@@ -174,7 +177,9 @@ impl World {
         let fresh = u128::from(self.random.bits());
         let node = &mut self.nodes[at];
         self.wiped.insert(std::mem::replace(&mut node.id, fresh));
-        (node.stored, node.bootstrapped, node.joined) = (None, None, None);
+        node.stored = None;
+        node.bootstrapped = None;
+        node.joined = None;
     }
 
     fn make_durable(&mut self, at: usize, what: StoredBootstrap) {
@@ -240,10 +245,13 @@ impl World {
     fn reply_as_member(&mut self, at: usize, message: &BootstrapMessage) -> bool {
         let node = &self.nodes[at];
         let Some(set) = node.cluster().filter(|_| node.is_up).cloned() else { return false };
-        let (me, to) = (bootstrap_node(node.id, &node.address), message.sender.peer.clone());
+        let me = bootstrap_node(node.id, &node.address);
+        let to = message.sender.peer.clone();
         let is_for_round = node.running.is_some() && set.member(message.sender.id).is_some();
         let answer = if message.stage == Stage::Joining {
-            let (node, index, metadata) = (NodeId(99), LogIndex(1), Default::default());
+            let node = NodeId(99);
+            let index = LogIndex(1);
+            let metadata = Default::default();
             BootstrapMessage::about_joining(me, to.clone(), Stage::Welcome { set, node, index, metadata })
         } else if message.stage.is_bootstrapping() && !is_for_round {
             BootstrapMessage::cluster_exists(me, to.clone(), &set)
@@ -264,7 +272,8 @@ impl World {
                     let node = &mut self.nodes[at];
                     let is_initial_member = self.bootstrapped.iter().any(|set| set.member(node.id).is_some());
                     assert!(!is_initial_member, "an initial member has joined as a new node");
-                    (node.joining, node.joined) = (None, Some(welcome.set));
+                    node.joining = None;
+                    node.joined = Some(welcome.set);
                 }
             }
         }
@@ -384,7 +393,9 @@ impl World {
 
     pub(super) fn heal(&mut self) {
         self.cut.clear();
-        (self.loss, self.duplication, self.delay_ms) = (0, 0, 20);
+        self.loss = 0;
+        self.duplication = 0;
+        self.delay_ms = 20;
         for at in 0..self.nodes.len() {
             if !self.nodes[at].is_up {
                 self.start(at);

@@ -173,7 +173,9 @@ fn restore(argv: &[Bytes], clock: CpuClock) -> Result<Command, Reply> {
     let (_, body) = rdb::open_payload(&argv[2])
         .ok_or_else(|| Reply::error("ERR DUMP payload version or checksum are wrong"))?;
     let invalid = |why: &str| Reply::error(format!("ERR cannot restore the libraries: {why}"));
-    let (mut input, mut arguments, mut count) = (Input::new(body), vec![Bytes::from(action)], 0);
+    let mut input = Input::new(body);
+    let mut arguments = vec![Bytes::from(action)];
+    let mut count = 0;
     while let Ok(opcode) = input.byte() {
         count += 1;
         if opcode != LIBRARY {
@@ -192,7 +194,9 @@ fn restore(argv: &[Bytes], clock: CpuClock) -> Result<Command, Reply> {
 
 /// FUNCTION LIST [LIBRARYNAME pattern] [WITHCODE]
 fn list(words: &[Bytes]) -> Result<Listing, Reply> {
-    let (mut pattern, mut with_code, mut words) = (None, false, words.iter());
+    let mut pattern = None;
+    let mut with_code = false;
+    let mut words = words.iter();
     while let Some(word) = words.next() {
         if word.eq_ignore_ascii_case(b"withcode") && !with_code {
             with_code = true;

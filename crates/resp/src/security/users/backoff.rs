@@ -104,9 +104,11 @@ impl Backoff {
         let password = self.hash(attempt.password);
         if !failures.passwords.contains(&password) {
             failures.passwords.rotate_right(1);
-            (failures.passwords[0], failures.latest_guess) = (password, now);
+            failures.passwords[0] = password;
+            failures.latest_guess = now;
         }
-        (failures.count, failures.latest) = (failures.count.saturating_add(1), now);
+        failures.count = failures.count.saturating_add(1);
+        failures.latest = now;
         self.sources.insert(source, failures);
     }
 }
@@ -121,7 +123,8 @@ mod tests {
 
     #[test]
     fn failures_delay_only_their_own_source_until_a_success() {
-        let (mut backoff, now) = (Backoff::new([7; 32]), Mono::default());
+        let mut backoff = Backoff::new([7; 32]);
+        let now = Mono::default();
         let delay =
             |backoff: &Backoff, host, user| backoff.delay(&attempt(host, user, b"next"), Duration::ZERO, now);
         let mut delays = Vec::new();
@@ -141,7 +144,9 @@ mod tests {
 
     #[test]
     fn an_outdated_password_is_delayed_and_does_not_delay_the_new_one() {
-        let (mut backoff, mut now, old) = (Backoff::new([7; 32]), Mono::default(), attempt(0, "ann", b"old"));
+        let mut backoff = Backoff::new([7; 32]);
+        let mut now = Mono::default();
+        let old = attempt(0, "ann", b"old");
         for _ in 0..100 {
             now = now + Duration::from_millis(30);
             backoff.record(&old, false, now);

@@ -49,13 +49,14 @@ impl Security {
         remote: SocketAddr,
         describe: impl FnOnce() -> String,
     ) -> Result<Arc<Account>, LoginError> {
-        let (found, now) = (self.users.table().get(name).cloned(), self.host.mono());
+        let found = self.users.table().get(name).cloned();
+        let now = self.host.mono();
         if found.is_none() && self.users.is_locked() {
             return Err(LoginError::Locked);
         }
         let known = found.as_ref().map(|found| found.user.name());
-        let (mut backoff, attempt) =
-            (locked(&self.backoff), Attempt { address: remote.ip(), user: known, password });
+        let mut backoff = locked(&self.backoff);
+        let attempt = Attempt { address: remote.ip(), user: known, password };
         if !backoff.delay(&attempt, Duration::MAX, now).is_zero() {
             return Err(LoginError::TooEarly);
         }

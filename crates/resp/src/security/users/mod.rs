@@ -274,11 +274,13 @@ impl NodeUsers {
     /// their accounts. After a late change, clients may have logged in with revoked credentials, so
     /// the logins of such users end.
     fn rebuild(&self, known: Option<&Arc<Users>>, blocked: &BTreeSet<String>, is_late: bool) {
-        let (before, stored) = (self.table(), known.cloned().unwrap_or_default());
+        let before = self.table();
+        let stored = known.cloned().unwrap_or_default();
         let generation = before.generation + 1;
         let account_of = |name: &str| {
-            let (old, rules, is_blocked) =
-                (before.accounts.get(name), stored.by_name.get(name), blocked.contains(name));
+            let old = before.accounts.get(name);
+            let rules = stored.by_name.get(name);
+            let is_blocked = blocked.contains(name);
             let is_unchanged =
                 before.stored.by_name.get(name) == rules && before.blocked.contains(name) == is_blocked;
             if let Some(old) = old.filter(|_| is_unchanged) {
@@ -300,7 +302,8 @@ impl NodeUsers {
             stored.by_name.keys().map(String::as_str).chain([DEFAULT_USER]).filter(|_| known.is_some());
         let mut accounts: BTreeMap<_, _> = names.map(|name| (name.to_owned(), account_of(name))).collect();
         accounts.extend(self.admin.clone().map(|admin| (ADMIN_USER.to_owned(), Account::new(admin, 0, 0))));
-        let (blocked, client_auth) = (blocked.clone(), before.client_auth);
+        let blocked = blocked.clone();
+        let client_auth = before.client_auth;
         *locked(&self.table) = Arc::new(UserTable { generation, accounts, stored, blocked, client_auth });
         if is_late {
             self.late_generation.store(generation, Ordering::Release);

@@ -156,7 +156,8 @@ impl Client {
             Outcome::Done { certificate, .. } => (Some(certificate.as_of), achieved.level.is_weak()),
             Outcome::Failed(failure) => (None, failure.kind == ErrorKind::Unknown),
         };
-        let (level, commits) = (achieved.level, achieved.commits.clone());
+        let level = achieved.level;
+        let commits = achieved.commits.clone();
         if self.mode.skips_own {
             self.own.add(achieved);
         }
@@ -340,7 +341,8 @@ impl Client {
 
     /// Invalidates the whole cache.
     pub(super) fn flush(&mut self, readers: &mut Readers) {
-        (self.is_all_invalid, self.is_empty) = (true, true);
+        self.is_all_invalid = true;
+        self.is_empty = true;
         self.entries.values_mut().for_each(|entry| entry.cached = None);
         self.release_all(readers);
     }
@@ -401,7 +403,8 @@ impl Client {
 
     fn report(&mut self, key: &Bytes, at: Timestamp, may_be_own: Option<Cause>) {
         if let Some(cause) = may_be_own.filter(|_| self.unattributed.len() < MAX_KEPT_INVALIDATIONS) {
-            let (key, last_write) = (key.clone(), self.last_write);
+            let key = key.clone();
+            let last_write = self.last_write;
             self.unattributed.push_back(Unattributed { key, at, cause, last_write });
         } else {
             self.invalidate(key);

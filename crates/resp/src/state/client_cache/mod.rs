@@ -136,7 +136,9 @@ impl ClientCaches {
     /// Enables tracking for a client, or changes its options.
     pub(crate) fn track(&mut self, id: ConnectionId, mode: Mode) {
         let client = self.clients.entry(id).or_insert_with(|| Client::new(id));
-        (client.mode, client.caching, client.is_broken) = (mode, None, false);
+        client.mode = mode;
+        client.caching = None;
+        client.is_broken = false;
     }
 
     /// A client's options, if it has tracking enabled.

@@ -342,7 +342,8 @@ fn noloop_hides_a_change_of_a_batch_only_if_no_other_client_has_written_the_key(
     for request in [1, 2].map(RequestId) {
         caches.submitted(ALICE, request, &command("MSET own 1 shared 1"));
         let keys = [("own", 2), ("shared", 3)].map(|(key, writers)| WrittenKey { key: key.into(), writers });
-        let (commits, batched_keys) = (vec![(SHARD, Timestamp(10))], keys.to_vec());
+        let commits = vec![(SHARD, Timestamp(10))];
+        let batched_keys = keys.to_vec();
         let achieved = Achieved {
             commits: commits.into(),
             is_batched: true,
@@ -370,8 +371,8 @@ fn a_key_that_is_read_in_the_batch_of_an_own_write_stays_tracked() {
     caches.track(ALICE, Mode { skips_own: true, ..Mode::default() });
     caches.submitted(ALICE, RequestId(9), &command("MSET k 1 other 1"));
     caches.submitted(ALICE, RequestId(10), &command("GET k"));
-    let (commits, batched_keys) =
-        (vec![(SHARD, Timestamp(10))], vec![WrittenKey { key: "k".into(), writers: 1 }]);
+    let commits = vec![(SHARD, Timestamp(10))];
+    let batched_keys = vec![WrittenKey { key: "k".into(), writers: 1 }];
     let achieved = Achieved {
         commits: commits.into(),
         is_batched: true,

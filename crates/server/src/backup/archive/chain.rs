@@ -86,7 +86,9 @@ impl ChainReplay {
                 .or(manifest.settings.get_key_value(PROTOCOL_SETTING));
             let protocol = protocol.map(|(name, value)| (name.clone(), value.clone()));
             if between.end.0 <= manifest.at {
-                (manifest.replicas, manifest.settings, manifest.users) = (replicas, settings, users);
+                manifest.replicas = replicas;
+                manifest.settings = settings;
+                manifest.users = users;
             } else if between.start.wall_ms() + PRECISION_MS < Timestamp(manifest.at).wall_ms() {
                 self.unobserved_change = Some((between.start, between.end));
             }
@@ -97,7 +99,8 @@ impl ChainReplay {
             let unknown = || rejected(format!("the cluster has no shard {}", section.shard));
             let (next, places) = self.shards.get_mut(section.shard.0 as usize).ok_or_else(unknown)?;
             if section.first.0 > *next {
-                let (shard, last) = (section.shard, section.first.0 - 1);
+                let shard = section.shard;
+                let last = section.first.0 - 1;
                 return Err(rejected(format!(
                     "the entries {next} to {last} of shard {shard} are missing before it"
                 )));
@@ -126,8 +129,8 @@ impl ChainReplay {
     ) -> Result<StateMachine, ServerError> {
         let rejected = |why: String| ServerError::new(format!("cannot restore shard {}: {why}", file.shard));
         let replay = Replay::new(read(base, file)?, Timestamp(self.manifest.at));
-        let (mut replay, mut next) =
-            (replay.ok_or_else(|| rejected("its base is too new".to_owned()))?, file.index + 1);
+        let mut replay = replay.ok_or_else(|| rejected("its base is too new".to_owned()))?;
+        let mut next = file.index + 1;
         for place in &self.shards[file.shard as usize].1 {
             let mut bytes = vec![0; (place.end - place.start) as usize];
             self.file.read_exact_at(&mut bytes, place.start).map_err(temporary)?;

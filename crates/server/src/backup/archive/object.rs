@@ -56,7 +56,8 @@ impl Section {
         lz4_flex::block::decompress_into(&self.compressed, &mut plain)
             .ok()
             .filter(|written| *written == size)?;
-        let (plain, mut entries) = (Bytes::from(plain), Vec::new());
+        let plain = Bytes::from(plain);
+        let mut entries = Vec::new();
         let mut rest = &plain[..];
         while let Some((length, after)) = rest.split_first_chunk() {
             let data;
@@ -159,8 +160,8 @@ mod tests {
 
     #[test]
     fn an_object_keeps_its_entries_and_no_changed_byte_goes_unnoticed() {
-        let (mut builder, entries) =
-            (ObjectBuilder::default(), ["first", "", "third"].map(Bytes::from).to_vec());
+        let mut builder = ObjectBuilder::default();
+        let entries = ["first", "", "third"].map(Bytes::from).to_vec();
         let end = LogPosition { index: LogIndex(9), last: Timestamp(5) };
         builder.add(
             ShardId(3),

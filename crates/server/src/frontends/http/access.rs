@@ -324,7 +324,8 @@ impl Caller {
     }
 
     fn denied(&self, row: &Row, denial: &Denial) -> Problem {
-        let (user, client) = (self.account.user.name(), describe(self.remote));
+        let user = self.account.user.name();
+        let client = describe(self.remote);
         self.app.security.denied(user, self.remote, row.name, denial, Context::Http, client);
         forbidden(denial, user)
     }
@@ -339,7 +340,8 @@ impl Caller {
             return Ok(None);
         }
         let words = ["XREAD".into(), "STREAMS".into(), target.stream(), "$".into()];
-        let (row, rights) = (resolve(&words).map_err(unexpected)?, &self.account.user.rights);
+        let row = resolve(&words).map_err(unexpected)?;
+        let rights = &self.account.user.rights;
         rights.for_watch(row, &words, database).map(Some).ok_or_else(|| {
             let of_key = || Denial::Key(String::from_utf8_lossy(&words[2]).into_owned());
             self.denied(row, &rights.check(row, &words, database).err().unwrap_or_else(of_key))
@@ -353,7 +355,8 @@ impl Caller {
         }
         let deleted = || Problem::new(StatusCode::FORBIDDEN, "forbidden", "this user was deleted or revoked");
         let account = self.app.security.users.table().successor(&self.account).ok_or_else(deleted)?;
-        let (old, new) = (&self.account.user, &account.user);
+        let old = &self.account.user;
+        let new = &account.user;
         if !new.is_enabled
             || new.is_open() != old.is_open()
             || new.password_hashes().ne(old.password_hashes())

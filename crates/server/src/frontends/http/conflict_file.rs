@@ -175,7 +175,8 @@ fn read(caller: &Caller, query: &Query) -> Option<Page> {
             },
         );
     errors.extend((!is_flushed).then(|| "its newest records are not written yet; check its disk".to_owned()));
-    let (mut records, mut hidden) = (Vec::new(), 0);
+    let mut records = Vec::new();
+    let mut hidden = 0;
     for (id, record) in found.iter().filter(|(_, record)| query.selects(record)) {
         if !may_read(caller, record) {
             hidden += 1;

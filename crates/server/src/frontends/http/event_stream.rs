@@ -71,7 +71,8 @@ impl Permit {
         F: Future<Output = ()> + Send + 'static,
     {
         let (sender, chunks) = mpsc::channel(1);
-        let (producing, mut stopping) = (produce(sender.clone()), self.0.stopping.clone());
+        let producing = produce(sender.clone());
+        let mut stopping = self.0.stopping.clone();
         tokio::spawn(async move {
             tokio::select! {
                 () = producing => {}

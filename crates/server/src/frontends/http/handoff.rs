@@ -378,7 +378,8 @@ impl Calls {
             return drop(responder.send((outcome, Achieved::default())));
         }
         self.request_count += 1;
-        let (connection, level) = (foreign_connection(self.request_count), request.ladder.strongest());
+        let connection = foreign_connection(self.request_count);
+        let level = request.ladder.strongest();
         let blocks = matches!(&request.command, proto::command::Command::Changes(watch) if watch.blocks());
         self.in_flight.insert(connection, InFlight { label, level, started: now.mono, blocks, responder });
         core.step(now, Input::Request { connection, request: RequestId(1), body: request });
@@ -412,7 +413,8 @@ impl Calls {
     }
 
     fn report_with(&mut self, core: &Core, figures: &NodeFigures) {
-        let (calls, status) = (std::mem::take(&mut self.reporting), &figures.status);
+        let calls = std::mem::take(&mut self.reporting);
+        let status = &figures.status;
         let json =
             LazyCell::new(|| serde_json::to_string(&self.host.full_status(figures, &self.security)).ok());
         let members = LazyCell::new(|| members::overview(core, status).to_string());

@@ -49,7 +49,8 @@ pub(super) async fn ask(
 ) -> Vec<Value> {
     let pending: Vec<_> =
         nodes.iter().map(|node| caller.app.handoff.run_on(*node, words.to_vec(), route)).collect();
-    let (deadline, mut all) = (Instant::now() + REPLY_TIMEOUT, Vec::new());
+    let deadline = Instant::now() + REPLY_TIMEOUT;
+    let mut all = Vec::new();
     for (node, pending) in nodes.iter().zip(pending) {
         let mut entry = match timeout_at(deadline, pending).await {
             Ok(Ok(Reply::Error(text))) => json!({ "error": text.trim_start_matches("UNREACHABLE ") }),

@@ -49,8 +49,10 @@ pub(super) async fn read(
 ) -> Vec<KeyDetails> {
     let options = Options { ladder: Some(Ladder::of(level)), ..options.clone() };
     let reader = Arc::new(Reader { caller: caller.clone(), options, database });
-    let (mut all, mut running) = (vec![KeyDetails::default(); keys.len()], JoinSet::new());
-    let (mut waiting, deadline) = (keys.iter().cloned().enumerate(), Instant::now() + TIME_LIMIT);
+    let mut all = vec![KeyDetails::default(); keys.len()];
+    let mut running = JoinSet::new();
+    let mut waiting = keys.iter().cloned().enumerate();
+    let deadline = Instant::now() + TIME_LIMIT;
     while Instant::now() < deadline {
         for (index, key) in waiting.by_ref().take(CONCURRENCY - running.len()) {
             let reader = reader.clone();

@@ -106,7 +106,8 @@ pub(super) async fn put(
     check_complete_and_unencoded(&headers)?;
     let (value, _held) = caller.app.bodies.read(&headers, body, MAX_VALUE_BYTES, value_too_long).await?;
     let label = caller.label("put", Database::MAIN, &["SET".into(), key.clone(), value.clone()]);
-    let (expiry, condition) = (options.expiry, options.preconditions.for_put());
+    let expiry = options.expiry;
+    let condition = options.preconditions.for_put();
     let write = Write::String(StringWrite::Put { key: key.clone(), value, expiry, condition });
     let (reply, meta) =
         submit(&caller, label, Command::Write { slot: slot_of(&key), write }, &options).await?;

@@ -96,14 +96,17 @@ pub(super) async fn list(caller: &Caller, headers: &HeaderMap, uri: &Uri) -> Res
     let prefix = query::bytes(uri, "prefix")?.unwrap_or_default();
     let pattern = pattern_of_prefix(&prefix);
     let reader = Reader { caller, options, database: query::database(uri)? };
-    let (mut found, mut count, mut level) = (Vec::new(), limit, Level::Linearizable);
+    let mut found = Vec::new();
+    let mut count = limit;
+    let mut level = Level::Linearizable;
     for _ in 0..MAX_CALLS {
         let (next, keys, achieved) = reader.scan(cursor, &pattern, count).await?;
         // Expect the same density in the next call.
         let missing = limit.saturating_sub(found.len() + keys.len());
         count = (count * missing / keys.len().max(1)).min(4 * count).min(10 * MAX_LISTED_KEYS);
         found.extend(keys);
-        (cursor, level) = (next, achieved);
+        cursor = next;
+        level = achieved;
         if cursor == 0 || missing == 0 {
             break;
         }
@@ -145,7 +148,8 @@ impl Reader<'_> {
         pattern: &Bytes,
         count: usize,
     ) -> Result<(u64, Vec<Bytes>, Level), Problem> {
-        let (cursor, count) = (cursor.to_string().into(), count.max(1).to_string().into());
+        let cursor = cursor.to_string().into();
+        let count = count.max(1).to_string().into();
         let (reply, level) = self
             .run(&["SCAN".into(), cursor, "MATCH".into(), pattern.clone(), "COUNT".into(), count])
             .await?;

@@ -51,7 +51,8 @@ impl ResponseMeta {
     /// Adds the headers to a response. `has_version`: a value exists, and the certificate has its
     /// version.
     pub(super) fn add_to(&self, mut response: Response, has_version: bool) -> Response {
-        let (certificate, achieved) = (&self.certificate, &self.achieved);
+        let certificate = &self.certificate;
+        let achieved = &self.achieved;
         let headers = response.headers_mut();
         let mut insert = |name: &'static str, value: &str| {
             headers.insert(name, HeaderValue::from_str(value).expect("digits, letters and quotes"));

@@ -63,8 +63,9 @@ impl Uploads {
         if announced.is_some_and(|bytes| bytes > limit_bytes as u64) {
             return Err(too_long());
         }
-        let (deadline, mut content, mut share) =
-            (Instant::now() + BODY_TIMEOUT, Vec::new(), Share::default());
+        let deadline = Instant::now() + BODY_TIMEOUT;
+        let mut content = Vec::new();
+        let mut share = Share::default();
         loop {
             let chunk = match timeout_at(deadline.min(Instant::now() + STALL), body.frame()).await {
                 Ok(None) => return Ok((content.into(), share)),
@@ -98,7 +99,8 @@ impl Uploads {
         if bytes == 0 || share.overdraft.is_some() {
             return;
         }
-        let (_waiting, bytes) = (self.waiters.clone(), u32::try_from(bytes).unwrap_or(u32::MAX));
+        let _waiting = self.waiters.clone();
+        let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
         tokio::select! {
             biased;
             Ok(more) = self.room.clone().acquire_many_owned(bytes) => match &mut share.room {

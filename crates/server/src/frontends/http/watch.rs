@@ -132,7 +132,8 @@ impl Watch {
         let mut request = parse_request_in(self.database, argv).map_err(unexpected)?.request;
         request.touches = false;
         if let Some(mut watch) = WatchRequest::of(&request.command) {
-            (watch.rights, watch.stored) = (rights.clone(), None);
+            watch.rights = rights.clone();
+            watch.stored = None;
             request.command = Command::Changes(watch);
         }
         match self.caller.app.handoff.data(Label { name: row.name, command: None }, request).await.0 {

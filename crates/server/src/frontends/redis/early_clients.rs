@@ -42,7 +42,8 @@ impl EarlyClients {
 
     fn reject(&mut self, client: NewClient, why: &str, now: Mono) {
         let error = client.rejection.map_or_else(|| format!("LOADING {why}"), str::to_owned);
-        let (peer, transport) = (client.peer(), Box::new(ClientSocket(client.socket)));
+        let peer = client.peer();
+        let transport = Box::new(ClientSocket(client.socket));
         if let Some(rejected) = RejectedClient::new(peer, transport, Reply::error(error), now) {
             if self.0.len() >= MAX_LINGERING {
                 self.0.pop_front();
@@ -65,7 +66,8 @@ mod tests {
         listener.set_nonblocking(true).expect("a socket");
         let address = listener.local_addr().expect("an address");
         let port = TcpListener::from_std(listener);
-        let (mut early, mut scratch) = (EarlyClients::default(), vec![0; 4096]);
+        let mut early = EarlyClients::default();
+        let mut scratch = vec![0; 4096];
         let mut turn = |now| {
             early.turn(
                 [(&port, Port::default())].into_iter(),

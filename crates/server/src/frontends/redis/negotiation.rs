@@ -25,7 +25,8 @@ pub(crate) struct NewClient {
 impl NewClient {
     pub(crate) fn peer(&self) -> Peer {
         let mut peer = Peer::new(self.remote, self.port);
-        (peer.local, peer.certificate) = (self.socket.tcp().local_addr().ok(), self.certificate.clone());
+        peer.local = self.socket.tcp().local_addr().ok();
+        peer.certificate = self.certificate.clone();
         peer
     }
 
@@ -86,7 +87,9 @@ impl Negotiator {
         };
         if self.in_progress < self.limit {
             self.in_progress += 1;
-            let (own, waker, sender) = (handshakes.clone(), waker.clone(), sender.clone());
+            let own = handshakes.clone();
+            let waker = waker.clone();
+            let sender = sender.clone();
             handshakes.runtime.spawn(async move {
                 // Both fail only if the node is stopping.
                 let _ = sender.try_send(negotiate(own, stream, remote, port).await.map(Box::new));

@@ -240,7 +240,8 @@ impl Handshake {
         is_loopback: bool,
         out: &mut BytesMut,
     ) -> Handshake {
-        let (our_bytes, channel) = (ours.encode(), Channel::Plain);
+        let our_bytes = ours.encode();
+        let channel = Channel::Plain;
         let handshake = Handshake { role, ours, our_bytes, theirs: None, secret, is_loopback, channel };
         if role == Role::Dialler {
             put(out, HELLO, &handshake.our_bytes);

@@ -56,12 +56,14 @@ fn run(
     bindings: [Binding; 2],
     wanted: impl Fn(Role, &Hello) -> Option<Rejection>,
 ) -> (End, End) {
-    let (mut inboxes, mut ends) = ([BytesMut::new(), first_hello], [Ok(Progress::More), Ok(Progress::More)]);
+    let mut inboxes = [BytesMut::new(), first_hello];
+    let mut ends = [Ok(Progress::More), Ok(Progress::More)];
     for at in [1, 0].repeat(4) {
         if ends[at] != Ok(Progress::More) {
             continue;
         }
-        let (side, mut out) = (&mut sides[at], BytesMut::new());
+        let side = &mut sides[at];
+        let mut out = BytesMut::new();
         let role = side.role;
         let wanted = |hello: &Hello| wanted(role, hello);
         ends[at] = side.receive(&mut inboxes[at], wanted, &mut out).and_then(|progress| match progress {
@@ -101,7 +103,8 @@ fn an_older_release_is_rejected_with_both_ways_to_upgrade() {
         |text: &str| text.contains("stop all nodes") && text.contains("node by node to release 0.3.0");
     let older = Versions { oldest: Versions::FIRST, newest: Versions::OURS.oldest - 1 };
     for secret in [None, Some("s")] {
-        let (mut sent, mut out) = (BytesMut::new(), BytesMut::new());
+        let mut sent = BytesMut::new();
+        let mut out = BytesMut::new();
         side(Role::Dialler, secret, older, true, &mut sent);
         sent[4] = older.newest;
         let mut accepter = side(Role::Accepter, secret, Versions::OURS, true, &mut out);

@@ -98,7 +98,8 @@ impl AuditLog {
     /// Queues a record. It never blocks.
     pub(crate) fn write(&self, record: impl FnOnce() -> Record) {
         let Some(queue) = &self.queue else { return };
-        let (record, attempts) = (record(), &self.shared.queued_attempts);
+        let record = record();
+        let attempts = &self.shared.queued_attempts;
         let count = usize::from(record.is_attempt());
         let has_room = attempts.fetch_add(count, Ordering::Relaxed) < MAX_AUDIT_QUEUE / 2 || count == 0;
         if !has_room || queue.try_send(Message::Record(clock::wall_us(), record)).is_err() {
@@ -274,7 +275,8 @@ mod tests {
 
     #[test]
     fn a_flood_of_different_denials_is_counted_and_displaces_nothing() {
-        let (dir, metrics) = (tempfile::tempdir().expect("a directory"), Arc::new(Metrics::new()));
+        let dir = tempfile::tempdir().expect("a directory");
+        let metrics = Arc::new(Metrics::new());
         let path = dir.path().join("audit.log");
         let log = AuditLog::start(Some(&path), 0, &metrics).expect("it opens");
         for number in 0..50_000 {
@@ -304,7 +306,8 @@ mod tests {
 
     #[test]
     fn repetitions_and_dropped_records_are_counted_and_secrets_are_hidden() {
-        let (dir, metrics) = (tempfile::tempdir().expect("a directory"), Arc::new(Metrics::new()));
+        let dir = tempfile::tempdir().expect("a directory");
+        let metrics = Arc::new(Metrics::new());
         let path = dir.path().join("audit.log");
         let log = AuditLog::start(Some(&path), 0, &metrics).expect("it opens");
         for _ in 0..100 {

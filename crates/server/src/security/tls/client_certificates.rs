@@ -65,7 +65,8 @@ impl OpenCertificates {
 /// Revokes the certificates that none of these CAs has issued. Returns their number.
 pub(super) fn revoke_untrusted(certificates: &[Arc<Presented>], cas: &PemFile) -> usize {
     let Ok(verifier) = configs::client_verifier(Some(cas), false) else { return 0 };
-    let (mut verdicts, mut count) = (BTreeMap::<Vec<&[u8]>, bool>::new(), 0);
+    let mut verdicts = BTreeMap::<Vec<&[u8]>, bool>::new();
+    let mut count = 0;
     for presented in certificates {
         let Presented { chain, verified_at, is_revoked, .. } = &**presented;
         let verify = || verifier.verify_client_cert(&chain[0], &chain[1..], *verified_at).is_ok();

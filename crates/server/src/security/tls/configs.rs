@@ -89,7 +89,8 @@ impl PeerTls {
     }
 
     fn new(identity: CertifiedKey, ca: Option<&PemFile>) -> Result<PeerTls, FileError> {
-        let (provider, identity) = (tls::provider(), Arc::new(SingleCertAndKey::from(identity)));
+        let provider = tls::provider();
+        let identity = Arc::new(SingleCertAndKey::from(identity));
         let roots = ca.map(PemFile::roots).transpose()?;
         let verifier = PeerVerifier { roots, algorithms: provider.signature_verification_algorithms };
         let mut dialler = ClientConfig::builder_with_provider(provider.clone())
@@ -98,7 +99,8 @@ impl PeerTls {
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(verifier))
             .with_client_cert_resolver(identity.clone());
-        (dialler.resumption, dialler.enable_sni) = (Resumption::disabled(), false);
+        dialler.resumption = Resumption::disabled();
+        dialler.enable_sni = false;
         let mut accepter = ServerConfig::builder_with_provider(provider)
             .with_protocol_versions(&[&TLS13])
             .expect(SUPPORTED)

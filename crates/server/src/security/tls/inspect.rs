@@ -24,9 +24,11 @@ pub(super) fn validities(file: &PemFile) -> Result<Vec<Validity>, FileError> {
 /// A chain is valid while its first certificate and that certificate's issuer are. Further ones may
 /// be cross-signed roots, which clients do not need.
 pub(super) fn validity_of_chain(file: &PemFile) -> Result<Validity, FileError> {
-    let (chain, validities) = (file.certificates()?, validities(file)?);
+    let chain = file.certificates()?;
+    let validities = validities(file)?;
     let issuers = chain.iter().zip(&validities).skip(1).filter(|(other, _)| is_issuer(other, &chain[0]));
-    let (own, issuer) = (&validities[0], issuers.map(|(_, validity)| validity).max_by_key(|it| it.end));
+    let own = &validities[0];
+    let issuer = issuers.map(|(_, validity)| validity).max_by_key(|it| it.end);
     Ok(issuer.map_or(own.clone(), |issuer| own.start.max(issuer.start)..own.end.min(issuer.end)))
 }
 
@@ -51,7 +53,8 @@ fn is_issuer(issuer: &[u8], subject: &[u8]) -> bool {
 /// Checks that the intermediates of a chain, unless they have all expired, include the issuer of
 /// its first certificate.
 pub(super) fn check_issuer(file: &PemFile, now_s: i64) -> Result<(), FileError> {
-    let (chain, validities) = (file.certificates()?, validities(file)?);
+    let chain = file.certificates()?;
+    let validities = validities(file)?;
     if validities[1..].iter().all(|it| it.end <= now_s) || chain.iter().any(|it| is_issuer(it, &chain[0])) {
         return Ok(());
     }

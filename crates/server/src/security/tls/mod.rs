@@ -120,7 +120,8 @@ impl<T: FromFiles> Loaded<T> {
 
     /// Why the other end would reject the certificate now.
     fn defect(&self) -> Option<FileError> {
-        let (Contents { certificate, ca, .. }, now_s) = (&self.contents, now_s());
+        let Contents { certificate, ca, .. } = &self.contents;
+        let now_s = now_s();
         if self.validities[0].end <= now_s {
             return Some(certificate.error("the certificate has expired"));
         }
@@ -222,7 +223,8 @@ impl<T: FromFiles> Reloading<T> {
     }
 
     fn report(&self, certificates: &mut Vec<CertificateStatus>, errors: &mut Vec<String>) {
-        let (state, now_s) = (locked(&self.state), now_s());
+        let state = locked(&self.state);
+        let now_s = now_s();
         certificates.extend(T::OPTIONS.iter().zip(&state.validities).map(|(option, validity)| {
             CertificateStatus {
                 option,
@@ -352,7 +354,8 @@ impl Certificates {
     pub(super) fn warnings(&self) -> Vec<String> {
         let Some((_, clients)) = &self.clients else { return Vec::new() };
         let state = locked(&clients.state);
-        let (certificate, mut all) = (state.contents.certificate.clone(), Vec::new());
+        let certificate = state.contents.certificate.clone();
+        let mut all = Vec::new();
         all.extend(state.defect().filter(|_| state.validities[0].end > now_s()));
         drop(state);
         for (host, _) in locked(&self.hosts)
@@ -366,7 +369,8 @@ impl Certificates {
 
     /// The files in use, and the errors of the latest reload.
     pub(super) fn status(&self) -> (Vec<CertificateStatus>, Vec<String>) {
-        let (mut certificates, mut errors) = (Vec::new(), Vec::new());
+        let mut certificates = Vec::new();
+        let mut errors = Vec::new();
         if let Some((_, clients)) = &self.clients {
             clients.report(&mut certificates, &mut errors);
         }

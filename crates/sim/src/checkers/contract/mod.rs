@@ -92,7 +92,8 @@ impl Search<'_> {
     }
 
     fn follows(&self, at: usize, other: usize) -> bool {
-        let (later, earlier) = (&self.steps[at], &self.steps[other]);
+        let later = &self.steps[at];
+        let earlier = &self.steps[other];
         let invariant = if later.node == earlier.node { ONE_NODE } else { ANY_NODE };
         let is_waived = self.waived.contains(&invariant) && (later.is_weak() || earlier.is_weak());
         other < at && !is_waived && self.promises.follows(later, earlier)
@@ -131,7 +132,9 @@ impl Search<'_> {
     }
 
     fn may_lose(&self, at: usize, other: usize) -> bool {
-        let (step, rival, follows) = (&self.steps[at], &self.steps[other], self.follows(at, other));
+        let step = &self.steps[at];
+        let rival = &self.steps[other];
+        let follows = self.follows(at, other);
         // A removal spares even an older addition that it has not observed.
         let can_win =
             !rival.is_weak() || !self.is_newer(at, other) || matches!(step.action, Action::Remove(_));

@@ -84,7 +84,8 @@ impl Promises<'_> {
     /// Whether a partition kept a weak write from the log until after a strong write, which its
     /// node cannot have known.
     pub(super) fn is_cut_off_from(self, weak: &Step, strong: &Step) -> bool {
-        let (from, to) = (weak.sent.min(strong.sent), weak.ended.max(strong.ended));
+        let from = weak.sent.min(strong.sent);
+        let to = weak.ended.max(strong.ended);
         let has_effect = match strong.action.scope() {
             Scope::Nothing => false,
             Scope::Expiry => !strong.found_nothing,
@@ -105,7 +106,8 @@ impl Promises<'_> {
 
     /// Whether a weak write may lose to a write of others whose exact time was compacted away.
     pub(super) fn may_lose_to_compacted(self, weak: &Step, other: &Step, follows: bool) -> bool {
-        let (timeline, spread_ns) = (self.timeline, self.timeline.spread_ns());
+        let timeline = self.timeline;
+        let spread_ns = self.timeline.spread_ns();
         let overlaps = match (weak.action.scope(), other.action.scope()) {
             (Scope::Element(_), _) => weak.competes_with(other),
             (_, theirs) => theirs != Scope::Nothing && !weak.action.is_effect(),

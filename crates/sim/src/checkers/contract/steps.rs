@@ -85,7 +85,10 @@ impl Action {
     pub(super) fn apply(&self, value: &Value) -> Value {
         let Value { mut elements, mut days } = value.clone();
         match *self {
-            Action::Set(number, new) => (elements, days) = ([(0, number)].into(), new),
+            Action::Set(number, new) => {
+                elements = [(0, number)].into();
+                days = new;
+            }
             Action::Delete => elements.clear(),
             Action::Increment => *elements.entry(0).or_default() += 1,
             Action::Push(number) => _ = elements.insert(elements.len() as u8, number),

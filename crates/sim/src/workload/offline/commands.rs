@@ -90,7 +90,8 @@ impl Commands<'_> {
     }
 
     fn add(&mut self) -> String {
-        let (key, element) = (self.key, self.new_element());
+        let key = self.key;
+        let element = self.new_element();
         match self.value_type {
             ValueType::Hash => format!("HSET {key} {element} 1"),
             ValueType::List => format!("RPUSH {key} {element}"),
@@ -118,7 +119,8 @@ impl Commands<'_> {
 
     fn remove(&mut self) -> String {
         let recent = self.sent.iter().rev().nth(self.random.index(6)).copied().unwrap_or(0);
-        let (key, element) = (self.key, text_of(recent));
+        let key = self.key;
+        let element = text_of(recent);
         match self.value_type {
             ValueType::Hash => format!("HDEL {key} {element}"),
             ValueType::List => format!("LTRIM {key} -4 -1"),
@@ -184,7 +186,8 @@ impl Commands<'_> {
 
     /// Any request that the weak levels support.
     pub(super) fn any(&mut self) -> Vec<String> {
-        let (key, ttl_ms) = (self.key, self.ttl_ms);
+        let key = self.key;
+        let ttl_ms = self.ttl_ms;
         match self.random.below(32) {
             0..7 => vec![self.add()],
             7..9 => vec![self.assign()],

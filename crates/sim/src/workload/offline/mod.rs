@@ -70,7 +70,8 @@ impl OfflineParams {
 
 impl fmt::Display for OfflineParams {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (turn_ms, ttl_ms) = (self.turn_ns / MILLISECOND, self.ttl_ms());
+        let turn_ms = self.turn_ns / MILLISECOND;
+        let ttl_ms = self.ttl_ms();
         write!(f, "every {turn_ms} ms, TTL {ttl_ms} ms, {} private keys each", self.private_keys)?;
         self.focus.map_or(Ok(()), |focus| write!(f, ", mostly a {focus:?} shared by {} nodes", self.sharers))
     }
@@ -141,7 +142,8 @@ impl World {
     /// Gives a node's client a turn. After healing it only sends the expiries that it owes.
     pub(crate) fn offline_client_acts(&mut self, node: usize) {
         let Some(mut all) = self.offline.take() else { return };
-        let (serves, params) = (self.serving_process(node).is_some(), all.source.params);
+        let serves = self.serving_process(node).is_some();
+        let params = all.source.params;
         let mut shared = all.shared.try_expiries(node, serves, params.ttl_ms());
         if serves && self.plan.is_some() && self.has_all_quotas() {
             shared.extend(all.shared.draw(&mut all.source, self, node));
@@ -204,7 +206,8 @@ impl World {
     /// failure, so that an expected one hides no other.
     pub(crate) fn check_offline_clients(&mut self) {
         let Some(all) = self.offline.as_ref().filter(|_| self.failure.is_none()) else { return };
-        let (lifetimes, records) = (&self.checkers.lifetimes, &self.checkers.records);
+        let lifetimes = &self.checkers.lifetimes;
+        let records = &self.checkers.records;
         let results = std::iter::once(lifetimes.check_losses(records))
             .chain(all.private.histories().map(|key| key.check(lifetimes, records)))
             .chain(all.shared.renewals().map(|renewal| renewal.check(lifetimes, records)))

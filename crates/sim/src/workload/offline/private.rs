@@ -55,7 +55,8 @@ struct Key {
 
 impl Key {
     fn draw(source: &mut Source, world: &World, node: usize) -> Option<Key> {
-        let (core, number) = (world.machines[node].core()?, source.next_number());
+        let core = world.machines[node].core()?;
+        let number = source.next_number();
         let mut names = (0..8).map(|nth| format!("{KEY_PREFIX}private-{number}-{nth}}}"));
         let name = names.find(|name| core.replica_key(&bytes::Bytes::from(name.clone())).is_some())?;
         let random = &mut source.random;
@@ -130,7 +131,8 @@ impl PrivateKeys {
         node: usize,
     ) -> Option<Vec<(Call, Purpose)>> {
         world.machines[node].core().filter(|core| core.rebuilding().next().is_none())?;
-        let (keys, turns) = (&mut self.keys, &mut self.turns[node]);
+        let keys = &mut self.keys;
+        let turns = &mut self.turns[node];
         turns.retain(|index| {
             !keys[*index].is_abandoned && keys[*index].turns_left + keys[*index].in_flight as u64 > 0
         });
@@ -169,7 +171,9 @@ impl PrivateKeys {
             Ended::Served(served)
                 if !Excuse::SecondOrigin.applies(served.by != id_of(key.node)) && !key.is_abandoned =>
             {
-                let (reply, dot, latest_ms) = (served.reply, served.dot, latest_ms.max(served.as_of_ms));
+                let reply = served.reply;
+                let dot = served.dot;
+                let latest_ms = latest_ms.max(served.as_of_ms);
                 let exchange =
                     Exchange { command: call.parsed(), reply, dot, is_retry, earliest_ms, latest_ms };
                 key.is_abandoned = !key.history.record(exchange);

@@ -77,7 +77,9 @@ impl SharedKeys {
         world: &World,
         node: usize,
     ) -> Vec<(Call, SharedRequest)> {
-        let (params, random, nodes) = (source.params, &mut source.random, world.nodes());
+        let params = source.params;
+        let random = &mut source.random;
+        let nodes = world.nodes();
         let Some(focus) = params.focus else { return Vec::new() };
         let sharers = if random.chance(1, 16) { nodes } else { params.sharers };
         let generation = world.now().0 / (GENERATION_TURNS * params.turn_ns);
@@ -172,7 +174,8 @@ impl SharedKeys {
             (SharedRequest::Renewal(key), Ended::Served(Served { reply, dot: Some(dot), .. }))
                 if !dot.origin.is_hints() =>
             {
-                let (group, found) = (world.group_of(&key), elements_in(format!("{reply:?}").as_bytes()));
+                let group = world.group_of(&key);
+                let found = elements_in(format!("{reply:?}").as_bytes());
                 let renewal =
                     Renewal { key: key.into(), dot, found, resolved_by_ms: u64::MAX, lost_replica: false };
                 self.open_renewals.push((group, renewal));

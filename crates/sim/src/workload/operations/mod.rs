@@ -626,7 +626,9 @@ mod tests {
         let mut chooser = Chooser::new(Params::usual(1).workload, Random::new(1));
         let asked = get("k".into());
         let mut record = Record::invoked("c", OpName::Get, "k", 1);
-        let (reply, certificate, achieved) = (Reply::Int(5), Certificate::default(), &Achieved::default());
+        let reply = Reply::Int(5);
+        let certificate = Certificate::default();
+        let achieved = &Achieved::default();
         let client_reply = ClientReply { reply, certificate, achieved, is_repeated: false };
         let answer = chooser.interpret(&asked, client_reply, 2, vec![&mut record]);
         assert!(answer.unwrap_err().contains("unexpected reply"));

@@ -84,7 +84,8 @@ impl TtlKeys {
             return Ok(());
         }
         let error = |what: &str, lived_ns: u64| {
-            let (lived, span) = (lived_ns as f64 / SECOND as f64, life.span_ns as f64 / SECOND as f64);
+            let lived = lived_ns as f64 / SECOND as f64;
+            let span = life.span_ns as f64 / SECOND as f64;
             Err(format!("brief-{} had a TTL of {span:.1} s but {what} after {lived:.1} s", ttl_check.key))
         };
         match reply {

@@ -27,7 +27,8 @@ pub(super) fn settings(random: &mut Random) -> Change {
 
 pub(super) fn draw(draw: &mut Draw<'_>) -> Vec<Checked> {
     let page = draw.random.below(16);
-    let (first, second) = (format!("cache:{{a}}{page}"), format!("cache:{{b}}{page}"));
+    let first = format!("cache:{{a}}{page}");
+    let second = format!("cache:{{b}}{page}");
     let value = format!("{:.>2000}", draw.unique);
     vec![match draw.random.below(10) {
         0..3 => {

@@ -89,7 +89,8 @@ impl Contention {
                 format!("{request} got {failure:?}"),
             ));
         }
-        let (passed, waited_ns) = (batches - pending.batches, now.0 - pending.sent.0);
+        let passed = batches - pending.batches;
+        let waited_ns = now.0 - pending.sent.0;
         let is_overtaken = passed > MAX_BATCHES_WAITED
             && waited_ns > TRAVEL_ROUNDS * self.round_ns + self.distance_ns
             && !Excuse::LeaderMoved.applies(pending.sent < leaders_known_at);
@@ -136,7 +137,8 @@ impl World {
 
     /// Runs the phase, if the world has these clients. Returns whether it did.
     pub(crate) fn contend(&mut self) -> bool {
-        let (round_ns, last_batch) = (self.round_ns(), self.checkers.batches() + BATCHES);
+        let round_ns = self.round_ns();
+        let last_batch = self.checkers.batches() + BATCHES;
         let Some(all) = &mut self.transacting else { return false };
         let network = self.params.network;
         let distance_ns = network.regions.map_or(0, |_| 4 * network.wide_round_trip_ns());
@@ -152,7 +154,8 @@ impl World {
         let end = self.now().after(SLACK_NS + BATCHES * MAX_ROUNDS_WAITED * round_ns);
         while self.failure.is_none() {
             self.run_until(self.next_event_at().after(10 * round_ns));
-            let (now, batches) = (self.now(), self.checkers.batches());
+            let now = self.now();
+            let batches = self.checkers.batches();
             let Some(all) = &mut self.transacting else { break };
             let Some(contention) = &mut all.contention else { break };
             if now >= end {

@@ -105,7 +105,8 @@ fn read(draw: &Draw<'_>, call: Call, level: &str) -> Checked {
 /// A request that increments the counters. With a watch, it is nil or leads to `expected`.
 fn raise(ledger: &mut Ledger, call: Call, expected: Option<i64>) -> Checked {
     ledger.counters.possible += 1;
-    let (least, is_script) = (ledger.counters.newest + 1, !call.is_transaction());
+    let least = ledger.counters.newest + 1;
+    let is_script = !call.is_transaction();
     let check = move |mut received: Received<'_>| {
         if expected.is_some() && received.replies == [Reply::NilArray] {
             received.ledger.counters.possible -= 1;
@@ -159,8 +160,8 @@ impl Counters {
             lengths == [Reply::Int(0), Reply::Int(0)],
             format!("workers block on queues of {lengths:?}"),
         )?;
-        let (value, possible) =
-            (number(&state.read(&format!("GET {}", COUNTERS[0])))?, self.newest..=self.possible);
+        let value = number(&state.read(&format!("GET {}", COUNTERS[0])))?;
+        let possible = self.newest..=self.possible;
         require(possible.contains(&value), format!("the counters are {value}, not in {possible:?}"))
     }
 }

@@ -18,7 +18,8 @@ const MIRRORS: [&str; 4] = ["{a}mirror", "{b}mirror", "{b}other-mirror", "{c}mir
 const LINKS: [&str; 7] = ["link-0", "link-1", "link-2", "link-3", "link-4", "link-5", "link-6"];
 
 pub(super) fn draw_values(draw: &mut Draw<'_>) -> Vec<Checked> {
-    let (level, keys) = (draw.strong_level(), MIRRORS.join(" "));
+    let level = draw.strong_level();
+    let keys = MIRRORS.join(" ");
     let counts =
         |line: String| Checked::new(INVARIANT, Call::new(line), |received| all_or_none(&received.replies[0]));
     vec![match draw.random.below(12) {
@@ -63,7 +64,8 @@ fn count_all_keys(unique: u64) -> Checked {
 
 /// A script that scans for the mirrors in several pages, and for a key that it has just toggled.
 fn scan_all_keys(draw: &mut Draw<'_>) -> Checked {
-    let (count, creates) = (*draw.random.pick(&[100, 1_000]), draw.random.chance(1, 2));
+    let count = *draw.random.pick(&[100, 1_000]);
+    let creates = draw.random.chance(1, 2);
     let lines = [
         format!("EXISTS {}", MIRRORS.join(" ")),
         format!("SCANALL *mirror {count}"),

@@ -150,7 +150,8 @@ impl World {
 
     /// The usual time of one consensus round, in nanoseconds.
     pub(crate) fn round_ns(&self) -> u64 {
-        let (network, disk) = (self.params.network, self.params.disk);
+        let network = self.params.network;
+        let disk = self.params.disk;
         2 * network.latency_ns + disk.sync_ns + 2 * disk.operation_ns + self.params.batch_ns
     }
 
@@ -173,7 +174,9 @@ impl World {
     }
 
     fn connect_transactor(&mut self, at: usize, random: &mut Random) -> Option<Client> {
-        let (first, nodes, is_standalone) = (random.index(self.nodes()), self.nodes(), random.chance(1, 2));
+        let first = random.index(self.nodes());
+        let nodes = self.nodes();
+        let is_standalone = random.chance(1, 2);
         let port = if is_standalone { standalone_port() } else { Port::default() };
         let mut nodes = (0..nodes).map(|offset| (first + offset) % nodes);
         let (node, socket) =
@@ -192,7 +195,8 @@ impl World {
         let Some(client) = all.clients[at].as_mut().filter(|client| client.pending.is_empty()) else {
             return;
         };
-        let (node, now) = (client.node, self.now());
+        let node = client.node;
+        let now = self.now();
         let has_cache = self.params.has_cache && self.params.memory_limit_bytes.is_some();
         let scenario: Scenario = match &all.contention {
             _ if at >= CLIENTS - WORKERS => counters::block,
@@ -232,7 +236,9 @@ impl World {
 
     /// Checks the reply to a client's oldest request. The client may then send again.
     pub(crate) fn transactor_receives(&mut self, at: usize, outcome: &Outcome) -> Result<(), Failure> {
-        let (now, round_ns, batches) = (self.now(), self.round_ns(), self.checkers.batches());
+        let now = self.now();
+        let round_ns = self.round_ns();
+        let batches = self.checkers.batches();
         let Some(all) = &mut self.transacting else { return Ok(()) };
         let client = all.clients[at].as_mut().expect("its connection is open");
         let pending = client.pending.pop_front().expect("each call has one response");

@@ -93,7 +93,8 @@ pub(super) fn draw_pops(draw: &mut Draw<'_>) -> Vec<Checked> {
     vec![match draw.random.below(9) {
         0 | 1 => {
             let is_weak = draw.has_weak_writes && draw.random.chance(1, 2);
-            let (level, name) = (if is_weak { "causal" } else { "linearizable" }, draw.unique);
+            let level = if is_weak { "causal" } else { "linearizable" };
+            let name = draw.unique;
             Checked::plain(Call::new(format!("SADD@{level} {POOL} {name}a {name}b {name}c")))
         }
         2..5 => Checked::new(POPS, draw.script("draw", &[pop, format!("SADD {DRAWN} $0")]), popped(true)),

@@ -22,7 +22,9 @@ pub(super) struct Stamps([BTreeMap<Bytes, Bytes>; 2]);
 
 pub(super) fn draw(draw: &mut Draw<'_>) -> Vec<Checked> {
     let at = draw.random.index(2);
-    let (key, other, value) = (STAMPS[at], STAMPS[1 - at], draw.unique);
+    let key = STAMPS[at];
+    let other = STAMPS[1 - at];
+    let value = draw.unique;
     let describe = |key: &str| format!("DESCRIBE {key}");
     vec![match draw.random.below(8) {
         0 => Checked::plain(Call::new(format!("SET {key} {value}"))),

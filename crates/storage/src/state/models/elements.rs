@@ -235,7 +235,8 @@ impl<E: Element> Elements<E> {
 
     /// Removes the elements with these ascending indexes.
     pub(in crate::state) fn remove_all(&mut self, indices: &[usize]) {
-        let (mut sum, mut weight) = (0_u128, 0);
+        let mut sum = 0_u128;
+        let mut weight = 0;
         for old in indices.iter().filter_map(|index| self.sequence.get(*index)) {
             sum = sum.wrapping_add(digest_of(old));
             weight += weight_of(old);

@@ -83,7 +83,8 @@ impl ItemTrie {
         if entries.len() <= capacity(prefix_bits) {
             return ItemTrie::Leaf(entries);
         }
-        let (len, mut rest) = (entries.len(), entries.into_iter());
+        let len = entries.len();
+        let mut rest = entries.into_iter();
         let children = std::array::from_fn(|child| {
             let count = rest.as_slice().partition_point(|entry| digit(entry.position, prefix_bits) == child);
             Arc::new(ItemTrie::from_sorted(rest.by_ref().take(count).collect(), prefix_bits + DIGIT_BITS))
@@ -100,7 +101,8 @@ impl ItemTrie {
 
     /// The leaf of a position, and the length of its prefix.
     fn leaf(&self, position: u64) -> (&[Entry], u32) {
-        let (mut node, mut prefix_bits) = (self, 0);
+        let mut node = self;
+        let mut prefix_bits = 0;
         loop {
             match node {
                 ItemTrie::Leaf(entries) => return (entries, prefix_bits),

@@ -97,7 +97,8 @@ impl Replay {
             (b"flushall", _) => self.databases.clear(),
             (b"flushdb", _) => drop(self.databases.remove(&database)),
             (b"swapdb", [one, other]) => {
-                let (one, other) = (number(one)?, number(other)?);
+                let one = number(one)?;
+                let other = number(other)?;
                 let states = [(other, self.databases.remove(&one)), (one, self.databases.remove(&other))];
                 self.databases.extend(states.into_iter().filter_map(|(to, state)| Some((to, state?))));
             }

@@ -31,7 +31,9 @@ pub(super) fn newer_command(command: &[Bytes], state: &ShardState) -> Option<Vec
 
 /// `HSETEX key [condition] [expiry | KEEPTTL] FIELDS count field value…`
 fn set_fields(key: &Bytes, mut rest: &[Bytes], state: &ShardState) -> Option<Vec<Vec<Bytes>>> {
-    let (mut pairs, mut expiry, mut keeps_expiry): (&[Bytes], _, _) = (&[], None, false);
+    let mut pairs: &[Bytes] = &[];
+    let mut expiry = None;
+    let mut keeps_expiry = false;
     while let [option, after @ ..] = rest {
         rest = after;
         let command: &[u8] = match &option.to_ascii_lowercase()[..] {

@@ -19,7 +19,8 @@ macro_rules! stored {
 type Outcome = (Vec<String>, Vec<(Exit, String)>);
 
 fn read(input: Input) -> Result<Outcome, Failure> {
-    let (mut text, mut issues) = (Vec::new(), Vec::new());
+    let mut text = Vec::new();
+    let mut issues = Vec::new();
     input.read(None, &mut |found| {
         match found {
             ImportItem::Part(mut part) => {
@@ -74,7 +75,8 @@ fn an_aof_has_the_data_that_its_server_saved() {
         (stored!("redis-8.8.aof"), stored!("redis-8.8.rdb")),
         (stored!("valkey-9.1.aof"), stored!("valkey-9.1.rdb")),
     ] {
-        let ((replayed, issues), (saved, expected)) = (piped(aof).unwrap(), piped(rdb).unwrap());
+        let (replayed, issues) = piped(aof).unwrap();
+        let (saved, expected) = piped(rdb).unwrap();
         assert_eq!(replayed, saved);
         assert_eq!(issues.len(), expected.len(), "{issues:?}");
     }
@@ -169,7 +171,8 @@ fn the_files_of_a_manifest_are_replayed_in_order() {
         std::fs::write(dir.path().join(name), bytes).unwrap();
     }
     let open = |path: &Path| {
-        let (mut progress, mut report) = (Progress::new(false), Report::default());
+        let mut progress = Progress::new(false);
+        let mut report = Report::default();
         let (lines, _) = read(Input::open(Some(path), &mut progress, &mut report)?)?;
         Ok::<_, Failure>((lines, report.print(&mut progress, Ok(()))?))
     };
@@ -186,7 +189,8 @@ fn a_newer_incremental_file_that_the_manifest_omits_is_listed() {
     let dir = tempfile::tempdir().unwrap();
     let write = |name: &str, bytes: &[u8]| std::fs::write(dir.path().join(name), bytes).unwrap();
     let exit = || {
-        let (mut progress, mut report) = (Progress::new(false), Report::default());
+        let mut progress = Progress::new(false);
+        let mut report = Report::default();
         Input::open(Some(dir.path()), &mut progress, &mut report).unwrap();
         report.print(&mut progress, Ok(())).unwrap()
     };

@@ -78,7 +78,9 @@ fn of_group(group: &Group) -> rdb::Group {
         let given = consumer.pending_ids().iter().filter_map(|id| group.pending_entry(*id));
         Consumer { name: name.to_bytes(), pending: given.map(pending).collect(), ..Consumer::default() }
     });
-    let (name, last, read) = (group.name().to_bytes(), group.last, group.read);
+    let name = group.name().to_bytes();
+    let last = group.last;
+    let read = group.read;
     let mut converted = rdb::Group { name, last, read, consumers: consumers.collect() };
     converted.add_released(group.claim_queue().take(group.released()).map(pending).collect());
     converted

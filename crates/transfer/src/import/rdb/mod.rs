@@ -199,7 +199,8 @@ impl<R: BufRead> Reader<'_, '_, R> {
     fn slot_import(&mut self) -> Result<(), Failure> {
         self.input.skip_string()?;
         for _ in 0..self.input.number()? {
-            let (first, last) = (self.input.number()?, self.input.number()?);
+            let first = self.input.number()?;
+            let last = self.input.number()?;
             self.unsupported(format!(
                 "slots {first} to {last} were migrating when the file was saved, so their keys may be incomplete; save it again after the migration"
             ))?;
@@ -208,7 +209,8 @@ impl<R: BufRead> Reader<'_, '_, R> {
     }
 
     fn key(&mut self, kind: u8, expires_at_ms: Option<u64>) -> Result<(), Failure> {
-        let (database, has_metadata) = (self.current, std::mem::take(&mut self.has_metadata));
+        let database = self.current;
+        let has_metadata = std::mem::take(&mut self.has_metadata);
         let owner = match self.input.string(MAX_KEY_BYTES)? {
             _ if self.wanted.is_some_and(|wanted| wanted != database) => None,
             Text::Whole(key) => Some(KeyInfo { database, key, expires_at_ms }),

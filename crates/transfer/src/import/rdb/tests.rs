@@ -29,7 +29,8 @@ struct Read {
 }
 
 fn read_all(bytes: &[u8], database: Option<u64>) -> Read {
-    let (mut keys, mut issues) = (BTreeMap::<String, Vec<Part>>::new(), Vec::new());
+    let mut keys = BTreeMap::<String, Vec<Part>>::new();
+    let mut issues = Vec::new();
     let mut libraries = Vec::new();
     let end = read(bytes, database, &mut |found| {
         match found {
@@ -199,7 +200,8 @@ fn the_files_of_redis_8_and_valkey_9_are_read() {
 fn opcodes_and_types_have_the_meaning_of_their_dialect() {
     let read =
         |parts: &[&[u8]]| read_all(&[&parts.concat()[..], b"\0\x01k\x01v\xff", &[0; 8]].concat(), None);
-    let (metadata, slots) = (b"\xf3\x01meta\x02\x05\0", b"\xf3\x03job\x01\x05\x07");
+    let metadata = b"\xf3\x01meta\x02\x05\0";
+    let slots = b"\xf3\x03job\x01\x05\x07";
     let module = b"\xf7\x01\x02\x02\x05\x01x\0";
     for (file, issue) in [
         (read(&[b"REDIS0013", metadata]), "\"k\": imported without the metadata"),
@@ -225,7 +227,8 @@ fn the_encodings_of_earlier_versions_are_read() {
     file.has("hash:zipmap", json!({"f": "v", "long": "l".repeat(253), "longer": "m".repeat(260)}));
     let numbers =
         "0 12 13 -1 -128 128 -32768 32768 -8388608 8388608 -2147483648 2147483648 -9223372036854775808";
-    let (n, o) = ("n".repeat(70), "o".repeat(300));
+    let n = "n".repeat(70);
+    let o = "o".repeat(300);
     let all: Vec<&str> = numbers.split(' ').chain(["", "short", &n, &o, "end"]).collect();
     file.has("list:ziplist", json!(all));
     file.has("zset:ziplist", json!({"x": 1.0, "y": 1.5, "z": "inf"}));

@@ -131,7 +131,8 @@ impl Keeper<'_> {
     /// Whether a write that a value lacks continues it. This origin's renewal counts even if its
     /// later writes found no value, because they expected the renewal to lose.
     fn needs(&self, key: &Bytes, value: &KeptValue) -> bool {
-        let (holdings, now_ms) = (self.holdings, self.now.wall_ms);
+        let holdings = self.holdings;
+        let now_ms = self.now.wall_ms;
         let is_live = |it: &Operation| holdings.lifetime_of(it).is_some_and(|life| !life.is_over_at(now_ms));
         let mut own = holdings.first_attempts(key, self.own, value.includes().of(self.own), u64::MAX);
         holdings.continues(key, value.includes(), now_ms)
@@ -335,7 +336,8 @@ impl KeptValues {
     /// Keeps the values that this origin has renewed and that the log is about to expire. Called
     /// once per tick.
     pub(super) fn tick(&mut self, keeper: &mut Keeper<'_>, machine: &ShardMachine) {
-        let (holdings, now) = (keeper.holdings, keeper.now);
+        let holdings = keeper.holdings;
+        let now = keeper.now;
         if !holdings.has_expiring() {
             self.renewed.clear();
             return;
@@ -376,7 +378,8 @@ impl KeptValues {
     /// Keeps every value that a write continues, because the replica's state is about to be
     /// replaced.
     pub(super) fn keep_all(&mut self, keeper: &mut Keeper<'_>, machine: &ShardMachine) {
-        let (holdings, now_ms) = (keeper.holdings, keeper.now.wall_ms);
+        let holdings = keeper.holdings;
+        let now_ms = keeper.now.wall_ms;
         for key in holdings.expiring_keys() {
             let Some(value) = KeptValue::of(machine, key) else { continue };
             let is_known = self.by_key.get(key).is_some_and(|kept| kept.value.item() == value.item());

@@ -20,11 +20,13 @@ impl KeptValues {
         keeper: &mut Keeper<'_>,
         report: &ValuesReport,
     ) -> bool {
-        let (mark, mut has_news) = (report.resolved.of(keeper.own), false);
+        let mark = report.resolved.of(keeper.own);
+        let mut has_news = false;
         for (key, summary) in &report.values {
             if let Some(kept) = self.by_key.get_mut(key).filter(|kept| kept.needs_check(mark)) {
                 kept.check(keeper, report, key, *summary);
-                (kept.checked_up_to, has_news) = (mark, true);
+                kept.checked_up_to = mark;
+                has_news = true;
             }
         }
         has_news
@@ -39,9 +41,11 @@ impl KeptValues {
     ) -> Vec<Bytes> {
         let mark = report.resolved.of(keeper.own);
         let start = self.query_start.min(mark);
-        let (holdings, own) = (keeper.holdings, keeper.own);
+        let holdings = keeper.holdings;
+        let own = keeper.own;
         let resolved = holdings.numbered(own, start..=mark).chain(holdings.numbered(own, ..start));
-        let (mut keys, mut bytes) = (BTreeSet::new(), 0);
+        let mut keys = BTreeSet::new();
+        let mut bytes = 0;
         for renewal in resolved.filter(|it| it.is_renewal()) {
             let expiry_ms = renewal.found().and_then(|found| found.expires_at_ms);
             let may_be_late = expiry_ms.is_some_and(|ms| ms <= report.at.wall_ms());

@@ -169,11 +169,14 @@ impl Unresolved {
 
     /// Call this after the last `recover`. The journal does not have the writes in order.
     pub(super) fn finish_recovery(&mut self) {
-        let (mut renewals, mut bitmaps, mut growths) = (Vec::new(), BTreeMap::new(), Vec::new());
+        let mut renewals = Vec::new();
+        let mut bitmaps = BTreeMap::new();
+        let mut growths = Vec::new();
         for writes in self.by_origin.values_mut() {
             writes.unbroken = (0, 0);
             for (number, held) in &writes.operations {
-                let ((from, to), predecessor) = (writes.unbroken, held.operation.predecessor);
+                let (from, to) = writes.unbroken;
+                let predecessor = held.operation.predecessor;
                 writes.unbroken = (if to == predecessor { from } else { predecessor }, *number);
                 for write in held.operation.writes() {
                     if let Write::Bitmap(BitmapWrite::Set { key, offset, .. }) = write {
@@ -510,7 +513,8 @@ impl Unresolved {
         after: u64,
         up_to: u64,
     ) -> impl DoubleEndedIterator<Item = &'a UnresolvedWrite> {
-        let (hash, place) = (xxh3_64(key), |number| Dot { origin, number });
+        let hash = xxh3_64(key);
+        let place = |number| Dot { origin, number };
         let alike =
             (after < up_to).then(|| self.by_key.range((hash, place(after + 1))..=(hash, place(up_to))));
         let held = alike.unwrap_or_default().filter_map(|(_, dot)| self.get(*dot));
@@ -629,10 +633,12 @@ fn is_expiring(operation: &Operation) -> bool {
 #[cfg(debug_assertions)]
 impl Unresolved {
     pub(super) fn check_invariants(&self, group: proto::ids::GroupId, journal: &super::Journal) {
-        let (mut count, mut bytes) = (0, 0);
+        let mut count = 0;
+        let mut bytes = 0;
         for writes in self.by_origin.values() {
             assert!(writes.covered <= writes.reached, "writes count as durable before they have arrived");
-            let (mut previous, mut seen) = (0, BTreeMap::new());
+            let mut previous = 0;
+            let mut seen = BTreeMap::new();
             for (number, held) in &writes.operations {
                 let Operation { dot, predecessor, .. } = *held.operation;
                 assert!(

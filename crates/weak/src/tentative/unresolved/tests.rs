@@ -37,7 +37,8 @@ fn operation(node: u64, number: u64, predecessor: u64) -> Operation {
 
 #[test]
 fn only_durable_unresolved_writes_are_visible() {
-    let (mut holdings, key) = (Unresolved::default(), Bytes::from_static(b"k"));
+    let mut holdings = Unresolved::default();
+    let key = Bytes::from_static(b"k");
     holdings.insert(operation(2, 4, 0).into(), LogIndex(1), Mono(0), true);
     holdings.insert(operation(2, 7, 4).into(), LogIndex(2), Mono(0), false);
     let shown = |holdings: &Unresolved, resolved: &Dots, unsure: Option<Origin>| {
@@ -129,7 +130,8 @@ fn a_renewal_passes_a_write_that_arrived_with_its_lifetime() {
         let found = Some(Found { born_ms: 0, expires_at_ms: Some(1_000) });
         Operation { details: Some(Box::new(Details { lifetime, found, ..Details::default() })), ..operation }
     };
-    let (key, condition) = (Bytes::from_static(b"k"), ExpireCondition::default());
+    let key = Bytes::from_static(b"k");
+    let condition = ExpireCondition::default();
     let expire = Write::Key(KeyWrite::ExpireAt { key, at_ms: 9_000, condition });
     let renewal = with(Operation::new(dot(2, 3), 2, Timestamp(3), expire), until(9_000, None));
     let renewed = until(9_000, Some(renewal.stamp()));

@@ -102,7 +102,8 @@ impl Journals {
     /// `mark` is that of the journal in the WAL.
     pub(super) fn check_invariants(&self, mark: LogIndex) {
         for journal in &self.cores {
-            let (mut previous, mut bytes) = (mark, 0);
+            let mut previous = mark;
+            let mut bytes = 0;
             for (index, entry_bytes) in &journal.entries {
                 assert!(previous < *index && *index <= self.newest, "the WAL has released a worker's entry");
                 previous = *index;
@@ -133,7 +134,8 @@ mod tests {
 
     #[test]
     fn wal_keeps_entries_that_any_worker_needs() {
-        let (first, second) = (CoreId(0), CoreId(1));
+        let first = CoreId(0);
+        let second = CoreId(1);
         let entries = vec![entry(11, 1), entry(12, 2), entry(13, 1)];
         let found =
             RecoveredGroup { mark: Some((LogIndex(10), Term(0))), entries, ..RecoveredGroup::default() };

@@ -390,7 +390,8 @@ impl Outbox {
             }
         }
         self.add_pings(now.mono);
-        let (mut full, mut frames) = (std::mem::take(&mut self.full), std::mem::take(&mut self.frames));
+        let mut full = std::mem::take(&mut self.full);
+        let mut frames = std::mem::take(&mut self.frames);
         for (to, frame) in full.iter_mut().chain(&mut frames).filter(|(_, frame)| frame.messages() > 0) {
             let hop = self.routes.hops.get(&to.0).copied().unwrap_or(to.0);
             self.sent += frame.messages() as u64;
@@ -472,7 +473,8 @@ mod tests {
 
     #[test]
     fn a_worker_sends_nothing_to_a_peer_whose_route_is_gone() {
-        let (mut outbox, peer) = (Outbox::new(NodeId(1)), NodeId(2));
+        let mut outbox = Outbox::new(NodeId(1));
+        let peer = NodeId(2);
         let frames = |outbox: &mut Outbox| {
             let mut out = Vec::new();
             outbox.send(peer, Message::GcFloorWanted { group: GroupId(1) });

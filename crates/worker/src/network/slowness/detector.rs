@@ -96,7 +96,8 @@ impl Peer {
     }
 
     fn release(&mut self, now: Mono) {
-        (self.state, self.released) = (State::Normal, Some(now));
+        self.state = State::Normal;
+        self.released = Some(now);
     }
 }
 
@@ -117,7 +118,8 @@ impl Detector {
             let is_slow = round_trip.zip(baseline).is_some_and(|(own, base)| threshold.is_reached(own, base));
             peer.observe(is_slow, now);
         }
-        let (limit, reported) = (self.limit(), self.reported().count());
+        let limit = self.limit();
+        let reported = self.reported().count();
         let due = self.peers.values_mut().filter(|peer| peer.is_due(now));
         due.take(limit.saturating_sub(reported)).for_each(|peer| peer.report(now));
         // The limit falls when members leave.

@@ -39,7 +39,8 @@ fn malformed(why: impl std::fmt::Display) -> Problem {
 impl Commands {
     pub(super) fn parse(body: &Bytes, shape: Shape) -> Result<Commands, Problem> {
         let text = std::str::from_utf8(body).map_err(|_| malformed("the body is not UTF-8"))?;
-        let (text, mut commands) = (text.trim_start_matches('\u{feff}'), Commands::default());
+        let text = text.trim_start_matches('\u{feff}');
+        let mut commands = Commands::default();
         match shape {
             Shape::Single => commands.add(text, body, shape)?,
             _ => for_each(text, r#"an array of commands, such as [["GET","key"]]"#, |line| {
@@ -50,7 +51,9 @@ impl Commands {
     }
 
     fn add(&mut self, line: &str, body: &Bytes, shape: Shape) -> Result<(), Problem> {
-        let (mut argv, mut error, number) = (Vec::new(), None, self.lines.len() + 1);
+        let mut argv = Vec::new();
+        let mut error = None;
+        let number = self.lines.len() + 1;
         if number > MAX_TRANSACTION_COMMANDS {
             return Err(too_large("a request", MAX_TRANSACTION_COMMANDS, "commands"));
         }
@@ -210,7 +213,8 @@ fn for_each<'a>(
     if !array.trim_start().starts_with('[') {
         return Err(malformed(format_args!("expected {expected}")));
     }
-    let (mut parser, mut problem) = (serde_json::Deserializer::from_str(array), None);
+    let mut parser = serde_json::Deserializer::from_str(array);
+    let mut problem = None;
     let parsed = parser.deserialize_seq(Elements(expected, visit, &mut problem)).and_then(|()| parser.end());
     parsed.map_err(|error| problem.unwrap_or_else(|| malformed(format_args!("invalid JSON: {error}"))))
 }

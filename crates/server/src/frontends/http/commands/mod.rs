@@ -91,7 +91,8 @@ async fn respond(
     body: Body,
     token: &mut Option<HeaderValue>,
 ) -> Result<Response, Problem> {
-    let ((database, shape), encoding) = (route(uri.path())?, encoding(headers)?);
+    let (database, shape) = route(uri.path())?;
+    let encoding = encoding(headers)?;
     if (shape, encoding) == (Shape::Transaction, Encoding::Resp2) {
         return Err(Problem::bad_request(
             "bad_header",

@@ -44,7 +44,8 @@ pub(super) fn body<'a>(
         Ok(Some(reply)) => reply,
         Ok(None) if !replies.is_interrupted => Reply::error(NOT_RUN),
         Ok(None) | Err(_) => {
-            (replies.encoded, replies.is_interrupted) = (Default::default(), true);
+            replies.encoded = Default::default();
+            replies.is_interrupted = true;
             Reply::error(INTERRUPTED)
         }
     };
