@@ -106,8 +106,8 @@ pub(crate) enum Task<'a> {
     ChecksGroups(&'a Bytes, usize),
     /// It trims a stream, and passes over the entries that are pending.
     SkipsPending(&'a Bytes, Trim),
-    /// It delivers entries of a stream, which stay stored, so every step of a transaction can do so.
-    /// It looks up at most `sought` entries that it may not deliver.
+    /// It delivers entries of a stream, which stay stored, so every step of a transaction can do
+    /// so. It looks up at most `sought` entries that it may not deliver.
     Delivers {
         key: &'a Bytes,
         sought: u64,

@@ -4,9 +4,10 @@
 //! must be found in order. Each run is matched as early as possible, because a later star can
 //! consume whatever an earlier one leaves.
 //!
-//! A short run is compared at each position. A bit-parallel automaton finds a longer one, handling 64 states per step. The time is therefore the
-//! length of the name times the length of the pattern in words, regardless of their content
-//! ([`Pattern::steps`]). An unclosed `[` extends to the end of the pattern, as in Redis.
+//! A short run is compared at each position. A bit-parallel automaton finds a longer one, handling
+//! 64 states per step. The time is therefore the length of the name times the length of the pattern
+//! in words, regardless of their content ([`Pattern::steps`]). An unclosed `[` extends to the end
+//! of the pattern, as in Redis.
 
 use crate::limits::MAX_PATTERN_BYTES;
 

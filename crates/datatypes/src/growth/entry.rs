@@ -36,8 +36,8 @@ impl<'a> EntryGrowth<'a> {
         self.bytes
     }
 
-    /// Adds the next write, and returns its own growth. The last write leaves no record of its keys,
-    /// so an entry with one write allocates nothing.
+    /// Adds the next write, and returns its own growth. The last write leaves no record of its
+    /// keys, so an entry with one write allocates nothing.
     #[inline]
     pub fn add(&mut self, state: &ShardState, write: &'a Write, is_last: bool) -> Growth<'a> {
         let growth = allocation(state, write);
@@ -95,8 +95,8 @@ impl<'a> EntryGrowth<'a> {
     }
 }
 
-/// The most that any number of such writes add to their key beyond their arguments, if there is such
-/// a bound.
+/// The most that any number of such writes add to their key beyond their arguments, if there is
+/// such a bound.
 fn ceiling_of_edits(state: &ShardState, key: &[u8], write: &Write) -> Option<u64> {
     let of_string = |end: u64| {
         let len = content_of(state, key).len() as u64;

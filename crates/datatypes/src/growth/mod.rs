@@ -4,7 +4,8 @@
 //! allocate by an argument (SETRANGE far past the end). For these the leader inspects the state.
 //!
 //! The estimate is an upper bound for the current state, either of the weight or of the allocated
-//! size. [`EntryGrowth`] combines the writes of one entry. The caller adds those that are in flight.
+//! size. [`EntryGrowth`] combines the writes of one entry. The caller adds those that are in
+//! flight.
 
 mod entry;
 

@@ -18,7 +18,8 @@ const VISITED: u64 = 10;
 const TESTED: u64 = 80;
 /// Changing a match, or making its reply.
 const MATCHED: u64 = 40;
-/// Each step of a path scans a part of what the one before has scanned. This many count as one scan.
+/// Each step of a path scans a part of what the one before has scanned. This many count as one
+/// scan.
 const STEPS_PER_SCAN: u64 = 4;
 /// A constant is scanned again for each value, but usually only a part of it.
 const CONSTANT_BYTES_AT_ONCE: u64 = 2;

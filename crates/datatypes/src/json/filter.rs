@@ -1,7 +1,7 @@
 //! The conditions of filters, and the equality of values.
 //!
-//! Only two numbers or two strings have an order. `Term::RevisedCompare` describes how the two forms
-//! of a comparison differ.
+//! Only two numbers or two strings have an order. `Term::RevisedCompare` describes how the two
+//! forms of a comparison differ.
 
 use super::budget::Budget;
 use super::node::{Kind, Node};

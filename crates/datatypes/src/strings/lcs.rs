@@ -97,7 +97,8 @@ impl Table {
     fn of(first: &[u8], second: &[u8]) -> Table {
         let width = second.len();
         let mut bits = vec![0; (first.len() * width).div_ceil(64)];
-        // The lengths of one row. Those to the right of the current cell are still of the row above.
+        // The lengths of one row. Those to the right of the current cell are still of the row
+        // above.
         let mut lengths = vec![0_u32; if first.is_empty() { 0 } else { width }];
         let mut cell = 0;
         for byte in first {

@@ -113,7 +113,8 @@ impl ShardMachine {
         }
     }
 
-    /// Drops the earlier versions if the entry that was just applied has made them exceed the budget.
+    /// Drops the earlier versions if the entry that was just applied has made them exceed the
+    /// budget.
     #[inline]
     pub(crate) fn fit_versions(&mut self) {
         if let Some(versions) = &mut self.earlier_versions

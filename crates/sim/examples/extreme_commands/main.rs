@@ -1,9 +1,9 @@
 //! Sends each command of the command table to a node, with its largest and most repetitive
 //! arguments: `extreme_commands memory|work SEED DRAWS [NAME…]`.
 //!
-//! It prints one line of JSON for each case, with the memory that the node has needed, and the sizes
-//! and the estimate that should bound that. `tests/instructions/extremes.py` counts the instructions
-//! of each call of `measured`, and checks both.
+//! It prints one line of JSON for each case, with the memory that the node has needed, and the
+//! sizes and the estimate that should bound that. `tests/instructions/extremes.py` counts the
+//! instructions of each call of `measured`, and checks both.
 //!
 //! Values and requests are scaled down, and so is the work limit: a case that is estimated above it
 //! is drawn again with fewer repetitions.

@@ -24,7 +24,7 @@ use storage::state::ShardState;
 /// The last command of an exchange returns this.
 const END_MARK: &str = "the-end";
 /// A command without a reply after this long is blocked, or has turned replies off.
-const PATIENCE_MS: u64 = 20;
+const TIMEOUT_MS: u64 = 20;
 /// A new node replaces one that has logged more, because a simulated disk is small.
 const MOST_LOGGED_BYTES: u64 = 64 * 1024 * 1024;
 
@@ -196,7 +196,7 @@ impl Node {
     pub(crate) fn run(&mut self, exchange: &mut Exchange) {
         let end = format!("{END_MARK}\r\n");
         self.signal(exchange);
-        for _ in 0..PATIENCE_MS {
+        for _ in 0..TIMEOUT_MS {
             self.0.run_for(MILLISECOND).expect("the node runs");
             if exchange.socket.wire().written.last().is_some_and(|last| last.ends_with(end.as_bytes())) {
                 break;

@@ -13,7 +13,8 @@ const BYTES: usize = 128 * 1024;
 /// A value, with the commands that build it in the key `sample:NAME`.
 pub(crate) struct Sample {
     pub(crate) name: &'static str,
-    /// The groups of the commands that use it. Those for keys of any type do too, unless `only` follows.
+    /// The groups of the commands that use it. Those for keys of any type do too, unless `only`
+    /// follows.
     groups: &'static str,
     pub(crate) commands: Vec<Argv>,
 }
