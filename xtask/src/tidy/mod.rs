@@ -18,6 +18,7 @@ mod layers;
 mod links;
 mod modules;
 mod outside;
+mod packed_assignments;
 mod planted;
 mod retired_terms;
 mod sizes;
@@ -67,6 +68,7 @@ const RULES: &[(&str, Rule)] = &[
     ("ignored tests", ignored_tests::check),
     ("headers", headers::check),
     ("sizes", sizes::check),
+    ("packed assignments", packed_assignments::check),
     ("dead files", dead_files::check),
     ("words", words::check),
     ("retired terms", retired_terms::check),
