@@ -65,8 +65,8 @@ def watching(node: Node, key: str) -> Iterator[None]:
 
 @contextmanager
 def observed_cluster(nodes: int, workers: int) -> Iterator[Cluster]:
-    """A cluster with stable reads and an archiver."""
-    with start([f"--memory-limit={LIMIT_MIB}mb --cores={workers}"] * nodes) as rig:
+    """A cluster with an archiver and with stable reads, for which every node must hold every shard."""
+    with start([f"--memory-limit={LIMIT_MIB}mb --cores={workers} --replicas={nodes}"] * nodes) as rig:
         first = rig.nodes[0]
         stdout_of(first.cli("settings", "--stable-reads", "on"))
         rig.wait_for_all("stable reads", lambda status: status["stable_reads"]["status"] == "on")
