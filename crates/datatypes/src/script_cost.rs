@@ -116,7 +116,7 @@ pub(crate) fn price(state: &ShardState, task: &Task<'_>, write: Option<&Write>) 
         Task::CombinesBits(keys, _) => copying(bytes(state, keys)),
         // Counting bits is slower than copying them.
         Task::CountsBits(key, range) => span(state, key, range) / 8,
-        Task::FindsBit(key, range) => span(state, key, Some(range)) / BYTES_PER_UNIT,
+        Task::FindsBit(key, _, range) => span(state, key, Some(range)) / BYTES_PER_UNIT,
         Task::Compares(first, second) => {
             expanded_bytes_of(state, first)
                 .saturating_mul(expanded_bytes_of(state, second))
@@ -132,7 +132,7 @@ pub(crate) fn price(state: &ShardState, task: &Task<'_>, write: Option<&Write>) 
             let count = scan_effort(len, count) as u32;
             u64::from(count.min(MAX_SCAN_COUNT)).min(bytes_of(state, key) / 16) * 4
         }
-        Task::Searches { key, most, until } => {
+        Task::Searches { key, most, until, .. } => {
             return Cost::searching((lists::len(state, key) as u64).min(most), until);
         }
         Task::Combines(keys, operation, result) => {

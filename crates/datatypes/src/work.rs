@@ -16,12 +16,12 @@ use crate::selections::{geo, sort};
 use crate::sorted_sets::selected_len;
 use crate::sorted_sets::unions::members;
 use crate::strings::content_of;
-use crate::{json, lists, streams};
+use crate::{bitmaps, json, lists, streams};
 use bytes::Bytes;
 use proto::database::Database;
 use proto::limits::{
-    MAX_COLLECTION_REPLY_BYTES, MAX_COMMAND_WORK, MAX_POPPED_BYTES, MAX_SCAN_COUNT, MAX_STRING_BYTES,
-    MAX_VALUE_BYTES,
+    MAX_COLLECTION_REPLY_BYTES, MAX_COMMAND_WORK, MAX_KEY_BYTES, MAX_POPPED_BYTES, MAX_SCAN_COUNT,
+    MAX_STRING_BYTES, MAX_VALUE_BYTES,
 };
 use proto::ops::{
     BitOperation, BitRange, GeoQuery, RangeQuery, Read, SetOperation, SortQuery, Step, Trim, Write,
@@ -53,6 +53,8 @@ const PATTERN_BYTE: u64 = 16;
 const SKETCH: u64 = 20_000;
 /// Bytes that are copied or scanned in one nanosecond.
 const BYTES_AT_ONCE: u64 = 8;
+/// The same for bytes that are only compared.
+const COMPARED_BYTES_AT_ONCE: u64 = 32;
 /// The same for names, which are hashed too.
 const HASHED_BYTES_AT_ONCE: u64 = 2;
 /// The bytes of a string, and the elements of a collection, whose size is not known yet.
@@ -77,7 +79,7 @@ pub(crate) enum Task<'a> {
     /// It counts the bits of a string, or of a range, which is usually short.
     CountsBits(&'a Bytes, Option<BitRange>),
     /// It searches a range of a string for a bit, and usually finds it early.
-    FindsBit(&'a Bytes, BitRange),
+    FindsBit(&'a Bytes, bool, BitRange),
     /// It finds the longest common subsequence of two strings.
     Compares(&'a Bytes, &'a Bytes),
     /// It matches the keys of a database, or of the whole shard, against a pattern.
@@ -88,9 +90,10 @@ pub(crate) enum Task<'a> {
     ScansElements(&'a Bytes, u32, Option<&'a Bytes>),
     /// It pops at most this many elements from one of these keys, unless their reply is too large.
     Pops(&'a [Bytes], u64),
-    /// It searches at most `most` elements of a list.
+    /// It searches at most `most` elements of a list for one of this length.
     Searches {
         key: &'a Bytes,
+        sought_bytes: usize,
         most: u64,
         until: Until,
     },
@@ -282,7 +285,8 @@ impl Task<'_> {
                 keys.iter().map(expanded).sum::<u64>().min(MAX_COLLECTION_REPLY_BYTES as u64) / BYTES_AT_ONCE
             }
             Task::ScansKeys(count, pattern) => {
-                scanned(u64::from(count), state.len(), state.len() as u64 * KEY_BYTES, pattern)
+                let most_bytes = state.bytes().min((state.len() * MAX_KEY_BYTES) as u64);
+                scanned(u64::from(count), state.len(), most_bytes, pattern)
             }
             Task::ScansElements(key, count, pattern) => {
                 let len = elements_of(state, key);
@@ -297,17 +301,18 @@ impl Task<'_> {
             Task::Hashes(key) => expanded(key) / BYTES_AT_ONCE,
             Task::Rewrites(key) => copied_by_edit(state, key) / BYTES_AT_ONCE,
             Task::CountsBits(key, range) => span(state, key, range) / BYTES_AT_ONCE,
-            Task::FindsBit(key, range) => span(state, key, Some(range)) / BYTES_AT_ONCE,
+            Task::FindsBit(key, bit, range) if bitmaps::has_bit_early(state, key, bit, range) => 0,
+            Task::FindsBit(key, _, range) => span(state, key, Some(range)) / BYTES_AT_ONCE,
             Task::Compares(first, second) => {
                 4 * (expanded(first).saturating_mul(expanded(second)) / 64 * 64).min(MAX_LCS_CELLS as u64)
             }
-            Task::ListsKeys(database, pattern) => {
-                let keys = database.map_or(state.len(), |database| state.len_in(database)) as u64;
-                keys * (VISITED / 8 + KEY_BYTES * (steps_of(pattern) - 1))
-                    + pattern.len() as u64 * PATTERN_BYTE
-            }
+            Task::ListsKeys(database, pattern) => listed_keys(state, database, pattern),
             // A search usually ends early, so this is a fraction of the worst case.
-            Task::Searches { key, .. } => 2 * lists::len(state, key) as u64,
+            Task::Searches { key, sought_bytes, .. } => {
+                let len = lists::len(state, key) as u64;
+                let compared = bytes_of(state, key).min(len * sought_bytes as u64);
+                (2 * len).max(compared / COMPARED_BYTES_AT_ONCE)
+            }
             Task::Combines(keys, operation, _) => combined(state, keys, operation),
             Task::CombinesBits(keys, operation) => {
                 bits_bytes(state, keys, operation == BitOperation::Not).saturating_mul(keys.len() as u64)
@@ -378,6 +383,19 @@ pub(crate) fn span(state: &ShardState, key: &Bytes, range: Option<BitRange>) -> 
         }
         Some(_) | None => all,
     }
+}
+
+/// Matching all keys against a pattern. Their lengths are added up only if they may be long.
+fn listed_keys(state: &ShardState, database: Option<Database>, pattern: &Bytes) -> u64 {
+    let keys = database.map_or(state.len(), |database| state.len_in(database)) as u64;
+    let typical_bytes = keys * KEY_BYTES;
+    let bytes = if state.bytes() <= 8 * typical_bytes {
+        typical_bytes
+    } else {
+        state.iter_database(database.unwrap_or(Database::MAIN)).map(|(key, _)| key.len() as u64).sum()
+    };
+    let matched = (bytes * steps_of(pattern)).saturating_sub(typical_bytes);
+    keys * (VISITED / 8) + matched + pattern.len() as u64 * PATTERN_BYTE
 }
 
 /// The most steps that a pattern takes for each byte of a name.

@@ -27,7 +27,7 @@ pub(crate) fn effort(state: &ShardState, read: &BitmapRead) -> usize {
 pub(crate) fn read_task(read: &BitmapRead) -> Task<'_> {
     match read {
         BitmapRead::Count { key, range } => Task::CountsBits(key, *range),
-        BitmapRead::Position { key, range, .. } => Task::FindsBit(key, *range),
+        BitmapRead::Position { key, bit, range } => Task::FindsBit(key, *bit, *range),
         BitmapRead::HyperLogLogCount { keys } => Task::MergesSketches(keys.len()),
         BitmapRead::Get { .. } | BitmapRead::Fields { .. } => Task::Bounded,
     }

@@ -163,6 +163,16 @@ fn position(bytes: TextRef<'_>, bit: bool, range: BitRange) -> Option<u64> {
     (!bit && (at < within.end || range.end.is_none() && !within.is_empty())).then_some(at)
 }
 
+/// Whether BITPOS finds its bit at the very beginning of its range.
+pub(crate) fn has_bit_early(state: &ShardState, key: &[u8], bit: bool, range: BitRange) -> bool {
+    const EARLY_BITS: u64 = 8 * 1024;
+    let Ok(bytes) = string(state, key) else { return false };
+    let Range { start, end } = selected(bytes, range);
+    let last = end.min(start + EARLY_BITS).saturating_sub(1);
+    let early = BitRange { start: start as i64, end: Some(last as i64), in_bits: true };
+    position(bytes, bit, early).is_some()
+}
+
 fn position_in(bytes: &[u8], bit: bool, within: Range<u64>) -> Option<u64> {
     let whole = if bit { 0 } else { 0xFF };
     let mut at = within.start;

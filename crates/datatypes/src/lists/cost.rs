@@ -17,9 +17,9 @@ pub(crate) fn effort(state: &ShardState, read: &ListRead) -> usize {
 
 pub(crate) fn read_task(read: &ListRead) -> Task<'_> {
     match read {
-        ListRead::Position { key, max_len, .. } => {
+        ListRead::Position { key, value, max_len, .. } => {
             let most = if *max_len == 0 { u64::MAX } else { *max_len };
-            Task::Searches { key, most, until: Until::Position }
+            Task::Searches { key, sought_bytes: value.len(), most, until: Until::Position }
         }
         ListRead::Range { .. } | ListRead::Len { .. } | ListRead::Index { .. } => Task::Bounded,
     }
@@ -27,10 +27,15 @@ pub(crate) fn read_task(read: &ListRead) -> Task<'_> {
 
 pub(crate) fn write_task(write: &ListWrite) -> Task<'_> {
     match write {
-        ListWrite::Remove { key, count, .. } => {
-            Task::Searches { key, most: u64::MAX, until: Until::Count(count.unsigned_abs()) }
+        ListWrite::Remove { key, count, value } => Task::Searches {
+            key,
+            sought_bytes: value.len(),
+            most: u64::MAX,
+            until: Until::Count(count.unsigned_abs()),
+        },
+        ListWrite::Insert { key, pivot, .. } => {
+            Task::Searches { key, sought_bytes: pivot.len(), most: u64::MAX, until: Until::Position }
         }
-        ListWrite::Insert { key, .. } => Task::Searches { key, most: u64::MAX, until: Until::Position },
         ListWrite::Pop { key, count, .. } => Task::Pops(from_ref(key), count.unwrap_or(1)),
         ListWrite::MultiPop { keys, count, .. } => Task::Pops(keys, *count),
         ListWrite::Push { .. }
