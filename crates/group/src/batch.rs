@@ -13,9 +13,10 @@ use crate::leader::proposal::Proposal;
 use crate::leader::writers_turn::WritersTurn;
 use instruments::Planted;
 use instruments::marks::{Mark, reached};
-use proto::batch::{BatchCommit, BatchId, BatchPart, PartRejection, Vote};
+use proto::batch::{BatchCommit, BatchId, BatchPart, PartRejection, Share, Vote};
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, GroupId, NodeId};
+use proto::limits::SLOT_COUNT;
 use proto::log_entry::ChannelPosition;
 use proto::peer::Message;
 use proto::sequencer::{BatchMessage, HOME};
@@ -52,6 +53,8 @@ pub(super) struct HeldLocks {
     pub(super) id: BatchId,
     pub(super) attempt: u32,
     pub(super) keys: Arc<KeyLocks>,
+    /// The share of that attempt. The log lacks it, so a new leader learns it from the sequencer.
+    pub(super) share: Option<Share>,
     /// When the first attempt was proposed.
     pub(super) since: Mono,
     /// The time since the sequencer was last known to work on the batch.
@@ -66,6 +69,7 @@ impl HeldLocks {
             id,
             attempt,
             keys: Arc::new(keys),
+            share: None,
             since: now,
             silence: Stopwatch::start(now, excused),
             query: ResendTimer::started(now, OUTCOME_TIMEOUT),
@@ -131,8 +135,11 @@ impl Group {
     pub fn part_received(&mut self, part: Box<BatchPart>, ctx: &mut GroupContext<'_>) {
         self.inherit_locks(ctx);
         let is_busy = self.awaits_outcome() || self.leader_state.has_legacy_part();
-        match self.batch_leader.locks.held.as_ref().filter(|held| held.id == part.id) {
+        match self.batch_leader.locks.held.as_mut().filter(|held| held.id == part.id) {
             Some(held) if held.attempt >= part.attempt => {
+                if held.attempt == part.attempt {
+                    held.share = Some(part.share);
+                }
                 let applied = self.machine.as_shard().and_then(|shard| shard.batches().prepared());
                 if applied.is_some_and(|known| (known.part.id, known.part.attempt) == (part.id, part.attempt))
                 {
@@ -289,12 +296,19 @@ impl Group {
         }
     }
 
+    /// A leader that does not know the part's share assumes the smallest. If that is not enough, it
+    /// votes when the sequencer sends the part again.
     fn send_vote(&self, ctx: &mut GroupContext<'_>) {
         let Some(shard) = self.machine.as_shard() else { return };
-        if let (Some(prepared), Some(vote)) =
-            (shard.batches().prepared(), shard.vote(ctx.config.execution_clock))
-        {
-            let (to, message) = vote_message(self.id, &prepared.part, Ok(Box::new(vote)));
+        let Some(part) = shard.batches().prepared().map(|prepared| &prepared.part) else { return };
+        let held = self.batch_leader.locks.held.as_ref();
+        let share = held
+            .filter(|held| (held.id, held.attempt) == (part.id, part.attempt))
+            .and_then(|held| held.share);
+        let smallest = Share::one_of(SLOT_COUNT.into());
+        let vote = shard.vote(share.unwrap_or(smallest), ctx.config.execution_clock);
+        if let Some(vote) = vote.filter(|vote| share.is_some() || !vote.is_truncated) {
+            let (to, message) = vote_message(self.id, part, Ok(Box::new(vote)));
             ctx.outbox.send(to, message);
         }
     }

@@ -38,10 +38,9 @@ pub(crate) fn owns_keys(env: &Env, message: &Message) -> bool {
         | Message::HandOffHints { group, operations } => {
             passes(env, group, |it| operations.iter().all(|operation| it.owns_write(&operation.write)))
         }
-        Message::Batch {
-            group,
-            message: BatchMessage::Prepare(part) | BatchMessage::PrepareAtLimit(part),
-        } => passes(env, group, |it| it.owns_part(part)),
+        Message::Batch { group, message } if let Some(part) = message.part() => {
+            passes(env, group, |it| it.owns_part(part))
+        }
         Message::Batch { group, message: BatchMessage::ItemsWanted { keys, .. } } => {
             passes(env, group, |it| keys.iter().all(|(key, _)| it.owns_key(key)))
         }

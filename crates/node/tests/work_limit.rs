@@ -3,8 +3,13 @@
 use crate::cluster::lines::{script, transaction, words};
 use crate::cluster::{Cluster, text};
 use proto::command::Request;
+use proto::peer::Message;
 use proto::reply::Reply;
 use proto::script::{Data, Interpreter, Script};
+use proto::sequencer::BatchMessage;
+use shard::limits::MAX_BATCH_REPLY_BYTES;
+use std::cell::Cell;
+use std::rc::Rc;
 
 /// One string of 8 MiB, and a list whose 10,000 elements all name it.
 fn with_large_value(shards: u32) -> Cluster {
@@ -114,6 +119,10 @@ fn a_transaction_counts_filters_scans_and_replies_that_are_kept_or_given_up() {
     let mut cluster = with_large_value(1);
     cluster.call(0, &format!("JSON.SET numbers $ [{}0]", "123456,".repeat(15_000)));
     cluster.call(0, "SADD set member");
+    cluster.call(0, "SETBIT zeros 67108863 0");
+    cluster.call(0, "BITOP NOT ones zeros");
+    (60_000..60_020).for_each(|bytes| _ = cluster.call(0, &format!("SET <{bytes}B> 1")));
+    (0..10).for_each(|_| _ = cluster.call(0, &format!("RPUSH long{}", " <4000B>".repeat(1_000))));
     cluster.call(0, "XADD stream 1-1 field <4000000B>");
     cluster.call(0, "XGROUP CREATE stream group 0");
     cluster.call(0, "XREADGROUP GROUP group consumer STREAMS stream >");
@@ -121,7 +130,9 @@ fn a_transaction_counts_filters_scans_and_replies_that_are_kept_or_given_up() {
     for (line, times) in [
         (filter.as_str(), 30),
         ("BITCOUNT {a}large 0 -1", 10_000),
-        ("BITPOS {a}large 0", 10_000),
+        ("BITPOS ones 0", 10_000),
+        (&format!("KEYS *{}b*", "x".repeat(1_000)), 1_000),
+        (&format!("LREM long 0 {}b", "x".repeat(3_999)), 8_000),
         ("SRANDMEMBER set -1000000000", 30),
         ("XREADGROUP GROUP group consumer STREAMS stream 0", 100),
     ] {
@@ -148,4 +159,74 @@ fn long_transactions_of_ordinary_commands_on_large_values_are_accepted() {
         let reply = cluster.reply_to(1, request);
         assert!(matches!(&reply, Reply::Array(all) if !all.iter().any(Reply::is_error)), "{line}: {reply:?}");
     }
+}
+
+#[test]
+fn a_search_for_a_bit_counts_nothing_if_it_ends_at_once() {
+    let mut cluster = with_large_value(1);
+    let request = cluster.send_request(1, transaction(Vec::new(), &["BITPOS {a}large 1"; 10_000]));
+    assert_eq!(cluster.reply_to(1, request), Reply::Array(vec![Reply::Int(1); 10_000]));
+}
+
+/// One key in each of four shards.
+const SPREAD: [&str; 4] = ["{b}key", "{c}key", "{d}key", "{a}key"];
+
+/// Runs a transaction that increments a counter, and reads each of these strings of 8 MiB so often.
+fn read_across_shards(read: &str, times: [usize; 4]) -> (Reply, Reply) {
+    let mut cluster = Cluster::new(3, 4).upgraded();
+    let mut lines = vec!["INCR counter".to_owned()];
+    for (key, times) in SPREAD.into_iter().zip(times) {
+        cluster.call(0, &format!("SET {key} <8388608B>"));
+        lines.extend(vec![read.replace('?', key); times]);
+    }
+    let lines: Vec<&str> = lines.iter().map(String::as_str).collect();
+    let request = cluster.send_request(1, transaction(Vec::new(), &lines));
+    (cluster.reply_to(1, request), cluster.call(1, "GET counter"))
+}
+
+#[test]
+fn the_work_of_a_transaction_counts_over_all_its_shards() {
+    for times in [[3_000; 4], [5_000, 5_000, 1, 1]] {
+        let (reply, counter) = read_across_shards("BITCOUNT ?", times);
+        assert_rejected(&reply);
+        assert_eq!(counter, Reply::Nil);
+    }
+}
+
+#[test]
+fn one_shard_may_do_most_of_the_work() {
+    let mut cluster = Cluster::new(3, 4).upgraded();
+    // The estimate of such a search is that of the whole string, and it ends after 2 KiB.
+    cluster.call(0, "SETBIT {a}key 16384 1");
+    cluster.call(0, "SETRANGE {a}key 4096 <8000000B>");
+    let mut lines = vec!["BITPOS {a}key 1"; 7_000];
+    lines.extend(["INCR {b}key", "INCR {c}key", "INCR {d}key"]);
+    let request = cluster.send_request(1, transaction(Vec::new(), &lines));
+    let expected = [vec![Reply::Int(16_384); 7_000], vec![Reply::Int(1); 3]].concat();
+    assert_eq!(cluster.reply_to(1, request), Reply::Array(expected));
+}
+
+#[test]
+fn the_shards_of_a_transaction_divide_the_room_for_replies_by_need() {
+    let (reply, counter) = read_across_shards("GET ?", [8, 4, 1, 1]);
+    assert!(matches!(&reply, Reply::Array(all) if all.len() == 15 && !all.iter().any(Reply::is_error)));
+    assert_eq!(counter, text("1"));
+}
+
+#[test]
+fn shards_stop_reading_once_their_replies_together_are_too_large() {
+    let mut cluster = Cluster::new(3, 4).upgraded();
+    let voted_bytes = Rc::new(Cell::new(0));
+    let counted = voted_bytes.clone();
+    cluster.tampers = Some(Box::new(move |_, message| {
+        if let Message::Batch { message: BatchMessage::Vote { vote: Ok(vote), .. }, .. } = message {
+            counted.set(vote.weight_bytes().max(counted.get()));
+        }
+    }));
+    let reads = SPREAD.map(|key| format!("GET {key}"));
+    SPREAD.iter().for_each(|key| _ = cluster.call(0, &format!("SET {key} <8388608B>")));
+    let lines: Vec<&str> = reads.iter().flat_map(|read| [read.as_str(); 10]).collect();
+    let request = cluster.send_request(1, transaction(Vec::new(), &lines));
+    assert_eq!(cluster.reply_to(1, request), Reply::too_large(MAX_BATCH_REPLY_BYTES));
+    assert!((1..=MAX_BATCH_REPLY_BYTES / 4).contains(&voted_bytes.get()), "{voted_bytes:?}");
 }

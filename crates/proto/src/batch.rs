@@ -51,9 +51,40 @@ pub struct BatchPart {
     /// If present, this attempt is the previous one with a further chunk of its staged values. It
     /// does not repeat the other fields.
     pub chunk: Option<StagedChunk>,
-    /// Whether it was sent as `BatchMessage::PrepareAtLimit`.
+    /// Whether it is accepted at the memory limit too. Only its message carries this.
     #[serde(skip)]
     pub may_pass_memory_limit: bool,
+    /// How much its steps may cost. Only `BatchMessage::PrepareShare` carries this.
+    #[serde(skip)]
+    pub share: Share,
+}
+
+/// The fraction of a transaction's limits on work and replies that one part may use.
+///
+/// One node may hold all the shards of a batch, so the parts divide these limits among them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Share {
+    other_parts: u16,
+}
+
+impl Share {
+    /// The limits themselves.
+    pub const WHOLE: Share = Share { other_parts: 0 };
+
+    /// The share of each of this many parts.
+    pub fn one_of(parts: usize) -> Share {
+        Share { other_parts: u16::try_from(parts.saturating_sub(1)).unwrap_or(u16::MAX) }
+    }
+
+    /// The number of parts that divide the limits.
+    pub fn parts(self) -> usize {
+        usize::from(self.other_parts) + 1
+    }
+
+    /// Whether this share allows more than the other.
+    pub fn exceeds(self, other: Share) -> bool {
+        self.other_parts < other.other_parts
+    }
 }
 
 /// A chunk of the values that a part's effects refer to.
@@ -102,7 +133,7 @@ pub struct Vote {
     /// The execution of each step, or of none. Only frames carry this (`wire::message_runs`).
     #[serde(skip)]
     pub executions: Vec<Execution>,
-    /// Whether errors replace some replies, because all together are too large.
+    /// Whether errors replace some replies, because all together exceed the part's share.
     pub is_truncated: bool,
     /// Whether chunks of staged values are missing. The replies are then not final.
     pub needs_chunks: bool,
@@ -126,7 +157,7 @@ pub enum PartRejection {
     OutOfMemory,
     /// The part would grow the data, and the disk is nearly full.
     DiskFull,
-    /// The steps exceed the work limit. This is the error for the client.
+    /// The steps exceed their share of the work limit. This is the error for the client.
     TooMuchWork(Reply),
     /// The shard has the part of a transaction without a sequencer, which may be waiting for the
     /// batch's locks in another shard.

@@ -3,7 +3,7 @@
 //! The sequencer runs at the leader of the home shard. It executes all requests whose keys are in
 //! several shards, in batches (`batch`).
 
-use crate::batch::{BatchId, BatchPart, PartRejection, Vote};
+use crate::batch::{BatchId, BatchPart, PartRejection, Share, Vote};
 use crate::hlc::Timestamp;
 use crate::ids::GroupId;
 use crate::ops::{Step, Watch};
@@ -147,6 +147,15 @@ pub enum BatchMessage {
     CallsWanted(Box<CallsWanted>),
     /// To the sequencer: the reply to `CallsWanted`.
     Answers(Box<Answers>),
+    /// Like `Prepare`, for a part that divides the limits with others. Since protocol 16.
+    PrepareShare {
+        /// The part.
+        part: Box<BatchPart>,
+        /// Its share.
+        share: Share,
+        /// Whether it is accepted at the memory limit too.
+        may_pass_memory_limit: bool,
+    },
 }
 
 /// The digest of an item's key, version and value. A `u128` would enlarge all messages by its
@@ -207,13 +216,52 @@ impl CrossShardRequest {
 }
 
 impl BatchMessage {
+    /// The message that carries a part, with those of its fields that are not logged.
+    pub fn prepare(part: Box<BatchPart>) -> BatchMessage {
+        let BatchPart { share, may_pass_memory_limit, .. } = *part;
+        if share != Share::WHOLE {
+            BatchMessage::PrepareShare { part, share, may_pass_memory_limit }
+        } else if may_pass_memory_limit {
+            BatchMessage::PrepareAtLimit(part)
+        } else {
+            BatchMessage::Prepare(part)
+        }
+    }
+
+    /// The reverse of [`BatchMessage::prepare`]. Any other message is returned as the error.
+    pub fn into_part(self) -> Result<Box<BatchPart>, BatchMessage> {
+        let (mut part, share, may_pass_memory_limit) = match self {
+            BatchMessage::Prepare(part) => (part, Share::WHOLE, false),
+            BatchMessage::PrepareAtLimit(part) => (part, Share::WHOLE, true),
+            BatchMessage::PrepareShare { part, share, may_pass_memory_limit } => {
+                (part, share, may_pass_memory_limit)
+            }
+            other => return Err(other),
+        };
+        part.share = share;
+        part.may_pass_memory_limit = may_pass_memory_limit;
+        Ok(part)
+    }
+
+    /// The part that this message carries.
+    pub fn part(&self) -> Option<&BatchPart> {
+        match self {
+            BatchMessage::Prepare(part)
+            | BatchMessage::PrepareAtLimit(part)
+            | BatchMessage::PrepareShare { part, .. } => Some(part),
+            _ => None,
+        }
+    }
+
     /// The approximate size in bytes, without the fields that every message has.
     pub fn weight_bytes(&self) -> usize {
         let excerpt = |excerpt: &Option<Excerpt>| {
             excerpt.iter().flat_map(|excerpt| &excerpt.members).map(|member| 8 + member.len()).sum::<usize>()
         };
         match self {
-            BatchMessage::Prepare(part) | BatchMessage::PrepareAtLimit(part) => part.weight_bytes(),
+            BatchMessage::Prepare(part)
+            | BatchMessage::PrepareAtLimit(part)
+            | BatchMessage::PrepareShare { part, .. } => part.weight_bytes(),
             BatchMessage::Vote { vote, .. } => vote.as_ref().map_or(0, |vote| vote.weight_bytes()),
             BatchMessage::ItemsWanted { keys, .. } => {
                 keys.iter().map(|(key, part)| 8 + key.len() + excerpt(part)).sum()

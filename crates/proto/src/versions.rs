@@ -42,6 +42,8 @@ impl Versions {
     pub const OURS: Versions = Versions { oldest: 15, newest: 16 };
     /// The first version in which the comparisons of JSON filters have a revised form.
     pub const REVISED_COMPARISONS: u8 = 16;
+    /// The first version in which the parts of a batch divide the limits on work and replies.
+    pub const SHARED_LIMITS: u8 = 16;
 
     // Every peer supports the remaining versions. Logs may have entries from before them, and those
     // keep their effect.

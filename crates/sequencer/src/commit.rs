@@ -26,10 +26,12 @@ use proto::subscribers::Publication;
 use proto::tentative::Dots;
 use proto::timing::Execution;
 use shard::arbitration::keys_of;
-use shard::limits::MAX_DEDUP_REPLY_BYTES;
+use shard::limits::{MAX_BATCH_REPLY_BYTES, MAX_DEDUP_REPLY_BYTES};
 use std::collections::{BTreeMap, BTreeSet};
 use worker::limits::{MAX_FORWARDED_REPLY_BYTES, MAX_TRACKED_OWN_WRITES};
 use worker::outcomes::plain;
+
+const _: () = assert!(MAX_BATCH_REPLY_BYTES == MAX_FORWARDED_REPLY_BYTES);
 
 /// The results of one shard's steps that no request has taken yet, and the dots of its keys.
 struct ShardResults {
@@ -129,7 +131,8 @@ impl Batch {
             }
             _ => Reply::NilArray,
         };
-        let fits = reply.weight_bytes() <= MAX_FORWARDED_REPLY_BYTES;
+        let lacks_replies = self.executed[index] && self.exceeds_reply_limit();
+        let fits = reply.weight_bytes() <= MAX_FORWARDED_REPLY_BYTES && !lacks_replies;
         let outcome = plain(if fits { reply } else { Reply::too_large(MAX_FORWARDED_REPLY_BYTES) });
         (SequencerReply { number, outcome, dots, written, keys: Vec::new() }, execution)
     }

@@ -11,13 +11,14 @@ use instruments::Planted;
 use instruments::marks::{Mark, reached};
 use maps::SmallMap;
 use metadata::routing::Routing;
-use proto::batch::{BatchPart, Effect, PartRejection, StagedChunk, StagedValue, Vote};
+use proto::batch::{BatchPart, Effect, PartRejection, Share, StagedChunk, StagedValue, Vote};
 use proto::database::Database;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, NodeId, Term};
 use proto::ops::{KeyWrite, Step, Write, keys_of_step};
 use proto::sequencer::{BatchMessage, CrossShardRequest};
 use proto::time::Mono;
+use proto::versions::Versions;
 use shard::arbitration::keys_of;
 use shard::split::Cause;
 use std::time::Duration;
@@ -44,6 +45,8 @@ pub(crate) struct Participant {
     upload: Upload,
     /// Its reply to that part.
     pub(crate) reply: Option<Result<Box<Vote>, PartRejection>>,
+    /// A share that it gets because an equal one was too small.
+    pub(crate) granted_share: Option<Share>,
     /// The leader that got the part last.
     sent_to: Option<(Term, NodeId)>,
     /// When a large part was sent. Another copy waits until that one has left the link.
@@ -70,7 +73,8 @@ impl Participant {
 
     /// Whether it needs no new attempt for this part. Values that it has staged may differ.
     fn has(&self, part: &BatchPart) -> bool {
-        self.vote().is_some() && !self.upload.has_begun() && suffices(&self.part, part)
+        let gets_more_room = self.is_truncated() && part.share.exceeds(self.part.share);
+        self.vote().is_some() && !gets_more_room && !self.upload.has_begun() && suffices(&self.part, part)
     }
 
     pub(crate) fn needs_chunks(&self) -> bool {
@@ -93,9 +97,13 @@ impl Participant {
     fn send(&mut self, group: GroupId, ctx: &mut SequencerContext<'_>) {
         let part = match self.upload.chunk.clone() {
             None => self.part.clone(),
-            chunk => {
-                BatchPart { id: self.part.id, attempt: self.part.attempt, chunk, ..BatchPart::default() }
-            }
+            chunk => BatchPart {
+                id: self.part.id,
+                attempt: self.part.attempt,
+                chunk,
+                share: self.part.share,
+                ..BatchPart::default()
+            },
         };
         let leader = ctx.routing.group_leader(group);
         let now = ctx.now.mono;
@@ -110,9 +118,7 @@ impl Participant {
             before if before == leader && before.is_some() => self.timer.back_off(now, timeout),
             _ => self.timer.start(now, timeout),
         }
-        let prepare =
-            if part.may_pass_memory_limit { BatchMessage::PrepareAtLimit } else { BatchMessage::Prepare };
-        ctx.send_to_leader(group, prepare(Box::new(part)));
+        ctx.send_to_leader(group, BatchMessage::prepare(Box::new(part)));
     }
 }
 
@@ -272,7 +278,19 @@ impl Batch {
                 part.sources = self.sources.clone();
             }
         }
+        if ctx.routing.protocol() >= Versions::SHARED_LIMITS {
+            self.draft_shares(&mut drafts);
+        }
         drafts
+    }
+
+    /// Divides the limits among the parts that have steps.
+    fn draft_shares(&self, drafts: &mut SmallMap<GroupId, Draft>) {
+        let parts = drafts.values().filter(|draft| !draft.part.steps.is_empty()).count();
+        for (group, draft) in drafts.iter_mut().filter(|(_, draft)| !draft.part.steps.is_empty()) {
+            let known = self.participants.get(group);
+            draft.part.share = known.map_or(Share::one_of(parts), |known| known.share_among(parts));
+        }
     }
 
     /// Adds the keys that the last run has read, and those of earlier parts, in ascending order.

@@ -70,10 +70,10 @@ impl Batch {
             rejections.is_empty() || ctx.config.planted.is(Planted::CommittedWithoutAll),
             !self.run.needs_locks,
         ];
-        let is_truncated =
-            self.participants.values().any(|known| known.vote().is_some_and(|vote| vote.is_truncated));
+        let has_larger_shares = self.enlarge_shares();
+        let is_truncated = self.participants.values().any(Participant::is_truncated);
         let is_shared = self.requests.iter().filter(|queued| queued.is_live()).count() > 1;
-        let stands = stands.iter().all(|holds| *holds) && !(is_truncated && is_shared);
+        let stands = stands.iter().all(|holds| *holds) && !has_larger_shares && !(is_truncated && is_shared);
         if stands && self.participants.values().any(Participant::needs_chunks) {
             return if self.send_chunks(ctx) { Progress::Moved } else { Progress::Aborts(self.id) };
         }
@@ -83,11 +83,12 @@ impl Batch {
             return Progress::Moved;
         }
         reached(Mark::BatchRanAgain);
-        let mut is_too_much = is_truncated;
+        let mut is_too_much = is_truncated && !has_larger_shares;
         for (group, rejection) in rejections {
             match rejection {
                 PartRejection::OutOfMemory => self.fail_writers(group, &Failure::out_of_memory(), ctx),
                 PartRejection::DiskFull => self.fail_writers(group, &Failure::disk_full(), ctx),
+                PartRejection::TooMuchWork(_) if has_larger_shares => {}
                 PartRejection::TooMuchWork(error) if !is_shared => self.reply_to_all(&error),
                 PartRejection::TooMuchWork(_) => is_too_much = true,
                 PartRejection::Outdated(_) | PartRejection::Busy => {}

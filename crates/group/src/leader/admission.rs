@@ -326,7 +326,8 @@ impl Admitter<'_> {
             None => KeyLocks::default(),
         };
         let fresh = || Sandbox::for_keys_of(self.shard.state(), self.at, self.protocol);
-        match work_limit::check_steps(self.shard.state(), &part.steps, entries == 0 && self.is_quiet, fresh) {
+        let is_first = entries == 0 && self.is_quiet;
+        match work_limit::check_steps(self.shard.state(), &part.steps, part.share, is_first, fresh) {
             Verdict::Propose { .. } => {}
             Verdict::Wait => return Admission::Wait,
             Verdict::Reject(reply) => return self.reject(part, PartRejection::TooMuchWork(reply)),
@@ -345,6 +346,7 @@ impl Admitter<'_> {
             keys.add(part);
         }
         let mut held = HeldLocks::new(part.id, part.attempt, keys, self.now, self.outbox.excused());
+        held.share = Some(part.share);
         match &self.locks.held {
             Some(earlier) => held.since = earlier.since,
             None => self.turn.reset(),

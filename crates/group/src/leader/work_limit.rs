@@ -6,6 +6,7 @@
 
 use crate::scripts::{Access, Sandbox};
 use datatypes::work;
+use proto::batch::Share;
 use proto::limits::MAX_COMMAND_WORK;
 use proto::log_entry::EntryAction;
 use proto::ops::{Step, keys_of_step};
@@ -34,51 +35,59 @@ pub(crate) fn check_action(
     is_first: bool,
     copy: impl FnOnce() -> Sandbox,
 ) -> Verdict {
-    match action {
+    let steps = match action {
         EntryAction::Apply(write) => {
             let work = work::of_write(state, write);
-            verdict(work, work::potential_of_write(write), is_first, || work)
+            return verdict(work, work::potential_of_write(write), Share::WHOLE, is_first, || work);
         }
-        EntryAction::Atomic(transaction) => check_steps(state, &transaction.steps, is_first, copy),
-        EntryAction::Prepare(part) => check_steps(state, &part.transaction.steps, is_first, copy),
-        EntryAction::Commit(part) => check_steps(state, &part.transaction.steps, is_first, copy),
-        _ => Verdict::Propose { work: 0 },
-    }
+        EntryAction::Atomic(transaction) => &transaction.steps,
+        EntryAction::Prepare(part) => &part.transaction.steps,
+        EntryAction::Commit(part) => &part.transaction.steps,
+        _ => return Verdict::Propose { work: 0 },
+    };
+    check_steps(state, steps, Share::WHOLE, is_first, copy)
 }
 
-/// Like `check_action`, for the steps of one entry.
+/// Like `check_action`, for the steps of one entry, which may use this share of the limit.
 pub(crate) fn check_steps(
     state: &ShardState,
     steps: &[Step],
+    share: Share,
     is_first: bool,
     copy: impl FnOnce() -> Sandbox,
 ) -> Verdict {
     let work = work::of_steps(state, steps);
     let potential = work::potential_of_steps(steps);
-    verdict(work, potential, is_first, || {
-        if steps.len() > 1 { work_in_trial(state, copy(), steps) } else { work }
+    verdict(work, potential, share, is_first, || {
+        if steps.len() > 1 { work_in_trial(state, copy(), steps, limit_of(share)) } else { work }
     })
 }
 
+fn limit_of(share: Share) -> u64 {
+    MAX_COMMAND_WORK / share.parts() as u64
+}
+
 /// `potential` is the work with the largest possible values, and `exact` computes the real work.
-fn verdict(work: u64, potential: u64, is_first: bool, exact: impl FnOnce() -> u64) -> Verdict {
-    let could_exceed = potential > MAX_COMMAND_WORK;
+fn verdict(work: u64, potential: u64, share: Share, is_first: bool, exact: impl FnOnce() -> u64) -> Verdict {
+    let could_exceed = potential > limit_of(share);
     if (work > HEAVY || could_exceed) && !is_first {
         return Verdict::Wait;
     }
-    let work = if could_exceed && work <= MAX_COMMAND_WORK { exact() } else { work };
-    work::rejection(work).map_or(Verdict::Propose { work }, Verdict::Reject)
+    let work = if could_exceed && work <= limit_of(share) { exact() } else { work };
+    // A client gets the error only if all the parts that divide the limit have exceeded it.
+    let in_all_parts = work.saturating_mul(share.parts() as u64);
+    work::rejection(in_all_parts).map_or(Verdict::Propose { work }, Verdict::Reject)
 }
 
 /// The work of a transaction, with each step estimated on the state that the earlier ones leave.
 /// It stops before the step that would exceed the limit.
-fn work_in_trial(state: &ShardState, mut copy: Sandbox, steps: &[Step]) -> u64 {
+fn work_in_trial(state: &ShardState, mut copy: Sandbox, steps: &[Step], limit: u64) -> u64 {
     let mut work = 0_u64;
     for (index, step) in steps.iter().enumerate() {
         copy.load(state, keys_of_step(step).as_deref(), Access::of(step));
         let estimate = work::of_step(copy.state(), step);
         work = work.saturating_add(estimate);
-        if work > MAX_COMMAND_WORK || index + 1 == steps.len() {
+        if work > limit || index + 1 == steps.len() {
             break;
         }
         if let Step::Write(write) = step {

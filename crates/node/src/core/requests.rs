@@ -131,12 +131,11 @@ impl Core {
         if !group.view().serves {
             return self.participant.keep_early(id, from, message);
         }
+        let message = match message.into_part() {
+            Ok(part) => return self.part_received(id, part),
+            Err(other) => other,
+        };
         match message {
-            BatchMessage::Prepare(part) => self.part_received(id, part),
-            BatchMessage::PrepareAtLimit(mut part) => {
-                part.may_pass_memory_limit = true;
-                self.part_received(id, part)
-            }
             BatchMessage::Outcome { id: batch, committed } => self.outcome_received(id, batch, committed),
             BatchMessage::OutcomeWanted { shard, id: batch } if id == HOME => {
                 self.outcome_wanted(from, shard, batch)

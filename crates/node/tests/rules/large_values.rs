@@ -50,8 +50,8 @@ fn rename() -> Request {
 }
 
 fn chunk_of(message: &Message) -> Option<&StagedChunk> {
-    let Message::Batch { message: BatchMessage::Prepare(part), .. } = message else { return None };
-    part.chunk.as_ref()
+    let Message::Batch { message, .. } = message else { return None };
+    message.part()?.chunk.as_ref()
 }
 
 fn is_last_chunk(message: &Message) -> bool {

@@ -8,7 +8,6 @@ use instruments::Planted;
 use proto::command::Request;
 use proto::peer::Message;
 use proto::reply::Reply;
-use proto::sequencer::BatchMessage;
 
 /// A cluster with a long list that the sequencer lacks. Returns the sequencer, the list, and
 /// another such key.
@@ -23,9 +22,9 @@ fn with_remote_list(planted: Planted) -> (Cluster, usize, String, String) {
 fn the_vote_checks_the_version_of_an_answer() {
     only_without(Planted::ShippedVersionUnchecked, |planted| {
         let (mut cluster, sequencer, list, other) = with_remote_list(planted);
-        cluster.lost = Some(Box::new(|message| {
-            matches!(message, Message::Batch { message: BatchMessage::Prepare(_), .. })
-        }));
+        cluster.lost = Some(Box::new(
+            |message| matches!(message, Message::Batch { message, .. } if message.part().is_some()),
+        ));
         // The batch's time is ahead of the direct write, which otherwise repeats the run too.
         cluster.ahead_ms[sequencer] = 200;
         let pop = cluster.send_request(

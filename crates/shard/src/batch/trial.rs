@@ -8,14 +8,14 @@
 //! could make a difference, the trial run is repeated, and its result replaces the keys.
 
 use super::PreparedPart;
-use crate::limits::MAX_VOTE_REPLY_BYTES;
+use crate::limits::{MAX_BATCH_REPLY_BYTES, MAX_VOTE_REPLY_BYTES};
 use crate::{ShardMachine, arbitration, query};
 use bytes::Bytes;
 use datatypes::Report;
 use datatypes::footprint::footprint;
 use instruments::Planted;
 use instruments::marks::{Mark, reached};
-use proto::batch::{Effect, Vote};
+use proto::batch::{Effect, Share, Vote};
 use proto::database::Database;
 use proto::hlc::Timestamp;
 use proto::ops::{
@@ -131,7 +131,7 @@ fn is_flushed(flush: &Write, key: &[u8]) -> bool {
 
 impl ShardMachine {
     /// The vote for the part that waits.
-    pub fn vote(&self, clock: ExecutionClock) -> Option<Vote> {
+    pub fn vote(&self, share: Share, clock: ExecutionClock) -> Option<Vote> {
         let prepared = self.batches.prepared()?;
         let part = &prepared.part;
         let is_live = |item: &ItemRef<'_>| {
@@ -157,7 +157,7 @@ impl ShardMachine {
         if vote.needs_chunks || part.watches.is_empty() && part.steps.iter().all(always_returns_ok) {
             vote.replies = vec![Reply::OK; part.steps.len()];
         } else if !part.steps.is_empty() || !part.effects.is_empty() {
-            self.run_steps(prepared, &mut vote, clock);
+            self.run_steps(prepared, share, &mut vote, clock);
         }
         Some(vote)
     }
@@ -177,7 +177,8 @@ impl ShardMachine {
         prepared.part.steps.iter().filter_map(written_ms).fold(prepared.earliest_ms, u64::max)
     }
 
-    fn run_steps(&self, prepared: &PreparedPart, vote: &mut Vote, clock: ExecutionClock) {
+    fn run_steps(&self, prepared: &PreparedPart, share: Share, vote: &mut Vote, clock: ExecutionClock) {
+        let most_bytes = MAX_VOTE_REPLY_BYTES.min(MAX_BATCH_REPLY_BYTES / share.parts());
         let mut trial = Trial::new(self, prepared);
         let mut bytes = 0;
         for effect in &prepared.part.effects {
@@ -199,11 +200,10 @@ impl ShardMachine {
                 };
                 ItemSummary::hide_versions(reply, keys, is_written);
             }
-            let fits =
-                |reply: &Reply| is_small(reply) || bytes + reply.weight_bytes() <= MAX_VOTE_REPLY_BYTES;
+            let fits = |reply: &Reply| is_small(reply) || bytes + reply.weight_bytes() <= most_bytes;
             let reply = reply.filter(fits).unwrap_or_else(|| {
                 vote.is_truncated = true;
-                Reply::too_large(MAX_VOTE_REPLY_BYTES)
+                Reply::too_large(most_bytes)
             });
             bytes += reply.weight_bytes();
             vote.replies.push(reply);

@@ -1,0 +1,57 @@
+//! Divides the limits on work and replies among the parts of a batch.
+//!
+//! One node may hold every shard, so limits for each shard would not protect it. All parts start
+//! with equal shares. Those that need more are sent again, and divide the limit among themselves.
+//! For example, if 2 of 32 parts exceed their share, each of them gets a half next.
+//!
+//! A request is therefore rejected only when `k` parts have each exceeded a `k`th of a limit, which
+//! proves that together they exceed all of it.
+
+use crate::batch::Batch;
+use crate::parts::Participant;
+use proto::batch::{PartRejection, Share, Vote};
+use shard::limits::MAX_BATCH_REPLY_BYTES;
+
+impl Participant {
+    pub(crate) fn is_truncated(&self) -> bool {
+        self.vote().is_some_and(|vote| vote.is_truncated)
+    }
+
+    fn has_too_much_work(&self) -> bool {
+        matches!(self.reply, Some(Err(PartRejection::TooMuchWork(_))))
+    }
+
+    /// The share of its next attempt, if this many parts have steps.
+    pub(crate) fn share_among(&self, parts: usize) -> Share {
+        let equal = Share::one_of(parts);
+        self.granted_share.filter(|granted| granted.exceeds(equal)).unwrap_or(equal)
+    }
+}
+
+impl Batch {
+    /// Grants larger shares to the parts that have exceeded theirs. Returns whether any got one.
+    pub(crate) fn enlarge_shares(&mut self) -> bool {
+        let votes = self.participants.values().filter_map(Participant::vote);
+        let has_room = votes.map(Vote::weight_bytes).sum::<usize>() <= MAX_BATCH_REPLY_BYTES;
+        let for_work = self.enlarge_shares_where(Participant::has_too_much_work);
+        let for_replies = has_room && self.enlarge_shares_where(Participant::is_truncated);
+        for_work || for_replies
+    }
+
+    fn enlarge_shares_where(&mut self, needs_more: fn(&Participant) -> bool) -> bool {
+        let share = Share::one_of(self.participants.values().filter(|known| needs_more(known)).count());
+        let mut has_granted = false;
+        for known in self.participants.values_mut() {
+            if needs_more(known) && share.exceeds(known.part.share) {
+                known.granted_share = Some(share);
+                has_granted = true;
+            }
+        }
+        has_granted
+    }
+
+    /// Whether replies are missing because the parts together exceed the limit.
+    pub(crate) fn exceeds_reply_limit(&self) -> bool {
+        self.participants.values().any(|known| known.is_truncated() && known.part.share != Share::WHOLE)
+    }
+}
