@@ -65,6 +65,13 @@ async function seeRow(page, selector, pattern) {
   }
 }
 
+/** Edits the responses of a route, for states that a test cannot produce quickly. */
+const editResponses = (page, route, edit) => page.route(route, async (intercepted) => {
+  const json = await (await intercepted.fetch()).json();
+  edit(json);
+  await intercepted.fulfill({ json });
+});
+
 const open = (page, link) => page.getByRole('link', { name: link, exact: true }).click();
 
 const press = (scope, name) => scope.getByRole('button', { name, exact: true }).click();
@@ -88,4 +95,4 @@ async function audit(page, name) {
   assert.deepStrictEqual(found, [], `axe-core on ${name}: ${found.join('\n')}`);
 }
 
-module.exports = { audit, open, openPage, press, see, seeRow, withBrowser };
+module.exports = { audit, editResponses, open, openPage, press, see, seeRow, withBrowser };

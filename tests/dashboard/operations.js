@@ -4,7 +4,7 @@ const assert = require('node:assert');
 const { X509Certificate } = require('node:crypto');
 const fs = require('node:fs');
 const path = require('node:path');
-const { audit, open, openPage, see, seeRow } = require('./browser.js');
+const { audit, editResponses, open, openPage, see, seeRow } = require('./browser.js');
 const { test } = require('./report.js');
 
 const SIZE = '[\\d.,]+ \\w*B';
@@ -19,13 +19,6 @@ async function auditThemes(page, name) {
     await audit(page, `${name}-${colorScheme}`);
   }
 }
-
-/** Edits the responses of a route, for states that a test cannot produce quickly. */
-const editResponses = (page, route, edit) => page.route(route, async (intercepted) => {
-  const json = await (await intercepted.fetch()).json();
-  edit(json);
-  await intercepted.fulfill({ json });
-});
 
 async function fiveNodes(cluster, browser) {
   const redis = cluster.redis(1);

@@ -8,7 +8,7 @@ import { members } from './status.js';
 const figure = (name, value, rest, title) =>
   h('div', { title }, h('dt', name), h('dd', value, rest && h('small', ` ${rest}`)));
 
-/** @param {Resources[]} resources */
+/** A node remembers a backup only until it restarts. @param {Resources[]} resources */
 function backup(resources) {
   const processes = resources.flatMap(({ process }) => process ?? []);
   const ages = processes.flatMap((process) => process.backup_age_s ?? []);
@@ -16,7 +16,7 @@ function backup(resources) {
   if (ages.length) return figure(name, age(Math.min(...ages)), 'ago');
   if (!processes.length) return figure(name, '–');
   const uptime = age(Math.max(...processes.map((process) => process.uptime_s)));
-  return figure(name, 'None', `in ${uptime}`, 'A restart forgets earlier backups');
+  return figure(name, 'None', `in ${uptime}`, 'Nodes know only the backups since their start');
 }
 
 /** The certificate that expires first. @param {Resources[]} resources */

@@ -2,7 +2,7 @@
 
 import { h } from './dom.js';
 import { bytes } from './format.js';
-import { badge, table } from './widgets.js';
+import { badge, state, table } from './widgets.js';
 
 /** As in the health checks. */
 const LOW_SHARE = 0.9;
@@ -15,13 +15,14 @@ function list(parts) {
 
 /** @param {Resources} node */
 function usage({ data_bytes: used, memory_limit_bytes: limit }) {
-  if (!limit) return h('strong', bytes(used));
+  if (!limit) return [h('strong', bytes(used)), h('small.below', 'no limit')];
   const tone = used >= limit ? 'bad' : used >= limit * LOW_SHARE ? 'warn' : 'plain';
-  return [h('strong', `${bytes(used)} `), badge(tone, `${Math.floor((100 * used) / limit)}%`)];
+  return [h('strong', `${bytes(used)} `), badge(tone, `${Math.floor((100 * used) / limit)}%`), h('small.below', `of ${bytes(limit)}`)];
 }
 
 /** @param {Resources[]} resources */
 export function memoryTable(resources) {
+  if (resources.length === 0) return state('No node has reported its memory');
   return table('Memory by use', ['Node', 'Used', 'Data', 'Scripts', 'Unresolved writes', 'Histories', 'Rest', 'Largest shards'],
     resources.map((node) => {
       const parts = node.memory;

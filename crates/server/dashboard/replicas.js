@@ -24,7 +24,7 @@ const TEXTS = ['string', 'ReJSON-RL'];
 const rowIds = (value) =>
   value?.items.map((row, index) => JSON.stringify([value.type, value.type === 'list' && index, row])) ?? [];
 
-/** @param {Value | null} value */
+/** Equal for equal values. @param {Value | null} value */
 const fingerprint = (value) => JSON.stringify(value && [value.length, value.expires_at_ms, rowIds(value).sort()]);
 
 /** @param {Replica[]} answers */

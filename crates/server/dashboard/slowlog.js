@@ -9,6 +9,16 @@ import { badge, missingNodes, state, table } from './widgets.js';
 const MAX_ROWS = 50;
 const MAX_WAITS = 10;
 
+/** @type {Record<string, string>} */
+const CAUSES = {
+  worker: 'a busy worker',
+  connection: 'earlier requests',
+  session: 'its session',
+  lock: 'a lock',
+  quorum: 'leader and quorum',
+  replica: 'a replica',
+};
+
 /** The newest entries of all nodes. @param {SlowLog[]} logs @param {'entries' | 'waits'} kind @param {number} count */
 const rows = (logs, kind, count) => logs
   .flatMap((log) => (log[kind] ?? []).map((entry) => ({ node: log.node, ...entry })))
@@ -18,7 +28,7 @@ const rows = (logs, kind, count) => logs
     time(entry.time_s * 1000),
     `Node ${entry.node}`,
     h('strong', duration(entry.duration_us / 1e6)),
-    ...(entry.cause ? [badge('plain', entry.cause)] : []),
+    ...(entry.cause ? [badge('plain', CAUSES[entry.cause] ?? entry.cause)] : []),
     h('div.wide', text(entry.command.join(' '))),
     h('code', entry.client),
   ]);
