@@ -9,11 +9,13 @@ pub(crate) const MAX_OBSERVED_SCRIPTS: usize = 16_384;
 /// Keys of recent cross-shard scripts that a worker remembers. A new key replaces an older one.
 pub(crate) const MAX_HOT_SCRIPT_KEYS: usize = 1_024;
 
-/// Bytes of these writes.
+/// Bytes of the writes in flight in one coordinator's write channel to one shard. A write that
+/// would exceed this is rejected with `TRYAGAIN`.
 pub(crate) const MAX_WRITE_CHANNEL_BYTES: usize = 128 * 1024 * 1024;
 /// SETs that a write channel sends as one write. Further ones begin another.
 pub const MAX_MERGED_SETS: usize = 32;
-/// The key and value of such a SET. A larger one is sent by itself.
+/// The key and value of a SET that a write channel may merge with others. A larger SET is sent by
+/// itself.
 pub const MAX_MERGED_SET_BYTES: usize = 512;
 
 /// Shards for which a coordinator keeps what one connection wrote there, for `WAIT`. Beyond that
@@ -30,7 +32,8 @@ pub(crate) const MAX_WATCH_READ_BYTES: usize = 256 * 1024;
 /// The pairs of a watched key or prefix and a shard that one worker follows. Further watches get
 /// `TRYAGAIN`.
 pub(crate) const MAX_WATCH_PULLS: usize = 1_048_576;
-/// The pairs that one worker starts at once, for prefixes in several shards. Further watches wait.
+/// The pairs of a watched prefix and a shard that one worker starts to follow at once, for prefixes
+/// in several shards. Further watches wait.
 pub(crate) const MAX_STARTING_WATCH_PULLS: usize = 4_096;
 /// A watch that has waited this long for its start gets `TRYAGAIN`, in milliseconds.
 pub(crate) const MAX_WATCH_START_MS: u64 = 30_000;

@@ -11,10 +11,10 @@ pub const MAX_LCS_CELLS: usize = 16 * 1024 * 1024;
 /// does this work when it applies the entry, and can do nothing else meanwhile.
 pub const MAX_COMBINED_ELEMENTS: usize = 1_000_000;
 
-/// The text that one command on JSON documents scans, and the values that one segment of a path
-/// selects. Both are part of the log's semantics.
+/// The text that one command on JSON documents scans. This is part of the log's semantics.
 pub const MAX_JSON_SCANNED_BYTES: usize = 512 * 1024 * 1024;
-/// See [`MAX_JSON_SCANNED_BYTES`].
+/// The values that one segment of a JSON path selects. With more, the command fails. This is part
+/// of the log's semantics.
 pub const MAX_JSON_MATCHES: usize = 500_000;
 
 /// The longest string or document whose value a change includes. This is part of the log's

@@ -13,8 +13,8 @@ pub(crate) const MAX_PLACEHOLDERS: u64 = 16;
 /// The keys that a leader's sandbox copies one by one. For more, a view of the shard is cheaper.
 pub const MAX_LOADED_KEYS: usize = 256;
 
-/// The same at the memory limit, for scripts that have `allow-oom` or whose first write adds
-/// nothing.
+/// Bytes by which a script may grow the data at the memory limit, if it has `allow-oom` or its
+/// first write adds nothing.
 pub(crate) const MAX_SCRIPT_GROWTH_AT_LIMIT_BYTES: u64 = 64 * 1024;
 
 /// Sequential reads that wait at one replica of a shard. The replica rejects further reads, and
@@ -28,12 +28,14 @@ pub(crate) const MAX_PARTIAL_SNAPSHOT_BACKLOG_BYTES: usize = 8 * 1024 * 1024;
 /// The memory for the histories, request IDs and filters of all shards, if no node has a memory
 /// limit. Beyond a shard's quota its oldest records become hashes, and those are shortened.
 pub const MAX_BOOKKEEPING_BYTES: u64 = 128 * 1024 * 1024;
-/// With a memory limit, they get the smallest limit divided by this.
+/// If nodes have memory limits, the histories, request IDs and filters of all shards get the
+/// smallest limit divided by this.
 pub const BOOKKEEPING_SHARE: u64 = 8;
 
 /// Keys that a worker chooses for eviction at a time.
 pub(crate) const MAX_VICTIMS: usize = 1_024;
-/// The size of their names, beyond which it chooses no further one.
+/// The names of the keys that a worker chooses for eviction at a time. Beyond this size it chooses
+/// no further key.
 pub(crate) const MAX_VICTIM_NAME_BYTES: usize = 1024 * 1024;
 /// Evictions in a leader's queue. It drops further ones, which are then sent again.
 pub(crate) const MAX_QUEUED_EVICTIONS: usize = 16;
@@ -46,7 +48,8 @@ pub(crate) const MAX_HELD_PULLS: usize = 65_536;
 
 /// The memory of a node for the entries that an archiver has yet to read.
 pub const MAX_ARCHIVE_BUFFER_BYTES: u64 = 64 * 1024 * 1024;
-/// The part of that memory which they get even if the memory limit leaves none.
+/// The memory that a node allows for the entries that an archiver has yet to read, even if its
+/// memory limit leaves none.
 pub const MIN_ARCHIVE_BUFFER_BYTES: u64 = 4 * 1024 * 1024;
 /// How long a node keeps entries after an archiver's last call.
 pub const ARCHIVE_LEASE: std::time::Duration = std::time::Duration::from_secs(600);

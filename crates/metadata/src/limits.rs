@@ -10,9 +10,10 @@ pub const MAX_SETTINGS: usize = 256;
 pub const MAX_SETTING_NAME_BYTES: usize = 64;
 /// Groups whose replicas change at the same time. Further ones wait.
 pub const MAX_MOVES: usize = 4;
-/// The shortest time after which an unreachable node can be considered lost.
+/// The smallest value of the setting `replace-after`, the time after which an unreachable node is
+/// considered lost.
 pub const MIN_REPLACE_AFTER_MS: u64 = 1_000;
-/// The longest such time: 365 days.
+/// The largest value of the setting `replace-after`: 365 days.
 pub const MAX_REPLACE_AFTER_MS: u64 = 365 * 24 * 60 * 60 * 1_000;
 /// The longest name of a region.
 pub const MAX_REGION_BYTES: usize = 63;
@@ -23,7 +24,7 @@ pub const MAX_USERS_BYTES: usize = 1024 * 1024;
 /// ends as UNKNOWN.
 pub const MAX_RECENT_USER_CHANGES: usize = 256;
 
-/// The smallest value of that setting.
+/// The smallest value of the setting `watch-history`, the size of each shard's history of changes.
 pub const MIN_WATCH_HISTORY_BYTES: u64 = 64 * 1024;
-/// Its largest value.
+/// The largest value of the setting `watch-history`.
 pub const MAX_WATCH_HISTORY_BYTES: u64 = 256 * 1024 * 1024;

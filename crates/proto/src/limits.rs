@@ -112,9 +112,10 @@ pub const MAX_KNOWN_SCRIPT_BYTES: usize = 16 * 1024 * 1024;
 pub const DEFAULT_MAX_CLIENTS: usize = 10_000;
 /// The arguments of a command that `MONITOR` shows.
 pub const MAX_MONITORED_ARGUMENTS: usize = 128;
-/// The bytes that it shows of each.
+/// The bytes that `MONITOR` shows of each argument.
 pub const MAX_MONITORED_ARGUMENT_BYTES: usize = 1_024;
-/// The arguments that it shows of the calls of one request's scripts. Further calls are counted.
+/// Bytes of arguments that `MONITOR` shows for all calls of one request's scripts. Further calls
+/// are only counted.
 pub const MAX_MONITORED_SCRIPT_BYTES: usize = 64 * 1024;
 /// Commands that a node runs on all other nodes at one time. Further ones wait.
 pub const MAX_FAN_OUTS: usize = 16;
@@ -135,7 +136,7 @@ pub const MAX_CLIENT_NAME_BYTES: usize = 64;
 pub const MAX_UNCOMMITTED_BYTES_PER_GROUP: usize = 64 * 1024 * 1024;
 /// The writes in one Raft entry. Further ones begin another entry.
 pub const MAX_RUN_ENTRIES: usize = 1_024;
-/// Their size, unless there is only one.
+/// The size of the writes in one Raft entry. A single write may be larger.
 pub const MAX_RUN_BYTES: usize = 256 * 1024;
 /// A leader does not send a value of this size back to the follower that has forwarded it.
 pub const MIN_OMITTED_VALUE_BYTES: usize = 1024;
@@ -195,7 +196,8 @@ pub const MAX_USER_NAME_BYTES: usize = 64;
 pub const MAX_USER_BYTES: usize = 16 * 1024;
 /// An ACL file.
 pub const MAX_ACL_FILE_BYTES: usize = 4 * 1024 * 1024;
-/// The length of one such code.
+/// The longest error code that `INFO errorstats` counts by name. The code is the first word of an
+/// error, and an error with a longer one counts as `ERR`.
 pub const MAX_ERROR_CODE_BYTES: usize = 32;
 
 /// The key or prefix of a watch.

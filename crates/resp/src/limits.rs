@@ -18,7 +18,8 @@ pub const MAX_CONNECTIONS: usize = 1_000_000;
 pub const MAX_HTTP_EXCHANGES: usize = 16_384;
 /// The keys that `HOTKEYS GET` returns for each metric.
 pub const MAX_HOT_KEYS: usize = 64;
-/// The candidates that a worker keeps for each metric. Beyond this, it drops the lighter half.
+/// The candidates for `HOTKEYS` that a worker keeps for each metric. Beyond this, it drops the
+/// lighter half.
 pub const MAX_HOT_KEY_BYTES: usize = 256 * 1024;
 /// Commands in flight on one node, beyond one per connection. Further commands are queued, and
 /// rejected after half of their deadline.
@@ -77,7 +78,8 @@ pub const MAX_PENDING_USER_CHANGES: usize = 64;
 pub const MAX_ACL_LOG_ENTRIES: usize = 1_024;
 /// Failed logins of one user from one address that are not delayed.
 pub const MAX_UNDELAYED_LOGIN_FAILURES: u32 = 5;
-/// The longest interval between two login attempts after more failures, in milliseconds.
+/// The longest interval between two login attempts of one user from one address after repeated
+/// failures, in milliseconds.
 pub const MAX_LOGIN_DELAY_MS: u64 = 1_000;
 /// The longest time that a login waits for its turn after failures from the same address.
 pub const MAX_LOGIN_WAIT_MS: u64 = 5_000;
@@ -86,7 +88,7 @@ pub const MAX_LOGIN_WAIT_MS: u64 = 5_000;
 pub const MAX_LOGIN_SOURCES: usize = 4_096;
 /// Arguments of a command in the audit log.
 pub const MAX_AUDIT_ARGUMENTS: usize = 32;
-/// The longest such argument. Longer ones are truncated.
+/// The longest argument of a command in the audit log. Longer ones are truncated.
 pub const MAX_AUDIT_ARGUMENT_BYTES: usize = 256;
 /// Different error codes in `INFO errorstats`. Further ones count as `ERR`.
 pub const MAX_ERROR_CODES: usize = 128;
@@ -97,7 +99,7 @@ pub const MAX_SHOWN_ITEMS: usize = 100;
 
 /// Events that a node keeps for `quartet trace`. It counts further ones.
 pub const MAX_TRACE_RECORDS: usize = 50_000;
-/// The longest text of such an event.
+/// The longest text of an event of `quartet trace`. Longer ones are truncated.
 pub const MAX_TRACE_TEXT_BYTES: usize = 300;
 
 /// Commands that the slow log of a node keeps, whatever `slowlog-max-len` says.

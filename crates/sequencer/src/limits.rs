@@ -19,5 +19,6 @@ pub(crate) const MAX_BATCH_BYTES: usize = 4 * 1024 * 1024;
 pub const MAX_BATCH_SCRIPT_UNITS: u64 = 1_000_000;
 /// Requests that wait at the sequencer. Coordinators keep further ones and send them again.
 pub(crate) const MAX_SEQUENCER_QUEUE: usize = 65_536;
-/// Bytes of these requests.
+/// Bytes of the requests that wait at the sequencer. Coordinators keep further requests and send
+/// them again.
 pub(crate) const MAX_SEQUENCER_QUEUE_BYTES: usize = 128 * 1024 * 1024;

@@ -4,11 +4,12 @@ use proto::limits::MAX_NODES;
 
 /// The request bodies of all HTTP connections. Beyond this, large ones are read one at a time.
 pub const MAX_HTTP_BODY_BYTES: usize = 64 * 1024 * 1024;
-/// So much of each body does not count toward that.
+/// The first bytes of each HTTP request body, which do not count toward [`MAX_HTTP_BODY_BYTES`]. A
+/// small request therefore never waits for another client.
 pub const MAX_UNCOUNTED_BODY_BYTES: usize = 16 * 1024;
 /// The unwritten responses to commands over HTTP. Beyond this, a large one is replaced by an error.
 pub const MAX_HTTP_RESPONSE_BYTES: usize = 256 * 1024 * 1024;
-/// A response up to this size is always sent.
+/// An HTTP response up to this size is sent even beyond [`MAX_HTTP_RESPONSE_BYTES`].
 pub const MAX_UNCOUNTED_RESPONSE_BYTES: usize = 64 * 1024;
 /// HTTP connections beyond the limit of clients. Each gets one request, which must be a probe or a
 /// scrape.
@@ -23,10 +24,10 @@ pub const MAX_CORE_QUEUE_BYTES: usize = 8 * 1024 * 1024;
 /// The conflict file of one node. Beyond that it drops its oldest records, first those of expired
 /// writes and duplicates.
 pub const MAX_CONFLICT_FILE_BYTES: u64 = 1024 * 1024 * 1024;
-/// Records that wait to be written to it. Further ones are dropped and counted, first those of
-/// expired writes and duplicates.
+/// Records that wait to be written to the conflict file. Further ones are dropped and counted,
+/// first those of expired writes and duplicates.
 pub const MAX_QUEUED_CONFLICT_BYTES: usize = 64 * 1024 * 1024;
-/// One page of a listing of that file. A larger record is a page of its own.
+/// One page of a listing of the conflict file. A larger record is a page of its own.
 pub const MAX_CONFLICT_PAGE_BYTES: usize = 1024 * 1024;
 
 /// How long a node waits for the reply to a relayed command, in milliseconds.
@@ -65,7 +66,7 @@ pub const MAX_FAULT_MESSAGE_BYTES: usize = 128 * 1024;
 pub const MAX_FAULT_COMMANDS: usize = 64;
 /// The default duration of an injected pause, in milliseconds.
 pub const DEFAULT_FAULT_PAUSE_MS: u64 = 10_000;
-/// The longest such pause, in milliseconds.
+/// The longest injected pause, in milliseconds.
 pub const MAX_FAULT_PAUSE_MS: u64 = 60_000;
 
 /// The RDB files that a node writes or sends at one time. A further `SYNC` gets `TRYAGAIN`.

@@ -22,12 +22,12 @@ pub const MAX_DEDUP_REPLY_BYTES: usize = 4 * 1024 * 1024;
 
 /// Clients with idempotent writes that one shard's dedup table tracks, until its log has a quota.
 pub(crate) const MAX_IDEMPOTENT_CLIENTS: usize = 65_536;
-/// Request IDs and replies retained for one such client.
+/// Request IDs and replies that a shard retains for one client with idempotent writes.
 pub const MAX_REPLIES_PER_CLIENT: usize = 64;
-/// Bytes of replies retained for one such client.
+/// Bytes of replies that a shard retains for one client with idempotent writes.
 pub(crate) const MAX_REPLY_BYTES_PER_CLIENT: usize = 1024 * 1024;
-/// Bytes of replies retained for all such clients of one shard, until its log has a quota. Further
-/// idempotent writes are rejected.
+/// Bytes of replies that a shard retains for all clients with idempotent writes, until its log has
+/// a quota. Further idempotent writes are rejected.
 pub(crate) const MAX_IDEMPOTENT_REPLY_BYTES: usize = 16 * 1024 * 1024;
 /// How long the replies to idempotent writes are retained, in milliseconds of commit time.
 pub(crate) const IDEMPOTENT_REPLY_RETENTION_MS: u64 = 10 * 60 * 1000;
@@ -38,18 +38,22 @@ pub(crate) const MAX_KEY_HISTORIES: usize = 262_144;
 /// Bytes of the absent keys that a shard's leader tracks for `WATCH`. Beyond that it drops the
 /// older half, and deletions of other keys in their slots can abort their transactions.
 pub(crate) const MAX_WATCHED_ABSENT_BYTES: usize = 8 * 1024 * 1024;
-/// Below that limit, such a key is tracked for at least this long.
+/// A shard's leader tracks an absent key for `WATCH` for at least this long, unless it reaches
+/// [`MAX_WATCHED_ABSENT_BYTES`].
 pub(crate) const WATCHED_ABSENT_RETENTION_MS: u64 = 5 * 60 * 1_000;
 /// Superseded writes in the conflict log of one shard. Beyond that it drops the oldest.
 pub const MAX_CONFLICTS: usize = 1_024;
-/// Bytes of these superseded writes.
+/// Bytes of the superseded writes in the conflict log of one shard. Beyond that it drops the
+/// oldest.
 pub(crate) const MAX_CONFLICT_BYTES: usize = 1024 * 1024;
 
 /// The watched keys and prefixes that a shard always records separately. It records more while they
 /// fit into half of its history, and for further ones their whole database. This is part of the
 /// log's semantics.
 pub(crate) const MIN_WATCH_SCOPES: usize = 256;
-/// It keeps them for at least this long, in milliseconds.
+/// How long a replica keeps the changes that its history has dropped, for watchers that have yet to
+/// read them, in milliseconds. This is a minimum, which holds while the changes fit into
+/// `MAX_WATCH_BACKLOG_BYTES`.
 pub const WATCH_BACKLOG_MS: u64 = 10_000;
 
 /// A stream that RESTORE has unpacked from its payload. It is one log entry, so it fits a frame.

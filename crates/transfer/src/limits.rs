@@ -10,11 +10,12 @@ pub(crate) const MAX_IMPORT_REMARKS: usize = 1_000;
 pub(crate) const MAX_IMPORT_HELD_BYTES: usize = 64 * 1024 * 1024;
 /// The commands in one transaction of a migration, unless one of the source's has more.
 pub(crate) const MAX_MIGRATION_BATCH_COMMANDS: usize = 2_000;
-/// Their bytes.
+/// Bytes of the commands in one transaction of a migration, unless one of the source's has more.
 pub(crate) const MAX_MIGRATION_BATCH_BYTES: usize = 2 * 1024 * 1024;
 /// The keys that `migrate verify` leaves to `finish`. With more, it fails.
 pub(crate) const MAX_MIGRATION_UNCHECKED_KEYS: usize = 100_000;
-/// The differing keys after which it stops.
+/// The differing keys after which a migration stops comparing the source with the target, and the
+/// problems of keys that `migrate check` lists.
 pub(crate) const MAX_MIGRATION_DIFFERENCES: usize = 100;
 /// Full copies in a row that may be lost before the follower has caught up.
 pub(crate) const MAX_MIGRATION_COPIES: u32 = 3;
@@ -22,15 +23,16 @@ pub(crate) const MAX_MIGRATION_COPIES: u32 = 3;
 pub(crate) const MAX_IMPORT_DATABASES: u64 = 4_096;
 /// The keys of one feed that wait to be read again. With more, the migration stops.
 pub(crate) const MAX_MIGRATION_MARKED_KEYS: usize = 10_000;
-/// The memory for their values, and that for one command of the source.
+/// The memory for the values of the keys that a migration reads again, and that for one command of
+/// the source.
 pub(crate) const MAX_MIGRATION_HELD_BYTES: u64 = 1024 * 1024 * 1024;
 /// The keys that `migrate finish` compares while the source rejects writes. It names the others.
 pub(crate) const MAX_MIGRATION_SWITCH_KEYS: usize = 1_000;
-/// Their memory on the source.
+/// The source's memory for the keys that `migrate finish` compares while the source rejects writes.
 pub(crate) const MAX_MIGRATION_SWITCH_BYTES: i64 = 512 * 1024;
 /// The pairs of a type and an encoding of which `migrate check` decodes a sample.
 pub(crate) const MAX_MIGRATION_SAMPLED_ENCODINGS: usize = 64;
-/// The keys in each of those samples.
+/// The keys that `migrate check` decodes for each pair of a type and an encoding.
 pub(crate) const MAX_MIGRATION_SAMPLES_PER_ENCODING: usize = 16;
-/// Their memory on the source.
+/// The source's memory for the keys that `migrate check` decodes for one type and encoding.
 pub(crate) const MAX_MIGRATION_SAMPLE_BYTES: u64 = 8 * 1024 * 1024;

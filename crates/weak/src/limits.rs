@@ -6,7 +6,7 @@ pub(crate) const MAX_COPY_BYTES: usize = 32 * 1024 * 1024;
 /// The value that an origin sends unasked, as a spare copy. A larger one is restored only if a
 /// holder replies to the leader.
 pub const MAX_SPARE_COPY_BYTES: usize = 16 * 1024;
-/// What the encoding may add to that value, beside its key: the header, and the framing of a
+/// What the encoding of a spare copy may add to its key and value: the header, and the framing of a
 /// string's chunks.
 pub(crate) const SPARE_COPY_FRAMING_BYTES: usize = 256;
 /// Writes whose copies a leader requests at once.

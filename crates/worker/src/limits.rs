@@ -5,7 +5,7 @@ use proto::limits::MAX_FRAME_BYTES;
 /// The sequencer copies a value of another node up to this size, and ships its calls to larger
 /// ones.
 pub const MAX_SMALL_VALUE_BYTES: usize = 16 * 1024;
-/// Requests of one batch.
+/// Cross-shard requests in one batch of the sequencer.
 pub const MAX_BATCH_REQUESTS: usize = 1_024;
 
 /// A reply that one node sends to another. A larger one is replaced by an error.
@@ -24,7 +24,8 @@ pub(crate) const MAX_UNANSWERED_PINGS: usize = 1_024;
 /// with TRYAGAIN.
 pub const MAX_WRITE_CHANNEL_WINDOW: usize = 16_384;
 
-/// The minimum of each of those budgets.
+/// The default minimum of each budget for catching up: the entries kept for absent members, the
+/// entries kept for reachable followers, and the snapshots that a node fetches at one time.
 pub const MIN_CATCH_UP_BUDGET_BYTES: u64 = 16 * 1024 * 1024;
 /// By how much the data of a node may exceed its memory limit, or a sixteenth of the limit if that
 /// is less.
