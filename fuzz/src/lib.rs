@@ -27,7 +27,7 @@ pub mod mutate;
 pub mod peers;
 pub mod seeds;
 
-#[path = "../../crates/node/tests/cluster/mod.rs"]
+#[path = "../../crates/scenarios/tests/cluster/mod.rs"]
 #[allow(clippy::disallowed_types, clippy::disallowed_methods, missing_docs)]
 mod cluster;
 

@@ -27,8 +27,8 @@ export QUARTET_E2E_LAUNCHER=$cross/$target/quartet-in-qemu
 install -D tests/platforms/quartet-in-qemu "$QUARTET_E2E_LAUNCHER"
 
 cargo_test() {
-  cross_cargo test --target "$target" -p quartet -p server -p node -p scripts -p metadata -p proto \
-    --lib --test e2e --test scenarios --test metadata --test formats "$@"
+  cross_cargo test --target "$target" -p quartet -p server -p node -p scenarios -p shard -p scripts -p metadata -p proto \
+    --lib --test e2e --test scenarios --test entries --test metadata --test formats "$@"
 }
 
 listed=$(cargo_test -- --list)

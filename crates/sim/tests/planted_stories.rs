@@ -1,7 +1,7 @@
 //! For each planted bug, a story that fails a checker or changes its output when every node has
 //! that bug. This shows that the stories can detect real bugs.
 //!
-//! A bug without a story has a scenario in `crates/node/tests`, listed in
+//! A bug without a story has a scenario in `crates/scenarios/tests`, listed in
 //! `every_bug_has_its_story`, or is in `WATCH_BUGS`.
 
 use crate::story_runner::StoryRunner;
@@ -53,10 +53,10 @@ macro_rules! caught {
                 Planted::ReadDoesNotJoinDots,
                 Planted::OutboxGoesWithReplica,
                 Planted::OnlyBeginnerLeavesJoint,
-                // Scenarios in `crates/node/tests` catch the rest. `arbitration.rs`:
+                // `crates/shard/tests/arbitration.rs` catches these two.
                 Planted::PredecessorNotChecked,
                 Planted::FloorNotEnforced,
-                // `listed_origins.rs` and `quarantine.rs`:
+                // Scenarios catch the rest. `listed_origins.rs` and `quarantine.rs`:
                 Planted::TakesUnlisted,
                 Planted::ListingUnseen,
                 Planted::BaseIsNewest,
@@ -75,20 +75,20 @@ macro_rules! caught {
                 Planted::NumbersForgotten,
             ];
             let rules = concat!(
-                include_str!("../../node/tests/rules/batches.rs"),
-                include_str!("../../node/tests/rules/blocked_clients.rs"),
-                include_str!("../../node/tests/rules/stored_transactions.rs"),
-                include_str!("../../node/tests/rules/fields.rs"),
-                include_str!("../../node/tests/rules/locks.rs"),
-                include_str!("../../node/tests/rules/offline.rs"),
-                include_str!("../../node/tests/rules/returns.rs"),
-                include_str!("../../node/tests/rules/shipped_calls.rs"),
-                include_str!("../../node/tests/rules/stable.rs"),
-                include_str!("../../node/tests/rules/late_renewals.rs"),
-                include_str!("../../node/tests/rules/replaced_origin.rs"),
-                include_str!("../../node/tests/archives.rs"),
-                include_str!("../../node/tests/busy.rs"),
-                include_str!("../../node/tests/request_ids.rs"),
+                include_str!("../../scenarios/tests/rules/batches.rs"),
+                include_str!("../../scenarios/tests/rules/blocked_clients.rs"),
+                include_str!("../../scenarios/tests/rules/stored_transactions.rs"),
+                include_str!("../../scenarios/tests/rules/fields.rs"),
+                include_str!("../../scenarios/tests/rules/locks.rs"),
+                include_str!("../../scenarios/tests/rules/offline.rs"),
+                include_str!("../../scenarios/tests/rules/returns.rs"),
+                include_str!("../../scenarios/tests/rules/shipped_calls.rs"),
+                include_str!("../../scenarios/tests/rules/stable.rs"),
+                include_str!("../../scenarios/tests/rules/late_renewals.rs"),
+                include_str!("../../scenarios/tests/rules/replaced_origin.rs"),
+                include_str!("../../scenarios/tests/archives.rs"),
+                include_str!("../../scenarios/tests/busy.rs"),
+                include_str!("../../scenarios/tests/request_ids.rs"),
                 include_str!("frontend/connections.rs"),
             );
             for planted in Planted::ALL.iter().filter(|bug| !rules.contains(&format!("Planted::{bug:?}"))) {

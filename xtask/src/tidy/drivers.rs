@@ -10,7 +10,7 @@ const DRIVERS: [&str; 4] = [
     "crates/node/src/core/startup.rs",
     "crates/server/src/startup/mod.rs",
     "crates/sim/src/world/",
-    "crates/node/tests/cluster/",
+    "crates/scenarios/tests/cluster/",
 ];
 const START: &str = "Core::start";
 
@@ -24,7 +24,7 @@ pub(super) fn check(tree: &Tree) -> Vec<Finding> {
         for (at, _) in
             code.match_indices(START).filter(|(at, _)| !code[..*at].ends_with(char::is_alphanumeric))
         {
-            let message = "only a driver starts a core; use `sim::world::World` or crates/node/tests/cluster";
+            let message = "only a driver starts a core; use `sim::world::World` or crates/scenarios/tests/cluster";
             found.push(Finding::new(path, source::line_of(&code, at), message));
         }
     }

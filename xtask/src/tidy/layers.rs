@@ -15,7 +15,7 @@ const LAYERS: &[&[&str]] = &[
     &["coordinator", "group", "transfer"],
     &["weak", "sequencer"],
     &["node"],
-    &["observe"],
+    &["observe", "scenarios"],
     &["resp", "client"],
     &["server", "sim"],
     &["quartet"],

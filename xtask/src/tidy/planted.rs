@@ -2,7 +2,7 @@
 //!
 //! Planted bugs are behind the feature `planted`. Cargo unifies the features of everything that it
 //! builds together, but uses dev-dependencies only for the tests of their own package. So nothing
-//! may enable it except a dev-dependency of the simulator, and the product's outer crates must not
+//! may enable it except a dev-dependency of a package whose tests plant bugs, and the product's outer crates must not
 //! declare it.
 
 use std::collections::BTreeSet;
@@ -13,6 +13,8 @@ use crate::workspace::Package;
 const FEATURE: &str = "planted";
 /// Crates that may have the feature.
 const HOMES: &[&str] = &["instruments", "node", "sim"];
+/// Packages whose tests plant bugs.
+const PLANTERS: &[&str] = &["shard", "scenarios", "sim"];
 
 pub(super) fn check(tree: &Tree) -> Vec<Finding> {
     let mut found = Vec::new();
@@ -23,7 +25,7 @@ pub(super) fn check(tree: &Tree) -> Vec<Finding> {
             report(format!("the default features of `{}` enable planted bugs; remove them", package.name));
         }
         for dependency in &package.dependencies {
-            let is_for_tests = package.name == "sim" && dependency.kind == "dev";
+            let is_for_tests = PLANTERS.contains(&package.name.as_str()) && dependency.kind == "dev";
             if !is_for_tests && dependency.features.iter().any(|feature| is_planted(feature)) {
                 report(format!(
                     "the dependency on `{}` enables `{FEATURE}` for the whole build; forward it in [features] instead",

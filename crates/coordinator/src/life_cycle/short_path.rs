@@ -6,7 +6,7 @@
 //! table expands the record, as if the request had taken the general path.
 //!
 //! Invariant: its connection and its channel treat it exactly like any other request.
-//! `node/tests/fast_paths.rs` compares the two paths.
+//! `scenarios/tests/fast_paths.rs` compares the two paths.
 
 use crate::connections::{OrderingClass, ReplyOrder};
 use crate::life_cycle::attempt::{Part, PartId, PartOperation};

@@ -425,7 +425,7 @@ mod tests {
         let encoded = kept.encode(b"k", &Dots::NONE);
         assert_eq!(KeptValue::decode(&encoded).unwrap().encode(b"k", &Dots::NONE), encoded);
         let hex: String = encoded.iter().map(|byte| format!("{byte:02x}")).collect();
-        assert_eq!(hex, include_str!("../../../node/tests/fixtures/kept-value-14.txt").trim_end());
+        assert_eq!(hex, include_str!("../../tests/fixtures/kept-value-14.txt").trim_end());
     }
 
     #[test]

@@ -105,7 +105,7 @@ const RARE: &[(Family, &str, &str)] = &[
     (
         Family::Branches,
         "causal requests were tried without the writes whose dependencies are missing",
-        "a request must wait 200 ms for them without stable reads; `node/tests/lagging_replicas.rs` has it",
+        "a request must wait 200 ms for them without stable reads; `scenarios/tests/lagging_replicas.rs` has it",
     ),
     (
         Family::Branches,
@@ -176,35 +176,35 @@ const UNREACHABLE: &[(Family, &str, &str)] = &[
     (Family::Messages, "read-index-response", "the library's own; never travels between nodes"),
     (Family::Messages, "transfer-leader", "the library's own; never travels between nodes"),
     (Family::Events, "group poisoned", "a failure of the run"),
-    (Family::Events, "state differs", "a failure of the run; `node/tests/quarantine.rs` has it"),
+    (Family::Events, "state differs", "a failure of the run; `scenarios/tests/quarantine.rs` has it"),
     (Family::Events, "quarantined", "as state differs"),
     (
         Family::Branches,
         "a hint lost to a deletion that was forgotten",
-        "only a hint of protocol 14 can; `node/tests/protocol_14_logs.rs` has it",
+        "only a hint of protocol 14 can; `shard/tests/protocol_14_logs.rs` has it",
     ),
     (
         Family::Branches,
         "a hint lost to a write whose level was no longer known",
         "only a hint of protocol 14 can",
     ),
-    (Family::Messages, "transferring", "all values are small; `node/tests/rules/large_values.rs` has it"),
+    (Family::Messages, "transferring", "all values are small; `scenarios/tests/rules/large_values.rs` has it"),
     (
         Family::Messages,
         "two-phase",
-        "only earlier releases begin one; `node/tests/rules/stored_transactions.rs` has it",
+        "only earlier releases begin one; `scenarios/tests/rules/stored_transactions.rs` has it",
     ),
     (
         Family::Branches,
         "a write was rejected because the outcome of a batch was overdue",
-        "a write with a series is returned before that; `node/tests/rules/locks.rs` has it",
+        "a write with a series is returned before that; `scenarios/tests/rules/locks.rs` has it",
     ),
     (Family::Replies, "Level", "the workload sends no command at an unsupported level"),
     (Family::Replies, "Closed", "a node that stops lets its clients finish, and then the connection is gone"),
     (
         Family::Branches,
         "an origin took no write, because the shard does not list it",
-        "no node starts on a clone of an old data directory; `node/tests/listed_origins.rs` has it",
+        "no node starts on a clone of an old data directory; `scenarios/tests/listed_origins.rs` has it",
     ),
     (
         Family::Branches,
@@ -224,7 +224,7 @@ const UNREACHABLE: &[(Family, &str, &str)] = &[
     (
         Family::Branches,
         "an answer waited because its session would have had too many dots",
-        "a minute does not have so many origins; `node/tests/coordinator.rs` has it",
+        "a minute does not have so many origins; `coordinator/tests/requests.rs` has it",
     ),
 ];
 

@@ -471,7 +471,7 @@ mod tests {
             bytes.iter().map(|byte| format!("{byte:02x}")).collect()
         };
         let written: String = all.iter().map(|kept| hex(kept) + "\n").collect();
-        let recorded = include_str!("../../../node/tests/fixtures/outbox-entries-1.txt");
+        let recorded = include_str!("../../tests/fixtures/outbox-entries-1.txt");
         assert!(written == recorded, "the journal encoding differs from version 1:\n{written}");
         assert!(all.iter().all(|kept| {
             postcard::from_bytes::<JournalEntry>(&postcard::to_stdvec(kept).expect("as above")).as_ref()

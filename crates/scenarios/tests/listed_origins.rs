@@ -215,7 +215,6 @@ fn writes_accepted_before_a_shard_listed_their_origin_do_not_block_it() {
     assert_eq!(reply(cluster.outcome(1, &read)), Err(ErrorKind::Behind), "it is missing in this one");
 }
 
-#[cfg(feature = "planted")]
 #[test]
 fn every_planted_bug_of_the_list_is_noticed() {
     type Story = fn(Planted) -> Result<Reply, ErrorKind>;

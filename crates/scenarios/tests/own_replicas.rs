@@ -99,7 +99,6 @@ fn a_removed_replica_does_not_return_although_the_bootstrap_set_names_it() {
 }
 
 /// The same with a bug: stale cluster metadata names the replica. The log rejects it.
-#[cfg(feature = "planted")]
 #[test]
 #[should_panic(expected = "cannot create replica 3 after")]
 fn a_replica_recreated_from_stale_metadata_is_caught() {

@@ -179,7 +179,6 @@ fn forced_recovery_keeps_the_log_after_the_last_snapshot() {
     assert_eq!(read_after_forced_recovery(Planted::Nothing), text("v"));
 }
 
-#[cfg(feature = "planted")]
 #[test]
 fn forced_recovery_that_drops_the_log_is_caught() {
     assert_eq!(read_after_forced_recovery(Planted::RecoveredWithoutLog), Reply::Nil);

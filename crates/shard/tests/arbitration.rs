@@ -8,7 +8,6 @@ mod retries;
 mod strong_marks;
 
 use bytes::Bytes;
-#[cfg(feature = "planted")]
 use instruments::Planted;
 use proptest::prelude::*;
 use proto::command::Command;
@@ -672,7 +671,6 @@ fn the_conflict_log_is_bounded_and_read() {
 }
 
 /// Each planted bug here changes the result of one of these histories.
-#[cfg(feature = "planted")]
 #[test]
 fn every_planted_bug_of_arbitration_is_noticed() {
     type History = fn(&mut Shard) -> String;

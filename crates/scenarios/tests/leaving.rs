@@ -62,7 +62,6 @@ fn a_node_remembers_its_numbers_when_its_replicas_are_gone() {
     assert_eq!(newest_number_without_a_replica(Planted::Nothing), 3);
 }
 
-#[cfg(feature = "planted")]
 #[test]
 fn a_node_that_forgets_its_numbers_with_a_replica_is_caught() {
     assert_eq!(newest_number_without_a_replica(Planted::NumbersForgotten), 0);

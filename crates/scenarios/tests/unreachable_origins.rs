@@ -117,7 +117,6 @@ fn a_write_that_only_the_dead_node_has_counts_until_the_node_is_removed() {
     assert_eq!(reply(cluster.outcome(0, "SET@linearizable other value")), Ok(Reply::OK));
 }
 
-#[cfg(feature = "planted")]
 #[test]
 fn a_watermark_completed_from_local_shards_only_is_caught() {
     assert_eq!(after_an_unreplicated_write(Planted::FoldOfOwnShards).1, Ok(Reply::OK));

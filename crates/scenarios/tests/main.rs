@@ -1,9 +1,12 @@
-//! All integration tests of this crate in one binary, which builds much faster than one per file.
+//! Tests that drive real cores message by message, in one program, which builds much faster than
+//! one for each file.
+//!
+//! They have a package of their own because a package's tests are optimised as its library is.
+//! Optimising these would cost minutes of compile time.
 
 mod cluster;
 
 mod abridged_appends;
-mod arbitration;
 mod archives;
 mod batches;
 mod blocking;
@@ -11,14 +14,11 @@ mod busy;
 mod catch_up;
 mod changed_keys;
 mod clocks;
-mod collections;
 mod commit_notices;
-mod coordinator;
 mod cross_shard_commands;
 mod cross_shard_scripts;
 mod cross_shard_transactions;
 mod damaged_snapshots;
-mod damaged_tables;
 mod disks;
 mod elections;
 mod eviction;
@@ -39,17 +39,12 @@ mod long_logs;
 mod lost_shards;
 mod memory;
 mod merged_sets;
-mod model;
 mod own_replicas;
 mod pipelines;
 mod point_in_time;
-mod promises;
-mod protocol_14_logs;
 mod quarantine;
 mod reclaiming;
-mod released_entries;
 mod remote_values;
-mod removed_leader;
 mod replay_work;
 mod request_ids;
 mod resolving;
@@ -62,7 +57,6 @@ mod sleep;
 mod snapshot_turns;
 mod state_machine;
 mod statistics;
-mod stored_tables;
 mod stream_reads;
 mod three_nodes;
 mod transactions;

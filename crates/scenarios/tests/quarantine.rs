@@ -197,7 +197,6 @@ fn a_quarantined_replica_does_not_report_its_writes_as_resolved() {
     assert!(matches!(&outcome, Outcome::Failed(why) if why.kind == ErrorKind::Behind), "{outcome:?}");
 }
 
-#[cfg(feature = "planted")]
 #[test]
 fn a_quarantined_replica_that_reports_its_writes_as_resolved_is_caught() {
     let outcome = a_reader_of_a_quarantined_origin(Planted::BaseIsNewest);

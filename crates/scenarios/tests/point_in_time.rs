@@ -243,7 +243,6 @@ fn the_number_of_snapshots_is_limited() {
     assert!(cuts[1..].iter().all(|at| counter_at(&cluster, *at).is_some()));
 }
 
-#[cfg(feature = "planted")]
 #[test]
 fn every_planted_bug_of_backups_is_noticed() {
     for bug in [Planted::CaptureTooLate, Planted::CaptureByOwnClock] {

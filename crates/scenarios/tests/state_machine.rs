@@ -6,7 +6,7 @@
 //! applies an empty entry. `due` shows whether a read of the key would need one.
 //! `forms original` leaves operations in the form that earlier releases logged, until
 //! `forms revised`.
-//! `UPDATE_GOLDENFILES=1 cargo test -p node` rewrites the expected output; review the diff.
+//! `UPDATE_GOLDENFILES=1 cargo test -p scenarios` rewrites the expected output; review the diff.
 
 use bytes::Bytes;
 use coordinator::plan::{Gather, gather};
@@ -162,7 +162,7 @@ macro_rules! scenarios {
     ($($name:ident)*) => {
         $(#[test]
         fn $name() -> std::io::Result<()> {
-            let dir = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/scenarios");
+            let dir = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/commands");
             goldenscript::run(&mut StateMachine::new(), format!("{dir}/{}", stringify!($name)))
         })*
     };

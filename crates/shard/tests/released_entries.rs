@@ -4,7 +4,6 @@
 //! A shard follows those until its first quota. Release c26d711 computed all fixtures and hashes of
 //! this file, and they never change.
 
-use crate::cluster::lines::words;
 use crate::stored_tables::{Life, hex, new_shard, unhex, write};
 use bytes::{Buf, Bytes};
 use proto::hlc::Timestamp;
@@ -25,6 +24,10 @@ const CHECKPOINT_ENTRIES: usize = 100;
 #[allow(clippy::disallowed_methods)] // the test reads its fixtures; the core reads no file
 fn fixture(name: &str) -> Vec<u8> {
     std::fs::read(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures").join(name)).expect(name)
+}
+
+fn words(line: &str) -> Vec<Bytes> {
+    line.split(' ').map(|word| Bytes::copy_from_slice(word.as_bytes())).collect()
 }
 
 /// Compares lines with those of a fixture, and reports the first that differs.

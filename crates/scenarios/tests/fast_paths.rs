@@ -11,7 +11,6 @@
 //!
 //! `consensus::differential` tests steady replication.
 
-#![cfg(feature = "marks")]
 
 use crate::cluster::Cluster;
 use crate::cluster::lines::words;

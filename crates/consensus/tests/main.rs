@@ -1,0 +1,6 @@
+//! All integration tests of this crate in one program, which builds much faster than one for each
+//! file.
+
+mod elections;
+mod promises;
+mod removed_leader;
