@@ -40,5 +40,5 @@ jobs:
         run: cargo test --workspace --locked --no-fail-fast
       - name: Files of earlier releases, a paused leader, and locks
         run: >-
-          cargo test --workspace --locked --test e2e -- --ignored --test-threads 2
+          cargo test --workspace --locked --test e2e --test e2e_default -- --ignored --test-threads 2
           old_data_dirs:: a_backup_of_ earlier_exports_are_imported crash:: locks::

@@ -94,7 +94,7 @@ def handshakes_and_the_audit_log_fail(cluster: MonitoredCluster, _: Prometheus) 
 
 def disks_are_slow(cluster: MonitoredCluster, _: Prometheus) -> Iterator[Expected]:
     library = cluster.directory / "slow_sync.so"
-    source = ROOT / "crates/cli/tests/e2e/support/slow_sync.c"
+    source = ROOT / "crates/cli/tests/support/slow_sync.c"
     subprocess.run(["cc", "-shared", "-fPIC", "-o", library, source, "-ldl"], check=True)
     # Every quorum then includes a slow disk.
     slow = cluster.nodes[1:]

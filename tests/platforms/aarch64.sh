@@ -28,7 +28,7 @@ install -D tests/platforms/quartet-in-qemu "$QUARTET_E2E_LAUNCHER"
 
 cargo_test() {
   cross_cargo test --target "$target" -p quartet -p server -p node -p scenarios -p shard -p scripts -p metadata -p proto \
-    --lib --test e2e --test scenarios --test entries --test metadata --test formats "$@"
+    --lib --test e2e --test e2e_default --test scenarios --test entries --test metadata --test formats "$@"
 }
 
 listed=$(cargo_test -- --list)

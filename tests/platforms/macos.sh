@@ -9,3 +9,4 @@ export CC_aarch64_apple_darwin=$PWD/tests/platforms/zig-cc AR_aarch64_apple_darw
 export CFLAGS_aarch64_apple_darwin=-O0
 export CARGO_TARGET_AARCH64_APPLE_DARWIN_RUSTFLAGS='-D warnings'
 cross_cargo check --workspace --all-targets --keep-going --target aarch64-apple-darwin
+cross_cargo check --workspace --test e2e --target aarch64-apple-darwin

@@ -52,7 +52,7 @@ fn lints() -> Vec<Step> {
         },
         Step {
             name: "clippy",
-            commands: &["cargo clippy --locked --workspace --all-targets -- -D warnings"],
+            commands: &["cargo clippy --locked --workspace --all-targets -- -D warnings", "cargo clippy --locked --workspace --test e2e -- -D warnings"],
             ..Step::FATAL
         },
         Step {
@@ -73,7 +73,7 @@ fn rust_tests() -> Vec<Step> {
             name: "ci-tests",
             tools: &[NEXTEST, Tool::Program("redis-server")],
             commands: &[
-                "cargo nextest run --workspace --locked --profile ci --run-ignored only -E {tests:ci}",
+                "cargo nextest run --workspace --locked --lib --bins --test * --profile ci --run-ignored only -E {tests:ci}",
             ],
             ..Step::TEST
         },

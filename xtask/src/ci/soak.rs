@@ -220,7 +220,7 @@ fn test_build() -> Vec<Step> {
             name: "soak-tests",
             tools: &[NEXTEST, Tool::Root, Tool::Program("ip"), Tool::Program("xfs_io")],
             commands: &[
-                "cargo nextest run --workspace --locked --profile soak --run-ignored only -E {tests:soak}",
+                "cargo nextest run --workspace --locked --lib --bins --test * --profile soak --run-ignored only -E {tests:soak}",
             ],
             ..TEST
         },
@@ -262,7 +262,7 @@ fn three_cores() -> Vec<Step> {
             tools: &[NEXTEST, Tool::Root, Tool::Program("ip"), Tool::Program("xfs_io")],
             environment: THREE_CORES,
             commands: &[
-                "cargo nextest run --workspace --locked --profile soak --test e2e --run-ignored all -E {tests:ci}|{tests:soak}",
+                "cargo nextest run --workspace --locked --profile soak --test e2e* --run-ignored all -E {tests:ci}|{tests:soak}",
             ],
             ..TEST
         },

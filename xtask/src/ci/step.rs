@@ -59,7 +59,7 @@ impl Step {
 /// A build that several steps share.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Build {
-    /// What `cargo test --workspace` builds: all test programs, binaries and examples.
+    /// What `cargo test --workspace` builds: the binaries, the examples and most test programs.
     Test,
     /// The optimised binary and simulator, with assertions. It includes the planted bugs, so that
     /// all steps share one build. They change nothing unless a bug is selected.

@@ -1,7 +1,12 @@
-//! Every ignored test names the tier that runs it, and can be selected by that tier.
+//! Every ignored test names the tier that runs it, and can be selected by that tier. Every test
+//! that `cargo test` does not build is ignored, because no tier would run it otherwise.
 
 use super::{Finding, Tree};
+use crate::source;
 use crate::tiers::{Tier, function_name, ignored_tests};
+
+/// The test program with `test = false`.
+const NOT_BUILT: &str = "crates/cli/tests/e2e/";
 
 pub(super) fn check(tree: &Tree) -> Vec<Finding> {
     let functions: Vec<&str> =
@@ -17,6 +22,15 @@ pub(super) fn check(tree: &Tree) -> Vec<Finding> {
             Some(_) => continue,
         };
         found.push(Finding::new(test.path, test.line, message));
+    }
+    for (path, text) in tree.rust().filter(|(path, _)| path.starts_with(NOT_BUILT)) {
+        for (at, _) in text.match_indices("test]") {
+            let attributes = text[at..].split("fn ").next().unwrap_or_default();
+            if text[..at].ends_with(['[', ':']) && !attributes.contains("#[ignore") {
+                let message = "no tier runs this test: mark it with one, or move it to `e2e_default`";
+                found.push(Finding::new(path, source::line_of(text, at), message));
+            }
+        }
     }
     found
 }
@@ -34,6 +48,13 @@ mod tests {
         assert_eq!(findings("#[ignore]\nfn a() {}"), 1);
         assert_eq!(findings("#[ignore = \"slow\"]\nfn a() {}"), 1);
         assert_eq!(findings("#[ignore = \"soak: slow\"]\nfn a() {}"), 0);
+    }
+
+    #[test]
+    fn a_test_that_no_tier_runs_is_found() {
+        let findings = |text| check(&Tree::of(&[("crates/cli/tests/e2e/a.rs", text)])).len();
+        assert_eq!(findings("#[test]\nfn a() {}\n#[test]\n#[ignore = \"ci: slow\"]\nfn b() {}"), 1);
+        assert_eq!(findings("#[tokio::test]\nasync fn a() {}"), 1);
     }
 
     #[test]

@@ -1,12 +1,11 @@
 //! A backup that reports success can be restored: after damage to an earlier one, beside other
 //! backups, and when it is slow. A restore fills the directories that operators use.
 
-use crate::old_data_dirs::WEAK;
 use crate::support::harness::{QUARTET, expect_exit, made, run, stderr, stdout};
 use crate::support::manual::ManualCluster;
 use crate::support::process::Process;
 use crate::support::socket::{Socket, until};
-use crate::transfer_formats::comparable;
+use crate::support::stored::{WEAK_ARCHIVE, comparable, unpack};
 use proto::ids::{LogIndex, ShardId};
 use quartet_client::Reply;
 use server::backup::{Files, MANIFEST, checksum};
@@ -140,7 +139,7 @@ fn a_backup_of_format_3_restores_every_kind_of_item() {
 #[test]
 #[ignore = "ci: starts processes"]
 fn a_backup_and_an_archive_of_protocol_15_restore_the_results_of_every_weak_command() {
-    let dir = WEAK.unpack();
+    let dir = unpack(WEAK_ARCHIVE);
     assert_restores_from(&dir.path().join("backup"), "export.jsonl");
     assert_restores_from(&dir.path().join("archive"), "archived.jsonl");
 }

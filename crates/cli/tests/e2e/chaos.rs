@@ -258,7 +258,7 @@ fn wall_clock_of(cluster: &TestCluster, id: u64) -> u64 {
 
 /// Builds a preload library that makes each fsync of a process slow, or hang.
 pub(crate) fn slow_syncs(dir: &Path) -> PathBuf {
-    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/e2e/support/slow_sync.c");
+    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/support/slow_sync.c");
     let library = dir.join("slow_sync.so");
     let built = Command::new("cc")
         .args(["-shared", "-fPIC", "-O1", "-o"])

@@ -4,9 +4,9 @@
 //! waits for a condition, with a generous timeout that only ends a hang. It sleeps only to give a
 //! fault its duration, or to show that something does not happen.
 //!
-//! `cargo test` runs a few of them. The others are marked as ignored with the tier that runs them
-//! (`docs/internals/testing.md`). A test fails if it is run without the rights or tools that it
-//! needs.
+//! `cargo test` builds this program only if it is named, so each test is marked as ignored, with
+//! the tier that runs it (`docs/internals/testing.md`). A test fails if it is run without the
+//! rights or tools that it needs.
 
 #![allow(clippy::print_stderr)] // a failed test prints the last log lines of its nodes
 
@@ -21,27 +21,19 @@ mod broken_links;
 mod cart;
 mod chaos;
 mod chaos_disks;
-mod client_cache;
 mod client_sessions;
-mod clients;
-mod command_line;
 mod conflicts;
-mod crash;
 mod damaged_files;
 mod dashboard_api;
 mod dev;
-mod disconnects;
 mod doctor;
 mod faults;
 mod full_disk;
 mod graceful;
 mod growth;
 mod healing_store;
-mod held_upgrade;
 mod hostile;
-mod http;
 mod incidents;
-mod levels;
 mod lifecycle;
 mod limits;
 mod locks;
@@ -50,12 +42,10 @@ mod members;
 #[cfg(target_os = "linux")] // it reads `/proc`
 mod memory;
 mod monitoring;
-mod old_data_dirs;
 mod one_address;
 mod overload;
 mod oversized_elements;
 mod packaging;
-mod partition_table;
 mod partitioned_store;
 mod peer_security;
 mod permissions;
@@ -63,9 +53,7 @@ mod power_failure;
 mod probes;
 mod quorum_loss;
 mod rebuild;
-mod reference;
 mod replacement;
-mod script_effects;
 mod script_limits;
 mod secrets;
 mod sentinel;
@@ -73,13 +61,13 @@ mod slow_commands;
 mod snapshots;
 mod soak;
 mod sockets;
-mod standalone_port;
 mod stored_scripts;
+#[path = "../support/mod.rs"]
+#[allow(dead_code, reason = "the other program of end-to-end tests uses the rest")]
 mod support;
 mod tls;
 mod transfer;
 mod transfer_formats;
-mod user_text;
 mod users;
 mod wal_writes;
 mod watch_faults;

@@ -1,7 +1,7 @@
 //! Files and payloads of other servers and of earlier releases, the choice of databases, and the
 //! limits of `DUMP` and `RESTORE`. The crate `transfer` has the files of Redis and Valkey.
 
-use crate::old_data_dirs::WEAK;
+use crate::support::stored::{WEAK_ARCHIVE, comparable, unpack};
 use crate::support::TIMEOUT;
 use crate::support::harness::{QUARTET, TestCluster, expect_exit, stderr, stdout};
 use base64::Engine;
@@ -32,30 +32,6 @@ fn exported(cluster: &TestCluster, options: &[&str]) -> Vec<String> {
     let output = cluster.quartet(&[&["export"], options].concat());
     expect_exit(&output, 0);
     comparable(&stdout(&output))
-}
-
-/// Delivery times are left out, because an export computes them from idle times. So is `more`,
-/// which earlier exports do not have.
-pub(crate) fn comparable(lines: &str) -> Vec<String> {
-    let without_times = |line: &str| {
-        let mut line: Value = serde_json::from_str(line).expect("JSON");
-        line.as_object_mut().expect("an object").remove("more");
-        if line["type"] == "groups" {
-            for list in line["value"].as_object_mut().expect("groups").values_mut() {
-                let list = list.as_array_mut().expect("a list");
-                // A time follows each ID but the first. No name has a dash.
-                for at in 2..list.len() {
-                    if list[at].as_str().is_some_and(|word| word.contains('-')) {
-                        list[at + 1] = "time".into();
-                    }
-                }
-            }
-        }
-        line.to_string()
-    };
-    let mut lines: Vec<String> = lines.lines().map(without_times).collect();
-    lines.sort();
-    lines
 }
 
 /// The path of a file that Redis or Valkey has written.
@@ -119,7 +95,7 @@ fn earlier_exports_are_imported_and_options_choose_the_databases() {
 
     ask(&client, "FLUSHALL");
     // The first two have databases, the second has ranges, and the third has documents.
-    let weak = WEAK.unpack();
+    let weak = unpack(WEAK_ARCHIVE);
     let with_documents = weak.path().join("export.jsonl").display().to_string();
     for export in [stored("export-e636056.jsonl"), stored("export-c26d711.jsonl"), with_documents] {
         ask(&client, "FUNCTION FLUSH");

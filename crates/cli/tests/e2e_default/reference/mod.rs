@@ -1,7 +1,7 @@
 //! The generated parts of the manual match the code.
 //!
 //! A generated part stands between `<!-- generated: NAME -->` and `<!-- end generated -->`. To
-//! update all of them, run `UPDATE_DOCS=1 cargo test --workspace --test e2e reference::`.
+//! update all of them, run `UPDATE_DOCS=1 cargo test --workspace --test e2e_default reference::`.
 
 mod commands;
 mod configuration;
@@ -31,7 +31,7 @@ fn assert_generated(page: &str, name: &str, expected: &str) {
     assert!(
         text[start..end] == expected,
         "docs/{page} is out of date in '{name}' (first difference: {difference:?}); \
-         run UPDATE_DOCS=1 cargo test --workspace --test e2e reference::"
+         run UPDATE_DOCS=1 cargo test --workspace --test e2e_default reference::"
     );
 }
 

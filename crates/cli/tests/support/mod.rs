@@ -11,6 +11,7 @@ pub(crate) mod ports;
 pub(crate) mod process;
 pub(crate) mod socket;
 pub(crate) mod split;
+pub(crate) mod stored;
 pub(crate) mod web;
 pub(crate) mod workload;
 

@@ -7,7 +7,7 @@ use crate::support::TIMEOUT;
 use crate::support::harness::{QUARTET, expect_exit, run, stdout};
 use crate::support::process::Process;
 use crate::support::socket::{eventually, shown, until};
-use crate::transfer_formats::comparable;
+use crate::support::stored::{WEAK_ARCHIVE, comparable, unpack};
 use cli::dev::start_arguments;
 use metadata::bootstrap::StoredBootstrap;
 use metadata::state::MetadataState;
@@ -122,8 +122,8 @@ const CONFLICTS: Stored =
 
 /// Release 4c70e215 (protocol 15), with five nodes and every weak command. Nodes 1 and 5 were the
 /// isolated ones. `tests/upgrade/record_weak.py` wrote it and describes it.
-pub(crate) const WEAK: Stored =
-    Stored { archive: "weak-4c70e215.tar.gz", subnet: "127.77.10", resp_port: 22001 };
+const WEAK: Stored =
+    Stored { archive: WEAK_ARCHIVE, subnet: "127.77.10", resp_port: 22001 };
 
 /// A token from the build that wrote `FIRST`. Its session had written `seen`.
 const TOKEN: &str = "AQrlMflZm5_wAaKKH9HsAAAAv62sw2VwiB92qlUexpV_gQ";
@@ -156,19 +156,15 @@ const KEPT: &[(&str, &str)] = &[
 ];
 
 /// An archive, and the addresses of its cluster. The HTTP and peer ports are 100 and 200 higher.
-pub(crate) struct Stored {
+struct Stored {
     archive: &'static str,
     subnet: &'static str,
     resp_port: u16,
 }
 
 impl Stored {
-    pub(crate) fn unpack(&self) -> TempDir {
-        let dir = tempfile::tempdir().expect("a temporary directory");
-        let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/stored").join(self.archive);
-        let unpacked = Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(dir.path()).status();
-        assert!(unpacked.expect("tar runs").success());
-        dir
+    fn unpack(&self) -> TempDir {
+        unpack(self.archive)
     }
 
     /// Starts the first nodes, each with this number of workers.
