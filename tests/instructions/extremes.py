@@ -1,6 +1,6 @@
 """Checks that no command needs far more memory or work than its request, its reply, its data and its estimate show.
 
-PROGRAM is the example `extreme_commands` of the crate `sim`, which draws the commands and measures their memory.
+The benchmark `extreme_commands` of the crate `sim` draws the commands and measures their memory.
 valgrind counts their instructions in a second run.
 """
 
@@ -15,6 +15,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from tests.lab import MIB, Results, run_suite
+
+from .benchmarks import built
 
 FACTOR = 16
 MEASURED = "extreme_commands::measured"
@@ -85,12 +87,12 @@ def work_ratios(options: argparse.Namespace) -> list[tuple[float, Case]]:
 
 def main(results: Results) -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("program", metavar="PROGRAM")
     parser.add_argument("names", nargs="*", help="the commands to draw, in lower case (default: all)")
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--memory-draws", type=int, default=2, help="for each command; 0 skips that run")
     parser.add_argument("--work-draws", type=int, default=2, help="for each command; 0 skips that run")
     options = parser.parse_intermixed_args()
+    options.program = built("extreme_commands")
     runs = {"memory": (memory_ratios, options.memory_draws), "work": (work_ratios, options.work_draws)}
     with ThreadPoolExecutor() as pool:
         started = {name: pool.submit(measure, options) for name, (measure, draws) in runs.items() if draws}

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Checks the instructions and allocations of the request path against `budget.json`. valgrind counts them.
 
-`run.py PROGRAM` fails if a piece needs over 10 % more. `run.py PROGRAM --record` rewrites the budget.
-PROGRAM is the example `hot_paths` of the crate `node`, as `cargo test --workspace` builds it. A piece in capitals is
+`python3 -m tests.instructions.run` fails if a piece needs over 10 % more, and `--record` rewrites the budget.
+The pieces are those of the benchmark `hot_paths` of the crate `node`. A piece in capitals is
 the whole path of that command through three nodes. `*16` sends it in pipelines of 16.
 """
 
@@ -15,6 +15,8 @@ import sys
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+
+from .benchmarks import built
 
 BUDGET = Path(__file__).with_name("budget.json")
 TIMES = 2048
@@ -34,11 +36,12 @@ def totals(program, piece, times):
     return int(re.search(r"^summary: (\d+)", text, re.MULTILINE)[1]), allocations
 
 
-def main(program, option=None):
+def main(option=None):
     budget = json.loads(BUDGET.read_text())
     if platform.machine() != "x86_64":
         print(f"the budget is for x86-64\n0 passed, 0 failed, {len(budget)} skipped")
         return 0
+    program = built("hot_paths")
 
     def count(piece):
         instructions, allocations = totals(program, piece, TIMES)

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Checks that no command that touches a fixed part of a value needs twice the instructions at 100 times the size.
 
-`scaling.py PROGRAM`, where PROGRAM is the example `command_costs` of the crate `datatypes`. valgrind counts.
+The commands are those of the benchmark `command_costs` of the crate `datatypes`. valgrind counts.
 """
 
 import re
@@ -10,6 +10,8 @@ import sys
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+
+from .benchmarks import built
 
 SIZES = (200, 20_000)
 MOST_GROWTH = 2
@@ -25,7 +27,8 @@ def counts(program: str, size: int) -> dict[str, int]:
     return {case: int(re.findall(r"^summary: (\d+)", profile, re.MULTILINE)[0]) for case, profile in zip(cases, profiles, strict=True)}
 
 
-def main(program: str) -> int:
+def main() -> int:
+    program = built("command_costs")
     with ThreadPoolExecutor(len(SIZES)) as pool:
         small, large = pool.map(lambda size: counts(program, size), SIZES)
     growth = {case: large[case] / small[case] for case in small}
@@ -37,4 +40,4 @@ def main(program: str) -> int:
 
 
 if __name__ == "__main__":
-    sys.exit(main(*sys.argv[1:]))
+    sys.exit(main())

@@ -80,14 +80,14 @@ fn rust_tests() -> Vec<Step> {
         Step {
             name: "instructions",
             tools: &[PYTHON, Tool::Program("valgrind")],
-            commands: &["python3 tests/instructions/run.py {target}/debug/examples/hot_paths"],
+            commands: &["python3 -m tests.instructions.run"],
             ..Step::TEST
         },
         Step {
             name: "extreme-commands",
             tools: &[PYTHON],
             commands: &[
-                "python3 -m tests.instructions.extremes {target}/debug/examples/extreme_commands --work-draws 0",
+                "python3 -m tests.instructions.extremes --work-draws 0",
             ],
             ..Step::TEST
         },

@@ -241,14 +241,14 @@ fn test_build() -> Vec<Step> {
             name: "extreme-commands",
             tools: &[PYTHON, Tool::Program("valgrind")],
             commands: &[
-                "python3 -m tests.instructions.extremes {target}/debug/examples/extreme_commands --seed {seed} --memory-draws 24 --work-draws 6",
+                "python3 -m tests.instructions.extremes --seed {seed} --memory-draws 24 --work-draws 6",
             ],
             ..TEST
         },
         Step {
             name: "command-costs",
             tools: &[PYTHON, Tool::Program("valgrind")],
-            commands: &["python3 tests/instructions/scaling.py {target}/debug/examples/command_costs"],
+            commands: &["python3 -m tests.instructions.scaling"],
             ..TEST
         },
     ]

@@ -176,7 +176,7 @@ fn check_that_all_commands_are_listed() {
 )]
 fn main() {
     let size: usize =
-        std::env::args().nth(1).and_then(|size| size.parse().ok()).expect("usage: command_costs SIZE");
+        std::env::args().skip(1).find(|argument| argument != "--bench").map_or(200, |size| size.parse().expect("usage: command_costs [SIZE]"));
     check_that_all_commands_are_listed();
     let state = filled(size);
     for line in lines(FIXED) {

@@ -1,5 +1,5 @@
-//! Measures how fast WAL batches are encoded and made durable: `cargo run --release -p storage
-//! --example log_throughput [DIR]`.
+//! Measures how fast WAL batches are encoded and made durable: `cargo bench -p storage --bench
+//! log_throughput -- [DIR]`.
 //!
 //! Without a directory, it measures only the encoding. With one, it also writes and fsyncs each
 //! batch there in sequence, as a node's WAL thread does.
@@ -160,7 +160,7 @@ fn measure(dir: &Path, discard: bool, batch_entries: u64, entry_bytes: usize) {
 }
 
 fn main() {
-    let dir = std::env::args().nth(1).map(PathBuf::from);
+    let dir = std::env::args().skip(1).find(|argument| argument != "--bench").map(PathBuf::from);
     let scratch = std::env::temp_dir().join("quartet-log-throughput");
     for (batch_entries, entry_bytes) in [(8, 200), (64, 200), (256, 200), (1024, 200), (64, 4096)] {
         measure(&scratch, true, batch_entries, entry_bytes);

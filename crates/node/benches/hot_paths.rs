@@ -101,8 +101,12 @@ fn measured(piece: impl FnOnce()) {
 
 #[allow(clippy::disallowed_methods, reason = "this is a program, and no part of the core")]
 fn main() {
-    let arguments: Vec<String> = std::env::args().collect();
-    let [_, piece, times] = &arguments[..] else { panic!("usage: hot_paths PIECE TIMES") };
+    let arguments: Vec<String> = std::env::args().skip(1).filter(|argument| argument != "--bench").collect();
+    let (piece, times) = match &arguments[..] {
+ [] => ("SET", "1024"),
+ [piece, times] => (piece.as_str(), times.as_str()),
+ _ => panic!("usage: hot_paths [PIECE TIMES]"),
+ };
     let times: usize = times.parse().expect("TIMES must be a number");
     let value = "v".repeat(100);
     let cluster = Cluster::new(3, 32).configured(|it| it.execution_clock = ExecutionClock::new(ticking_us));
