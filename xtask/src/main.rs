@@ -12,6 +12,8 @@ mod ci;
 mod docs;
 mod files;
 mod licences;
+#[cfg(test)]
+mod one_build;
 mod package;
 mod pgo;
 mod source;
