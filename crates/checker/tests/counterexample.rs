@@ -149,7 +149,7 @@ fn no_operation_of_a_counterexample_can_be_left_out() {
         }
         for example in found(&history, Scope::All, ShrinkLimits::default()) {
             let size = example.history.records.len();
-            examples = examples + 1;
+            examples += 1;
             smallest = smallest.min(size);
             largest = largest.max(size);
             assert!(example.complete);

@@ -113,8 +113,8 @@ impl Tail {
             if bytes > 0 && bytes + weight(entry) > max_bytes {
                 break;
             }
-            end = end + 1;
-            bytes = bytes + weight(entry);
+            end += 1;
+            bytes += weight(entry);
         }
         (end, bytes)
     }

@@ -275,7 +275,7 @@ impl Connection {
     /// `is_record`, `note_record`. Returns the series.
     pub(crate) fn begin_write(&mut self, group: GroupId, number: u64, is_record: bool) -> &mut Series {
         let busy = self.activity_at(group);
-        busy.writes = busy.writes + 1;
+        busy.writes += 1;
         busy.last_write = number;
         busy.has_record |= is_record;
         &mut busy.series

@@ -175,8 +175,10 @@ fn check_that_all_commands_are_listed() {
     reason = "this is a program, and no part of the core"
 )]
 fn main() {
-    let size: usize =
-        std::env::args().skip(1).find(|argument| argument != "--bench").map_or(200, |size| size.parse().expect("usage: command_costs [SIZE]"));
+    let size: usize = std::env::args()
+        .skip(1)
+        .find(|argument| argument != "--bench")
+        .map_or(200, |size| size.parse().expect("usage: command_costs [SIZE]"));
     check_that_all_commands_are_listed();
     let state = filled(size);
     for line in lines(FIXED) {

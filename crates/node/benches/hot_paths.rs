@@ -1,10 +1,10 @@
 //! Runs one stage of the request path repeatedly, so that its instructions can be counted:
-//! `hot_paths PIECE TIMES`. `tests/instructions` checks the counts against a budget.
+//! `hot_paths [PIECE TIMES]`. `tests/instructions` checks the counts against a budget.
 //!
 //! A piece in capitals is a command. `*16` after it sends pipelines of 16, and a further `/2` stops
 //! the third node.
 
-#[path = "../tests/cluster/mod.rs"]
+#[path = "../../scenarios/tests/cluster/mod.rs"]
 mod cluster;
 
 use cluster::Cluster;
@@ -103,10 +103,10 @@ fn measured(piece: impl FnOnce()) {
 fn main() {
     let arguments: Vec<String> = std::env::args().skip(1).filter(|argument| argument != "--bench").collect();
     let (piece, times) = match &arguments[..] {
- [] => ("SET", "1024"),
- [piece, times] => (piece.as_str(), times.as_str()),
- _ => panic!("usage: hot_paths [PIECE TIMES]"),
- };
+        [] => ("SET", "1024"),
+        [piece, times] => (piece.as_str(), times.as_str()),
+        _ => panic!("usage: hot_paths [PIECE TIMES]"),
+    };
     let times: usize = times.parse().expect("TIMES must be a number");
     let value = "v".repeat(100);
     let cluster = Cluster::new(3, 32).configured(|it| it.execution_clock = ExecutionClock::new(ticking_us));
@@ -117,7 +117,7 @@ fn main() {
     // Every piece starts just after an announcement, so that it has the same timers in each build.
     cluster.until("the next period", |cluster| cluster.now.mono.0 % 100_000_000 == 10_000_000);
     let commands = sets.iter().map(|set| &set.command).cycle().take(times);
-    match piece.as_str() {
+    match piece {
         "parse" => {
             let argv = words(&format!("SET key:000000000001 {value}"));
             measured(|| (0..times).for_each(|_| drop(black_box(parse_request(black_box(&argv))))));

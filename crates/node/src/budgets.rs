@@ -133,7 +133,7 @@ pub(crate) fn share_usage(env: &mut Env, tentative: &Tentative, eviction: &Evict
     if !env.layout.is_alone() {
         usage.journal_bytes = tentative.held_bytes();
         for bytes in env.groups.values().map(|group| group.machine().bytes()) {
-            usage.data_bytes = usage.data_bytes + bytes;
+            usage.data_bytes += bytes;
             usage.largest_bytes = usage.largest_bytes.max(bytes);
         }
     }

@@ -11,7 +11,6 @@
 //!
 //! `consensus::differential` tests steady replication.
 
-
 use crate::cluster::Cluster;
 use crate::cluster::lines::words;
 use instruments::fast_paths::{FastPath, FastPaths};

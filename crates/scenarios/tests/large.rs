@@ -92,7 +92,7 @@ fn large_reads_are_served_one_per_flush() {
         let now = answered(&cluster);
         assert!(now <= before + 1, "{} in one flush", now - before);
         before = now;
-        rounds = rounds + 1;
+        rounds += 1;
         assert!(rounds < 1_000, "they are not answered");
     }
     assert!(matches!(cluster.outcome(0, "GET small"), Outcome::Done { .. }));

@@ -175,7 +175,7 @@ fn dependent_reads_and_a_scan_cost_nothing_for_unrelated_data() {
         let Reply::Array(parts) = reply else { panic!("{reply:?}") };
         let [Reply::Bulk(next), Reply::Array(keys)] = &parts[..] else { panic!("{parts:?}") };
         cursor = next.escape_ascii().to_string();
-        found = found + keys.len();
+        found += keys.len();
     }
     assert_eq!(found, 10_040);
 }

@@ -62,7 +62,7 @@ fn pack_table(table: &Table, depth: usize, meter: &Meter, out: &mut Buffer<'_>) 
     let mut last = 0.0_f64;
     table.for_each(|key: Value, _: Value| {
         let index = as_number(&key).filter(|index| *index >= 1.0 && index.fract() == 0.0);
-        count = count + 1;
+        count += 1;
         last = last.max(index.unwrap_or(f64::INFINITY));
         meter.spend(VALUE_UNITS / 2)
     })?;

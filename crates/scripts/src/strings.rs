@@ -225,7 +225,7 @@ fn gsub(call: &Call<'_>) -> mlua::Result<(LuaString, i64)> {
         }
         copied = whole.end;
         from = whole.end + usize::from(whole.is_empty());
-        count = count + 1;
+        count += 1;
     }
     out.put(&subject[copied..])?;
     Ok((out.finish(call.lua)?, count))

@@ -314,7 +314,7 @@ fn answer(shard: &ShardMachine, target: &Calls, time: Timestamp, config: &Config
         };
         all_bytes += result.weight_bytes();
         if at >= known {
-            new_bytes = new_bytes + result.weight_bytes();
+            new_bytes += result.weight_bytes();
             *units = units.saturating_add(result.units);
         }
         results.push(result);

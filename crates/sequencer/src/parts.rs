@@ -140,7 +140,7 @@ impl Batch {
         if drafts.iter().all(|(group, draft)| is_known(group, draft)) {
             return self.keep_parts(drafts);
         }
-        self.rounds = self.rounds + u32::from(!self.run.needs_locks);
+        self.rounds += u32::from(!self.run.needs_locks);
         self.checks = 0;
         if self.rounds >= WHOLE_SHARDS_FROM_ROUND {
             drafts.values_mut().for_each(|draft| draft.part.locks_shard = true);

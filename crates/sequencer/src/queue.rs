@@ -233,8 +233,8 @@ impl Queue {
                 if live > 0 && (live >= limit || bytes + next.bytes > MAX_BATCH_BYTES) {
                     break;
                 }
-                live = live + 1;
-                bytes = bytes + next.bytes;
+                live += 1;
+                bytes += next.bytes;
             }
             self.bytes -= next.bytes;
             batch.extend(self.waiting.pop_front());

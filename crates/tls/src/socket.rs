@@ -211,8 +211,8 @@ impl Session {
                 Err(error) => return if written > 0 { Ok(written) } else { Err(error) },
             }
             let sent = self.encrypted_bytes.min(offered - written);
-            self.encrypted_bytes = self.encrypted_bytes - sent;
-            written = written + sent;
+            self.encrypted_bytes -= sent;
+            written += sent;
             if written == offered {
                 return Ok(written);
             }

@@ -52,7 +52,10 @@ fn lints() -> Vec<Step> {
         },
         Step {
             name: "clippy",
-            commands: &["cargo clippy --locked --workspace --all-targets -- -D warnings", "cargo clippy --locked --workspace --test e2e -- -D warnings"],
+            commands: &[
+                "cargo clippy --locked --workspace --all-targets -- -D warnings",
+                "cargo clippy --locked --workspace --test e2e -- -D warnings",
+            ],
             ..Step::FATAL
         },
         Step {
@@ -86,9 +89,7 @@ fn rust_tests() -> Vec<Step> {
         Step {
             name: "extreme-commands",
             tools: &[PYTHON],
-            commands: &[
-                "python3 -m tests.instructions.extremes --work-draws 0",
-            ],
+            commands: &["python3 -m tests.instructions.extremes --work-draws 0"],
             ..Step::TEST
         },
         Step { name: "fixed-seeds", commands: &["{target}/debug/sim --seeds 150"], ..Step::TEST },

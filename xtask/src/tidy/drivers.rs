@@ -24,7 +24,8 @@ pub(super) fn check(tree: &Tree) -> Vec<Finding> {
         for (at, _) in
             code.match_indices(START).filter(|(at, _)| !code[..*at].ends_with(char::is_alphanumeric))
         {
-            let message = "only a driver starts a core; use `sim::world::World` or crates/scenarios/tests/cluster";
+            let message =
+                "only a driver starts a core; use `sim::world::World` or crates/scenarios/tests/cluster";
             found.push(Finding::new(path, source::line_of(&code, at), message));
         }
     }

@@ -86,7 +86,7 @@ fn read_node(
             Ok(page) if (&page.cluster, page.node) == (&view.cluster, node.id) => {
                 page.records.iter().try_for_each(|record| merged.add(record, arguments.json))?;
                 errors.extend(page.errors);
-                hidden = hidden + page.hidden;
+                hidden += page.hidden;
                 has_dropped = page.has_dropped;
                 next = page.cursor.map(|cursor| format!("{first}&cursor={}", encoded(cursor.as_bytes())));
             }

@@ -1,14 +1,13 @@
 //! Files and payloads of other servers and of earlier releases, the choice of databases, and the
 //! limits of `DUMP` and `RESTORE`. The crate `transfer` has the files of Redis and Valkey.
 
-use crate::support::stored::{WEAK_ARCHIVE, comparable, unpack};
 use crate::support::TIMEOUT;
 use crate::support::harness::{QUARTET, TestCluster, expect_exit, stderr, stdout};
+use crate::support::stored::{WEAK_ARCHIVE, comparable, unpack};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use quartet_client::blocking::{Client, Connection};
 use quartet_client::{Options, Reply};
-use serde_json::Value;
 use std::fs::{File, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;

@@ -122,8 +122,7 @@ const CONFLICTS: Stored =
 
 /// Release 4c70e215 (protocol 15), with five nodes and every weak command. Nodes 1 and 5 were the
 /// isolated ones. `tests/upgrade/record_weak.py` wrote it and describes it.
-const WEAK: Stored =
-    Stored { archive: WEAK_ARCHIVE, subnet: "127.77.10", resp_port: 22001 };
+const WEAK: Stored = Stored { archive: WEAK_ARCHIVE, subnet: "127.77.10", resp_port: 22001 };
 
 /// A token from the build that wrote `FIRST`. Its session had written `seen`.
 const TOKEN: &str = "AQrlMflZm5_wAaKKH9HsAAAAv62sw2VwiB92qlUexpV_gQ";

@@ -9,11 +9,11 @@ use tempfile::TempDir;
 pub(crate) const WEAK_ARCHIVE: &str = "weak-4c70e215.tar.gz";
 
 pub(crate) fn unpack(archive: &str) -> TempDir {
-        let dir = tempfile::tempdir().expect("a temporary directory");
-        let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/stored").join(archive);
-        let unpacked = Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(dir.path()).status();
-        assert!(unpacked.expect("tar runs").success());
-        dir
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/stored").join(archive);
+    let unpacked = Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(dir.path()).status();
+    assert!(unpacked.expect("tar runs").success());
+    dir
 }
 
 /// Delivery times are left out, because an export computes them from idle times. So is `more`,
@@ -39,4 +39,3 @@ pub(crate) fn comparable(lines: &str) -> Vec<String> {
     lines.sort();
     lines
 }
-

@@ -218,9 +218,9 @@ impl Feeds {
             let is_listed = self.dirty.contains(number) || self.unsettled.contains(number);
             assert!(is_listed || feed.is_settled(), "nothing will advance a feed");
             feed.check_invariants();
-            readers = readers + feed.readers.len();
-            pulls = pulls + feed.shard_count();
-            bytes = bytes + feed.counted_bytes;
+            readers += feed.readers.len();
+            pulls += feed.shard_count();
+            bytes += feed.counted_bytes;
         }
         let indexed: usize = self.by_scope.iter().map(|(_, numbers)| numbers.len()).sum();
         assert_eq!(indexed, self.all.len(), "the index has a feed that has ended");

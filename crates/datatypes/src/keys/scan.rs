@@ -122,8 +122,8 @@ mod tests {
             let [Reply::Bulk(next), Reply::Array(found), Reply::Int(looked)] = &parts[..] else {
                 panic!("no step: {parts:?}")
             };
-            keys = keys + found.len();
-            steps = steps + 1;
+            keys += found.len();
+            steps += 1;
             cursor = std::str::from_utf8(next).expect("text").parse().expect("a number");
             if Cursor::from_number(cursor).expect("a cursor").slot() != state.first_slot() {
                 return (keys, steps);

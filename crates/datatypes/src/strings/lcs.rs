@@ -45,9 +45,9 @@ pub(super) fn reply(
     let mut b = second.len();
     while a > 0 && b > 0 {
         if first[a - 1] == second[b - 1] {
-            at = at - 1;
-            a = a - 1;
-            b = b - 1;
+            at -= 1;
+            a -= 1;
+            b -= 1;
             common[at] = first[a];
             run = match run {
                 Some(run) if run.first == a + 1 && run.second == b + 1 => {

@@ -112,9 +112,9 @@ impl Sampler {
             chosen.victims.max_history_bytes =
                 has_many_histories.then(|| shard.state().allocated_bytes() / DATA_PER_HISTORY_BYTE);
             chosen.bytes += item_bytes;
-            count = count + 1;
-            bytes = bytes + item_bytes;
-            name_bytes = name_bytes + key.len();
+            count += 1;
+            bytes += item_bytes;
+            name_bytes += key.len();
         }
         found.retain(|id, _| !busy.contains_key(id));
         self.keys = match bytes.checked_div(count as u64) {

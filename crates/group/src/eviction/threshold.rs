@@ -77,7 +77,7 @@ impl Threshold {
                 break;
             }
             threshold = rank;
-            below = below + bytes;
+            below += bytes;
             elsewhere += if is_elsewhere { bytes } else { 0 };
         }
         (threshold, elsewhere / QUANTILES as u64)

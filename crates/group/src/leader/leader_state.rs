@@ -529,8 +529,8 @@ impl LeaderState {
                 if !shares {
                     batch.entries.push(run.finish());
                 }
-                count = count + 1;
-                bytes = bytes + queued_bytes;
+                count += 1;
+                bytes += queued_bytes;
                 batch.prepares = next.prepares();
             }
             let unlocks = matches!(next, Proposal::BatchOutcome { .. } | Proposal::BatchCommit(_));

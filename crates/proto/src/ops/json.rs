@@ -256,14 +256,13 @@ impl JsonRead {
 impl Command {
     /// The memory of the parsed JSON paths of a single command.
     pub fn path_bytes(&self) -> usize {
-        match self {
-            Command::Read { read: Read::Json(read), .. } => read.path_bytes(),
-            Command::Write { write: Write::Json(write), .. } => write.path_bytes(),
-            Command::Across(across) => match &across.step {
-                Step::Read(Read::Json(read)) => read.path_bytes(),
-                Step::Write(Write::Json(write)) => write.path_bytes(),
-                _ => 0,
-            },
+        let step = if let Command::Across(across) = self { Some(&across.step) } else { None };
+        match (self, step) {
+            (Command::Read { read: Read::Json(read), .. }, _) | (_, Some(Step::Read(Read::Json(read)))) => {
+                read.path_bytes()
+            }
+            (Command::Write { write: Write::Json(write), .. }, _)
+            | (_, Some(Step::Write(Write::Json(write)))) => write.path_bytes(),
             _ => 0,
         }
     }

@@ -89,7 +89,7 @@ impl InputBuffer {
             self.partial_since = now;
         }
         let used = before - self.bytes.len();
-        self.taken = self.taken + used as u64;
+        self.taken += used as u64;
         self.examined = 0;
         let bytes = std::mem::take(&mut self.partial_bytes) + used;
         let arrived = self.arrival_of(used, now);
@@ -114,8 +114,8 @@ impl InputBuffer {
         {
             arrived = *then;
             let taken = used.min(*bytes);
-            used = used - taken;
-            *bytes = *bytes - taken;
+            used -= taken;
+            *bytes -= taken;
             if *bytes == 0 {
                 self.arrivals.pop_front();
             }

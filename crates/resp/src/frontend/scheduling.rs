@@ -159,8 +159,8 @@ impl RespFrontend {
                         skipped += 1;
                         if skipped == SKIPS_PER_COMMAND {
                             skipped = 0;
-                            quota = quota - 1;
-                            turn.left = turn.left - 1;
+                            quota -= 1;
+                            turn.left -= 1;
                         }
                     }
                     Ok(true)
@@ -169,8 +169,8 @@ impl RespFrontend {
                             .admits(connection.pipeline().in_flight, connection.accounted().in_flight) =>
                     {
                         let head = connection.take_head().expect("just parsed");
-                        quota = quota - 1;
-                        turn.left = turn.left - 1;
+                        quota -= 1;
+                        turn.left -= 1;
                         self.execute(connection, head, turn.core, &mut [], now);
                     }
                     Ok(_) => break,

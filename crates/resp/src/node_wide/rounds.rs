@@ -62,7 +62,7 @@ impl<T> Rounds<T> {
     }
 
     pub(crate) fn push(&mut self, request: T, detail: Detail) {
-        self.newest = self.newest + 1;
+        self.newest += 1;
         self.has_work = true;
         self.waiting[detail as usize].push_back((self.newest, request));
     }

@@ -110,8 +110,8 @@ impl CommandStats {
         match ending {
             Ending::Succeeded => calls.executed += times,
             Ending::Failed => {
-                calls.executed = calls.executed + times;
-                calls.failed = calls.failed + times;
+                calls.executed += times;
+                calls.failed += times;
             }
             Ending::Rejected => calls.rejected += times,
         }

@@ -1,6 +1,5 @@
 //! The rules of MGET and EXISTS while their parts travel in bundles.
 
-
 use super::batches::{BOTH, is_read_of_a, shows_newer_version};
 use super::{A, B, CLIENT, each_leads_its_shard, group, is_news, is_outcome, send_losing, story};
 use crate::cluster::lines::{transaction, words};

@@ -72,8 +72,8 @@ impl BitWriter {
         self.held += bits;
         if self.held >= 64 {
             self.bytes.extend_from_slice(&(self.buffer as u64).to_le_bytes());
-            self.buffer = self.buffer >> 64;
-            self.held = self.held - 64;
+            self.buffer >>= 64;
+            self.held -= 64;
         }
     }
 
@@ -99,7 +99,7 @@ impl BitReader<'_> {
         };
         self.buffer |= u128::from(word) << self.held;
         self.rest = &self.rest[bytes..];
-        self.held = self.held + 8 * bytes as u32;
+        self.held += 8 * bytes as u32;
         Some(())
     }
 
@@ -108,8 +108,8 @@ impl BitReader<'_> {
             self.refill()?;
         }
         let value = self.buffer as u64 & ((1 << bits) - 1);
-        self.buffer = self.buffer >> bits;
-        self.held = self.held - bits;
+        self.buffer >>= bits;
+        self.held -= bits;
         Some(value)
     }
 

@@ -167,7 +167,11 @@ fn run_case(node: &mut Node, row: &Row, sample: &Sample, seed: u64, form: Form, 
 }
 
 fn main() {
-    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    let mut arguments: Vec<String> =
+        std::env::args().skip(1).filter(|argument| argument != "--bench").collect();
+    if arguments.is_empty() {
+        arguments = ["memory", "1", "1"].map(str::to_owned).into();
+    }
     let usage = "usage: extreme_commands memory|work SEED DRAWS [NAME…]";
     let [purpose, seed, draws, names @ ..] = &arguments[..] else { panic!("{usage}") };
     let purpose = match purpose.as_str() {

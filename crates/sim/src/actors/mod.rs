@@ -140,12 +140,12 @@ impl Bounds {
     pub(crate) fn add(&mut self, amount: i64, result: &CallResult) {
         match result {
             Ok(_) => {
-                self.least = self.least + amount;
-                self.most = self.most + amount;
+                self.least += amount;
+                self.most += amount;
             }
             Err(CallError::Unknown) => {
-                self.least = self.least + amount.min(0);
-                self.most = self.most + amount.max(0);
+                self.least += amount.min(0);
+                self.most += amount.max(0);
             }
             Err(CallError::Rejected) => {}
         }

@@ -188,7 +188,11 @@ const UNREACHABLE: &[(Family, &str, &str)] = &[
         "a hint lost to a write whose level was no longer known",
         "only a hint of protocol 14 can",
     ),
-    (Family::Messages, "transferring", "all values are small; `scenarios/tests/rules/large_values.rs` has it"),
+    (
+        Family::Messages,
+        "transferring",
+        "all values are small; `scenarios/tests/rules/large_values.rs` has it",
+    ),
     (
         Family::Messages,
         "two-phase",

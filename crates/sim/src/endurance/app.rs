@@ -71,7 +71,7 @@ impl App {
         while !self.must_stop() {
             let due = self.stepped_at.after(interval_ns * self.shared.slowdown_percent.get() / 100);
             if due <= self.client.now() {
-                self.steps = self.steps + 1;
+                self.steps += 1;
                 self.stepped_at = self.client.now();
                 return Some(self.steps);
             }

@@ -250,7 +250,7 @@ impl Log {
                 if *of == group && end.0 + 1 == first.0 =>
             {
                 *end = last;
-                *sum = *sum + bytes;
+                *sum += bytes;
             }
             _ => self.queued_effects.push(Effect::Entries { group, first, last, bytes }),
         }

@@ -190,7 +190,7 @@ impl<'a> Iterator for Cells<'a> {
                 let mut at = size - 1;
                 while at > 0 {
                     number = number << 8 | bytes[at] as i64;
-                    at = at - 1;
+                    at -= 1;
                 }
                 Cell::Integer(if *tag < NEGATIVE { number } else { !number })
             }

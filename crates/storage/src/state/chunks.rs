@@ -143,7 +143,7 @@ impl Chunks {
             let within = offset % CHUNK_BYTES;
             let (part, rest) = bytes.split_at(bytes.len().min(CHUNK_BYTES - within));
             self.write_within(index, within..within + part.len(), part);
-            offset = offset + part.len();
+            offset += part.len();
             bytes = rest;
         }
     }

@@ -143,7 +143,7 @@ pub(super) fn scan_step<T>(
             return (found, Some(position));
         }
         found.push(element);
-        bytes = bytes + weight as usize;
+        bytes += weight as usize;
         last = Some(position);
     }
     (found, None)

@@ -118,8 +118,8 @@ fn head_of(item: ItemRef<'_>, form: Inline, names: Option<u8>) -> ([u8; MAX_HEAD
     let mut flags = form as u8;
     let mut put = |flag: u8, bytes: &[u8]| {
         head[end..end + bytes.len()].copy_from_slice(bytes);
-        flags = flags | flag;
-        end = end + bytes.len();
+        flags |= flag;
+        end += bytes.len();
     };
     put(0, &item.version.0.to_le_bytes());
     if let Some(at_ms) = item.expires_at_ms() {

@@ -302,7 +302,7 @@ impl<H: Clone> Page<H> {
         bytes[end_at + 1..][..2].copy_from_slice(&(start as u16 | new.mark()).to_le_bytes());
         shift(&mut bytes[end_at + 1..INDEX_BYTES * (len + 1)], size as u16);
         new.copy_to(&mut bytes[at + INDEX_BYTES..][..size]);
-        head.len = head.len + 1;
+        head.len += 1;
         head.used = (used + INDEX_BYTES + size) as u16;
         if let Some(held) = new.held {
             if head.held.len() == head.held.capacity() {
@@ -324,7 +324,7 @@ impl<H: Clone> Page<H> {
         bytes.copy_within(index + 1..end_at, index);
         bytes.copy_within(end_at + 2..range.start, end_at - 1);
         bytes.copy_within(range.end..used, range.start - INDEX_BYTES);
-        head.len = head.len - 1;
+        head.len -= 1;
         head.used = (used - INDEX_BYTES - range.len()) as u16;
         if holds {
             head.held.remove(held_at);

@@ -159,7 +159,7 @@ pub(super) fn insert<O: Order>(
                 page.reallocate(page.used() + size);
             }
             page.insert(spot.index, new);
-            child.len = child.len + 1;
+            child.len += 1;
             child.used = page.used() as u16;
         }
         // Records that arrive in order, as from a snapshot, leave their pages full.

@@ -50,7 +50,7 @@ impl<O: Order> PageTree<O> {
                 Node::Page(page) => return Some((path, page)),
                 Node::Inner(below) => {
                     children = below;
-                    shift = shift + 8;
+                    shift += 8;
                 }
             }
         }
@@ -149,7 +149,7 @@ impl<O: Order> PageTree<O> {
         loop {
             let mut at = 0;
             while let Some(rest) = index.checked_sub(children.get(at)?.len as usize) {
-                at = at + 1;
+                at += 1;
                 index = rest;
             }
             path |= (at as u64) << shift;
@@ -157,7 +157,7 @@ impl<O: Order> PageTree<O> {
                 Node::Page(page) => return Some((Spot { path, index }, page)),
                 Node::Inner(below) => {
                     children = below;
-                    shift = shift + 8;
+                    shift += 8;
                 }
             }
         }

@@ -123,8 +123,8 @@ fn totals_of<L: Leaf>(branches: &[Branch<L>]) -> Totals<L::Digest> {
 fn place<L: Leaf>(branches: &[Branch<L>], mut index: usize) -> (usize, usize) {
     let mut at = 0;
     while at + 1 < branches.len() && index >= branches[at].totals.len {
-        index = index - branches[at].totals.len;
-        at = at + 1;
+        index -= branches[at].totals.len;
+        at += 1;
     }
     (at, index)
 }
@@ -339,8 +339,8 @@ impl<L: Leaf> Rope<L> {
             };
             let mut at = 0;
             while at + 1 < branches.len() && before(&branches[at].totals, start) {
-                start = start + branches[at].totals.len;
-                at = at + 1;
+                start += branches[at].totals.len;
+                at += 1;
             }
             node = &branches[at].node;
         }

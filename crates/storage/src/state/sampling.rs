@@ -31,8 +31,8 @@ impl ShardState {
                 let content = &self.slots[slot];
                 let count = end.min(first + content.len()).saturating_sub(index);
                 if count == 0 {
-                    slot = slot + 1;
-                    first = first + content.len();
+                    slot += 1;
+                    first += content.len();
                     continue;
                 }
                 let items = content.pages().iter_from(index - first).take(count);

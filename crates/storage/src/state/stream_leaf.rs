@@ -106,7 +106,7 @@ fn columns_of(entry: EntryView<'_>) -> Option<[Vec<u8>; 2]> {
     for piece in entry.pieces() {
         Cell::of(piece.as_slice()).put(&mut columns[count % 2]);
         left = left - 4 - piece.as_slice().len();
-        count = count + 1;
+        count += 1;
     }
     (left == 0 && count.is_multiple_of(2)).then_some(columns)
 }
@@ -209,8 +209,8 @@ impl StreamLeaf {
             assert!(is_packed, "a short entry fits into an empty leaf");
         }
         let leaf = new.as_mut().unwrap_or(self);
-        leaf.len = leaf.len + 1;
-        leaf.weight = leaf.weight + weight;
+        leaf.len += 1;
+        leaf.weight += weight;
         leaf.digest = leaf.digest.then(digest);
         new
     }

@@ -347,7 +347,7 @@ fn deleted_values_are_freed_incrementally_and_counted_until_then() {
         while !state.lazy_free().is_empty() {
             state.lazy_free().free(1_000);
             assert!(state.lazy_free().bytes() <= bytes);
-            rounds = rounds + 1;
+            rounds += 1;
             bytes = state.lazy_free().bytes();
         }
         assert_eq!(bytes, 0);
@@ -394,7 +394,7 @@ fn databases_are_isolated() {
                 let (keys, next) = state.scan(database, from, 7, usize::MAX);
                 assert!(keys.iter().all(|(key, _)| Database::of(key) == database));
                 cursor = next;
-                found = found + keys.len();
+                found += keys.len();
             }
             found
         };

@@ -313,7 +313,7 @@ impl<'a> Feed<'a> {
         let mut observed = self.observed.lock();
         observed.replid = None;
         observed.copied_keys = 0;
-        observed.copies = observed.copies + 1;
+        observed.copies += 1;
         if observed.copies >= MAX_MIGRATION_COPIES {
             return Err(rejected(format!(
                 "the source needs a full copy for the third time in a row, because the link keeps breaking: {outage}; raise --spool-size, or the source's repl-backlog-size and client-output-buffer-limit for replicas"

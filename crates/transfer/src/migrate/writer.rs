@@ -163,8 +163,8 @@ impl Writer {
         let mut commands = MAX_MIGRATION_BATCH_COMMANDS;
         let mut bytes = MAX_MIGRATION_BATCH_BYTES;
         if self.is_in_transaction {
-            commands = commands + MAX_TRANSACTION_COMMANDS;
-            bytes = bytes + MAX_COMMAND_BYTES;
+            commands += MAX_TRANSACTION_COMMANDS;
+            bytes += MAX_COMMAND_BYTES;
         }
         if self.queued_commands >= commands || self.queued_bytes >= bytes { self.flush() } else { Ok(()) }
     }

@@ -105,8 +105,8 @@ impl NodeLimits {
             shard.voters = now.voters.len();
             for node in &shard.nodes {
                 let node = self.nodes.entry(*node).or_default();
-                node.shards = node.shards + 1;
-                node.needed_bytes = node.needed_bytes + shard.bytes();
+                node.shards += 1;
+                node.needed_bytes += shard.bytes();
             }
             let is_here = |replicas: &[ReplicaId]| replicas.iter().any(|replica| replica.node() == me);
             if is_here(&now.learners) && !next.as_ref().is_some_and(|next| is_here(&next.voters)) {

@@ -225,8 +225,8 @@ impl Archiver<'_> {
         let bytes = builder.bytes() as u64;
         let object = builder.finish(self.reader.cluster.clone(), restorable);
         let name_in = |chain: &mut OpenChain| {
-            chain.objects = chain.objects + 1;
-            chain.entry_bytes = chain.entry_bytes + bytes;
+            chain.objects += 1;
+            chain.entry_bytes += bytes;
             let name = ObjectName {
                 number: chain.objects,
                 has_base: matches!(chain.base, Base::Stored(..)),

@@ -56,7 +56,7 @@ impl Span {
                 return Err(Corrupted);
             }
             visit(Span { bytes: at..at + len, registers: start..end }, value);
-            at = at + len;
+            at += len;
             start = end;
         }
         if start == self.registers.end { Ok(()) } else { Err(Corrupted) }
