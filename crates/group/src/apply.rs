@@ -61,7 +61,7 @@ impl Group {
         }
         let superseded = |group: &Group| group.shard().map_or(0, |shard| shard.arbitration().superseded());
         let superseded_before = superseded(self);
-        self.machine.set_key_events(ctx.key_events);
+        self.machine.set_key_events(ctx.facts.metadata.key_events());
         self.machine.follow(ctx.tentative.interest_in(self.id));
         let mut last = self.applied;
         let work_before = self.applied_work;
@@ -88,7 +88,7 @@ impl Group {
             applied.unwrap_or_else(|cause| report_panic(self.id, index, &*cause));
             if let Some(shard) = self.id.shard().filter(|_| ctx.archive.is_on()) {
                 ctx.archive.push(shard, before, &source, &self.machine);
-                ctx.archive.fit(ctx.memory.spare_bytes(), ctx.config.cores.into());
+                ctx.archive.fit(ctx.memory.spare_bytes(), ctx.facts.config.cores.into());
             }
             if let StateMachine::Shard(shard) = &mut self.machine {
                 self.applied_work = self.applied_work.saturating_add(shard.take_work());
@@ -106,10 +106,10 @@ impl Group {
         let mut tally = self.machine.take_tally();
         ctx.conflict_records.append(&mut tally.conflict_records);
         if self.led.is_some() {
-            ctx.removals.dropped_replies += tally.dropped_replies;
-            ctx.removals.expired_keys += tally.expired_keys;
-            ctx.removals.evicted_keys += tally.evicted_keys;
-            ctx.removals.superseded_writes += superseded(self).saturating_sub(superseded_before);
+            ctx.counts.dropped_replies += tally.dropped_replies;
+            ctx.counts.expired_keys += tally.expired_keys;
+            ctx.counts.evicted_keys += tally.evicted_keys;
+            ctx.counts.superseded_writes += superseded(self).saturating_sub(superseded_before);
         }
         self.growing.applied(Some(last.0), ctx.memory);
         self.growing.count(self.machine.allocated_bytes(), ctx.memory);
@@ -141,10 +141,10 @@ impl Group {
         if place.offset == 1 {
             reached(Mark::WritesShareEntry);
         }
-        if ctx.planted.is(Planted::ExpiryByReplicaClock) {
-            self.machine.expire_by(ctx.now.wall_ms);
+        if ctx.facts.planted().is(Planted::ExpiryByReplicaClock) {
+            self.machine.expire_by(ctx.facts.now.wall_ms);
         }
-        let is_capture_late = ctx.planted.is(Planted::CaptureTooLate);
+        let is_capture_late = ctx.facts.planted().is(Planted::CaptureTooLate);
         if !is_capture_late {
             self.capture_point_in_time(place.index, entry.as_deref(), ctx);
         }
@@ -158,7 +158,7 @@ impl Group {
         });
         let may_flush = ctx.archive.is_on() && self.machine.is_flushed_by(entry.as_deref());
         // Followers rarely reply. One that does has lost its leader's reply, which had the time.
-        let timer = ctx.config.execution_clock.only_if(self.led.is_some()).start();
+        let timer = ctx.facts.config.execution_clock.only_if(self.led.is_some()).start();
         let applied = self.machine.apply_decoded(entry.as_deref_mut());
         let execution = timer.stop();
         if is_watched {
@@ -235,7 +235,7 @@ impl Group {
         let me = ctx.outbox.me();
         // After a restart, the log is full of requests for which no coordinator waits.
         let is_awaited_here = |coordinator: CoordinatorId, incarnation| {
-            coordinator.node() == me && incarnation == ctx.incarnation
+            coordinator.node() == me && incarnation == ctx.facts.config.identity.incarnation
         };
         match applied {
             Applied::Write { position, outcome, dots, .. }

@@ -109,7 +109,7 @@ impl Group {
     pub(super) fn inherit_locks(&mut self, ctx: &GroupContext<'_>) {
         let Some(shard) = self.machine.as_shard().filter(|_| !self.batch_leader.is_ready) else { return };
         let held = shard.batches().prepared().map(|prepared| {
-            let forgets = ctx.planted.is(Planted::NewLeaderForgetsLocks);
+            let forgets = ctx.facts.planted().is(Planted::NewLeaderForgetsLocks);
             let keys = if forgets { KeyLocks::default() } else { prepared.locks.clone() };
             HeldLocks {
                 query: ResendTimer::default(),
@@ -117,13 +117,13 @@ impl Group {
                     prepared.part.id,
                     prepared.part.attempt,
                     keys,
-                    ctx.now.mono,
+                    ctx.facts.now.mono,
                     ctx.outbox.excused(),
                 )
             }
         });
         let locks = ProposedLocks { held, decided: shard.batches().decided(), blocked_script: None };
-        let closed = if ctx.planted.is(Planted::NewLeaderForgetsReturns) {
+        let closed = if ctx.facts.planted().is(Planted::NewLeaderForgetsReturns) {
             ClosedSeries::default()
         } else {
             ClosedSeries::of(shard.dedup())
@@ -147,13 +147,15 @@ impl Group {
                 }
             }
             // The writes in the queue may be waiting for this very batch.
-            Some(_) => self.leader_state.queue_part(part, !ctx.planted.is(Planted::RepeatWaitsInQueue)),
+            Some(_) => {
+                self.leader_state.queue_part(part, !ctx.facts.planted().is(Planted::RepeatWaitsInQueue))
+            }
             // Waiting could deadlock.
             None if is_busy => {
                 let (to, message) = vote_message(self.id, &part, Err(PartRejection::Busy));
                 ctx.outbox.send(to, message);
             }
-            None => self.leader_state.queue_part(part, ctx.planted.is(Planted::PrepareJumpsQueue)),
+            None => self.leader_state.queue_part(part, ctx.facts.planted().is(Planted::PrepareJumpsQueue)),
         }
     }
 
@@ -166,14 +168,18 @@ impl Group {
     ) {
         self.inherit_locks(ctx);
         self.leader_state.drop_part(id);
-        let is_any = ctx.planted.is(Planted::AnyOutcomeUnlocks);
+        let is_any = ctx.facts.planted().is(Planted::AnyOutcomeUnlocks);
         if self.batch_leader.locks.held.as_ref().is_none_or(|held| held.id != id && !is_any) {
             return;
         }
-        if let Some(committed) = committed.filter(|_| !ctx.planted.is(Planted::TimestampPerShard)) {
+        if let Some(committed) = committed.filter(|_| !ctx.facts.planted().is(Planted::TimestampPerShard)) {
             ctx.clock.merge_committed(committed);
         }
-        let due = if ctx.key_events.is_enabled() { ctx.now.mono } else { ctx.now.mono + OUTCOME_DELAY };
+        let due = if ctx.facts.metadata.key_events().is_enabled() {
+            ctx.facts.now.mono
+        } else {
+            ctx.facts.now.mono + OUTCOME_DELAY
+        };
         self.batch_leader.delayed.take_if(|(earlier, ..)| *earlier != id);
         self.batch_leader.delayed.get_or_insert((id, committed, due));
     }
@@ -243,7 +249,7 @@ impl Group {
         let committed = match home.batches().status(id, shard) {
             BatchStatus::Committed(at) => Some(at),
             BatchStatus::Aborted => None,
-            BatchStatus::Open if ctx.planted.is(Planted::AbortNotLogged) => None,
+            BatchStatus::Open if ctx.facts.planted().is(Planted::AbortNotLogged) => None,
             BatchStatus::Open if id <= self.batch_leader.locks.decided.max(self.batch_leader.aborted) => {
                 return;
             }
@@ -287,7 +293,7 @@ impl Group {
             BatchProgress::Prepared => {}
             // The next entry may lock the same keys again.
             BatchProgress::Applied(..) | BatchProgress::Dropped(_)
-                if !ctx.planted.is(Planted::ReadStarves) =>
+                if !ctx.facts.planted().is(Planted::ReadStarves) =>
             {
                 self.answer_reads(ctx);
                 self.answer_safe_reads(ctx);
@@ -306,7 +312,7 @@ impl Group {
             .filter(|held| (held.id, held.attempt) == (part.id, part.attempt))
             .and_then(|held| held.share);
         let smallest = Share::one_of(SLOT_COUNT.into());
-        let vote = shard.vote(share.unwrap_or(smallest), ctx.config.execution_clock);
+        let vote = shard.vote(share.unwrap_or(smallest), ctx.facts.config.execution_clock);
         if let Some(vote) = vote.filter(|vote| share.is_some() || !vote.is_truncated) {
             let (to, message) = vote_message(self.id, part, Ok(Box::new(vote)));
             ctx.outbox.send(to, message);

@@ -17,6 +17,7 @@ pub mod archive_buffer;
 pub mod balancing;
 mod batch;
 mod catch_up;
+mod context;
 pub mod eviction;
 mod execution;
 pub mod leader;
@@ -26,6 +27,7 @@ mod persist;
 pub mod quotas;
 pub mod reads;
 pub mod rebuild;
+mod replicas;
 pub mod scripts;
 pub mod snapshot_transfer;
 pub mod snapshots;
@@ -35,7 +37,9 @@ pub mod watch_source;
 
 pub use applied_entry::{AppliedEntry, Decision, KeyAfterEntry};
 pub use batch::vote_message;
+pub use context::{GroupContext, LeaderCounts};
 pub use membership::Report;
+pub use replicas::Replicas;
 
 use crate::batch::BatchLeader;
 use crate::leader::leader_state::LeaderState;
@@ -47,12 +51,9 @@ use crate::snapshot_transfer::{CompleteSnapshot, WantedSnapshot};
 use consensus::{Inadmissible, Replica, View, Work};
 use instruments::Planted;
 use proto::blocking::WaitingStep;
-use proto::conflict_record::ConflictRecord;
 use proto::hlc::Timestamp;
-use proto::ids::{CoordinatorId, GroupId, Incarnation, LogIndex, NodeId, ReplicaId, Term};
-use proto::key_events::KeyEvents;
+use proto::ids::{CoordinatorId, GroupId, LogIndex, NodeId, ReplicaId, Term};
 use proto::peer::{ConsensusKind, ConsensusMessage, Message, RejectReason, SnapshotPoint};
-use proto::script::Interpreter;
 use proto::subscribers::Publication;
 use proto::tentative::{Dot, Dots};
 use proto::time::{Mono, Now};
@@ -62,13 +63,11 @@ use std::collections::VecDeque;
 use std::time::Duration;
 use storage::log::HardState;
 use worker::config::Config;
-use worker::disk::{SharedLog, needs_space};
+use worker::disk::needs_space;
 use worker::event::Event;
 use worker::memory::{GroupGrowth, Memory};
 use worker::network::Outbox;
-use worker::notifications::{ChangedKeys, SubscriberCounts};
-use worker::status::BatchStats;
-use worker::time::{Clock, Step};
+use worker::time::Clock;
 
 /// What a group needs to know about the worker's tentative writes.
 pub trait UnresolvedWrites {
@@ -85,79 +84,6 @@ pub trait UnresolvedWrites {
     /// Nothing of this origin up to this number is unresolved in a shard whose replica here is
     /// being rebuilt.
     fn base(&self, group: GroupId, planted: Planted) -> u64;
-}
-
-/// The parts of the node that a group may use during one call.
-pub struct GroupContext<'a> {
-    /// The monotonic clock and cluster time.
-    pub now: Now,
-    /// This node's incarnation.
-    pub incarnation: Incarnation,
-    /// The hybrid logical clock.
-    pub clock: &'a mut Clock,
-    /// The WAL that all groups of this node share.
-    pub log: &'a mut SharedLog,
-    /// Messages to send, also to this node itself.
-    pub outbox: &'a mut Outbox,
-    /// Events to report.
-    pub events: &'a mut Vec<Event>,
-    /// How long a lease lasts.
-    pub lease: LeaseTerms,
-    /// If more keys than this expire together, they are removed a few at a time.
-    pub expired_at_once: u32,
-    /// The node's settings.
-    pub config: &'a Config,
-    /// The number of shards.
-    pub shards: usize,
-    /// Records for the conflict file.
-    pub conflict_records: &'a mut Vec<ConflictRecord>,
-    /// The applied entries that an archiver has yet to read.
-    pub archive: &'a mut archive_buffer::ArchiveBuffer,
-    /// The effort that this flush has left for large reads.
-    pub effort: &'a mut usize,
-    /// The memory of all groups, for the memory limit.
-    pub memory: &'a mut Memory,
-    /// Whether the WAL has space for more than votes.
-    pub takes_entries: bool,
-    /// Whether cluster time is established. The node proposes nothing before that.
-    pub knows_time: bool,
-    /// The newest step by which that time was set forward.
-    pub step: Step,
-    /// Runs scripts; `None` if this node runs none.
-    pub scripts: &'a mut Option<Box<dyn Interpreter>>,
-    /// For PUBLISH and PUBSUB in scripts.
-    pub subscribers: &'a SubscriberCounts,
-    /// The protocol version that the cluster uses.
-    pub protocol: u8,
-    /// Whether the cluster has yet to enable that version.
-    pub awaits_protocol: bool,
-    /// The unresolved tentative writes of this node.
-    pub tentative: &'a dyn UnresolvedWrites,
-    /// The cluster's keyspace notification setting.
-    pub key_events: KeyEvents,
-    /// Changed keys, for client-side caching.
-    pub changed: &'a mut ChangedKeys,
-    /// Counts what the entries of local leaders remove.
-    pub removals: &'a mut Removals,
-    /// For the waits for locks.
-    pub batch_stats: &'a mut BatchStats,
-    /// A planted bug, to prove that a checker finds it.
-    pub planted: Planted,
-    /// The monotonic clock at the last input. Only a planted bug uses it.
-    pub stepped_at: Mono,
-}
-
-/// What entries have removed while this worker led their shards.
-#[derive(Debug, Default)]
-pub struct Removals {
-    /// Keys that have expired.
-    pub expired_keys: u64,
-    /// Keys that were evicted.
-    pub evicted_keys: u64,
-    /// Tentative writes that were superseded.
-    pub superseded_writes: u64,
-    /// Replies of request IDs that were dropped for a quota.
-    pub dropped_replies: u64,
 }
 
 /// What a group has produced for other parts of the node.
@@ -340,13 +266,13 @@ impl Group {
         message: &mut ConsensusMessage,
         ctx: &mut GroupContext<'_>,
     ) -> bool {
-        if ctx.planted.is(Planted::VoteCountedTwice) {
+        if ctx.facts.planted().is(Planted::VoteCountedTwice) {
             self.count_vote_twice(from, message);
         }
-        if ctx.planted.is(Planted::UnknownPeersIgnored) && !self.replica.configuration().has(from) {
+        if ctx.facts.planted().is(Planted::UnknownPeersIgnored) && !self.replica.configuration().has(from) {
             return false;
         }
-        if !ctx.takes_entries && message.kind == ConsensusKind::Append && needs_space(message) {
+        if !ctx.facts.takes_entries() && message.kind == ConsensusKind::Append && needs_space(message) {
             return false; // the leader sends it again when there is space
         }
         // Even a reply to an empty append would make the leader send the entries again.
@@ -404,7 +330,7 @@ impl Group {
             self.answer_safe_reads(ctx);
             let view = self.view();
             if view.serves && !self.replica.frozen() {
-                if ctx.takes_entries && ctx.knows_time {
+                if ctx.facts.takes_entries() && ctx.facts.knows_time() {
                     self.propose(ctx);
                 }
                 self.begin_reads(view, ctx);
@@ -429,7 +355,7 @@ impl Group {
         if !self.waiting_pops.is_empty()
             && let StateMachine::Shard(shard) = &self.machine
         {
-            let now = (ctx.now.mono, ctx.clock.peek(ctx.now.wall_ms).wall_ms());
+            let now = (ctx.facts.now.mono, ctx.clock.peek(ctx.facts.now.wall_ms).wall_ms());
             self.waiting_pops.wake(self.id, self.view().serves, shard.state(), now, ctx.outbox);
         }
         self.notice_poison(ctx);
@@ -482,7 +408,7 @@ impl Group {
         }
         self.leader_state.begin_leadership();
         self.batch_leader = BatchLeader::default();
-        self.waiting_pops.reset(leads, ctx.now.mono, ctx.config.announce_interval);
+        self.waiting_pops.reset(leads, ctx.facts.now.mono, ctx.facts.config.announce_interval);
         self.growing.applied(None, ctx.memory);
         self.led = leads;
     }

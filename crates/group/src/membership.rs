@@ -57,13 +57,13 @@ impl Group {
         let in_force = self.replica_ref().configuration();
         if !in_force.voters_outgoing.is_empty() {
             let is_anothers = self.leader_state.began_change != Some(view.term);
-            if !ctx.planted.is(Planted::OnlyBeginnerLeavesJoint) || !is_anothers {
+            if !ctx.facts.planted().is(Planted::OnlyBeginnerLeavesJoint) || !is_anothers {
                 self.leave_joint(&in_force, ctx);
             }
             return None;
         }
         if !in_force.voters.contains(&me) {
-            if !ctx.planted.is(Planted::RemovedLeaderStays) {
+            if !ctx.facts.planted().is(Planted::RemovedLeaderStays) {
                 reached(Mark::RemovedLeaderStops);
                 self.leader_state.reads.give_up_lease(view.term);
                 self.replica().step_down();
@@ -80,7 +80,7 @@ impl Group {
         }
         // Without a pending change, only the learners left by an earlier one are removed.
         let goal = wanted.next.as_ref().unwrap_or(&wanted.now);
-        match next_step(self.replica_ref(), &replica_set, goal, view.last, ctx.planted) {
+        match next_step(self.replica_ref(), &replica_set, goal, view.last, ctx.facts.planted()) {
             Step::Nothing if replica_set != wanted.now => Some(Report { at: self.applied(), replica_set }),
             Step::Nothing | Step::Wait => None,
             Step::Learners(step) => {
@@ -100,7 +100,7 @@ impl Group {
     /// leadership instead, and its successor leaves it.
     fn leave_joint(&mut self, in_force: &Configuration, ctx: &GroupContext<'_>) {
         let me = self.replica_ref().id();
-        if in_force.voters.contains(&me) || ctx.planted.is(Planted::RemovedLeaderStays) {
+        if in_force.voters.contains(&me) || ctx.facts.planted().is(Planted::RemovedLeaderStays) {
             reached(Mark::JointLeft);
             return self.replica().reconfigure(&[], false);
         }

@@ -57,7 +57,7 @@ impl Group {
             ctx.log.push_entries(self.id, self.replica.entries(work.entries.clone()));
         }
         if let Some(state) = work.hard_state {
-            let vote = if ctx.planted.is(Planted::VoteForgotten) { ReplicaId(0) } else { state.vote };
+            let vote = if ctx.facts.planted().is(Planted::VoteForgotten) { ReplicaId(0) } else { state.vote };
             ctx.log.push(Record::HardState { group: self.id, state: HardState { vote, ..state } });
         }
         let mut unpersisted = Unpersisted {
@@ -69,7 +69,7 @@ impl Group {
             library: work.library.take(),
         };
         let is_durable = !needs_log && self.unpersisted.is_empty();
-        if is_durable || ctx.planted.is(Planted::ReplyBeforeSync) {
+        if is_durable || ctx.facts.planted().is(Planted::ReplyBeforeSync) {
             self.send_responses(&mut unpersisted, ctx);
         }
         match is_durable {
@@ -79,7 +79,7 @@ impl Group {
         self.apply(work.committed.clone(), ctx);
         for (index, round) in reads {
             let term = self.view().term;
-            self.leader_state.reads.proven(round, index, term, ctx.lease);
+            self.leader_state.reads.proven(round, index, term, ctx.reads.lease());
         }
     }
 
@@ -111,7 +111,7 @@ impl Group {
         self.send_all(work.now.drain(..), ctx);
         for (to, point) in work.snapshots.drain(..) {
             assert_eq!(point.index, self.applied.0, "a snapshot must match the applied index");
-            let lacks_table = ctx.planted.is(Planted::DedupNotInSnapshot);
+            let lacks_table = ctx.facts.planted().is(Planted::DedupNotInSnapshot);
             let content =
                 if lacks_table { self.machine.freeze_without_dedup() } else { self.machine.freeze() };
             self.results.snapshots_wanted.push(WantedSnapshot { to, term: self.view().term, point, content });

@@ -18,32 +18,27 @@ use crate::snapshot_transfer::{CompleteSnapshot, Offer, SnapshotTransfers};
 use crate::snapshots::Snapshots;
 use crate::{Group, GroupContext, UnresolvedWrites};
 use consensus::{InitialState, Replica};
-use instruments::Planted;
 use maps::SmallMap;
 use metadata::routing::Routing;
 use proto::ids::{GroupId, ReplicaId};
 use proto::peer::{Message, SnapshotPoint, SnapshotStep};
-use proto::time::Mono;
 use shard::{Rebuild, Rebuilds, StateMachine};
 use storage::data_dir::DataDirState;
 use storage::log::{HardState, Record};
 use worker::config::Config;
 use worker::disk::SharedLog;
 use worker::event::Event;
+use worker::facts::Facts;
 use worker::network::{Outbox, ResendTimer};
 
 /// The parts of the node that rebuilding may use during one call.
 pub struct RebuildContext<'a> {
-    /// The monotonic clock.
-    pub now: Mono,
+    /// What the worker knows.
+    pub facts: &'a Facts,
     /// The number of this node's data directory.
     pub data_dir: u32,
-    /// Which nodes replicate a group.
-    pub routing: &'a Routing,
     /// The tentative writes of this node.
     pub tentative: &'a dyn UnresolvedWrites,
-    /// A planted bug, to prove that a test finds it.
-    pub planted: Planted,
     /// The WAL that all groups of this node share.
     pub log: &'a mut SharedLog,
     /// Messages to send.
@@ -152,16 +147,16 @@ impl RebuildingReplicas {
     pub fn ask(&mut self, ctx: &mut RebuildContext<'_>) {
         let me = ctx.outbox.me();
         for (id, rebuilding) in &mut self.replicas {
-            let is_due = rebuilding.request.is_due(ctx.now);
+            let is_due = rebuilding.request.is_due(ctx.facts.now.mono);
             if !is_due || rebuilding.received.is_some() || ctx.transfers.receives(*id) {
                 continue;
             }
-            rebuilding.request.start(ctx.now, ctx.outbox.round_trips().request_timeout(me));
+            rebuilding.request.start(ctx.facts.now.mono, ctx.outbox.round_trips().request_timeout(me));
             let nonce = rebuilding.nonce;
             let data_dir = ctx.data_dir;
-            let base = ctx.tentative.base(*id, ctx.planted);
+            let base = ctx.tentative.base(*id, ctx.facts.planted());
             let replica = rebuilding.replica;
-            for &peer in ctx.routing.replicas(*id).iter().filter(|peer| **peer != me) {
+            for &peer in ctx.facts.routing.replicas(*id).iter().filter(|peer| **peer != me) {
                 ctx.outbox.send(peer, Message::RebuildWanted { group: *id, replica, nonce, data_dir, base });
             }
         }

@@ -60,8 +60,8 @@ impl Group {
     /// Proposes outcomes, and what the shard may forget.
     pub(super) fn propose_outcomes(&mut self, ctx: &mut GroupContext<'_>) {
         while let Some((id, committed)) = self.leader_state.two_phase.outcomes.pop_first() {
-            let earliest = committed.filter(|_| !ctx.planted.is(Planted::TimestampPerShard));
-            let proposed = ctx.clock.next(ctx.now.wall_ms).max(earliest.unwrap_or_default());
+            let earliest = committed.filter(|_| !ctx.facts.planted().is(Planted::TimestampPerShard));
+            let proposed = ctx.clock.next(ctx.facts.now.wall_ms).max(earliest.unwrap_or_default());
             if !self.replica.propose([encoded(&LogEntry::Decided { proposed, id, committed })]) {
                 self.leader_state.two_phase.outcomes.insert(id, committed);
                 return;
@@ -120,7 +120,7 @@ impl Group {
         leader.finished.retain(|id, _| committed.contains_key(id));
         leader.forgets.retain(|id| committed.contains_key(id));
         let lacks = |leader: &TwoPhaseLeader, id: &TransactionId, participant: &GroupId| {
-            !ctx.planted.is(Planted::ForgottenEarly)
+            !ctx.facts.planted().is(Planted::ForgottenEarly)
                 && leader.finished.get(id).is_none_or(|finished| !finished.contains(participant))
         };
         let is_over = |id: &TransactionId, participants: &[GroupId]| {
@@ -139,10 +139,10 @@ impl Group {
                 }
             }
         }
-        if ids.is_empty() || !ctx.takes_entries || !ctx.knows_time {
+        if ids.is_empty() || !ctx.facts.takes_entries() || !ctx.facts.knows_time() {
             return;
         }
-        let proposed = ctx.clock.next(ctx.now.wall_ms);
+        let proposed = ctx.clock.next(ctx.facts.now.wall_ms);
         if self.replica.propose([encoded(&LogEntry::Finished { proposed, ids: ids.clone() })]) {
             self.leader_state.two_phase.forgets.extend(ids);
         }
@@ -152,7 +152,7 @@ impl Group {
 impl GroupContext<'_> {
     /// Whether this is so long ago that every participant should have received the outcome.
     fn is_old(&self, at: Timestamp) -> bool {
-        self.now.wall_ms.saturating_sub(at.wall_ms()) >= TOLD_AGAIN.as_millis() as u64
+        self.facts.now.wall_ms.saturating_sub(at.wall_ms()) >= TOLD_AGAIN.as_millis() as u64
     }
 }
 

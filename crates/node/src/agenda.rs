@@ -2,15 +2,11 @@
 //!
 //! Invariant: a group that has read under its lease is listed here until a flush has rechecked it.
 
-use crate::env::Env;
-use group::Group;
-use group::reads::LeaseTerms;
+use group::reads::{LeaseTerms, ReadAllowance};
+use group::{Group, Replicas};
 use maps::GroupSet;
 use proto::ids::GroupId;
 use worker::config::Config;
-
-/// The number of elements that one flush may visit for large reads. The last read may exceed it.
-const EFFORT_PER_FLUSH: usize = 16_384;
 
 /// See the module documentation.
 pub(crate) struct Agenda {
@@ -20,28 +16,26 @@ pub(crate) struct Agenda {
     commit_unsent: GroupSet,
     /// Groups with large reads that are left for the next flush.
     postponed: GroupSet,
-    /// How many more elements this flush may visit for large reads.
-    effort: usize,
-    lease: LeaseTerms,
+    reads: ReadAllowance,
 }
 
 impl Agenda {
     pub(crate) fn new(config: &Config) -> Agenda {
         let (leased, commit_unsent, postponed) = Default::default();
-        Agenda { leased, commit_unsent, postponed, effort: 0, lease: LeaseTerms::of(config) }
+        Agenda { leased, commit_unsent, postponed, reads: ReadAllowance::new(config) }
     }
 
     /// Returns the groups whose leases a new flush must recheck, or resumes the postponed ones.
     #[inline]
-    pub(crate) fn begin_flush(&mut self, env: &mut Env) -> GroupSet {
+    pub(crate) fn begin_flush(&mut self, replicas: &mut Replicas) -> GroupSet {
         let leased = std::mem::take(&mut self.leased);
         // A flush that only rechecks leases gets no new budget for large reads, so that other
         // inputs run first.
         if leased.is_empty() {
-            self.effort = EFFORT_PER_FLUSH;
+            self.reads.renew();
             for id in &mut self.postponed {
-                env.groups.get_mut(&id).into_iter().for_each(|group| group.replica().resume_applying());
-                env.dirty.insert(id);
+                replicas.groups.get_mut(&id).into_iter().for_each(|group| group.replica().resume_applying());
+                replicas.dirty.insert(id);
             }
         }
         leased
@@ -78,16 +72,16 @@ impl Agenda {
     }
 
     /// Whether the outcome of a batch will soon carry one of the unsent commit indexes.
-    pub(crate) fn expects_outcome(&self, env: &Env) -> bool {
-        self.commit_unsent.clone().filter_map(|id| env.groups.get(&id)).any(Group::expects_outcome)
+    pub(crate) fn expects_outcome(&self, replicas: &Replicas) -> bool {
+        self.commit_unsent.clone().filter_map(|id| replicas.groups.get(&id)).any(Group::expects_outcome)
     }
 
-    pub(crate) fn effort(&mut self) -> &mut usize {
-        &mut self.effort
+    pub(crate) fn read_allowance(&mut self) -> &mut ReadAllowance {
+        &mut self.reads
     }
 
     pub(crate) fn lease_terms(&self) -> LeaseTerms {
-        self.lease
+        self.reads.lease()
     }
 
     /// Forgets a group whose replica was removed.
@@ -98,8 +92,8 @@ impl Agenda {
     }
 
     #[cfg(debug_assertions)]
-    pub(crate) fn check_invariants(&self, env: &Env) {
-        for (id, group) in env.groups.iter() {
+    pub(crate) fn check_invariants(&self, replicas: &Replicas) {
+        for (id, group) in replicas.groups.iter() {
             assert!(
                 !group.leader_reads().needs_lease_recheck() || self.leased.contains(*id),
                 "no flush will release the replies that group {id} has read under its lease"

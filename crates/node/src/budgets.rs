@@ -5,7 +5,7 @@
 //! Every report of a node goes through the receiver's first worker, even on the sender's own node.
 //! So all workers see the same order, and a repetition wakes only the first.
 
-use crate::env::Env;
+use group::Replicas;
 use group::eviction::Eviction;
 use group::quotas::{QuotaContext, Quotas, budget_bytes};
 use proto::error::ErrorKind;
@@ -17,8 +17,10 @@ use proto::time::Mono;
 use std::time::Duration;
 use weak::Tentative;
 use worker::event::Event;
+use worker::facts::Facts;
 use worker::io::Output;
-use worker::memory::{Ceiling, Fill, WorkerUsage};
+use worker::memory::{Ceiling, Fill, Memory, WorkerUsage};
+use worker::network::Outbox;
 use worker::siblings::WorkerMessage;
 
 /// Reports are repeated this often, because they can be lost.
@@ -37,107 +39,145 @@ pub(crate) struct Budgets {
 
 impl Budgets {
     /// Reports this node's limit if it has changed, and repeats all reports. Called once per tick.
-    pub(crate) fn report_memory(&mut self, env: &mut Env) {
-        let has_new_peer = env.memory.nodes_mut().follow_reach(|node| env.outbox.may_hand_to(node));
+    pub(crate) fn report_memory(
+        &mut self,
+        facts: &Facts,
+        replicas: &mut Replicas,
+        memory: &mut Memory,
+        outbox: &mut Outbox,
+    ) {
+        let has_new_peer = memory.nodes_mut().follow_reach(|node| outbox.may_hand_to(node));
         if has_new_peer {
-            self.complete_at = env.now.mono + 2 * REPEAT_INTERVAL;
+            self.complete_at = facts.now.mono + 2 * REPEAT_INTERVAL;
         }
-        env.memory.nodes_mut().expect_reports(env.now.mono < self.complete_at);
-        let repeats = has_new_peer || env.now.mono >= self.repeat_at;
-        if env.layout.is_first() {
-            let limit = self.own_limit(env);
+        memory.nodes_mut().expect_reports(facts.now.mono < self.complete_at);
+        let repeats = has_new_peer || facts.now.mono >= self.repeat_at;
+        if facts.layout.is_first() {
+            let limit = self.own_limit(facts, memory, outbox);
             if std::mem::replace(&mut self.sent_limit, limit) != limit || repeats {
-                broadcast_memory(env, MemoryReport::Limit(limit));
+                broadcast_memory(facts, outbox, MemoryReport::Limit(limit));
             }
-            if repeats && !env.memory.nodes().is_active() {
-                memory_reported(env, env.me, &env.memory.nodes().erasure());
+            if repeats && !memory.nodes().is_active() {
+                memory_reported(facts, replicas, memory, outbox, facts.me, &memory.nodes().erasure());
             }
         }
         if repeats {
-            self.repeat_at = env.now.mono + REPEAT_INTERVAL;
-            report_sizes(env, true);
+            self.repeat_at = facts.now.mono + REPEAT_INTERVAL;
+            report_sizes(facts, replicas, memory, outbox, true);
         }
     }
 
     /// A returning learner takes no entries before it has the reports.
-    pub(crate) fn repeat_memory_reports(&mut self, env: &mut Env) {
-        self.repeat_at = env.now.mono;
-        self.report_memory(env);
+    pub(crate) fn repeat_memory_reports(
+        &mut self,
+        facts: &Facts,
+        replicas: &mut Replicas,
+        memory: &mut Memory,
+        outbox: &mut Outbox,
+    ) {
+        self.repeat_at = facts.now.mono;
+        self.report_memory(facts, replicas, memory, outbox);
     }
 
-    fn own_limit(&mut self, env: &mut Env) -> Option<NodeLimit> {
-        let freed_bytes = env.memory.nodes_mut().take_freed_bytes();
-        let limit_bytes = env.memory.limit_bytes()?;
-        let evicts = env.memory.has_victims();
-        let used_bytes = env.memory.node_committed_bytes();
-        let needed_bytes = env.memory.nodes().needed_bytes();
+    fn own_limit(&mut self, facts: &Facts, memory: &mut Memory, outbox: &Outbox) -> Option<NodeLimit> {
+        let freed_bytes = memory.nodes_mut().take_freed_bytes();
+        let limit_bytes = memory.limit_bytes()?;
+        let evicts = memory.has_victims();
+        let used_bytes = memory.node_committed_bytes();
+        let needed_bytes = memory.nodes().needed_bytes();
         let fill = Fill { limit_bytes, used_bytes, needed_bytes, freed_bytes, evicts };
-        let round_trip = env.outbox.round_trips().farthest();
-        let ceiling_bytes = self.ceiling.update(fill, env.now.mono, round_trip);
-        Some(NodeLimit { limit_bytes, ceiling_bytes, evicts, metadata: env.metadata.index() })
+        let round_trip = outbox.round_trips().farthest();
+        let ceiling_bytes = self.ceiling.update(fill, facts.now.mono, round_trip);
+        Some(NodeLimit { limit_bytes, ceiling_bytes, evicts, metadata: facts.metadata.index() })
     }
 
     /// Divides the budget for bookkeeping among the shards.
-    pub(crate) fn tick_quotas(&mut self, env: &mut Env, now: Mono) {
-        let budget_bytes = budget_bytes(&env.config, env.memory.limit_bytes());
-        let groups = &env.groups;
-        let routing = &env.routing;
-        let outbox = &mut env.outbox;
+    pub(crate) fn tick_quotas(
+        &mut self,
+        facts: &Facts,
+        replicas: &Replicas,
+        memory: &Memory,
+        outbox: &mut Outbox,
+        now: Mono,
+    ) {
+        let budget_bytes = budget_bytes(&facts.config, memory.limit_bytes());
+        let groups = &replicas.groups;
+        let routing = &facts.routing;
         self.quotas.tick(&mut QuotaContext { now, budget_bytes, groups, routing, outbox });
     }
 
     /// Records a node's budget for bookkeeping, and what its shards use.
     pub(crate) fn quotas_reported(
         &mut self,
-        env: &Env,
+        facts: &Facts,
         from: NodeId,
         budget_bytes: u64,
         shards: &[QuotaUse],
     ) {
-        self.quotas.reported(env.now.mono, from, budget_bytes, shards, &env.routing);
+        self.quotas.reported(facts.now.mono, from, budget_bytes, shards, &facts.routing);
     }
 }
 
-pub(crate) fn report_sizes(env: &mut Env, is_complete: bool) {
-    forget_lost_leaderships(env);
-    if let Some(report) = env.memory.nodes_mut().take_report(is_complete) {
-        broadcast_memory(env, report);
+pub(crate) fn report_sizes(
+    facts: &Facts,
+    replicas: &Replicas,
+    memory: &mut Memory,
+    outbox: &mut Outbox,
+    is_complete: bool,
+) {
+    forget_lost_leaderships(replicas, memory);
+    if let Some(report) = memory.nodes_mut().take_report(is_complete) {
+        broadcast_memory(facts, outbox, report);
     }
 }
 
-fn forget_lost_leaderships(env: &mut Env) {
-    env.memory.nodes_mut().retain_led(|id| env.groups.get(&id).is_some_and(|group| group.view().leads));
+fn forget_lost_leaderships(replicas: &Replicas, memory: &mut Memory) {
+    memory.nodes_mut().retain_led(|id| replicas.groups.get(&id).is_some_and(|group| group.view().leads));
 }
 
-fn broadcast_memory(env: &mut Env, report: MemoryReport) {
+fn broadcast_memory(facts: &Facts, outbox: &mut Outbox, report: MemoryReport) {
     let message = Message::Memory(report);
-    env.send_to_peers(&message);
-    env.outbox.send(env.me, message);
+    outbox.send_to_peers(&message);
+    outbox.send(facts.me, message);
 }
 
-pub(crate) fn memory_reported(env: &mut Env, from: NodeId, report: &MemoryReport) {
-    if !env.memory.nodes_mut().record(from, report) {
+pub(crate) fn memory_reported(
+    facts: &Facts,
+    replicas: &mut Replicas,
+    memory: &mut Memory,
+    outbox: &mut Outbox,
+    from: NodeId,
+    report: &MemoryReport,
+) {
+    if !memory.nodes_mut().record(from, report) {
         return;
     }
-    forget_lost_leaderships(env);
-    env.dirty.extend(env.memory.nodes_mut().take_waiting());
-    if env.layout.is_first() {
+    forget_lost_leaderships(replicas, memory);
+    replicas.dirty.extend(memory.nodes_mut().take_waiting());
+    if facts.layout.is_first() {
         let sender = CoordinatorId::of(from, CoreId::FIRST);
-        env.outbox.post_to_all(|| WorkerMessage::Message(sender, Message::Memory(report.clone())));
+        outbox.post_to_all(|| WorkerMessage::Message(sender, Message::Memory(report.clone())));
     }
 }
 
 /// Counts what this worker uses of its node's budgets. Called once per tick.
-pub(crate) fn share_usage(env: &mut Env, tentative: &Tentative, eviction: &Eviction) {
+pub(crate) fn share_usage(
+    facts: &Facts,
+    replicas: &Replicas,
+    memory: &mut Memory,
+    outbox: &mut Outbox,
+    tentative: &Tentative,
+    eviction: &Eviction,
+) {
     let mut usage = WorkerUsage { ageing_steps: eviction.ageing_steps(), ..WorkerUsage::default() };
-    if !env.layout.is_alone() {
+    if !facts.layout.is_alone() {
         usage.journal_bytes = tentative.held_bytes();
-        for bytes in env.groups.values().map(|group| group.machine().bytes()) {
+        for bytes in replicas.groups.values().map(|group| group.machine().bytes()) {
             usage.data_bytes += bytes;
             usage.largest_bytes = usage.largest_bytes.max(bytes);
         }
     }
-    for shard in env.groups.values().filter_map(|group| group.shard()) {
+    for shard in replicas.groups.values().filter_map(|group| group.shard()) {
         usage.shards += 1;
         usage.keys += shard.state().len() as u64;
         if let Some(history) = shard.change_history() {
@@ -146,31 +186,35 @@ pub(crate) fn share_usage(env: &mut Env, tentative: &Tentative, eviction: &Evict
             usage.backlog_bytes += history.backlog_bytes();
         }
     }
-    if env.memory.workers_mut().set_own(usage) {
-        env.outbox.post_to_all(|| WorkerMessage::Usage(usage));
+    if memory.workers_mut().set_own(usage) {
+        outbox.post_to_all(|| WorkerMessage::Usage(usage));
     }
 }
 
 /// Adds the full nodes to each `OOM` among the outputs.
-pub(crate) fn name_full_nodes(env: &mut Env) {
+pub(crate) fn name_full_nodes(memory: &Memory, out: &mut [Output]) {
     let mut names = None;
-    for output in &mut env.out {
+    for output in out {
         if let Output::Answer { outcome: Outcome::Failed(failure), .. } = output
             && failure.kind == ErrorKind::OutOfMemory
         {
-            failure.message +=
-                names.get_or_insert_with(|| describe(env.memory.nodes().full_nodes())).as_str();
+            failure.message += names.get_or_insert_with(|| describe(memory.nodes().full_nodes())).as_str();
         }
     }
 }
 
 /// Counts the memory of the local replicas, and reports when it crosses the limit.
-pub(crate) fn recount_memory(env: &mut Env) {
-    env.memory.begin_count();
-    env.groups.values_mut().for_each(|group| group.recount(&mut env.memory));
-    let is_connected = env.groups.values().any(|group| group.view().leader.0 != 0);
-    let change = env.memory.end_count(is_connected).filter(|_| env.layout.is_first());
-    env.events.extend(change.map(|reached| Event::MemoryLimit { reached }));
+pub(crate) fn recount_memory(
+    facts: &Facts,
+    replicas: &mut Replicas,
+    memory: &mut Memory,
+    events: &mut Vec<Event>,
+) {
+    memory.begin_count();
+    replicas.groups.values_mut().for_each(|group| group.recount(memory));
+    let is_connected = replicas.groups.values().any(|group| group.view().leader.0 != 0);
+    let change = memory.end_count(is_connected).filter(|_| facts.layout.is_first());
+    events.extend(change.map(|reached| Event::MemoryLimit { reached }));
 }
 
 fn describe(full: impl Iterator<Item = NodeId>) -> String {

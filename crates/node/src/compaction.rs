@@ -3,7 +3,7 @@
 //! It changes nothing that a client or a peer can see, so the driver calls it between turns, when
 //! the process has much more memory than its data needs.
 
-use crate::env::Env;
+use group::Replicas;
 use group::snapshots::Snapshots;
 use proto::ids::GroupId;
 use shard::StateMachine;
@@ -19,12 +19,12 @@ pub struct CompactionCursor {
 
 /// See `Core::compact_memory`.
 pub(crate) fn compact_memory(
-    env: &mut Env,
+    replicas: &mut Replicas,
     snapshots: &Snapshots,
     mut cursor: CompactionCursor,
     bytes: usize,
 ) -> Option<CompactionCursor> {
-    let mut shards = env.groups.iter_mut().filter_map(|(id, group)| match group.machine_mut() {
+    let mut shards = replicas.groups.iter_mut().filter_map(|(id, group)| match group.machine_mut() {
         StateMachine::Shard(shard) if Some(*id) >= cursor.group => Some((*id, shard)),
         _ => None,
     });

@@ -25,7 +25,7 @@
 //! connection's later reads are repeated too. Otherwise they could return an older state than that
 //! one.
 
-use crate::env::Env;
+use crate::outputs::Outputs;
 use crate::prefetch::prefetch_queued;
 use crate::read_bundles::ReadBundles;
 use bytes::Bytes;
@@ -36,6 +36,7 @@ use group::reads::{PendingRead, SMALL_EFFORT};
 use instruments::Planted;
 use instruments::fast_paths::FastPath;
 use instruments::marks::{Mark, reached};
+use maps::{GroupMap, GroupSet};
 use proto::command::{Command, InSession, Request};
 use proto::hlc::Timestamp;
 use proto::ids::{ConnectionId, CoordinatorId, CoreId, GroupId, Incarnation, NodeId, RequestId};
@@ -48,12 +49,33 @@ use proto::tentative::Dots;
 use shard::{ShardMachine, query};
 use std::collections::{BTreeMap, VecDeque};
 use weak::{StableReads, Tentative};
+use worker::facts::Facts;
 use worker::io::Output;
+use worker::network::Outbox;
 use worker::siblings::{DirectRead, DirectReadResult, WorkerMessage};
+use worker::time::Clock;
+
+/// What decides whether a read is direct: the worker's facts, to which it dereferences, and the
+/// running replicas.
+pub(crate) struct ReadEnv<'a> {
+    pub(crate) facts: &'a Facts,
+    pub(crate) groups: &'a mut GroupMap<Group>,
+}
+
+impl std::ops::Deref for ReadEnv<'_> {
+    type Target = Facts;
+
+    fn deref(&self) -> &Facts {
+        self.facts
+    }
+}
 
 /// The state from which direct reads are served.
 pub(crate) struct ReadContext<'a> {
-    pub(crate) env: &'a mut Env,
+    pub(crate) env: ReadEnv<'a>,
+    pub(crate) dirty: &'a mut GroupSet,
+    pub(crate) clock: &'a mut Clock,
+    pub(crate) outputs: &'a mut Outputs,
     pub(crate) coordinator: &'a mut Coordinator,
     pub(crate) tentative: &'a Tentative,
     pub(crate) stable: &'a StableReads,
@@ -103,15 +125,16 @@ impl DirectReads {
     #[inline]
     pub(crate) fn accept(
         &mut self,
-        env: &Env,
+        facts: &Facts,
         coordinator: &mut Coordinator,
         connection: ConnectionId,
         request: RequestId,
         body: Request,
     ) {
         // A sibling's message that this request must follow can still arrive before the flush.
-        if env.layout.is_alone() && self.arrived.is_empty() && !matches!(body.command, Command::Read { .. }) {
-            self.take_slow_path(env, coordinator, connection, request, body);
+        if facts.layout.is_alone() && self.arrived.is_empty() && !matches!(body.command, Command::Read { .. })
+        {
+            self.take_slow_path(facts, coordinator, connection, request, body);
         } else {
             self.arrived.push((connection, request, body));
         }
@@ -153,27 +176,27 @@ impl DirectReads {
 
     /// Passes the queued requests to the coordinator, before another input about a connection is
     /// handled.
-    pub(crate) fn forward_queued_requests(&mut self, env: &Env, coordinator: &mut Coordinator) {
+    pub(crate) fn forward_queued_requests(&mut self, facts: &Facts, coordinator: &mut Coordinator) {
         for (connection, request, body) in std::mem::take(&mut self.arrived) {
-            self.take_slow_path(env, coordinator, connection, request, body);
+            self.take_slow_path(facts, coordinator, connection, request, body);
         }
     }
 
     /// At the start of a flush, serves the queued requests that qualify for the fast path and
     /// passes the rest to the coordinator.
     pub(crate) fn serve_queued_requests(&mut self, ctx: &mut ReadContext<'_>) {
-        prefetch_queued(ctx.env, &self.arrived, &self.forwarded_reads);
+        prefetch_queued(&ctx.env.routing, ctx.env.groups, &self.arrived, &self.forwarded_reads);
         self.serve_forwarded_reads(ctx);
         let mut arrived = std::mem::take(&mut self.arrived);
-        ctx.env.out.reserve(arrived.len());
+        ctx.outputs.out.reserve(arrived.len());
         for (connection, request, body) in arrived.drain(..) {
             match self.as_direct_read(ctx, connection, &body) {
                 Some((direct, read)) if !ctx.env.layout.has(direct.group) => {
-                    self.ask_sibling(ctx.env, (direct, read.clone()), (connection, request, body));
+                    self.ask_sibling(ctx.env.facts, (direct, read.clone()), (connection, request, body));
                 }
                 direct => match direct.and_then(|(direct, read)| ctx.read_directly(direct, read)) {
                     Some(found) => ctx.answer_directly(connection, request, body.wants_token, found),
-                    None => self.take_slow_path(ctx.env, ctx.coordinator, connection, request, body),
+                    None => self.take_slow_path(ctx.env.facts, ctx.coordinator, connection, request, body),
                 },
             }
         }
@@ -187,11 +210,11 @@ impl DirectReads {
         let mut forwarded = std::mem::take(&mut self.forwarded_reads);
         for (group, read) in forwarded.drain(..) {
             let Some(found) = ctx.read_for_peer(group, &read) else {
-                forwarded_read(ctx.env, group, read);
+                forwarded_read(ctx.env.groups, ctx.dirty, &mut ctx.outputs.outbox, group, read);
                 continue;
             };
             reached(Mark::ForwardedReadAnsweredDirectly);
-            ctx.env.outbox.answer(read.coordinator, read_reply(read.incarnation, read.id, found));
+            ctx.outputs.outbox.answer(read.coordinator, read_reply(read.incarnation, read.id, found));
         }
         self.forwarded_reads = forwarded;
     }
@@ -231,7 +254,7 @@ impl DirectReads {
     /// Passes a request to the coordinator, as soon as it cannot overtake a read at a sibling.
     fn take_slow_path(
         &mut self,
-        env: &Env,
+        facts: &Facts,
         coordinator: &mut Coordinator,
         connection: ConnectionId,
         request: RequestId,
@@ -239,26 +262,26 @@ impl DirectReads {
     ) {
         if let Some(remote) = self.connections.get_mut(&connection) {
             let is_apart = matches!(body.command, Command::Read { slot, .. }
-                if remote.groups & bit_of(env.routing.shard_of(slot).group()) == 0);
+                if remote.groups & bit_of(facts.routing.shard_of(slot).group()) == 0);
             if remote.holds_back() || !is_apart {
                 reached(Mark::RequestBehindSiblingRead);
                 return remote.behind.push((request, body));
             }
         }
-        coordinator.request(connection, request, body, &env.routing);
+        coordinator.request(connection, request, body, &facts.routing);
     }
 
     fn ask_sibling(
         &mut self,
-        env: &Env,
+        facts: &Facts,
         read: (DirectRead, Read),
         request: (ConnectionId, RequestId, Request),
     ) {
         let remote = self.connections.entry(request.0).or_default();
         remote.reads += 1;
         remote.groups |= bit_of(read.0.group);
-        self.queue.resize_with(env.layout.count(), SiblingQueue::default);
-        let queue = &mut self.queue[env.layout.core_of(read.0.group).index()];
+        self.queue.resize_with(facts.layout.count(), SiblingQueue::default);
+        let queue = &mut self.queue[facts.layout.core_of(read.0.group).index()];
         queue.unsent.push(read);
         queue.unanswered.push_back(request);
     }
@@ -266,11 +289,11 @@ impl DirectReads {
     /// Sends this worker's new reads, and serves those from its siblings.
     fn exchange_reads(&mut self, ctx: &mut ReadContext<'_>) {
         for (queue, core) in self.queue.iter_mut().zip(0..).filter(|(queue, _)| !queue.unsent.is_empty()) {
-            ctx.env.outbox.post(CoreId(core), WorkerMessage::Reads(std::mem::take(&mut queue.unsent)));
+            ctx.outputs.outbox.post(CoreId(core), WorkerMessage::Reads(std::mem::take(&mut queue.unsent)));
         }
         for (core, reads) in std::mem::take(&mut self.from_siblings) {
             let found = reads.iter().map(|(direct, read)| ctx.read_directly(*direct, read)).collect();
-            ctx.env.outbox.post(core, WorkerMessage::ReadResults(found));
+            ctx.outputs.outbox.post(core, WorkerMessage::ReadResults(found));
         }
     }
 
@@ -281,7 +304,7 @@ impl DirectReads {
         core: CoreId,
         all: Vec<Option<DirectReadResult>>,
     ) {
-        ctx.env.out.reserve(all.len());
+        ctx.outputs.out.reserve(all.len());
         for found in all {
             let (connection, request, body) =
                 self.queue[core.index()].unanswered.pop_front().expect("each result has a pending read");
@@ -304,7 +327,7 @@ impl DirectReads {
                 }
             }
             if is_last {
-                self.release_behind(ctx.env, ctx.coordinator, connection);
+                self.release_behind(ctx.env.facts, ctx.coordinator, connection);
             }
         }
     }
@@ -312,13 +335,13 @@ impl DirectReads {
     /// Starts a connection's held-back requests, once its reads have returned or it has closed.
     pub(crate) fn release_behind(
         &mut self,
-        env: &Env,
+        facts: &Facts,
         coordinator: &mut Coordinator,
         connection: ConnectionId,
     ) {
         let Some(remote) = self.connections.remove(&connection) else { return };
         for (request, body) in remote.behind {
-            coordinator.request(connection, request, body, &env.routing);
+            coordinator.request(connection, request, body, &facts.routing);
         }
     }
 }
@@ -362,7 +385,7 @@ impl ReadContext<'_> {
         if !may_answer || !self.env.time.is_known_for_logs() || shard.is_locked(read) {
             return None;
         }
-        let now_ms = self.env.clock.peek(self.env.now.wall_ms).max(shard.last()).wall_ms();
+        let now_ms = self.clock.peek(self.env.now.wall_ms).max(shard.last()).wall_ms();
         let safe = if uses_cut { self.time_at_cut((id, shard), session, read)? } else { shard.last() };
         if matches!(level, Level::Sequential | Level::Causal) && safe < session
             || query::needs_empty_entry(shard.state(), now_ms, read)
@@ -418,7 +441,7 @@ impl ReadContext<'_> {
         let token = self.coordinator.record_direct_read(connection, session, lookups, wants_token);
         let achieved = Achieved { level, age_ms, token, ..Achieved::default() };
         let outcome = Outcome::Done { reply, certificate };
-        self.env.out.push(Output::Answer { connection, request, outcome, achieved });
+        self.outputs.out.push(Output::Answer { connection, request, outcome, achieved });
     }
 }
 
@@ -432,11 +455,17 @@ pub(crate) fn read_reply(incarnation: Incarnation, id: u64, found: DirectReadRes
 }
 
 /// A linearizable read, for the leader of a group.
-pub(crate) fn forwarded_read(env: &mut Env, id: GroupId, read: PendingRead) {
-    let view = env.groups.get(&id).map(Group::view);
-    if let Some(group) = env.groups.get_mut(&id).filter(|group| group.view().serves) {
+pub(crate) fn forwarded_read(
+    groups: &mut GroupMap<Group>,
+    dirty: &mut GroupSet,
+    outbox: &mut Outbox,
+    id: GroupId,
+    read: PendingRead,
+) {
+    let view = groups.get(&id).map(Group::view);
+    if let Some(group) = groups.get_mut(&id).filter(|group| group.view().serves) {
         group.add_leader_read(read);
-        env.dirty.insert(id);
+        dirty.insert(id);
         return;
     }
     reached(Mark::ReadAtFollower);
@@ -445,17 +474,17 @@ pub(crate) fn forwarded_read(env: &mut Env, id: GroupId, read: PendingRead) {
         Some(view) => RejectReason::NotLeader { leader: view.leader.node() },
         None => RejectReason::NotLeader { leader: NodeId(0) },
     };
-    read_not_taken(env, id, (read.coordinator, read.incarnation, read.id), why);
+    read_not_taken(outbox, id, (read.coordinator, read.incarnation, read.id), why);
 }
 
 pub(crate) fn read_not_taken(
-    env: &mut Env,
+    outbox: &mut Outbox,
     id: GroupId,
     (coordinator, incarnation, read): (CoordinatorId, Incarnation, u64),
     why: RejectReason,
 ) {
     let what = RejectedRequest::Read(read);
-    env.outbox.answer(coordinator, Message::NotTaken { group: id, incarnation, what, why });
+    outbox.answer(coordinator, Message::NotTaken { group: id, incarnation, what, why });
 }
 
 /// A collision between two groups only causes needless waiting.

@@ -5,7 +5,8 @@
 //!
 //! `core` owns the components and dispatches to them. Each other module has one job, and private
 //! state if it needs any. **A function's signature shows what it may touch**: its own component,
-//! the shared `env`, and the components that it takes as parameters.
+//! and its parameters. The usual ones are what the worker knows (`&Facts`), its `Replicas`, and its
+//! `outputs`.
 //!
 //! * Requests: `direct_reads`, `read_bundles`, `prefetch`, `key_ownership`, and `participant` for
 //!   cross-shard batches.
@@ -24,13 +25,13 @@ mod compaction;
 mod core;
 mod direct_reads;
 mod disk;
-mod env;
 mod inspect;
 mod key_ownership;
 pub mod limits;
 mod log_retention;
 mod members;
 mod mesh;
+mod outputs;
 mod participant;
 mod prefetch;
 mod pubsub;

@@ -12,13 +12,16 @@
 //!
 //! The budgets are enforced once per tick, which keeps them off the path of a write.
 
-use crate::env::Env;
 use crate::limits::DATA_PER_CATCH_UP_BUDGET;
 use crate::transfers::Transfers;
 use consensus::{Demand, Follower};
+use group::Replicas;
 use proto::ids::{GroupId, ReplicaId};
 use std::cmp::Reverse;
 use worker::config::CatchUpBudgets;
+use worker::facts::Facts;
+use worker::memory::Memory;
+use worker::network::Outbox;
 
 /// One tick frees at most this much of a long log, or an eighth of it.
 const TRIMMED_PER_TICK_BYTES: u64 = 32 * 1024 * 1024;
@@ -56,61 +59,74 @@ impl Sizes {
 }
 
 /// Brings this worker's logs within their budgets. Called once per tick.
-pub(crate) fn trim_logs(env: &mut Env, transfers: &Transfers) {
-    let mut total = env.tail_bytes() as u64;
+pub(crate) fn trim_logs(
+    facts: &Facts,
+    replicas: &mut Replicas,
+    memory: &Memory,
+    outbox: &Outbox,
+    transfers: &Transfers,
+) {
+    let mut total = replicas.tail_bytes() as u64;
     if total == 0 {
         return;
     }
-    let sizes = log_sizes(env);
-    let min = env.config.catch_up;
+    let sizes = log_sizes(facts, replicas, memory);
+    let min = facts.config.catch_up;
     let lowest = total.saturating_sub(TRIMMED_PER_TICK_BYTES.max(total / 8));
     let limit = |demand| sizes.limit_bytes(demand, min).max(lowest);
     for demand in [Demand::Unlikely, Demand::Absent, Demand::Recent] {
         if total <= limit(demand) {
             return;
         }
-        for (id, _) in longest_logs(env) {
-            total -= trim_log(env, transfers, id, total.saturating_sub(limit(demand)), demand);
+        for (id, _) in longest_logs(replicas) {
+            total -= trim_log(replicas, outbox, transfers, id, total.saturating_sub(limit(demand)), demand);
         }
     }
     if total <= limit(Demand::Recent) {
         return;
     }
-    for (id, bytes) in longest_logs(env) {
+    for (id, bytes) in longest_logs(replicas) {
         // A snapshot is cheaper than a log that is larger than its shard.
-        let useful = env.groups[&id].machine().allocated_bytes().max(min.lag_bytes);
+        let useful = replicas.groups[&id].machine().allocated_bytes().max(min.lag_bytes);
         let excess = bytes.saturating_sub(useful).max(total.saturating_sub(limit(Demand::Present)));
-        total -= trim_log(env, transfers, id, excess, Demand::Present);
+        total -= trim_log(replicas, outbox, transfers, id, excess, Demand::Present);
     }
 }
 
-fn log_sizes(env: &Env) -> Sizes {
-    let shards = || env.groups.values().map(|group| group.machine().allocated_bytes());
+fn log_sizes(facts: &Facts, replicas: &Replicas, memory: &Memory) -> Sizes {
+    let shards = || replicas.groups.values().map(|group| group.machine().allocated_bytes());
     Sizes {
-        workers: env.layout.count() as u64,
-        weights: (env.data_bytes(), env.node_data_bytes()),
+        workers: facts.layout.count() as u64,
+        weights: (replicas.data_bytes(), replicas.node_data_bytes(memory)),
         own_bytes: shards().sum(),
         largest_bytes: shards().max().unwrap_or(0),
-        spare_bytes: env.memory.spare_bytes(),
+        spare_bytes: memory.spare_bytes(),
     }
 }
 
 /// The groups that have entries in memory, with their size, the largest first.
-fn longest_logs(env: &Env) -> Vec<(GroupId, u64)> {
-    let logs = env.groups.iter().map(|(id, group)| (*id, group.replica_ref().tail_bytes() as u64));
+fn longest_logs(replicas: &Replicas) -> Vec<(GroupId, u64)> {
+    let logs = replicas.groups.iter().map(|(id, group)| (*id, group.replica_ref().tail_bytes() as u64));
     let mut logs: Vec<_> = logs.filter(|(_, bytes)| *bytes > 0).collect();
     logs.sort_by_key(|(_, bytes)| Reverse(*bytes));
     logs
 }
 
 /// Returns the bytes that it has dropped.
-fn trim_log(env: &mut Env, transfers: &Transfers, id: GroupId, bytes: u64, demand: Demand) -> u64 {
+fn trim_log(
+    replicas: &mut Replicas,
+    outbox: &Outbox,
+    transfers: &Transfers,
+    id: GroupId,
+    bytes: u64,
+    demand: Demand,
+) -> u64 {
     let follower = |replica: ReplicaId| match transfers.streams().follower(id, replica) {
         Some(follower) => follower,
-        None if env.outbox.may_hand_to(replica.node()) => Follower::Present,
+        None if outbox.may_hand_to(replica.node()) => Follower::Present,
         None => Follower::Absent,
     };
-    let group = env.groups.get_mut(&id).filter(|_| bytes > 0);
+    let group = replicas.groups.get_mut(&id).filter(|_| bytes > 0);
     group.map_or(0, |group| group.replica().trim(bytes, demand, follower))
 }
 

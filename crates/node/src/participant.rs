@@ -6,8 +6,7 @@
 //!
 //! Invariant: a shard has at most one early message of each kind, and only while its replica leads.
 
-use crate::env::Env;
-use group::Group;
+use group::{Group, Replicas};
 use instruments::impossible;
 use maps::{GroupMap, GroupSet, SmallMap};
 use proto::ids::{CoreId, GroupId, NodeId};
@@ -16,6 +15,9 @@ use proto::sequencer::{BatchMessage, HOME};
 use proto::time::Mono;
 use sequencer::{KeySource, Sequencer};
 use std::mem::discriminant;
+use storage::state::LazyFree;
+use worker::facts::Facts;
+use worker::network::Outbox;
 use worker::siblings::KeySourceMessage;
 
 /// The groups whose leader here delays an outcome, and the earliest time at which one is due.
@@ -81,67 +83,87 @@ impl Participant {
     }
 
     /// Lets the leaders propose the delayed outcomes that are due.
-    pub(crate) fn release_outcomes(&mut self, env: &mut Env) {
+    pub(crate) fn release_outcomes(&mut self, facts: &Facts, replicas: &mut Replicas) {
         for id in std::mem::take(&mut self.delayed_outcomes).groups {
-            match env.groups.get(&id).and_then(Group::outcome_due) {
-                Some(due) if due > env.now.mono => self.delayed_outcomes.add(id, due),
-                Some(_) => env.dirty.insert(id),
+            match replicas.groups.get(&id).and_then(Group::outcome_due) {
+                Some(due) if due > facts.now.mono => self.delayed_outcomes.add(id, due),
+                Some(_) => replicas.dirty.insert(id),
                 None => {}
             }
         }
     }
 
     /// Frees unused values, and asks for overdue outcomes. Called once per tick.
-    pub(crate) fn tick(&mut self, env: &mut Env) {
-        let tick = env.config.tick;
-        self.key_source.unpin_unused(env.now.mono, &mut env.remains);
-        let Some((_, home_leader)) = env.routing.group_leader(HOME) else { return };
+    pub(crate) fn tick(
+        &mut self,
+        facts: &Facts,
+        replicas: &mut Replicas,
+        remains: &mut LazyFree,
+        outbox: &mut Outbox,
+    ) {
+        let tick = facts.config.tick;
+        self.key_source.unpin_unused(facts.now.mono, remains);
+        let Some((_, home_leader)) = facts.routing.group_leader(HOME) else { return };
         // The replies show the leader that the sequencer still works, so they must stay frequent.
-        let timeout = env.outbox.round_trips().minimum(home_leader).min(4 * tick);
+        let timeout = outbox.round_trips().minimum(home_leader).min(4 * tick);
         for message in
-            env.groups.values_mut().filter_map(|group| group.overdue_outcome(env.now.mono, timeout))
+            replicas.groups.values_mut().filter_map(|group| group.overdue_outcome(facts.now.mono, timeout))
         {
-            env.outbox.send(home_leader, Message::Batch { group: HOME, message });
+            outbox.send(home_leader, Message::Batch { group: HOME, message });
         }
     }
 
     /// Handles a message for a serving leader that adds nothing to its log.
-    pub(crate) fn serve(&mut self, env: &mut Env, from: NodeId, id: GroupId, message: BatchMessage) {
-        let Some(group) = env.groups.get_mut(&id) else { return impossible() };
+    pub(crate) fn serve(
+        &mut self,
+        facts: &Facts,
+        replicas: &mut Replicas,
+        outbox: &mut Outbox,
+        from: NodeId,
+        id: GroupId,
+        message: BatchMessage,
+    ) {
+        let Some(group) = replicas.groups.get_mut(&id) else { return impossible() };
         match message {
             BatchMessage::Running(batch) => {
-                return group.batch_is_running(batch, env.now.mono, env.outbox.excused());
+                return group.batch_is_running(batch, facts.now.mono, outbox.excused());
             }
             BatchMessage::CommitIndexWanted => {
                 group.replica().broadcast_commit();
-                return env.dirty.insert(id);
+                return replicas.dirty.insert(id);
             }
             BatchMessage::CallsWanted(_) => {
-                group.end_outcome_delay(env.now.mono);
-                env.dirty.insert(id);
+                group.end_outcome_delay(facts.now.mono);
+                replicas.dirty.insert(id);
             }
             _ => {}
         }
         let Some(shard) = group.shard() else { return };
-        if let Some(message) = self.key_source.receive(from, id, shard, message, &env.config, env.now.mono) {
-            env.outbox.send(from, Message::Batch { group: HOME, message });
+        if let Some(message) =
+            self.key_source.receive(from, id, shard, message, &facts.config, facts.now.mono)
+        {
+            outbox.send(from, Message::Batch { group: HOME, message });
         }
     }
 
     /// Lets the leaders propose all delayed outcomes.
-    pub(crate) fn end_outcome_delays(&mut self, env: &mut Env) {
+    pub(crate) fn end_outcome_delays(&mut self, facts: &Facts, replicas: &mut Replicas) {
         for id in std::mem::take(&mut self.delayed_outcomes).groups {
-            env.groups.get_mut(&id).into_iter().for_each(|group| group.end_outcome_delay(env.now.mono));
-            env.dirty.insert(id);
+            replicas
+                .groups
+                .get_mut(&id)
+                .into_iter()
+                .for_each(|group| group.end_outcome_delay(facts.now.mono));
+            replicas.dirty.insert(id);
         }
     }
 
     /// Lets a leader propose the outcome that it has received, now or when that is due.
-    pub(crate) fn schedule_outcome(&mut self, env: &mut Env, id: GroupId) {
-        let Some(group) = env.groups.get(&id) else { return };
+    pub(crate) fn schedule_outcome(&mut self, facts: &Facts, replicas: &mut Replicas, id: GroupId) {
+        let Some(group) = replicas.groups.get(&id) else { return };
         match group.outcome_due() {
-            Some(due) if due > env.now.mono && !group.has_waiters() => self.delayed_outcomes.add(id, due),
-            _ => env.dirty.insert(id),
+            Some(due) if due > facts.now.mono && !group.has_waiters() => self.delayed_outcomes.add(id, due),
+            _ => replicas.dirty.insert(id),
         }
     }
 
@@ -152,8 +174,8 @@ impl Participant {
 
     /// Answers the requests for which the replicas have now applied enough.
     #[inline]
-    pub(crate) fn answer_waiting(&mut self, env: &mut Env) {
-        self.key_source.advance(&env.groups, &env.config, &mut env.outbox);
+    pub(crate) fn answer_waiting(&mut self, facts: &Facts, replicas: &Replicas, outbox: &mut Outbox) {
+        self.key_source.advance(&replicas.groups, &facts.config, outbox);
     }
 
     #[cfg(debug_assertions)]

@@ -43,13 +43,13 @@ impl ReadBundles {
 
     #[inline(never)]
     fn send_and_serve(&mut self, ctx: &mut ReadContext<'_>) {
-        for (to, bundle) in ctx.coordinator.take_bundles(&ctx.env.routing, &ctx.env.outbox) {
-            match to == ctx.env.outbox.coordinator() {
+        for (to, bundle) in ctx.coordinator.take_bundles(&ctx.env.routing, &ctx.outputs.outbox) {
+            match to == ctx.outputs.outbox.coordinator() {
                 true => self.queue(to, bundle),
-                false => ctx.env.outbox.send(to.node(), Message::ReadBundle(bundle)),
+                false => ctx.outputs.outbox.send(to.node(), Message::ReadBundle(bundle)),
             }
         }
-        prefetch_bundles(ctx.env, &self.0);
+        prefetch_bundles(ctx.env.groups, &self.0);
         self.0.drain(..).for_each(|(from, bundle)| serve(ctx, from, bundle));
     }
 }
@@ -60,7 +60,7 @@ fn serve(ctx: &mut ReadContext<'_>, from: CoordinatorId, bundle: ReadBundle) {
     let min_expiry_time_ms = at.wall_ms();
     // A direct read evaluates expiry by the clock, which rejects a time that is too far ahead.
     let may_be_direct =
-        ctx.env.clock.merge_session(at, now.wall_ms) && ctx.env.config.fast_paths.has(FastPath::DirectReads);
+        ctx.clock.merge_session(at, now.wall_ms) && ctx.env.config.fast_paths.has(FastPath::DirectReads);
     let mut reply =
         BundleReply { incarnation, kind, parts: Vec::with_capacity(parts.len()), values: Vec::new() };
     let mut room_bytes = MAX_BUNDLE_BYTES;
@@ -68,22 +68,28 @@ fn serve(ctx: &mut ReadContext<'_>, from: CoordinatorId, bundle: ReadBundle) {
         let read = kind.read(keys);
         if may_be_direct && let Some(found) = ctx.read_as_leader(group, &read) {
             if let Some(found) = add(&mut reply, &mut room_bytes, id, found) {
-                ctx.env.outbox.answer(from, read_reply(incarnation, id, found));
+                ctx.outputs.outbox.answer(from, read_reply(incarnation, id, found));
             }
         } else if ctx.env.layout.has(group) {
             reached(Mark::BundlePartWaits);
             let deadline = now.mono + Duration::from_millis(deadline_ms.min(MAX_DEADLINE_MS));
             let read = PendingRead::new(from, incarnation, id, deadline, read);
-            forwarded_read(ctx.env, group, PendingRead { min_expiry_time_ms, ..read });
+            forwarded_read(
+                ctx.env.groups,
+                ctx.dirty,
+                &mut ctx.outputs.outbox,
+                group,
+                PendingRead { min_expiry_time_ms, ..read },
+            );
         } else {
             // The sender did not know how many workers this node has.
             let demand = ReadRequirement::EverythingAt { after_write: 0, dots: Dots::NONE, at };
             let message = Message::ForwardRead { group, id, incarnation, demand, deadline_ms, read };
-            ctx.env.outbox.post(ctx.env.layout.core_of(group), WorkerMessage::Message(from, message));
+            ctx.outputs.outbox.post(ctx.env.layout.core_of(group), WorkerMessage::Message(from, message));
         }
     }
     if !reply.parts.is_empty() {
-        ctx.env.outbox.answer(from, Message::BundleReply(reply));
+        ctx.outputs.outbox.answer(from, Message::BundleReply(reply));
     }
 }
 

@@ -2,10 +2,12 @@
 //!
 //! Invariant: neither is ever undone, and `Output::Stopped` is emitted at most once.
 
-use crate::env::Env;
+use crate::outputs::Outputs;
 use crate::siblings::Siblings;
+use group::Replicas;
 use proto::time::Mono;
 use std::time::Duration;
+use worker::facts::Facts;
 use worker::io::Output;
 
 /// The maximum time that a stopping node waits for leadership transfers and client requests to
@@ -37,26 +39,33 @@ impl Shutdown {
 
     /// A stopping node is done when it leads no group, has replied to its clients and has no WAL
     /// write in flight, or after `STOP_TIMEOUT`.
-    pub(crate) fn stop_if_done(&mut self, env: &mut Env, siblings: &Siblings, has_work: bool) {
+    pub(crate) fn stop_if_done(
+        &mut self,
+        facts: &Facts,
+        replicas: &Replicas,
+        outputs: &mut Outputs,
+        siblings: &Siblings,
+        has_work: bool,
+    ) {
         let Some(since) = self.stopping.filter(|_| !self.stopped) else { return };
-        let now = env.now.mono;
-        let others_live = !env.peers.eligible().is_empty();
-        let leads = others_live && env.groups.values().any(|group| group.view().leads);
+        let now = facts.now.mono;
+        let others_live = !facts.peers.eligible().is_empty();
+        let leads = others_live && replicas.groups.values().any(|group| group.view().leads);
 
         self.quiet_since = self.quiet_since.or(Some(now)).filter(|_| !leads && !has_work);
-        let linger = STOP_LINGER + env.outbox.round_trips().farthest();
+        let linger = STOP_LINGER + outputs.outbox.round_trips().farthest();
         let lingered = self.quiet_since.is_some_and(|quiet| now - quiet >= linger);
-        let is_last = !env.layout.is_first() || siblings.have_stopped();
+        let is_last = !facts.layout.is_first() || siblings.have_stopped();
         if lingered && is_last || now - since > STOP_TIMEOUT {
             self.stopped = true;
-            env.out.push(Output::Stopped);
+            outputs.out.push(Output::Stopped);
         }
     }
 
     /// Ends all work. `reason` tells the driver how to go on.
-    pub(crate) fn abort(&mut self, env: &mut Env, reason: Output) {
+    pub(crate) fn abort(&mut self, out: &mut Vec<Output>, reason: Output) {
         self.is_aborted = true;
-        env.out.push(reason);
+        out.push(reason);
     }
 
     pub(crate) fn is_aborted(&self) -> bool {

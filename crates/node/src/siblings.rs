@@ -7,16 +7,21 @@
 //! * All share the *precedents* that the next request of any client follows: the commits of which
 //!   the node has heard, and its own weak writes.
 
-use crate::env::Env;
 use crate::members::leaders::Leaders;
+use crate::outputs::Outputs;
 use coordinator::Coordinator;
 use proto::ids::{CoreId, NodeId};
 use proto::tentative::Watermark;
 use proto::time::Mono;
 use std::sync::Arc;
 use weak::Tentative;
+use worker::disk::SharedLog;
+use worker::facts::Facts;
 use worker::io::Output;
+use worker::memory::Memory;
+use worker::network::Outbox;
 use worker::siblings::{Layout, NodeView, Report, WorkerBatch, WorkerMessage};
+use worker::time::Clock;
 
 /// The parts of a view for which requests may be waiting.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -60,14 +65,14 @@ impl Siblings {
     }
 
     /// The report of each worker, or `None` for one that has not acted on the newest metadata.
-    pub(crate) fn current_reports(&self, env: &Env) -> impl Iterator<Item = Option<&Report>> {
-        self.reports.iter().map(|report| (report.metadata == env.metadata.index()).then_some(report))
+    pub(crate) fn current_reports(&self, facts: &Facts) -> impl Iterator<Item = Option<&Report>> {
+        self.reports.iter().map(|report| (report.metadata == facts.metadata.index()).then_some(report))
     }
 
     /// The final watermarks of earlier data directories that the shards of all workers have closed.
-    pub(crate) fn closed_everywhere(&self, env: &Env) -> Vec<Watermark> {
+    pub(crate) fn closed_everywhere(&self, facts: &Facts) -> Vec<Watermark> {
         let of_all = |own: &Watermark| {
-            self.current_reports(env).try_fold(*own, |all, report| {
+            self.current_reports(facts).try_fold(*own, |all, report| {
                 let more = report?.closed.iter().find(|more| more.origin == all.origin)?;
                 Some(Watermark { at: all.at.max(more.at), ..all })
             })
@@ -89,54 +94,73 @@ impl Siblings {
     }
 
     /// Sends the view if it has changed. Called once per tick.
-    pub(crate) fn update_view(&mut self, env: &mut Env, leaders: &Leaders) {
-        let peers = env.outbox.reachable().filter(|node| env.outbox.may_hand_to(*node));
+    pub(crate) fn update_view(
+        &mut self,
+        facts: &Facts,
+        log: &SharedLog,
+        outbox: &mut Outbox,
+        leaders: &Leaders,
+    ) {
+        let peers = outbox.reachable().filter(|node| outbox.may_hand_to(*node));
         let conditions = Conditions {
-            peers: peers.map(|node| (node, env.outbox.is_stopping(node))).collect(),
-            knows_time: [env.time.is_known(), env.time.is_known_for_logs()],
-            lacks_space: [env.disk_health.is_low(), env.disk_health.is_out()],
-            may_lead: env.may_lead(),
+            peers: peers.map(|node| (node, outbox.is_stopping(node))).collect(),
+            knows_time: [facts.time.is_known(), facts.time.is_known_for_logs()],
+            lacks_space: [facts.disk_health.is_low(), facts.disk_health.is_out()],
+            may_lead: facts.may_lead(),
         };
         if self.conditions != conditions {
             self.conditions = conditions;
-            self.broadcast_view(env, leaders);
+            self.broadcast_view(facts, log, outbox, leaders);
         } else if self.is_view_outdated {
-            self.send_view(env, leaders, false);
+            self.send_view(facts, log, outbox, leaders, false);
         }
     }
 
     /// Sends the view, and wakes the workers so that they act on it.
-    pub(crate) fn broadcast_view(&mut self, env: &mut Env, leaders: &Leaders) {
-        self.send_view(env, leaders, true);
+    pub(crate) fn broadcast_view(
+        &mut self,
+        facts: &Facts,
+        log: &SharedLog,
+        outbox: &mut Outbox,
+        leaders: &Leaders,
+    ) {
+        self.send_view(facts, log, outbox, leaders, true);
     }
 
-    fn send_view(&mut self, env: &mut Env, leaders: &Leaders, is_urgent: bool) {
+    fn send_view(
+        &mut self,
+        facts: &Facts,
+        log: &SharedLog,
+        outbox: &mut Outbox,
+        leaders: &Leaders,
+        is_urgent: bool,
+    ) {
         self.is_view_outdated = false;
-        for core in env.layout.siblings() {
+        for core in facts.layout.siblings() {
             let view = NodeView {
                 is_urgent,
-                time: env.time.clone(),
-                peers: env.peers.clone(),
+                time: facts.time.clone(),
+                peers: facts.peers.clone(),
                 slow_nodes: leaders.slow_nodes().clone(),
-                routes: env.outbox.routes().clone(),
-                disk_health: env.disk_health.clone(),
-                log: env.log.stats_for(Layout { me: core, ..env.layout }),
+                routes: outbox.routes().clone(),
+                disk_health: facts.disk_health.clone(),
+                log: log.stats_for(Layout { me: core, ..facts.layout }),
             };
-            env.outbox.post(core, WorkerMessage::View(Box::new(view)));
+            outbox.post(core, WorkerMessage::View(Box::new(view)));
         }
     }
 
     /// Delays frames during a release (`tentative::shared_origin`), but only briefly, because they
     /// include heartbeats.
-    fn delay_frames(&mut self, env: &mut Env, tentative: &Tentative) {
+    fn delay_frames(&mut self, facts: &Facts, out: &mut Vec<Output>, tentative: &Tentative) {
         if tentative.is_releasing() {
-            let (since, held) = self.delayed_frames.get_or_insert((env.now.mono, Vec::new()));
-            match env.now.mono - *since < env.config.tick {
-                true => held.extend(env.out.extract_if(.., |output| matches!(output, Output::Send { .. }))),
-                false => drop(env.out.splice(..0, held.drain(..))),
+            let (since, held) = self.delayed_frames.get_or_insert((facts.now.mono, Vec::new()));
+            match facts.now.mono - *since < facts.config.tick {
+                true => held.extend(out.extract_if(.., |output| matches!(output, Output::Send { .. }))),
+                false => drop(out.splice(..0, held.drain(..))),
             }
         } else if let Some((_, held)) = self.delayed_frames.take() {
-            env.out.splice(..0, held);
+            out.splice(..0, held);
         }
     }
 
@@ -144,36 +168,41 @@ impl Siblings {
     /// client's next request.
     pub(crate) fn send_worker_batches(
         &mut self,
-        env: &mut Env,
+        facts: &Facts,
+        clock: &Clock,
+        memory: &mut Memory,
+        outputs: &mut Outputs,
         coordinator: &mut Coordinator,
         tentative: &mut Tentative,
     ) {
-        if let Some(state) = env.memory.eviction_for_siblings() {
-            env.outbox.post_to_all(|| WorkerMessage::Eviction(state));
+        if let Some(state) = memory.eviction_for_siblings() {
+            outputs.outbox.post_to_all(|| WorkerMessage::Eviction(state));
         }
-        if let Some(bytes) = env.memory.usage_for_siblings() {
-            env.outbox.post_to_all(|| WorkerMessage::Memory(bytes));
+        if let Some(bytes) = memory.usage_for_siblings() {
+            outputs.outbox.post_to_all(|| WorkerMessage::Memory(bytes));
         }
-        if env.layout.is_first() {
-            self.delay_frames(env, tentative);
+        if facts.layout.is_first() {
+            self.delay_frames(facts, &mut outputs.out, tentative);
         } else {
             let is_for_clients = |output: &Output| {
                 matches!(output, Output::Answer { .. } | Output::Push { .. } | Output::Changed { .. })
             };
-            for output in env.out.extract_if(.., |output| !is_for_clients(output)) {
-                env.outbox.post(CoreId::FIRST, WorkerMessage::Output(output));
+            for output in outputs.out.extract_if(.., |output| !is_for_clients(output)) {
+                outputs.outbox.post(CoreId::FIRST, WorkerMessage::Output(output));
             }
         }
-        tentative.tell_siblings(&mut env.outbox);
-        let from = env.layout.me;
-        let clock = env.clock;
+        tentative.tell_siblings(&mut outputs.outbox);
+        let from = facts.layout.me;
+        let clock = *clock;
         let precedents = coordinator.take_precedents().map(Arc::new);
-        let batch = env.layout.siblings().filter_map(|to| {
-            let worker_messages =
-                env.outbox.take_worker_messages(to).or_else(|| precedents.as_ref().map(|_| Vec::new()))?;
+        let batch = facts.layout.siblings().filter_map(|to| {
+            let worker_messages = outputs
+                .outbox
+                .take_worker_messages(to)
+                .or_else(|| precedents.as_ref().map(|_| Vec::new()))?;
             let batch = WorkerBatch { from, clock, precedents: precedents.clone(), worker_messages };
             Some(Output::WorkerBatch { to, batch })
         });
-        env.out.splice(..0, batch);
+        outputs.out.splice(..0, batch);
     }
 }

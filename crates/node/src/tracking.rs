@@ -1,8 +1,9 @@
 //! Collects key changes from local replicas, siblings and other nodes, and reports them to the
 //! driver for client-side caching. `worker::notifications::changed_keys` has the invariant.
 
-use crate::env::Env;
 use crate::limits::MAX_CHANGES_OF_SIBLING;
+use crate::outputs::Outputs;
+use group::Replicas;
 use maps::SmallMap;
 use proto::changed_keys::{Change, ChangedKeysStep};
 use proto::hlc::Timestamp;
@@ -12,7 +13,9 @@ use proto::slots::slot_of;
 use proto::time::Mono;
 use std::collections::VecDeque;
 use std::time::Duration;
+use worker::facts::Facts;
 use worker::io::{Input, Output};
+use worker::network::Outbox;
 use worker::notifications::{ChangedKeys, PendingChanges, all_keys_changed};
 use worker::siblings::WorkerMessage;
 
@@ -43,13 +46,20 @@ pub(crate) struct Tracking {
 
 impl Tracking {
     /// Starts or stops reporting changed keys to the clients of a worker.
-    pub(crate) fn follow_changes(&mut self, env: &mut Env, core: CoreId, is_on: bool) {
+    pub(crate) fn follow_changes(
+        &mut self,
+        facts: &Facts,
+        replicas: &Replicas,
+        outbox: &mut Outbox,
+        core: CoreId,
+        is_on: bool,
+    ) {
         self.changed.set_follower(core, is_on);
         if is_on {
-            let here = env.groups.iter().map(|(id, group)| (*id, group.machine().last()));
+            let here = replicas.groups.iter().map(|(id, group)| (*id, group.machine().last()));
             let times = here.chain(self.elsewhere.iter().map(|(id, known)| (*id, known.up_to)));
-            if core != env.layout.me {
-                env.outbox.post(core, WorkerMessage::FollowedSince(times.collect()));
+            if core != facts.layout.me {
+                outbox.post(core, WorkerMessage::FollowedSince(times.collect()));
             }
         } else if !self.changed.is_followed() {
             self.elsewhere.clear();
@@ -63,8 +73,8 @@ impl Tracking {
     }
 
     /// Handles changes reported by a sibling.
-    pub(crate) fn changed_at_sibling(&mut self, env: &mut Env, news: Vec<(GroupId, Change)>) {
-        emit_changes(env, &news);
+    pub(crate) fn changed_at_sibling(&mut self, out: &mut Vec<Output>, news: Vec<(GroupId, Change)>) {
+        emit_changes(out, &news);
         for (id, change) in news {
             let (since, newest) = self.at_siblings.entry(id).or_default();
             newest.push_back(change);
@@ -77,16 +87,24 @@ impl Tracking {
     }
 
     /// See `Core::has_changed_since`.
-    pub(crate) fn has_changed_since(&self, env: &Env, key: &[u8], since: Timestamp) -> bool {
-        let id = env.routing.shard_of(slot_of(key)).group();
-        match env.shard_machine(id) {
+    pub(crate) fn has_changed_since(
+        &self,
+        facts: &Facts,
+        replicas: &Replicas,
+        key: &[u8],
+        since: Timestamp,
+    ) -> bool {
+        let id = facts.routing.shard_of(slot_of(key)).group();
+        match replicas.shard_machine(id) {
             Some(shard) => shard.state().version_of(key) > since,
-            None if !env.layout.has(id) => self.at_siblings.get(&id).is_some_and(|(known_since, newest)| {
-                let is_later = |change: &Change| {
-                    change.at > since && change.key.as_ref().is_none_or(|changed| changed == key)
-                };
-                since < *known_since || newest.iter().any(is_later)
-            }),
+            None if !facts.layout.has(id) => {
+                self.at_siblings.get(&id).is_some_and(|(known_since, newest)| {
+                    let is_later = |change: &Change| {
+                        change.at > since && change.key.as_ref().is_none_or(|changed| changed == key)
+                    };
+                    since < *known_since || newest.iter().any(is_later)
+                })
+            }
             None => self.elsewhere.get(&id).is_some_and(|known| known.up_to > since),
         }
     }
@@ -98,20 +116,26 @@ impl Tracking {
 
     /// Requests the changes of a shard for a waiting reply. A local replica gets them without a
     /// request.
-    pub(crate) fn await_changes(&mut self, env: &mut Env, id: GroupId, up_to: Timestamp) {
-        if !env.layout.has(id) {
-            return env.pass_on(env.layout.core_of(id), Input::AwaitChanges { group: id, up_to });
+    pub(crate) fn await_changes(
+        &mut self,
+        facts: &Facts,
+        outbox: &mut Outbox,
+        id: GroupId,
+        up_to: Timestamp,
+    ) {
+        if !facts.layout.has(id) {
+            return outbox.pass_on(facts.layout.core_of(id), Input::AwaitChanges { group: id, up_to });
         }
         if let Some(known) = self.elsewhere.get_mut(&id).filter(|known| known.up_to < up_to) {
             known.awaited = known.awaited.max(up_to);
             let step = ChangedKeysStep::Wanted { after: known.up_to };
-            env.send_to_leader(id, Message::ChangedKeys { group: id, step });
+            outbox.send_to_leader(&facts.routing, id, Message::ChangedKeys { group: id, step });
         }
     }
 
     /// Invalidates all keys of a local replica whose state was replaced.
-    pub(crate) fn state_replaced(&mut self, env: &Env, id: GroupId) {
-        let last = env.groups.get(&id).map(|group| group.machine().last());
+    pub(crate) fn state_replaced(&mut self, replicas: &Replicas, id: GroupId) {
+        let last = replicas.groups.get(&id).map(|group| group.machine().last());
         if let Some(at) = last.filter(|_| self.changed.are_wanted(id)) {
             self.changed.note(id, all_keys_changed(at));
             self.changed.complete(id, at);
@@ -119,70 +143,78 @@ impl Tracking {
     }
 
     /// Reports the new changes.
-    pub(crate) fn report_changes(&mut self, env: &mut Env) {
+    pub(crate) fn report_changes(&mut self, facts: &Facts, outputs: &mut Outputs) {
         let Some(PendingChanges { followers, news, times }) = self.changed.take_pending() else { return };
         for core in followers {
-            let is_here = core == env.layout.me;
+            let is_here = core == facts.layout.me;
             match is_here {
                 _ if news.is_empty() => {}
-                true => emit_changes(env, &news),
-                false => env.outbox.post(core, WorkerMessage::Changed(news.clone())),
+                true => emit_changes(&mut outputs.out, &news),
+                false => outputs.outbox.post(core, WorkerMessage::Changed(news.clone())),
             }
             match is_here {
                 true => self.reported(times.clone()),
-                false => env.outbox.post(core, WorkerMessage::ChangedUpTo(times.clone())),
+                false => outputs.outbox.post(core, WorkerMessage::ChangedUpTo(times.clone())),
             }
         }
     }
 
     /// Polls remote shards for changes, and asks leaders to remove expired keys. Called once per
     /// tick.
-    pub(crate) fn poll_changes(&mut self, env: &mut Env) {
-        let now = env.now.mono;
+    pub(crate) fn poll_changes(&mut self, facts: &Facts, replicas: &Replicas, outbox: &mut Outbox) {
+        let now = facts.now.mono;
         if !self.changed.forget_unpolled(now) {
             return;
         }
-        for (id, group) in env.groups.iter() {
+        for (id, group) in replicas.groups.iter() {
             let Some(shard) = group.shard().filter(|_| self.changed.are_wanted(*id)) else {
                 continue;
             };
-            let is_due = shard.state().next_expiry_ms().is_some_and(|at| at <= env.now.wall_ms);
-            if let (true, Some((_, leader))) = (is_due, env.routing.group_leader(*id)) {
+            let is_due = shard.state().next_expiry_ms().is_some_and(|at| at <= facts.now.wall_ms);
+            if let (true, Some((_, leader))) = (is_due, facts.routing.group_leader(*id)) {
                 // An empty entry at this time removes the key from every replica.
-                let at = Timestamp::from_wall_ms(env.now.wall_ms);
-                env.outbox.send(leader, Message::TimeWanted { group: *id, at });
+                let at = Timestamp::from_wall_ms(facts.now.wall_ms);
+                outbox.send(leader, Message::TimeWanted { group: *id, at });
             }
         }
         if !self.changed.is_followed() {
             return;
         }
-        let shards = env.routing.map().shards.iter().map(|placement| placement.shard.group());
-        for id in shards.filter(|id| env.layout.has(*id) && !env.groups.contains_key(id)) {
+        let shards = facts.routing.map().shards.iter().map(|placement| placement.shard.group());
+        for id in shards.filter(|id| facts.layout.has(*id) && !replicas.groups.contains_key(id)) {
             let known = self.elsewhere.entry(id).or_default();
             if now - known.asked < POLL_INTERVAL && known.up_to >= known.awaited {
                 continue;
             }
             known.asked = now;
-            let reached = env.routing.replicas(id).iter().find(|node| env.outbox.reaches(**node));
+            let reached = facts.routing.replicas(id).iter().find(|node| outbox.reaches(**node));
             if let Some(node) = reached {
                 let step = ChangedKeysStep::Wanted { after: known.up_to };
-                env.outbox.send(*node, Message::ChangedKeys { group: id, step });
+                outbox.send(*node, Message::ChangedKeys { group: id, step });
             }
         }
         // Changes may have been missed while a replica moved to this node.
         let arrived: Vec<GroupId> =
-            self.elsewhere.keys().copied().filter(|id| env.groups.contains_key(id)).collect();
+            self.elsewhere.keys().copied().filter(|id| replicas.groups.contains_key(id)).collect();
         for id in arrived {
             self.elsewhere.remove(&id);
-            self.state_replaced(env, id);
+            self.state_replaced(replicas, id);
         }
     }
 
     /// Handles a peer's request for a local shard's changes, or its reply.
-    pub(crate) fn step(&mut self, env: &mut Env, from: NodeId, id: GroupId, step: ChangedKeysStep) {
+    pub(crate) fn step(
+        &mut self,
+        facts: &Facts,
+        replicas: &Replicas,
+        outbox: &mut Outbox,
+        from: NodeId,
+        id: GroupId,
+        step: ChangedKeysStep,
+    ) {
         match step {
             ChangedKeysStep::Wanted { after } => {
-                let Some(shard) = env.shard_machine(id) else {
+                let Some(shard) = replicas.shard_machine(id) else {
                     return;
                 };
                 // A reply may wait for the changes of a batch, so the report ends before its part.
@@ -190,8 +222,8 @@ impl Tracking {
                 let safe = shard.safe_time();
                 let last = shard.last();
                 let up_to = if last.wall_ms() - safe.wall_ms() < MAX_REPORT_LAG_MS { safe } else { last };
-                let step = self.changed.changes_after(id, after, up_to, last, env.now.mono);
-                env.outbox.send(from, Message::ChangedKeys { group: id, step });
+                let step = self.changed.changes_after(id, after, up_to, last, facts.now.mono);
+                outbox.send(from, Message::ChangedKeys { group: id, step });
             }
             ChangedKeysStep::Reply { after, up_to, changes } => {
                 let is_followed = self.changed.is_followed();
@@ -221,6 +253,6 @@ impl Tracking {
     }
 }
 
-fn emit_changes(env: &mut Env, news: &[(GroupId, Change)]) {
-    env.out.push(Output::Changed { changes: news.iter().map(|(_, change)| change.clone()).collect() });
+fn emit_changes(out: &mut Vec<Output>, news: &[(GroupId, Change)]) {
+    out.push(Output::Changed { changes: news.iter().map(|(_, change)| change.clone()).collect() });
 }

@@ -1,5 +1,6 @@
-//! What all components of one worker share: its contract with the driver ([`io`]), its clocks, its
-//! outbox, its part of the WAL and of the memory limit, and the messages to its [`siblings`].
+//! What all components of one worker share: its contract with the driver ([`io`]), what it knows
+//! ([`facts`]), its clocks, its outbox, its part of the WAL and of the memory limit, and the
+//! messages to its [`siblings`].
 //!
 //! The core owns one of each, and lends a component those that it may use for one call.
 //!
@@ -10,6 +11,7 @@ pub mod combine;
 pub mod config;
 pub mod disk;
 pub mod event;
+pub mod facts;
 pub mod io;
 pub mod levels;
 pub mod limits;

@@ -19,11 +19,12 @@ impl Group {
     fn spread_expiry(&mut self, ctx: &GroupContext<'_>) {
         let Some(shard) = self.machine.as_shard() else { return };
         let state = shard.state();
-        let at_ms = ctx.clock.peek(ctx.now.wall_ms).wall_ms();
+        let at_ms = ctx.clock.peek(ctx.facts.now.wall_ms).wall_ms();
         let comes = || state.next_expiry_ms().is_some_and(|next| next <= at_ms);
-        let most = ctx.expired_at_once;
+        let most = ctx.facts.config.expired_at_once;
         let is_much = || state.due_by(at_ms, most as usize + 1) > most as usize;
-        let is_told = ctx.key_events.is_enabled() && ctx.key_events.contains(KeyEvents::EXPIRED)
+        let is_told = ctx.facts.metadata.key_events().is_enabled()
+            && ctx.facts.metadata.key_events().contains(KeyEvents::EXPIRED)
             || shard.change_history().is_some()
             || !self.waiting_pops.is_empty();
         // A queued proposal removes them itself.
@@ -38,26 +39,32 @@ impl Group {
     pub(crate) fn propose(&mut self, ctx: &mut GroupContext<'_>) {
         self.inherit_locks(ctx);
         self.propose_outcomes(ctx);
-        let ignores_part =
-            ctx.planted.is(Planted::WriteThroughLock) || ctx.planted.is(Planted::OldPartLocksNothing);
+        let ignores_part = ctx.facts.planted().is(Planted::WriteThroughLock)
+            || ctx.facts.planted().is(Planted::OldPartLocksNothing);
         if self.awaits_outcome() && !ignores_part {
             return;
         }
         if self.outcome_due().is_some() {
-            self.queue_outcome(ctx.now.mono, self.has_waiters());
+            self.queue_outcome(ctx.facts.now.mono, self.has_waiters());
         }
         // An origin may learn of the new protocol before this node does.
         if self.machine.as_shard().is_some_and(|shard| shard.quota().is_none())
-            && (!ctx.awaits_protocol || self.leader_state.has_seen_lifetime())
+            && (!ctx.facts.routing.awaits_protocol() || self.leader_state.has_seen_lifetime())
         {
-            let quota = first_quota(budget_bytes(ctx.config, ctx.memory.limit_bytes()), ctx.shards);
-            let seed = xxh3_64_with_seed(&self.id.0.to_le_bytes(), ctx.config.seed);
+            let quota = first_quota(
+                budget_bytes(&ctx.facts.config, ctx.memory.limit_bytes()),
+                ctx.facts.routing.map().shards.len(),
+            );
+            let seed = xxh3_64_with_seed(&self.id.0.to_le_bytes(), ctx.facts.config.seed);
             self.leader_state.propose_quota(Timestamp::ZERO, quota, seed);
         }
-        if self.machine.as_shard().is_some_and(|shard| shard.arbitration().rules() < ctx.protocol)
-            && !ctx.awaits_protocol
+        if self
+            .machine
+            .as_shard()
+            .is_some_and(|shard| shard.arbitration().rules() < ctx.facts.routing.protocol())
+            && !ctx.facts.routing.awaits_protocol()
         {
-            self.leader_state.propose_rules(ctx.protocol);
+            self.leader_state.propose_rules(ctx.facts.routing.protocol());
         }
         self.spread_expiry(ctx);
         // The first proposal may wait for the memory that a later eviction frees.
@@ -68,7 +75,7 @@ impl Group {
         }
         loop {
             if self.leader_state.has_deferred() {
-                self.resume_deferred(ctx.now.mono, ctx.outbox.excused());
+                self.resume_deferred(ctx.facts.now.mono, ctx.outbox.excused());
             }
             if !(self.leader_state.proposals_wait()
                 && self.replica.accepts_proposals()
@@ -81,7 +88,7 @@ impl Group {
 
     /// Proposes one batch of entries. Returns whether another may follow.
     fn propose_batch(&mut self, ctx: &mut GroupContext<'_>) -> bool {
-        let now = ctx.now;
+        let now = ctx.facts.now;
         let is_quiet = self.applied.0 == self.view().last;
         let excused = ctx.outbox.excused();
         let mut admitter = self.machine.as_shard().map(|shard| Admitter {
@@ -90,16 +97,16 @@ impl Group {
             now: now.mono,
             at: ctx.clock.peek(now.wall_ms),
             is_quiet,
-            protocol: ctx.protocol,
+            protocol: ctx.facts.routing.protocol(),
             growing: &mut self.growing,
             memory: ctx.memory,
             scripts: ctx.scripts,
             subscribers: ctx.subscribers,
             outbox: ctx.outbox,
             events: ctx.events,
-            clock: ctx.config.execution_clock,
+            clock: ctx.facts.config.execution_clock,
             executions: Default::default(),
-            planted: ctx.planted,
+            planted: ctx.facts.planted(),
             locks: self.batch_leader.locks.clone(),
             closed: &mut self.batch_leader.closed,
             turn: &mut self.batch_leader.turn,
@@ -111,7 +118,7 @@ impl Group {
         });
         if let Some(admitter) = &mut admitter {
             admitter.closed.prune(admitter.shard.dedup());
-            self.leader_state.keep_step(ctx.step, self.machine.last(), admitter.at);
+            self.leader_state.keep_step(ctx.facts.time.newest_step(), self.machine.last(), admitter.at);
         }
         let EncodedBatch { entries, prepares } = self.leader_state.next_batch(
             now.mono,
@@ -130,7 +137,7 @@ impl Group {
         if let Some(since) =
             std::mem::replace(&mut self.batch_leader.stopped_at, awaits_lock.then_some(now.mono))
         {
-            ctx.batch_stats.lock_wait += now.mono - since;
+            ctx.counts.lock_wait += now.mono - since;
         }
         if !discarded.is_empty() {
             self.leader_state.forget_submitted();

@@ -39,7 +39,7 @@ fn serve(
     now_ms: u64,
     ctx: &mut GroupContext<'_>,
 ) -> (ReadResult, Certificate) {
-    let timer = ctx.config.execution_clock.start();
+    let timer = ctx.facts.config.execution_clock.start();
     let answered = serve_within_limit(shard, now_ms.max(as_of.wall_ms()), read);
     let execution = timer.stop();
     ctx.events.extend(slow_command(group, coordinator, execution, None));
@@ -86,13 +86,13 @@ impl Group {
     /// Proves the waiting reads by the lease, or begins a round for them.
     pub(crate) fn begin_reads(&mut self, view: View, ctx: &mut GroupContext<'_>) {
         let reads = &mut self.leader_state.reads;
-        let is_stale = ctx.planted.is(Planted::LeaseByAnEarlierClock);
-        let now = if is_stale { ctx.stepped_at } else { ctx.now.mono };
-        reads.use_lease(now, view.term, view.committed, ctx.lease);
+        let is_stale = ctx.facts.planted().is(Planted::LeaseByAnEarlierClock);
+        let now = if is_stale { ctx.facts.stepped_at } else { ctx.facts.now.mono };
+        reads.use_lease(now, view.term, view.committed, ctx.reads.lease());
         if reads.wants_round() {
-            let number = reads.begin_round(ctx.now.mono);
-            if ctx.planted.is(Planted::ReadWithoutRound) {
-                reads.proven(number, view.committed, view.term, ctx.lease);
+            let number = reads.begin_round(ctx.facts.now.mono);
+            if ctx.facts.planted().is(Planted::ReadWithoutRound) {
+                reads.proven(number, view.committed, view.term, ctx.reads.lease());
             }
             self.replica.read_index(number);
         }
@@ -102,11 +102,11 @@ impl Group {
     /// has begun to wait for an empty entry, which is then to be proposed.
     #[inline]
     pub(crate) fn answer_reads(&mut self, ctx: &mut GroupContext<'_>) -> bool {
-        !self.leader_state.reads.is_empty() && ctx.knows_time && self.answer_proven_reads(ctx)
+        !self.leader_state.reads.is_empty() && ctx.facts.knows_time() && self.answer_proven_reads(ctx)
     }
 
     fn answer_proven_reads(&mut self, ctx: &mut GroupContext<'_>) -> bool {
-        let waits = !ctx.planted.is(Planted::ReadBeforeApplied);
+        let waits = !ctx.facts.planted().is(Planted::ReadBeforeApplied);
         let applied = if waits { self.applied.0 } else { LogIndex(u64::MAX) };
         let StateMachine::Shard(shard) = &self.machine else { return false };
         let mut wants_entry = false;
@@ -114,13 +114,13 @@ impl Group {
             let is_due = shard.dedup().mark(read.coordinator, read.incarnation) >= read.after_write
                 && ctx.tentative.is_settled(self.id, &read.dots, shard);
             let is_locked =
-                is_due && shard.is_locked(&read.read) && !ctx.planted.is(Planted::PreparedKeyRead);
+                is_due && shard.is_locked(&read.read) && !ctx.facts.planted().is(Planted::PreparedKeyRead);
             read.met_lock |= is_locked;
             is_due && !is_locked
         });
         for mut proven in ready {
             let safe = shard.last();
-            let wall_ms = ctx.clock.peek(ctx.now.wall_ms).wall_ms();
+            let wall_ms = ctx.clock.peek(ctx.facts.now.wall_ms).wall_ms();
             let is_first_attempt = proven.read.expiry_time_ms.is_none();
             let expiry_time_ms = *proven.read.expiry_time_ms.get_or_insert(wall_ms);
             if safe.wall_ms() < expiry_time_ms
@@ -142,7 +142,7 @@ impl Group {
                 ctx.outbox.answer(coordinator, Message::NotTaken { group: self.id, incarnation, what, why });
                 continue;
             }
-            if !may_answer(shard, &proven.read.read, ctx.effort) {
+            if !ctx.reads.may_answer(shard, &proven.read.read) {
                 self.postponed = true;
                 self.leader_state.reads.put_back(proven);
                 continue;
@@ -172,8 +172,8 @@ impl Group {
     /// Sends the replies that were read under a lease, if a new clock reading shows that the lease
     /// still held.
     pub fn recheck_lease(&mut self, ctx: &mut GroupContext<'_>) {
-        let is_rechecked = !ctx.planted.is(Planted::LeaseByAnEarlierClock);
-        let now = if is_rechecked { ctx.now.mono } else { Mono(0) };
+        let is_rechecked = !ctx.facts.planted().is(Planted::LeaseByAnEarlierClock);
+        let now = if is_rechecked { ctx.facts.now.mono } else { Mono(0) };
         for (coordinator, answer) in self.leader_state.reads.release_held(now) {
             ctx.outbox.answer(coordinator, answer);
         }
@@ -183,22 +183,23 @@ impl Group {
     /// leader to advance the safe time.
     #[inline]
     pub(crate) fn answer_safe_reads(&mut self, ctx: &mut GroupContext<'_>) {
-        if !self.safe_reads.is_empty() && ctx.knows_time {
+        if !self.safe_reads.is_empty() && ctx.facts.knows_time() {
             self.answer_waiting_safe_reads(ctx);
         }
     }
 
     fn answer_waiting_safe_reads(&mut self, ctx: &mut GroupContext<'_>) {
         let StateMachine::Shard(shard) = &self.machine else { return };
-        let now = ctx.now.mono;
-        let by_clock = ctx.planted.is(Planted::SafeTimeByClock).then(|| ctx.clock.peek(ctx.now.wall_ms));
+        let now = ctx.facts.now.mono;
+        let by_clock =
+            ctx.facts.planted().is(Planted::SafeTimeByClock).then(|| ctx.clock.peek(ctx.facts.now.wall_ms));
         let safe_time = |read: &Read| by_clock.unwrap_or_else(|| shard.safe_time_for_read(read));
         let is_ready = |read: &PendingRead| {
             ctx.tentative.is_settled(self.id, &read.dots, shard) && !shard.shows_later_version(&read.read)
         };
         for mut waiting in self.safe_reads.take_answerable(safe_time, now, is_ready) {
             let safe = safe_time(&waiting.read.read);
-            let wall_ms = ctx.clock.peek(ctx.now.wall_ms).wall_ms();
+            let wall_ms = ctx.clock.peek(ctx.facts.now.wall_ms).wall_ms();
             if waiting.expiry.is_none()
                 && safe.wall_ms() < wall_ms
                 && needs_empty_entry(shard.state(), wall_ms, &waiting.read.read)
@@ -207,7 +208,7 @@ impl Group {
                 self.safe_reads.put_back(waiting);
                 continue;
             }
-            if !may_answer(shard, &waiting.read.read, ctx.effort) {
+            if !ctx.reads.may_answer(shard, &waiting.read.read) {
                 self.postponed = true;
                 self.safe_reads.put_back(waiting);
                 continue;
@@ -221,7 +222,7 @@ impl Group {
                 seen: answered.seen,
                 dots: answered.dots,
                 state: State::Committed,
-                age_ms: ctx.now.wall_ms.saturating_sub(safe.wall_ms()),
+                age_ms: ctx.facts.now.wall_ms.saturating_sub(safe.wall_ms()),
                 lookups: answered.lookups,
             };
             ctx.outbox.answer(waiting.read.coordinator, message);
@@ -230,7 +231,7 @@ impl Group {
         let timeout = || ctx.outbox.round_trips().reply_timeout(view.leader.node());
         let Some(at) = self.safe_reads.time_to_ask_for(now, timeout) else { return };
         if view.serves {
-            self.leader_state.want_time(ctx.clock.grant(at, ctx.now.wall_ms));
+            self.leader_state.want_time(ctx.clock.grant(at, ctx.facts.now.wall_ms));
         } else if view.leader.0 != 0 && !view.leads {
             ctx.outbox.send(view.leader.node(), Message::TimeWanted { group: self.id, at });
         }
@@ -283,16 +284,4 @@ impl Group {
         self.leader_state.want_time(granted);
         true
     }
-}
-
-/// Whether a read may be served in this flush. A small one always may, and a large one while the
-/// flush has effort left. So other work runs between two large reads.
-fn may_answer(shard: &ShardMachine, read: &Read, left: &mut usize) -> bool {
-    let effort = effort(shard.state(), read);
-    if effort <= SMALL_EFFORT {
-        return true;
-    }
-    let may = *left > 0;
-    *left = left.saturating_sub(effort);
-    may
 }

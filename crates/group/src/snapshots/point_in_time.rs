@@ -118,8 +118,8 @@ impl Group {
     ) {
         for position in 0..self.point_in_time_snapshots.len() {
             let PointInTimeSnapshot::Wanted(at) = self.point_in_time_snapshots[position] else { continue };
-            let comes = match ctx.planted.is(Planted::CaptureByOwnClock) {
-                true => Timestamp::from_wall_ms(ctx.now.wall_ms),
+            let comes = match ctx.facts.planted().is(Planted::CaptureByOwnClock) {
+                true => Timestamp::from_wall_ms(ctx.facts.now.wall_ms),
                 false => self.machine.time_of(entry),
             };
             if ends_before(&self.machine, entry, comes, at) {

@@ -7,6 +7,7 @@ use crate::compaction::{CompactionCursor, compact_memory};
 use crate::core::Core;
 use crate::inspect::replica::{ReplicaKey, replica_key};
 use crate::inspect::whole_node::Probe;
+use crate::members::local_metadata::is_metadata_current;
 use crate::members::protocol_version::may_raise_version;
 use bytes::Bytes;
 use consensus::View;
@@ -44,7 +45,7 @@ impl Core {
     /// Returns the entries that were applied since the last call, group by group. Empty unless
     /// `Config::record_applied` is set.
     pub fn take_applied(&mut self) -> Vec<AppliedEntry> {
-        self.env.groups.values_mut().flat_map(|group| group.take_applied()).collect()
+        self.env.replicas.groups.values_mut().flat_map(|group| group.take_applied()).collect()
     }
 
     /// How many unresolved tentative writes this node holds, hints included.
@@ -60,42 +61,42 @@ impl Core {
     /// How far the time of the next tentative write is ahead of this worker's clock, in
     /// milliseconds. It follows held writes from faster clocks, even where the clock does not.
     pub fn operation_lead_ms(&self) -> u64 {
-        self.env.clock.operation_lead_ms(self.env.now.wall_ms)
+        self.env.clock.operation_lead_ms(self.env.facts.now.wall_ms)
     }
 
     /// The groups whose replica here is being rebuilt.
     pub fn rebuilding(&self) -> impl Iterator<Item = GroupId> + '_ {
-        self.env.rebuilding.ids()
+        self.env.replicas.rebuilding.ids()
     }
 
     /// This node's copy of the cluster metadata.
     pub fn metadata(&self) -> &MetadataState {
-        &self.env.metadata
+        &self.env.facts.metadata
     }
 
     /// The local cluster metadata, with its index in the metadata group's log.
     pub fn metadata_copy(&self) -> (LogIndex, &MetadataState) {
-        (self.env.metadata.index(), &self.env.metadata)
+        (self.env.facts.metadata.index(), &self.env.facts.metadata)
     }
 
     /// The bootstrap set of the cluster.
     pub fn bootstrap_set(&self) -> &BootstrapSet {
-        &self.env.config.bootstrap_set
+        &self.env.facts.config.bootstrap_set
     }
 
     /// The shard and leader of each slot.
     pub fn routing(&self) -> &Routing {
-        &self.env.routing
+        &self.env.facts.routing
     }
 
     /// The ID of this node.
     pub fn node(&self) -> NodeId {
-        self.env.me
+        self.env.facts.me
     }
 
     /// The bug that is planted in this node.
     pub fn planted(&self) -> Planted {
-        self.env.config.planted
+        self.env.facts.config.planted
     }
 
     /// Whether this node is ready: it has caught up since its start, and serves every shard.
@@ -109,24 +110,24 @@ impl Core {
     pub(crate) fn serves_every_shard(&self) -> bool {
         let env = &self.env;
         let led = |group: GroupId| {
-            env.routing.group_leader(group).is_some_and(|(_, leader)| leader == env.me)
-                || env.announced_leader(group).is_some()
+            env.facts.routing.group_leader(group).is_some_and(|(_, leader)| leader == env.facts.me)
+                || env.facts.announced_leader(group).is_some()
         };
-        !env.routing.awaits_protocol()
-            && self.readiness.are_replicas_ready(env)
+        !env.facts.routing.awaits_protocol()
+            && self.readiness.are_replicas_ready(&env.replicas)
             && self.siblings.reports()[1..].iter().all(|report| report.is_ready)
-            && env.routing.map().shards.iter().all(|placement| led(placement.shard.group()))
+            && env.facts.routing.map().shards.iter().all(|placement| led(placement.shard.group()))
     }
 
     /// How far this node's wall clock is ahead of a majority's, in milliseconds. `None` unless it
     /// counts as wrong.
     pub fn clock_ahead_ms(&self) -> Option<i64> {
-        self.env.time.ahead_ms(self.env.me)
+        self.env.facts.time.ahead_ms(self.env.facts.me)
     }
 
     /// The cluster time of the latest step. It follows a jump of the wall clocks with a delay.
     pub fn latest_time(&self) -> Now {
-        self.env.now
+        self.env.facts.now
     }
 
     /// Bytes of snapshots that other nodes have sent since the node started.
@@ -136,7 +137,7 @@ impl Core {
 
     /// The memory that the data of all local replicas occupies.
     pub fn allocated_bytes(&self) -> u64 {
-        self.env.groups.values().map(|group| group.machine().allocated_bytes()).sum()
+        self.env.replicas.groups.values().map(|group| group.machine().allocated_bytes()).sum()
     }
 
     /// Bytes of the unresolved tentative writes, the hints, and the values that they renew.
@@ -151,7 +152,7 @@ impl Core {
 
     /// The node's stable reads. Only the first worker knows all of this.
     pub fn stable_reads(&self) -> StableReport {
-        self.stable.status(self.env.now)
+        self.stable.status(self.env.facts.now)
     }
 
     /// Whether this worker serves causal requests from a cut that has reached the bases of all its
@@ -160,26 +161,33 @@ impl Core {
         let env = &self.env;
         let Some(cut) = self.stable.cut().filter(|_| !self.stable.has_former_peer()) else { return false };
         let is_ready = |id: GroupId| {
-            let Some(shard) = env.shard_machine(id) else {
+            let Some(shard) = env.replicas.shard_machine(id) else {
                 return false;
             };
             let has_left = |peer: &NodeId| {
-                !env.routing.replicas(id).contains(peer) && shard.origins().iter().any(|it| it.node == *peer)
+                !env.facts.routing.replicas(id).contains(peer)
+                    && shard.origins().iter().any(|it| it.node == *peer)
             };
             cut.shards.contains(id) && shard.base() <= cut.time && !self.region_peers().iter().any(has_left)
         };
-        let own = env.routing.map().shards.iter().filter(|placement| placement.replicas.contains(&env.me));
-        own.map(|placement| placement.shard.group()).filter(|id| env.layout.has(*id)).all(is_ready)
+        let own = env
+            .facts
+            .routing
+            .map()
+            .shards
+            .iter()
+            .filter(|placement| placement.replicas.contains(&env.facts.me));
+        own.map(|placement| placement.shard.group()).filter(|id| env.facts.layout.has(*id)).all(is_ready)
     }
 
     /// The round trip to the farthest peer.
     pub fn longest_round_trip(&self) -> Duration {
-        self.env.outbox.round_trips().farthest()
+        self.env.outputs.outbox.round_trips().farthest()
     }
 
     /// Whether this node sends requests to another.
     pub fn may_hand_to(&self, node: NodeId) -> bool {
-        self.env.outbox.may_hand_to(node)
+        self.env.outputs.outbox.may_hand_to(node)
     }
 
     /// The other nodes that share this node's cut.
@@ -200,7 +208,7 @@ impl Core {
 
     /// The consensus state and the last applied entry of every group that is not frozen. Cheap.
     pub fn views(&self) -> impl Iterator<Item = (GroupId, View, LogIndex)> + '_ {
-        let live = self.env.groups.iter().filter(|(_, group)| !group.replica_ref().frozen());
+        let live = self.env.replicas.groups.iter().filter(|(_, group)| !group.replica_ref().frozen());
         live.map(|(id, group)| (*id, group.view(), group.applied()))
     }
 
@@ -208,8 +216,8 @@ impl Core {
     /// replica here.
     pub fn look(&self, read: &Read) -> Option<Reply> {
         let key = keys_of_read(read)?.pop()?;
-        let shard = self.env.routing.shard_of(slot_of(key));
-        let machine = self.env.groups.get(&shard.group())?.shard()?;
+        let shard = self.env.facts.routing.shard_of(slot_of(key));
+        let machine = self.env.replicas.groups.get(&shard.group())?.shard()?;
         Some(shard::query::read(machine.state(), machine.last().wall_ms(), read).reply)
     }
 
@@ -223,16 +231,16 @@ impl Core {
     /// A hash of a group's whole replicated state. `None` if the group is not here. Expensive: it
     /// reads all slots.
     pub fn digest(&self, group: GroupId) -> Option<u128> {
-        self.env.groups.get(&group).map(|group| group.machine().digest())
+        self.env.replicas.groups.get(&group).map(|group| group.machine().digest())
     }
 
     /// The leader of the metadata group, as far as this node can tell. The first worker has the
     /// replica; the others assume that it keeps leading while the node reaches a majority.
     fn metadata_leader(&self) -> Option<NodeId> {
         let env = &self.env;
-        match env.routing.group_leader(GroupId::METADATA) {
-            Some((_, leader)) if leader == env.me && !env.layout.is_first() => {
-                env.reaches_majority().then_some(leader)
+        match env.facts.routing.group_leader(GroupId::METADATA) {
+            Some((_, leader)) if leader == env.facts.me && !env.facts.layout.is_first() => {
+                env.facts.reaches_majority().then_some(leader)
             }
             _ => self.known_leader(GroupId::METADATA),
         }
@@ -244,12 +252,13 @@ impl Core {
     pub fn sentinel_master(&self) -> Option<NodeId> {
         let env = &self.env;
         let leader = self.metadata_leader();
-        let geography = env.routing.geography();
-        let is_near = |node: &NodeId| geography.share_region(env.me, *node);
-        let is_usable = |node: &NodeId| env.answers(*node) && !env.metadata.membership.removed.contains(node);
-        let near = || env.metadata.members.keys().copied().filter(is_near);
+        let geography = env.facts.routing.geography();
+        let is_near = |node: &NodeId| geography.share_region(env.facts.me, *node);
+        let is_usable =
+            |node: &NodeId| env.facts.answers(*node) && !env.facts.metadata.membership.removed.contains(node);
+        let near = || env.facts.metadata.members.keys().copied().filter(is_near);
         let is_site =
-            || !geography.may_vote(env.me) && 2 * near().filter(is_usable).count() >= near().count();
+            || !geography.may_vote(env.facts.me) && 2 * near().filter(is_usable).count() >= near().count();
         leader.filter(is_near).or_else(|| near().find(is_usable).filter(|_| leader.is_some() || is_site()))
     }
 
@@ -257,17 +266,18 @@ impl Core {
     /// leader. Without a local replica it is the last announced leader, unless that node is silent.
     pub(super) fn known_leader(&self, id: GroupId) -> Option<NodeId> {
         let env = &self.env;
-        match env.groups.get(&id) {
+        match env.replicas.groups.get(&id) {
             Some(group) => Some(group.view().leader).filter(|leader| leader.0 != 0).map(ReplicaId::node),
-            None => Some(env.routing.group_leader(id)?.1).filter(|it| env.announcement_of(*it).is_some()),
+            None => Some(env.facts.routing.group_leader(id)?.1)
+                .filter(|it| env.facts.announcement_of(*it).is_some()),
         }
     }
 
     /// The location of a key, and its state in the local replica.
     pub fn locate_key(&self, key: &[u8]) -> KeyLocation {
         let slot = slot_of(key);
-        let shard = self.env.routing.shard_of(slot);
-        let local = self.env.groups.get(&shard.group()).and_then(|group| {
+        let shard = self.env.facts.routing.shard_of(slot);
+        let local = self.env.replicas.groups.get(&shard.group()).and_then(|group| {
             let machine = group.shard()?;
             let item = machine.state().get(key);
             Some(LocalKey {
@@ -282,7 +292,13 @@ impl Core {
         KeyLocation {
             slot: slot.0,
             shard: shard.0,
-            replicas: self.env.routing.placement(shard).map(|it| it.replicas.clone()).unwrap_or_default(),
+            replicas: self
+                .env
+                .facts
+                .routing
+                .placement(shard)
+                .map(|it| it.replicas.clone())
+                .unwrap_or_default(),
             leader: self.known_leader(shard.group()),
             local,
         }
@@ -290,22 +306,22 @@ impl Core {
 
     /// The state of this worker's replica of a shard.
     pub fn shard_machine(&self, group: GroupId) -> Option<&ShardMachine> {
-        self.env.shard_machine(group)
+        self.env.replicas.shard_machine(group)
     }
 
     /// Whether a majority of the members in voter regions is reachable, including this node.
     pub fn reaches_majority(&self) -> bool {
-        self.env.reaches_majority()
+        self.env.facts.reaches_majority()
     }
 
     /// Whether all replicas of this worker run, have their votes, and know a leader that serves.
     pub(crate) fn are_replicas_ready(&self) -> bool {
-        self.readiness.are_replicas_ready(&self.env)
+        self.readiness.are_replicas_ready(&self.env.replicas)
     }
 
     /// Bytes of the log entries that the local replicas keep in memory.
     pub fn tail_bytes(&self) -> usize {
-        self.env.tail_bytes()
+        self.env.replicas.tail_bytes()
     }
 
     /// Reloads each local shard (`StateMachine::reload`), in time proportional to its data. This
@@ -314,7 +330,7 @@ impl Core {
     /// # Errors
     /// Names the first shard that its snapshot would not preserve. That shard is unchanged.
     pub fn reload_shards(&mut self) -> Result<(), String> {
-        self.env.groups.values_mut().try_for_each(|group| {
+        self.env.replicas.groups.values_mut().try_for_each(|group| {
             let Some(shard) = group.id().shard() else { return Ok(()) };
             group.machine_mut().reload().map_err(|why| format!("cannot reload shard {shard}: {why}"))
         })
@@ -337,7 +353,7 @@ impl Core {
     /// # Panics
     /// If one is violated.
     pub fn sample_invariants(&self, flushes: u64) {
-        if self.shutdown.is_aborted() || self.env.config.planted != Planted::Nothing {
+        if self.shutdown.is_aborted() || self.env.facts.config.planted != Planted::Nothing {
             return;
         }
         if flushes.is_multiple_of(CONTROL_CHECK_INTERVAL) {
@@ -355,14 +371,14 @@ impl Core {
     #[cfg(feature = "marks")]
     pub fn allow_direct_reads(&mut self, is_allowed: bool) {
         let all = instruments::fast_paths::FastPaths::default();
-        self.env.config.fast_paths = if is_allowed { all } else { all.without(FastPath::DirectReads) };
+        self.env.facts.config.fast_paths = if is_allowed { all } else { all.without(FastPath::DirectReads) };
     }
 
     /// A time slightly in the future, for which all nodes can still take a snapshot.
     pub fn next_point_in_time(&self, lead: Duration) -> Timestamp {
         let lead_ms = u64::try_from(lead.as_millis()).unwrap_or(u64::MAX);
         Timestamp::from_wall_ms(
-            self.env.now.wall_ms.max(self.env.clock.newest().wall_ms()).saturating_add(lead_ms),
+            self.env.facts.now.wall_ms.max(self.env.clock.newest().wall_ms()).saturating_add(lead_ms),
         )
     }
 
@@ -381,7 +397,13 @@ impl Core {
 
     /// The point-in-time snapshot of a local shard at this time.
     pub fn point_in_time_of(&self, shard: ShardId, at: Timestamp) -> Option<&PointInTimeSnapshot> {
-        self.env.groups.get(&shard.group())?.points_in_time().iter().find(|snapshot| snapshot.at() == at)
+        self.env
+            .replicas
+            .groups
+            .get(&shard.group())?
+            .points_in_time()
+            .iter()
+            .find(|snapshot| snapshot.at() == at)
     }
 
     /// What the local replica of a shard has for an archiver: about `max_bytes` of entries after a
@@ -392,7 +414,7 @@ impl Core {
         after: Option<LogPosition>,
         max_bytes: usize,
     ) -> Option<ShardLog> {
-        let group = self.env.groups.get(&shard.group())?;
+        let group = self.env.replicas.groups.get(&shard.group())?;
         let applied = group.log_position();
         let page = after
             .and_then(|after| self.env.archive.read(shard, (group.machine(), applied), after, max_bytes));
@@ -421,10 +443,11 @@ impl Core {
     /// then includes one of them.
     pub fn can_change_metadata(&self) -> bool {
         let env = &self.env;
-        let geography = env.routing.geography();
-        let members = geography.voting_members().filter(|node| env.answers(*node)).count();
-        let has_quorum = env.placement(GroupId::METADATA).is_some_and(|group| {
-            group.now.voters.iter().filter(|voter| env.answers(voter.node())).count() >= group.now.quorum()
+        let geography = env.facts.routing.geography();
+        let members = geography.voting_members().filter(|node| env.facts.answers(*node)).count();
+        let has_quorum = env.facts.placement(GroupId::METADATA).is_some_and(|group| {
+            group.now.voters.iter().filter(|voter| env.facts.answers(voter.node())).count()
+                >= group.now.quorum()
         });
         has_quorum && 2 * members >= geography.active_voting_members()
     }
@@ -432,8 +455,10 @@ impl Core {
     /// Whether the metadata can be changed, and every reachable node has a copy at least as new as
     /// this node's.
     pub fn is_metadata_everywhere(&self) -> bool {
-        let mut heard = self.env.metadata.members.keys().filter_map(|node| self.env.announcement_of(*node));
-        heard.all(|announce| announce.metadata >= self.env.metadata.index()) && self.can_change_metadata()
+        let mut heard =
+            self.env.facts.metadata.members.keys().filter_map(|node| self.env.facts.announcement_of(*node));
+        heard.all(|announce| announce.metadata >= self.env.facts.metadata.index())
+            && self.can_change_metadata()
     }
 
     /// Why a group cannot be force-recovered. `None` if it can: it has no leader, and most of its
@@ -441,11 +466,11 @@ impl Core {
     pub fn why_not_recover(&self, id: GroupId) -> Option<String> {
         let name =
             id.shard().map_or_else(|| "the metadata group".to_owned(), |shard| format!("shard {shard}"));
-        let Some(placement) = self.env.placement(id) else {
+        let Some(placement) = self.env.facts.placement(id) else {
             return Some(format!("{name} does not exist"));
         };
         let voters = &placement.now.voters;
-        let answering = voters.iter().filter(|voter| self.env.answers(voter.node())).count();
+        let answering = voters.iter().filter(|voter| self.env.facts.answers(voter.node())).count();
         (2 * answering > voters.len()).then(|| {
             format!("{name} is not lost: {answering} of its {} replicas are on reachable nodes", voters.len())
         })
@@ -453,7 +478,7 @@ impl Core {
 
     /// Whether the cluster's version, as this node knows it, is older than this build supports.
     pub fn awaits_protocol(&self) -> bool {
-        self.env.routing.awaits_protocol()
+        self.env.facts.routing.awaits_protocol()
     }
 
     /// The number of groups in which this node must vote before it is ready. Only the first worker
@@ -471,12 +496,12 @@ impl Core {
     /// The cluster's stage of migration, as far as this worker knows.
     #[inline]
     pub fn migration(&self) -> Stage {
-        self.env.metadata.stage()
+        self.env.facts.metadata.stage()
     }
 
     /// The workers of this node, and which one this is.
     pub fn layout(&self) -> Layout {
-        self.env.layout
+        self.env.facts.layout
     }
 
     /// Whether this worker's replica of a group sleeps.
@@ -487,7 +512,7 @@ impl Core {
     /// Whether a key may have changed after this time, based on the changes received so far. Later
     /// ones arrive as `Output::Changed`.
     pub fn has_changed_since(&self, key: &[u8], since: Timestamp) -> bool {
-        self.tracking.has_changed_since(&self.env, key, since)
+        self.tracking.has_changed_since(&self.env.facts, &self.env.replicas, key, since)
     }
 
     /// Whether `Output::Changed` has reported all changes of a shard up to this commit timestamp.
@@ -498,60 +523,60 @@ impl Core {
     /// Moves about `bytes` of data to new allocations. Returns where the pass continues, or `None`
     /// at its end.
     pub fn compact_memory(&mut self, cursor: CompactionCursor, bytes: usize) -> Option<CompactionCursor> {
-        compact_memory(&mut self.env, &self.snapshots, cursor, bytes)
+        compact_memory(&mut self.env.replicas, &self.snapshots, cursor, bytes)
     }
 
     /// A captured state that is still in memory, with its group.
     pub fn point_in_time_in_memory(&self) -> Option<(GroupId, &CapturedState)> {
-        self.backups.point_in_time_in_memory(&self.env)
+        self.backups.point_in_time_in_memory(&self.env.replicas)
     }
 
     /// Frees a captured state that the driver has written to this file.
     pub fn store_point_in_time(&mut self, group: GroupId, at: Timestamp, file: Arc<dyn StoredFile>) {
-        if let Some(group) = self.env.groups.get_mut(&group) {
+        if let Some(group) = self.env.replicas.groups.get_mut(&group) {
             group.store_point_in_time(at, file, &mut self.env.remains);
         }
     }
 
     /// A key, by its stored name. `None` if this worker has no replica of its shard.
     pub fn replica_key<'a>(&'a self, key: &'a Bytes) -> Option<ReplicaKey<'a>> {
-        replica_key(&self.env, &self.tentative, key)
+        replica_key(&self.env.facts, &self.env.replicas, &self.env.clock, &self.tentative, key)
     }
 
     /// Whether the copy is known to be the newest: the replica here serves as the leader, or a
     /// majority is reachable and no node has a newer one.
     pub fn is_metadata_current(&self) -> bool {
-        self.env.is_metadata_current()
+        is_metadata_current(&self.env.facts, &self.env.replicas)
     }
 
     /// Whether `node` is this node or a peer that is not silent.
     pub fn answers(&self, node: NodeId) -> bool {
-        self.env.answers(node)
+        self.env.facts.answers(node)
     }
 
     /// The next replica moves, based on this node's view of the cluster.
     pub fn plan(&self) -> Vec<Planned> {
-        self.planner.plan(&self.env)
+        self.planner.plan(&self.env.facts, &self.env.memory)
     }
 
     /// The time after which a silent node counts as lost.
     pub fn replace_after(&self) -> Duration {
-        self.env.replace_after()
+        self.env.facts.replace_after()
     }
 
     /// The state of the nodes, as the first worker sees it.
     pub fn situation(&self) -> Situation {
-        self.planner.situation(&self.env)
+        self.planner.situation(&self.env.facts, &self.env.memory)
     }
 
     /// Whether every member offers the next protocol version or its version is unknown.
     pub fn may_raise_version(&self) -> bool {
-        may_raise_version(&self.env)
+        may_raise_version(&self.env.facts)
     }
 
     /// The nodes whose voter of this worker's group waits for a rebuild that no leader can serve.
     pub fn rebuilding_voters(&self, id: GroupId) -> Vec<NodeId> {
-        self.replicas.rebuilding_voters(&self.env, id)
+        self.replica_changes.rebuilding_voters(&self.env.facts, &self.env.replicas, id)
     }
 
     /// Whether the latest revocation reached this node late.
@@ -572,23 +597,23 @@ impl Core {
         self.sequencer.check_invariants();
         self.participant.check_invariants();
         self.tentative.check_invariants();
-        self.stable.check_invariants(&env.groups);
+        self.stable.check_invariants(&env.replicas.groups);
         self.watch_sources.check_invariants();
         self.eviction.check_invariants();
         self.pubsub.check_invariants();
         self.tracking.check_invariants();
-        env.outbox.check_invariants();
+        env.outputs.outbox.check_invariants();
         self.transfers.check_invariants();
         self.timers.check_invariants();
         self.mesh.check_invariants();
         self.leaders.check_invariants();
-        self.wal.check_invariants(env);
-        self.agenda.check_invariants(env);
-        self.replicas.check_invariants(env);
-        env.memory.check_invariants(&mut env.groups.values().map(|group| group.growth()));
-        for (id, group) in env.groups.iter() {
-            assert!(group.id() == *id && env.layout.has(*id), "group {id} is in the wrong place");
-            assert!(!env.rebuilding.contains(*id), "group {id} runs while it is being rebuilt");
+        self.wal.check_invariants(&env.facts, &env.replicas, &env.log, &env.outputs.jobs);
+        self.agenda.check_invariants(&env.replicas);
+        self.replica_changes.check_invariants(&env.replicas);
+        env.memory.check_invariants(&mut env.replicas.groups.values().map(|group| group.growth()));
+        for (id, group) in env.replicas.groups.iter() {
+            assert!(group.id() == *id && env.facts.layout.has(*id), "group {id} is in the wrong place");
+            assert!(!env.replicas.rebuilding.contains(*id), "group {id} runs while it is being rebuilt");
             group.check_invariants();
         }
     }
@@ -597,7 +622,7 @@ impl Core {
     fn check_data(&self) {
         self.env.log.check_invariants();
         self.tentative.check_unresolved_writes();
-        for group in self.env.groups.values() {
+        for group in self.env.replicas.groups.values() {
             group.replica_ref().check_log();
             if let Some(shard) = group.shard() {
                 shard.check_invariants();

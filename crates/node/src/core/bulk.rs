@@ -71,9 +71,9 @@ impl Core {
         }
         let first_kind = self.bulk.first_kind;
         for kind in (first_kind..first_kind + KINDS.len()).map(|kind| kind % KINDS.len()) {
-            let before = self.env.outbox.bulk_bytes();
+            let before = self.env.outputs.outbox.bulk_bytes();
             KINDS[kind](self);
-            if self.env.outbox.bulk_bytes() > before && self.bulk.first_kind == first_kind {
+            if self.env.outputs.outbox.bulk_bytes() > before && self.bulk.first_kind == first_kind {
                 self.bulk.first_kind = kind + 1;
             }
         }
@@ -86,7 +86,7 @@ impl Core {
     }
 
     fn send_snapshots(&mut self) {
-        self.transfers.send(&mut self.env.outbox);
+        self.transfers.send(&mut self.env.outputs.outbox);
     }
 
     fn send_missing_entries(&mut self) {
@@ -94,7 +94,7 @@ impl Core {
         lagging.retain(|node, lagging| {
             let turns_per_group = 1 + usize::from(lagging.awaited.is_some());
             for _ in 0..turns_per_group * lagging.groups.len() {
-                if self.env.outbox.bulk_room(*node) == 0 {
+                if self.env.outputs.outbox.bulk_room(*node) == 0 {
                     break;
                 }
                 let Some(id) = lagging.next_turn() else { break };
@@ -103,7 +103,7 @@ impl Core {
                 }
             }
             // The leader probes a follower again once it is reachable.
-            self.env.outbox.reaches(*node) && !lagging.groups.is_empty()
+            self.env.outputs.outbox.reaches(*node) && !lagging.groups.is_empty()
         });
         self.bulk.lagging = lagging;
     }

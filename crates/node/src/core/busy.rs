@@ -63,15 +63,15 @@ impl Core {
 
     /// Handles a report.
     pub(super) fn busy(&mut self, busy: Busy) {
-        let now = self.env.now.mono;
+        let now = self.env.facts.now.mono;
         self.busy.is_any_new |= !matches!(busy, Busy::Receiving(_) | Busy::Sending(_));
         match busy {
             Busy::Peer(node) => {
                 self.busy.peers.insert(node, now);
                 self.heard_from(node);
-                self.env.pass_to_siblings(|| Input::Busy(busy));
+                self.env.outputs.outbox.pass_to_siblings(|| Input::Busy(busy));
                 self.hold_elections(node);
-                self.env.outbox.note_held_up(node, now);
+                self.env.outputs.outbox.note_held_up(node, now);
                 self.coordinator.target_is_busy(node);
             }
             Busy::Sending(node) => self.hold_elections(node),
@@ -83,18 +83,18 @@ impl Core {
             Busy::Core(core) => {
                 self.busy.own = Some(now);
                 self.busy.is_own_new = true;
-                self.env.outbox.note_held_up(self.env.me, now);
-                self.coordinator.target_is_busy(self.env.me);
-                if core == CoreId::FIRST && !self.env.layout.is_first() {
+                self.env.outputs.outbox.note_held_up(self.env.facts.me, now);
+                self.coordinator.target_is_busy(self.env.facts.me);
+                if core == CoreId::FIRST && !self.env.facts.layout.is_first() {
                     // The first worker has the links, so this one receives no heartbeats either.
-                    let peers: Vec<NodeId> = self.env.outbox.reachable().collect();
+                    let peers: Vec<NodeId> = self.env.outputs.outbox.reachable().collect();
                     peers.into_iter().for_each(|node| self.hold_elections(node));
                 }
-                if core != CoreId::FIRST && self.env.layout.is_first() {
+                if core != CoreId::FIRST && self.env.facts.layout.is_first() {
                     self.with_tentative(|tentative, ctx| tentative.sibling_is_busy(ctx, core));
                 }
                 if now - self.busy.last_flush > REPORT_SPAN {
-                    self.env.time.ignore_echoes_before(now);
+                    self.env.facts.time.ignore_echoes_before(now);
                     // The inputs that have piled up must not find a waiting request overdue.
                     self.count_excused_time();
                 }
@@ -104,50 +104,52 @@ impl Core {
 
     /// At the first worker, counts a report as a frame from this peer.
     fn heard_from(&mut self, node: NodeId) {
-        if self.env.layout.is_first() {
-            self.mesh.frame_received(node, self.env.now.mono);
+        if self.env.facts.layout.is_first() {
+            self.mesh.frame_received(node, self.env.facts.now.mono);
             self.env.peer_responds(node);
         }
     }
 
     /// Checks by a peer's announcement whether this node's frames are queued on the link to it.
     pub(super) fn check_link_to(&mut self, node: NodeId, announce: &Announce) {
-        let late = self.env.config.announce_interval * 3 / 2;
+        let late = self.env.facts.config.announce_interval * 3 / 2;
         let is_held_up = announce.reading.echo.is_some_and(|echo| Duration::from_nanos(echo.kept_ns) > late);
-        let is_recent =
-            |ago_ms: u64| Duration::from_millis(ago_ms) < late + self.env.outbox.round_trips().minimum(node);
+        let is_recent = |ago_ms: u64| {
+            Duration::from_millis(ago_ms) < late + self.env.outputs.outbox.round_trips().minimum(node)
+        };
         if is_held_up
             && self
                 .mesh
                 .heard_by(node)
                 .iter()
-                .any(|(from, ago_ms)| *from == self.env.me && is_recent(*ago_ms))
+                .any(|(from, ago_ms)| *from == self.env.facts.me && is_recent(*ago_ms))
         {
             // Lost announcements look the same, so resends must not wait. They are small.
-            self.env.pass_to_siblings(|| Input::Busy(Busy::Sending(node)));
+            self.env.outputs.outbox.pass_to_siblings(|| Input::Busy(Busy::Sending(node)));
             self.hold_elections(node);
         }
     }
 
     /// Delays the elections and resends that a large frame from this node would cause.
     fn link_is_occupied(&mut self, node: NodeId) {
-        self.env.pass_to_siblings(|| Input::Busy(Busy::Receiving(node)));
+        self.env.outputs.outbox.pass_to_siblings(|| Input::Busy(Busy::Receiving(node)));
         self.hold_elections(node);
-        self.env.outbox.note_held_up(node, self.env.now.mono);
+        self.env.outputs.outbox.note_held_up(node, self.env.facts.now.mono);
     }
 
     /// Handles `BatchMessage::Transferring`.
     pub(super) fn sequencer_is_busy(&mut self) {
-        self.env.outbox.post_to_all(|| WorkerMessage::Input(Box::new(Input::Busy(Busy::Sequencer))));
+        self.env.outputs.outbox.post_to_all(|| WorkerMessage::Input(Box::new(Input::Busy(Busy::Sequencer))));
         self.busy(Busy::Sequencer);
     }
 
     /// Counts a node as alive in all groups that it shares with this worker.
     fn hold_elections(&mut self, node: NodeId) {
         // A node that has stepped down must not keep its followers waiting just by being busy.
-        let announced = self.env.peers.get(node, self.env.now.mono).map(|(_, _, announce)| &announce.leads);
+        let announced =
+            self.env.facts.peers.get(node, self.env.facts.now.mono).map(|(_, _, announce)| &announce.leads);
         let leads: SmallMap<GroupId, Term> = announced.into_iter().flatten().copied().collect();
-        for (id, group) in self.env.groups.iter_mut() {
+        for (id, group) in self.env.replicas.groups.iter_mut() {
             let view = group.view();
             if view.leads {
                 group.replica().count_as_active(node);
@@ -159,15 +161,15 @@ impl Core {
 
     /// Excuses the time that a report covers: at least everything since the last flush.
     fn count_excused_time(&mut self) {
-        let now = self.env.now.mono;
+        let now = self.env.facts.now.mono;
         let uncounted = now - std::mem::replace(&mut self.busy.counted_until, now);
-        self.env.outbox.add_excused(uncounted.min((now - self.busy.last_flush).max(REPORT_SPAN)));
-        self.coordinator.follow_excused(self.env.outbox.excused());
+        self.env.outputs.outbox.add_excused(uncounted.min((now - self.busy.last_flush).max(REPORT_SPAN)));
+        self.coordinator.follow_excused(self.env.outputs.outbox.excused());
     }
 
     /// Accounts for the reports since the last flush. Called at the start of a flush.
     pub(super) fn credit_busy_time(&mut self) {
-        let now = self.env.now.mono;
+        let now = self.env.facts.now.mono;
         if !std::mem::take(&mut self.busy.is_any_new) {
             self.busy.last_flush = now;
             return;
@@ -176,10 +178,10 @@ impl Core {
         let gap = now - std::mem::replace(&mut self.busy.last_flush, now);
         // This worker checked neither its peers nor its disk during the gap.
         if std::mem::take(&mut self.busy.is_own_new) && gap > REPORT_SPAN {
-            self.env.time.ignore_echoes_before(now);
-            self.env.peers.excuse(gap, now);
+            self.env.facts.time.ignore_echoes_before(now);
+            self.env.facts.peers.excuse(gap, now);
             self.mesh.excuse(gap, now);
-            self.env.disk_health.excuse(gap, now);
+            self.env.facts.disk_health.excuse(gap, now);
         }
     }
 }

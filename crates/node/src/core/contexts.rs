@@ -4,10 +4,12 @@
 //! next to the component (`GroupContext` in `group`, for example).
 
 use crate::core::Core;
-use crate::direct_reads::{DirectReads, ReadContext};
-use crate::env::Env;
+use crate::direct_reads::{DirectReads, ReadContext, ReadEnv};
+use crate::disk::snapshot_files::SnapshotContext;
+use crate::transfers::{TransferContext, Transfers};
 use group::eviction::{Eviction, EvictionContext};
 use group::rebuild::{RebuildContext, RebuildingReplicas};
+use group::snapshots::Snapshots;
 use group::{Group, GroupContext};
 use proto::ids::GroupId;
 use sequencer::{Sequencer, SequencerContext};
@@ -21,44 +23,71 @@ impl Core {
         body: impl FnOnce(&mut Group, &mut GroupContext<'_>) -> R,
     ) -> Option<R> {
         let env = &mut self.env;
-        let group = env.groups.get_mut(&id)?;
+        let group = env.replicas.groups.get_mut(&id)?;
         let mut ctx = GroupContext {
-            now: env.now,
-            incarnation: env.config.identity.incarnation,
+            facts: &env.facts,
+            tentative: &self.tentative,
+            subscribers: self.pubsub.subscriber_counts(),
             clock: &mut env.clock,
             log: &mut env.log,
-            outbox: &mut env.outbox,
-            events: &mut env.events,
-            lease: self.agenda.lease_terms(),
-            expired_at_once: env.config.expired_at_once,
-            config: &env.config,
-            shards: env.routing.map().shards.len(),
-            conflict_records: env.jobs.conflict_records(),
-            effort: self.agenda.effort(),
             memory: &mut env.memory,
-            removals: &mut env.removals,
-            archive: &mut env.archive,
-            takes_entries: !env.disk_health.is_out(),
-            knows_time: env.time.is_known_for_logs(),
-            step: env.time.newest_step(),
+            reads: self.agenda.read_allowance(),
             scripts: &mut self.scripts,
-            subscribers: self.pubsub.subscriber_counts(),
-            protocol: env.routing.protocol(),
-            awaits_protocol: env.routing.awaits_protocol(),
-            tentative: &self.tentative,
-            key_events: env.metadata.key_events(),
+            outbox: &mut env.outputs.outbox,
+            events: &mut env.outputs.events,
+            conflict_records: env.outputs.jobs.conflict_records(),
+            archive: &mut env.archive,
             changed: self.tracking.recorder(),
-            batch_stats: &mut env.batch_stats,
-            planted: env.config.planted,
-            stepped_at: env.stepped_at,
+            counts: &mut env.leader_counts,
         };
         Some(body(group, &mut ctx))
     }
 
     /// Runs `body` on the direct reads with their context.
     pub(super) fn with_reads(&mut self, body: impl FnOnce(&mut DirectReads, &mut ReadContext<'_>)) {
-        let Core { reads, env, coordinator, tentative, stable, .. } = self;
-        body(reads, &mut ReadContext { env, coordinator, tentative, stable });
+        let env = &mut self.env;
+        let mut ctx = ReadContext {
+            env: ReadEnv { facts: &env.facts, groups: &mut env.replicas.groups },
+            dirty: &mut env.replicas.dirty,
+            clock: &mut env.clock,
+            outputs: &mut env.outputs,
+            coordinator: &mut self.coordinator,
+            tentative: &self.tentative,
+            stable: &self.stable,
+        };
+        body(&mut self.reads, &mut ctx);
+    }
+
+    /// Runs `body` on the snapshots of local replicas with their context.
+    pub(super) fn with_snapshots<R>(
+        &mut self,
+        body: impl FnOnce(&mut Snapshots, &mut SnapshotContext<'_>) -> R,
+    ) -> R {
+        let env = &mut self.env;
+        let mut ctx = SnapshotContext {
+            facts: &env.facts,
+            replicas: &env.replicas,
+            memory: &env.memory,
+            tentative: &self.tentative,
+            stable: &self.stable,
+            transfers: &self.transfers,
+            log: &mut env.log,
+            outputs: &mut env.outputs,
+        };
+        body(&mut self.snapshots, &mut ctx)
+    }
+
+    /// Runs `body` on the snapshot transfers with their context.
+    pub(super) fn with_transfers(&mut self, body: impl FnOnce(&mut Transfers, &mut TransferContext<'_>)) {
+        let env = &mut self.env;
+        let mut ctx = TransferContext {
+            facts: &env.facts,
+            memory: &env.memory,
+            planner: &self.planner,
+            replicas: &mut env.replicas,
+            outputs: &mut env.outputs,
+        };
+        body(&mut self.transfers, &mut ctx);
     }
 
     /// Runs `body` on the sequencer with its context.
@@ -68,20 +97,20 @@ impl Core {
     ) -> R {
         let env = &mut self.env;
         let mut ctx = SequencerContext {
-            now: env.now,
-            layout: env.layout,
-            routing: &env.routing,
-            groups: &mut env.groups,
-            dirty: &mut env.dirty,
+            now: env.facts.now,
+            layout: env.facts.layout,
+            routing: &env.facts.routing,
+            groups: &mut env.replicas.groups,
+            dirty: &mut env.replicas.dirty,
             clock: &mut env.clock,
-            outbox: &mut env.outbox,
+            outbox: &mut env.outputs.outbox,
             scripts: &mut self.scripts,
             subscribers: self.pubsub.subscriber_counts(),
             watermarks: self.coordinator.watermarks(),
-            knows_time: env.time.is_known_for_logs(),
+            knows_time: env.facts.knows_time(),
             stats: &mut env.batch_stats,
-            events: &mut env.events,
-            config: &env.config,
+            events: &mut env.outputs.events,
+            config: &env.facts.config,
         };
         body(&mut self.sequencer, &mut ctx)
     }
@@ -91,8 +120,15 @@ impl Core {
         &mut self,
         body: impl FnOnce(&mut Eviction, &mut EvictionContext<'_>) -> R,
     ) -> R {
-        let Env { now, groups, routing, memory, outbox, .. } = &mut self.env;
-        body(&mut self.eviction, &mut EvictionContext { now: *now, groups, routing, memory, outbox })
+        let env = &mut self.env;
+        let mut ctx = EvictionContext {
+            now: env.facts.now,
+            groups: &mut env.replicas.groups,
+            routing: &env.facts.routing,
+            memory: &mut env.memory,
+            outbox: &mut env.outputs.outbox,
+        };
+        body(&mut self.eviction, &mut ctx)
     }
 
     /// Runs `body` on the tentative writes with their context, then passes new watermarks to the
@@ -102,30 +138,25 @@ impl Core {
         body: impl FnOnce(&mut Tentative, &mut TentativeContext<'_>) -> R,
     ) -> R {
         let env = &mut self.env;
+        let (groups, dirty) = Groups::split(&mut env.replicas);
         let mut ctx = TentativeContext {
-            now: env.now,
-            config: &env.config,
-            time: &env.time,
-            clock: &mut env.clock,
-            takes_entries: !env.disk_health.is_out(),
-            is_disk_low: env.disk_health.is_low(),
-            memory: &mut env.memory,
-            conflict_records: env.jobs.conflict_records(),
-            log: &mut env.log,
-            outbox: &mut env.outbox,
-            events: &mut env.events,
-            routing: &env.routing,
-            groups: Groups(&mut env.groups),
-            rebuilding: &env.rebuilding,
-            dirty: &mut env.dirty,
+            facts: &env.facts,
             snapshots: &self.snapshots,
+            groups,
+            dirty,
+            clock: &mut env.clock,
+            log: &mut env.log,
+            memory: &mut env.memory,
             stable: &mut self.stable,
             heard: self.coordinator.heard_mut(),
+            outbox: &mut env.outputs.outbox,
+            events: &mut env.outputs.events,
+            conflict_records: env.outputs.jobs.conflict_records(),
             learnt: Vec::new(),
         };
         let result = body(&mut self.tentative, &mut ctx);
         for watermark in ctx.learnt {
-            self.coordinator.folded(watermark, &env.routing);
+            self.coordinator.folded(watermark, &env.facts.routing);
         }
         result
     }
@@ -137,16 +168,12 @@ impl Core {
     ) -> R {
         let env = &mut self.env;
         let mut ctx = StableContext {
-            now: env.now,
-            routing: &env.routing,
-            groups: &mut env.groups,
-            dirty: &mut env.dirty,
+            facts: &env.facts,
+            replicas: &mut env.replicas,
             tentative: &mut self.tentative,
             log: &mut env.log,
-            outbox: &mut env.outbox,
-            takes_entries: !env.disk_health.is_out(),
+            outbox: &mut env.outputs.outbox,
             memory: &env.memory,
-            planted: env.config.planted,
         };
         let result = body(&mut self.stable, &mut ctx);
         self.coordinator.follow_cut(self.stable.cut().map(|cut| cut.time), self.stable.is_isolated());
@@ -160,16 +187,14 @@ impl Core {
     ) -> R {
         let env = &mut self.env;
         let mut ctx = RebuildContext {
-            now: env.now.mono,
-            data_dir: self.replicas.data_dir_number(),
-            routing: &env.routing,
+            facts: &env.facts,
+            data_dir: self.replica_changes.data_dir_number(),
             tentative: &self.tentative,
-            planted: env.config.planted,
             log: &mut env.log,
-            outbox: &mut env.outbox,
+            outbox: &mut env.outputs.outbox,
             transfers: self.transfers.streams(),
             snapshots: &mut self.snapshots,
         };
-        body(&mut env.rebuilding, &mut ctx)
+        body(&mut env.replicas.rebuilding, &mut ctx)
     }
 }

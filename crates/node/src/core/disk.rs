@@ -19,20 +19,21 @@ use worker::io::{Input, Output};
 impl Core {
     pub(super) fn disk_done(&mut self, job: JobId, result: JobResult) {
         self.siblings.outdate_view();
-        let is_batch = matches!(self.env.jobs.in_flight().get(&job), Some(Purpose::Batch(_)));
+        let env = &mut self.env;
+        let is_batch = matches!(env.outputs.jobs.in_flight().get(&job), Some(Purpose::Batch(_)));
         if let Err(error) = &result
             && error.full
             && !is_batch
-            && self.env.layout.is_first()
+            && env.facts.layout.is_first()
         {
-            self.env.with_disk_health(|disk_health, ctx| disk_health.ran_out(ctx, error));
-            self.siblings.broadcast_view(&mut self.env, &self.leaders);
+            env.with_disk_health(|disk_health, ctx| disk_health.ran_out(ctx, error));
+            self.siblings.broadcast_view(&env.facts, &env.log, &mut env.outputs.outbox, &self.leaders);
         }
-        let owner = self.env.layout.core_of_number(job.0);
-        if owner != self.env.layout.me {
-            return self.env.pass_on(owner, Input::DiskDone { job, result });
+        let owner = env.facts.layout.core_of_number(job.0);
+        if owner != env.facts.layout.me {
+            return env.outputs.outbox.pass_on(owner, Input::DiskDone { job, result });
         }
-        let Some(purpose) = self.env.jobs.end(job) else { return };
+        let Some(purpose) = env.outputs.jobs.end(job) else { return };
         if let Err(error) = result {
             // Other files can be rewritten. Only a failed WAL batch leaves durability in doubt.
             if error.full && !is_batch {
@@ -44,20 +45,20 @@ impl Core {
             }
             // Rule 6 of the contract (`io`): the state on disk after a failed write or fsync is
             // unknown, so the process must stop.
-            self.shutdown.abort(&mut self.env, Output::Fatal { message: fatal_disk_message(&error) });
+            self.shutdown
+                .abort(&mut self.env.outputs.out, Output::Fatal { message: fatal_disk_message(&error) });
             return;
         }
         match purpose {
             Purpose::Batch(batch) => {
-                let part = batch_durable(&mut self.env, batch);
+                let took = self.env.facts.disk_health.sync_ends(self.env.facts.now.mono);
+                let part = batch_durable(&mut self.env.log, &mut self.env.outputs, batch, took);
                 self.part_durable(part);
             }
             Purpose::LogMaintenance => {
                 self.env.log.owned_mut().maintenance_done(true);
             }
-            Purpose::OwnSnapshot => {
-                own_piece_written(&mut self.env, &self.stable, &mut self.snapshots, &self.transfers)
-            }
+            Purpose::OwnSnapshot => self.with_snapshots(own_piece_written),
             Purpose::ReceivedSnapshot(group) => self.received_snapshot_piece(group),
             Purpose::PartialSnapshot => self.transfers.partial_written(),
             Purpose::SetAside | Purpose::Housekeeping => {}
@@ -77,7 +78,7 @@ impl Core {
             Purpose::PartialSnapshot => self.transfers.abandon_partial(),
             Purpose::SetAside | Purpose::Housekeeping | Purpose::Batch(_) => Vec::new(),
         };
-        self.env.housekeeping(ops);
+        self.env.outputs.housekeeping(ops);
     }
 
     /// Handles the notice that this many more of this worker's record messages are durable.
@@ -92,23 +93,23 @@ impl Core {
         for (id, work) in works {
             self.with_group(id, |group, ctx| group.persisted(work, ctx));
             self.install_restored(id);
-            self.env.dirty.insert(id);
+            self.env.replicas.dirty.insert(id);
         }
         finish_rebuild.into_iter().for_each(|id| self.finish_rebuild(id));
         self.with_tentative(|tentative, ctx| tentative.journal_synced(ctx, journal));
         if self.stable.is_on() {
             self.with_stable(|stable, ctx| stable.journal_synced(ctx, journal));
         }
-        self.env.housekeeping(retire);
+        self.env.outputs.housekeeping(retire);
     }
 
     /// Begins to write the snapshots and pieces that have arrived.
     pub(super) fn begin_received_snapshots(&mut self) {
-        if !self.transfers.streams().has_received() || self.env.disk_health.is_out() {
+        if !self.transfers.streams().has_received() || self.env.facts.disk_health.is_out() {
             return;
         }
-        for group in self.transfers.begin_writing(&mut self.env, &self.snapshots) {
-            self.replicas.set_aside_damaged(&mut self.env, group);
+        for group in self.transfers.begin_writing(&mut self.env.outputs, &self.snapshots) {
+            self.replica_changes.set_aside_damaged(&mut self.env.outputs, group);
             self.received_snapshot_piece(group);
         }
     }
@@ -116,18 +117,26 @@ impl Core {
     /// Writes the next piece of a received snapshot. Once the file is complete, offers the snapshot
     /// to the Raft library.
     fn received_snapshot_piece(&mut self, id: GroupId) {
-        let Some(complete) = self.transfers.write_piece(&mut self.env, id) else { return };
-        if self.env.rebuilding.contains(id) {
+        let Some(complete) = self.transfers.write_piece(&mut self.env.outputs, id) else { return };
+        if self.env.replicas.rebuilding.contains(id) {
             return self.with_rebuilding(|rebuilding, ctx| rebuilding.persist(ctx, id, complete));
         }
-        let Some(group) = self.env.groups.get_mut(&id) else { return };
+        let Some(group) = self.env.replicas.groups.get_mut(&id) else { return };
         let index = complete.point.index;
         group.offer_snapshot(complete);
         self.pump(id);
-        let group = self.env.groups.get_mut(&id).expect("just pumped");
+        let env = &mut self.env;
+        let group = env.replicas.groups.get_mut(&id).expect("just pumped");
         let committed = group.view().committed;
         match group.take_unused_snapshot() {
-            Some(unused) => self.transfers.discard(&mut self.env, &self.snapshots, id, unused, committed),
+            Some(unused) => self.transfers.discard(
+                &mut env.remains,
+                &mut env.outputs,
+                &self.snapshots,
+                id,
+                unused,
+                committed,
+            ),
             None => self.snapshots.supersede(id, index),
         }
     }
@@ -135,15 +144,15 @@ impl Core {
     /// Installs a received snapshot in the state machine, once it is durable and the Raft library
     /// has restored it.
     fn install_restored(&mut self, id: GroupId) {
-        if self.env.groups.get(&id).is_some_and(|group| group.can_install_snapshot()) {
+        if self.env.replicas.groups.get(&id).is_some_and(|group| group.can_install_snapshot()) {
             self.with_tentative(|tentative, ctx| tentative.keep_values(ctx, id));
         }
-        let Some(group) = self.env.groups.get_mut(&id) else { return };
+        let Some(group) = self.env.replicas.groups.get_mut(&id) else { return };
         let Some(complete) = group.install_snapshot() else { return };
         self.env.clock.merge_committed(group.machine().last());
-        self.tracking.state_replaced(&self.env, id);
+        self.tracking.state_replaced(&self.env.replicas, id);
         self.with_tentative(|tentative, ctx| tentative.journal_values_for_snapshot(ctx, id));
-        self.env.events.push(Event::SnapshotInstalled {
+        self.env.outputs.events.push(Event::SnapshotInstalled {
             group: id,
             index: complete.point.index,
             fetched_slots: complete.fetched,
@@ -154,28 +163,28 @@ impl Core {
 
     /// Reinstates a local replica whose rebuild is durable.
     fn finish_rebuild(&mut self, id: GroupId) {
-        let Some(rebuilt) = self.env.rebuilding.finish(id, &self.env.config) else { return };
+        let Some(rebuilt) = self.env.replicas.rebuilding.finish(id, &self.env.facts.config) else { return };
         let RebuiltReplica { group, from, transfer, fetched_slots, kept_slots } = rebuilt;
         let index = group.applied();
         // As after any snapshot, the leader must learn where the log continues. It would otherwise
         // look for the entries after the replica's lost log, and send another snapshot.
         let response = ConsensusMessage::new(ConsensusKind::AppendResponse, group.view().term, index, index);
-        self.env.outbox.send_consensus(id, (group.replica_ref().id(), from), &response, [].iter());
+        self.env.outputs.outbox.send_consensus(id, (group.replica_ref().id(), from), &response, [].iter());
         self.env.clock.merge_committed(group.machine().last());
-        self.env.groups.insert(id, group);
-        self.env.dirty.insert(id);
+        self.env.replicas.groups.insert(id, group);
+        self.env.replicas.dirty.insert(id);
         self.with_tentative(|tentative, ctx| tentative.replica_rebuilt(ctx, id));
-        self.env.events.push(Event::ReplicaRebuilt { group: id, index, fetched_slots, kept_slots });
+        self.env.outputs.events.push(Event::ReplicaRebuilt { group: id, index, fetched_slots, kept_slots });
         self.snapshot_installed(from.node(), id, transfer);
     }
 
     /// Reports an installed snapshot to the leader that sent it, and removes the partial files of
     /// earlier transfers.
     fn snapshot_installed(&mut self, from: NodeId, id: GroupId, transfer: u64) {
-        if let Some(group) = self.env.groups.get(&id) {
+        if let Some(group) = self.env.replicas.groups.get(&id) {
             self.snapshots.installed(group);
         }
-        send_finished(&mut self.env, from, id, transfer, true);
-        self.transfers.installed(&mut self.env, &self.planner, id);
+        send_finished(&mut self.env.outputs.outbox, from, id, transfer, true);
+        self.with_transfers(|transfers, ctx| transfers.installed(ctx, id));
     }
 }

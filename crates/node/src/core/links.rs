@@ -18,30 +18,37 @@ use worker::siblings::{RouteChange, WorkerMessage};
 impl Core {
     /// The driver has a link to this peer.
     pub(super) fn link_up(&mut self, node: NodeId) {
-        self.mesh.set_linked(node, true, self.env.now.mono);
+        self.mesh.set_linked(node, true, self.env.facts.now.mono);
         self.update_links();
-        self.budgets.repeat_memory_reports(&mut self.env);
+        let env = &mut self.env;
+        self.budgets.repeat_memory_reports(
+            &env.facts,
+            &mut env.replicas,
+            &mut env.memory,
+            &mut env.outputs.outbox,
+        );
         self.timers.announce_soon();
     }
 
     /// Handles a broken link. The frames on it are lost, even if another route exists.
     pub(super) fn link_down(&mut self, node: NodeId) {
-        self.mesh.set_linked(node, false, self.env.now.mono);
+        self.mesh.set_linked(node, false, self.env.facts.now.mono);
         self.route_changed(node, RouteChange::Broken);
         self.update_links();
     }
 
     /// Updates which peers are reachable, and the routes to them.
     pub(super) fn update_links(&mut self) {
-        let (changes, peers_changed) = self.mesh.update(self.env.now.mono);
+        let env = &mut self.env;
+        let (changes, peers_changed) = self.mesh.update(env.facts.now.mono);
         if !(changes.gained.is_empty() && changes.lost.is_empty() && changes.rerouted.is_empty()) {
-            self.env.outbox.set_hops(self.mesh.hops());
-            self.siblings.broadcast_view(&mut self.env, &self.leaders);
+            env.outputs.outbox.set_hops(self.mesh.hops());
+            self.siblings.broadcast_view(&env.facts, &env.log, &mut env.outputs.outbox, &self.leaders);
         }
         changes.lost.into_iter().for_each(|node| self.route_changed(node, RouteChange::Lost));
         changes.gained.into_iter().for_each(|node| self.route_changed(node, RouteChange::Gained));
         for (node, via) in changes.rerouted {
-            self.env.events.push(Event::Rerouted { node, via });
+            self.env.outputs.events.push(Event::Rerouted { node, via });
         }
         if peers_changed {
             self.send_link_states(&[]);
@@ -50,8 +57,8 @@ impl Core {
 
     /// Handles a changed route to a node, on every worker.
     pub(super) fn route_changed(&mut self, node: NodeId, change: RouteChange) {
-        if self.env.layout.is_first() {
-            self.env.outbox.post_to_all(|| WorkerMessage::Route(node, change));
+        if self.env.facts.layout.is_first() {
+            self.env.outputs.outbox.post_to_all(|| WorkerMessage::Route(node, change));
         }
         match change {
             RouteChange::Broken => {
@@ -65,7 +72,12 @@ impl Core {
             RouteChange::Gained => {
                 self.coordinator.link_up(node);
                 self.with_tentative(|tentative, ctx| tentative.link_up(ctx, node));
-                self.budgets.repeat_memory_reports(&mut self.env);
+                self.budgets.repeat_memory_reports(
+                    &self.env.facts,
+                    &mut self.env.replicas,
+                    &mut self.env.memory,
+                    &mut self.env.outputs.outbox,
+                );
                 self.timers.announce_soon();
             }
         }
@@ -74,38 +86,38 @@ impl Core {
     /// Restarts everything that was being sent to a node, because frames for it may be lost.
     fn lost_frames(&mut self, node: NodeId) {
         let env = &mut self.env;
-        env.outbox.link_broke(node, env.now.mono);
+        env.outputs.outbox.link_broke(node, env.facts.now.mono);
         self.coordinator.link_broke(node);
-        self.tentative.link_broke(node, env.now.mono);
-        for (id, group) in env.groups.iter_mut() {
+        self.tentative.link_broke(node, env.facts.now.mono);
+        for (id, group) in env.replicas.groups.iter_mut() {
             if let Some(replica) = group.replica_ref().replica_on(node) {
                 group.replica().report_unreachable(replica);
             }
-            env.dirty.insert(*id);
+            env.replicas.dirty.insert(*id);
         }
-        self.transfers.link_broke(env, node);
+        self.transfers.link_broke(&mut env.replicas, node);
     }
 
     /// Sends this node's link state to its direct peers, along with the states of those `nodes`
     /// that a peer does not receive from directly.
     pub(super) fn send_link_states(&mut self, nodes: &[NodeId]) {
-        let own = self.mesh.own_link_state(self.env.now.mono);
+        let own = self.mesh.own_link_state(self.env.facts.now.mono);
         for (peer, mut states) in self.mesh.pass_on(nodes) {
             states.push(own.clone());
-            self.env.outbox.send_direct(peer, Message::Links { states });
+            self.env.outputs.outbox.send_direct(peer, Message::Links { states });
         }
     }
 
     /// Handles link states from a direct peer.
     pub(super) fn link_states_received(&mut self, states: Vec<LinkState>) {
-        let members = &self.env.metadata.members;
-        let news = self.mesh.learn(states, self.env.now.mono, |node| members.contains_key(&node));
+        let members = &self.env.facts.metadata.members;
+        let news = self.mesh.learn(states, self.env.facts.now.mono, |node| members.contains_key(&node));
         if news.is_empty() {
             return;
         }
         for (peer, states) in self.mesh.pass_on(&news) {
             if !states.is_empty() {
-                self.env.outbox.send_direct(peer, Message::Links { states });
+                self.env.outputs.outbox.send_direct(peer, Message::Links { states });
             }
         }
         self.update_links();
@@ -115,12 +127,12 @@ impl Core {
     /// is no route; the source retries.
     pub(super) fn relay(&mut self, came_from: NodeId, addresses: Addresses, frame: &Bytes) {
         let env = &mut self.env;
-        let is_member = |node| env.metadata.members.contains_key(&node);
-        let makes_sense = addresses.source != env.me && is_member(addresses.source);
+        let is_member = |node| env.facts.metadata.members.contains_key(&node);
+        let makes_sense = addresses.source != env.facts.me && is_member(addresses.source);
         let hop = self.mesh.relay(addresses.destination, came_from).filter(|_| makes_sense);
         if let Some((to, frame)) = hop.and_then(|hop| Some((hop, Frame::relayed(frame)?))) {
-            env.events.push(Event::Relayed { bytes: frame.len() as u64 });
-            env.out.push(worker::io::Output::Relay { to, frame });
+            env.outputs.events.push(Event::Relayed { bytes: frame.len() as u64 });
+            env.outputs.out.push(worker::io::Output::Relay { to, frame });
         }
     }
 }

@@ -2,7 +2,7 @@
 //! `members::replica_changes` has the rules.
 
 use crate::core::Core;
-use crate::members::local_metadata::{LocalMetadata, outdated, propose_migration};
+use crate::members::local_metadata::{outdated, propose_migration};
 use crate::members::replica_changes::is_unassigned;
 use crate::watches::{has_oversized_history, resize_histories};
 use group::rebuild::Admission;
@@ -15,6 +15,7 @@ use shard::Rebuild;
 use storage::log::Record;
 use storage::metadata_copy;
 use worker::event::Event;
+use worker::facts::LocalMetadata;
 use worker::io::Output;
 use worker::siblings::WorkerMessage;
 
@@ -22,37 +23,45 @@ impl Core {
     /// Advances the addition and removal of this worker's replicas.
     pub(super) fn reconcile_replicas(&mut self) {
         self.cancel_rebuilds();
-        self.replicas.begin_new_replicas(&mut self.env, &mut self.coordinator);
+        let env = &mut self.env;
+        self.replica_changes.begin_new_replicas(
+            &env.facts,
+            &mut env.replicas,
+            &env.log,
+            &mut env.outputs.events,
+            &mut self.coordinator,
+        );
         self.request_removals();
         self.change_members();
-        self.readiness.count_missing_votes(&self.env);
-        self.readiness.check_catch_up(&mut self.env);
+        let env = &mut self.env;
+        self.readiness.count_missing_votes(&env.facts, &env.replicas);
+        self.readiness.check_catch_up(&env.facts, &env.replicas, &env.log, &mut env.outputs.outbox);
     }
 
     /// Force-recovers the cluster metadata from this node's copy, after the loss of these nodes has
     /// cost the metadata group its quorum.
     pub(super) fn recover_metadata(&mut self, lost: &[NodeId]) {
         let env = &mut self.env;
-        let mut state = env.metadata.clone();
-        state.recover_metadata(env.me, lost);
-        let known = env.peers.newest_metadata().max(env.metadata.index());
+        let mut state = env.facts.metadata.clone();
+        state.recover_metadata(env.facts.me, lost);
+        let known = env.facts.peers.newest_metadata().max(env.facts.metadata.index());
         self.adopt_metadata(LogIndex(known.0 + 1), state);
     }
 
     /// Cancels the rebuilds of replicas that are no longer assigned.
     fn cancel_rebuilds(&mut self) {
-        let placements = &self.env.metadata.membership.groups;
-        let unwanted = self.env.rebuilding.awaiting_snapshot().filter(|(id, replica)| {
-            placements.get(id).is_some_and(|placement| placement.on(self.env.me) != Some(*replica))
+        let placements = &self.env.facts.metadata.membership.groups;
+        let unwanted = self.env.replicas.rebuilding.awaiting_snapshot().filter(|(id, replica)| {
+            placements.get(id).is_some_and(|placement| placement.on(self.env.facts.me) != Some(*replica))
                 && !self.transfers.streams().receives(*id)
         });
         for (id, replica) in unwanted.collect::<Vec<_>>() {
             if self.env.log.replica(id) != Some(replica) {
-                self.env.rebuilding.remove(id);
-            } else if is_unassigned(&self.env, id, replica) {
+                self.env.replicas.rebuilding.remove(id);
+            } else if is_unassigned(&self.env.facts, id, replica) {
                 // A damaged or diverged replica cannot vote, so it needs no permission to leave.
-                self.env.rebuilding.remove(id);
-                self.replicas.set_aside_damaged(&mut self.env, id);
+                self.env.replicas.rebuilding.remove(id);
+                self.replica_changes.set_aside_damaged(&mut self.env.outputs, id);
                 self.record_removal(id, replica);
             }
         }
@@ -60,21 +69,21 @@ impl Core {
 
     /// Requests permission to delete the local replicas that are no longer assigned.
     fn request_removals(&mut self) {
-        let local = self.env.groups.iter().map(|(id, group)| (*id, group.replica_ref().id()));
+        let local = self.env.replicas.groups.iter().map(|(id, group)| (*id, group.replica_ref().id()));
         let unwanted: Vec<_> =
-            local.filter(|(id, replica)| is_unassigned(&self.env, *id, *replica)).collect();
+            local.filter(|(id, replica)| is_unassigned(&self.env.facts, *id, *replica)).collect();
         for (id, replica) in unwanted {
-            if self.env.config.planted.is(Planted::DestroyedAtOnce) {
+            if self.env.facts.config.planted.is(Planted::DestroyedAtOnce) {
                 self.drop_replica(id, replica);
             } else {
-                self.replicas.ask_to_leave(&mut self.env, id, replica);
+                self.replica_changes.ask_to_leave(&self.env.facts, &mut self.env.outputs.outbox, id, replica);
             }
         }
     }
 
     /// Handles the leader's permission to delete the local replica.
     pub(super) fn removal_permitted(&mut self, id: GroupId, replica: ReplicaId, at: LogIndex) {
-        let Some(group) = self.env.groups.get(&id) else { return };
+        let Some(group) = self.env.replicas.groups.get(&id) else { return };
         let in_force = group.replica_ref().configuration();
         let is_named_later = group.applied() > at && in_force.has(replica);
         if group.replica_ref().id() == replica && !is_named_later {
@@ -101,28 +110,33 @@ impl Core {
         self.env.log.push(Record::ReplicaRemoved { group: id, replica });
         self.snapshots.forget(id);
         self.with_tentative(|tentative, ctx| tentative.replica_gone(ctx, id));
-        self.env.events.push(Event::ReplicaGone { group: id });
+        self.env.outputs.events.push(Event::ReplicaGone { group: id });
         self.coordinator.leader_changed();
         // This flush returns the waiting weak requests to their coordinators.
-        self.env.dirty.insert(id);
+        self.env.replicas.dirty.insert(id);
     }
 
     /// Advances membership changes on local leaders, and reports completed ones.
     fn change_members(&mut self) {
         let changing = |(id, group): (&GroupId, &group::Group)| {
-            let placement = self.env.metadata.membership.groups.get(id)?;
+            let placement = self.env.facts.metadata.membership.groups.get(id)?;
             let is_settled = placement.next.is_none()
                 && placement.force_recovered().is_none()
                 && group.replica_ref().has(&placement.now);
             (group.view().leads && !is_settled).then_some(*id)
         };
-        let changing: Vec<GroupId> = self.env.groups.iter().filter_map(changing).collect();
+        let changing: Vec<GroupId> = self.env.replicas.groups.iter().filter_map(changing).collect();
         for id in changing {
-            let wanted = self.env.metadata.membership.groups[&id].clone();
+            let wanted = self.env.facts.metadata.membership.groups[&id].clone();
             let report = self.with_group(id, |group, ctx| group.change_members(&wanted, ctx));
-            self.env.dirty.insert(id);
+            self.env.replicas.dirty.insert(id);
             if let Some(report) = report.flatten() {
-                self.replicas.report_configuration(&mut self.env, id, report);
+                self.replica_changes.report_configuration(
+                    &self.env.facts,
+                    &mut self.env.outputs.outbox,
+                    id,
+                    report,
+                );
             }
         }
     }
@@ -130,26 +144,38 @@ impl Core {
     /// Handles a request to readmit a replica that is being rebuilt. Once the leader has applied
     /// the admission entry, it offers the replica a snapshot that contains it.
     pub(super) fn rebuild_wanted(&mut self, id: GroupId, replica: ReplicaId, rebuild: Rebuild, base: u64) {
-        self.replicas.note_rebuilding_peer(&self.env, id, replica);
+        self.replica_changes.note_rebuilding_peer(&self.env.facts, id, replica);
         match self.with_group(id, |group, ctx| group.admit(replica, rebuild, base, ctx)) {
             None | Some(Admission::No) => {}
-            Some(Admission::Proposed) => self.env.dirty.insert(id),
-            Some(Admission::Applied) => self.transfers.offer_rebuild_snapshot(&mut self.env, replica, id),
+            Some(Admission::Proposed) => self.env.replicas.dirty.insert(id),
+            Some(Admission::Applied) => self.transfers.offer_rebuild_snapshot(
+                &self.env.facts,
+                &mut self.env.replicas,
+                &mut self.env.outputs,
+                replica,
+                id,
+            ),
         }
     }
 
     /// Quarantines the replicas that differ from a majority. A replica stays while a disk operation
     /// in flight needs it.
     pub(super) fn quarantine_diverged(&mut self) {
-        for (id, index) in self.replicas.diverged() {
+        for (id, index) in self.replica_changes.diverged() {
             if self.is_busy_with(id) {
                 continue;
             }
             let Some(replica) = self.remove_group(id) else { continue };
-            self.env.events.push(Event::Quarantined { group: id, index });
-            self.replicas.begin_rebuild(&mut self.env, &mut self.coordinator, id, replica);
+            self.env.outputs.events.push(Event::Quarantined { group: id, index });
+            self.replica_changes.begin_rebuild(
+                &self.env.facts,
+                &mut self.env.replicas,
+                &mut self.coordinator,
+                id,
+                replica,
+            );
             // This flush returns the waiting weak requests to their coordinators.
-            self.env.dirty.insert(id);
+            self.env.replicas.dirty.insert(id);
         }
     }
 
@@ -157,6 +183,7 @@ impl Core {
     fn is_busy_with(&self, id: GroupId) -> bool {
         let is_busy = self
             .env
+            .replicas
             .groups
             .get(&id)
             .is_some_and(|group| group.replica_ref().frozen() || group.has_offered_snapshot());
@@ -165,9 +192,9 @@ impl Core {
 
     /// Removes the local replica of a group, with its pending work. Returns its ID.
     fn remove_group(&mut self, id: GroupId) -> Option<ReplicaId> {
-        let replica = self.replicas.remove(&mut self.env, id)?;
+        let replica = self.replica_changes.remove(&mut self.env.replicas, &mut self.env.remains, id)?;
         self.transfers.leadership_lost(id);
-        self.env.dirty.remove(&id);
+        self.env.replicas.dirty.remove(&id);
         self.wal.forget(id);
         self.agenda.forget(id);
         Some(replica)
@@ -175,10 +202,10 @@ impl Core {
 
     /// Copies the state of the replica here.
     pub(super) fn refresh_metadata(&mut self) {
-        let Some(group) = self.env.groups.get(&GroupId::METADATA) else { return };
+        let Some(group) = self.env.replicas.groups.get(&GroupId::METADATA) else { return };
         let applied = group.view().applied;
         if let Some(state) = group.machine().as_metadata()
-            && applied > self.env.metadata.index()
+            && applied > self.env.facts.metadata.index()
         {
             let state = state.clone();
             self.adopt_metadata(applied, state);
@@ -187,65 +214,75 @@ impl Core {
 
     /// Replaces the copy by a newer one.
     fn adopt_metadata(&mut self, index: LogIndex, state: MetadataState) {
-        let is_late = self.revocations.check_contact(&self.env);
+        let is_late =
+            self.revocations.check_contact(&self.env.facts, &self.env.replicas, &self.env.outputs.outbox);
         self.install_metadata(index, state, is_late);
     }
 
     /// The part of that which every worker does. `is_late`: see `revocations`.
     pub(super) fn install_metadata(&mut self, index: LogIndex, state: MetadataState, is_late: bool) {
-        self.env.metadata.advance_to(index);
+        self.env.facts.metadata.advance_to(index);
         let used = state.protocol();
-        let spoken = self.env.config.speaks;
+        let spoken = self.env.facts.config.speaks;
         if used > spoken {
             let message = outdated(used, spoken);
-            return self.shutdown.abort(&mut self.env, Output::Fatal { message });
+            return self.shutdown.abort(&mut self.env.outputs.out, Output::Fatal { message });
         }
-        self.env.outbox.set_version(used);
-        if self.env.layout.is_first() {
-            self.env.outbox.post_to_all(|| WorkerMessage::Metadata(index, Box::new(state.clone()), is_late));
+        self.env.outputs.outbox.set_version(used);
+        if self.env.facts.layout.is_first() {
+            self.env
+                .outputs
+                .outbox
+                .post_to_all(|| WorkerMessage::Metadata(index, Box::new(state.clone()), is_late));
         }
-        if state != *self.env.metadata {
+        if state != *self.env.facts.metadata {
             // A change of users completes only when all nodes have announced that they have it.
-            if state.users != self.env.metadata.users {
+            if state.users != self.env.facts.metadata.users {
                 self.timers.announce_soon();
             }
-            self.revocations.users_arrived(&self.env, &state.users, is_late);
-            self.env.routing.update(&state);
+            self.revocations.users_arrived(&self.env.facts, &self.env.outputs.outbox, &state.users, is_late);
+            self.env.facts.routing.update(&state);
             self.coordinator.leader_changed();
-            self.env.metadata = LocalMetadata::new(index, state);
-            propose_migration(&mut self.env);
+            self.env.facts.metadata = LocalMetadata::new(index, state);
+            propose_migration(&self.env.facts, &mut self.env.replicas);
             self.configure_memory();
-            self.stable.configure(&self.env.metadata, self.env.config.expects_causal);
-            self.coordinator.await_protocol(self.env.routing.awaits_protocol(), &self.env.routing);
-            if self.env.layout.is_first() {
-                self.env.housekeeping(metadata_copy::store_ops(index, &self.env.metadata.encode()));
-                self.env.out.push(Output::MembersChanged);
+            self.stable.configure(&self.env.facts.metadata, self.env.facts.config.expects_causal);
+            self.coordinator
+                .await_protocol(self.env.facts.routing.awaits_protocol(), &self.env.facts.routing);
+            if self.env.facts.layout.is_first() {
+                self.env
+                    .outputs
+                    .housekeeping(metadata_copy::store_ops(index, &self.env.facts.metadata.encode()));
+                self.env.outputs.out.push(Output::MembersChanged);
             }
         }
     }
 
     /// Applies the metadata's memory limit, eviction policy and placement.
     pub(super) fn configure_memory(&mut self) {
-        let mut settings = EvictionSettings::of(&self.env.metadata.settings);
-        let own_limit = self.env.config.memory_limit_bytes;
+        let mut settings = EvictionSettings::of(&self.env.facts.metadata.settings);
+        let own_limit = self.env.facts.config.memory_limit_bytes;
         // The source of a migration decides which keys exist.
-        settings.policy.take_if(|_| self.env.metadata.stage().is_migrating());
+        settings.policy.take_if(|_| self.env.facts.metadata.stage().is_migrating());
         let old_limit = self.env.memory.limit_bytes();
         if self.with_eviction(|eviction, ctx| eviction.configure(settings, own_limit, ctx)) {
-            self.env.memory.nodes_mut().settings_changed(self.env.metadata.index());
+            self.env.memory.nodes_mut().settings_changed(self.env.facts.metadata.index());
         }
-        let members = self.env.metadata.members.keys();
-        let groups = self.env.metadata.membership.groups.iter();
-        self.env.memory.nodes_mut().place(self.env.me, members.copied(), groups);
-        if self.env.memory.limit_bytes() != old_limit && has_oversized_history(&self.env) {
-            resize_histories(&mut self.env, &mut self.watch_sources);
-            self.eviction.postpone(self.env.now.mono);
+        let env = &mut self.env;
+        let members = env.facts.metadata.members.keys();
+        let groups = env.facts.metadata.membership.groups.iter();
+        env.memory.nodes_mut().place(env.facts.me, members.copied(), groups);
+        if env.memory.limit_bytes() != old_limit
+            && has_oversized_history(&env.facts, &env.replicas, &env.memory)
+        {
+            resize_histories(&env.facts, &mut env.replicas, &env.memory, &mut self.watch_sources);
+            self.eviction.postpone(env.facts.now.mono);
         }
     }
 
     /// Handles a copy of the metadata from a peer.
     pub(super) fn metadata_copied(&mut self, from: NodeId, index: LogIndex, state: &[u8]) {
-        if self.env.follows_metadata() || index <= self.env.metadata.index() {
+        if self.env.replicas.follows_metadata() || index <= self.env.facts.metadata.index() {
             return;
         }
         match MetadataState::decode(state) {
@@ -253,7 +290,7 @@ impl Core {
                 reached(Mark::CopyOfMetadataTaken);
                 self.adopt_metadata(index, state);
             }
-            Err(why) => self.env.reject(from, format!("invalid cluster metadata: {why}")),
+            Err(why) => self.env.outputs.reject(from, format!("invalid cluster metadata: {why}")),
         }
     }
 }

@@ -10,7 +10,7 @@
 //! * `ticks`: periodic work and announcements. `members`: new metadata, and the replicas that it
 //!   adds or removes.
 //! * `disk`: completed disk jobs. `startup`: assembles the core.
-//! * `contexts`: the state that the components of other crates may use.
+//! * `env`: the parts that several components use. `contexts`: what the larger components borrow.
 //! * `accessors`, `status`: what the driver and the simulator call between turns.
 //!
 //! A flush takes these steps, in order:
@@ -35,6 +35,7 @@ mod bulk;
 mod busy;
 mod contexts;
 mod disk;
+mod env;
 mod links;
 mod members;
 mod peer_messages;
@@ -50,11 +51,11 @@ use crate::agenda::Agenda;
 use crate::budgets::{Budgets, name_full_nodes, report_sizes};
 use crate::core::bulk::BulkTurns;
 use crate::core::busy::BusyReports;
+use crate::core::env::Env;
 use crate::direct_reads::DirectReads;
 use crate::disk::jobs::Purpose;
 use crate::disk::point_in_time::Backups;
 use crate::disk::sealing::WalBatches;
-use crate::env::Env;
 use crate::members::leaders::Leaders;
 use crate::members::planner::{Planner, request_change};
 use crate::members::readiness::Readiness;
@@ -128,7 +129,7 @@ pub struct Core {
 
     // Membership.
     planner: Planner,
-    replicas: ReplicaChanges,
+    replica_changes: ReplicaChanges,
     leaders: Leaders,
     readiness: Readiness,
     revocations: Revocations,
@@ -143,63 +144,78 @@ impl Core {
     /// Handles one input. Runs to completion and never blocks.
     pub fn step(&mut self, now: Now, input: Input) {
         self.set_now(now);
-        self.env.stepped_at = now.mono;
+        self.env.facts.stepped_at = now.mono;
         let env = &mut self.env;
         match input {
             Input::Tick => {}
             Input::Request { connection, request, body } => self.request(connection, request, body),
             Input::ConnectionClosed { connection } => {
-                self.reads.forward_queued_requests(env, &mut self.coordinator);
-                self.reads.release_behind(env, &mut self.coordinator, connection);
+                self.reads.forward_queued_requests(&env.facts, &mut self.coordinator);
+                self.reads.release_behind(&env.facts, &mut self.coordinator, connection);
                 self.coordinator.close(connection);
-                self.pubsub.unsubscribe_all(env, connection);
+                self.pubsub.unsubscribe_all(&env.facts, &mut env.outputs.outbox, connection);
             }
             Input::Unblock { connection, with_error } => {
-                self.reads.forward_queued_requests(env, &mut self.coordinator);
+                self.reads.forward_queued_requests(&env.facts, &mut self.coordinator);
                 self.coordinator.unblock(connection, with_error);
             }
             Input::StopWaiting { connection } => {
-                self.reads.forward_queued_requests(env, &mut self.coordinator);
+                self.reads.forward_queued_requests(&env.facts, &mut self.coordinator);
                 let is_held_back = self.reads.stop_waiting(connection);
                 self.coordinator.stop_waiting(connection, is_held_back);
             }
             Input::Subscribe { connection, subscription, is_on } => {
-                self.pubsub.subscribe(env, connection, subscription, is_on);
+                self.pubsub.subscribe(&env.facts, &mut env.outputs.outbox, connection, subscription, is_on);
             }
-            Input::PublishHere(publication) => self.pubsub.deliver(env, &publication, true),
+            Input::PublishHere(publication) => self.pubsub.deliver(&mut env.outputs, &publication, true),
             Input::Frame { from, bytes } => self.frame(from, &bytes),
             Input::LinkUp { node } => self.link_up(node),
             Input::LinkDown { node } => self.link_down(node),
             Input::Busy(busy) => self.busy(busy),
             Input::DiskDone { job, result } => self.disk_done(job, result),
-            Input::DiskSpace { free_bytes } => env.disk_health.report(free_bytes),
+            Input::DiskSpace { free_bytes } => env.facts.disk_health.report(free_bytes),
             Input::WorkerBatch(batch) => self.receive_worker_batch(now, batch),
-            Input::Change { .. } | Input::RecoverMetadata { .. } if !env.layout.is_first() => {
-                env.pass_on(CoreId::FIRST, input)
+            Input::Change { .. } | Input::RecoverMetadata { .. } if !env.facts.layout.is_first() => {
+                env.outputs.outbox.pass_on(CoreId::FIRST, input)
             }
-            Input::Change { change } => request_change(env, &change),
+            Input::Change { change } => request_change(&env.facts, &mut env.outputs.outbox, &change),
             Input::FollowChanges { is_on } => {
-                env.outbox.post_to_all(|| WorkerMessage::Follows(is_on));
+                env.outputs.outbox.post_to_all(|| WorkerMessage::Follows(is_on));
                 self.coordinator.report_commits(is_on);
-                self.tracking.follow_changes(env, env.layout.me, is_on);
+                self.tracking.follow_changes(
+                    &env.facts,
+                    &env.replicas,
+                    &mut env.outputs.outbox,
+                    env.facts.layout.me,
+                    is_on,
+                );
             }
-            Input::AwaitChanges { group, up_to } => self.tracking.await_changes(env, group, up_to),
+            Input::AwaitChanges { group, up_to } => {
+                self.tracking.await_changes(&env.facts, &mut env.outputs.outbox, group, up_to)
+            }
             Input::Admin { to, message } => self.send_admin(to, message),
             Input::RecoverMetadata { lost } => self.recover_metadata(&lost),
             Input::KeepPointInTime { at } => {
-                env.outbox.post_to_all(|| WorkerMessage::KeepPointInTime(at));
-                self.backups.keep(env, at);
+                env.outputs.outbox.post_to_all(|| WorkerMessage::KeepPointInTime(at));
+                self.backups.keep(&env.facts, &mut env.replicas, &mut env.remains, at);
             }
             Input::Archive(order) => {
-                env.outbox.post_to_all(|| WorkerMessage::Archive(order.clone()));
-                self.backups.archive(env, *order);
+                env.outputs.outbox.post_to_all(|| WorkerMessage::Archive(order.clone()));
+                self.backups.archive(
+                    &env.facts,
+                    &mut env.replicas,
+                    &mut env.archive,
+                    &mut env.remains,
+                    &mut env.outputs.outbox,
+                    *order,
+                );
             }
             Input::ReleasePointInTime { at } => {
-                env.outbox.post_to_all(|| WorkerMessage::ReleasePointInTime(at));
-                self.backups.release(env, at);
+                env.outputs.outbox.post_to_all(|| WorkerMessage::ReleasePointInTime(at));
+                self.backups.release(&mut env.replicas, &mut env.remains, at);
             }
             Input::Stop => {
-                env.pass_to_siblings(|| Input::Stop);
+                env.outputs.outbox.pass_to_siblings(|| Input::Stop);
                 self.shutdown.begin_stop(now.mono);
                 self.timers.announce_soon();
             }
@@ -217,15 +233,19 @@ impl Core {
         self.set_now(now);
         if !self.shutdown.is_aborted() {
             // This comes first, before anything else can end a lease that held at `now`.
-            for id in self.agenda.begin_flush(&mut self.env) {
+            for id in self.agenda.begin_flush(&mut self.env.replicas) {
                 self.with_group(id, |group, ctx| group.recheck_lease(ctx));
-                if self.env.groups.get(&id).is_some_and(|group| !group.leader_reads().is_empty()) {
-                    self.env.dirty.insert(id);
+                if self.env.replicas.groups.get(&id).is_some_and(|group| !group.leader_reads().is_empty()) {
+                    self.env.replicas.dirty.insert(id);
                 }
             }
             self.credit_busy_time();
-            self.revocations.enforce_users(&mut self.env, &mut self.coordinator);
-            self.pubsub.report_subscribers(&mut self.env);
+            self.revocations.enforce_users(
+                &self.env.facts,
+                &mut self.env.outputs.outbox,
+                &mut self.coordinator,
+            );
+            self.pubsub.report_subscribers(&self.env.facts, &mut self.env.outputs.outbox);
             self.with_reads(DirectReads::serve_queued_requests);
             self.run_timers();
             self.settle();
@@ -241,35 +261,53 @@ impl Core {
             if self.agenda.has_commit_unsent() && self.is_idle() {
                 self.broadcast_commit();
             }
-            self.tracking.report_changes(&mut self.env);
-            if self.wal.seal(&mut self.env, &mut self.tentative, &mut self.snapshots) {
+            self.tracking.report_changes(&self.env.facts, &mut self.env.outputs);
+            if self.wal.seal(
+                &self.env.facts,
+                &mut self.env.replicas,
+                &mut self.env.log,
+                &mut self.env.outputs,
+                &mut self.tentative,
+                &mut self.snapshots,
+            ) {
+                if self.env.facts.layout.is_first() {
+                    self.env.facts.disk_health.sync_begins(self.env.facts.now.mono);
+                }
                 self.timers.rouse();
             }
-            self.env.outbox.flush(now, &mut self.env.out);
+            self.env.outputs.outbox.flush(now, &mut self.env.outputs.out);
             self.free_some();
         }
-        self.env.jobs.emit_conflict_records(&mut self.env.out);
-        self.env.out.extend(self.env.events.drain(..).map(Output::Event));
-        if !self.env.layout.is_alone() {
-            self.siblings.send_worker_batches(&mut self.env, &mut self.coordinator, &mut self.tentative);
+        let env = &mut self.env;
+        env.outputs.jobs.emit_conflict_records(&mut env.outputs.out);
+        env.outputs.out.extend(env.outputs.events.drain(..).map(Output::Event));
+        if !env.facts.layout.is_alone() {
+            self.siblings.send_worker_batches(
+                &env.facts,
+                &env.clock,
+                &mut env.memory,
+                &mut env.outputs,
+                &mut self.coordinator,
+                &mut self.tentative,
+            );
         }
-        std::mem::take(&mut self.env.out)
+        std::mem::take(&mut env.outputs.out)
     }
 
     /// The latest moment at which the core needs an `Input::Tick`.
     pub fn next_deadline(&self) -> Mono {
         let env = &self.env;
         if self.needs_lease_recheck() || self.agenda.has_postponed() || self.reads.has_forwarded() {
-            return env.now.mono;
+            return env.facts.now.mono;
         }
         let next = self.timers.next_deadline();
-        let next = if env.remains.is_empty() { next } else { next.min(env.now.mono + FREE_INTERVAL) };
+        let next = if env.remains.is_empty() { next } else { next.min(env.facts.now.mono + FREE_INTERVAL) };
         let others = [
             self.coordinator.next_deadline(),
             self.sequencer.next_deadline(),
             self.participant.next_deadline(),
             self.eviction.next_deadline(),
-            self.wal.next_deadline(env, &self.tentative),
+            self.wal.next_deadline(&env.facts, &env.log, &self.tentative),
         ];
         others.into_iter().flatten().fold(next, Mono::min)
     }
@@ -281,41 +319,51 @@ impl Core {
 
     fn set_now(&mut self, now: Now) {
         let env = &mut self.env;
-        assert!(now.mono >= env.now.mono, "the monotonic clock went back");
-        let adjusted = env.time.adjust(now, env.clock.newest());
-        env.clock.set_wall_guessed(!env.time.is_known_for_logs());
-        env.now = if env.config.planted.is(Planted::TimeByOwnClock) { now } else { adjusted };
-        self.coordinator.set_now(env.now);
+        assert!(now.mono >= env.facts.now.mono, "the monotonic clock went back");
+        let adjusted = env.facts.time.adjust(now, env.clock.newest());
+        env.clock.set_wall_guessed(!env.facts.time.is_known_for_logs());
+        env.facts.now = if env.facts.config.planted.is(Planted::TimeByOwnClock) { now } else { adjusted };
+        self.coordinator.set_now(env.facts.now);
     }
 
     /// Repeats until no component makes progress.
     fn settle(&mut self) {
         loop {
-            self.coordinator.send(self.env.clock.newest_stamp(), &self.env.routing, &mut self.env.outbox);
+            self.coordinator.send(
+                self.env.clock.newest_stamp(),
+                &self.env.facts.routing,
+                &mut self.env.outputs.outbox,
+            );
             let mut moved = false;
-            while let Some(message) = self.env.outbox.next_loopback() {
+            while let Some(message) = self.env.outputs.outbox.next_loopback() {
                 moved = true;
-                self.message(self.env.outbox.coordinator(), message);
+                self.message(self.env.outputs.outbox.coordinator(), message);
             }
             if self.sequencer.is_active() {
                 moved |= self.with_sequencer(Sequencer::advance);
             }
-            if !self.env.dirty.is_empty() {
+            if !self.env.replicas.dirty.is_empty() {
                 moved = true;
                 self.pump_dirty();
             }
             self.begin_received_snapshots();
-            moved |= self.coordinator.resume(&self.env.routing);
+            moved |= self.coordinator.resume(&self.env.facts.routing);
             for (connection, request, order) in self.coordinator.take_orders() {
                 moved = true;
-                let requester = Some((self.env.layout.me, connection, request));
-                self.pubsub.broadcast(&mut self.env, &mut self.coordinator, order, requester);
+                let requester = Some((self.env.facts.layout.me, connection, request));
+                self.pubsub.broadcast(
+                    &self.env.facts,
+                    &mut self.env.outputs,
+                    &mut self.coordinator,
+                    order,
+                    requester,
+                );
             }
-            let answers = self.coordinator.take_replies(&self.env.routing);
-            self.env.out.reserve(answers.len());
+            let answers = self.coordinator.take_replies(&self.env.facts.routing);
+            self.env.outputs.out.reserve(answers.len());
             for answer in answers {
                 moved = true;
-                self.env.out.push(Output::Answer {
+                self.env.outputs.out.push(Output::Answer {
                     connection: answer.connection,
                     request: answer.request,
                     outcome: answer.outcome,
@@ -326,35 +374,44 @@ impl Core {
                 moved = self.handle_early_messages();
             }
             if !moved && self.coordinator.has_watches() {
-                moved = self.coordinator.advance_watches(&self.env.routing, &mut self.env.outbox)
-                    || self.env.outbox.has_loopback();
+                moved =
+                    self.coordinator.advance_watches(&self.env.facts.routing, &mut self.env.outputs.outbox)
+                        || self.env.outputs.outbox.has_loopback();
             }
             if !moved && self.tentative.has_unannounced_progress() {
                 self.with_tentative(Tentative::announce_progress);
             } else if !moved {
                 // A leader proposes its own tentative writes once they are sent.
                 self.send_bulk();
-                if self.env.dirty.is_empty() && !self.env.outbox.has_loopback() {
+                if self.env.replicas.dirty.is_empty() && !self.env.outputs.outbox.has_loopback() {
                     break;
                 }
             }
         }
-        self.participant.answer_waiting(&mut self.env);
-        if self.env.layout.is_first()
+        self.participant.answer_waiting(&self.env.facts, &self.env.replicas, &mut self.env.outputs.outbox);
+        if self.env.facts.layout.is_first()
             && let Some(ops) = self.env.log.owned_mut().maintenance()
         {
-            self.env.job(Lane::Bulk, ops, Purpose::LogMaintenance);
+            self.env.outputs.job(Lane::Bulk, ops, Purpose::LogMaintenance);
         }
     }
 
     /// Pumps each dirty group once, and serves the watches and weak requests that wait at it.
     fn pump_dirty(&mut self) {
-        prefetch_committed(&self.env);
-        self.timers.mark_active(&self.env.dirty);
-        for id in std::mem::take(&mut self.env.dirty) {
+        prefetch_committed(&self.env.replicas);
+        self.timers.mark_active(&self.env.replicas.dirty);
+        for id in std::mem::take(&mut self.env.replicas.dirty) {
             self.pump(id);
             if !self.watch_sources.is_empty() {
-                serve_pulls(&mut self.env, &mut self.watch_sources, id);
+                serve_pulls(
+                    &self.env.facts,
+                    &mut self.env.replicas,
+                    &mut self.env.clock,
+                    &self.env.memory,
+                    &mut self.env.outputs.outbox,
+                    &mut self.watch_sources,
+                    id,
+                );
             }
             if self.tentative.is_busy_with(id) {
                 self.with_tentative(|tentative, ctx| {
@@ -370,7 +427,7 @@ impl Core {
         if self.with_stable(StableReads::advance) {
             self.wal.hurry();
         }
-        if self.env.outbox.has_loopback() || !self.env.dirty.is_empty() {
+        if self.env.outputs.outbox.has_loopback() || !self.env.replicas.dirty.is_empty() {
             self.settle();
         }
     }
@@ -379,9 +436,9 @@ impl Core {
     fn is_idle(&self) -> bool {
         self.coordinator.is_idle()
             && !self.sequencer.is_active()
-            && !self.wal.is_syncing(&self.env)
+            && !self.wal.is_syncing(&self.env.log)
             && !self.env.log.has_queued()
-            && !self.agenda.expects_outcome(&self.env)
+            && !self.agenda.expects_outcome(&self.env.replicas)
     }
 
     /// Leaders send their followers the commit index if no append has carried it
@@ -389,21 +446,21 @@ impl Core {
     /// each tick.
     fn broadcast_commit(&mut self) {
         for id in self.agenda.take_commit_unsent() {
-            let Some(group) = self.env.groups.get_mut(&id) else { continue };
+            let Some(group) = self.env.replicas.groups.get_mut(&id) else { continue };
             group.replica().broadcast_commit();
             self.pump(id);
         }
     }
 
     fn pump(&mut self, id: GroupId) {
-        let Some(group) = self.env.groups.get(&id) else { return };
+        let Some(group) = self.env.replicas.groups.get(&id) else { return };
         // The replica's own view has already changed when the message was stepped.
         let led = group.has_noticed_leadership();
         let Some(logged) = self.with_group(id, Group::pump) else { return };
         self.env.work.pumps += 1;
         self.wal.note_logged(id, logged);
-        self.env.dirty.extend(self.env.memory.next_turn());
-        let group = self.env.groups.get_mut(&id).expect("just pumped");
+        self.env.replicas.dirty.extend(self.env.memory.next_turn());
+        let group = self.env.replicas.groups.get_mut(&id).expect("just pumped");
         if let StateMachine::Shard(shard) = group.machine_mut() {
             self.env.remains.absorb(shard.lazy_free());
         }
@@ -433,15 +490,25 @@ impl Core {
         let env = &mut self.env;
         let PumpResults { snapshots_wanted: wanted, hashed, published, steps } = results;
         for (index, digest) in hashed {
-            self.replicas.with_digests(env, |digests, ctx| digests.hashed(ctx, id, index, digest));
+            self.replica_changes.with_digests(&env.facts, &env.replicas, &mut env.outputs, |digests, ctx| {
+                digests.hashed(ctx, id, index, digest)
+            });
         }
         for (group, step) in steps {
-            env.send_to_leader(group, Message::TwoPhase { group, step });
+            env.outputs.outbox.send_to_leader(&env.facts.routing, group, Message::TwoPhase { group, step });
         }
         for publication in published {
-            self.pubsub.broadcast(env, &mut self.coordinator, ToSubscribers::Publish(publication), None);
+            self.pubsub.broadcast(
+                &env.facts,
+                &mut env.outputs,
+                &mut self.coordinator,
+                ToSubscribers::Publish(publication),
+                None,
+            );
         }
-        wanted.into_iter().for_each(|wanted| self.transfers.offer_snapshot(env, id, wanted));
+        wanted.into_iter().for_each(|wanted| {
+            self.transfers.offer_snapshot(&env.facts, &mut env.replicas, &mut env.outputs, id, wanted)
+        });
     }
 
     /// Frees a part of the deleted data.
@@ -449,7 +516,7 @@ impl Core {
         let env = &mut self.env;
         env.remains.absorb(self.snapshots.lazy_free());
         env.remains.absorb(self.transfers.lazy_free());
-        env.dirty.extend(env.memory.free_some(&mut env.remains));
+        env.replicas.dirty.extend(env.memory.free_some(&mut env.remains));
     }
 
     /// Handles a client's request.
@@ -458,10 +525,10 @@ impl Core {
             self.with_eviction(|eviction, ctx| eviction.record_command(&body.command, ctx));
         }
         if body.ladder.has(Level::Causal) {
-            self.stable.note_request(self.env.now.mono, &mut self.env.outbox);
+            self.stable.note_request(self.env.facts.now.mono, &mut self.env.outputs.outbox);
             self.coordinator.note_causal(connection, &body.session);
         }
-        self.reads.accept(&self.env, &mut self.coordinator, connection, request, body);
+        self.reads.accept(&self.env.facts, &mut self.coordinator, connection, request, body);
     }
 
     /// Ends a flush in a cluster of unequal nodes: reports the sizes that have changed much, and
@@ -469,9 +536,15 @@ impl Core {
     #[inline(never)]
     fn follow_node_limits(&mut self) {
         while self.env.memory.nodes().is_report_due() {
-            report_sizes(&mut self.env, false);
+            report_sizes(
+                &self.env.facts,
+                &self.env.replicas,
+                &mut self.env.memory,
+                &mut self.env.outputs.outbox,
+                false,
+            );
             self.settle();
         }
-        name_full_nodes(&mut self.env);
+        name_full_nodes(&self.env.memory, &mut self.env.outputs.out);
     }
 }

@@ -12,6 +12,7 @@ use crate::members::local_metadata::metadata_wanted;
 use crate::members::protocol_version::is_held_too_early;
 use crate::members::readiness::FIRST_READ_ID;
 use crate::members::replica_changes::removal_requested;
+use crate::pubsub::reply_to_requester;
 use crate::sleep::Offers;
 use crate::watches::pull_arrived;
 use bytes::Bytes;
@@ -39,32 +40,39 @@ impl Core {
     /// Handles a frame from the link to `from`, which created or relayed it.
     pub(super) fn frame(&mut self, from: NodeId, bytes: &Bytes) {
         match Frame::addresses(bytes) {
-            Ok(addresses) if addresses.destination != self.env.me => {
-                self.mesh.frame_received(from, self.env.now.mono);
+            Ok(addresses) if addresses.destination != self.env.facts.me => {
+                self.mesh.frame_received(from, self.env.facts.now.mono);
                 return self.relay(from, addresses, bytes);
             }
             Ok(Addresses { cores, .. })
-                if cores.destination != self.env.layout.me && cores.destination <= self.env.layout.last =>
+                if cores.destination != self.env.facts.layout.me
+                    && cores.destination <= self.env.facts.layout.last =>
             {
-                self.mesh.frame_received(from, self.env.now.mono);
-                return self.env.pass_on(cores.destination, Input::Frame { from, bytes: bytes.clone() });
+                self.mesh.frame_received(from, self.env.facts.now.mono);
+                return self
+                    .env
+                    .outputs
+                    .outbox
+                    .pass_on(cores.destination, Input::Frame { from, bytes: bytes.clone() });
             }
             Ok(_) => {}
-            Err(why) => return self.env.reject(from, why.to_string()),
+            Err(why) => return self.env.outputs.reject(from, why.to_string()),
         }
         let (frame, mut payload) = match Frame::open(bytes) {
             Ok(opened) => opened,
-            Err(why) => return self.env.reject(from, why.to_string()),
+            Err(why) => return self.env.outputs.reject(from, why.to_string()),
         };
         self.env.work.frames += 1;
         let source = frame.source;
-        if source != from && (source == self.env.me || !self.env.metadata.members.contains_key(&source)) {
+        if source != from
+            && (source == self.env.facts.me || !self.env.facts.metadata.members.contains_key(&source))
+        {
             let why = format!("a relayed frame from node {source}, which is not a member");
-            return self.env.reject(from, why);
+            return self.env.outputs.reject(from, why);
         }
-        if self.env.layout.is_first() {
-            self.mesh.frame_received(from, self.env.now.mono);
-            self.env.outbox.set_last_core(source, frame.cores.last);
+        if self.env.facts.layout.is_first() {
+            self.mesh.frame_received(from, self.env.facts.now.mono);
+            self.env.outputs.outbox.set_last_core(source, frame.cores.last);
             self.env.peer_responds(source);
         }
         let sender = CoordinatorId::of(source, frame.cores.source);
@@ -75,7 +83,7 @@ impl Core {
             self.mesh.count_message();
             instruments::marks::heard(message);
             if let Message::Consensus { group, from: replica, to, message } = message
-                && self.env.layout.has(*group)
+                && self.env.facts.layout.has(*group)
             {
                 self.consensus_message(source, *group, (*replica, *to), message);
                 continue;
@@ -83,29 +91,37 @@ impl Core {
             let Some(message) = next else { break };
             match message {
                 // Link states are accepted only from direct peers.
-                Message::Links { states } if source == from && self.env.layout.is_first() => {
+                Message::Links { states } if source == from && self.env.facts.layout.is_first() => {
                     self.link_states_received(states)
                 }
                 Message::Links { .. } => {}
-                message if self.env.layout.is_alone() => self.message_of_peer(sender, message),
+                message if self.env.facts.layout.is_alone() => self.message_of_peer(sender, message),
                 message => {
-                    match self.env.layout.recipient(&message).filter(|core| *core != self.env.layout.me) {
-                        Some(core) => self.env.outbox.post(core, WorkerMessage::Message(sender, message)),
+                    match self
+                        .env
+                        .facts
+                        .layout
+                        .recipient(&message)
+                        .filter(|core| *core != self.env.facts.layout.me)
+                    {
+                        Some(core) => {
+                            self.env.outputs.outbox.post(core, WorkerMessage::Message(sender, message))
+                        }
                         None => self.message_of_peer(sender, message),
                     }
                 }
             }
         }
         if let Err(why) = payload.finish() {
-            self.env.reject(from, why.to_string());
+            self.env.outputs.reject(from, why.to_string());
         }
     }
 
     #[inline]
     pub(super) fn message_of_peer(&mut self, sender: CoordinatorId, message: Message) {
-        match owns_keys(&self.env, &message) {
+        match owns_keys(&self.env.facts, &self.env.replicas, &message) {
             true => self.message(sender, message),
-            false => self.env.reject(sender.node(), "a request for keys of another shard".to_owned()),
+            false => self.env.outputs.reject(sender.node(), "a request for keys of another shard".to_owned()),
         }
     }
 
@@ -113,18 +129,25 @@ impl Core {
     pub(super) fn message(&mut self, sender: CoordinatorId, message: Message) {
         let env = &mut self.env;
         let from = sender.node();
-        let now = env.now.mono;
+        let now = env.facts.now.mono;
         match message {
             Message::Announce(announce) => self.announced(from, announce),
-            Message::Ping { sent_ns } => env.outbox.answer(sender, Message::Pong { sent_ns }),
-            Message::Pong { sent_ns } => env.outbox.ponged(from, Mono(sent_ns), now),
+            Message::Ping { sent_ns } => env.outputs.outbox.answer(sender, Message::Pong { sent_ns }),
+            Message::Pong { sent_ns } => env.outputs.outbox.ponged(from, Mono(sent_ns), now),
             Message::Idle { leads, follows } => {
                 let leads = GroupSet::from_bits(&leads);
                 let follows = GroupSet::from_bits(&follows);
-                self.timers.offers_received(env, sender, Offers { leads, follows });
+                self.timers.offers_received(&mut env.replicas, sender, Offers { leads, follows });
             }
-            Message::Usage(usage) => self.planner.usage_reported(env, from, usage),
-            Message::Memory(report) => memory_reported(env, from, &report),
+            Message::Usage(usage) => self.planner.usage_reported(&env.facts, from, usage),
+            Message::Memory(report) => memory_reported(
+                &env.facts,
+                &mut env.replicas,
+                &mut env.memory,
+                &mut env.outputs.outbox,
+                from,
+                &report,
+            ),
             Message::ShardWeights { weights } => self.planner.weights_reported(weights),
             Message::SlowPeers { nodes } => self.leaders.slow_peers_reported(from, nodes, now),
             Message::Links { .. } => {} // only from other nodes, and handled with their frame
@@ -139,8 +162,8 @@ impl Core {
                 }
             }
             Message::NotTaken { group, incarnation, what, why } => {
-                let rejection = Rejection { from, why, now, outbox: &env.outbox };
-                self.coordinator.not_taken(group, incarnation, what, &rejection, &env.routing);
+                let rejection = Rejection { from, why, now, outbox: &env.outputs.outbox };
+                self.coordinator.not_taken(group, incarnation, what, &rejection, &env.facts.routing);
             }
             Message::ForwardRead { group, id, incarnation, demand, deadline_ms, read } => {
                 let read = PendingRead::new(sender, incarnation, id, self.until(deadline_ms), read);
@@ -149,10 +172,10 @@ impl Core {
             Message::ReadBundle(bundle) => self.reads.queue_bundle(sender, bundle),
             Message::BundleReply(reply) => self.coordinator.handle_bundle_reply(from, reply),
             reply @ Message::ReadReply { id: FIRST_READ_ID.., .. } => {
-                self.readiness.target_received(env, &reply)
+                self.readiness.target_received(&env.facts, &env.replicas, &reply)
             }
             Message::ReadReply { incarnation, id, outcome, seen, dots, state, age_ms, lookups } => {
-                let joins = !env.config.planted.is(Planted::ReadDoesNotJoinDots);
+                let joins = !env.facts.config.planted.is(Planted::ReadDoesNotJoinDots);
                 let observed = Session::new(seen, if joins { dots } else { Dots::NONE });
                 let answered = ReadReply { outcome, observed, state, age_ms, lookups };
                 self.coordinator.handle_read_reply(incarnation, id, answered);
@@ -167,19 +190,19 @@ impl Core {
                 self.with_stable(|stable, ctx| stable.handle_region_message(ctx, from, *message))
             }
             Message::QuotaReport { budget_bytes, shards } => {
-                self.budgets.quotas_reported(env, from, budget_bytes, &shards)
+                self.budgets.quotas_reported(&env.facts, from, budget_bytes, &shards)
             }
             Message::ChangeQuota { group: id, since, quota } => {
-                if let Some(group) = env.groups.get_mut(&id).filter(|group| group.view().serves)
+                if let Some(group) = env.replicas.groups.get_mut(&id).filter(|group| group.view().serves)
                     && group.shard().and_then(|shard| shard.quota()).is_some_and(|it| it.since == since)
                 {
                     group.leader().propose_quota(since, quota, 0);
-                    env.dirty.insert(id);
+                    env.replicas.dirty.insert(id);
                 }
             }
             Message::TentativeReply { incarnation, id, outcome, session, dot } => {
                 if let Some((group, dot)) = self.coordinator.note_step_down(incarnation, id, dot) {
-                    env.outbox.post_to_all(|| WorkerMessage::SteppedDown(group, dot));
+                    env.outputs.outbox.post_to_all(|| WorkerMessage::SteppedDown(group, dot));
                 }
                 self.coordinator.handle_tentative_reply(from, incarnation, id, outcome, &session, dot);
             }
@@ -212,55 +235,88 @@ impl Core {
                 self.share_resolved_hints(group);
             }
             Message::StateDigests { digests } => {
-                if env.layout.is_first() {
-                    env.outbox.post_to_all(|| {
+                if env.facts.layout.is_first() {
+                    env.outputs.outbox.post_to_all(|| {
                         WorkerMessage::Message(sender, Message::StateDigests { digests: digests.clone() })
                     });
                 }
-                self.replicas.with_digests(env, |known, ctx| known.receive(ctx, from, digests));
+                self.replica_changes.with_digests(
+                    &env.facts,
+                    &env.replicas,
+                    &mut env.outputs,
+                    |known, ctx| known.receive(ctx, from, digests),
+                );
             }
             Message::RebuildWanted { group, replica, nonce, data_dir, base } => {
                 if replica.node() != from {
-                    return env.reject(from, "a request to rebuild another node's replica".to_owned());
+                    return env
+                        .outputs
+                        .reject(from, "a request to rebuild another node's replica".to_owned());
                 }
                 self.rebuild_wanted(group, replica, Rebuild { nonce, data_dir }, base);
             }
-            Message::MayGo { group, replica } => removal_requested(env, from, group, replica),
+            Message::MayGo { group, replica } => {
+                removal_requested(&mut env.replicas, &mut env.outputs.outbox, from, group, replica)
+            }
             Message::Go { group, replica, at } => self.removal_permitted(group, replica, at),
-            Message::ChangedKeys { group, step } => self.tracking.step(env, from, group, step),
+            Message::ChangedKeys { group, step } => {
+                self.tracking.step(&env.facts, &env.replicas, &mut env.outputs.outbox, from, group, step)
+            }
             Message::Evict { group: id, victims } => {
-                if let Some(group) = env.groups.get_mut(&id) {
+                if let Some(group) = env.replicas.groups.get_mut(&id) {
                     self.eviction.propose(group, victims);
-                    env.dirty.insert(id);
+                    env.replicas.dirty.insert(id);
                 }
             }
             Message::Accessed { group, hashes } => {
-                self.with_group(group, |group, ctx| group.record_accesses(&hashes, ctx.now.wall_ms));
+                self.with_group(group, |group, ctx| group.record_accesses(&hashes, ctx.facts.now.wall_ms));
             }
-            Message::Pull { group, id, pull } => {
-                pull_arrived(env, &mut self.watch_sources, group, (sender, id), &pull)
-            }
+            Message::Pull { group, id, pull } => pull_arrived(
+                &env.facts,
+                &mut env.replicas,
+                &mut env.outputs,
+                &mut self.watch_sources,
+                group,
+                (sender, id),
+                &pull,
+            ),
             Message::Pulled { group, id, pulled } => self.coordinator.pulled(group, id, pulled),
             Message::TimeWanted { group, at } => self.time_wanted(from, group, at),
-            Message::Snapshot { group, step } => self.transfers.step(env, &self.planner, from, group, step),
-            Message::ProposeMetadata { .. } if self.revocations.is_change_outdated(env, from) => {}
-            Message::ProposeMetadata { change } => self.planner.change_arrived(env, change),
+            Message::Snapshot { group, step } => {
+                self.with_transfers(|transfers, ctx| transfers.step(ctx, from, group, step))
+            }
+            Message::ProposeMetadata { .. }
+                if self.revocations.is_change_outdated(&env.facts, &env.outputs.outbox, from) => {}
+            Message::ProposeMetadata { change } => {
+                self.planner.change_arrived(&env.facts, &mut env.replicas, change)
+            }
             Message::Admin(message) => self.admin_arrived(from, message),
-            Message::MetadataWanted { have } => metadata_wanted(env, from, have),
+            Message::MetadataWanted { have } => {
+                metadata_wanted(&env.facts, &mut env.outputs.outbox, from, have)
+            }
             Message::MetadataCopy { index, state } => self.metadata_copied(from, index, &state),
             Message::Waiting { group, step } => self.waiting_step(sender, group, step),
             Message::TwoPhase { group, step } => self.two_phase_step(from, group, step),
             Message::Batch { group, message } => self.batch_message(from, group, message),
             Message::Unlocked { group } => self.coordinator.keys_unlocked(from, group),
             Message::Resent { group: id } => {
-                env.groups.get_mut(&id).into_iter().for_each(|group| group.writes_resent(sender));
-                env.dirty.insert(id);
+                env.replicas.groups.get_mut(&id).into_iter().for_each(|group| group.writes_resent(sender));
+                env.replicas.dirty.insert(id);
             }
             Message::SequencerReplies { incarnation, replies } => {
                 self.coordinator.handle_sequencer_replies(incarnation, replies);
             }
             Message::Subscribers { incarnation, number, step } => {
-                self.pubsub.step(env, &mut self.coordinator, from, incarnation, number, step);
+                let result = self.pubsub.step(&env.facts, &mut env.outputs, from, incarnation, number, step);
+                if let Some((requester, reply)) = result {
+                    reply_to_requester(
+                        &env.facts,
+                        &mut env.outputs.outbox,
+                        &mut self.coordinator,
+                        requester,
+                        reply,
+                    );
+                }
             }
         }
     }
@@ -272,15 +328,16 @@ impl Core {
         (replica, to): (ReplicaId, ReplicaId),
         message: &mut ConsensusMessage,
     ) {
-        let is_here = match self.env.groups.get(&id) {
+        let env = &mut self.env;
+        let is_here = match env.replicas.groups.get(&id) {
             Some(group) => to == group.replica_ref().id(),
-            None => to.node() == self.env.me,
+            None => to.node() == env.facts.me,
         };
-        if replica.node() == from && to.node() == self.env.me && !is_here {
+        if replica.node() == from && to.node() == env.facts.me && !is_here {
             return; // for a replica that was deleted or does not exist yet
         }
         if replica.node() != from || !is_here {
-            return self.env.reject(from, "a Raft message with the wrong sender or recipient".to_owned());
+            return env.outputs.reject(from, "a Raft message with the wrong sender or recipient".to_owned());
         }
         if message.kind == ConsensusKind::Append && !message.context.is_empty() {
             match abridged::restore(message, |omission| self.coordinator.omitted_write(id, omission)) {
@@ -298,10 +355,10 @@ impl Core {
         });
         let Some((has_forgotten, is_done)) = stepped else { return };
         if !is_done {
-            self.env.dirty.insert(id);
+            self.env.replicas.dirty.insert(id);
         }
         if has_forgotten {
-            self.replicas.has_forgotten(&mut self.env, &mut self.shutdown, id);
+            self.replica_changes.has_forgotten(&mut self.env.outputs.out, &mut self.shutdown, id);
         }
     }
 
@@ -309,37 +366,47 @@ impl Core {
     /// still reach that entry and serve the read, even if the others have passed it.
     fn can_serve_locally(&self, from: NodeId, id: GroupId, number: u64, outcome: &Outcome) -> bool {
         let env = &self.env;
-        from != env.me
+        from != env.facts.me
             && matches!(outcome, Outcome::Failed(_))
             && outcome.as_return().is_none()
-            && (env.groups.contains_key(&id)
-                || !env.layout.has(id) && env.routing.replicas(id).contains(&env.me))
+            && (env.replicas.groups.contains_key(&id)
+                || !env.facts.layout.has(id) && env.facts.routing.replicas(id).contains(&env.facts.me))
             && self.coordinator.reads_at(id, number)
     }
 
     fn announced(&mut self, from: NodeId, announce: Announce) {
-        if is_held_too_early(&self.env, announce.newest_protocol) {
+        if is_held_too_early(&self.env.facts, announce.newest_protocol) {
             let message = held_too_early(format_args!("node {from}"));
-            return self.shutdown.abort(&mut self.env, Output::Fatal { message });
+            return self.shutdown.abort(&mut self.env.outputs.out, Output::Fatal { message });
         }
-        self.revocations.require_revocation(&self.env, false);
-        if let Some((echoed, round_trip)) = self.env.time.record_reading(from, &announce, self.env.now.mono) {
-            self.env.outbox.round_trips_mut().record(from, round_trip, echoed, self.env.now.mono);
+        self.revocations.require_revocation(&self.env.facts, &self.env.outputs.outbox, false);
+        if let Some((echoed, round_trip)) =
+            self.env.facts.time.record_reading(from, &announce, self.env.facts.now.mono)
+        {
+            self.env.outputs.outbox.round_trips_mut().record(
+                from,
+                round_trip,
+                echoed,
+                self.env.facts.now.mono,
+            );
         }
         self.check_link_to(from, &announce);
-        self.env.clock.merge_reported(announce.clock, self.env.now.wall_ms);
-        self.env.clock.merge_witnessed(self.env.time.witnessed());
+        self.env.clock.merge_reported(announce.clock, self.env.facts.now.wall_ms);
+        self.env.clock.merge_witnessed(self.env.facts.time.witnessed());
         for (group, term) in &announce.leads {
             self.learn_leader(*group, *term, from);
         }
-        if announce.metadata > self.env.metadata.index() && !self.env.follows_metadata() {
-            self.env.outbox.send(from, Message::MetadataWanted { have: self.env.metadata.index() });
+        if announce.metadata > self.env.facts.metadata.index() && !self.env.replicas.follows_metadata() {
+            self.env
+                .outputs
+                .outbox
+                .send(from, Message::MetadataWanted { have: self.env.facts.metadata.index() });
         }
         if let Some(watermark) = announce.watermark {
             self.with_tentative(|tentative, ctx| tentative.folded(ctx, from, vec![watermark]));
         }
-        self.env.outbox.set_stopping(from, announce.stopping);
-        self.env.peers.announced(from, announce);
+        self.env.outputs.outbox.set_stopping(from, announce.stopping);
+        self.env.facts.peers.announced(from, announce);
         // At rest, the view that follows this node's own announcement is soon enough.
         if !self.timers.sleep().rests() {
             self.siblings.outdate_view();
@@ -349,14 +416,14 @@ impl Core {
     /// Sends a message to another member's driver. It travels in an ordinary frame, so it is
     /// authenticated like all peer traffic, and is relayed around a broken link.
     pub(super) fn send_admin(&mut self, to: NodeId, message: AdminMessage) {
-        if self.env.metadata.members.contains_key(&to) {
-            self.env.outbox.send(to, Message::Admin(message));
+        if self.env.facts.metadata.members.contains_key(&to) {
+            self.env.outputs.outbox.send(to, Message::Admin(message));
         }
     }
 
     fn admin_arrived(&mut self, from: NodeId, message: AdminMessage) {
-        if self.env.metadata.members.contains_key(&from) {
-            self.env.out.push(Output::Admin { from, message });
+        if self.env.facts.metadata.members.contains_key(&from) {
+            self.env.outputs.out.push(Output::Admin { from, message });
         }
     }
 
@@ -365,7 +432,7 @@ impl Core {
         let dot = self.tentative.resolved_hint(group);
         if dot.number > 0 {
             self.coordinator.hints_resolved(group, dot);
-            self.env.outbox.post_to_all(|| WorkerMessage::HintsResolved(group, dot));
+            self.env.outputs.outbox.post_to_all(|| WorkerMessage::HintsResolved(group, dot));
         }
     }
 }

@@ -42,7 +42,7 @@ impl Core {
         let group = channel_of(id, &forward.position);
         if let Err(why) = self.take_write(id, forward) {
             let what = RejectedRequest::Write(number);
-            self.env.outbox.answer(coordinator, Message::NotTaken { group, incarnation, what, why });
+            self.env.outputs.outbox.answer(coordinator, Message::NotTaken { group, incarnation, what, why });
         }
     }
 
@@ -50,22 +50,26 @@ impl Core {
     fn take_write(&mut self, id: GroupId, forward: ForwardedWrite) -> Result<(), RejectReason> {
         let env = &mut self.env;
         let position = forward.position;
-        let is_outdated =
-            self.revocations.is_write_outdated(env, position.coordinator.node(), forward.users_revision);
-        let group = env.groups.get_mut(&id).ok_or(RejectReason::NotLeader { leader: NodeId(0) })?;
+        let is_outdated = self.revocations.is_write_outdated(
+            &env.facts,
+            &env.outputs.outbox,
+            position.coordinator.node(),
+            forward.users_revision,
+        );
+        let group = env.replicas.groups.get_mut(&id).ok_or(RejectReason::NotLeader { leader: NodeId(0) })?;
         let view = group.view();
         if !view.leads {
             reached(Mark::WriteAtFollower);
             return Err(RejectReason::NotLeader { leader: view.leader.node() });
         }
         // A rejection needs WAL space too, because only a logged rejection is final.
-        if !view.serves || env.disk_health.is_out() {
+        if !view.serves || env.facts.disk_health.is_out() {
             reached(Mark::WriteAtNewLeader);
             return Err(RejectReason::Busy);
         }
-        let is_merged = !env.config.planted.is(Planted::SessionNotMerged);
+        let is_merged = !env.facts.config.planted.is(Planted::SessionNotMerged);
         let session = if is_merged { forward.session } else { Timestamp::ZERO };
-        if !env.clock.merge_session(session, env.now.wall_ms) {
+        if !env.clock.merge_session(session, env.facts.now.wall_ms) {
             reached(Mark::SessionAheadOfClock);
             return Err(RejectReason::Busy);
         }
@@ -76,8 +80,9 @@ impl Core {
         }
         let mark = shard.dedup().mark(position.coordinator, position.incarnation);
         if position.number <= mark {
-            if let Some(answer) = answer_from_table(channel_of(id, &position), shard, &position, env.me) {
-                env.outbox.answer(position.coordinator, answer);
+            if let Some(answer) = answer_from_table(channel_of(id, &position), shard, &position, env.facts.me)
+            {
+                env.outputs.outbox.answer(position.coordinator, answer);
             }
             return Ok(());
         }
@@ -105,12 +110,18 @@ impl Core {
             | EntryAction::Return(_)
             | EntryAction::Sequence { .. } => false,
         };
-        let refused = growth_rejection(false, &env.disk_health).filter(|_| grows);
+        let refused = growth_rejection(false, &env.facts.disk_health).filter(|_| grows);
         if refused.is_some() {
             reached(Mark::WriteRefusedForMemory);
         }
-        env.dirty.insert(id);
-        as_result(group.leader().accept(forward, refused, mark, env.now.mono, env.outbox.excused()))
+        env.replicas.dirty.insert(id);
+        as_result(group.leader().accept(
+            forward,
+            refused,
+            mark,
+            env.facts.now.mono,
+            env.outputs.outbox.excused(),
+        ))
     }
 
     /// Handles a message for the sequencer or for a shard's leader. A node that is not the leader
@@ -127,7 +138,9 @@ impl Core {
             BatchMessage::Transferring => return self.sequencer_is_busy(),
             _ => {}
         }
-        let Some(group) = self.env.groups.get(&id).filter(|group| group.view().leads) else { return };
+        let Some(group) = self.env.replicas.groups.get(&id).filter(|group| group.view().leads) else {
+            return;
+        };
         if !group.view().serves {
             return self.participant.keep_early(id, from, message);
         }
@@ -140,14 +153,21 @@ impl Core {
             BatchMessage::OutcomeWanted { shard, id: batch } if id == HOME => {
                 self.outcome_wanted(from, shard, batch)
             }
-            message => self.participant.serve(&mut self.env, from, id, message),
+            message => self.participant.serve(
+                &self.env.facts,
+                &mut self.env.replicas,
+                &mut self.env.outputs.outbox,
+                from,
+                id,
+                message,
+            ),
         }
     }
 
     /// Handles the messages for leaders that have begun to serve. Returns whether there were any.
     #[cold]
     pub(super) fn handle_early_messages(&mut self) -> bool {
-        let due = self.participant.take_early(&self.env.groups);
+        let due = self.participant.take_early(&self.env.replicas.groups);
         let has_any = !due.is_empty();
         due.into_iter().for_each(|(from, id, message)| self.batch_message(from, id, message));
         has_any
@@ -155,36 +175,39 @@ impl Core {
 
     fn part_received(&mut self, id: GroupId, part: Box<BatchPart>) {
         // The outcome would bring this shard's log to the sequencer's time.
-        if self.env.disk_health.is_out() || !self.env.clock.accepts(part.id.time, self.env.now.wall_ms) {
+        if self.env.facts.disk_health.is_out()
+            || !self.env.clock.accepts(part.id.time, self.env.facts.now.wall_ms)
+        {
             return;
         }
         let needs_room = || part.chunk.is_some() || counted_writes(&part).any(grows);
-        if growth_rejection(false, &self.env.disk_health).is_some() && needs_room() {
+        if growth_rejection(false, &self.env.facts.disk_health).is_some() && needs_room() {
             let (to, message) = vote_message(id, &part, Err(PartRejection::DiskFull));
-            return self.env.outbox.send(to, message);
+            return self.env.outputs.outbox.send(to, message);
         }
         self.with_group(id, |group, ctx| group.part_received(part, ctx));
-        self.env.dirty.insert(id);
+        self.env.replicas.dirty.insert(id);
         // The delayed outcomes of other shards share the part's frames and fsyncs.
-        self.participant.end_outcome_delays(&mut self.env);
+        self.participant.end_outcome_delays(&self.env.facts, &mut self.env.replicas);
     }
 
     fn outcome_received(&mut self, id: GroupId, batch: BatchId, committed: Option<Timestamp>) {
         self.with_group(id, |group, ctx| group.outcome_received(batch, committed, ctx));
-        self.participant.schedule_outcome(&mut self.env, id);
+        self.participant.schedule_outcome(&self.env.facts, &mut self.env.replicas, id);
     }
 
     fn outcome_wanted(&mut self, from: NodeId, shard: GroupId, batch: BatchId) {
         let env = &mut self.env;
         match self.sequencer.is_running(batch) {
-            Some(true) => {
-                env.outbox.send(from, Message::Batch { group: shard, message: BatchMessage::Running(batch) })
-            }
+            Some(true) => env
+                .outputs
+                .outbox
+                .send(from, Message::Batch { group: shard, message: BatchMessage::Running(batch) }),
             // The commit is in flight.
             Some(false) => {}
             None => {
                 self.with_group(HOME, |home, ctx| home.outcome_wanted(from, shard, batch, ctx));
-                self.env.dirty.insert(HOME);
+                self.env.replicas.dirty.insert(HOME);
             }
         }
     }
@@ -195,29 +218,33 @@ impl Core {
             self.learn_leader(id, term, from.node());
         }
         if matches!(step, WaitingStep::Noted { .. } | WaitingStep::Ready { .. }) {
-            return self.coordinator.waiting_step(from.node(), id, &step, &self.env.routing);
+            return self.coordinator.waiting_step(from.node(), id, &step, &self.env.facts.routing);
         }
         // The client's node retries once it has learned the leader.
-        let Some(group) = self.env.groups.get_mut(&id).filter(|group| group.still_leads()) else { return };
+        let Some(group) = self.env.replicas.groups.get_mut(&id).filter(|group| group.still_leads()) else {
+            return;
+        };
         if let Some(step) = group.step_waiting(from, step) {
-            self.env.outbox.answer(from, Message::Waiting { group: id, step });
+            self.env.outputs.outbox.answer(from, Message::Waiting { group: id, step });
         }
-        self.env.dirty.insert(id);
+        self.env.replicas.dirty.insert(id);
     }
 
     /// A step of a cross-shard transaction that an earlier release began.
     pub(super) fn two_phase_step(&mut self, from: NodeId, id: GroupId, step: TwoPhaseStep) {
         // The sender retries if it needs a reply.
-        let Some(group) = self.env.groups.get_mut(&id).filter(|group| group.view().serves) else { return };
+        let Some(group) = self.env.replicas.groups.get_mut(&id).filter(|group| group.view().serves) else {
+            return;
+        };
         if let Some((to, answer)) = group.two_phase_step(from, step) {
-            self.env.outbox.send(to, answer);
+            self.env.outputs.outbox.send(to, answer);
         }
-        self.env.dirty.insert(id);
+        self.env.replicas.dirty.insert(id);
     }
 
     /// The deadline of a request with this timeout.
     pub(super) fn until(&self, deadline_ms: u64) -> Mono {
-        self.env.now.mono + Duration::from_millis(deadline_ms.min(MAX_DEADLINE_MS))
+        self.env.facts.now.mono + Duration::from_millis(deadline_ms.min(MAX_DEADLINE_MS))
     }
 
     /// Routes a read to the component that can meet its `demand`.
@@ -227,17 +254,29 @@ impl Core {
             // The fast path has just rejected this worker's own reads, or will not run again in
             // this flush.
             ReadRequirement::Everything { after_write, dots }
-                if read.coordinator == env.outbox.coordinator() =>
+                if read.coordinator == env.outputs.outbox.coordinator() =>
             {
-                forwarded_read(env, id, PendingRead { after_write, dots, ..read });
+                forwarded_read(
+                    &mut env.replicas.groups,
+                    &mut env.replicas.dirty,
+                    &mut env.outputs.outbox,
+                    id,
+                    PendingRead { after_write, dots, ..read },
+                );
             }
             ReadRequirement::Everything { after_write, dots } => {
                 self.reads.queue_forwarded(id, PendingRead { after_write, dots, ..read });
             }
             ReadRequirement::EverythingAt { after_write, dots, at } => {
-                env.clock.merge_session(at, env.now.wall_ms);
+                env.clock.merge_session(at, env.facts.now.wall_ms);
                 let min_expiry_time_ms = at.wall_ms();
-                forwarded_read(env, id, PendingRead { after_write, dots, min_expiry_time_ms, ..read });
+                forwarded_read(
+                    &mut env.replicas.groups,
+                    &mut env.replicas.dirty,
+                    &mut env.outputs.outbox,
+                    id,
+                    PendingRead { after_write, dots, min_expiry_time_ms, ..read },
+                );
             }
             ReadRequirement::Session { session, max_staleness_ms } => {
                 self.weak_read(id, (read, Weak::Read), Some(session), max_staleness_ms);
@@ -256,7 +295,7 @@ impl Core {
 
     /// The time that a state must have reached to meet a staleness bound.
     fn oldest(&self, max_staleness_ms: Option<u64>) -> Option<Timestamp> {
-        max_staleness_ms.map(|ms| Timestamp::from_wall_ms(self.env.now.wall_ms.saturating_sub(ms)))
+        max_staleness_ms.map(|ms| Timestamp::from_wall_ms(self.env.facts.now.wall_ms.saturating_sub(ms)))
     }
 
     /// A read that is served beside the tentative writes. `kind` wraps it.
@@ -300,7 +339,8 @@ impl Core {
         if self.tentative.is_first_forward(from, incarnation, id) {
             let what = Weak::Write { action, client, required_replicas: usize::from(acks) };
             let allowance = Duration::from_millis(allowance_ms.into());
-            let deadline = Deadline::excusing(allowance, self.until(deadline_ms), self.env.outbox.excused());
+            let deadline =
+                Deadline::excusing(allowance, self.until(deadline_ms), self.env.outputs.outbox.excused());
             let bound = Timestamp::ZERO;
             let request = WeakRequest { coordinator: from, incarnation, id, deadline, session, bound, what };
             self.with_tentative(|tentative, ctx| tentative.weak_request(ctx, group, request));
@@ -314,28 +354,29 @@ impl Core {
         // The bound counts from this moment. A replica that lacks the time asks the leader for the
         // present, so that the next reader need not ask again.
         let bound = self.oldest(max_staleness_ms);
-        let waits = !self.env.config.planted.is(Planted::SessionNotAwaited);
+        let waits = !self.env.facts.config.planted.is(Planted::SessionNotAwaited);
         let at = if waits { at } else { Timestamp::ZERO };
-        let ask_for = bound.map_or(at, |_| Timestamp::from_wall_ms(self.env.now.wall_ms));
+        let ask_for = bound.map_or(at, |_| Timestamp::from_wall_ms(self.env.facts.now.wall_ms));
         let at = at.max(bound.unwrap_or_default());
-        let Some(group) = self.env.groups.get_mut(&id) else {
+        let Some(group) = self.env.replicas.groups.get_mut(&id) else {
             let why = RejectReason::NotLeader { leader: NodeId(0) };
-            return read_not_taken(&mut self.env, id, requester, why);
+            return read_not_taken(&mut self.env.outputs.outbox, id, requester, why);
         };
         if group.add_replica_read(read, at, ask_for) {
-            self.env.dirty.insert(id);
+            self.env.replicas.dirty.insert(id);
         } else {
-            read_not_taken(&mut self.env, id, requester, RejectReason::Busy);
+            read_not_taken(&mut self.env.outputs.outbox, id, requester, RejectReason::Busy);
         }
     }
 
     /// Readers of another replica need the group's safe time to reach `at`.
     pub(super) fn time_wanted(&mut self, from: NodeId, id: GroupId, at: Timestamp) {
         self.bulk.prefer(from, id);
-        let is_wanted = self
-            .with_group(id, |group, ctx| ctx.knows_time && group.want_time(at, ctx.now.wall_ms, ctx.clock));
+        let is_wanted = self.with_group(id, |group, ctx| {
+            ctx.facts.knows_time() && group.want_time(at, ctx.facts.now.wall_ms, ctx.clock)
+        });
         if is_wanted == Some(true) {
-            self.env.dirty.insert(id);
+            self.env.replicas.dirty.insert(id);
         }
     }
 }

@@ -12,18 +12,20 @@
 
 use crate::agenda::Agenda;
 use crate::core::Core;
+use crate::core::env::Env;
 use crate::disk::damage::with_remedy;
+use crate::disk::jobs::DiskJobs;
 use crate::disk::recovery::{PendingEntries, RecoveredCore, RecoveredReplicas};
 use crate::disk::sealing::WalBatches;
 use crate::disk::start_error::StartError;
-use crate::env::Env;
-use crate::members::local_metadata::LocalMetadata;
 use crate::members::replica_changes::ReplicaChanges;
 use crate::mesh::Mesh;
+use crate::outputs::Outputs;
 use crate::siblings::Siblings;
 use crate::timers::Timers;
 use crate::transfers::Transfers;
 use coordinator::Coordinator;
+use group::Replicas;
 use group::eviction::Eviction;
 use group::snapshot_transfer::SnapshotTransfers;
 use group::snapshots::Snapshots;
@@ -41,6 +43,7 @@ use storage::state::LazyFree;
 use weak::StableReads;
 use worker::config::Config;
 use worker::disk::DiskHealth;
+use worker::facts::{Facts, LocalMetadata};
 use worker::memory::Memory;
 use worker::network::{Outbox, Peers};
 use worker::siblings::Precedents;
@@ -52,7 +55,7 @@ impl Core {
         let begin = |found| {
             let mut core = Core::assemble(config.clone(), found, now);
             core.refresh_metadata();
-            core.env.events.extend(core.env.rebuilding.begun(&core.env.routing));
+            core.env.outputs.events.extend(core.env.replicas.rebuilding.begun(&core.env.facts.routing));
             core
         };
         let (found, pending) =
@@ -86,9 +89,9 @@ impl Core {
         let snapshots = Snapshots::new(&marks, &bases, &groups, now.mono);
         let worker = (layout, tentative.own().origin);
         let stable = StableReads::recover(worker, (seed, config.planted), cut, &mut groups, now.mono);
-        let env = Env {
-            removals: Default::default(),
-            archive: Default::default(),
+        let memory = Memory::new(config.memory_limit_bytes);
+        let facts = Facts {
+            config,
             me,
             layout,
             now,
@@ -97,21 +100,20 @@ impl Core {
             routing: Routing::new(&metadata.1),
             metadata: LocalMetadata::new(metadata.0, metadata.1),
             peers: Peers::default(),
-            dirty: groups.keys().copied().collect(),
-            groups,
-            rebuilding,
+            disk_health: DiskHealth::default(),
+        };
+        let env = Env {
+            facts,
+            replicas: Replicas::new(groups, rebuilding),
             clock,
             log,
-            memory: Memory::new(config.memory_limit_bytes),
-            disk_health: DiskHealth::default(),
+            memory,
+            archive: Default::default(),
             remains: LazyFree::default(),
-            jobs: Default::default(),
-            outbox,
+            outputs: Outputs { outbox, jobs: DiskJobs::new(layout), events, out: Vec::new() },
+            leader_counts: Default::default(),
             batch_stats: Default::default(),
             work: Default::default(),
-            events,
-            out: Vec::new(),
-            config,
         };
         let mut core = Core {
             coordinator,
@@ -124,31 +126,31 @@ impl Core {
             pubsub: Default::default(),
             tracking: Default::default(),
             watch_sources: Default::default(),
-            eviction: Eviction::new(env.config.seed ^ me.0),
+            eviction: Eviction::new(env.facts.config.seed ^ me.0),
             budgets: Default::default(),
             wal: WalBatches::new(now.mono),
             snapshots,
             transfers: Transfers::new(SnapshotTransfers::new(incarnation.0, partials)),
             backups: Default::default(),
-            mesh: Mesh::new(me, incarnation, env.config.announce_interval, env.config.silence),
+            mesh: Mesh::new(me, incarnation, env.facts.config.announce_interval, env.facts.config.silence),
             bulk: Default::default(),
             busy: Default::default(),
             siblings: Siblings::new(layout),
             planner: Default::default(),
-            replicas: ReplicaChanges::new(data_dir, damaged),
+            replica_changes: ReplicaChanges::new(data_dir, damaged),
             leaders: Default::default(),
             readiness: Default::default(),
             revocations: Default::default(),
-            agenda: Agenda::new(&env.config),
-            timers: Timers::new(&env.config, now.mono),
+            agenda: Agenda::new(&env.facts.config),
+            timers: Timers::new(&env.facts.config, now.mono),
             shutdown: Default::default(),
             env,
         };
         core.configure_memory();
         core.stable.follow_memory(&core.env.memory);
-        core.stable.configure(&core.env.metadata, core.env.config.expects_causal);
+        core.stable.configure(&core.env.facts.metadata, core.env.facts.config.expects_causal);
         core.coordinator.follow_cut(core.stable.cut().map(|cut| cut.time), core.stable.is_isolated());
-        core.coordinator.await_protocol(core.awaits_protocol(), &core.env.routing);
+        core.coordinator.await_protocol(core.awaits_protocol(), &core.env.facts.routing);
         core
     }
 
@@ -157,7 +159,9 @@ impl Core {
         let mut all = Precedents::default();
         for Core { tentative, coordinator, env, .. } in cores.iter() {
             all.heard.extend(tentative.journaled_times());
-            for (group, write) in tentative.writes().filter(|(_, write)| write.dot.origin.node == env.me) {
+            for (group, write) in
+                tentative.writes().filter(|(_, write)| write.dot.origin.node == env.facts.me)
+            {
                 all.writes.extend(
                     single_key(&write.write).map(|key| coordinator.describe_write(group, write.dot, key)),
                 );
@@ -169,7 +173,7 @@ impl Core {
     fn replay(&mut self, id: GroupId, entries: Vec<ConsensusEntry>) {
         self.with_group(id, |group, ctx| group.replay(entries, ctx));
         if let Some(StateMachine::Shard(shard)) =
-            self.env.groups.get_mut(&id).map(|group| group.machine_mut())
+            self.env.replicas.groups.get_mut(&id).map(|group| group.machine_mut())
         {
             self.env.remains.absorb(shard.lazy_free());
         }
@@ -188,7 +192,7 @@ impl Core {
 impl PendingEntries {
     /// Completes the logs of the replicas. `cores` are all workers of the node, in order.
     fn replay(self, cores: &mut [Core], disk: &mut dyn Disk) -> Result<(), LogError> {
-        let layout = cores[0].env.layout;
+        let layout = cores[0].env.facts.layout;
         self.deferred.read(disk, |id, entries| cores[layout.core_of(id).index()].replay(id, entries))?;
         for (id, newest) in self.newest {
             cores[layout.core_of(id).index()].finish_replay(id, newest);

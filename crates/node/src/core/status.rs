@@ -113,18 +113,18 @@ impl Core {
         let env = &self.env;
         let taking_over = self.readiness.missing_votes();
         let catching_up = self.readiness.groups_behind();
-        let own = env.routing.map().shards.iter().filter(|it| env.layout.has(it.shard.group()));
-        let members = env.metadata.members.keys();
-        let part = match env.layout.is_first() {
+        let own = env.facts.routing.map().shards.iter().filter(|it| env.facts.layout.has(it.shard.group()));
+        let members = env.facts.metadata.members.keys();
+        let part = match env.facts.layout.is_first() {
             true => Part::First(Box::new(Status { taking_over, catching_up, ..self.status(now) })),
             false => Part::Further(Box::new(Addition {
-                ready: self.readiness.are_replicas_ready(env),
-                rebuilding: env.rebuilding.len(),
+                ready: self.readiness.are_replicas_ready(&env.replicas),
+                rebuilding: env.replicas.rebuilding.len(),
                 taking_over,
                 catching_up,
                 data_bytes: self.allocated_bytes() + self.unresolved_bytes(),
                 memory: self.memory_parts(),
-                weight_bytes: env.data_bytes(),
+                weight_bytes: env.replicas.data_bytes(),
                 unresolved_bytes: self.unresolved_bytes(),
                 keys: self.keys(),
                 requests_under_way: self.coordinator.in_progress(),
@@ -133,7 +133,7 @@ impl Core {
                 bookkeeping: self.bookkeeping(),
                 transfers: self.transfers.streams().in_progress(now.mono),
                 shards: own.map(|placement| self.shard_status(placement)).collect(),
-                windows: members.map(|node| (*node, env.outbox.window_usage(*node))).collect(),
+                windows: members.map(|node| (*node, env.outputs.outbox.window_usage(*node))).collect(),
             })),
         };
         CoreFigures { part, stats: self.info_stats(now) }
@@ -142,7 +142,7 @@ impl Core {
     /// This worker's part of the statistics.
     pub(crate) fn info_stats(&self, now: Now) -> InfoStats {
         let env = &self.env;
-        let groups = || env.groups.values();
+        let groups = || env.replicas.groups.values();
         let coordinator = &self.coordinator;
         let shards = || groups().filter_map(|group| group.shard());
         let mut expiring_keys = 0;
@@ -158,15 +158,15 @@ impl Core {
             }
         }
         InfoStats {
-            superseded_writes: env.removals.superseded_writes,
+            superseded_writes: env.leader_counts.superseded_writes,
             step_downs: coordinator.stats().step_downs,
             oldest_unresolved: self.tentative.oldest_since().map_or(Duration::ZERO, |since| now.mono - since),
             delayed_replies: self.tentative.delayed_replies() as u64,
             ordered_keys: coordinator.stats().ordered_keys,
             passed_weak_writes: coordinator.stats().passed_weak_writes,
-            log_memory_bytes: env.tail_bytes() as u64,
+            log_memory_bytes: env.replicas.tail_bytes() as u64,
             lazy_free_bytes: env.remains.bytes(),
-            replay_work: self.snapshots.replay_work(&env.groups),
+            replay_work: self.snapshots.replay_work(&env.replicas.groups),
             outgoing_snapshots: self.transfers.streams().outgoing_count() as u64,
             waiting_snapshots: self.transfers.waiting() as u64,
             independent_reply_spans: shards()
@@ -177,16 +177,16 @@ impl Core {
             batches: self.batch_stats(),
             work: env.work,
             watches: self.watch_stats(),
-            expired_keys: env.removals.expired_keys,
-            evicted_keys: env.removals.evicted_keys,
-            dropped_replies: env.removals.dropped_replies,
+            expired_keys: env.leader_counts.expired_keys,
+            evicted_keys: env.leader_counts.evicted_keys,
+            dropped_replies: env.leader_counts.dropped_replies,
             expiring_keys,
             mean_ttl_ms: mean(sum_ms, expiring_keys).saturating_sub(now.wall_ms),
             waiting_clients: coordinator.waiting_clients(),
             subscriptions: self.pubsub.channels_and_patterns(),
             numbered_keys,
             linked_nodes: self.mesh.linked().len(),
-            messages_sent: env.outbox.sent(),
+            messages_sent: env.outputs.outbox.sent(),
             messages_received: self.mesh.messages_received(),
             snapshot_bytes_received: self.snapshot_bytes_received(),
         }
@@ -194,13 +194,13 @@ impl Core {
 
     /// The bookkeeping of all local replicas.
     fn bookkeeping(&self) -> BookkeepingStatus {
-        let all = self.env.groups.values().filter_map(group_bookkeeping);
+        let all = self.env.replicas.groups.values().filter_map(group_bookkeeping);
         all.fold(BookkeepingStatus::default(), BookkeepingStatus::join)
     }
 
     /// Keys of all local replicas.
     pub fn keys(&self) -> u64 {
-        self.env.groups.values().map(group_keys).sum()
+        self.env.replicas.groups.values().map(group_keys).sum()
     }
 
     /// Everything that `quartet status` shows.
@@ -208,32 +208,39 @@ impl Core {
         let env = &self.env;
         let statistics = env.log.as_owned().map(Log::statistics).unwrap_or_default();
         Status {
-            cluster: env.config.identity.cluster,
-            node: env.me,
-            incarnation: env.config.identity.incarnation.0,
+            cluster: env.facts.config.identity.cluster,
+            node: env.facts.me,
+            incarnation: env.facts.config.identity.incarnation.0,
             version: env!("CARGO_PKG_VERSION"),
-            protocol: env.metadata.protocol(),
-            supported_protocol: env.config.speaks,
-            holds_upgrade: env.config.holds_upgrade,
-            cores: env.layout.count(),
+            protocol: env.facts.metadata.protocol(),
+            supported_protocol: env.facts.config.speaks,
+            holds_upgrade: env.facts.config.holds_upgrade,
+            cores: env.facts.layout.count(),
             ready: self.is_ready(),
             stopping: self.shutdown.is_stopping(),
-            nodes: env.metadata.members.keys().map(|node| self.node_status(*node, now)).collect(),
-            shards: env.routing.map().shards.iter().map(|placement| self.shard_status(placement)).collect(),
-            metadata: env.groups.get(&GroupId::METADATA).map(|group| self.group_status(group)),
+            nodes: env.facts.metadata.members.keys().map(|node| self.node_status(*node, now)).collect(),
+            shards: env
+                .facts
+                .routing
+                .map()
+                .shards
+                .iter()
+                .map(|placement| self.shard_status(placement))
+                .collect(),
+            metadata: env.replicas.groups.get(&GroupId::METADATA).map(|group| self.group_status(group)),
             metadata_placement: self.metadata_placement(),
-            rebuilding: env.rebuilding.len(),
+            rebuilding: env.replicas.rebuilding.len(),
             taking_over: self.taking_over(),
             catching_up: self.catching_up(),
-            outdated_users_on: self.revocations.members_with_outdated_users(env),
+            outdated_users_on: self.revocations.members_with_outdated_users(&env.facts, &env.outputs.outbox),
             data_bytes: self.allocated_bytes() + self.unresolved_bytes(),
             memory: self.memory_parts(),
-            weight_bytes: env.data_bytes(),
+            weight_bytes: env.replicas.data_bytes(),
             unresolved_bytes: self.unresolved_bytes(),
-            bookkeeping_budget_bytes: budget_bytes(&env.config, env.memory.limit_bytes()),
+            bookkeeping_budget_bytes: budget_bytes(&env.facts.config, env.memory.limit_bytes()),
             bookkeeping: self.bookkeeping(),
             stable_reads: self.stable_reads(),
-            migration: env.metadata.stage(),
+            migration: env.facts.metadata.stage(),
             memory_limit_bytes: env.memory.limit_bytes(),
             can_evict: env.memory.can_evict(),
             needed_bytes: env.memory.nodes().needed_bytes(),
@@ -242,14 +249,14 @@ impl Core {
             requests_under_way: self.coordinator.in_progress(),
             undecided: self.held_operations(),
             hints: self.held_hints(),
-            disk_free_bytes: env.disk_health.free_bytes(),
-            disk: match &env.disk_health {
+            disk_free_bytes: env.facts.disk_health.free_bytes(),
+            disk: match &env.facts.disk_health {
                 disk_health if disk_health.is_out() => "out",
                 disk_health if disk_health.is_low() => "low",
                 disk_health if disk_health.is_stalled() => "stalled",
                 _ => "ok",
             },
-            clock: match &env.time {
+            clock: match &env.facts.time {
                 time if time.is_own_wrong() => "wrong",
                 time if time.is_disputed() => "disputed",
                 _ => "ok",
@@ -262,18 +269,18 @@ impl Core {
                 segments: statistics.segments,
             },
             transfers: self.transfers.streams().in_progress(now.mono),
-            moves_paused: metadata::moves::is_paused(&env.metadata),
-            replication_factor: env.metadata.map.replication_factor,
-            leader_regions: env.routing.geography().leader_regions().to_vec(),
-            replace_after_ms: u64::try_from(env.replace_after().as_millis()).unwrap_or(u64::MAX),
+            moves_paused: metadata::moves::is_paused(&env.facts.metadata),
+            replication_factor: env.facts.metadata.map.replication_factor,
+            leader_regions: env.facts.routing.geography().leader_regions().to_vec(),
+            replace_after_ms: u64::try_from(env.facts.replace_after().as_millis()).unwrap_or(u64::MAX),
         }
     }
 
     fn node_status(&self, id: NodeId, now: Now) -> NodeStatus {
         let env = &self.env;
-        let member = &env.metadata.members[&id];
-        let heard = env.peers.get(id, now.mono);
-        let (state, heard_ms_ago, hears) = if id == env.me {
+        let member = &env.facts.metadata.members[&id];
+        let heard = env.facts.peers.get(id, now.mono);
+        let (state, heard_ms_ago, hears) = if id == env.facts.me {
             let state = if self.shutdown.is_stopping() { "stopping" } else { "up" };
             (state, Some(0), self.mesh.receives_from(now.mono))
         } else {
@@ -287,7 +294,7 @@ impl Core {
         };
         let via = self.mesh.hops().get(&id).copied().filter(|hop| *hop != id);
         let leads = |placement: &&ShardPlacement| self.known_leader(placement.shard.group()) == Some(id);
-        let membership = &env.metadata.membership;
+        let membership = &env.facts.metadata.membership;
         let has = |placement: &&Placement| placement.on(id).is_some() || placement.now.on(id).is_some();
         NodeStatus {
             id,
@@ -295,30 +302,38 @@ impl Core {
             http: member.http.to_string(),
             peer: member.peer.to_string(),
             incarnation: member.incarnation.0,
-            newest_protocol: if id == env.me { Some(offered_version(env)) } else { env.peers.speaks(id) },
+            newest_protocol: if id == env.facts.me {
+                Some(offered_version(&env.facts))
+            } else {
+                env.facts.peers.speaks(id)
+            },
             state,
             heard_ms_ago,
             round_trip: self.round_trip_status(id).filter(|_| state != "silent"),
             slow: self.leaders.slow_nodes().marked().contains(&id),
             hears,
             via,
-            leads: env.routing.map().shards.iter().filter(leads).count(),
+            leads: env.facts.routing.map().shards.iter().filter(leads).count(),
             replicas: membership.groups.values().filter(has).count(),
             leaving: match id {
                 _ if membership.removed.contains(&id) => "removed",
                 _ if membership.draining.contains(&id) => "drains",
                 _ => "no",
             },
-            replaced_by: env.metadata.sharing_address(id).find(|new| !env.answers(id) && env.answers(*new)),
+            replaced_by: env
+                .facts
+                .metadata
+                .sharing_address(id)
+                .find(|new| !env.facts.answers(id) && env.facts.answers(*new)),
             zone: membership.zones.get(&id).cloned(),
-            region: Some(env.metadata.regions.of(id).to_owned()).filter(|name| !name.is_empty()),
-            may_vote: env.routing.geography().may_vote(id),
-            clock_ahead_ms: env.time.ahead_ms(id),
+            region: Some(env.facts.metadata.regions.of(id).to_owned()).filter(|name| !name.is_empty()),
+            may_vote: env.facts.routing.geography().may_vote(id),
+            clock_ahead_ms: env.facts.time.ahead_ms(id),
         }
     }
 
     fn shard_status(&self, placement: &ShardPlacement) -> ShardStatus {
-        let replica_set = self.env.placement(placement.shard.group());
+        let replica_set = self.env.facts.placement(placement.shard.group());
         let nodes = |replicas: &[ReplicaId]| replicas.iter().map(|replica| replica.node()).collect();
         ShardStatus {
             followers: replica_set.map(|replica_set| nodes(&replica_set.now.learners)).unwrap_or_default(),
@@ -328,13 +343,18 @@ impl Core {
             last_slot: placement.last_slot.0,
             replicas: placement.replicas.clone(),
             leader: self.known_leader(placement.shard.group()),
-            rebuilding: self.env.rebuilding.contains(placement.shard.group()),
-            local: self.env.groups.get(&placement.shard.group()).map(|group| self.group_status(group)),
+            rebuilding: self.env.replicas.rebuilding.contains(placement.shard.group()),
+            local: self
+                .env
+                .replicas
+                .groups
+                .get(&placement.shard.group())
+                .map(|group| self.group_status(group)),
         }
     }
 
     fn metadata_placement(&self) -> MetadataPlacement {
-        let replicas = self.env.placement(GroupId::METADATA).map(|placement| &placement.now);
+        let replicas = self.env.facts.placement(GroupId::METADATA).map(|placement| &placement.now);
         MetadataPlacement {
             replicas: replicas.iter().flat_map(|it| it.iter()).map(ReplicaId::node).collect(),
             followers: replicas.iter().flat_map(|it| &it.learners).map(|learner| learner.node()).collect(),
@@ -344,9 +364,9 @@ impl Core {
 
     /// The round trip to a peer, with this worker's send window.
     fn round_trip_status(&self, id: NodeId) -> Option<RoundTripStatus> {
-        let round_trip = self.env.outbox.round_trips().of(id)?;
+        let round_trip = self.env.outputs.outbox.round_trips().of(id)?;
         let us = |span: Duration| u64::try_from(span.as_micros()).unwrap_or(u64::MAX);
-        let (window_bytes, in_flight_bytes) = self.env.outbox.window_usage(id);
+        let (window_bytes, in_flight_bytes) = self.env.outputs.outbox.window_usage(id);
         Some(RoundTripStatus {
             min_us: us(round_trip.minimum()),
             mean_us: us(round_trip.mean),
@@ -379,8 +399,8 @@ impl Core {
             request_ids: ids.filter(|ids| !ids.is_empty()).map(|ids| RequestIdStatus {
                 bytes: ids.bytes(),
                 is_full: ids.is_full(),
-                early_drop_age_ms: ids.early_drop_age_ms(self.env.now.wall_ms),
-                has_missed_retry: ids.has_missed_retry(self.env.now.wall_ms),
+                early_drop_age_ms: ids.early_drop_age_ms(self.env.facts.now.wall_ms),
+                has_missed_retry: ids.has_missed_retry(self.env.facts.now.wall_ms),
             }),
             bookkeeping: group_bookkeeping(group),
         }
@@ -388,7 +408,12 @@ impl Core {
 
     fn memory_parts(&self) -> MemoryParts {
         let own = MemoryParts { unresolved_writes: self.unresolved_bytes(), ..MemoryParts::default() };
-        self.env.groups.values().map(|group| group.machine().memory_parts()).fold(own, MemoryParts::with)
+        self.env
+            .replicas
+            .groups
+            .values()
+            .map(|group| group.machine().memory_parts())
+            .fold(own, MemoryParts::with)
     }
 
     /// This worker's counts.
@@ -396,12 +421,14 @@ impl Core {
         BatchStats {
             returns: self.coordinator.stats().returns,
             held: self.coordinator.returned_requests() as u64,
+            lock_wait: self.env.leader_counts.lock_wait,
             ..self.sequencer.with_sizes(self.env.batch_stats)
         }
     }
 
     fn watch_stats(&self) -> WatchStats {
-        let histories = || self.env.groups.values().filter_map(|group| group.machine().change_history());
+        let histories =
+            || self.env.replicas.groups.values().filter_map(|group| group.machine().change_history());
         let usage = self.coordinator.watch_usage();
         WatchStats {
             history_bytes: histories().map(|history| history.bytes()).sum(),

@@ -12,10 +12,12 @@ use crate::budgets::{recount_memory, share_usage};
 use crate::core::Core;
 use crate::disk::snapshot_files::{drive_snapshots, own_snapshot_piece};
 use crate::log_retention::trim_logs;
+use crate::members::leaders::Urgency;
 use crate::members::local_metadata::propose_migration;
 use crate::members::planner::register;
 use crate::members::protocol_version::offered_version;
 use crate::sleep::SWEEP_TICKS;
+use crate::transfers::Transfers;
 use crate::watches::{limit_backlogs, resize_histories};
 use group::Group;
 use group::eviction::Eviction;
@@ -34,53 +36,67 @@ const STRANDED_AFTER: Duration = Duration::from_secs(2);
 
 impl Core {
     pub(super) fn run_timers(&mut self) {
-        let now = self.env.now.mono;
+        let now = self.env.facts.now.mono;
         if self.coordinator.next_deadline().is_some_and(|deadline| deadline <= now) {
-            self.coordinator.timers(&self.env.routing);
+            self.coordinator.timers(&self.env.facts.routing);
         }
         if self.participant.next_deadline().is_some_and(|due| due <= now) {
-            self.participant.release_outcomes(&mut self.env);
+            self.participant.release_outcomes(&self.env.facts, &mut self.env.replicas);
         }
-        if self.timers.begin_tick(&self.env) {
+        if self.timers.begin_tick(&self.env.facts) {
             self.tick();
         }
-        if let Some(visits_groups) = self.timers.begin_announcement(&self.env) {
+        if let Some(visits_groups) = self.timers.begin_announcement(&self.env.facts) {
             self.announce(visits_groups);
             if visits_groups {
-                self.timers.groups_reviewed(&self.env);
-                resize_histories(&mut self.env, &mut self.watch_sources);
+                self.timers.groups_reviewed(&self.env.facts);
+                resize_histories(
+                    &self.env.facts,
+                    &mut self.env.replicas,
+                    &self.env.memory,
+                    &mut self.watch_sources,
+                );
             }
         }
     }
 
     fn tick(&mut self) {
-        let now = self.env.now.mono;
-        if self.env.layout.is_first() {
+        let now = self.env.facts.now.mono;
+        if self.env.facts.layout.is_first() {
             self.update_links();
         }
-        self.env.outbox.follow_echoes();
-        self.env.outbox.follow_absences(self.env.routing.members().keys().copied(), now);
+        self.env.outputs.outbox.follow_echoes();
+        self.env.outputs.outbox.follow_absences(self.env.facts.routing.members().keys().copied(), now);
         self.with_stable(|stable, ctx| stable.tick(ctx));
         self.follow_partitions();
-        self.coordinator.follow_sequencer(self.env.outbox.is_available(HOME, &self.env.routing));
-        self.pubsub.expire_broadcasts(&mut self.env, &mut self.coordinator);
-        self.tracking.poll_changes(&mut self.env);
-        self.watch_sources.retain(|id| self.env.groups.contains_key(id));
-        self.coordinator.timers(&self.env.routing);
-        self.transfers.tick(&mut self.env, &self.planner);
-        if !self.env.rebuilding.is_empty()
+        self.coordinator
+            .follow_sequencer(self.env.outputs.outbox.is_available(HOME, &self.env.facts.routing));
+        self.pubsub.expire_broadcasts(&self.env.facts, &mut self.env.outputs.outbox, &mut self.coordinator);
+        self.tracking.poll_changes(&self.env.facts, &self.env.replicas, &mut self.env.outputs.outbox);
+        self.watch_sources.retain(|id| self.env.replicas.groups.contains_key(id));
+        self.coordinator.timers(&self.env.facts.routing);
+        self.with_transfers(Transfers::tick);
+        let env = &mut self.env;
+        if !env.replicas.rebuilding.is_empty()
             || self.sequencer.is_active()
             || !self.coordinator.is_idle()
-            || !self.env.may_lead()
+            || !env.facts.may_lead()
             || self.snapshots.group_being_written().is_some()
         {
             self.timers.rouse();
         }
-        for id in self.timers.awake_groups(&mut self.env, &self.tentative, !self.shutdown.is_stopping()) {
-            let group = self.env.groups.get_mut(&id).expect("only local groups are awake");
-            group.replica().set_preferred(self.leaders.preferred(id) == Some(self.env.me));
-            group.tick(now, &self.env.config, self.agenda.lease_terms(), &self.env.outbox, &self.env.clock);
-            self.env.dirty.insert(id);
+        for id in self.timers.awake_groups(
+            &env.facts,
+            &mut env.replicas,
+            &env.clock,
+            &mut env.outputs.outbox,
+            &self.tentative,
+            !self.shutdown.is_stopping(),
+        ) {
+            let group = env.replicas.groups.get_mut(&id).expect("only local groups are awake");
+            group.replica().set_preferred(self.leaders.preferred(id) == Some(env.facts.me));
+            group.tick(now, &env.facts.config, self.agenda.lease_terms(), &env.outputs.outbox, &env.clock);
+            env.replicas.dirty.insert(id);
         }
         let visits_groups = !self.timers.sleep().rests() || self.timers.sleep().is_every(SWEEP_TICKS);
         if visits_groups {
@@ -88,64 +104,85 @@ impl Core {
         } else if self.eviction.is_on() {
             self.with_eviction(Eviction::report_accesses);
         }
-        self.budgets.report_memory(&mut self.env);
+        let env = &mut self.env;
+        self.budgets.report_memory(&env.facts, &mut env.replicas, &mut env.memory, &mut env.outputs.outbox);
         self.check_disk();
         if visits_groups {
             self.tick_replicas();
         }
-        self.backups.tick(&mut self.env);
+        let env = &mut self.env;
+        self.backups.tick(
+            &env.facts,
+            &mut env.replicas,
+            &env.clock,
+            &mut env.archive,
+            &mut env.remains,
+            &mut env.outputs.outbox,
+        );
         if self.shutdown.is_stopping() {
             let has_work = self.coordinator.in_progress() > 0
                 || !self.reads.has_none_at_siblings()
-                || self.wal.is_syncing(&self.env);
-            self.shutdown.stop_if_done(&mut self.env, &self.siblings, has_work);
+                || self.wal.is_syncing(&env.log);
+            self.shutdown.stop_if_done(&env.facts, &env.replicas, &mut env.outputs, &self.siblings, has_work);
         }
-        if !self.env.layout.is_alone() {
-            if self.env.layout.is_first() {
-                self.siblings.update_view(&mut self.env, &self.leaders);
+        if !env.facts.layout.is_alone() {
+            if env.facts.layout.is_first() {
+                self.siblings.update_view(&env.facts, &env.log, &mut env.outputs.outbox, &self.leaders);
             }
-            self.timers.doze(&self.env);
+            self.timers.doze(&env.facts);
         }
     }
 
     /// The timers of transactions, and the counts of memory.
     fn tick_shards(&mut self) {
-        let now = self.env.now.mono;
-        share_usage(&mut self.env, &self.tentative, &self.eviction);
-        limit_backlogs(&mut self.env);
+        let env = &mut self.env;
+        let now = env.facts.now.mono;
+        share_usage(
+            &env.facts,
+            &env.replicas,
+            &mut env.memory,
+            &mut env.outputs.outbox,
+            &self.tentative,
+            &self.eviction,
+        );
+        limit_backlogs(&env.facts, &mut env.replicas, &env.memory);
         let has_some = |group: &Group| {
             group.shard().is_some_and(|shard| !shard.two_phase().is_empty()) && group.view().serves
         };
         let with_transactions: Vec<GroupId> =
-            self.env.groups.iter().filter(|(_, group)| has_some(group)).map(|(id, _)| *id).collect();
+            env.replicas.groups.iter().filter(|(_, group)| has_some(group)).map(|(id, _)| *id).collect();
         for id in with_transactions {
             self.with_group(id, |group, ctx| group.check_transactions(now, ctx));
         }
-        let tick = self.env.config.tick;
+        let tick = self.env.facts.config.tick;
         self.with_sequencer(|sequencer, ctx| sequencer.tick(tick, ctx));
-        self.participant.tick(&mut self.env);
-        propose_migration(&mut self.env);
-        recount_memory(&mut self.env);
+        let env = &mut self.env;
+        self.participant.tick(&env.facts, &mut env.replicas, &mut env.remains, &mut env.outputs.outbox);
+        propose_migration(&env.facts, &mut env.replicas);
+        recount_memory(&env.facts, &mut env.replicas, &mut env.memory, &mut env.outputs.events);
         if self.eviction.is_on() {
             self.with_eviction(Eviction::tick);
         }
-        self.budgets.tick_quotas(&mut self.env, now);
+        let env = &mut self.env;
+        self.budgets.tick_quotas(&env.facts, &env.replicas, &env.memory, &mut env.outputs.outbox, now);
     }
 
     /// The timers that keep replicas equal, and their files short.
     fn tick_replicas(&mut self) {
         self.with_rebuilding(|rebuilding, ctx| rebuilding.ask(ctx));
         self.quarantine_diverged();
-        self.replicas.with_digests(&mut self.env, |digests, ctx| digests.compare(ctx));
+        let env = &mut self.env;
+        self.replica_changes
+            .with_digests(&env.facts, &env.replicas, &mut env.outputs, |digests, ctx| digests.compare(ctx));
         self.with_tentative(|tentative, ctx| tentative.tick(ctx));
         self.broadcast_commit();
-        trim_logs(&mut self.env, &self.transfers);
-        if drive_snapshots(&mut self.env, &self.tentative, &self.stable, &mut self.snapshots, &self.transfers)
-        {
+        let env = &mut self.env;
+        trim_logs(&env.facts, &mut env.replicas, &env.memory, &env.outputs.outbox, &self.transfers);
+        if self.with_snapshots(drive_snapshots) {
             if let Some(id) = self.snapshots.group_being_written() {
                 self.with_tentative(|tentative, ctx| tentative.journal_values_for_snapshot(ctx, id));
             }
-            own_snapshot_piece(&mut self.env, &self.stable, &mut self.snapshots, &self.transfers);
+            self.with_snapshots(own_snapshot_piece);
         }
     }
 
@@ -153,126 +190,160 @@ impl Core {
     /// side. An election among reachable nodes does not count.
     #[inline]
     pub fn has_lost_majority(&self) -> bool {
-        self.env.outbox.has_absences() && self.has_lost_majority_for(Duration::ZERO)
+        self.env.outputs.outbox.has_absences() && self.has_lost_majority_for(Duration::ZERO)
     }
 
     fn has_lost_majority_for(&self, span: Duration) -> bool {
-        self.env.placement(GroupId::METADATA).is_some_and(|placement| {
-            let present =
-                placement.now.voters.iter().filter(|it| !self.env.outbox.is_absent_for(it.node(), span));
+        let outbox = &self.env.outputs.outbox;
+        self.env.facts.placement(GroupId::METADATA).is_some_and(|placement| {
+            let present = placement.now.voters.iter().filter(|it| !outbox.is_absent_for(it.node(), span));
             present.count() < placement.now.quorum()
         })
     }
 
     /// Called once per tick.
     fn follow_partitions(&mut self) {
-        self.coordinator.follow_reach(&self.env.routing, &self.env.outbox);
+        let routing = &self.env.facts.routing;
+        let outbox = &self.env.outputs.outbox;
+        self.coordinator.follow_reach(routing, outbox);
         let mut stranded: Vec<NodeId> = Vec::new();
-        if self.env.outbox.has_absences() {
-            self.coordinator.give_up_unreachable(&self.env.routing, &self.env.outbox);
+        if outbox.has_absences() {
+            self.coordinator.give_up_unreachable(routing, outbox);
             if self.has_lost_majority_for(BLOCKED_TIMEOUT) {
                 self.coordinator.fail_blocked();
             } else if !self.has_lost_majority() {
-                let members = self.env.routing.members().keys().copied();
-                stranded.extend(members.filter(|node| self.env.outbox.is_absent_for(*node, STRANDED_AFTER)));
+                let members = routing.members().keys().copied();
+                stranded.extend(members.filter(|node| outbox.is_absent_for(*node, STRANDED_AFTER)));
             }
         }
-        self.coordinator.follow_stranded(stranded, &self.env.routing);
+        self.coordinator.follow_stranded(stranded, routing);
     }
 
     /// Checks peers and leaderships, then sends the announcement. Only the first worker sends it;
     /// the others report to that worker. Without `visits_groups`, their last reports stand.
     fn announce(&mut self, visits_groups: bool) {
-        let now = self.env.now.mono;
-        if self.env.layout.is_first() {
-            let geography = self.env.routing.geography();
+        let now = self.env.facts.now.mono;
+        if self.env.facts.layout.is_first() {
+            let env = &mut self.env;
+            let geography = env.facts.routing.geography();
             let members = geography.active_voting_members();
             let counts = |node| geography.may_vote(node);
-            let news = self.env.time.compare_clocks(now, members, counts, self.env.clock.newest());
-            self.env.events.extend(news);
-            self.revocations.check_contact(&self.env);
-            self.env.outbox.round_trips_mut().retain(|node| self.env.metadata.members.contains_key(&node));
+            let news = env.facts.time.compare_clocks(now, members, counts, env.clock.newest());
+            env.outputs.events.extend(news);
+            self.revocations.check_contact(&env.facts, &env.replicas, &env.outputs.outbox);
+            env.outputs
+                .outbox
+                .round_trips_mut()
+                .retain(|node| env.facts.metadata.members.contains_key(&node));
             let fresh = self.mesh.fresh();
             self.send_link_states(&fresh);
-            let silent = self.env.peers.tick(now, self.env.config.silence, &mut self.env.events);
-            self.env.outbox.fell_silent(silent, self.env.peers.overdue(now, self.env.config.silence));
-            self.leaders.find_slow_nodes(&mut self.env, |node| self.busy.has(node, now));
+            let env = &mut self.env;
+            let silent = env.facts.peers.tick(now, env.facts.config.silence, &mut env.outputs.events);
+            env.outputs.outbox.fell_silent(silent, env.facts.peers.overdue(now, env.facts.config.silence));
+            self.leaders.find_slow_nodes(&env.facts, &mut env.outputs, |node| self.busy.has(node, now));
             self.siblings.outdate_view();
         }
-        self.revocations.require_revocation(&self.env, false);
-        self.leaders.choose(&self.env, &self.shutdown);
+        self.revocations.require_revocation(&self.env.facts, &self.env.outputs.outbox, false);
+        self.leaders.choose(&self.env.facts, &self.env.outputs.outbox, &self.shutdown);
         if visits_groups {
             self.review_groups();
         }
-        if !self.env.layout.is_first() {
+        let env = &mut self.env;
+        if !env.facts.layout.is_first() {
             return;
         }
-        register(&mut self.env);
+        register(&env.facts, &mut env.outputs.outbox);
         if visits_groups {
-            self.replicas.restart_for_forced_recovery(&mut self.env, &mut self.shutdown);
-            self.planner.propose_changes(&mut self.env, &self.siblings);
+            self.replica_changes.restart_for_forced_recovery(
+                &env.facts,
+                &env.log,
+                &mut env.outputs,
+                &mut self.shutdown,
+            );
+            self.planner.propose_changes(
+                &env.facts,
+                &env.replicas,
+                &env.memory,
+                &mut env.outputs,
+                &self.siblings,
+            );
         }
         self.send_announcement();
+        let env = &mut self.env;
         if visits_groups {
-            self.planner.report_usage(&mut self.env, &self.siblings);
+            self.planner.report_usage(&env.facts, &env.memory, &mut env.outputs.outbox, &self.siblings);
         }
     }
 
     /// Moves this worker's leaderships and replicas, and reports on them.
     fn review_groups(&mut self) {
-        let now = self.env.now.mono;
-        let was_busy = self.busy.has_recent_own(self.env.outbox.round_trips().farthest(), now);
+        let env = &mut self.env;
+        let now = env.facts.now.mono;
+        let was_busy = self.busy.has_recent_own(env.outputs.outbox.round_trips().farthest(), now);
         let is_busy = |node| self.busy.has(node, now);
-        self.leaders.hand_over(&mut self.env, &self.transfers, &self.shutdown, was_busy, is_busy);
+        let urgency = self.leaders.urgency(&env.facts, &self.shutdown);
+        // If this node was busy a moment ago, its followers may be running the same slow write
+        // without having been reported yet. A busy successor would campaign much later, and with an
+        // outdated log.
+        if !was_busy || urgency != Urgency::MayWait {
+            self.leaders.hand_over(
+                &env.facts,
+                &mut env.replicas,
+                &mut env.outputs,
+                &self.transfers,
+                urgency,
+                is_busy,
+            );
+        }
         self.reconcile_replicas();
-        if self.env.config.planted.is(Planted::CoverageOutsideTheStream) {
+        if self.env.facts.config.planted.is(Planted::CoverageOutsideTheStream) {
             self.with_tentative(|tentative, ctx| tentative.send_coverage(ctx));
         }
-        let led = || self.env.groups.iter().filter(|(_, group)| group.view().leads);
+        let led = || self.env.replicas.groups.iter().filter(|(_, group)| group.view().leads);
         let led_shards = led().filter(|(id, _)| id.shard().is_some());
         let report = Report {
             is_routine: self.timers.is_review_routine(now),
-            metadata: self.env.metadata.index(),
+            metadata: self.env.facts.metadata.index(),
             leads: led().map(|(id, group)| (*id, group.view().term)).collect(),
             shard_weights: led_shards.clone().map(|(id, group)| (*id, group.machine().bytes())).collect(),
             shard_bytes: led_shards.map(|(id, group)| (*id, group.machine().allocated_bytes())).collect(),
             taking_over: self.readiness.missing_votes(),
             catching_up: self.readiness.groups_behind(),
             has_caught_up: self.readiness.is_caught_up(),
-            is_ready: self.readiness.are_replicas_ready(&self.env),
-            is_empty: self.env.groups.keys().next().is_none() && self.tentative.held() == 0,
+            is_ready: self.readiness.are_replicas_ready(&self.env.replicas),
+            is_empty: self.env.replicas.groups.keys().next().is_none() && self.tentative.held() == 0,
             closed: self.with_tentative(|tentative, ctx| tentative.closed_origin_watermarks(ctx)),
         };
-        if !self.env.layout.is_first() {
-            return self.env.outbox.post(CoreId::FIRST, WorkerMessage::Report(report));
+        if !self.env.facts.layout.is_first() {
+            return self.env.outputs.outbox.post(CoreId::FIRST, WorkerMessage::Report(report));
         }
         self.siblings.record_report(CoreId::FIRST, report);
     }
 
     fn send_announcement(&mut self) {
         let announce = Announce {
-            incarnation: self.env.config.identity.incarnation,
+            incarnation: self.env.facts.config.identity.incarnation,
             clock: self.env.clock.newest(),
             reading: ClockReading::default(),
             leads: self.siblings.reports().iter().flat_map(|report| &report.leads).copied().collect(),
             stopping: self.shutdown.is_stopping(),
-            unfit: !self.env.may_lead(),
-            metadata: self.env.metadata.index(),
+            unfit: !self.env.facts.may_lead(),
+            metadata: self.env.facts.metadata.index(),
             watermark: self.tentative.own_watermark(),
-            newest_protocol: offered_version(&self.env),
+            newest_protocol: offered_version(&self.env.facts),
         };
-        let peers: Vec<NodeId> = self.env.outbox.reachable().collect();
-        let watermarks = self.siblings.closed_everywhere(&self.env);
+        let peers: Vec<NodeId> = self.env.outputs.outbox.reachable().collect();
+        let watermarks = self.siblings.closed_everywhere(&self.env.facts);
         if !watermarks.is_empty() {
             self.with_tentative(|tentative, ctx| {
                 tentative.folded(ctx, ctx.outbox.me(), watermarks.clone());
             });
         }
         for node in peers {
-            let reading = self.env.time.reading_for(node, self.env.now.mono);
-            self.env.outbox.send(node, Message::Announce(Announce { reading, ..announce.clone() }));
+            let reading = self.env.facts.time.reading_for(node, self.env.facts.now.mono);
+            self.env.outputs.outbox.send(node, Message::Announce(Announce { reading, ..announce.clone() }));
             if !watermarks.is_empty() {
-                self.env.outbox.send(node, Message::Watermark { watermarks: watermarks.clone() });
+                self.env.outputs.outbox.send(node, Message::Watermark { watermarks: watermarks.clone() });
             }
         }
     }
@@ -280,10 +351,11 @@ impl Core {
     /// Checks disk health. Called once per tick.
     fn check_disk(&mut self) {
         let env = &mut self.env;
-        if env.layout.is_first() && env.with_disk_health(DiskHealth::tick) {
+        if env.facts.layout.is_first() && env.with_disk_health(DiskHealth::tick) {
             self.timers.announce_soon();
         }
         // As long as another node can lead, it can accept the writes that this one cannot.
-        self.coordinator.follow_disks(env.disk_health.is_out() && env.peers.eligible().is_empty());
+        self.coordinator
+            .follow_disks(env.facts.disk_health.is_out() && env.facts.peers.eligible().is_empty());
     }
 }

@@ -21,7 +21,7 @@ impl Core {
         for worker_message in worker_messages {
             let env = &mut self.env;
             match worker_message {
-                WorkerMessage::Message(sender, message) if sender.node() == env.me => {
+                WorkerMessage::Message(sender, message) if sender.node() == env.facts.me => {
                     self.message(sender, message)
                 }
                 WorkerMessage::Message(sender, message) => self.message_of_peer(sender, message),
@@ -36,11 +36,11 @@ impl Core {
                     if matches!(*input, Input::Change { .. })
                         && self.revocations.is_change_of_sibling_outdated(&self.siblings, from) => {}
                 WorkerMessage::Input(input) => self.step(now, *input),
-                WorkerMessage::Leader(group, term, node) if env.layout.is_first() => {
+                WorkerMessage::Leader(group, term, node) if env.facts.layout.is_first() => {
                     self.learn_leader(group, term, node)
                 }
                 WorkerMessage::Leader(group, term, node) => {
-                    env.routing.learn_leader(group, term, node);
+                    env.facts.routing.learn_leader(group, term, node);
                     self.coordinator.leader_changed();
                 }
                 WorkerMessage::Watermark(watermark) => {
@@ -56,25 +56,51 @@ impl Core {
                 WorkerMessage::Usage(usage) => env.memory.workers_mut().set_sibling(from, usage),
                 WorkerMessage::Ranks(ranks) => self.eviction.sibling_sampled(from, ranks, now.mono),
                 WorkerMessage::SnapshotTurn(message) => {
-                    self.transfers.turn_message(env, &self.planner, message)
+                    self.with_transfers(|transfers, ctx| transfers.turn_message(ctx, message))
                 }
-                WorkerMessage::KeepPointInTime(at) => self.backups.keep(env, at),
-                WorkerMessage::ReleasePointInTime(at) => self.backups.release(env, at),
-                WorkerMessage::Archive(order) => self.backups.archive(env, *order),
-                WorkerMessage::Follows(is_on) => self.tracking.follow_changes(env, from, is_on),
+                WorkerMessage::KeepPointInTime(at) => {
+                    self.backups.keep(&env.facts, &mut env.replicas, &mut env.remains, at)
+                }
+                WorkerMessage::ReleasePointInTime(at) => {
+                    self.backups.release(&mut env.replicas, &mut env.remains, at)
+                }
+                WorkerMessage::Archive(order) => self.backups.archive(
+                    &env.facts,
+                    &mut env.replicas,
+                    &mut env.archive,
+                    &mut env.remains,
+                    &mut env.outputs.outbox,
+                    *order,
+                ),
+                WorkerMessage::Follows(is_on) => self.tracking.follow_changes(
+                    &env.facts,
+                    &env.replicas,
+                    &mut env.outputs.outbox,
+                    from,
+                    is_on,
+                ),
                 WorkerMessage::FollowedSince(times) => self.tracking.followed_at_sibling(times),
                 WorkerMessage::ChangedUpTo(times) => self.tracking.reported(times),
-                WorkerMessage::Changed(changes) => self.tracking.changed_at_sibling(env, changes),
+                WorkerMessage::Changed(changes) => {
+                    self.tracking.changed_at_sibling(&mut env.outputs.out, changes)
+                }
                 WorkerMessage::Output(Output::Stopped) => self.siblings.one_stopped(),
                 WorkerMessage::Output(last @ (Output::Fatal { .. } | Output::Forgotten { .. })) => {
-                    self.shutdown.abort(env, last)
+                    self.shutdown.abort(&mut env.outputs.out, last)
                 }
-                WorkerMessage::Output(output) => env.out.push(output),
+                WorkerMessage::Output(output) => env.outputs.out.push(output),
                 WorkerMessage::Records { records, waiters, is_urgent } => {
                     if is_urgent {
                         self.wal.hurry();
                     }
-                    self.wal.take_records(env, from, records, waiters)
+                    self.wal.take_records(
+                        &env.facts,
+                        &mut env.log,
+                        &mut env.outputs.outbox,
+                        from,
+                        records,
+                        waiters,
+                    )
                 }
                 WorkerMessage::Report(report) => {
                     if self.siblings.record_report(from, report) {
@@ -88,13 +114,21 @@ impl Core {
                     self.with_tentative(|tentative, ctx| tentative.origin_message(ctx, from, message))
                 }
                 WorkerMessage::Subscribe(connection, subscription, is_on) => {
-                    self.pubsub.set_subscription(env, (from, connection), subscription, is_on);
+                    self.pubsub.set_subscription(&env.facts, (from, connection), subscription, is_on);
                 }
-                WorkerMessage::SubscriberCounts(counts) => self.pubsub.take_counts(env, counts),
-                WorkerMessage::CountsReceived(version) => self.pubsub.counts_received(env, from, version),
-                WorkerMessage::Broadcast(order, requester) => {
-                    self.pubsub.broadcast(env, &mut self.coordinator, order, requester)
+                WorkerMessage::SubscriberCounts(counts) => {
+                    self.pubsub.take_counts(&mut env.outputs.outbox, counts)
                 }
+                WorkerMessage::CountsReceived(version) => {
+                    self.pubsub.counts_received(&env.facts, &mut env.outputs.outbox, from, version)
+                }
+                WorkerMessage::Broadcast(order, requester) => self.pubsub.broadcast(
+                    &env.facts,
+                    &mut env.outputs,
+                    &mut self.coordinator,
+                    order,
+                    requester,
+                ),
                 WorkerMessage::Durable(worker_messages) => self.records_durable(worker_messages),
                 WorkerMessage::View(view) => self.take_view(now, *view),
                 WorkerMessage::Metadata(index, state, is_late) => {
@@ -102,11 +136,15 @@ impl Core {
                 }
                 WorkerMessage::Route(node, change) => self.route_changed(node, change),
                 WorkerMessage::Publish { publication, is_local } => {
-                    self.pubsub.deliver(env, &publication, is_local)
+                    self.pubsub.deliver(&mut env.outputs, &publication, is_local)
                 }
-                WorkerMessage::BroadcastReply(requester, reply) => {
-                    reply_to_requester(env, &mut self.coordinator, requester, reply)
-                }
+                WorkerMessage::BroadcastReply(requester, reply) => reply_to_requester(
+                    &env.facts,
+                    &mut env.outputs.outbox,
+                    &mut self.coordinator,
+                    requester,
+                    reply,
+                ),
             }
         }
     }
@@ -116,11 +154,11 @@ impl Core {
     #[inline]
     pub(super) fn learn_leader(&mut self, group: GroupId, term: Term, node: NodeId) {
         let env = &mut self.env;
-        if env.routing.learn_leader(group, term, node) {
+        if env.facts.routing.learn_leader(group, term, node) {
             self.coordinator.leader_changed();
-            match env.layout.is_first() {
-                true => env.outbox.post_to_all(|| WorkerMessage::Leader(group, term, node)),
-                false => env.outbox.post(CoreId::FIRST, WorkerMessage::Leader(group, term, node)),
+            match env.facts.layout.is_first() {
+                true => env.outputs.outbox.post_to_all(|| WorkerMessage::Leader(group, term, node)),
+                false => env.outputs.outbox.post(CoreId::FIRST, WorkerMessage::Leader(group, term, node)),
             }
         }
     }
@@ -128,12 +166,12 @@ impl Core {
     fn take_view(&mut self, now: Now, view: NodeView) {
         let env = &mut self.env;
         let NodeView { is_urgent: _, time, peers, slow_nodes, routes, disk_health, log } = view;
-        env.time = time;
-        env.peers = peers;
-        env.disk_health = disk_health;
+        env.facts.time = time;
+        env.facts.peers = peers;
+        env.facts.disk_health = disk_health;
         self.leaders.adopt_slow_nodes(slow_nodes);
-        self.revocations.require_revocation(env, false);
-        env.outbox.set_routes(routes);
+        self.revocations.require_revocation(&env.facts, &env.outputs.outbox, false);
+        env.outputs.outbox.set_routes(routes);
         env.log.set_stats(log);
         self.set_now(now);
     }

@@ -32,17 +32,21 @@ pub(crate) enum Purpose {
 }
 
 /// One worker's jobs.
-#[derive(Default)]
 pub(crate) struct DiskJobs {
+    layout: Layout,
     in_flight: BTreeMap<JobId, Purpose>,
     last: u64,
     conflict_records: Vec<ConflictRecord>,
 }
 
 impl DiskJobs {
+    pub(crate) fn new(layout: Layout) -> DiskJobs {
+        DiskJobs { layout, in_flight: BTreeMap::new(), last: 0, conflict_records: Vec::new() }
+    }
+
     /// Returns the ID of a new job, which must be the next output.
-    pub(crate) fn begin(&mut self, purpose: Purpose, layout: Layout, out: &mut Vec<Output>) -> JobId {
-        self.last = layout.number_after(self.last);
+    pub(crate) fn begin(&mut self, purpose: Purpose, out: &mut Vec<Output>) -> JobId {
+        self.last = self.layout.number_after(self.last);
         self.in_flight.insert(JobId(self.last), purpose);
         self.emit_conflict_records(out);
         JobId(self.last)

@@ -5,7 +5,8 @@
 //! released when its backup ends or stops renewing it. The base of an archive is kept in the same
 //! way.
 
-use crate::env::Env;
+use group::Replicas;
+use group::archive_buffer::ArchiveBuffer;
 use group::snapshots::{CapturedState, PointInTimeSnapshot};
 use proto::archive::{ArchiveLease, ArchiveOrder};
 use proto::hlc::Timestamp;
@@ -14,20 +15,30 @@ use proto::peer::Message;
 use proto::time::Mono;
 use std::collections::BTreeMap;
 use std::time::Duration;
+use storage::state::LazyFree;
+use worker::facts::Facts;
 use worker::limits::{BACKUP_LEASE_MS, MAX_BACKUPS};
+use worker::network::Outbox;
+use worker::time::Clock;
 
 /// For an archiver that wants the time, a shard is idle after this long without an entry.
 const IDLE_MS: u64 = 1_000;
 
 /// Starts or renews an archiver's lease, and gives idle shards an entry if it asks for that.
-fn keep_entries(env: &mut Env, lease: ArchiveLease) {
-    let at = Timestamp::from_wall_ms(env.now.wall_ms);
-    for (id, group) in env.groups.iter().filter(|(id, _)| lease.wants_time && id.shard().is_some()) {
+fn keep_entries(
+    facts: &Facts,
+    replicas: &Replicas,
+    archive: &mut ArchiveBuffer,
+    outbox: &mut Outbox,
+    lease: ArchiveLease,
+) {
+    let at = Timestamp::from_wall_ms(facts.now.wall_ms);
+    for (id, group) in replicas.groups.iter().filter(|(id, _)| lease.wants_time && id.shard().is_some()) {
         if group.view().leads && group.machine().last().wall_ms() + IDLE_MS < at.wall_ms() {
-            env.outbox.send(env.me, Message::TimeWanted { group: *id, at });
+            outbox.send(facts.me, Message::TimeWanted { group: *id, at });
         }
     }
-    env.archive.renew(lease, env.now.mono);
+    archive.renew(lease, facts.now.mono);
 }
 
 /// The backups in progress.
@@ -39,43 +50,60 @@ pub(crate) struct Backups {
 
 impl Backups {
     /// Keeps the state of all shards as of this time, or renews it.
-    pub(crate) fn keep(&mut self, env: &mut Env, at: Timestamp) {
-        self.leases.insert(at, env.now.mono + Duration::from_millis(BACKUP_LEASE_MS));
-        for (_, group) in env.groups.iter_mut().filter(|(id, _)| **id != GroupId::METADATA) {
+    pub(crate) fn keep(
+        &mut self,
+        facts: &Facts,
+        replicas: &mut Replicas,
+        remains: &mut LazyFree,
+        at: Timestamp,
+    ) {
+        self.leases.insert(at, facts.now.mono + Duration::from_millis(BACKUP_LEASE_MS));
+        for (_, group) in replicas.groups.iter_mut().filter(|(id, _)| **id != GroupId::METADATA) {
             group.request_point_in_time(at);
         }
         // The driver rejects backups above the limit, but it sees a lease expire a moment earlier.
         if self.leases.len() > MAX_BACKUPS
             && let Some((&stalest, _)) = self.leases.iter().min_by_key(|(_, until)| **until)
         {
-            self.release(env, stalest);
+            self.release(replicas, remains, stalest);
         }
     }
 
     /// Keeps or releases what an archiver needs.
-    pub(crate) fn archive(&mut self, env: &mut Env, order: ArchiveOrder) {
+    pub(crate) fn archive(
+        &mut self,
+        facts: &Facts,
+        replicas: &mut Replicas,
+        archive: &mut ArchiveBuffer,
+        remains: &mut LazyFree,
+        outbox: &mut Outbox,
+        order: ArchiveOrder,
+    ) {
         match order {
             ArchiveOrder::KeepBase(at) => {
-                let shards = env.groups.iter_mut().filter(|(id, _)| **id != GroupId::METADATA);
-                shards.for_each(|(_, group)| group.keep_base(at, env.config.planted));
-                self.keep(env, at);
+                let shards = replicas.groups.iter_mut().filter(|(id, _)| **id != GroupId::METADATA);
+                shards.for_each(|(_, group)| group.keep_base(at, facts.config.planted));
+                self.keep(facts, replicas, remains, at);
             }
-            ArchiveOrder::KeepEntries(lease) => keep_entries(env, lease),
-            ArchiveOrder::Release(archiver) => env.archive.release(archiver),
+            ArchiveOrder::KeepEntries(lease) => keep_entries(facts, replicas, archive, outbox, lease),
+            ArchiveOrder::Release(archiver) => archive.release(archiver),
         }
         #[cfg(debug_assertions)]
-        env.archive.check_invariants();
+        archive.check_invariants();
     }
 
     /// Releases the state as of this time.
-    pub(crate) fn release(&mut self, env: &mut Env, at: Timestamp) {
+    pub(crate) fn release(&mut self, replicas: &mut Replicas, remains: &mut LazyFree, at: Timestamp) {
         self.leases.remove(&at);
-        env.groups.values_mut().for_each(|group| group.release_point_in_time(at, &mut env.remains));
+        replicas.groups.values_mut().for_each(|group| group.release_point_in_time(at, remains));
     }
 
     /// See `Core::point_in_time_in_memory`.
-    pub(crate) fn point_in_time_in_memory<'a>(&self, env: &'a Env) -> Option<(GroupId, &'a CapturedState)> {
-        let groups = env.groups.iter().filter(|_| !self.leases.is_empty());
+    pub(crate) fn point_in_time_in_memory<'a>(
+        &self,
+        replicas: &'a Replicas,
+    ) -> Option<(GroupId, &'a CapturedState)> {
+        let groups = replicas.groups.iter().filter(|_| !self.leases.is_empty());
         let mut all = groups.flat_map(|(id, group)| group.points_in_time().iter().map(|it| (*id, it)));
         all.find_map(|(id, snapshot)| match snapshot {
             PointInTimeSnapshot::Kept(kept) if kept.stored.is_none() => Some((id, &**kept)),
@@ -85,18 +113,26 @@ impl Backups {
 
     /// Releases expired snapshots, and asks the leaders of idle shards for an entry after the time
     /// of a pending one.
-    pub(crate) fn tick(&mut self, env: &mut Env) {
-        env.archive.expire(env.now.mono);
+    pub(crate) fn tick(
+        &mut self,
+        facts: &Facts,
+        replicas: &mut Replicas,
+        clock: &Clock,
+        archive: &mut ArchiveBuffer,
+        remains: &mut LazyFree,
+        outbox: &mut Outbox,
+    ) {
+        archive.expire(facts.now.mono);
         if self.leases.is_empty() {
             return;
         }
-        while let Some((&at, _)) = self.leases.iter().find(|(_, until)| env.now.mono >= **until) {
-            self.release(env, at);
+        while let Some((&at, _)) = self.leases.iter().find(|(_, until)| facts.now.mono >= **until) {
+            self.release(replicas, remains, at);
         }
         // A leader would also grant a time in the near future. That would set the clocks of the
         // whole cluster forward, and expire keys early.
-        let now_ms = env.now.wall_ms.max(env.clock.newest().wall_ms());
-        for (id, group) in env.groups.iter() {
+        let now_ms = facts.now.wall_ms.max(clock.newest().wall_ms());
+        for (id, group) in replicas.groups.iter() {
             let leader = group.view().leader;
             let earliest = group
                 .points_in_time()
@@ -108,7 +144,7 @@ impl Backups {
                 && at.wall_ms() <= now_ms
                 && leader.0 != 0
             {
-                env.outbox.send(leader.node(), Message::TimeWanted { group: *id, at: at.next() });
+                outbox.send(leader.node(), Message::TimeWanted { group: *id, at: at.next() });
             }
         }
     }

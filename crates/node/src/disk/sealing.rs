@@ -7,19 +7,23 @@
 //! into the next one.
 
 use crate::disk::batching::Batching;
-use crate::disk::jobs::Purpose;
-use crate::env::Env;
+use crate::disk::jobs::{DiskJobs, Purpose};
+use crate::outputs::Outputs;
 use group::snapshots::Snapshots;
-use group::{Group, Logged};
+use group::{Group, Logged, Replicas};
 use instruments::Planted;
 use maps::{GroupSet, SmallMap};
 use proto::ids::{CoreId, GroupId, LogIndex};
 use proto::time::Mono;
 use std::collections::VecDeque;
+use std::time::Duration;
 use storage::disk::{DiskOp, Lane};
 use storage::log::{BatchNumber, Log, Record};
 use weak::Tentative;
+use worker::disk::SharedLog;
 use worker::event::Event;
+use worker::facts::Facts;
+use worker::network::Outbox;
 use worker::siblings::WorkerMessage;
 
 /// A batch that is being written.
@@ -94,8 +98,13 @@ impl WalBatches {
 
     /// When the queued records must be sealed, if they wait only for more writes.
     #[inline]
-    pub(crate) fn next_deadline(&self, env: &Env, tentative: &Tentative) -> Option<Mono> {
-        let waits = env.log.has_queued() && !self.is_syncing(env) && !awaits_segment(env);
+    pub(crate) fn next_deadline(
+        &self,
+        facts: &Facts,
+        log: &SharedLog,
+        tentative: &Tentative,
+    ) -> Option<Mono> {
+        let waits = log.has_queued() && !self.is_syncing(log) && !awaits_segment(facts, log);
         waits.then(|| self.batching.deadline(self.waiters(tentative)))
     }
 
@@ -106,57 +115,74 @@ impl WalBatches {
     }
 
     /// Whether records are being written.
-    pub(crate) fn is_syncing(&self, env: &Env) -> bool {
-        env.log.as_owned().is_some_and(Log::in_flight) || !self.handovers.parts.is_empty()
+    pub(crate) fn is_syncing(&self, log: &SharedLog) -> bool {
+        log.as_owned().is_some_and(Log::in_flight) || !self.handovers.parts.is_empty()
     }
 
     /// Seals all queued records as one batch, unless one is in flight or this one waits for more
     /// writes. Returns whether it has, or has sent them to the first worker.
     pub(crate) fn seal(
         &mut self,
-        env: &mut Env,
+        facts: &Facts,
+        replicas: &mut Replicas,
+        log: &mut SharedLog,
+        outputs: &mut Outputs,
         tentative: &mut Tentative,
         snapshots: &mut Snapshots,
     ) -> bool {
-        if !env.log.has_queued() || awaits_segment(env) {
+        if !log.has_queued() || awaits_segment(facts, log) {
             return false;
         }
-        if !env.layout.is_first() {
-            self.send_records(env, tentative, snapshots);
+        if !facts.layout.is_first() {
+            self.send_records(replicas, log, &mut outputs.outbox, tentative, snapshots);
             return true;
         }
-        self.batching.queued(env.now.mono);
+        self.batching.queued(facts.now.mono);
         let waiters = self.waiters(tentative);
-        if !self.batching.may_seal(env.now.mono, waiters) {
+        if !self.batching.may_seal(facts.now.mono, waiters) {
             return false;
         }
-        let log = env.log.owned_mut();
+        let log = log.owned_mut();
         let before = log.statistics().bytes;
         let Some((number, ops)) = log.seal() else { return false };
         let bytes = log.statistics().bytes - before;
         self.awaited = 0;
-        env.disk_health.sync_begins(env.now.mono);
-        self.batching.sealed(env.now.mono, waiters);
-        let own = self.close_part(env, tentative, snapshots);
+        self.batching.sealed(facts.now.mono, waiters);
+        let own = self.close_part(replicas, tentative, snapshots);
         let messages = std::mem::take(&mut self.handovers).messages;
-        env.job(Lane::Log, ops, Purpose::Batch(Batch { number, bytes, own, messages }));
+        outputs.job(Lane::Log, ops, Purpose::Batch(Batch { number, bytes, own, messages }));
         true
     }
 
-    fn send_records(&mut self, env: &mut Env, tentative: &mut Tentative, snapshots: &mut Snapshots) {
+    fn send_records(
+        &mut self,
+        replicas: &mut Replicas,
+        log: &mut SharedLog,
+        outbox: &mut Outbox,
+        tentative: &mut Tentative,
+        snapshots: &mut Snapshots,
+    ) {
         let waiters = std::mem::take(&mut self.awaited) + tentative.unsealed_replies();
-        let records = env.log.take_records();
+        let records = log.take_records();
         let is_urgent = self.batching.take_urgency();
-        env.outbox.post(CoreId::FIRST, WorkerMessage::Records { records, waiters, is_urgent });
-        let part = self.close_part(env, tentative, snapshots);
+        outbox.post(CoreId::FIRST, WorkerMessage::Records { records, waiters, is_urgent });
+        let part = self.close_part(replicas, tentative, snapshots);
         self.handovers.parts.push_back(part);
     }
 
     /// The first worker queues the records of a sibling.
-    pub(crate) fn take_records(&mut self, env: &mut Env, from: CoreId, records: Vec<Record>, waiters: usize) {
-        records.into_iter().for_each(|record| env.log.push_for(from, record));
-        if env.config.planted.is(Planted::DurableWhenHandedOver) {
-            return env.outbox.post(from, WorkerMessage::Durable(1));
+    pub(crate) fn take_records(
+        &mut self,
+        facts: &Facts,
+        log: &mut SharedLog,
+        outbox: &mut Outbox,
+        from: CoreId,
+        records: Vec<Record>,
+        waiters: usize,
+    ) {
+        records.into_iter().for_each(|record| log.push_for(from, record));
+        if facts.config.planted.is(Planted::DurableWhenHandedOver) {
+            return outbox.post(from, WorkerMessage::Durable(1));
         }
         *self.handovers.messages.entry(from).or_default() += 1;
         self.awaited += waiters;
@@ -164,15 +190,15 @@ impl WalBatches {
 
     fn close_part(
         &mut self,
-        env: &mut Env,
+        replicas: &mut Replicas,
         tentative: &mut Tentative,
         snapshots: &mut Snapshots,
     ) -> Completion {
-        let newest = |id| env.groups.get(&id).and_then(Group::newest_in_log).map(|work| (id, work));
+        let newest = |id| replicas.groups.get(&id).and_then(Group::newest_in_log).map(|work| (id, work));
         Completion {
             works: std::mem::take(&mut self.unsealed).filter_map(newest).collect(),
             journal: tentative.seal(),
-            finish_rebuild: env.rebuilding.take_persisted(),
+            finish_rebuild: replicas.rebuilding.take_persisted(),
             retire: snapshots.take_retiring(),
         }
     }
@@ -186,11 +212,17 @@ impl WalBatches {
     /// Every record is queued or in the one batch in flight, and its group learns when it is
     /// durable.
     #[cfg(debug_assertions)]
-    pub(crate) fn check_invariants(&self, env: &Env) {
+    pub(crate) fn check_invariants(
+        &self,
+        facts: &Facts,
+        replicas: &Replicas,
+        log: &SharedLog,
+        jobs: &DiskJobs,
+    ) {
         let mut batches = 0;
         let mut works: Vec<(GroupId, u64)> = Vec::new();
-        for (job, purpose) in env.jobs.in_flight() {
-            assert!(env.layout.core_of_number(job.0) == env.layout.me, "a job has another worker's ID");
+        for (job, purpose) in jobs.in_flight() {
+            assert!(facts.layout.core_of_number(job.0) == facts.layout.me, "a job has another worker's ID");
             if let Purpose::Batch(batch) = purpose {
                 batches += 1;
                 works.extend(&batch.own.works);
@@ -199,13 +231,13 @@ impl WalBatches {
         for part in &self.handovers.parts {
             works.extend(&part.works);
         }
-        let in_flight = usize::from(env.log.as_owned().is_some_and(Log::in_flight));
+        let in_flight = usize::from(log.as_owned().is_some_and(Log::in_flight));
         assert_eq!(batches, in_flight, "the WAL and the jobs disagree about the batch in flight");
         assert!(
-            env.log.has_queued() || self.unsealed.is_empty() && self.handovers.messages.is_empty(),
+            log.has_queued() || self.unsealed.is_empty() && self.handovers.messages.is_empty(),
             "a group or a sibling waits for a batch without records"
         );
-        for (id, group) in env.groups.iter() {
+        for (id, group) in replicas.groups.iter() {
             let Some(work) = group.newest_in_log() else { continue };
             assert!(
                 works.contains(&(*id, work)) || self.unsealed.contains(*id),
@@ -217,16 +249,21 @@ impl WalBatches {
 
 /// Whether the queued records wait until there is space for the next segment. Writing them now
 /// would fail and stop the node, which can still serve reads.
-fn awaits_segment(env: &Env) -> bool {
-    env.disk_health.is_out() && env.log.as_owned().is_some_and(Log::needs_segment)
+fn awaits_segment(facts: &Facts, log: &SharedLog) -> bool {
+    facts.disk_health.is_out() && log.as_owned().is_some_and(Log::needs_segment)
 }
 
 /// Tells the siblings that a batch is durable, and returns this worker's part.
-pub(crate) fn batch_durable(env: &mut Env, Batch { number, bytes, own, messages }: Batch) -> Completion {
-    env.log.owned_mut().completed(number);
-    let took = env.disk_health.sync_ends(env.now.mono);
-    env.outbox.round_trips_mut().record_fsync(took);
-    env.events.push(Event::LogSynced { bytes });
-    messages.into_iter().for_each(|(core, count)| env.outbox.post(core, WorkerMessage::Durable(count)));
+pub(crate) fn batch_durable(
+    log: &mut SharedLog,
+    outputs: &mut Outputs,
+    batch: Batch,
+    took: Duration,
+) -> Completion {
+    let Batch { number, bytes, own, messages } = batch;
+    log.owned_mut().completed(number);
+    outputs.outbox.round_trips_mut().record_fsync(took);
+    outputs.events.push(Event::LogSynced { bytes });
+    messages.into_iter().for_each(|(core, count)| outputs.outbox.post(core, WorkerMessage::Durable(count)));
     own
 }

@@ -1,8 +1,8 @@
 //! Reads of the local replica that ignore leadership and sessions, so that an operator can compare
 //! replicas.
 
-use crate::env::Env;
 use bytes::Bytes;
+use group::Replicas;
 use proto::hlc::Timestamp;
 use proto::ids::LogIndex;
 use proto::ops::Read;
@@ -13,6 +13,8 @@ use shard::ShardMachine;
 use shard::arbitration::overlay::{self, OverlayWrite};
 use shard::arbitration::{KeyView, Supply, format_writes};
 use weak::{Shard, Tentative};
+use worker::facts::Facts;
+use worker::time::Clock;
 
 /// One key in this node's replica.
 pub struct ReplicaKey<'a> {
@@ -53,17 +55,19 @@ impl ReplicaKey<'_> {
 
 /// See `Core::replica_key`.
 pub(crate) fn replica_key<'a>(
-    env: &'a Env,
+    facts: &Facts,
+    replicas: &'a Replicas,
+    clock: &Clock,
     tentative: &'a Tentative,
     key: &'a Bytes,
 ) -> Option<ReplicaKey<'a>> {
-    let id = env.routing.shard_of(slot_of(key)).group();
-    let group = env.groups.get(&id)?;
+    let id = facts.routing.shard_of(slot_of(key)).group();
+    let group = replicas.groups.get(&id)?;
     let machine = group.shard()?;
     let shard = tentative.shard(id);
     let held = shard.map(|shard| shard.writes_of(machine, key));
     let unresolved = held.unwrap_or_default();
-    let now_ms = env.clock.peek(env.now.wall_ms).max(machine.last()).wall_ms();
+    let now_ms = clock.peek(facts.now.wall_ms).max(machine.last()).wall_ms();
     let applied_at = machine.last();
     let version = machine.state().version_of(key);
     Some(ReplicaKey {

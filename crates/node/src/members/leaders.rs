@@ -4,15 +4,17 @@
 //! round trips, and exchanges reports with its peers. Nodes are compared only within their region,
 //! so distance alone is not slowness.
 
-use crate::env::Env;
+use crate::outputs::Outputs;
 use crate::shutdown::Shutdown;
 use crate::transfers::Transfers;
+use group::Replicas;
 use group::balancing::{LeaderRegions, Leadership};
 use proto::ids::{GroupId, NodeId};
 use proto::peer::Message;
 use proto::time::Mono;
 use worker::event::Event;
-use worker::network::{Detector, Tally};
+use worker::facts::Facts;
+use worker::network::{Detector, Outbox, Tally};
 
 /// The preferred leaders, and the rankings from which they follow.
 #[derive(Default)]
@@ -23,69 +25,105 @@ pub(crate) struct Leaders {
     slow_nodes: Tally,
 }
 
+/// How soon a node must transfer leaderships.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Urgency {
+    /// It is stopping, or unfit to lead.
+    AtOnce,
+    /// It is slow.
+    Soon,
+    /// A transfer would only improve the placement of leaders.
+    MayWait,
+}
+
 impl Leaders {
     /// Checks the peers, sends this node's report if it has one, and updates the marks.
-    pub(crate) fn find_slow_nodes(&mut self, env: &mut Env, is_busy: impl Fn(NodeId) -> bool) {
-        let now = env.now.mono;
-        let metadata = &env.metadata;
-        let mut regions: Vec<Vec<NodeId>> = env.routing.geography().by_region().into_values().collect();
+    pub(crate) fn find_slow_nodes(
+        &mut self,
+        facts: &Facts,
+        outputs: &mut Outputs,
+        is_busy: impl Fn(NodeId) -> bool,
+    ) {
+        let now = facts.now.mono;
+        let metadata = &facts.metadata;
+        let mut regions: Vec<Vec<NodeId>> = facts.routing.geography().by_region().into_values().collect();
         regions.iter_mut().for_each(|nodes| nodes.retain(|node| !metadata.is_replaced(*node)));
-        let is_peer = |node: &NodeId| *node != env.me && env.routing.geography().share_region(env.me, *node);
+        let is_peer =
+            |node: &NodeId| *node != facts.me && facts.routing.geography().share_region(facts.me, *node);
         let peers = regions.iter().flatten().copied().filter(is_peer);
         // The minimum ignores pauses and short queues. A peer that runs a slow command is not
         // checked, because that work would move with its leaders.
-        let usable = |node| env.outbox.round_trips().current_minimum(node, now).filter(|_| !is_busy(node));
+        let usable =
+            |node| outputs.outbox.round_trips().current_minimum(node, now).filter(|_| !is_busy(node));
         let round_trips: Vec<_> = peers.map(|node| (node, usable(node))).collect();
         self.slow_peers.observe(&round_trips, now);
 
         let slow: Vec<NodeId> = self.slow_peers.reported().collect();
         if !slow.is_empty() {
-            env.send_to_peers(&Message::SlowPeers { nodes: slow.clone() });
-            self.slow_nodes.record(env.me, slow, now);
+            outputs.outbox.send_to_peers(&Message::SlowPeers { nodes: slow.clone() });
+            self.slow_nodes.record(facts.me, slow, now);
         }
-        self.slow_nodes.count(env.me, &regions, now, &mut env.events);
+        self.slow_nodes.count(facts.me, &regions, now, &mut outputs.events);
     }
 
     /// Updates the preferred leader of each group.
-    pub(crate) fn choose(&mut self, env: &Env, shutdown: &Shutdown) {
-        let now = env.now.mono;
-        let mut eligible = env.peers.eligible();
-        eligible.retain(|node| env.outbox.reaches(*node));
-        if !shutdown.is_stopping() && env.may_lead() {
-            eligible.insert(env.me);
+    pub(crate) fn choose(&mut self, facts: &Facts, outbox: &Outbox, shutdown: &Shutdown) {
+        let now = facts.now.mono;
+        let mut eligible = facts.peers.eligible();
+        eligible.retain(|node| outbox.reaches(*node));
+        if !shutdown.is_stopping() && facts.may_lead() {
+            eligible.insert(facts.me);
         }
         let fast = eligible.difference(self.slow_nodes.marked()).copied().collect();
-        let by_region =
-            self.leader_regions.rank(env.me, &fast, env.routing.geography(), env.config.region_settle, now);
-        let metadata_replicas = env.metadata.metadata_replicas();
-        self.leadership.update(eligible, fast, by_region, &env.routing, &metadata_replicas, now);
+        let by_region = self.leader_regions.rank(
+            facts.me,
+            &fast,
+            facts.routing.geography(),
+            facts.config.region_settle,
+            now,
+        );
+        let metadata_replicas = facts.metadata.metadata_replicas();
+        self.leadership.update(eligible, fast, by_region, &facts.routing, &metadata_replicas, now);
     }
 
-    /// Begins the leadership transfers that are due. If this node `was_busy` a moment ago, its
-    /// followers may be running the same slow write without having been reported yet.
+    /// How soon this node must give up the leaderships that it should not have.
+    pub(crate) fn urgency(&self, facts: &Facts, shutdown: &Shutdown) -> Urgency {
+        if shutdown.is_stopping() || !facts.may_lead() {
+            Urgency::AtOnce
+        } else if self.slow_nodes.marked().contains(&facts.me) {
+            Urgency::Soon
+        } else {
+            Urgency::MayWait
+        }
+    }
+
+    /// Begins the leadership transfers that are due.
     pub(crate) fn hand_over(
         &mut self,
-        env: &mut Env,
+        facts: &Facts,
+        replicas: &mut Replicas,
+        outputs: &mut Outputs,
         transfers: &Transfers,
-        shutdown: &Shutdown,
-        was_busy: bool,
+        urgency: Urgency,
         is_busy: impl Fn(NodeId) -> bool,
     ) {
-        let now = env.now.mono;
-        let at_once = shutdown.is_stopping() || !env.may_lead();
-        let may_wait = !at_once && !self.slow_nodes.marked().contains(&env.me);
-        // A busy successor would campaign much later, and with an outdated log.
-        if may_wait && was_busy {
-            return;
-        }
+        let now = facts.now.mono;
+        let at_once = urgency == Urgency::AtOnce;
+        let may_wait = urgency == Urgency::MayWait;
         // A new leader would begin the snapshot again.
         let stays = |group| may_wait && transfers.streams().is_fetched(group);
-        let may_take = |group, node| env.outbox.reaches(node) && !is_busy(node) && !stays(group);
-        let begun =
-            self.leadership.hand_over(env.me, at_once, env.config.settle, now, &mut env.groups, may_take);
+        let may_take = |group, node| outputs.outbox.reaches(node) && !is_busy(node) && !stays(group);
+        let begun = self.leadership.hand_over(
+            facts.me,
+            at_once,
+            facts.config.settle,
+            now,
+            &mut replicas.groups,
+            may_take,
+        );
         for (group, to) in begun {
-            env.dirty.insert(group);
-            env.events.push(Event::TransferBegun { group, to });
+            replicas.dirty.insert(group);
+            outputs.events.push(Event::TransferBegun { group, to });
         }
     }
 

@@ -1,92 +1,59 @@
-//! This node's copy of the cluster metadata: members, shard map, settings and users. It is also
-//! stored in a file.
+//! Keeps this node's copy of the cluster metadata (`worker::facts::LocalMetadata`) up to date. The
+//! copy is also stored in a file.
 //!
 //! A node with a replica of the metadata group copies that replica's state. Any other node fetches
 //! it from a peer that announces a newer copy. So does a node whose replica has no leader, because
 //! the replica may have been removed without its knowledge. Only the group's leader proposes
 //! changes.
 
-use crate::env::Env;
 use bytes::Bytes;
-use metadata::state::MetadataState;
+use group::Replicas;
 use proto::ids::{GroupId, LogIndex, NodeId};
-use proto::key_events::{self, KeyEvents};
 use proto::migration::Stage;
 use proto::peer::Message;
+use worker::facts::Facts;
+use worker::network::Outbox;
 
-/// The copy, with the settings that every request needs in parsed form.
-pub(crate) struct LocalMetadata {
-    state: MetadataState,
-    index: LogIndex,
-    key_events: KeyEvents,
-    migration: Stage,
-}
-
-impl LocalMetadata {
-    pub(crate) fn new(index: LogIndex, state: MetadataState) -> LocalMetadata {
-        let letters = state.settings.get(key_events::SETTING);
-        let key_events = letters.and_then(|letters| KeyEvents::parse(letters.as_bytes())).unwrap_or_default();
-        LocalMetadata { index, key_events, migration: state.migration(), state }
-    }
-
-    /// The position in the metadata group's log to which the copy corresponds.
-    pub(crate) fn index(&self) -> LogIndex {
-        self.index
-    }
-
-    pub(crate) fn advance_to(&mut self, index: LogIndex) {
-        self.index = index;
-    }
-
-    /// The cluster's keyspace notification setting.
-    pub(crate) fn key_events(&self) -> KeyEvents {
-        self.key_events
-    }
-
-    /// The cluster's stage of migration.
-    #[inline]
-    pub(crate) fn stage(&self) -> Stage {
-        self.migration
-    }
-}
-
-impl std::ops::Deref for LocalMetadata {
-    type Target = MetadataState;
-
-    fn deref(&self) -> &MetadataState {
-        &self.state
-    }
+/// Whether the metadata is known to be the newest: its replica here serves as leader, or a majority
+/// is reachable and no node has a newer one.
+pub(crate) fn is_metadata_current(facts: &Facts, replicas: &Replicas) -> bool {
+    let heard = facts.metadata.members.keys().filter_map(|node| facts.announcement_of(*node));
+    let newest = heard.map(|announce| announce.metadata).max();
+    replicas.leads_metadata()
+        || facts.reaches_majority()
+            && newest.is_some_and(|newest| (LogIndex(1)..=facts.metadata.index()).contains(&newest))
 }
 
 /// Proposes a metadata change, if this node leads the metadata group.
-pub(crate) fn propose_metadata(env: &mut Env, change: Bytes) {
-    let group = env.groups.get_mut(&GroupId::METADATA).filter(|group| group.view().serves);
+pub(crate) fn propose_metadata(replicas: &mut Replicas, change: Bytes) {
+    let group = replicas.groups.get_mut(&GroupId::METADATA).filter(|group| group.view().serves);
     if let Some(group) = group {
         group.leader().propose_metadata(change);
-        env.dirty.insert(GroupId::METADATA);
+        replicas.dirty.insert(GroupId::METADATA);
     }
 }
 
 /// Sends the metadata to a node that has an older copy.
-pub(crate) fn metadata_wanted(env: &mut Env, from: NodeId, have: LogIndex) {
-    if have < env.metadata.index() {
-        let index = env.metadata.index();
-        let state = env.metadata.encode();
-        env.outbox.send(from, Message::MetadataCopy { index, state });
+pub(crate) fn metadata_wanted(facts: &Facts, outbox: &mut Outbox, from: NodeId, have: LogIndex) {
+    if have < facts.metadata.index() {
+        let index = facts.metadata.index();
+        let state = facts.metadata.encode();
+        outbox.send(from, Message::MetadataCopy { index, state });
     }
 }
 
 /// Brings the shards that this worker leads to the cluster's stage of migration, which holds or
 /// releases their expiry.
-pub(crate) fn propose_migration(env: &mut Env) {
-    if env.metadata.stage() == Stage::default() {
+pub(crate) fn propose_migration(facts: &Facts, replicas: &mut Replicas) {
+    if facts.metadata.stage() == Stage::default() {
         return;
     }
-    for (id, group) in env.groups.iter_mut() {
-        if group.shard().is_some_and(|shard| shard.migration() < env.metadata.stage()) && group.view().serves
+    for (id, group) in replicas.groups.iter_mut() {
+        if group.shard().is_some_and(|shard| shard.migration() < facts.metadata.stage())
+            && group.view().serves
         {
-            group.leader().propose_migration(env.metadata.stage());
-            env.dirty.insert(*id);
+            group.leader().propose_migration(facts.metadata.stage());
+            replicas.dirty.insert(*id);
         }
     }
 }

@@ -15,13 +15,14 @@
 //!
 //! Forced removal, and removal of an unreachable node, go to the metadata group directly.
 
-use crate::env::Env;
 use crate::members::local_metadata::propose_metadata;
 use crate::members::protocol_version::{
     VersionProposer, may_be_held_too_early, member_versions, propose_version,
 };
+use crate::outputs::Outputs;
 use crate::siblings::Siblings;
 use bytes::Bytes;
+use group::Replicas;
 use maps::SmallMap;
 use metadata::capacity::{Capacities, Capacity};
 use metadata::moves::{Planned, Situation, plan};
@@ -33,6 +34,9 @@ use proto::versions::Versions;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use worker::event::Event;
+use worker::facts::Facts;
+use worker::memory::Memory;
+use worker::network::Outbox;
 
 /// How often the metadata leader plans moves.
 const PLAN_INTERVAL: Duration = Duration::from_millis(500);
@@ -53,48 +57,61 @@ pub(crate) struct Planner {
 
 impl Planner {
     /// Proposes the changes that are due, on the first worker.
-    pub(crate) fn propose_changes(&mut self, env: &mut Env, siblings: &Siblings) {
-        self.leave_if_empty(env, siblings);
-        self.raise_version(env);
-        self.plan_members(env);
+    pub(crate) fn propose_changes(
+        &mut self,
+        facts: &Facts,
+        replicas: &Replicas,
+        memory: &Memory,
+        outputs: &mut Outputs,
+        siblings: &Siblings,
+    ) {
+        self.leave_if_empty(facts, &mut outputs.outbox, siblings);
+        self.raise_version(facts, replicas, &mut outputs.outbox);
+        self.plan_members(facts, replicas, memory, outputs);
     }
 
     /// Sends this node's report to every peer. A node gets no replica before it has reported. So a
     /// new one waits until its region is recorded, and takes no vote by mistake.
-    pub(crate) fn report_usage(&mut self, env: &mut Env, siblings: &Siblings) {
+    pub(crate) fn report_usage(
+        &mut self,
+        facts: &Facts,
+        memory: &Memory,
+        outbox: &mut Outbox,
+        siblings: &Siblings,
+    ) {
         let awaits_region =
-            env.unrecorded_region().is_some() && !env.metadata.membership.has_replicas(env.me);
-        if !env.config.reports_usage || awaits_region {
+            facts.unrecorded_region().is_some() && !facts.metadata.membership.has_replicas(facts.me);
+        if !facts.config.reports_usage || awaits_region {
             return;
         }
-        let above_reserve = |free: u64| free.saturating_sub(env.config.disk_reserve_bytes);
+        let above_reserve = |free: u64| free.saturating_sub(facts.config.disk_reserve_bytes);
         let reports = || siblings.reports().iter();
-        let memory = reports().flat_map(|report| &report.shard_bytes).copied();
+        let sizes = reports().flat_map(|report| &report.shard_bytes).copied();
         let weights = reports().flat_map(|report| &report.shard_weights).copied();
-        let greater = weights.zip(memory.clone()).filter(|(weight, memory)| weight.1 > memory.1);
+        let greater = weights.zip(sizes.clone()).filter(|(weight, size)| weight.1 > size.1);
         let weights: Vec<_> = greater.map(|(weight, _)| weight).collect();
-        let shard_bytes = memory.collect();
+        let shard_bytes = sizes.collect();
         let usage = Usage {
-            memory_limit_bytes: env.memory.capacity_bytes(),
-            spare_disk_bytes: match env.disk_health.is_low() {
+            memory_limit_bytes: memory.capacity_bytes(),
+            spare_disk_bytes: match facts.disk_health.is_low() {
                 true => Some(0),
-                false => env.disk_health.free_bytes().map(above_reserve),
+                false => facts.disk_health.free_bytes().map(above_reserve),
             },
             shard_bytes,
         };
-        env.send_to_peers(&Message::Usage(usage.clone()));
+        outbox.send_to_peers(&Message::Usage(usage.clone()));
         if !weights.is_empty() {
-            env.send_to_peers(&Message::ShardWeights { weights: weights.clone() });
+            outbox.send_to_peers(&Message::ShardWeights { weights: weights.clone() });
         }
-        self.usage_reported(env, env.me, usage);
+        self.usage_reported(facts, facts.me, usage);
         self.weights_reported(weights);
     }
 
     /// Keeps a member's report.
-    pub(crate) fn usage_reported(&mut self, env: &Env, from: NodeId, usage: Usage) {
+    pub(crate) fn usage_reported(&mut self, facts: &Facts, from: NodeId, usage: Usage) {
         let Usage { memory_limit_bytes, spare_disk_bytes, shard_bytes } = usage;
         let known = &mut self.capacities;
-        let metadata = &env.metadata;
+        let metadata = &facts.metadata;
         known.nodes.insert(from, Capacity { memory_limit_bytes, spare_disk_bytes, cache_limit_bytes: None });
         known.nodes.retain(|node, _| metadata.members.contains_key(node));
         let groups = &metadata.membership.groups;
@@ -111,101 +128,103 @@ impl Planner {
     }
 
     /// The last reports.
-    fn capacities(&self, env: &Env) -> Capacities {
+    fn capacities(&self, facts: &Facts, memory: &Memory) -> Capacities {
         let mut known = self.capacities.clone();
-        known.needs_reports = env.config.reports_usage;
-        if env.metadata.protocol() >= Versions::BALANCED_PLACEMENT {
+        known.needs_reports = facts.config.reports_usage;
+        if facts.metadata.protocol() >= Versions::BALANCED_PLACEMENT {
             // A full cache has no limit in `Usage`. Only its other report distinguishes it from an
             // unlimited node.
             known.nodes.retain(|node, capacity| {
                 let is_hidden = capacity.memory_limit_bytes.is_none();
-                let limit = env.memory.nodes().limit_of(*node).filter(|limit| limit.evicts || is_hidden);
+                let limit = memory.nodes().limit_of(*node).filter(|limit| limit.evicts || is_hidden);
                 capacity.cache_limit_bytes = limit.map(|limit| limit.limit_bytes);
-                !is_hidden || env.memory.nodes().has_reported(*node)
+                !is_hidden || memory.nodes().has_reported(*node)
             });
         }
         known
     }
 
     /// Handles a metadata change from a peer.
-    pub(crate) fn change_arrived(&mut self, env: &mut Env, change: Bytes) {
-        if change == own_removal(env).encode() {
+    pub(crate) fn change_arrived(&mut self, facts: &Facts, replicas: &mut Replicas, change: Bytes) {
+        if change == own_removal(facts).encode() {
             self.is_to_leave = true;
         } else {
-            propose_metadata(env, change);
+            propose_metadata(replicas, change);
         }
     }
 
-    fn leave_if_empty(&mut self, env: &mut Env, siblings: &Siblings) {
-        self.is_to_leave &= env.metadata.membership.draining.contains(&env.me);
+    fn leave_if_empty(&mut self, facts: &Facts, outbox: &mut Outbox, siblings: &Siblings) {
+        self.is_to_leave &= facts.metadata.membership.draining.contains(&facts.me);
         if self.is_to_leave
-            && siblings.current_reports(env).all(|report| report.is_some_and(|report| report.is_empty))
+            && siblings.current_reports(facts).all(|report| report.is_some_and(|report| report.is_empty))
         {
-            env.propose_to_metadata(&own_removal(env));
+            outbox.propose_to_metadata(&facts.routing, &own_removal(facts));
         }
     }
 
     /// Plans further changes, if this node leads the metadata group.
-    fn plan_members(&mut self, env: &mut Env) {
-        let now = env.now.mono;
-        let leads = env.leads_metadata();
-        self.note_silence(env);
-        if !leads || now - self.planned < PLAN_INTERVAL || !env.config.moves_replicas {
+    fn plan_members(&mut self, facts: &Facts, replicas: &Replicas, memory: &Memory, outputs: &mut Outputs) {
+        let now = facts.now.mono;
+        let leads = replicas.leads_metadata();
+        self.note_silence(facts);
+        if !leads || now - self.planned < PLAN_INTERVAL || !facts.config.moves_replicas {
             return;
         }
         self.planned = now;
-        for planned in self.plan(env) {
-            env.events.push(Event::MovePlanned { why: planned.why });
-            env.propose_to_metadata(&planned.change);
+        for planned in self.plan(facts, memory) {
+            outputs.events.push(Event::MovePlanned { why: planned.why });
+            outputs.outbox.propose_to_metadata(&facts.routing, &planned.change);
         }
     }
 
     /// Records which nodes are silent, and since when. The time does not run while a node's whole
     /// region is silent. Otherwise the first of them to return would get the replicas of the
     /// others.
-    fn note_silence(&mut self, env: &Env) {
-        let now = env.now.mono;
-        for nodes in env.routing.geography().by_region().values() {
-            let is_region_silent = !nodes.iter().any(|node| env.answers(*node));
+    fn note_silence(&mut self, facts: &Facts) {
+        let now = facts.now.mono;
+        for nodes in facts.routing.geography().by_region().values() {
+            let is_region_silent = !nodes.iter().any(|node| facts.answers(*node));
             for node in nodes {
-                if env.answers(*node) {
+                if facts.answers(*node) {
                     self.silent_since.remove(node);
                 } else if is_region_silent || !self.silent_since.contains_key(node) {
                     self.silent_since.insert(*node, now);
                 }
             }
         }
-        self.silent_since.retain(|node, _| env.metadata.members.contains_key(node));
+        self.silent_since.retain(|node, _| facts.metadata.members.contains_key(node));
     }
 
     /// See `Core::plan`.
-    pub(crate) fn plan(&self, env: &Env) -> Vec<Planned> {
-        plan(&env.metadata, &self.situation(env))
+    pub(crate) fn plan(&self, facts: &Facts, memory: &Memory) -> Vec<Planned> {
+        plan(&facts.metadata, &self.situation(facts, memory))
     }
 
     /// See `Core::situation`.
-    pub(crate) fn situation(&self, env: &Env) -> Situation {
+    pub(crate) fn situation(&self, facts: &Facts, memory: &Memory) -> Situation {
         let silent = &self.silent_since;
-        let replace_after = env.replace_after();
-        let is_lost = |since: &Mono| env.now.mono - *since >= replace_after;
+        let replace_after = facts.replace_after();
+        let is_lost = |since: &Mono| facts.now.mono - *since >= replace_after;
         Situation {
             silent: silent.keys().copied().collect(),
             lost: silent.iter().filter(|(_, since)| is_lost(since)).map(|(node, _)| *node).collect(),
-            capacities: self.capacities(env),
+            capacities: self.capacities(facts, memory),
         }
     }
 
     /// Proposes a newer version, if that is due.
-    fn raise_version(&mut self, env: &mut Env) {
-        let Some((_, leader)) = env.routing.group_leader(GroupId::METADATA) else { return };
-        if leader == env.me && !env.leads_metadata() || may_be_held_too_early(env) {
+    fn raise_version(&mut self, facts: &Facts, replicas: &Replicas, outbox: &mut Outbox) {
+        let Some((_, leader)) = facts.routing.group_leader(GroupId::METADATA) else { return };
+        if leader == facts.me && !replicas.leads_metadata() || may_be_held_too_early(facts) {
             return;
         }
         // `None` is less than every version, so one unknown version leaves the result unknown.
-        let common = member_versions(env).min().flatten();
+        let common = member_versions(facts).min().flatten();
         let proposer = &mut self.version_proposer;
-        if let Some(version) = proposer.poll(env.me, leader, env.metadata.protocol(), common, env.now.mono) {
-            propose_version(env, version);
+        if let Some(version) =
+            proposer.poll(facts.me, leader, facts.metadata.protocol(), common, facts.now.mono)
+        {
+            propose_version(facts, outbox, version);
         }
     }
 
@@ -216,32 +235,35 @@ impl Planner {
 }
 
 /// Handles a metadata change requested on this node.
-pub(crate) fn request_change(env: &mut Env, change: &Change) {
+pub(crate) fn request_change(facts: &Facts, outbox: &mut Outbox, change: &Change) {
     match *change {
-        Change::Remove { node, force: false } if env.answers(node) => {
-            env.outbox.send(node, Message::ProposeMetadata { change: change.encode() });
+        Change::Remove { node, force: false } if facts.answers(node) => {
+            outbox.send(node, Message::ProposeMetadata { change: change.encode() });
         }
         // The effect of a setting depends on the version under which it is applied.
-        Change::Setting { .. } | Change::Settings(_) | Change::Users(_) if env.routing.awaits_protocol() => {
-            propose_version(env, Versions::OURS.oldest);
-            env.propose_to_metadata(change);
+        Change::Setting { .. } | Change::Settings(_) | Change::Users(_)
+            if facts.routing.awaits_protocol() =>
+        {
+            propose_version(facts, outbox, Versions::OURS.oldest);
+            outbox.propose_to_metadata(&facts.routing, change);
         }
-        _ => env.propose_to_metadata(change),
+        _ => outbox.propose_to_metadata(&facts.routing, change),
     }
 }
 
-fn own_removal(env: &Env) -> Change {
-    Change::Remove { node: env.me, force: false }
+fn own_removal(facts: &Facts) -> Change {
+    Change::Remove { node: facts.me, force: false }
 }
 
 /// Proposes this incarnation, its addresses and its region until the cluster metadata has them.
-pub(crate) fn register(env: &mut Env) {
-    let member = &env.config.member;
-    let known = env.metadata.members.get(&env.me);
+pub(crate) fn register(facts: &Facts, outbox: &mut Outbox) {
+    let member = &facts.config.member;
+    let known = facts.metadata.members.get(&facts.me);
     if !known.is_some_and(|known| known == member || known.incarnation > member.incarnation) {
-        env.propose_to_metadata(&Change::MemberStarted { member: member.clone() });
+        outbox.propose_to_metadata(&facts.routing, &Change::MemberStarted { member: member.clone() });
     }
-    if let Some(region) = env.unrecorded_region().filter(|_| !env.routing.awaits_protocol()) {
-        env.propose_to_metadata(&Change::Region { node: env.me, region: region.clone() });
+    if let Some(region) = facts.unrecorded_region().filter(|_| !facts.routing.awaits_protocol()) {
+        outbox
+            .propose_to_metadata(&facts.routing, &Change::Region { node: facts.me, region: region.clone() });
     }
 }

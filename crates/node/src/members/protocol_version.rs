@@ -14,12 +14,13 @@
 //! A running node of the previous release may hold the cluster below the oldest version. This node
 //! then proposes nothing, and stops.
 
-use crate::env::Env;
 use metadata::state::{Change, PROTOCOL_SETTING};
 use proto::ids::NodeId;
 use proto::time::Mono;
 use proto::versions::Versions;
 use std::time::Duration;
+use worker::facts::Facts;
+use worker::network::Outbox;
 
 /// How often a node repeats its proposal.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
@@ -62,53 +63,54 @@ impl VersionProposer {
 }
 
 /// The newest version to which this node lets the cluster switch.
-pub(crate) fn offered_version(env: &Env) -> u8 {
-    if env.config.holds_upgrade {
-        env.metadata.protocol().max(Versions::OURS.oldest)
+pub(crate) fn offered_version(facts: &Facts) -> u8 {
+    if facts.config.holds_upgrade {
+        facts.metadata.protocol().max(Versions::OURS.oldest)
     } else {
-        env.config.speaks
+        facts.config.speaks
     }
 }
 
 /// Whether a peer that offers this version holds the cluster below the oldest one of this build.
-pub(crate) fn is_held_too_early(env: &Env, offer: u8) -> bool {
-    env.routing.awaits_protocol() && offer < Versions::OURS.oldest
+pub(crate) fn is_held_too_early(facts: &Facts, offer: u8) -> bool {
+    facts.routing.awaits_protocol() && offer < Versions::OURS.oldest
 }
 
 /// Whether a running member does that, or has yet to announce its offer, which then counts as 0.
-pub(crate) fn may_be_held_too_early(env: &Env) -> bool {
-    let mut announced = env.metadata.members.keys().filter_map(|node| env.announcement_of(*node));
-    announced.any(|announce| is_held_too_early(env, announce.newest_protocol))
+pub(crate) fn may_be_held_too_early(facts: &Facts) -> bool {
+    let mut announced = facts.metadata.members.keys().filter_map(|node| facts.announcement_of(*node));
+    announced.any(|announce| is_held_too_early(facts, announce.newest_protocol))
 }
 
 /// See `Core::may_raise_version`.
-pub(crate) fn may_raise_version(env: &Env) -> bool {
-    let next = env.metadata.protocol() + 1;
-    member_versions(env).all(|newest| newest.is_none_or(|newest| newest >= next))
+pub(crate) fn may_raise_version(facts: &Facts) -> bool {
+    let next = facts.metadata.protocol() + 1;
+    member_versions(facts).all(|newest| newest.is_none_or(|newest| newest >= next))
 }
 
-pub(crate) fn propose_version(env: &mut Env, version: u8) {
+pub(crate) fn propose_version(facts: &Facts, outbox: &mut Outbox, version: u8) {
     let name = PROTOCOL_SETTING.to_owned();
     let value = version.to_string();
-    env.propose_to_metadata(&Change::Setting { name, value });
+    outbox.propose_to_metadata(&facts.routing, &Change::Setting { name, value });
 }
 
 /// The newest version that each member offers, if this node knows it. A silent member does
 /// not count if it was replaced, or was removed and has no replicas: it will not return.
-pub(crate) fn member_versions(env: &Env) -> impl Iterator<Item = Option<u8>> {
-    let membership = &env.metadata.membership;
+pub(crate) fn member_versions(facts: &Facts) -> impl Iterator<Item = Option<u8>> {
+    let membership = &facts.metadata.membership;
     let is_gone = |node: NodeId| {
-        env.metadata.is_replaced(node) || membership.removed.contains(&node) && !membership.has_replicas(node)
+        facts.metadata.is_replaced(node)
+            || membership.removed.contains(&node) && !membership.has_replicas(node)
     };
-    let members = env.metadata.members.keys().copied();
-    members.filter(move |node| env.answers(*node) || !is_gone(*node)).map(|node| {
-        if node == env.me {
-            return Some(offered_version(env));
+    let members = facts.metadata.members.keys().copied();
+    members.filter(move |node| facts.answers(*node) || !is_gone(*node)).map(|node| {
+        if node == facts.me {
+            return Some(offered_version(facts));
         }
         // A silent member may return with the previous release, or hold the upgrade. Only a
         // cluster that does not serve yet relies on its last offer.
-        let offer = env.peers.speaks(node).or_else(|| env.config.initial_versions.get(&node).copied());
-        offer.filter(|_| env.answers(node) || env.routing.awaits_protocol())
+        let offer = facts.peers.speaks(node).or_else(|| facts.config.initial_versions.get(&node).copied());
+        offer.filter(|_| facts.answers(node) || facts.routing.awaits_protocol())
     })
 }
 

@@ -31,9 +31,8 @@
 //! A vote counts when the directory lists it and the local replica has left the joint
 //! configuration. In the joint configuration the group would still need the old majority.
 
-use crate::env::Env;
 use crate::limits::MAX_LEADER_WAIT_MS;
-use group::Group;
+use group::{Group, Replicas};
 use maps::SmallMap;
 use metadata::moves::is_paused;
 use metadata::placement::Placement;
@@ -45,7 +44,10 @@ use proto::peer::{Message, ReadRequirement};
 use proto::tentative::Dots;
 use proto::time::Mono;
 use std::time::Duration;
+use worker::disk::SharedLog;
+use worker::facts::Facts;
 use worker::limits::DEFAULT_DEADLINE_MS;
+use worker::network::Outbox;
 
 /// The n-th round is short if it takes at most n times this.
 const SHORT_ROUND: Duration = Duration::from_secs(1);
@@ -113,13 +115,19 @@ pub(crate) struct Readiness {
 
 impl Readiness {
     /// Advances the current round. Runs with each announcement.
-    pub(crate) fn check_catch_up(&mut self, env: &mut Env) {
-        let now = env.now.mono;
+    pub(crate) fn check_catch_up(
+        &mut self,
+        facts: &Facts,
+        replicas: &Replicas,
+        log: &SharedLog,
+        outbox: &mut Outbox,
+    ) {
+        let now = facts.now.mono;
         while !self.catch_up.is_complete {
             if self.catch_up.round.is_some() {
-                let awaited = self.poll_groups(env);
+                let awaited = self.poll_groups(facts, replicas, log, outbox);
                 let catch_up = &mut self.catch_up;
-                catch_up.awaited = awaited.iter().filter(|id| env.layout.has(**id)).count();
+                catch_up.awaited = awaited.iter().filter(|id| facts.layout.has(**id)).count();
                 if !awaited.is_empty() {
                     return;
                 }
@@ -134,20 +142,28 @@ impl Readiness {
 
     /// Asks for the missing targets, and returns the groups that the round waits for. Every worker
     /// waits for the metadata, which determines its replicas.
-    fn poll_groups(&mut self, env: &mut Env) -> Vec<GroupId> {
-        let now = env.now.mono;
-        let has_planner = reachable_leader(env, GroupId::METADATA).is_some();
+    fn poll_groups(
+        &mut self,
+        facts: &Facts,
+        replicas: &Replicas,
+        log: &SharedLog,
+        outbox: &mut Outbox,
+    ) -> Vec<GroupId> {
+        let now = facts.now.mono;
+        let has_planner = reachable_leader(facts, replicas, GroupId::METADATA).is_some();
         // Only the leader of the metadata group moves votes.
         let can_get_votes = !self.catch_up.gives_up_on(GroupId::METADATA, has_planner, now);
         let mut awaited = Vec::new();
-        for id in env.metadata.membership.groups.keys().copied().collect::<Vec<_>>() {
+        for id in facts.metadata.membership.groups.keys().copied().collect::<Vec<_>>() {
             let lacks_vote = can_get_votes && self.takeover.missing.contains(&id);
-            if !lacks_vote && id != GroupId::METADATA && !is_listed_in(env, id) {
+            if !lacks_vote && id != GroupId::METADATA && !is_listed_in(facts, log, id) {
                 continue;
             }
-            let leader = reachable_leader(env, id);
+            let leader = reachable_leader(facts, replicas, id);
             if !self.catch_up.gives_up_on(id, leader.is_some(), now)
-                && (lacks_vote || !leader.is_some_and(|leader| self.poll_replica(env, id, leader)))
+                && (lacks_vote
+                    || !leader
+                        .is_some_and(|leader| self.poll_replica(facts, replicas, log, outbox, id, leader)))
             {
                 awaited.push(id);
             }
@@ -156,16 +172,24 @@ impl Readiness {
     }
 
     /// Whether this worker has reached its target in a group. Asks the leader if it has none.
-    fn poll_replica(&self, env: &mut Env, id: GroupId, leader: NodeId) -> bool {
-        let group = env.groups.get(&id);
+    fn poll_replica(
+        &self,
+        facts: &Facts,
+        replicas: &Replicas,
+        log: &SharedLog,
+        outbox: &mut Outbox,
+        id: GroupId,
+        leader: NodeId,
+    ) -> bool {
+        let group = replicas.groups.get(&id);
         let catch_up = &self.catch_up;
-        if leader == env.me {
+        if leader == facts.me {
             return group.is_none_or(|group| group.view().serves);
         }
         if id == GroupId::METADATA {
-            return env.announced_leader(id).is_some_and(|(_, announce)| {
-                env.metadata.index() >= announce.metadata
-                    && (!is_listed_in(env, id)
+            return facts.announced_leader(id).is_some_and(|(_, announce)| {
+                facts.metadata.index() >= announce.metadata
+                    && (!is_listed_in(facts, log, id)
                         || group.is_some_and(|group| group.applied() >= announce.metadata))
             });
         }
@@ -177,61 +201,61 @@ impl Readiness {
         let read = Message::ForwardRead {
             group: id,
             id: catch_up.read_id(id),
-            incarnation: env.config.identity.incarnation,
+            incarnation: facts.config.identity.incarnation,
             demand: ReadRequirement::Everything { after_write: 0, dots: Dots::NONE },
             deadline_ms: DEFAULT_DEADLINE_MS,
             read: Read::Key(KeyRead::Exists { keys: Vec::new() }),
         };
-        env.outbox.send(leader, read);
+        outbox.send(leader, read);
         false
     }
 
     /// Handles a leader's reply to the read for a target.
     #[cold]
-    pub(crate) fn target_received(&mut self, env: &Env, reply: &Message) {
+    pub(crate) fn target_received(&mut self, facts: &Facts, replicas: &Replicas, reply: &Message) {
         let Message::ReadReply { incarnation, id, outcome: Outcome::Done { certificate, .. }, .. } = *reply
         else {
             return;
         };
         let group = GroupId(id as u32);
         let catch_up = &mut self.catch_up;
-        if incarnation == env.config.identity.incarnation
+        if incarnation == facts.config.identity.incarnation
             && id == catch_up.read_id(group)
-            && env.groups.contains_key(&group)
+            && replicas.groups.contains_key(&group)
         {
             catch_up.targets.entry(group).or_insert(certificate.as_of);
         }
     }
 
     /// Counts the groups of this worker in which the node must still get a vote.
-    pub(crate) fn count_missing_votes(&mut self, env: &Env) {
+    pub(crate) fn count_missing_votes(&mut self, facts: &Facts, replicas: &Replicas) {
         let takeover = &mut self.takeover;
         let is_in_progress = !takeover.is_complete;
-        let started = *takeover.started.get_or_insert(env.now.mono);
+        let started = *takeover.started.get_or_insert(facts.now.mono);
 
-        let metadata = &env.metadata;
+        let metadata = &facts.metadata;
         let predecessors: Vec<NodeId> =
-            metadata.sharing_address(env.me).filter(|node| !env.answers(*node)).collect();
-        let geography = env.routing.geography();
+            metadata.sharing_address(facts.me).filter(|node| !facts.answers(*node)).collect();
+        let geography = facts.routing.geography();
         let is_joining = is_in_progress
-            && geography.may_vote(env.me)
-            && metadata.membership.newcomers.contains_key(&env.me)
+            && geography.may_vote(facts.me)
+            && metadata.membership.newcomers.contains_key(&facts.me)
             && !is_paused(metadata);
-        if predecessors.is_empty() && !is_joining || !metadata.takes_replicas(env.me) {
+        if predecessors.is_empty() && !is_joining || !metadata.takes_replicas(facts.me) {
             self.takeover.missing.clear();
             self.takeover.is_complete = true;
             return;
         }
 
         // Right after startup, a peer may be up although nothing has arrived from it.
-        let may_be_up = |node: NodeId| env.answers(node) || env.now.mono - started < env.config.silence;
+        let may_be_up = |node: NodeId| facts.answers(node) || facts.now.mono - started < facts.config.silence;
         let hosts = || geography.voting_members().filter(|node| metadata.takes_replicas(*node));
         let running = hosts().filter(|node| may_be_up(*node)).count();
         let possible = hosts().filter(|node| may_be_up(*node) || !metadata.is_replaced(*node)).count();
         let is_missing = |id: &GroupId, placement: &Placement, hosts: usize| {
             let voters = || placement.now.voters.iter().map(|voter| voter.node());
-            if voters().any(|node| node == env.me) {
-                return is_in_progress && !votes_in(env, *id);
+            if voters().any(|node| node == facts.me) {
+                return is_in_progress && !votes_in(replicas, *id);
             }
             let wanted = match id.shard() {
                 Some(_) => TOLERANT_VOTERS.min(metadata.map.replication_factor as usize),
@@ -242,7 +266,7 @@ impl Readiness {
                 || is_joining && staying < wanted && hosts >= wanted
         };
         let missing_with = |hosts: usize| -> Vec<GroupId> {
-            let own = metadata.membership.groups.iter().filter(|(id, _)| env.layout.has(**id));
+            let own = metadata.membership.groups.iter().filter(|(id, _)| facts.layout.has(**id));
             own.filter(|(id, placement)| is_missing(id, placement, hosts)).map(|(id, _)| *id).collect()
         };
         // A peer that is silent for a moment must not end the wait for the votes that follow.
@@ -253,9 +277,9 @@ impl Readiness {
     }
 
     /// See `Core::are_replicas_ready`.
-    pub(crate) fn are_replicas_ready(&self, env: &Env) -> bool {
-        let mut views = env.groups.values().map(Group::view);
-        env.rebuilding.is_empty()
+    pub(crate) fn are_replicas_ready(&self, replicas: &Replicas) -> bool {
+        let mut views = replicas.groups.values().map(Group::view);
+        replicas.rebuilding.is_empty()
             && self.missing_votes() == 0
             && views.all(|view| view.leader.0 != 0 && (!view.leads || view.serves))
     }
@@ -274,27 +298,27 @@ impl Readiness {
 }
 
 /// Whether a group's current configuration has a replica of this worker that was not deleted.
-fn is_listed_in(env: &Env, id: GroupId) -> bool {
-    let listed = env.metadata.membership.groups[&id].now.on(env.me);
-    env.layout.has(id) && listed.is_some_and(|replica| env.log.gone(id).is_none_or(|gone| replica > gone))
+fn is_listed_in(facts: &Facts, log: &SharedLog, id: GroupId) -> bool {
+    let listed = facts.metadata.membership.groups[&id].now.on(facts.me);
+    facts.layout.has(id) && listed.is_some_and(|replica| log.gone(id).is_none_or(|gone| replica > gone))
 }
 
-fn reachable_leader(env: &Env, id: GroupId) -> Option<NodeId> {
-    let leads = match env.groups.get(&id) {
+fn reachable_leader(facts: &Facts, replicas: &Replicas, id: GroupId) -> Option<NodeId> {
+    let leads = match replicas.groups.get(&id) {
         Some(group) => group.view().leads,
         // No message reports that another worker has stopped leading.
         None => {
-            !env.layout.has(id)
-                && env.routing.group_leader(id).is_some_and(|(_, leader)| leader == env.me)
-                && env.reaches_majority()
+            !facts.layout.has(id)
+                && facts.routing.group_leader(id).is_some_and(|(_, leader)| leader == facts.me)
+                && facts.reaches_majority()
         }
     };
-    if leads { Some(env.me) } else { env.announced_leader(id).map(|(leader, _)| leader) }
+    if leads { Some(facts.me) } else { facts.announced_leader(id).map(|(leader, _)| leader) }
 }
 
 /// Whether the local replica is a voter of a configuration that is not joint.
-fn votes_in(env: &Env, id: GroupId) -> bool {
-    env.groups.get(&id).map(|group| group.replica_ref()).is_some_and(|replica| {
+fn votes_in(replicas: &Replicas, id: GroupId) -> bool {
+    replicas.groups.get(&id).map(|group| group.replica_ref()).is_some_and(|replica| {
         let configuration = replica.configuration();
         configuration.voters.contains(&replica.id()) && configuration.voters_outgoing.is_empty()
     })

@@ -19,12 +19,12 @@
 use crate::disk::damage::DamagedSnapshots;
 use crate::disk::jobs::Purpose;
 use crate::disk::recovery::empty_machine;
-use crate::env::Env;
 use crate::members::forced_recovery;
+use crate::outputs::Outputs;
 use crate::shutdown::Shutdown;
 use coordinator::Coordinator;
-use group::Report;
 use group::state_digests::{DigestContext, Digests};
+use group::{Replicas, Report};
 use instruments::Planted;
 use maps::SmallMap;
 use metadata::state::{Change, MetadataState};
@@ -37,7 +37,10 @@ use std::time::Duration;
 use storage::data_dir::DataDirState;
 use storage::disk::Lane;
 use storage::snapshot;
+use storage::state::LazyFree;
+use worker::disk::SharedLog;
 use worker::event::Event;
+use worker::facts::Facts;
 use worker::io::Output;
 use worker::network::{Outbox, ResendTimer};
 
@@ -84,90 +87,118 @@ impl ReplicaChanges {
     }
 
     /// Creates the replicas assigned to this node.
-    pub(crate) fn begin_new_replicas(&self, env: &mut Env, coordinator: &mut Coordinator) {
-        let placements = &env.metadata.membership.groups;
+    pub(crate) fn begin_new_replicas(
+        &self,
+        facts: &Facts,
+        replicas: &mut Replicas,
+        log: &SharedLog,
+        events: &mut Vec<Event>,
+        coordinator: &mut Coordinator,
+    ) {
+        let placements = &facts.metadata.membership.groups;
         let mut new = Vec::new();
-        for (id, placement) in placements.iter().filter(|(id, _)| env.layout.has(**id)) {
-            let Some(replica) = placement.on(env.me) else { continue };
-            let is_gone = env.log.gone(*id).is_some_and(|gone| replica <= gone)
-                && !env.config.planted.is(Planted::LateCopyMakesReplica);
-            if !is_gone && !env.groups.contains_key(id) && !env.rebuilding.contains(*id) {
+        for (id, placement) in placements.iter().filter(|(id, _)| facts.layout.has(**id)) {
+            let Some(replica) = placement.on(facts.me) else { continue };
+            let is_gone = log.gone(*id).is_some_and(|gone| replica <= gone)
+                && !facts.config.planted.is(Planted::LateCopyMakesReplica);
+            if !is_gone && !replicas.groups.contains_key(id) && !replicas.rebuilding.contains(*id) {
                 new.push((*id, replica));
             }
         }
         for (id, replica) in new {
-            self.begin_rebuild(env, coordinator, id, replica);
-            env.events.push(Event::ReplicaWanted { group: id });
+            self.begin_rebuild(facts, replicas, coordinator, id, replica);
+            events.push(Event::ReplicaWanted { group: id });
         }
     }
 
     /// Starts rebuilding the local replica of a group from an empty state machine.
     pub(crate) fn begin_rebuild(
         &self,
-        env: &mut Env,
+        facts: &Facts,
+        replicas: &mut Replicas,
         coordinator: &mut Coordinator,
         id: GroupId,
         replica: ReplicaId,
     ) {
-        let genesis = MetadataState::genesis(&env.config.bootstrap_set);
-        let machine = empty_machine(id, &genesis, env.config.planted);
-        env.rebuilding.restart((id, replica), machine, &env.config, &self.data_dir);
+        let genesis = MetadataState::genesis(&facts.config.bootstrap_set);
+        let machine = empty_machine(id, &genesis, facts.config.planted);
+        replicas.rebuilding.restart((id, replica), machine, &facts.config, &self.data_dir);
         coordinator.leader_changed();
     }
 
     /// Asks a group's voters for permission to delete the local replica, if that is due.
-    pub(crate) fn ask_to_leave(&mut self, env: &mut Env, id: GroupId, replica: ReplicaId) {
-        if !is_due(&mut self.asked, id, env.now.mono, &env.outbox) {
+    pub(crate) fn ask_to_leave(
+        &mut self,
+        facts: &Facts,
+        outbox: &mut Outbox,
+        id: GroupId,
+        replica: ReplicaId,
+    ) {
+        if !is_due(&mut self.asked, id, facts.now.mono, outbox) {
             return;
         }
-        let placement = &env.metadata.membership.groups[&id];
+        let placement = &facts.metadata.membership.groups[&id];
         let peers: BTreeSet<NodeId> = placement.now.voters.iter().map(|voter| voter.node()).collect();
         for peer in peers {
-            env.outbox.send(peer, Message::MayGo { group: id, replica });
+            outbox.send(peer, Message::MayGo { group: id, replica });
         }
     }
 
     /// Stops the local replica of a group, and frees its data. Returns its ID.
-    pub(crate) fn remove(&mut self, env: &mut Env, id: GroupId) -> Option<ReplicaId> {
+    pub(crate) fn remove(
+        &mut self,
+        replicas: &mut Replicas,
+        remains: &mut LazyFree,
+        id: GroupId,
+    ) -> Option<ReplicaId> {
         self.digests.forget(id);
-        let group = env.groups.remove(&id)?;
+        let group = replicas.groups.remove(&id)?;
         let replica = group.replica_ref().id();
         if let StateMachine::Shard(shard) = group.into_machine() {
-            env.remains.absorb(&mut shard.into_lazy_free());
+            remains.absorb(&mut shard.into_lazy_free());
         }
         Some(replica)
     }
 
     /// Reports a leader's new configuration to the metadata group, if that is due.
-    pub(crate) fn report_configuration(&mut self, env: &mut Env, id: GroupId, report: Report) {
+    pub(crate) fn report_configuration(
+        &mut self,
+        facts: &Facts,
+        outbox: &mut Outbox,
+        id: GroupId,
+        report: Report,
+    ) {
         let Report { at, replica_set } = report;
-        if is_due(&mut self.reported, id, env.now.mono, &env.outbox) {
-            env.propose_to_metadata(&Change::Configured { group: id, at, replicas: replica_set });
+        if is_due(&mut self.reported, id, facts.now.mono, outbox) {
+            outbox.propose_to_metadata(
+                &facts.routing,
+                &Change::Configured { group: id, at, replicas: replica_set },
+            );
         }
     }
 
     /// Records a remote replica's request to be rebuilt.
-    pub(crate) fn note_rebuilding_peer(&mut self, env: &Env, id: GroupId, replica: ReplicaId) {
-        let Some(placement) = env.placement(id) else { return };
+    pub(crate) fn note_rebuilding_peer(&mut self, facts: &Facts, id: GroupId, replica: ReplicaId) {
+        let Some(placement) = facts.placement(id) else { return };
         let requests = self.rebuild_requests.entry(id).or_default();
-        requests.insert(replica, env.now.mono);
+        requests.insert(replica, facts.now.mono);
         requests.retain(|replica, _| placement.now.voters.contains(replica));
     }
 
     /// See `Core::rebuilding_voters`.
-    pub(crate) fn rebuilding_voters(&self, env: &Env, id: GroupId) -> Vec<NodeId> {
-        let Some(placement) = env.placement(id) else { return Vec::new() };
-        let is_led = match env.groups.get(&id) {
+    pub(crate) fn rebuilding_voters(&self, facts: &Facts, replicas: &Replicas, id: GroupId) -> Vec<NodeId> {
+        let Some(placement) = facts.placement(id) else { return Vec::new() };
+        let is_led = match replicas.groups.get(&id) {
             Some(group) => group.view().leader.0 != 0,
-            None => env.announced_leader(id).is_some(),
+            None => facts.announced_leader(id).is_some(),
         };
         if is_led || placement.force_recovered().is_some() {
             return Vec::new();
         }
         let is_waiting = |voter: &&ReplicaId| {
             let asked = self.rebuild_requests.get(&id).and_then(|requests| requests.get(voter));
-            asked.is_some_and(|asked| env.now.mono - *asked < REQUEST_LIFETIME)
-                || env.rebuilding.awaiting_snapshot().any(|local| local == (id, **voter))
+            asked.is_some_and(|asked| facts.now.mono - *asked < REQUEST_LIFETIME)
+                || replicas.rebuilding.awaiting_snapshot().any(|local| local == (id, **voter))
         };
         placement.now.voters.iter().filter(is_waiting).map(|voter| voter.node()).collect()
     }
@@ -175,47 +206,61 @@ impl ReplicaChanges {
     /// Runs `body` on the state digests with their context.
     pub(crate) fn with_digests<R>(
         &mut self,
-        env: &mut Env,
+        facts: &Facts,
+        replicas: &Replicas,
+        outputs: &mut Outputs,
         body: impl FnOnce(&mut Digests, &mut DigestContext<'_>) -> R,
     ) -> R {
-        let Env { now, routing, groups, outbox, events, .. } = env;
-        body(&mut self.digests, &mut DigestContext { now: now.mono, routing, groups, outbox, events })
+        let mut ctx = DigestContext {
+            now: facts.now.mono,
+            routing: &facts.routing,
+            groups: &replicas.groups,
+            outbox: &mut outputs.outbox,
+            events: &mut outputs.events,
+        };
+        body(&mut self.digests, &mut ctx)
     }
 
     /// Renames the files of a group's damaged snapshot, if it has one.
-    pub(crate) fn set_aside_damaged(&mut self, env: &mut Env, id: GroupId) {
+    pub(crate) fn set_aside_damaged(&mut self, outputs: &mut Outputs, id: GroupId) {
         for file in self.damaged.take(id) {
-            env.job(Lane::Bulk, vec![snapshot::set_aside_op(file)], Purpose::SetAside);
+            outputs.job(Lane::Bulk, vec![snapshot::set_aside_op(file)], Purpose::SetAside);
         }
     }
 
     /// Restarts the node if a forced recovery is pending. It waits until the metadata is on disk,
     /// and a little longer, so that one restart covers several lost groups.
-    pub(crate) fn restart_for_forced_recovery(&mut self, env: &mut Env, shutdown: &mut Shutdown) {
-        let now = env.now.mono;
-        let log = &env.log;
+    pub(crate) fn restart_for_forced_recovery(
+        &mut self,
+        facts: &Facts,
+        log: &SharedLog,
+        outputs: &mut Outputs,
+        shutdown: &mut Shutdown,
+    ) {
+        let now = facts.now.mono;
         let is_wanted = |id: &GroupId| {
-            forced_recovery::wanted(*id, env.me, &env.metadata, (log.replica(*id), log.gone(*id))).is_some()
+            forced_recovery::wanted(*id, facts.me, &facts.metadata, (log.replica(*id), log.gone(*id)))
+                .is_some()
         };
-        if !env.metadata.membership.groups.keys().any(is_wanted) {
+        if !facts.metadata.membership.groups.keys().any(is_wanted) {
             return;
         }
         let since = *self.forced_recovery_since.get_or_insert(now);
-        let mut jobs = env.jobs.in_flight().values();
+        let mut jobs = outputs.jobs.in_flight().values();
         let is_stored = !jobs.any(|purpose| matches!(purpose, Purpose::Housekeeping | Purpose::SetAside));
         if is_stored && now - since >= FORCED_RECOVERY_DELAY && !shutdown.is_aborted() {
             let message = "restarting to force recovery of groups that have lost their quorum".to_owned();
-            shutdown.abort(env, Output::StartAgain { message });
+            shutdown.abort(&mut outputs.out, Output::StartAgain { message });
         }
     }
 
     /// Handles proof that the data directory was rolled back: the machine was restored from a
     /// snapshot, or the disk lost fsynced writes. The node cannot tell what it has acknowledged
     /// since.
-    pub(crate) fn has_forgotten(&mut self, env: &mut Env, shutdown: &mut Shutdown, id: GroupId) {
+    pub(crate) fn has_forgotten(&mut self, out: &mut Vec<Output>, shutdown: &mut Shutdown, id: GroupId) {
         self.proofs_of_loss += 1;
         if self.proofs_of_loss == PROOFS_OF_LOSS {
-            shutdown.abort(env, Output::Forgotten {
+            shutdown.abort(out, Output::Forgotten {
                 message: format!(
                     "the data directory lacks entries that this node has acknowledged in group {id}: it was restored from a snapshot, or its disk has lost writes"
                 ),
@@ -233,27 +278,33 @@ impl ReplicaChanges {
     }
 
     #[cfg(debug_assertions)]
-    pub(crate) fn check_invariants(&self, env: &Env) {
+    pub(crate) fn check_invariants(&self, replicas: &Replicas) {
         for id in self.damaged.groups() {
-            assert!(env.rebuilding.contains(id), "the damaged files of group {id} were not set aside");
+            assert!(replicas.rebuilding.contains(id), "the damaged files of group {id} were not set aside");
         }
     }
 }
 
 /// Whether the metadata shows that a replica was removed. Metadata that predates the replica's
 /// number cannot.
-pub(crate) fn is_unassigned(env: &Env, id: GroupId, replica: ReplicaId) -> bool {
-    let membership = &env.metadata.membership;
+pub(crate) fn is_unassigned(facts: &Facts, id: GroupId, replica: ReplicaId) -> bool {
+    let membership = &facts.metadata.membership;
     replica.number() < membership.next_replica
         && membership.groups.get(&id).is_some_and(|placement| !placement.has(replica))
 }
 
 /// Handles a remote replica's request for permission to be deleted.
-pub(crate) fn removal_requested(env: &mut Env, from: NodeId, id: GroupId, replica: ReplicaId) {
-    let Some(group) = env.groups.get_mut(&id) else { return };
+pub(crate) fn removal_requested(
+    replicas: &mut Replicas,
+    outbox: &mut Outbox,
+    from: NodeId,
+    id: GroupId,
+    replica: ReplicaId,
+) {
+    let Some(group) = replicas.groups.get_mut(&id) else { return };
     match group.permit_removal(replica) {
-        Some(at) => env.outbox.send(from, Message::Go { group: id, replica, at }),
-        None => env.dirty.insert(id),
+        Some(at) => outbox.send(from, Message::Go { group: id, replica, at }),
+        None => replicas.dirty.insert(id),
     }
 }
 

@@ -11,12 +11,15 @@
 //! Invariant: a worker raises the revision of its writes only at the start of a flush. Its
 //! frontends enforce the change by then.
 
-use crate::env::Env;
+use crate::members::local_metadata::is_metadata_current;
 use crate::siblings::Siblings;
 use coordinator::Coordinator;
+use group::Replicas;
 use maps::SmallMap;
 use metadata::users::Users;
 use proto::ids::{CoreId, LogIndex, NodeId};
+use worker::facts::Facts;
+use worker::network::Outbox;
 
 /// A change of users that may have taken a permission away.
 #[derive(Clone, Copy, Debug, Default)]
@@ -48,74 +51,86 @@ impl Revocations {
     }
 
     /// The members that are out of touch and have not announced the latest revocation.
-    pub(crate) fn members_with_outdated_users(&self, env: &Env) -> Vec<NodeId> {
+    pub(crate) fn members_with_outdated_users(&self, facts: &Facts, outbox: &Outbox) -> Vec<NodeId> {
         let Some(latest) = self.latest else { return Vec::new() };
         let is_outdated = |node: &NodeId| {
-            !is_in_touch_with(env, *node)
-                && announced_metadata(env, *node) < latest.at
-                && !env.metadata.is_replaced(*node)
+            !is_in_touch_with(facts, outbox, *node)
+                && announced_metadata(facts, *node) < latest.at
+                && !facts.metadata.is_replaced(*node)
         };
-        env.metadata.members.keys().copied().filter(is_outdated).collect()
+        facts.metadata.members.keys().copied().filter(is_outdated).collect()
     }
 
     /// Returns whether this node is out of touch: from the loss of the majority until it knows that
     /// its metadata is current. Call it before each announcement.
-    pub(crate) fn check_contact(&mut self, env: &Env) -> bool {
-        let is_out_of_touch = !env.routing.geography().is_majority(|node| is_in_touch_with(env, node))
-            || self.is_out_of_touch && !env.is_metadata_current();
+    pub(crate) fn check_contact(&mut self, facts: &Facts, replicas: &Replicas, outbox: &Outbox) -> bool {
+        let is_out_of_touch =
+            !facts.routing.geography().is_majority(|node| is_in_touch_with(facts, outbox, node))
+                || self.is_out_of_touch && !is_metadata_current(facts, replicas);
         self.is_out_of_touch = is_out_of_touch;
         is_out_of_touch
     }
 
     /// Requires the latest revocation of the members that are out of touch, or of all. Call it
     /// before new echoes are recorded, because they hide that a member was out of touch.
-    pub(crate) fn require_revocation(&mut self, env: &Env, of_all: bool) {
-        if env.metadata.users.revision == 0 && self.latest.is_none() {
+    pub(crate) fn require_revocation(&mut self, facts: &Facts, outbox: &Outbox, of_all: bool) {
+        if facts.metadata.users.revision == 0 && self.latest.is_none() {
             return;
         }
         // Any change from before the start may have been a revocation.
-        let current = Revocation { revision: revision_of(&env.metadata.users), at: env.metadata.index() };
+        let current = Revocation { revision: revision_of(&facts.metadata.users), at: facts.metadata.index() };
         let latest = self.latest.unwrap_or(current);
-        for node in env.metadata.members.keys().copied() {
-            if of_all || !is_in_touch_with(env, node) {
+        for node in facts.metadata.members.keys().copied() {
+            if of_all || !is_in_touch_with(facts, outbox, node) {
                 self.required.insert(node, latest);
             }
         }
-        self.required.retain(|node, _| env.metadata.members.contains_key(node));
+        self.required.retain(|node, _| facts.metadata.members.contains_key(node));
     }
 
     /// Records the users of the metadata that is about to be adopted. `is_late`: this node is out
     /// of touch, so it cannot tell which others have been.
-    pub(crate) fn users_arrived(&mut self, env: &Env, users: &Users, is_late: bool) {
-        let known = &env.metadata.users;
+    pub(crate) fn users_arrived(&mut self, facts: &Facts, outbox: &Outbox, users: &Users, is_late: bool) {
+        let known = &facts.metadata.users;
         if users.revision != known.revision && known.may_be_revoked_by(users) {
             self.has_unauthorized_writes |= is_late;
             self.was_latest_missed = self.has_unauthorized_writes;
-            self.latest = Some(Revocation { revision: revision_of(users), at: env.metadata.index() });
-            self.require_revocation(env, is_late);
+            self.latest = Some(Revocation { revision: revision_of(users), at: facts.metadata.index() });
+            self.require_revocation(facts, outbox, is_late);
         }
     }
 
     /// Subjects the pending writes to the current users.
     #[inline]
-    pub(crate) fn enforce_users(&mut self, env: &mut Env, coordinator: &mut Coordinator) {
+    pub(crate) fn enforce_users(
+        &mut self,
+        facts: &Facts,
+        outbox: &mut Outbox,
+        coordinator: &mut Coordinator,
+    ) {
         if std::mem::take(&mut self.has_unauthorized_writes) {
-            coordinator.fail_strong_writes(&env.routing);
+            coordinator.fail_strong_writes(&facts.routing);
         }
-        env.outbox.set_users_revision(revision_of(&env.metadata.users));
+        outbox.set_users_revision(revision_of(&facts.metadata.users));
     }
 
-    fn required_of(&self, env: &Env, node: NodeId) -> Option<Revocation> {
+    fn required_of(&self, facts: &Facts, outbox: &Outbox, node: NodeId) -> Option<Revocation> {
         let Revocations { latest, required, .. } = self;
-        latest.filter(|_| !is_in_touch_with(env, node)).or(required.get(&node).copied())
+        latest.filter(|_| !is_in_touch_with(facts, outbox, node)).or(required.get(&node).copied())
     }
 
     /// Whether a node's write with this revision of the users predates a revocation that the node
     /// may have missed.
     #[inline]
-    pub(crate) fn is_write_outdated(&self, env: &Env, node: NodeId, revision: u32) -> bool {
-        revision < revision_of(&env.metadata.users)
-            && self.required_of(env, node).is_some_and(|it| revision < it.revision)
+    pub(crate) fn is_write_outdated(
+        &self,
+        facts: &Facts,
+        outbox: &Outbox,
+        node: NodeId,
+        revision: u32,
+    ) -> bool {
+        revision < revision_of(&facts.metadata.users)
+            && self.required_of(facts, outbox, node).is_some_and(|it| revision < it.revision)
     }
 
     /// Whether a sibling may have authorized a change of the metadata under users that a late
@@ -127,20 +142,21 @@ impl Revocations {
     }
 
     /// The same for a node's change of the metadata. Changes and announcements arrive in order.
-    pub(crate) fn is_change_outdated(&self, env: &Env, node: NodeId) -> bool {
-        node != env.me && self.required_of(env, node).is_some_and(|it| announced_metadata(env, node) < it.at)
+    pub(crate) fn is_change_outdated(&self, facts: &Facts, outbox: &Outbox, node: NodeId) -> bool {
+        node != facts.me
+            && self.required_of(facts, outbox, node).is_some_and(|it| announced_metadata(facts, node) < it.at)
     }
 }
 
-fn announced_metadata(env: &Env, node: NodeId) -> LogIndex {
-    env.peers.get(node, env.now.mono).map(|(_, _, announce)| announce.metadata).unwrap_or_default()
+fn announced_metadata(facts: &Facts, node: NodeId) -> LogIndex {
+    facts.peers.get(node, facts.now.mono).map(|(_, _, announce)| announce.metadata).unwrap_or_default()
 }
 
 /// Whether a node has echoed a recent announcement. That ends before either side counts the
 /// other as silent.
-fn is_in_touch_with(env: &Env, node: NodeId) -> bool {
-    let round_trip = env.outbox.round_trips().of(node);
-    node == env.me || round_trip.is_some_and(|it| env.now.mono - it.echoed < env.config.silence)
+fn is_in_touch_with(facts: &Facts, outbox: &Outbox, node: NodeId) -> bool {
+    let round_trip = outbox.round_trips().of(node);
+    node == facts.me || round_trip.is_some_and(|it| facts.now.mono - it.echoed < facts.config.silence)
 }
 
 fn revision_of(users: &Users) -> u32 {

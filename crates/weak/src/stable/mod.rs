@@ -25,11 +25,10 @@ pub(crate) use cut::Lens;
 
 use crate::limits::MAX_EARLIER_VERSION_BYTES;
 use crate::tentative::Tentative;
-use group::Group;
+use group::{Group, Replicas};
 use instruments::Planted;
 use instruments::marks::{Mark, reached};
-use maps::{GroupMap, GroupSet};
-use metadata::routing::Routing;
+use maps::GroupMap;
 use metadata::state::MetadataState;
 use proto::hlc::Timestamp;
 use proto::ids::{CoreId, GroupId, LogIndex, NodeId};
@@ -43,6 +42,7 @@ use shard::VersionBudget;
 use site::Site;
 use std::time::Duration;
 use worker::disk::SharedLog;
+use worker::facts::Facts;
 use worker::levels::{
     Cut, Publication, ShardsReport, StableMessage, StableReport, StableStatus, are_within, meet,
 };
@@ -60,26 +60,18 @@ const BUSY_CHANGES: u64 = 4;
 
 /// The parts of the node that stable reads can access.
 pub struct StableContext<'a> {
-    /// Both clocks.
-    pub now: Now,
-    /// The replicas and leader of each shard.
-    pub routing: &'a Routing,
-    /// The groups of this worker.
-    pub groups: &'a mut GroupMap<Group>,
-    /// Groups that the core processes in the next round of its flush.
-    pub dirty: &'a mut GroupSet,
+    /// What the worker knows.
+    pub facts: &'a Facts,
+    /// The replicas of this worker.
+    pub replicas: &'a mut Replicas,
     /// The unresolved writes, and the journal that stores the cut.
     pub tentative: &'a mut Tentative,
     /// The log that all groups share.
     pub log: &'a mut SharedLog,
     /// Messages to send.
     pub outbox: &'a mut Outbox,
-    /// Whether the log has room for more than votes.
-    pub takes_entries: bool,
     /// The node's memory limit, and how its workers share it.
     pub memory: &'a Memory,
-    /// The planted bug.
-    pub planted: Planted,
 }
 
 /// Requests wait for the cut.
@@ -296,7 +288,7 @@ impl StableReads {
     /// Handles a sibling's message.
     pub fn receive(&mut self, ctx: &mut StableContext<'_>, from: CoreId, message: StableMessage) {
         match (message, &mut self.publisher) {
-            (StableMessage::Used, Some(publisher)) => publisher.note_own_use(ctx.now.mono),
+            (StableMessage::Used, Some(publisher)) => publisher.note_own_use(ctx.facts.now.mono),
             (StableMessage::Report(epoch, report), Some(publisher)) => {
                 if epoch == self.state.epoch && self.state.keeps_versions() {
                     publisher.take_report(from, report);
@@ -322,11 +314,11 @@ impl StableReads {
         };
         match message {
             RegionMessage::Report(report) => {
-                publisher.take_peer_report(from, report, ctx.now.mono);
+                publisher.take_peer_report(from, report, ctx.facts.now.mono);
                 self.is_due |= self.is_on();
             }
             RegionMessage::CutWanted { target, within_ms } => {
-                let until = ctx.now.mono + Duration::from_millis(within_ms.into());
+                let until = ctx.facts.now.mono + Duration::from_millis(within_ms.into());
                 if self.is_on() && self.join_hurry(&target, until) {
                     ctx.outbox
                         .post_to_all(|| WorkerMessage::Stable(StableMessage::Wanted(target.clone(), until)));
@@ -357,15 +349,15 @@ impl StableReads {
             self.reported = None;
             self.is_due = true;
             self.hurry = None;
-            shards(ctx.groups).for_each(|group| group.machine_mut().end_versions());
+            shards(&mut ctx.replicas.groups).for_each(|group| group.machine_mut().end_versions());
             self.budget.forget_excess();
         }
         if (before.epoch, before.is_serving, &before.cut)
             != (self.state.epoch, self.state.is_serving, &self.state.cut)
             || !self.state.keeps_versions()
         {
-            self.update_versions(ctx.groups);
-            ctx.dirty.extend(ctx.tentative.shards_with_waiting_requests());
+            self.update_versions(&mut ctx.replicas.groups);
+            ctx.replicas.dirty.extend(ctx.tentative.shards_with_waiting_requests());
         }
     }
 
@@ -396,14 +388,14 @@ impl StableReads {
         self.follow_memory(ctx.memory);
         if self.is_on() {
             let lacks_quorum = |id: &GroupId| {
-                let voters = ctx.routing.voters(*id).iter();
+                let voters = ctx.facts.routing.voters(*id).iter();
                 voters.filter(|node| ctx.outbox.may_hand_to(**node)).count()
-                    < ctx.routing.committed_copies(*id)
+                    < ctx.facts.routing.committed_copies(*id)
             };
-            let mut all = ctx.routing.map().shards.iter().map(|placement| placement.shard.group());
+            let mut all = ctx.facts.routing.map().shards.iter().map(|placement| placement.shard.group());
             self.is_isolated = ctx.outbox.has_absences() && all.any(|id| lacks_quorum(&id));
             self.is_local = ctx.outbox.round_trips().farthest() <= LOCAL_ROUND_TRIP;
-            let changes = changes_in(ctx.groups);
+            let changes = changes_in(&ctx.replicas.groups);
             self.is_busy &=
                 changes.saturating_sub(std::mem::replace(&mut self.changes, changes)) >= BUSY_CHANGES;
             self.hurry.iter_mut().for_each(|hurry| hurry.asked = Timestamp::ZERO);
@@ -455,17 +447,17 @@ impl StableReads {
     /// Asks the leaders of the shards that hold the cut back for a later entry.
     fn follow_hurry(&mut self, ctx: &mut StableContext<'_>) {
         let Some(mut hurry) = self.hurry.take() else { return };
-        let changes = changes_in(ctx.groups);
+        let changes = changes_in(&ctx.replicas.groups);
         hurry.changes = hurry.changes.min(changes);
         self.is_busy |= changes - hurry.changes > BUSY_CHANGES;
-        if self.covers(&hurry.target) || ctx.now.mono >= hurry.until {
+        if self.covers(&hurry.target) || ctx.facts.now.mono >= hurry.until {
             return;
         }
         if std::mem::take(&mut self.has_new_target) {
             ctx.outbox.post_to_all(|| {
                 WorkerMessage::Stable(StableMessage::Wanted(hurry.target.clone(), hurry.until))
             });
-            let within_ms = (hurry.until - ctx.now.mono).as_millis() as u32;
+            let within_ms = (hurry.until - ctx.facts.now.mono).as_millis() as u32;
             for peer in &self.site.region_peers {
                 let wanted = RegionMessage::CutWanted { target: hurry.target.clone(), within_ms };
                 ctx.outbox.send(*peer, Message::Region(Box::new(wanted)));
@@ -473,10 +465,12 @@ impl StableReads {
         }
         // Dots become stable when all shards have reached their watermark.
         let at = ctx.tentative.watermarks.newest().map(|it| it.at).fold(hurry.target.hlc, Timestamp::max);
-        if at > hurry.asked && shards(ctx.groups).all(|group| group.machine().safe_time() >= hurry.asked) {
+        if at > hurry.asked
+            && shards(&mut ctx.replicas.groups).all(|group| group.machine().safe_time() >= hurry.asked)
+        {
             hurry.asked = at;
-            for group in shards(ctx.groups).filter(|group| group.machine().safe_time() < at) {
-                if let Some((_, leader)) = ctx.routing.group_leader(group.id()) {
+            for group in shards(&mut ctx.replicas.groups).filter(|group| group.machine().safe_time() < at) {
+                if let Some((_, leader)) = ctx.facts.routing.group_leader(group.id()) {
                     ctx.outbox.send(leader, Message::TimeWanted { group: group.id(), at });
                 }
             }
@@ -496,13 +490,13 @@ impl StableReads {
             version_bytes: self.budget.used_bytes(),
             has_exceeded_budget: self.budget.was_exceeded(),
         };
-        let all = ctx.routing.map().shards.iter().map(|placement| placement.shard.group());
+        let all = ctx.facts.routing.map().shards.iter().map(|placement| placement.shard.group());
         for id in all.filter(|id| self.layout.has(*id) && self.site.shards.contains(*id)) {
             let mut covered = Dots::NONE;
-            if let Some(group) = ctx.groups.get_mut(&id) {
+            if let Some(group) = ctx.replicas.groups.get_mut(&id) {
                 group.machine_mut().begin_versions(self.own, self.seed, &self.budget);
                 // A restart must come back to the state that is reported.
-                let is_logged = ctx.takes_entries && group.log_applied(ctx.log);
+                let is_logged = ctx.facts.takes_entries() && group.log_applied(ctx.log);
                 let shard = group.shard().expect("the group is a shard's");
                 if is_logged {
                     covered = ctx.tentative.coverage(id, shard);
@@ -522,7 +516,7 @@ impl StableReads {
             Some(publisher) => publisher.dots_with(report.covered.as_ref(), &self.state),
             None => self.state.announced.dots.clone(),
         };
-        for group in shards(ctx.groups).filter(|group| self.site.shards.contains(group.id())) {
+        for group in shards(&mut ctx.replicas.groups).filter(|group| self.site.shards.contains(group.id())) {
             report.time =
                 report.time.min(group.machine_mut().stable_time(|dots| are_within(dots, &stable, self.own)));
         }

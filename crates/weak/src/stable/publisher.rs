@@ -74,7 +74,7 @@ impl Publisher {
     }
 
     fn report_to_region(&mut self, ctx: &mut StableContext<'_>) {
-        self.next_report = ctx.now.mono + REPORT_INTERVAL;
+        self.next_report = ctx.facts.now.mono + REPORT_INTERVAL;
         for peer in &self.site.region_peers {
             ctx.outbox.send(*peer, Message::Region(Box::new(RegionMessage::Report(self.report.clone()))));
         }
@@ -112,8 +112,8 @@ impl Publisher {
 
     /// Switches stable reads on or off in `state`. Called once per tick.
     pub(super) fn tick(&mut self, ctx: &mut StableContext<'_>, state: &mut Publication, is_isolated: bool) {
-        let now = ctx.now.mono;
-        let has_protocol = !ctx.routing.awaits_protocol();
+        let now = ctx.facts.now.mono;
+        let has_protocol = !ctx.facts.routing.awaits_protocol();
         if self.expects_use {
             self.switch.note_use(now, Duration::ZERO);
         }
@@ -185,7 +185,7 @@ impl Publisher {
         self.unsynced = None;
         self.announced_report = None;
         self.report = None;
-        if ctx.takes_entries && ctx.tentative.recorded_cut().is_some() {
+        if ctx.facts.takes_entries() && ctx.tentative.recorded_cut().is_some() {
             ctx.tentative.record_cut(ctx.log, None);
         }
     }
@@ -199,13 +199,13 @@ impl Publisher {
     /// back for as long as its shards are idle. An entry in one of them makes the others follow.
     fn remind_leaders(&mut self, ctx: &mut StableContext<'_>, cut: Timestamp) {
         let at = self.newest();
-        if !self.site.has_partial_hosts || at <= cut || ctx.now.mono < self.next_reminder {
+        if !self.site.has_partial_hosts || at <= cut || ctx.facts.now.mono < self.next_reminder {
             return;
         }
-        self.next_reminder = ctx.now.mono + REMINDER_INTERVAL;
+        self.next_reminder = ctx.facts.now.mono + REMINDER_INTERVAL;
         let mut informed = BTreeSet::from([ctx.outbox.me()]);
-        for group in ctx.routing.map().shards.iter().map(|placement| placement.shard.group()) {
-            if let Some((_, leader)) = ctx.routing.group_leader(group)
+        for group in ctx.facts.routing.map().shards.iter().map(|placement| placement.shard.group()) {
+            if let Some((_, leader)) = ctx.facts.routing.group_leader(group)
                 && ctx.outbox.reaches(leader)
                 && informed.insert(leader)
             {
@@ -277,17 +277,18 @@ impl Publisher {
         (own, state): (Origin, &mut Publication),
         hurries: bool,
     ) -> bool {
-        let is_due =
-            self.unsynced.is_none() && ctx.takes_entries && (hurries || ctx.now.mono >= self.next_cut);
+        let is_due = self.unsynced.is_none()
+            && ctx.facts.takes_entries()
+            && (hurries || ctx.facts.now.mono >= self.next_cut);
         let Some((cut, report)) = is_due.then(|| self.next_cut(own, state)).flatten() else { return false };
         let report = Some(report).filter(|_| !self.site.region_peers.is_empty());
         if cut == state.announced && report == self.announced_report {
             return false;
         }
-        let is_recorded =
-            (state.is_serving || self.reaches_bases(cut.time)) && !ctx.planted.is(Planted::CutNotDurable);
+        let is_recorded = (state.is_serving || self.reaches_bases(cut.time))
+            && !ctx.facts.planted().is(Planted::CutNotDurable);
         self.unsynced = Some(ctx.tentative.record_cut(ctx.log, is_recorded.then(|| cut.clone())));
-        self.next_cut = ctx.now.mono + CUT_INTERVAL;
+        self.next_cut = ctx.facts.now.mono + CUT_INTERVAL;
         state.announced = cut;
         self.announced_report = report;
         true

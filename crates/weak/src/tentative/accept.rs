@@ -116,7 +116,7 @@ impl Tentative {
         turn: Turn<'_>,
     ) -> Result<(), MissingDependency> {
         ctx.merge_heard(id);
-        let timer = ctx.config.execution_clock.start();
+        let timer = ctx.facts.config.execution_clock.start();
         let looked_at = self.check(ctx, id, request).and_then(|(parts, stored)| match stored {
             Some(stored) => Ok(stored),
             None => self.estimate(ctx, id, (request, turn), parts),
@@ -145,7 +145,7 @@ impl Tentative {
             return Err(NotAccepted::Over);
         };
         let is_listed = machine.listed_by(self.origin).is_some();
-        if !is_listed && !ctx.config.planted.is(Planted::TakesUnlisted) {
+        if !is_listed && !ctx.facts.planted().is(Planted::TakesUnlisted) {
             reached(Mark::WeakOriginNotListed);
             not_taken(ctx, id, request, RejectReason::NotLeader { leader: NodeId(0) });
             return Err(NotAccepted::Over);
@@ -156,7 +156,8 @@ impl Tentative {
         }
         let stored = match client.as_ref().and_then(|client| machine.dedup().ids().repeated(client)) {
             Some(Outcome::Done { reply, certificate })
-                if !reply.is_error() && *required_replicas > ctx.routing.committed_copies(id).max(1) =>
+                if !reply.is_error()
+                    && *required_replicas > ctx.facts.routing.committed_copies(id).max(1) =>
             {
                 let mut session = request.session.clone();
                 session
@@ -181,7 +182,7 @@ impl Tentative {
         }
         let parts = action.split(ctx.now_ms(machine), client.is_some())?;
         let is_ours = |part: &WeakAction| {
-            part.key().is_some_and(|key| ctx.routing.shard_of(slot_of(key)).group() == id)
+            part.key().is_some_and(|key| ctx.facts.routing.shard_of(slot_of(key)).group() == id)
         };
         if !parts.iter().all(is_ours) {
             let why = format!("it forwarded a write to group {id} with keys of another shard");
@@ -189,7 +190,7 @@ impl Tentative {
             return Err(NotAccepted::Over);
         }
         let seen = request.session.as_ref().map(|session| session.hlc).unwrap_or_default();
-        if !ctx.clock.merge_session(seen, ctx.now.wall_ms) {
+        if !ctx.clock.merge_session(seen, ctx.facts.now.wall_ms) {
             not_taken(ctx, id, request, RejectReason::Busy);
             return Err(NotAccepted::Over);
         }
@@ -285,7 +286,7 @@ impl Tentative {
         let resolved = machine.resolved();
         // Readers of this write, and later requests in its session, need a state that lists its
         // origin.
-        let is_seen = !ctx.config.planted.is(Planted::ListingUnseen);
+        let is_seen = !ctx.facts.planted().is(Planted::ListingUnseen);
         let listed = machine.listed_by(origin).filter(|_| is_seen).unwrap_or_default();
         let listed = lens.map_or(listed, |lens| listed.min(lens.time()));
         if let Some(session) = &mut session {
@@ -294,8 +295,8 @@ impl Tentative {
         let heard = Heard {
             time: ctx.heard.of(id).max(machine.last()),
             // A stamp that is far ahead would stay prompt throughout a partition.
-            is_live: ctx.outbox.is_in_contact(id, ctx.routing)
-                && ctx.clock.operation_lead_ms(ctx.now.wall_ms) <= MAX_CLOCK_OFFSET_MS,
+            is_live: ctx.outbox.is_in_contact(id, &ctx.facts.routing)
+                && ctx.clock.operation_lead_ms(ctx.facts.now.wall_ms) <= MAX_CLOCK_OFFSET_MS,
         };
         let mut last = None;
         for (draft, Basis { seen, hidden }) in drafts {
@@ -306,7 +307,7 @@ impl Tentative {
             let mut operation = SharedOperation::from(Operation {
                 dot,
                 predecessor: shard.holdings.newest_of(origin, resolved),
-                time: ctx.clock.next_operation(ctx.now.wall_ms),
+                time: ctx.clock.next_operation(ctx.facts.now.wall_ms),
                 seen,
                 held: shard.holdings.newest(origin, resolved),
                 dep_hlc: session.as_ref().map_or(hidden, |session| session.hlc.max(hidden)),
@@ -319,7 +320,7 @@ impl Tentative {
                 operation.edit().details.iter_mut().for_each(|details| details.is_repeat = true);
             }
             let at = self.journal.push_operation(ctx.log, id, &mut operation);
-            shard.holdings.insert(operation, at, ctx.now.mono, false);
+            shard.holdings.insert(operation, at, ctx.facts.now.mono, false);
             shard.holdings.reserve(dot, draft.extra_bytes);
             self.own.took(dot.number);
             if !self.layout.is_alone() {
@@ -331,7 +332,7 @@ impl Tentative {
             }
             last = Some(dot);
         }
-        shard.count(ctx.memory, ctx.config.planted);
+        shard.count(ctx.memory, ctx.facts.planted());
         let as_of = lens.map_or(machine.last(), Lens::time);
         let outcome = Outcome::Done {
             reply,
@@ -340,7 +341,7 @@ impl Tentative {
         let dot = last.or(is_tentative.then_some(Dot { origin, number: NOTHING_LOGGED }));
         let answer = request.answer(outcome, session.unwrap_or_default(), dot);
         let coordinator = request.coordinator;
-        if ctx.config.planted.is(Planted::OutboxAnsweredBeforeSync) {
+        if ctx.facts.planted().is(Planted::OutboxAnsweredBeforeSync) {
             return ctx.outbox.answer(coordinator, answer);
         }
         // A command that logs nothing still waits for the writes that its reply shows.

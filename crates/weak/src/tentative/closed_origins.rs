@@ -57,12 +57,13 @@ impl Tentative {
                 .map(move |data_dir_number| Origin::of_data_dir(replica.node(), data_dir_number))
         });
         let shard = self.shards.get_mut(&id).expect("the caller checked that the shard exists");
-        let is_removed =
-            |origin: &Origin| ctx.routing.is_former(origin.node) || shard.leftovers.is_replaced(*origin);
+        let is_removed = |origin: &Origin| {
+            ctx.facts.routing.is_former(origin.node) || shard.leftovers.is_replaced(*origin)
+        };
         let removed = machine.origins().iter().filter(is_removed);
         let gone: BTreeSet<Origin> =
             earlier.chain(removed).filter(|origin| resolved.of(*origin) < LAST_NUMBER).collect();
-        let now = ctx.now.mono;
+        let now = ctx.facts.now.mono;
         let me = ctx.outbox.me();
         if gone.is_empty() {
             shard.leftovers.clear.clear();
@@ -71,7 +72,8 @@ impl Tentative {
         let is_due = shard.leftovers.query.poll(now, ctx.outbox.round_trips().request_timeout(me));
         for origin in gone {
             let clear = shard.leftovers.clear.entry(origin).or_default();
-            let others = ctx.routing.replicas(id).iter().filter(|node| **node != me && **node != origin.node);
+            let others =
+                ctx.facts.routing.replicas(id).iter().filter(|node| **node != me && **node != origin.node);
             let open: Vec<NodeId> = others.filter(|node| !clear.contains(node)).copied().collect();
             if open.is_empty() && !shard.holdings.holds(origin) {
                 leader_state.propose_closed(origin);
@@ -112,7 +114,7 @@ impl Tentative {
     /// longer need to wait for them.
     pub fn closed_origin_watermarks(&self, ctx: &TentativeContext<'_>) -> Vec<Watermark> {
         let data_dir_number = self.origin.incarnation;
-        if data_dir_number == 1 || !ctx.rebuilding.is_empty() {
+        if data_dir_number == 1 || ctx.groups.is_any_rebuilding() {
             return Vec::new();
         }
         let at = ctx.groups.shards().map(|shard| shard.last()).max().unwrap_or_default();
@@ -138,12 +140,12 @@ impl Tentative {
         self.own.restore_time(id, last);
         let shard = self.shards.get_or_insert_with(id, Default::default);
         resolved.iter().for_each(|mark| shard.holdings.recover_resolved(mark));
-        if ctx.config.planted.is(Planted::CoverageInSnapshot) {
+        if ctx.facts.planted().is(Planted::CoverageInSnapshot) {
             let known = machine.origins().iter().filter(|origin| *origin != self.origin);
             known.for_each(|origin| shard.holdings.cover(origin, self.watermarks.newest_of(origin) + 64));
         }
         let peers: Vec<NodeId> = ctx.outbox.reachable().collect();
-        for peer in peers.into_iter().filter(|peer| ctx.routing.replicas(id).contains(peer)) {
+        for peer in peers.into_iter().filter(|peer| ctx.facts.routing.replicas(id).contains(peer)) {
             self.report_missing(ctx, peer, id);
         }
     }

@@ -8,65 +8,53 @@
 
 use crate::stable::StableReads;
 use consensus::View;
-use group::Group;
 use group::leader::LeaderState;
 use group::rebuild::RebuildingReplicas;
 use group::snapshots::Snapshots;
+use group::{Group, Replicas};
 use maps::{GroupMap, GroupSet};
-use metadata::routing::Routing;
 use proto::conflict_record::ConflictRecord;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, NodeId};
 use proto::tentative::Watermark;
-use proto::time::Now;
 use shard::{Followed, ShardMachine};
-use worker::config::Config;
 use worker::disk::SharedLog;
 use worker::event::Event;
+use worker::facts::Facts;
 use worker::levels::{HeardTimes, WeakAction};
 use worker::memory::Memory;
 use worker::network::Outbox;
 use worker::outcomes::GrowthRejection;
-use worker::time::{Clock, ClusterTime};
+use worker::time::Clock;
 
 /// The parts of the node that one call can access.
 pub struct TentativeContext<'a> {
-    /// Both clocks.
-    pub now: Now,
-    /// The node's settings.
-    pub config: &'a Config,
-    /// The cluster time, and whether this node has it.
-    pub time: &'a ClusterTime,
-    /// The hybrid logical clock.
-    pub clock: &'a mut Clock,
-    /// Whether the log has room for more than votes.
-    pub takes_entries: bool,
-    /// Whether the disk is too full for writes that grow the data.
-    pub is_disk_low: bool,
-    /// The node's memory, in which unresolved writes count as data.
-    pub memory: &'a mut Memory,
-    /// Records for the conflict file.
-    pub conflict_records: &'a mut Vec<ConflictRecord>,
-    /// The log that all groups of this node share. The tentative journal is part of it.
-    pub log: &'a mut SharedLog,
-    /// Messages to send, also to this node itself.
-    pub outbox: &'a mut Outbox,
-    /// Events to report.
-    pub events: &'a mut Vec<Event>,
-    /// The replicas and leader of each shard.
-    pub routing: &'a Routing,
-    /// The groups of this node.
-    pub groups: Groups<'a>,
-    /// The replicas of this node that are being rebuilt.
-    pub rebuilding: &'a RebuildingReplicas,
-    /// Groups that the core processes in the next round of its flush.
-    pub dirty: &'a mut GroupSet,
+    /// What the worker knows.
+    pub facts: &'a Facts,
     /// The durable snapshots of this node. The journal may drop what they contain.
     pub snapshots: &'a Snapshots,
+
+    /// The groups of this node.
+    pub groups: Groups<'a>,
+    /// Groups that the core processes in the next round of its flush.
+    pub dirty: &'a mut GroupSet,
+    /// The hybrid logical clock.
+    pub clock: &'a mut Clock,
+    /// The log that all groups of this node share. The tentative journal is part of it.
+    pub log: &'a mut SharedLog,
+    /// The node's memory, in which unresolved writes count as data.
+    pub memory: &'a mut Memory,
     /// The node's cut.
     pub stable: &'a mut StableReads,
     /// The commits of which this node has heard.
     pub heard: &'a mut HeardTimes,
+
+    /// Messages to send, also to this node itself.
+    pub outbox: &'a mut Outbox,
+    /// Events to report.
+    pub events: &'a mut Vec<Event>,
+    /// Records for the conflict file.
+    pub conflict_records: &'a mut Vec<ConflictRecord>,
     /// New watermarks, for the coordinator.
     pub learnt: Vec<Watermark>,
 }
@@ -82,7 +70,7 @@ impl TentativeContext<'_> {
         {
             Some(GrowthRejection::ForMemory)
         } else {
-            (!self.takes_entries || self.is_disk_low && growth_bytes.is_some())
+            (!self.facts.takes_entries() || self.facts.disk_health.is_low() && growth_bytes.is_some())
                 .then_some(GrowthRejection::ForDisk)
         }
     }
@@ -94,19 +82,19 @@ impl TentativeContext<'_> {
 
     /// This node's clock in milliseconds, no earlier than the last entry of this state.
     pub(super) fn now_ms(&self, machine: &ShardMachine) -> u64 {
-        self.clock.peek(self.now.wall_ms).max(machine.last()).wall_ms()
+        self.clock.peek(self.facts.now.wall_ms).max(machine.last()).wall_ms()
     }
 
     /// Makes the next write newer than the commits of which this node has heard. It could
     /// otherwise lose to a weak write among them.
     pub(super) fn merge_heard(&mut self, id: GroupId) {
-        self.clock.merge_reported(self.heard.of(id), self.now.wall_ms);
+        self.clock.merge_reported(self.heard.of(id), self.facts.now.wall_ms);
     }
 
     /// Logs how far a shard is applied, so that a restart does not go back before what this origin
     /// has seen or promised.
     pub(super) fn log_applied(&mut self, id: GroupId) {
-        if let Some(group) = self.groups.0.get_mut(&id) {
+        if let Some(group) = self.groups.running.get_mut(&id) {
             group.log_applied(self.log);
         }
     }
@@ -114,58 +102,79 @@ impl TentativeContext<'_> {
     /// Requests that the safe time of a shard that this node leads advance to `at`, for local
     /// readers.
     pub(super) fn want_time(&mut self, id: GroupId, at: Timestamp) {
-        let Some(group) = self.groups.0.get_mut(&id).filter(|_| self.time.is_known_for_logs()) else {
+        let Some(group) = self.groups.running.get_mut(&id).filter(|_| self.facts.knows_time()) else {
             return;
         };
-        if group.want_time(at, self.now.wall_ms, self.clock) {
+        if group.want_time(at, self.facts.now.wall_ms, self.clock) {
             self.dirty.insert(id);
         }
     }
 }
 
 /// A restricted view of this node's groups.
-pub struct Groups<'a>(pub &'a mut GroupMap<Group>);
+pub struct Groups<'a> {
+    running: &'a mut GroupMap<Group>,
+    rebuilding: &'a RebuildingReplicas,
+}
 
-impl Groups<'_> {
+impl<'a> Groups<'a> {
+    /// Divides `replicas` into this view and the dirty groups, to which a caller adds while it
+    /// holds a group.
+    #[inline]
+    pub fn split(replicas: &'a mut Replicas) -> (Groups<'a>, &'a mut GroupSet) {
+        let Replicas { groups, rebuilding, dirty } = replicas;
+        (Groups { running: groups, rebuilding }, dirty)
+    }
+
+    /// Whether the group's local replica is being rebuilt.
+    pub(super) fn is_rebuilding(&self, id: GroupId) -> bool {
+        self.rebuilding.contains(id)
+    }
+
+    /// Whether any local replica is being rebuilt.
+    pub(super) fn is_any_rebuilding(&self) -> bool {
+        !self.rebuilding.is_empty()
+    }
+
     /// The state of a shard that this node replicates.
     pub(super) fn shard(&self, id: GroupId) -> Option<&ShardMachine> {
-        self.0.get(&id)?.shard()
+        self.running.get(&id)?.shard()
     }
 
     /// Takes what a shard has recorded for the holder of its unresolved writes.
     pub(super) fn take_followed(&mut self, id: GroupId) -> Followed {
-        self.0.get_mut(&id).map(|group| group.machine_mut().take_followed()).unwrap_or_default()
+        self.running.get_mut(&id).map(|group| group.machine_mut().take_followed()).unwrap_or_default()
     }
 
     /// The states of all shards that this node replicates.
     pub(super) fn shards(&self) -> impl Iterator<Item = &ShardMachine> {
-        self.0.values().filter_map(|group| group.shard())
+        self.running.values().filter_map(|group| group.shard())
     }
 
     /// The Raft status of the group's local replica.
     pub(super) fn view(&self, id: GroupId) -> Option<View> {
-        self.0.get(&id).map(Group::view)
+        self.running.get(&id).map(Group::view)
     }
 
     /// Whether this node leads the group, and has sent its whole log to the follower on `node`.
     pub(super) fn was_sent_all_entries(&self, id: GroupId, node: NodeId) -> bool {
-        self.0.get(&id).is_some_and(|group| group.replica_ref().was_sent_all_entries(node))
+        self.running.get(&id).is_some_and(|group| group.replica_ref().was_sent_all_entries(node))
     }
 
     /// Whether this node leads the group, and the follower on `node` catches up by a snapshot.
     pub(super) fn needs_snapshot(&self, id: GroupId, node: NodeId) -> bool {
-        self.0.get(&id).is_some_and(|group| group.replica_ref().needs_snapshot(node))
+        self.running.get(&id).is_some_and(|group| group.replica_ref().needs_snapshot(node))
     }
 
     /// Whether linearizable or sequential reads wait at the group for the writes that their
     /// sessions' dots cover.
     pub(super) fn has_reads_with_dots(&self, id: GroupId) -> bool {
-        self.0.get(&id).is_some_and(Group::has_reads_with_dots)
+        self.running.get(&id).is_some_and(Group::has_reads_with_dots)
     }
 
     /// The state of a shard that this node leads and serves, with the leader's volatile state, for
     /// proposals.
     pub(super) fn led(&mut self, id: GroupId) -> Option<(&ShardMachine, &mut LeaderState)> {
-        self.0.get_mut(&id)?.led_shard()
+        self.running.get_mut(&id)?.led_shard()
     }
 }

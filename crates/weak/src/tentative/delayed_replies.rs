@@ -24,15 +24,15 @@ impl DelayedReplies {
     pub(super) fn is_needed(ctx: &TentativeContext<'_>, id: GroupId, request: &WeakRequest) -> bool {
         request.session.is_some()
             && !ctx.stable.serves(request.coordinator.node())
-            && !ctx.outbox.is_cut_off_from(ctx.routing, id)
+            && !ctx.outbox.is_cut_off_from(&ctx.facts.routing, id)
     }
 
     /// Sends a reply, now or after its delay. This origin's writes are resolved up to `resolved`.
     pub(super) fn send(&mut self, ctx: &mut TentativeContext<'_>, reply: PendingReply, resolved: u64) {
         if reply.needs_delay && reply.number > resolved && self.0.len() < MAX_DELAYED_REPLIES {
-            let now = ctx.now.mono;
+            let now = ctx.facts.now.mono;
             let round_trips = ctx.outbox.round_trips();
-            let margin = round_trips.reply_timeout(reply.coordinator.node()) + ctx.config.tick;
+            let margin = round_trips.reply_timeout(reply.coordinator.node()) + ctx.facts.config.tick;
             if let Some(spare) = (reply.deadline - now).checked_sub(margin) {
                 return self.0.push((now + round_trips.broadcast_timeout().min(spare / 2), reply));
             }

@@ -51,7 +51,7 @@ impl Tentative {
     /// At the leader, periodically requests promises from the shard's origins while a higher gc
     /// floor could free something.
     pub(super) fn collect_floor(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
-        let now = ctx.now.mono;
+        let now = ctx.facts.now.mono;
         let Some((machine, _)) = ctx.groups.led(id) else { return };
         let shard = self.shards.get_mut(&id).expect("the caller checked that the shard exists");
         let is_heard = |origin: Origin| ctx.outbox.may_hand_to(origin.node);
@@ -63,7 +63,7 @@ impl Tentative {
         let is_pressed = machine.has_many_histories();
         let is_urgent = (is_pressed || machine.arbitration().wants_floor_soon())
             && machine.filters().promises().all(|(origin, _)| is_heard(origin));
-        let interval = if is_urgent { ctx.config.safe_time_interval } else { SLOW_INTERVAL };
+        let interval = if is_urgent { ctx.facts.config.safe_time_interval } else { SLOW_INTERVAL };
         let interval = interval.max(ctx.outbox.round_trips().commit_timeout(ctx.outbox.me()));
         if is_pressed {
             shard.gc_floor.query.expire_by(now + interval);
@@ -77,7 +77,7 @@ impl Tentative {
         else {
             return;
         };
-        if let Some(nodes) = hint_floors::unrecorded_members(machine, ctx.routing) {
+        if let Some(nodes) = hint_floors::unrecorded_members(machine, &ctx.facts.routing) {
             leader_state.propose_hint_origins(nodes);
             ctx.dirty.insert(id);
         }
@@ -106,7 +106,7 @@ impl Tentative {
             .map_or(last, |seen| seen.min(last))
             .min(ctx.stable.highest_promise(base));
         gc_floor.asker = Some(from);
-        if promise <= holdings.promised || kept.has_changed() && !ctx.takes_entries {
+        if promise <= holdings.promised || kept.has_changed() && !ctx.facts.takes_entries() {
             // The existing promise is sufficient, or a new one would outdate a journaled value. If
             // it is not durable yet, it is sent once it is.
             let is_pending = self
@@ -168,11 +168,11 @@ impl Tentative {
             return;
         };
         let promises: Vec<_> = std::mem::take(&mut shard.gc_floor.promises).into_iter().collect();
-        if promises.is_empty() || hint_floors::unrecorded_members(machine, ctx.routing).is_some() {
+        if promises.is_empty() || hint_floors::unrecorded_members(machine, &ctx.facts.routing).is_some() {
             return;
         }
         let gc_floor = machine.floor_with(&promises);
-        let (watermarks, folded) = watermarks_for(gc_floor, &self.watermarks, ctx.config.planted);
+        let (watermarks, folded) = watermarks_for(gc_floor, &self.watermarks, ctx.facts.planted());
         // The entry itself advances the shard's time, and with it the next promises. Without these
         // conditions, a shard would never become idle.
         if passes_write(machine, &promises)
@@ -183,7 +183,11 @@ impl Tentative {
         {
             shard.gc_floor.folded = folded;
             reached(Mark::FloorProposed);
-            leader_state.propose_promises(promises, shard.hint_promises.lowest(ctx.routing), watermarks);
+            leader_state.propose_promises(
+                promises,
+                shard.hint_promises.lowest(&ctx.facts.routing),
+                watermarks,
+            );
             ctx.dirty.insert(id);
         }
     }

@@ -93,11 +93,11 @@ impl Tentative {
             return;
         };
         let Informant { told, pause, repeat } = &mut shard.informant;
-        let now = ctx.now.mono;
+        let now = ctx.facts.now.mono;
         let repeats = machine.arbitration().mixes_levels() && repeat.poll(now, REPEAT_INTERVAL);
-        if repeats || *told < machine.written_at() && pause.poll(now, ctx.config.announce_interval) {
+        if repeats || *told < machine.written_at() && pause.poll(now, ctx.facts.config.announce_interval) {
             *told = machine.last();
-            for node in members(machine, ctx.routing) {
+            for node in members(machine, &ctx.facts.routing) {
                 ctx.outbox.send(node, last_entry(id, machine, repeats));
             }
         }
@@ -112,8 +112,8 @@ impl Tentative {
         (at, clock): (Timestamp, Timestamp),
         wants_promise: bool,
     ) {
-        let wall_ms = ctx.now.wall_ms;
-        let replicas = ctx.routing.replicas(id);
+        let wall_ms = ctx.facts.now.wall_ms;
+        let replicas = ctx.facts.routing.replicas(id);
         // Only a replica can vouch for a log that is far ahead of the clocks.
         let is_credible = replicas.contains(&from) || ctx.clock.accepts(at, wall_ms);
         if id.shard().is_none() || replicas.is_empty() || !is_credible {
@@ -127,7 +127,7 @@ impl Tentative {
             return;
         }
         let promise = self.limit_by_hints(id, at);
-        if promise > self.hint_floors.promised(id) && ctx.takes_entries {
+        if promise > self.hint_floors.promised(id) && ctx.facts.takes_entries() {
             self.hint_floors.record(id, promise);
             self.journal.push(ctx.log, &JournalEntry::Promise(id, promise));
         }
@@ -150,9 +150,11 @@ impl Tentative {
             return;
         };
         let collected = &mut shard.hint_promises;
-        if machine.filters().waits_for_hints() && collected.query.poll(ctx.now.mono, ID_PROMISE_INTERVAL) {
-            collected.promises.retain(|node, _| ctx.routing.members().contains_key(node));
-            for node in ctx.routing.members().keys() {
+        if machine.filters().waits_for_hints()
+            && collected.query.poll(ctx.facts.now.mono, ID_PROMISE_INTERVAL)
+        {
+            collected.promises.retain(|node, _| ctx.facts.routing.members().contains_key(node));
+            for node in ctx.facts.routing.members().keys() {
                 ctx.outbox.send(*node, Message::HintPromiseWanted { group: id });
             }
         }
@@ -160,11 +162,14 @@ impl Tentative {
 
     /// Handles a leader's request.
     pub(super) fn hint_promise_wanted(&self, ctx: &mut TentativeContext<'_>, from: NodeId, id: GroupId) {
-        let now = ctx.clock.peek(ctx.now.wall_ms);
-        let future =
-            if ctx.routing.replicas(id).contains(&ctx.outbox.me()) { now } else { earliest_attempt(now) };
+        let now = ctx.clock.peek(ctx.facts.now.wall_ms);
+        let future = if ctx.facts.routing.replicas(id).contains(&ctx.outbox.me()) {
+            now
+        } else {
+            earliest_attempt(now)
+        };
         let promise = self.hints.oldest(id).map_or(future, |hint| earliest_attempt(hint.time).min(future));
-        if ctx.time.is_known() {
+        if ctx.facts.time.is_known() {
             ctx.outbox.send(from, Message::HintPromise { group: id, promise });
         }
     }
@@ -181,9 +186,9 @@ impl Tentative {
         else {
             return;
         };
-        let before = shard.hint_promises.lowest(ctx.routing);
+        let before = shard.hint_promises.lowest(&ctx.facts.routing);
         shard.hint_promises.promises.insert(from, promise);
-        let lowest = shard.hint_promises.lowest(ctx.routing);
+        let lowest = shard.hint_promises.lowest(&ctx.facts.routing);
         if lowest > before && machine.filters().would_release_for_hints(lowest) {
             leader_state.propose_promises(Vec::new(), lowest, Vec::new());
             ctx.dirty.insert(id);

@@ -215,7 +215,7 @@ impl Tentative {
         if let Some(rejection) = ctx.rejection_of(id, action) {
             return Err(Outcome::Failed(rejection.failure()));
         }
-        let now_ms = ctx.clock.peek(ctx.now.wall_ms).wall_ms();
+        let now_ms = ctx.clock.peek(ctx.facts.now.wall_ms).wall_ms();
         let parts = action.split(now_ms, client.is_some()).map_err(Outcome::Failed)?;
         let certificate = Certificate { served_by: ctx.outbox.me(), ..Certificate::default() };
         let ShardHints { holdings, overlays, .. } = self.hints.shards.entry(id).or_default();
@@ -232,7 +232,7 @@ impl Tentative {
                 withheld: None,
                 kept: &kept,
                 own: self.hints.origin,
-                now: ctx.now.mono,
+                now: ctx.facts.now.mono,
                 now_ms,
             };
             let mut views = Views { source, newest: overlays, stable: &mut Default::default() };
@@ -259,8 +259,11 @@ impl Tentative {
         let Weak::Write { client, .. } = &request.what else { return impossible() };
         let Hints { origin, newest, shards, .. } = &mut self.hints;
         let hinted = shards.entry(id).or_default();
-        let time =
-            if ctx.config.planted.is(Planted::HintHearsNothing) { Timestamp::ZERO } else { ctx.heard.of(id) };
+        let time = if ctx.facts.planted().is(Planted::HintHearsNothing) {
+            Timestamp::ZERO
+        } else {
+            ctx.heard.of(id)
+        };
         ctx.merge_heard(id);
         let heard = Some(Heard { time, is_live: false });
         let mut last = None;
@@ -274,12 +277,12 @@ impl Tentative {
                 ..Operation::new(
                     dot,
                     hinted.holdings.newest_of(*origin, &Dots::NONE).max(hinted.resolved_up_to),
-                    ctx.clock.next_operation(ctx.now.wall_ms),
+                    ctx.clock.next_operation(ctx.facts.now.wall_ms),
                     draft.write,
                 )
             };
             at = self.journal.push(ctx.log, &JournalEntry::Hint(id, operation.clone()));
-            hinted.holdings.insert(operation.into(), at, ctx.now.mono, false);
+            hinted.holdings.insert(operation.into(), at, ctx.facts.now.mono, false);
             hinted.holdings.reserve(dot, draft.extra_bytes);
             self.pending.push_back((at, Pending::Hint(id, dot)));
             last = Some(dot);
@@ -307,10 +310,10 @@ impl Tentative {
     pub(super) fn send_hints(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
         let Hints { origin, shards, wait_for_room, .. } = &mut self.hints;
         let Some(ShardHints { holdings, resolved_up_to, handover, .. }) = shards.get_mut(&id) else { return };
-        let now = ctx.now.mono;
-        let leader = ctx.routing.group_leader(id);
+        let now = ctx.facts.now.mono;
+        let leader = ctx.facts.routing.group_leader(id);
         let mut targets =
-            leader.map(|(_, node)| node).into_iter().chain(ctx.routing.replicas(id).iter().copied());
+            leader.map(|(_, node)| node).into_iter().chain(ctx.facts.routing.replicas(id).iter().copied());
         // The shard may have moved here, and have no other replica.
         let here = ctx.groups.view(id).filter(|view| view.serves).map(|_| ctx.outbox.me());
         let is_reachable = |node: &NodeId| *node != ctx.outbox.me() && ctx.outbox.reaches(*node);
@@ -373,7 +376,7 @@ impl Tentative {
             operation.dot.origin == origin
                 && origin.node == from
                 && origin.is_hints()
-                && is_valid(operation, id, ctx.routing)
+                && is_valid(operation, id, &ctx.facts.routing)
         };
         if !operations.iter().all(is_hint) {
             return ctx.reject(from, invalid_write_message(id));
@@ -392,7 +395,7 @@ impl Tentative {
         if view.serves {
             return self.submitted(ctx, from, id, operations);
         }
-        let leader = ctx.routing.group_leader(id).map(|(_, leader)| leader);
+        let leader = ctx.facts.routing.group_leader(id).map(|(_, leader)| leader);
         if let Some(leader) = leader.filter(|leader| *leader != ctx.outbox.me()) {
             reached(Mark::HintPassedOn);
             ctx.outbox.send(leader, Message::ProposeTentative { group: id, operations });
@@ -416,7 +419,7 @@ impl Tentative {
         if origin != self.hints.origin {
             return; // they are hints of an earlier data directory
         }
-        if number > self.hints.newest || !ctx.routing.replicas(id).contains(&from) {
+        if number > self.hints.newest || !ctx.facts.routing.replicas(id).contains(&from) {
             let why = format!("it acknowledged hints for group {id} that this node never sent to it");
             return ctx.reject(from, why);
         }
@@ -428,7 +431,9 @@ impl Tentative {
             {
                 handover.oldest_sent_at = handover.sent_at;
                 handover.is_probing = false;
-                handover.timer.start(ctx.now.mono, ctx.outbox.round_trips().request_timeout(handover.target));
+                handover
+                    .timer
+                    .start(ctx.facts.now.mono, ctx.outbox.round_trips().request_timeout(handover.target));
             }
             self.send_hints(ctx, id);
         }

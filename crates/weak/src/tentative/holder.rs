@@ -49,8 +49,15 @@ impl Shard {
         withheld: Option<&'a Withheld>,
     ) -> Views<'a> {
         let Shard { holdings, kept, overlays: newest, stable_views: stable, .. } = self;
-        let source =
-            Source { machine, holdings, withheld, kept, own, now: ctx.now.mono, now_ms: ctx.now_ms(machine) };
+        let source = Source {
+            machine,
+            holdings,
+            withheld,
+            kept,
+            own,
+            now: ctx.facts.now.mono,
+            now_ms: ctx.now_ms(machine),
+        };
         Views { source, newest, stable }
     }
 }
@@ -68,11 +75,11 @@ impl Tentative {
         else {
             return;
         };
-        let log = ctx.takes_entries.then_some(&mut *ctx.log);
+        let log = ctx.facts.takes_entries().then_some(&mut *ctx.log);
         let records = &mut *ctx.conflict_records;
         let journal = &mut self.journal;
         let mut keeper =
-            Keeper { group: id, own: self.origin, now: ctx.now, holdings, journal, log, records };
+            Keeper { group: id, own: self.origin, now: ctx.facts.now, holdings, journal, log, records };
         body(kept, &mut keeper, ctx.groups.shard(id));
     }
 
@@ -101,7 +108,7 @@ impl Tentative {
     ) -> bool {
         let mut keys = Vec::new();
         let mut is_repeat = false;
-        let checks_values = !ctx.config.planted.is(Planted::LeftValuesNotChecked);
+        let checks_values = !ctx.facts.planted().is(Planted::LeftValuesNotChecked);
         self.with_keeper(ctx, id, |kept, keeper, _| {
             if checks_values {
                 is_repeat = !kept.check_report(keeper, report) && !report.values.is_empty();
@@ -115,7 +122,7 @@ impl Tentative {
             return true;
         }
         // A repeated reply does not start a second series of queries.
-        if let Some((_, leader)) = ctx.routing.group_leader(id).filter(|_| !is_repeat) {
+        if let Some((_, leader)) = ctx.facts.routing.group_leader(id).filter(|_| !is_repeat) {
             ctx.outbox.send(leader, Message::SummariesWanted { group: id, keys });
         }
         false
@@ -156,7 +163,7 @@ impl Tentative {
                 machine.into_iter().for_each(|it| kept.tick(keeper, it))
             });
         }
-        ctx.memory.forget_held(ctx.now.mono);
+        ctx.memory.forget_held(ctx.facts.now.mono);
         self.hints.recount(ctx.memory);
         for (id, shard) in self.shards.iter_mut() {
             if shard.holdings.is_empty() || ctx.groups.shard(*id).is_none() {
@@ -170,7 +177,7 @@ impl Tentative {
                 shard.copies = Default::default();
             }
             shard.counted_bytes = 0;
-            shard.count(ctx.memory, ctx.config.planted);
+            shard.count(ctx.memory, ctx.facts.planted());
         }
     }
 }

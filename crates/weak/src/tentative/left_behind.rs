@@ -34,7 +34,7 @@ impl Tentative {
         shard.hinters.clear();
         // The peers' announcements have advanced the clock past any state that was lost here.
         self.own.restore_time(id, ctx.clock.newest());
-        if ctx.config.planted.is(Planted::OutboxGoesWithReplica) {
+        if ctx.facts.planted().is(Planted::OutboxGoesWithReplica) {
             self.shards.remove(&id);
             self.own.forget_unresolved();
         }
@@ -45,7 +45,7 @@ impl Tentative {
     /// Journals this origin's progress, which is otherwise recorded only in the states of its
     /// shards.
     pub(super) fn keep_numbers(&mut self, ctx: &mut TentativeContext<'_>) {
-        if ctx.config.planted.is(Planted::NumbersForgotten) {
+        if ctx.facts.planted().is(Planted::NumbersForgotten) {
             return;
         }
         let kept = JournalEntry::Numbers { newest: self.newest, resolved_by: self.own.latest() };
@@ -55,22 +55,25 @@ impl Tentative {
     /// Handles a sign that a shard without a local replica still lists this node. A restart has
     /// then interrupted the leaving, of which the journal has no record.
     pub(super) fn resume_leaving(&mut self, ctx: &TentativeContext<'_>, id: GroupId) {
-        if id.shard().is_some() && ctx.routing.group_leader(id).is_some() && !ctx.rebuilding.contains(id) {
+        if id.shard().is_some()
+            && ctx.facts.routing.group_leader(id).is_some()
+            && !ctx.groups.is_rebuilding(id)
+        {
             self.shards.get_or_insert_with(id, Default::default);
         }
     }
 
     /// Queries the leaders of the shards that have left writes behind here. Called once per tick.
     pub(super) fn query_left_behind(&mut self, ctx: &mut TentativeContext<'_>) {
-        let now = ctx.now.mono;
+        let now = ctx.facts.now.mono;
         let origin = self.origin;
         for (id, shard) in self.shards.iter_mut() {
             let is_left = is_left_behind(ctx, *id);
-            let Some((_, leader)) = ctx.routing.group_leader(*id).filter(|_| is_left) else { continue };
+            let Some((_, leader)) = ctx.facts.routing.group_leader(*id).filter(|_| is_left) else { continue };
             if !shard.query.poll(now, ctx.outbox.round_trips().request_timeout(leader)) {
                 continue;
             }
-            let leaves_early = ctx.config.planted.is(Planted::LeavesWithReplica);
+            let leaves_early = ctx.facts.planted().is(Planted::LeavesWithReplica);
             let since = shard.listed.filter(|_| leaves_early || shard.holdings.is_empty());
             ctx.outbox.send(leader, Message::OriginLeaving { group: *id, origin, since });
         }
@@ -94,7 +97,7 @@ impl Tentative {
         if let Some(shard) = self.shards.get_mut(&id) {
             shard.leftovers.heard_from(origin);
         }
-        let is_old_taken = ctx.config.planted.is(Planted::StaleLeaveUnlists) && listed.is_some();
+        let is_old_taken = ctx.facts.planted().is(Planted::StaleLeaveUnlists) && listed.is_some();
         let since = if is_old_taken && since.is_some() { listed } else { since };
         if since.is_some() && since == listed {
             leader_state.propose_left(origin, since.unwrap_or_default());
@@ -122,7 +125,7 @@ impl Tentative {
         let Some(shard) = self.shards.get_mut(&id) else { return };
         shard.listed = listed;
         let is_over = listed.is_none() && shard.holdings.is_empty();
-        let at = if ctx.config.planted.is(Planted::FoldWithoutTime) { Timestamp::ZERO } else { at };
+        let at = if ctx.facts.planted().is(Planted::FoldWithoutTime) { Timestamp::ZERO } else { at };
         self.values_reported(ctx, id, &ValuesReport { resolved: resolved.clone(), at, values: Vec::new() });
         if is_over {
             reached(Mark::OriginLeft);
@@ -170,5 +173,5 @@ impl Tentative {
 }
 
 fn is_left_behind(ctx: &TentativeContext<'_>, id: GroupId) -> bool {
-    ctx.groups.shard(id).is_none() && !ctx.rebuilding.contains(id)
+    ctx.groups.shard(id).is_none() && !ctx.groups.is_rebuilding(id)
 }

@@ -154,7 +154,7 @@ impl Tentative {
                 let why = "it sent a watermark whose number is out of range";
                 return ctx.reject(from, why);
             }
-            if !ctx.clock.merge_session(watermark.at, ctx.now.wall_ms) {
+            if !ctx.clock.merge_session(watermark.at, ctx.facts.now.wall_ms) {
                 return; // it is sent again later
             }
             self.learn_watermark(ctx, watermark);
@@ -169,7 +169,7 @@ impl Tentative {
                 ctx.outbox.post_to_all(|| WorkerMessage::Watermark(watermark));
             }
             if watermark.origin == self.origin {
-                self.delayed_replies.release(ctx.outbox, ctx.now.mono, watermark.number);
+                self.delayed_replies.release(ctx.outbox, ctx.facts.now.mono, watermark.number);
             }
             // Requests that wait for a dot of this origin can continue.
             ctx.dirty.extend(self.shards_with_waiting_requests());

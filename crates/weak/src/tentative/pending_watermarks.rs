@@ -86,8 +86,8 @@ impl OfOrigin {
         let round_trips = ctx.outbox.round_trips();
         let timeout = round_trips.request_timeout(node) + round_trips.farthest();
         !ctx.outbox.reaches(node)
-            || !ctx.config.planted.is(Planted::WatermarkOfWholeBacklog)
-                && self.received.iter().any(|it| ctx.now.mono - it.at >= timeout)
+            || !ctx.facts.planted().is(Planted::WatermarkOfWholeBacklog)
+                && self.received.iter().any(|it| ctx.facts.now.mono - it.at >= timeout)
     }
 }
 
@@ -115,7 +115,7 @@ impl PendingWatermarks {
     ) -> Watermark {
         let mut watermark = pending.watermark;
         let origin = watermark.origin;
-        let planted = ctx.config.planted;
+        let planted = ctx.facts.planted();
         for (id, number) in &pending.unresolved {
             // Use only the marks of a local replica, not its list of origins: the replica may be
             // behind and not list the origin yet.
@@ -142,7 +142,7 @@ impl Tentative {
             return;
         }
         let mut replicas: BTreeSet<NodeId> = BTreeSet::new();
-        replicas.extend(pending.unresolved.iter().flat_map(|(id, _)| ctx.routing.replicas(*id)));
+        replicas.extend(pending.unresolved.iter().flat_map(|(id, _)| ctx.facts.routing.replicas(*id)));
         for node in replicas {
             if node != ctx.outbox.me() && ctx.outbox.reaches(node) {
                 ctx.outbox.send(node, Message::PendingWatermark(pending.clone()));
@@ -158,14 +158,15 @@ impl Tentative {
         pending: PendingWatermark,
     ) {
         let Watermark { origin, number, .. } = pending.watermark;
-        let are_shards = || pending.unresolved.iter().all(|(id, _)| !ctx.routing.replicas(*id).is_empty());
+        let are_shards =
+            || pending.unresolved.iter().all(|(id, _)| !ctx.facts.routing.replicas(*id).is_empty());
         let is_its_own = origin.node == from && number <= LAST_NUMBER;
         if !is_its_own || pending.unresolved.len() > MAX_UNRESOLVED_SHARDS || !are_shards() {
             let why = "it sent a pending watermark that is invalid, belongs to another node or names unknown shards";
             return ctx.reject(from, why);
         }
         if number > self.watermarks.newest_of(origin) {
-            self.to_complete.pending.entry(origin).or_default().add(pending, ctx.now.mono);
+            self.to_complete.pending.entry(origin).or_default().add(pending, ctx.facts.now.mono);
         }
     }
 
@@ -179,7 +180,7 @@ impl Tentative {
         to_complete.resolved.retain(|(_, origin), (number, _)| {
             to_complete.pending.contains_key(origin) || watermarks.newest_of(*origin) < *number
         });
-        let now = ctx.now.mono;
+        let now = ctx.facts.now.mono;
         let me = ctx.outbox.me();
         let timeout = ctx.outbox.round_trips().request_timeout(me);
         let mut completed = Vec::new();
@@ -208,7 +209,7 @@ impl Tentative {
         }
         if !unknown.is_empty() && to_complete.query.poll(now, timeout) {
             for (id, origin) in unknown {
-                if let Some((_, leader)) = ctx.routing.group_leader(id) {
+                if let Some((_, leader)) = ctx.facts.routing.group_leader(id) {
                     ctx.outbox.send(leader, Message::ResolvedWanted { group: id, origin });
                 }
             }
@@ -235,7 +236,7 @@ impl Tentative {
         origin: Origin,
     ) {
         if let Some((machine, _)) = ctx.groups.led(id) {
-            let number = resolved(machine, ctx.routing, origin);
+            let number = resolved(machine, &ctx.facts.routing, origin);
             let at = machine.last();
             ctx.outbox.answer(from, Message::Resolved { group: id, origin, number, at });
         }
@@ -252,10 +253,10 @@ impl Tentative {
     /// Whether this write is sent so late that the peer may lack its own pending watermark.
     pub(super) fn is_backlog(&self, ctx: &TentativeContext<'_>, stream: StreamId, write: Dot) -> bool {
         write.origin == self.origin
-            && !ctx.config.planted.is(Planted::WatermarkOfWholeBacklog)
+            && !ctx.facts.planted().is(Planted::WatermarkOfWholeBacklog)
             && self.shards[&stream.group].holdings.get(write).is_some_and(|held| {
                 held.since <= self.relinked_at
-                    || ctx.now.mono - held.since > ctx.outbox.round_trips().request_timeout(stream.peer)
+                    || ctx.facts.now.mono - held.since > ctx.outbox.round_trips().request_timeout(stream.peer)
             })
     }
 
@@ -303,10 +304,13 @@ fn resolved(machine: &ShardMachine, routing: &Routing, origin: Origin) -> u64 {
 fn last_watermarks(ctx: &TentativeContext<'_>, known: &Watermarks) -> Vec<PendingWatermark> {
     let resolved = ctx.groups.shards().flat_map(|machine| machine.resolved().iter());
     let is_open = |origin: &Origin| {
-        !origin.is_hints() && ctx.routing.is_former(origin.node) && known.newest_of(*origin) < LAST_NUMBER
+        !origin.is_hints()
+            && ctx.facts.routing.is_former(origin.node)
+            && known.newest_of(*origin) < LAST_NUMBER
     };
     let former: BTreeSet<Origin> = resolved.map(|mark| mark.origin).filter(is_open).collect();
-    let shards = || ctx.routing.map().shards.iter().map(|place| (place.shard.group(), LAST_NUMBER)).collect();
+    let shards =
+        || ctx.facts.routing.map().shards.iter().map(|place| (place.shard.group(), LAST_NUMBER)).collect();
     let last = |origin| Watermark { origin, number: LAST_NUMBER, at: Timestamp::ZERO };
     former
         .into_iter()

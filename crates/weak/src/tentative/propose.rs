@@ -32,9 +32,9 @@ impl Tentative {
         };
         let holdings = &*holdings;
         let resolved = machine.resolved();
-        let wall_ms = ctx.now.wall_ms;
+        let wall_ms = ctx.facts.now.wall_ms;
         let own = self.origin;
-        let replicas = ctx.routing.replicas(id);
+        let replicas = ctx.facts.routing.replicas(id);
         let at = ctx.clock.peek(wall_ms);
         let mut proposer = Proposer {
             group: id,
@@ -44,7 +44,7 @@ impl Tentative {
             own,
             replicas,
             outbox: ctx.outbox,
-            now: ctx.now.mono,
+            now: ctx.facts.now.mono,
             at,
         };
         let mut moved = true;
@@ -75,7 +75,7 @@ impl Tentative {
         if !self.streams.has_ready() {
             return u64::MAX;
         }
-        let replicas = ctx.routing.replicas(id);
+        let replicas = ctx.facts.routing.replicas(id);
         let first_unsent = |peer: &NodeId| match ctx.groups.was_sent_all_entries(id, *peer) {
             true => self.first_unsent(*peer, id).map_or(u64::MAX, |dot| dot.number),
             false => 0,
@@ -87,7 +87,7 @@ impl Tentative {
         firsts
             .into_iter()
             .rev()
-            .take(ctx.routing.committed_copies(id).saturating_sub(1))
+            .take(ctx.facts.routing.committed_copies(id).saturating_sub(1))
             .min()
             .unwrap_or(u64::MAX)
     }
@@ -109,10 +109,10 @@ impl Tentative {
         let resolved = machine.resolved();
         let mut too_early = machine.rebuilds().was_force_recovered().then_some(too_early);
         let is_all_there =
-            too_early.is_some() && ctx.routing.members().keys().all(|node| ctx.outbox.reaches(*node));
+            too_early.is_some() && ctx.facts.routing.members().keys().all(|node| ctx.outbox.reaches(*node));
         let own = self.origin;
-        let replicas = ctx.routing.replicas(id);
-        let at = ctx.clock.peek(ctx.now.wall_ms);
+        let replicas = ctx.facts.routing.replicas(id);
+        let at = ctx.clock.peek(ctx.facts.now.wall_ms);
         let mut proposer = Proposer {
             group: id,
             machine,
@@ -121,17 +121,17 @@ impl Tentative {
             own,
             replicas,
             outbox: ctx.outbox,
-            now: ctx.now.mono,
+            now: ctx.facts.now.mono,
             at,
         };
         for (place, operation) in operations.iter().cloned().enumerate() {
-            if !is_valid(&operation, id, ctx.routing) {
+            if !is_valid(&operation, id, &ctx.facts.routing) {
                 return ctx.reject(from, invalid_write_message(id));
             }
-            if !ctx.clock.merge_reported(operation.dep_hlc, ctx.now.wall_ms) {
+            if !ctx.clock.merge_reported(operation.dep_hlc, ctx.facts.now.wall_ms) {
                 return; // the sender repeats it
             }
-            let Some(time) = ctx.clock.admit_operation(operation.time, ctx.now.wall_ms) else { break };
+            let Some(time) = ctx.clock.admit_operation(operation.time, ctx.facts.now.wall_ms) else { break };
             let mut operation = with_time(operation, time);
             if let Some(too_early) = &mut too_early {
                 too_early.record_arrival(
@@ -141,14 +141,17 @@ impl Tentative {
                         leader_state,
                         resolved,
                         is_all_there,
-                        is_alone: ctx.routing.members().len() == 1,
+                        is_alone: ctx.facts.routing.members().len() == 1,
                     },
                 );
             }
             if leader_state.takes_tentative(&operation, resolved) {
                 let later = &mut || -> LaterWrites<'_> {
                     Box::new(
-                        operations[place + 1..].iter().filter(|it| is_valid(it, id, ctx.routing)).cloned(),
+                        operations[place + 1..]
+                            .iter()
+                            .filter(|it| is_valid(it, id, &ctx.facts.routing))
+                            .cloned(),
                     )
                 };
                 let Some(completed) = copies.complete(&mut proposer, operation, later) else { break };

@@ -60,8 +60,8 @@ impl Tentative {
                     }
                     if let Some(shard) = self.shards.get_mut(&group) {
                         shard.holdings.durable(dot);
-                        if !ctx.config.planted.is(Planted::LifetimeNotMoved) {
-                            shard.holdings.renew(dot, ctx.config.planted);
+                        if !ctx.facts.planted().is(Planted::LifetimeNotMoved) {
+                            shard.holdings.renew(dot, ctx.facts.planted());
                         }
                     }
                 }
@@ -129,7 +129,7 @@ impl Tentative {
             let required = waiting.required_replicas;
             let is_ready = waiting.at <= journal.durable()
                 && (required <= 1
-                    || required <= ctx.routing.committed_copies(waiting.group) && is_resolved()
+                    || required <= ctx.facts.routing.committed_copies(waiting.group) && is_resolved()
                     || holdings.is_some_and(|holdings| holdings.replica_count(dot.number) >= required));
             if !is_ready && waiting.required_replicas > 1 {
                 reached(Mark::ReplyAwaitsReplicas);
@@ -162,9 +162,9 @@ impl Tentative {
         let origin = self.origin;
         let Some(shard) = self.shards.get(&id).filter(|shard| shard.holdings.holds(origin)) else { return };
         let newest = shard.holdings.last_number(origin);
-        for &peer in ctx.routing.replicas(id) {
+        for &peer in ctx.facts.routing.replicas(id) {
             if peer != ctx.outbox.me() && ctx.outbox.reaches(peer) {
-                self.streams.wake(StreamId { peer, origin, group: id }, newest, ctx.now.mono);
+                self.streams.wake(StreamId { peer, origin, group: id }, newest, ctx.facts.now.mono);
             }
         }
     }
@@ -190,7 +190,7 @@ impl Tentative {
                     current
                 }
             };
-            let batch = self.streams.take(next, room, ctx.now.mono, holdings, prepare);
+            let batch = self.streams.take(next, room, ctx.facts.now.mono, holdings, prepare);
             if batch.iter().any(|(stream, writes)| self.is_backlog(ctx, *stream, writes[0].dot)) {
                 self.send_prefix(ctx, next);
             }
@@ -219,22 +219,26 @@ impl Tentative {
         stretch: WriteBatch,
     ) {
         let WriteBatch { origin, after, operations, covered } = stretch;
-        if !ctx.takes_entries {
+        if !ctx.facts.takes_entries() {
             return; // the sender repeats it
         }
         let Some(mark) = ctx.groups.shard(id).map(|machine| machine.resolved().of(origin)) else { return };
         let is_anothers = origin != self.origin && !origin.is_hints();
         let Some(shard) = self.shards.get(&id).filter(|_| is_anothers) else { return };
         let here = shard.holdings.reached(origin).max(mark);
-        if !operations.iter().all(|operation| is_valid(operation, id, ctx.routing)) || covered > LAST_NUMBER {
+        if !operations.iter().all(|operation| is_valid(operation, id, &ctx.facts.routing))
+            || covered > LAST_NUMBER
+        {
             return ctx.reject(from, invalid_write_message(id));
         }
         for operation in &operations {
-            if !ctx.clock.merge_reported(operation.dep_hlc, ctx.now.wall_ms) {
+            if !ctx.clock.merge_reported(operation.dep_hlc, ctx.facts.now.wall_ms) {
                 return; // the sender repeats it
             }
-            ctx.clock.merge_operation(operation.time, ctx.now.wall_ms);
-            if let Some(heard) = operation.heard().filter(|it| ctx.clock.accepts(it.time, ctx.now.wall_ms)) {
+            ctx.clock.merge_operation(operation.time, ctx.facts.now.wall_ms);
+            if let Some(heard) =
+                operation.heard().filter(|it| ctx.clock.accepts(it.time, ctx.facts.now.wall_ms))
+            {
                 ctx.heard.note(id, heard.time);
             }
         }
@@ -262,7 +266,7 @@ impl Tentative {
         let timeout = ctx.outbox.round_trips().reply_timeout(from);
         let timer = shard.gap_reports.entry(from).or_default();
         timer.shorten_to(timeout);
-        if timer.poll(ctx.now.mono, timeout) {
+        if timer.poll(ctx.facts.now.mono, timeout) {
             self.report_missing(ctx, from, id);
         }
     }
@@ -289,7 +293,7 @@ impl Tentative {
             if dot.origin != origin || dot.number <= here || shard.holdings.get(dot).is_some() {
                 continue;
             }
-            let is_backlog = operation.time.wall_ms() + BACKLOG_AGE_MS < ctx.now.wall_ms;
+            let is_backlog = operation.time.wall_ms() + BACKLOG_AGE_MS < ctx.facts.now.wall_ms;
             let has_reserve = || {
                 ctx.groups.view(id).is_some_and(|view| view.leads)
                     && shard.holdings.memory_bytes() < ctx.memory.leader_reserve_bytes(shards)
@@ -301,11 +305,11 @@ impl Tentative {
                 return false;
             }
             if is_backlog {
-                shard.note_backlog(origin, ctx.now.mono);
+                shard.note_backlog(origin, ctx.facts.now.mono);
             }
             let at = self.journal.push_operation(ctx.log, id, &mut operation);
-            shard.holdings.insert(operation, at, ctx.now.mono, false);
-            shard.count(ctx.memory, ctx.config.planted);
+            shard.holdings.insert(operation, at, ctx.facts.now.mono, false);
+            shard.count(ctx.memory, ctx.facts.planted());
             self.pending.push_back((at, Pending::Operation(id, dot)));
         }
         true
@@ -314,7 +318,7 @@ impl Tentative {
     /// Handles a replica's report of the numbers up to which it has the writes of a shard.
     pub(super) fn wanted(&mut self, ctx: &mut TentativeContext<'_>, from: NodeId, id: GroupId, has: &Dots) {
         let own = self.own();
-        let now = ctx.now.mono;
+        let now = ctx.facts.now.mono;
         let Some(shard) = self.shards.get(&id) else { return };
         let mut known = shard.holdings.all_covered();
         known.retain(|dot| dot.origin != own.origin);
@@ -368,12 +372,12 @@ impl Tentative {
         if self.prune(id, resolved, machine.last(), view.applied) {
             ctx.memory.note_resolved();
             self.send_ready_replies(ctx);
-            if ctx.config.planted.is(Planted::WatermarkCoversUnresolved) {
+            if ctx.facts.planted().is(Planted::WatermarkCoversUnresolved) {
                 self.own.forget_unresolved();
             }
         }
         let Some(shard) = self.shards.get_mut(&id) else { return };
-        shard.count(ctx.memory, ctx.config.planted);
+        shard.count(ctx.memory, ctx.facts.planted());
         let holdings = &shard.holdings;
         let mut peers = Vec::new();
         shard.turned_away.retain(|origin, peer| {
@@ -392,7 +396,7 @@ impl Tentative {
         let operations = Vec::new();
         let me = ctx.outbox.me();
         for id in self.shards.keys() {
-            for &peer in ctx.routing.replicas(*id).iter().filter(|peer| **peer != me) {
+            for &peer in ctx.facts.routing.replicas(*id).iter().filter(|peer| **peer != me) {
                 let operations = operations.clone();
                 let told = Message::ReplicateTentative { group: *id, origin, after: 0, operations, covered };
                 ctx.outbox.send(peer, told);

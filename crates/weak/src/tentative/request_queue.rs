@@ -78,14 +78,14 @@ impl WaitingRequest {
     ///
     /// A session that depends on this origin's backlog would wait elsewhere too.
     fn should_go_elsewhere(&self, ctx: &TentativeContext<'_>, id: GroupId, here: &Tentative) -> bool {
-        let Some((_, leader)) = ctx.routing.group_leader(id) else { return false };
+        let Some((_, leader)) = ctx.facts.routing.group_leader(id) else { return false };
         let round_trips = ctx.outbox.round_trips();
-        let waited = self.waited.elapsed(ctx.now.mono, ctx.outbox.excused());
+        let waited = self.waited.elapsed(ctx.facts.now.mono, ctx.outbox.excused());
         let needed = self.request.session.as_ref().map_or(0, |session| session.dots.of(here.origin));
         let holdings = here.shard(id).map(|shard| &shard.holdings);
         let undelivered = holdings.and_then(|held| held.next(here.origin, held.acknowledged(leader)));
         // Each end of a link that was down considers the other to have returned.
-        (round_trips.may_be_catching_up(leader) || !ctx.routing.voters(id).contains(&ctx.outbox.me()))
+        (round_trips.may_be_catching_up(leader) || !ctx.facts.routing.voters(id).contains(&ctx.outbox.me()))
             && ctx.outbox.may_hand_to(leader)
             && undelivered.is_none_or(|first| first.operation.dot.number > needed)
             && round_trips.distance(leader).is_some_and(|distance| waited >= CATCH_UP_TIMEOUT + distance)
@@ -131,9 +131,9 @@ impl Tentative {
             // no replica. If the shard map still lists a replica that was just removed here, it
             // retries elsewhere.
             None if request.coordinator.node() == ctx.outbox.me()
-                && !ctx.routing.replicas(id).contains(&ctx.outbox.me())
+                && !ctx.facts.routing.replicas(id).contains(&ctx.outbox.me())
                 && matches!(request.what, Weak::Write { .. })
-                && !ctx.rebuilding.contains(id) =>
+                && !ctx.groups.is_rebuilding(id) =>
             {
                 return self.keep_hint(ctx, id, &request);
             }
@@ -144,7 +144,7 @@ impl Tentative {
                     self.shared.request_numbers(ctx);
                 }
                 let excused = ctx.outbox.excused();
-                let planted = ctx.config.planted;
+                let planted = ctx.facts.planted();
                 if planted.is(Planted::ReplicaKeepsDeadline)
                     || planted.is(Planted::WriteExpiresWithoutNumbers) && !self.shared.has_numbers()
                 {
@@ -152,8 +152,8 @@ impl Tentative {
                 }
                 shard.waiting.requests.push(WaitingRequest {
                     request,
-                    arrived: ctx.now.mono,
-                    waited: Stopwatch::start(ctx.now.mono, excused),
+                    arrived: ctx.facts.now.mono,
+                    waited: Stopwatch::start(ctx.facts.now.mono, excused),
                     wait_ends: None,
                     awaited: None,
                     awaits_result: false,
@@ -170,7 +170,7 @@ impl Tentative {
     pub fn serve_weak(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
         self.try_waiting(ctx, id);
         if let Some(shard) = self.shards.get_mut(&id)
-            && shard.waiting.poll_withholding(ctx.now.mono, shard.holdings.len())
+            && shard.waiting.poll_withholding(ctx.facts.now.mono, shard.holdings.len())
             && let Some(machine) = ctx.groups.shard(id)
         {
             let mut requests = std::mem::take(&mut shard.waiting.requests);
@@ -182,14 +182,14 @@ impl Tentative {
                 !(*awaits_result && can_do_without && self.serve(ctx, id, request, turn).is_ok())
             });
             let Some(shard) = self.shards.get_mut(&id) else { return };
-            shard.count(ctx.memory, ctx.config.planted);
+            shard.count(ctx.memory, ctx.facts.planted());
             shard.waiting.requests = requests;
         }
     }
 
     /// Tries each waiting request once.
     fn try_waiting(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
-        let now = ctx.now.mono;
+        let now = ctx.facts.now.mono;
         let excused = ctx.outbox.excused();
         let Some(shard) = self.shards.get_mut(&id).filter(|shard| !shard.waiting.is_empty()) else {
             return;
@@ -277,7 +277,7 @@ impl Tentative {
             still.push(waiting);
         }
         let Some(shard) = self.shards.get_mut(&id) else { return };
-        shard.count(ctx.memory, ctx.config.planted);
+        shard.count(ctx.memory, ctx.facts.planted());
         let news = wanted > shard.waiting.wanted || (lacks && !shard.waiting.lacks);
         still.append(&mut shard.waiting.requests);
         shard.waiting.requests = still;
@@ -298,7 +298,7 @@ impl Tentative {
     /// the client. The coordinator of a write receives a rejection and may try the next ladder
     /// step.
     pub(super) fn drop_overdue(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
-        let now = ctx.now.mono;
+        let now = ctx.facts.now.mono;
         let excused = ctx.outbox.excused();
         let Some(shard) = self.shards.get_mut(&id) else { return };
         let overdue = shard.waiting.requests.extract_if(.., |it| it.is_overdue(now, excused));
@@ -321,10 +321,14 @@ fn is_out_of_reach(
     missing: &MissingDependency,
 ) -> bool {
     let is_alone = || {
-        ctx.routing.replicas(id).iter().all(|node| *node == ctx.outbox.me() || ctx.outbox.is_absent(*node))
+        ctx.facts
+            .routing
+            .replicas(id)
+            .iter()
+            .all(|node| *node == ctx.outbox.me() || ctx.outbox.is_absent(*node))
     };
     request.session.is_some()
-        && ctx.outbox.is_cut_off_from(ctx.routing, id)
+        && ctx.outbox.is_cut_off_from(&ctx.facts.routing, id)
         && ctx.groups.view(id).is_some_and(|view| view.applied >= view.committed)
         && !is_wait_query(&request.what)
         && match missing {

@@ -63,8 +63,8 @@ impl Shard {
 impl Tentative {
     /// Handles a new link: both sides exchange which writes they are missing.
     pub fn link_up(&mut self, ctx: &mut TentativeContext<'_>, node: NodeId) {
-        self.relinked_at = ctx.now.mono;
-        let shared = self.shards.keys().copied().filter(|id| ctx.routing.replicas(*id).contains(&node));
+        self.relinked_at = ctx.facts.now.mono;
+        let shared = self.shards.keys().copied().filter(|id| ctx.facts.routing.replicas(*id).contains(&node));
         for id in shared.collect::<Vec<_>>() {
             self.report_missing(ctx, node, id);
             self.wake_streams(ctx, id);
@@ -89,9 +89,9 @@ impl Tentative {
 
     /// Runs retransmissions and periodic maintenance. Called once per tick.
     pub fn tick(&mut self, ctx: &mut TentativeContext<'_>) {
-        let now = ctx.now.mono;
+        let now = ctx.facts.now.mono;
         self.streams.tick(ctx.outbox, |id| {
-            ctx.routing.replicas(id.group).contains(&id.peer)
+            ctx.facts.routing.replicas(id.group).contains(&id.peer)
                 && self.shards.get(&id.group).is_some_and(|shard| shard.holdings.holds(id.origin))
         });
         let ids: Vec<GroupId> = self.shards.keys().copied().collect();
@@ -119,15 +119,15 @@ impl Tentative {
         }
         self.resend_hints(ctx);
         let snapshots = &ctx.snapshots;
-        let outgrown = ctx.log.bytes_since_snapshot(JOURNAL) > ctx.config.snapshot_min_log_bytes;
-        self.tidy(ctx.log, ctx.memory.workers(), ctx.takes_entries, outgrown, |group| {
+        let outgrown = ctx.log.bytes_since_snapshot(JOURNAL) > ctx.facts.config.snapshot_min_log_bytes;
+        self.tidy(ctx.log, ctx.memory.workers(), ctx.facts.takes_entries(), outgrown, |group| {
             snapshots.durable(group)
         });
     }
 
     /// Probes the replicas of a shard for each origin whose oldest write makes no progress.
     fn probe_overdue(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
-        let now = ctx.now.mono;
+        let now = ctx.facts.now.mono;
         let me = ctx.outbox.me();
         let shard = self.shards.get_mut(&id).expect("the caller checked that the shard exists");
         shard.oldest.retain(|origin, _| shard.holdings.holds(*origin));
@@ -135,7 +135,7 @@ impl Tentative {
             return;
         }
         // The timers start again when a silent leader returns.
-        let leader = ctx.routing.group_leader(id).filter(|(_, node)| ctx.outbox.may_hand_to(*node));
+        let leader = ctx.facts.routing.group_leader(id).filter(|(_, node)| ctx.outbox.may_hand_to(*node));
         let timeout = ctx.outbox.round_trips().request_timeout(leader.map_or(me, |(_, node)| node));
         // Such a leader counts the arrivals of a write to find its predecessors lost
         // (`lost_writes`).
@@ -162,7 +162,7 @@ impl Tentative {
                 true => oldest.probe.start(now, timeout),
                 false => oldest.probe.back_off(now, timeout),
             }
-            for &peer in ctx.routing.replicas(id).iter().filter(|peer| **peer != me) {
+            for &peer in ctx.facts.routing.replicas(id).iter().filter(|peer| **peer != me) {
                 let sent =
                     self.streams.sent(StreamId { peer, origin, group: id }).filter(|_| origin == self.origin);
                 ctx.outbox
@@ -170,7 +170,7 @@ impl Tentative {
             }
             let Some((_, leader)) = leader else { continue };
             let cannot_hold = may_be_recovered
-                || !ctx.routing.replicas(id).contains(&leader)
+                || !ctx.facts.routing.replicas(id).contains(&leader)
                 || self.streams.is_refused(StreamId { peer: leader, origin, group: id });
             if cannot_hold
                 && oldest.submitted_at.is_none_or(|at| ctx.outbox.has_delivered(leader, at))
@@ -187,7 +187,7 @@ impl Tentative {
     /// the write acknowledges it again. Drops the replies that no client waits for any more.
     fn request_acknowledgements(&mut self, ctx: &mut TentativeContext<'_>) {
         // Coordinators extend their deadlines while a node is busy.
-        let is_awaited = |deadline: Mono| ctx.now.mono - deadline <= Duration::from_millis(MAX_BUSY_MS);
+        let is_awaited = |deadline: Mono| ctx.facts.now.mono - deadline <= Duration::from_millis(MAX_BUSY_MS);
         self.pending_replies.retain(|waiting| waiting.required_replicas <= 1 || is_awaited(waiting.deadline));
         let mut awaited: SmallMap<GroupId, u64> = SmallMap::new();
         for waiting in self.pending_replies.iter().filter(|waiting| waiting.required_replicas > 1) {
@@ -195,7 +195,7 @@ impl Tentative {
                 awaited.entry(waiting.group).or_insert(waiting.number);
             }
         }
-        let now = ctx.now.mono;
+        let now = ctx.facts.now.mono;
         let me = ctx.outbox.me();
         let timeout = ctx.outbox.round_trips().broadcast_timeout();
         if awaited.is_empty() {
@@ -206,7 +206,7 @@ impl Tentative {
         }
         for (id, number) in awaited {
             let Some(shard) = self.shards.get(&id) else { continue };
-            for &peer in ctx.routing.replicas(id).iter().filter(|peer| **peer != me) {
+            for &peer in ctx.facts.routing.replicas(id).iter().filter(|peer| **peer != me) {
                 if shard.holdings.acknowledged(peer) < number {
                     reached(Mark::AcknowledgementsAskedForAgain);
                     ctx.outbox.send(peer, probe(id, self.origin, number));
@@ -228,14 +228,14 @@ impl Tentative {
     /// Requests the missing dependencies of waiting requests: a later safe time from the leader,
     /// and writes from the other replicas.
     pub(super) fn request_missing(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
-        let now = ctx.now.mono;
+        let now = ctx.facts.now.mono;
         let me = ctx.outbox.me();
         let lacks_for_strong_reads = ctx.groups.has_reads_with_dots(id);
         let Some(shard) = self.shards.get_mut(&id) else { return };
         let (wanted, lacks) = shard.waiting.wants();
         shard.query.start(now, ctx.outbox.round_trips().broadcast_timeout());
         if lacks || lacks_for_strong_reads {
-            for &peer in ctx.routing.replicas(id).iter().filter(|peer| **peer != me) {
+            for &peer in ctx.facts.routing.replicas(id).iter().filter(|peer| **peer != me) {
                 self.report_missing(ctx, peer, id);
             }
         }

@@ -69,7 +69,7 @@ impl SharedOrigin {
         if self.activity != Activity::Idle {
             return;
         }
-        if ctx.config.planted.is(Planted::IdleWorkerNumbersWrites) {
+        if ctx.facts.planted().is(Planted::IdleWorkerNumbersWrites) {
             self.activity = Activity::Active;
         } else {
             self.activity = Activity::AwaitsNumbers;
@@ -103,7 +103,7 @@ impl Tentative {
     pub fn journal_synced(&mut self, ctx: &mut TentativeContext<'_>, index: LogIndex) {
         self.shared.journal = index;
         if let Some(last) = self.shared.synced_writes().checked_sub(1) {
-            self.numbered(ctx.config.planted, self.shared.unreleased[last].1);
+            self.numbered(ctx.facts.planted(), self.shared.unreleased[last].1);
             self.begin_unattended_release(ctx.outbox);
         }
         self.release(ctx);
@@ -111,7 +111,7 @@ impl Tentative {
 
     /// Handles a sibling's message.
     pub fn origin_message(&mut self, ctx: &mut TentativeContext<'_>, from: CoreId, message: OriginMessage) {
-        let planted = ctx.config.planted;
+        let planted = ctx.facts.planted();
         match message {
             OriginMessage::NumbersWanted => {
                 let durable = self.durable.max(self.shared.released);
@@ -149,7 +149,7 @@ impl Tentative {
 
     /// At the first worker, stops waiting for a sibling that runs a slow command.
     pub fn sibling_is_busy(&mut self, ctx: &mut TentativeContext<'_>, sibling: CoreId) {
-        self.shared.shares.mark_busy(sibling, ctx.config.planted);
+        self.shared.shares.mark_busy(sibling, ctx.facts.planted());
         self.follow_shares(ctx);
     }
 

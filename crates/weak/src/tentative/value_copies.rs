@@ -148,7 +148,7 @@ impl Shard {
         operation: SharedOperation,
     ) -> SharedOperation {
         if !operation.lifetime().is_some_and(|lifetime| operation.may_need_copy(&lifetime))
-            || ctx.config.planted.is(Planted::NoSpareCopy)
+            || ctx.facts.planted().is(Planted::NoSpareCopy)
         {
             return operation;
         }
@@ -158,8 +158,8 @@ impl Shard {
             true => earlier.lifetime(),
             false => self.holdings.lifetime_of(earlier),
         };
-        let now = ctx.clock.peek(ctx.now.wall_ms);
-        let is_late = operation.time.wall_ms() + LATE_MS < ctx.now.wall_ms;
+        let now = ctx.clock.peek(ctx.facts.now.wall_ms);
+        let is_late = operation.time.wall_ms() + LATE_MS < ctx.facts.now.wall_ms;
         let arrival = is_late.then(|| Timestamp::from_wall_ms(now.wall_ms() + TRANSIT_MS));
         let needs_copy = |machine: &&ShardMachine| {
             // The value may be alive in this replica, which lacks the write that gave it an expiry.
@@ -341,7 +341,7 @@ impl Tentative {
         dots.truncate(MAX_COPIES_WANTED);
         // A repeated request does not prolong the wait.
         let first = shard.deferred_copies.as_ref().map(|first| (first.as_of.min(as_of), first.until));
-        let (as_of, until) = first.unwrap_or((as_of, ctx.now.mono + CATCH_UP_TIMEOUT));
+        let (as_of, until) = first.unwrap_or((as_of, ctx.facts.now.mono + CATCH_UP_TIMEOUT));
         shard.deferred_copies = Some(DeferredRequest { from, dots, as_of, until });
         self.tentative_applied(ctx, id);
         if self.shards.get(&id).is_some_and(|shard| shard.deferred_copies.is_some()) {
@@ -353,7 +353,7 @@ impl Tentative {
     /// Replies to the deferred request, if the replica has caught up or will not.
     pub(super) fn send_deferred_copies(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
         let is_due = |request: &mut DeferredRequest| {
-            ctx.now.mono >= request.until
+            ctx.facts.now.mono >= request.until
                 || ctx.groups.shard(id).is_none_or(|machine| machine.last() >= request.as_of)
         };
         if let Some(request) = self.shards.get_mut(&id).and_then(|it| it.deferred_copies.take_if(is_due)) {

@@ -61,7 +61,7 @@ fn reply(
         seen: shown.seen,
         dots: shown.dots,
         state: shown.state,
-        age_ms: ctx.now.wall_ms.saturating_sub(as_of.wall_ms()),
+        age_ms: ctx.facts.now.wall_ms.saturating_sub(as_of.wall_ms()),
         lookups: shown.lookups,
     };
     ctx.outbox.answer(request.coordinator, message);
@@ -83,7 +83,7 @@ impl Tentative {
         if request.session.is_some() && turn.lens.is_none() && machine.shows_later_version(read) {
             return Err(MissingDependency::Time(machine.last()));
         }
-        let timer = ctx.config.execution_clock.start();
+        let timer = ctx.facts.config.execution_clock.start();
         let mut views = shard.views(ctx, machine, self.origin, turn.withheld);
         let source = views.source;
         let needs_keys = turn.lens.is_some() || !source.holdings.is_empty();
@@ -150,7 +150,7 @@ impl Tentative {
         if turn.lens.is_none() && machine.shows_later_version(read) {
             return Err(MissingDependency::Time(machine.last()));
         }
-        let skips_writes = ctx.config.planted.is(Planted::SequentialSkipsWrites);
+        let skips_writes = ctx.facts.planted().is(Planted::SequentialSkipsWrites);
         if !skips_writes && self.awaits_resolution((id, machine), keys.as_deref(), session) {
             return Err(MissingDependency::Operations);
         }
@@ -175,7 +175,7 @@ impl Tentative {
         if turn.may_wait && has_expiry && reaches_leader(ctx, id) {
             return Err(expiry_wait(turn, now_ms));
         }
-        let timer = ctx.config.execution_clock.start();
+        let timer = ctx.facts.config.execution_clock.start();
         let mut shown = query::serve_within_limit(committed, now_ms, read);
         if let Some(lens) = turn.lens {
             shown.seen = lens.cap(shown.seen);

@@ -162,7 +162,7 @@ impl Tentative {
         let lens = self.lens_for(ctx, (id, machine), request, fold_limit, may_wait);
         if let Some(session) = &request.session {
             let waits = !matches!(request.what, Weak::Write { .. })
-                || !ctx.config.planted.is(Planted::CausalWriteDoesNotWait);
+                || !ctx.facts.planted().is(Planted::CausalWriteDoesNotWait);
             let time = lens.as_ref().map_or(session.hlc, Lens::time);
             if waits && safe < time {
                 return Err(MissingDependency::Time(time));
@@ -200,7 +200,7 @@ impl Tentative {
         match &request.what {
             Weak::Read(read) => self.weak_read(ctx, id, (request, read), turn),
             Weak::SequentialRead(read) => self.sequential_read(ctx, id, (request, read), turn),
-            Weak::Write { action, .. } if !ctx.time.is_known() && action.depends_on_clock() => {
+            Weak::Write { action, .. } if !ctx.facts.time.is_known() && action.depends_on_clock() => {
                 Err(MissingDependency::Clocks)
             }
             Weak::Write { .. } => self.take(ctx, id, request, turn),

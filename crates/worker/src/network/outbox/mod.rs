@@ -9,6 +9,7 @@
 //! A sender of bulk data first asks for room in the peer's window (`send_window`).
 
 mod reach;
+mod recipients;
 mod weights;
 
 pub(crate) use weights::weight_bytes;

@@ -1,0 +1,53 @@
+//! This node's copy of the cluster metadata: members, shard map, settings and users. The core keeps
+//! it up to date (`node/members/local_metadata.rs`).
+
+use metadata::state::MetadataState;
+use proto::ids::LogIndex;
+use proto::key_events::{self, KeyEvents};
+use proto::migration::Stage;
+
+/// The copy, with the settings that every request needs in parsed form.
+pub struct LocalMetadata {
+    state: MetadataState,
+    index: LogIndex,
+    key_events: KeyEvents,
+    migration: Stage,
+}
+
+impl LocalMetadata {
+    /// The copy of `state`, which the metadata group had at `index`.
+    pub fn new(index: LogIndex, state: MetadataState) -> LocalMetadata {
+        let letters = state.settings.get(key_events::SETTING);
+        let key_events = letters.and_then(|letters| KeyEvents::parse(letters.as_bytes())).unwrap_or_default();
+        LocalMetadata { index, key_events, migration: state.migration(), state }
+    }
+
+    /// The position in the metadata group's log to which the copy corresponds.
+    pub fn index(&self) -> LogIndex {
+        self.index
+    }
+
+    /// Records that the state is still the same at `index`.
+    pub fn advance_to(&mut self, index: LogIndex) {
+        self.index = index;
+    }
+
+    /// The cluster's keyspace notification setting.
+    pub fn key_events(&self) -> KeyEvents {
+        self.key_events
+    }
+
+    /// The cluster's stage of migration.
+    #[inline]
+    pub fn stage(&self) -> Stage {
+        self.migration
+    }
+}
+
+impl std::ops::Deref for LocalMetadata {
+    type Target = MetadataState;
+
+    fn deref(&self) -> &MetadataState {
+        &self.state
+    }
+}
