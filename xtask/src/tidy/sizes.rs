@@ -123,8 +123,8 @@ fn count<'a>(package: &str, path: &'a str, code: &str, structs: &mut BTreeMap<St
     }
 }
 
-/// Counts the functions that take `&mut Env`, or a mutable context that holds one, as a parameter or
-/// as `self`.
+/// Counts the functions that take `&mut Env`, or a mutable context that holds one, as a parameter
+/// or as `self`.
 fn mutable_env_functions(code: &str) -> usize {
     let borrows = |text: &str, wanted: &str| text.split("mut ").skip(1).any(|rest| name(rest) == wanted);
     let mut types = vec!["Env".to_owned()];
