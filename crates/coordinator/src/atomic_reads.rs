@@ -22,7 +22,7 @@ use crate::life_cycle::waits::{End, Waits};
 use crate::life_cycle::{RecordId, State};
 use crate::plan::{Gather, Operation};
 use crate::transactions::cross_shard;
-use crate::{ClientReply, Coordinator};
+use crate::{ClientReply, Coordinator, Shortcut};
 use instruments::fast_paths::FastPath;
 use instruments::marks::{Mark, reached};
 use instruments::{Planted, impossible};
@@ -218,8 +218,8 @@ impl Coordinator {
         let (kind, keys) = keys_of(&body.command)?;
         let connection = self.connections.get(&of);
         let is_plain = self.fast_paths.has(FastPath::DirectReads)
-            && self.plain_level(body, routing) == Some(Level::Linearizable)
-            && body.shards.is_none()
+            && Shortcut::BundledRead.level_for(body, routing).is_some()
+            && !self.conditions.awaits_protocol()
             && connection.is_none_or(|it| it.is_plain() && it.sequenced.is_idle());
         let split = is_plain.then(|| Split::new(keys, &self.known_times, routing))??;
         let may_start = connection.is_none_or(|it| it.may_read_together(split.groups()))

@@ -37,6 +37,7 @@ mod reads;
 mod replies;
 mod scanning;
 mod script_order;
+mod shortcut;
 mod stepped_down;
 mod stream_reads;
 mod tasks;
@@ -46,6 +47,7 @@ mod watch;
 mod write_channel;
 
 pub use reads::ReadReply;
+pub use shortcut::Shortcut;
 pub use tasks::stop_waiting::clear_timeout;
 pub use watch::WatchUsage;
 pub use write_channel::Rejection;

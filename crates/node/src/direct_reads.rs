@@ -29,7 +29,7 @@ use crate::outputs::Outputs;
 use crate::prefetch::prefetch_queued;
 use crate::read_bundles::ReadBundles;
 use bytes::Bytes;
-use coordinator::{Coordinator, clear_timeout};
+use coordinator::{Coordinator, Shortcut, clear_timeout};
 use datatypes::effort::effort;
 use group::Group;
 use group::reads::{PendingRead, SMALL_EFFORT};
@@ -37,7 +37,7 @@ use instruments::Planted;
 use instruments::fast_paths::FastPath;
 use instruments::marks::{Mark, reached};
 use maps::{GroupMap, GroupSet};
-use proto::command::{Command, InSession, Request};
+use proto::command::{Command, Request};
 use proto::hlc::Timestamp;
 use proto::ids::{ConnectionId, CoordinatorId, CoreId, GroupId, Incarnation, NodeId, RequestId};
 use proto::level::Level;
@@ -228,7 +228,7 @@ impl DirectReads {
     ) -> Option<(DirectRead, &'a Read)> {
         let Command::Read { slot, read } = &body.command else { return None };
         let group = env.routing.shard_of(*slot).group();
-        let level = body.ladder.steps().first()?.level;
+        let level = Shortcut::DirectRead.level_for(body, &env.routing)?;
         let is_here = match (level, env.layout.has(group)) {
             (Level::Linearizable, true) => env.groups.get(&group)?.view().serves,
             (Level::Linearizable, false) => env.routing.group_leader(group)?.1 == env.me,
@@ -236,13 +236,9 @@ impl DirectReads {
         };
         let is_plain = is_here
             && env.config.fast_paths.has(FastPath::DirectReads)
-            && body.session == InSession::Connection
             && !coordinator.may_delay(group, read, &body.ladder)
-            && body.max_staleness_ms.is_none()
-            && body.deadline_ms != Some(0)
             && !read.is_keyspace_read()
-            && !read.needs_seed()
-            && body.command.protocol() <= env.routing.protocol();
+            && !read.needs_seed();
         if !is_plain || self.hold_back(connection) {
             return None;
         }

@@ -15,15 +15,14 @@ use crate::life_cycle::waits::{End, Waits};
 use crate::life_cycle::{Record, RecordId, Wakeup};
 use crate::reads::ReadReply;
 use crate::tentative::WeakWrite;
-use crate::{ClientReply, Coordinator};
+use crate::{ClientReply, Coordinator, Shortcut};
 use instruments::fast_paths::FastPath;
 use instruments::marks::{Mark, reached};
 use metadata::routing::Routing;
-use proto::command::{Command, InSession, Request};
+use proto::command::{Command, Request};
 use proto::hlc::Timestamp;
 use proto::ids::{ConnectionId, GroupId, RequestId};
-use proto::level::{Ladder, LadderStep, Level};
-use proto::limits::MAX_DEADLINE_MS;
+use proto::level::{Ladder, Level};
 use proto::log_entry::EntryAction;
 use proto::ops::{keys_of_read, keys_of_write};
 use proto::outcome::{self, Achieved, Outcome};
@@ -38,9 +37,6 @@ use worker::levels::WeakAction;
 use worker::limits::DEFAULT_DEADLINE_MS;
 use worker::time::Deadline;
 
-/// A request with a shorter deadline could miss it before it has a timer. The frontend leaves a
-/// command that it has queued at least this much of the default deadline.
-const MIN_DEADLINE_MS: u64 = DEFAULT_DEADLINE_MS / 2;
 /// The class of an eventual write at the local replica.
 const EVENTUAL: OrderingClass = OrderingClass::Weak(Some(Level::Eventual));
 
@@ -124,19 +120,6 @@ impl ShortRecord {
 }
 
 impl Coordinator {
-    /// The only level of a request, if neither its options nor the protocol need a full record.
-    #[inline]
-    pub(crate) fn plain_level(&self, body: &Request, routing: &Routing) -> Option<Level> {
-        let &[LadderStep { level, patience_ms: None }] = body.ladder.steps() else { return None };
-        let is_plain = body.session == InSession::Connection
-            && body.deadline_ms.is_none_or(|ms| (MIN_DEADLINE_MS..=MAX_DEADLINE_MS).contains(&ms))
-            && body.client.is_none()
-            && !body.wants_token
-            && body.command.protocol() <= routing.protocol()
-            && !self.conditions.awaits_protocol();
-        is_plain.then_some(level)
-    }
-
     /// Sends a request on the short path if it qualifies.
     pub(super) fn send_short(
         &mut self,
@@ -146,7 +129,10 @@ impl Coordinator {
         routing: &Routing,
     ) -> Option<ShortAttempt> {
         let (Command::Write { slot, .. } | Command::Read { slot, .. }) = body.command else { return None };
-        let level = self.plain_level(body, routing).filter(|_| self.fast_paths.has(FastPath::ShortPath))?;
+        let level = Shortcut::ShortPath.level_for(body, routing)?;
+        if self.conditions.awaits_protocol() || !self.fast_paths.has(FastPath::ShortPath) {
+            return None;
+        }
         let timeout_ms = body.deadline_ms.unwrap_or(DEFAULT_DEADLINE_MS);
         let connection = self.connections.entry(of).or_default();
         if !(connection.is_plain() && connection.sequenced.is_idle()) {
@@ -184,7 +170,6 @@ impl Coordinator {
             }
             Command::Write { write, .. }
                 if level == Level::Eventual
-                    && body.acks.is_none()
                     && body.command.has(level)
                     && !write.returns_old_value()
                     && routing.replicas(group).contains(&self.me.node())
