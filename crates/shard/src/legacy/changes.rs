@@ -3,6 +3,11 @@
 //! Peer protocol 13 finds them by comparing each key before and after a write, and names them by
 //! the write's arguments. A history is replicated state, so this must not change. From the first
 //! quota on, the write's report replaces it.
+//!
+//! An operation that is added later needs no case here: all its events are named [`LATER_EVENT`].
+
+// The default cases match nothing until an operation is added.
+#![allow(unreachable_patterns)]
 
 use crate::arbitration::keys_of;
 use bytes::Bytes;
@@ -13,6 +18,9 @@ use proto::ops::{
 };
 use std::collections::BTreeSet;
 use storage::state::{ShardState, Value};
+
+/// The event of any operation that this file does not name.
+const LATER_EVENT: &str = "set";
 
 /// A key before a write.
 #[derive(Debug)]
@@ -131,6 +139,7 @@ fn name(
             StringWrite::SetRange { .. } => "setrange",
             StringWrite::IncrBy { .. } => "incrby",
             StringWrite::IncrByFloat { .. } => "incrbyfloat",
+            _ => LATER_EVENT,
         },
         Write::Key(write) => match write {
             KeyWrite::ExpireAfter { .. } | KeyWrite::ExpireAt { .. } => "expire",
@@ -146,6 +155,7 @@ fn name(
             | KeyWrite::Flush
             | KeyWrite::FlushDatabase { .. }
             | KeyWrite::RevisedFlushDatabase { .. } => "del",
+            _ => LATER_EVENT,
         },
         Write::Set(write) => match write {
             SetWrite::Add { .. } => "sadd",
@@ -156,6 +166,7 @@ fn name(
             SetWrite::Store { operation: SetOperation::Intersection, .. } => "sinterstore",
             SetWrite::Store { operation: SetOperation::Union, .. } => "sunionstore",
             SetWrite::Store { operation: SetOperation::Difference, .. } => "sdiffstore",
+            _ => LATER_EVENT,
         },
         Write::Hash(write) => hash(write, after),
         Write::List(write) => list(write, key),
@@ -165,9 +176,11 @@ fn name(
             BitmapWrite::Set { .. } | BitmapWrite::Fields { .. } => "setbit",
             BitmapWrite::Combine { .. } => "set",
             BitmapWrite::HyperLogLogAdd { .. } | BitmapWrite::HyperLogLogMerge { .. } => "pfadd",
+            _ => LATER_EVENT,
         },
         Write::Selection(SelectionWrite::GeoSearch { .. }) => "geosearchstore",
         Write::Selection(SelectionWrite::Sorted { .. }) => "sortstore",
+        _ => LATER_EVENT,
     })
 }
 
@@ -188,6 +201,7 @@ fn hash(write: &HashWrite, after: Option<KeyState>) -> &'static str {
         HashWrite::Persist { .. } => "hpersist",
         HashWrite::IncrBy { .. } => "hincrby",
         HashWrite::IncrByFloat { .. } => "hincrbyfloat",
+        _ => LATER_EVENT,
     }
 }
 
@@ -208,6 +222,7 @@ fn list(write: &ListWrite, key: &Bytes) -> &'static str {
         ListWrite::Remove { .. } => "lrem",
         ListWrite::Trim { .. } => "ltrim",
         ListWrite::Insert { .. } => "linsert",
+        _ => LATER_EVENT,
     }
 }
 
@@ -231,6 +246,7 @@ fn sorted_set(write: &SortedSetWrite) -> &'static str {
             SetOperation::Union => "zunionstore",
             SetOperation::Difference => "zdiffstore",
         },
+        _ => LATER_EVENT,
     }
 }
 
@@ -256,5 +272,6 @@ fn stream(write: &StreamWrite, before: Option<KeyState>, after: Option<KeyState>
         | StreamWrite::Claim { .. }
         | StreamWrite::AutoClaim { .. }
         | StreamWrite::Release { .. } => return None,
+        _ => LATER_EVENT,
     })
 }
