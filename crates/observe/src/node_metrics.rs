@@ -7,10 +7,9 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
-use proto::ids::NodeId;
+use proto::status::{BookkeepingStatus, RoundTripStatus, ShardStatus, Status};
 use std::sync::atomic::AtomicU64;
 use worker::levels::StableStatus;
-use worker::status::{BookkeepingStatus, RoundTripStatus, ShardStatus, Status};
 
 /// A name, its description, and how to read its value.
 type Reading = (&'static str, &'static str, fn(&Status, &InfoStats) -> u64);
@@ -43,7 +42,7 @@ const GAUGES: [Reading; 36] = [
         },
     ),
     ("applied_entries", "Sum of the applied log indexes of this node's replicas of shards", |status, _| {
-        status.shards.iter().filter_map(|shard| shard.local.as_ref()).map(|local| local.applied.0).sum()
+        status.shards.iter().filter_map(|shard| shard.local.as_ref()).map(|local| local.applied).sum()
     }),
     ("memory_limit_bytes", "The limit for `quartet_state_bytes`; 0 if there is none", |status, _| {
         status.memory_limit_bytes.unwrap_or(0)
@@ -124,7 +123,7 @@ const GAUGES: [Reading; 36] = [
     (
         "stable_reads",
         "1 if this node serves causal requests from a stable state that all its shards have reached, else 0",
-        |status, _| u64::from(status.stable_reads.status == StableStatus::On),
+        |status, _| u64::from(status.stable_reads.status == StableStatus::On.name()),
     ),
     (
         "stable_cut_age_milliseconds",
@@ -248,8 +247,8 @@ fn is_under_replicated(status: &Status, shard: &ShardStatus) -> bool {
         .nodes
         .iter()
         .filter(|node| node.may_vote && node.leaving != "removed" && node.replaced_by.is_none());
-    let up = status.nodes.iter().filter(|node| matches!(node.state, "up" | "stopping"));
-    let voters = up.filter(|node| shard.replicas.contains(&node.id) && !shard.followers.contains(&node.id));
+    let up = status.nodes.iter().filter(|node| node.responds());
+    let voters = up.filter(|node| shard.replicas.contains(&node.id) && !shard.learners.contains(&node.id));
     voters.count() < members.count().min(status.replication_factor as usize)
 }
 
@@ -451,20 +450,20 @@ impl NodeMetrics {
             node.region.iter().for_each(|region| self.update_region(node.id, region, node.may_vote));
         }
         self.batches.update(&stats.batches);
-        self.set_disk_state(status.disk);
+        self.set_disk_state(&status.disk);
         self.set_bookkeeping(&status.bookkeeping);
     }
 
     /// Takes the values of the link to a peer.
-    pub fn update_peer(&self, peer: NodeId, link: &RoundTripStatus) {
+    pub fn update_peer(&self, peer: u64, link: &RoundTripStatus) {
         for ((_, _, read), family) in PEER_GAUGES.iter().zip(&self.peer_gauges) {
-            family.get_or_create(&PeerLabels { peer: peer.0 }).set(read(link));
+            family.get_or_create(&PeerLabels { peer }).set(read(link));
         }
     }
 
     /// Takes the region of a member.
-    pub fn update_region(&self, peer: NodeId, region: &str, votes: bool) {
-        let labels = RegionLabels { peer: peer.0, region: region.to_owned() };
+    pub fn update_region(&self, peer: u64, region: &str, votes: bool) {
+        let labels = RegionLabels { peer, region: region.to_owned() };
         self.regions.get_or_create(&labels).set(votes.into());
     }
 

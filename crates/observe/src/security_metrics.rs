@@ -8,7 +8,7 @@ use prometheus_client::registry::{Registry, Unit};
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct CertificateLabels {
-    option: &'static str,
+    option: String,
 }
 
 /// A part of [`Metrics`](crate::metrics::Metrics).
@@ -59,7 +59,7 @@ impl SecurityMetrics {
     }
 
     /// Sets when the file of a command-line option expires, in seconds since the Unix epoch.
-    pub fn certificate_expiry(&self, option: &'static str, at: i64) {
+    pub fn certificate_expiry(&self, option: String, at: i64) {
         self.certificate_expiry.get_or_create(&CertificateLabels { option }).set(at);
     }
 }

@@ -50,6 +50,7 @@ pub mod session;
 pub mod shipped;
 pub mod slots;
 pub mod span;
+pub mod status;
 pub mod stored_errors;
 pub mod stream_id;
 pub mod subscribers;

@@ -52,7 +52,7 @@ pub struct QuotaUse {
 }
 
 /// The highest probability of a false match, by the writes that it affects.
-#[derive(Clone, Copy, Debug, Default, Serialize)]
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub struct FalseMatchRates {
     /// It supersedes a tentative write of an origin that was out of contact.
     pub origins: f64,

@@ -93,7 +93,6 @@ pub use node_wide::relayed::Relayer;
 pub use scripts::CpuClock;
 pub use setup::NodeSetup;
 pub use siblings::{FrontendMessage, Outbox, Sibling};
-pub use state::peaks::{Delay, WorstDelays};
 
 use limits::MAX_CONNECTIONS;
 use proto::commands::{Row, table};

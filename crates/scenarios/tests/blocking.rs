@@ -36,7 +36,7 @@ fn element(key: &str, value: &str) -> Reply {
 
 fn leader_of(cluster: &Cluster, shard: usize) -> usize {
     let status = cluster.cores.iter().flatten().next().expect("a node runs").status(cluster.now);
-    status.shards[shard].leader.expect("a leader").0 as usize - 1
+    status.shards[shard].leader.expect("a leader") as usize - 1
 }
 
 #[test]
@@ -289,7 +289,7 @@ fn serve_after_failover(cluster: &mut Cluster, fault: impl FnOnce(&mut Cluster, 
     let successor = |cluster: &Cluster| {
         others.into_iter().find(|at| {
             let status = cluster.cores[*at].as_ref().expect("the node runs").status(cluster.now);
-            status.shards[0].leader.is_some_and(|leader| leader.0 as usize == at + 1)
+            status.shards[0].leader.is_some_and(|leader| leader as usize == at + 1)
         })
     };
     cluster.until("an election", |cluster| successor(cluster).is_some());

@@ -4,6 +4,7 @@ use crate::cluster::{Cluster, text};
 use metadata::{settings, state::Change};
 use node::Core;
 use node::limits::MAX_LEADER_WAIT_MS;
+use proto::ids::GroupId;
 use proto::ids::{NodeId, ShardId};
 use proto::peer::{ConsensusKind, Message, SnapshotStep};
 use proto::reply::Reply;
@@ -70,7 +71,12 @@ fn an_emptied_node_waits_for_its_snapshots() {
 }
 
 fn incoming_snapshots(cluster: &Cluster) -> usize {
-    restarted(cluster).status(cluster.now).transfers.iter().filter(|it| it.group.shard().is_some()).count()
+    restarted(cluster)
+        .status(cluster.now)
+        .transfers
+        .iter()
+        .filter(|it| it.group != GroupId::METADATA.0)
+        .count()
 }
 
 /// Three nodes, of which one has just started without its data.

@@ -59,7 +59,7 @@ fn one_wrong_clock_deletes_nothing_and_stops_nothing_while_it_is_off_and_afterwa
         is_right(&mut cluster, "after some seconds");
         assert_eq!(leads(&cluster, wrong), 0);
         let status = cluster.cores[wrong].as_ref().expect("the node is running").status(cluster.now);
-        assert_eq!((status.clock, status.ready), ("wrong", true));
+        assert_eq!((status.clock.as_str(), status.ready), ("wrong", true));
         assert!(status.nodes[wrong].clock_ahead_ms.is_some_and(|ms| ms.abs_diff(off_ms) < 100));
         // The node starts again, still with the wrong clock.
         cluster.kill(wrong);

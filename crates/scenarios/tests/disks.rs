@@ -42,7 +42,7 @@ fn written(cluster: &Cluster) -> u64 {
     cluster.cores[0].as_ref().expect("the node is running").status(cluster.now).log.written_bytes
 }
 
-fn disk(cluster: &Cluster) -> &'static str {
+fn disk(cluster: &Cluster) -> String {
     cluster.cores[0].as_ref().expect("the node is running").status(cluster.now).disk
 }
 
@@ -74,7 +74,7 @@ fn without_room_for_another_segment_writes_stop_and_reads_continue() {
     let before = written(&cluster);
     assert_eq!(cluster.fails(0, "DEL key"), ErrorKind::DiskFull);
     assert_eq!(cluster.call(0, "GET key"), text("value"));
-    assert_eq!((written(&cluster), disk(&cluster)), (before, "out"));
+    assert_eq!((written(&cluster), disk(&cluster).as_str()), (before, "out"));
     cluster.data_dirs[0].1 = None;
     free(&mut cluster, 0, 400 * MIB);
     cluster.until("there is space", |cluster| disk(cluster) == "ok");

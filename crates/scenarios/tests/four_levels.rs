@@ -299,7 +299,7 @@ fn a_tentative_write_costs_no_more_syncs_than_a_strong_one_and_reaches_the_leade
     cluster.ready();
     rounds(&mut cluster, SETTLING_ROUNDS);
     let leader = cluster.cores[0].as_ref().and_then(|core| core.status(cluster.now).shards[0].leader);
-    let at = (0..3).find(|at| leader != Some(NodeId(*at as u64 + 1))).expect("one of three leads");
+    let at = (0..3).find(|at| leader != Some(*at as u64 + 1)).expect("one of three leads");
     let strong = syncs_of(&mut cluster, at, "linearizable");
     let handed_in = std::rc::Rc::new(std::cell::Cell::new(0));
     let seen = handed_in.clone();
@@ -364,7 +364,7 @@ fn a_partitioned_node_reports_no_leader() {
         let status = cluster.cores[at].as_ref().expect("the node is running").status(now);
         status.shards.into_iter().map(|shard| shard.leader).collect::<Vec<_>>()
     };
-    assert!(leaders(0).iter().all(|leader| leader.is_some_and(|leader| leader != NodeId(3))));
+    assert!(leaders(0).iter().all(|leader| leader.is_some_and(|leader| leader != 3)));
     assert_eq!(leaders(2), [None; 4]);
 }
 

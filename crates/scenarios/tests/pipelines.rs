@@ -26,7 +26,7 @@ fn reply(cluster: &mut Cluster, at: usize, request: u64) -> Reply {
 fn leader(cluster: &Cluster) -> Option<usize> {
     let alive: Vec<&Core> = cluster.cores.iter().flatten().collect();
     let leader = alive[0].status(cluster.now).shards[0].leader?;
-    cluster.cores[leader.0 as usize - 1].is_some().then_some(leader.0 as usize - 1)
+    cluster.cores[leader as usize - 1].is_some().then_some(leader as usize - 1)
 }
 
 #[test]

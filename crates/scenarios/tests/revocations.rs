@@ -74,7 +74,7 @@ fn a_node_that_has_missed_a_revocation_commits_none_of_its_pending_writes() {
         change_user(&mut cluster, "ann", None);
         let outdated =
             |cluster: &Cluster| cluster.cores[0].as_ref().unwrap().status(cluster.now).outdated_users_on;
-        assert_eq!(outdated(&cluster), [NodeId(LATE as u64 + 1)]);
+        assert_eq!(outdated(&cluster), [LATE as u64 + 1]);
         let writes = send_writes(&mut cluster);
         cluster.pass(10);
         hold_back_metadata(&mut cluster);

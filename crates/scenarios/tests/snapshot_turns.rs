@@ -86,7 +86,7 @@ fn a_transfer_without_progress_loses_its_turn() {
     cluster.until("the others are installed", |_| seen.borrow().installed == SHARDS - 1);
     cluster.until("its second attempt", |cluster| {
         let mut transfers = cluster.workers().flat_map(|core| core.status(cluster.now).transfers);
-        transfers.any(|it| Some(it.group) == seen.borrow().first && it.attempt == Some(2))
+        transfers.any(|it| Some(GroupId(it.group)) == seen.borrow().first && it.attempt == Some(2))
     });
     assert_eq!(seen.borrow().most_running, 1);
 }

@@ -4,7 +4,6 @@
 
 use crate::cluster::{Cluster, text};
 use proto::error::ErrorKind;
-use proto::ids::NodeId;
 use proto::level::Level;
 use proto::outcome::Outcome;
 use proto::reply::Reply;
@@ -38,7 +37,7 @@ fn followers_apply_a_write_before_the_next_tick() {
     let applied = |cluster: &Cluster| -> Vec<u64> {
         let cores = cluster.cores.iter().flatten();
         let shards = cores.map(|core| core.status(cluster.now).shards.remove(0));
-        shards.map(|shard| shard.local.expect("a replica everywhere").applied.0).collect()
+        shards.map(|shard| shard.local.expect("a replica everywhere").applied).collect()
     };
     for write in 0..40 {
         cluster.call(0, &format!("SET key {write}"));
@@ -136,7 +135,7 @@ fn a_follower_far_behind_catches_up_by_a_snapshot() {
             status
                 .shards
                 .iter()
-                .map(|shard| shard.local.as_ref().expect("a replica everywhere").applied.0)
+                .map(|shard| shard.local.as_ref().expect("a replica everywhere").applied)
                 .collect()
         };
         applied(2) >= applied(0)
@@ -195,7 +194,7 @@ fn a_partitioned_node_serves_old_sessions_and_returns_behind_to_newer_ones() {
     cluster.until("another leads", |cluster| {
         cluster.cores[0].as_ref().expect("alive").status(cluster.now).shards[0]
             .leader
-            .is_some_and(|leader| leader != NodeId(3))
+            .is_some_and(|leader| leader != 3)
     });
     cluster.call(0, "SET k new");
     let new = cluster.token(0);

@@ -217,7 +217,7 @@ fn a_script_whose_leader_dies_takes_effect_once() {
     cluster.call(0, "SET n 0");
     for round in 0..6 {
         let view = cluster.cores.iter().flatten().next().map(|core| core.status(cluster.now));
-        let leader = view.and_then(|status| status.shards[0].leader).expect("a leader").0 as usize - 1;
+        let leader = view.and_then(|status| status.shards[0].leader).expect("a leader") as usize - 1;
         let at = (leader + 1) % 3;
         let request = cluster.send_request(at, Request::new(eval("GET n;SET n ?;GET n", Database::MAIN)));
         cluster.pass(round);

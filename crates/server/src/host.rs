@@ -3,18 +3,19 @@
 use crate::backup::rdb_export::Selection;
 use crate::backup::rdb_jobs::RdbJobs;
 use crate::config::Config;
-use crate::conflicts::ConflictFileStatus;
+use crate::conflicts;
 use crate::error::ServerError;
-use crate::faults::{FaultCommand, FaultView, StatusWithFaults};
+use crate::faults::FaultCommand;
 use crate::os::clock::{self, Clock};
 use crate::os::{memory, process, random};
-use crate::process_status::{ProcessStatus, Surroundings};
+use crate::process_status::{Surroundings, process_status};
 use crate::security::audit::AuditLog;
 use crate::security::locked;
 use crate::security::tls::Certificates;
 use bytes::Bytes;
 use observe::metrics::Metrics;
 use proto::reply::Reply;
+use proto::status::{FaultsStatus, Status};
 use proto::time::Mono;
 use resp::security::{NodeUsers, Record, Security, SecurityOptions};
 use resp::{CpuClock, Host, NodeFigures, RdbContent, RdbFile, Resident};
@@ -28,7 +29,7 @@ pub(crate) struct ProcessHost {
     pub certificates: Arc<Certificates>,
     /// Set before the node serves clients.
     pub rdb_jobs: OnceLock<Arc<RdbJobs>>,
-    faults: Mutex<FaultView>,
+    faults: Mutex<FaultsStatus>,
     clock: Clock,
     metrics: Arc<Metrics>,
     surroundings: Surroundings,
@@ -61,7 +62,7 @@ impl ProcessHost {
     }
 
     /// Sets the faults that the status shows from now on.
-    pub(crate) fn show_faults(&self, view: FaultView) {
+    pub(crate) fn show_faults(&self, view: FaultsStatus) {
         *locked(&self.faults) = view;
     }
 
@@ -70,20 +71,15 @@ impl ProcessHost {
     }
 
     /// Adds the driver's part to the status of the cores.
-    pub(crate) fn full_status<'a>(
-        &self,
-        figures: &'a NodeFigures,
-        security: &Security,
-    ) -> StatusWithFaults<'a> {
-        let status = &figures.status;
+    pub(crate) fn full_status(&self, figures: &NodeFigures, security: &Security) -> Status {
         let faults = locked(&self.faults).clone();
-        StatusWithFaults {
-            status,
+        Status {
             faults,
-            delays: figures.delays,
-            conflict_file: ConflictFileStatus::of(&self.metrics),
-            process: ProcessStatus::of(&self.metrics, status.migration, self.surroundings),
+            delays: figures.delays.clone(),
+            conflict_file: conflicts::file_status(&self.metrics),
+            process: process_status(&self.metrics, figures.status.migration, self.surroundings),
             security: self.security_status(security),
+            ..figures.status.clone()
         }
     }
 }

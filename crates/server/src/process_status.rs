@@ -5,11 +5,11 @@ use crate::disk::volume::Volume;
 use crate::os::{cgroup, clock, memory};
 use observe::metrics::Metrics;
 use proto::migration::Stage;
-use serde::Serialize;
+use proto::status::ProcessStatus;
 use std::path::Path;
 
 /// What the process found of its surroundings when it started.
-#[derive(Clone, Copy, Debug, Serialize)]
+#[derive(Clone, Copy, Debug)]
 pub(crate) struct Surroundings {
     /// The memory limit of its control group, if it has one.
     container_memory_bytes: Option<u64>,
@@ -24,37 +24,20 @@ impl Surroundings {
     }
 }
 
-/// Times are ages, so that a reader needs no synchronized clock.
-#[derive(Clone, Copy, Debug, Serialize)]
-pub(crate) struct ProcessStatus {
-    uptime_s: u64,
-    /// Unknown on other systems than Linux.
-    resident_bytes: Option<u64>,
-    /// Open Redis and HTTP connections.
-    clients: u64,
-    /// The age of the latest backup that completed while this process ran.
-    backup_age_s: Option<u64>,
-    /// The age of the latest time that an archiver has reported as restorable.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    restorable_age_s: Option<u64>,
-    /// During a migration, how far the cluster is at most behind its source.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    migration_lag_ms: Option<u64>,
-    #[serde(flatten)]
+pub(crate) fn process_status(
+    metrics: &Metrics,
+    migration: Stage,
     surroundings: Surroundings,
-}
-
-impl ProcessStatus {
-    pub(crate) fn of(metrics: &Metrics, migration: Stage, surroundings: Surroundings) -> ProcessStatus {
-        let age_s = |at_s: u64| (clock::wall_us() / 1_000_000).saturating_sub(at_s);
-        ProcessStatus {
-            uptime_s: age_s(metrics.node.started_at_s()),
-            resident_bytes: Some(memory::resident().now_bytes).filter(|bytes| *bytes > 0),
-            clients: metrics.connected_clients.get().try_into().unwrap_or(0),
-            backup_age_s: metrics.node.backed_up_at_s().map(age_s),
-            restorable_age_s: metrics.node.restorable_at_s().map(age_s),
-            migration_lag_ms: metrics.node.update_migration_lag(migration, clock::wall_us() / 1_000),
-            surroundings,
-        }
+) -> ProcessStatus {
+    let age_s = |at_s: u64| (clock::wall_us() / 1_000_000).saturating_sub(at_s);
+    ProcessStatus {
+        uptime_s: age_s(metrics.node.started_at_s()),
+        resident_bytes: Some(memory::resident().now_bytes).filter(|bytes| *bytes > 0),
+        clients: metrics.connected_clients.get().try_into().unwrap_or(0),
+        backup_age_s: metrics.node.backed_up_at_s().map(age_s),
+        restorable_age_s: metrics.node.restorable_at_s().map(age_s),
+        migration_lag_ms: metrics.node.update_migration_lag(migration, clock::wall_us() / 1_000),
+        container_memory_bytes: surroundings.container_memory_bytes,
+        disk_reserve_bytes: Some(surroundings.disk_reserve_bytes),
     }
 }

@@ -6,7 +6,6 @@
 use crate::arguments::Doctor;
 use console::connect::access::Access;
 use console::connect::reply::json_of;
-use console::connect::view::View;
 use console::connect::{self, Member, Retry};
 use console::terminal::exit::{Exit, Failure};
 use console::terminal::output;
@@ -64,7 +63,7 @@ fn own_report(access: &Access) -> Result<Report, Failure> {
 
 fn survey(access: &Access) -> Result<Survey, Failure> {
     let reply = connect::send(access, STATUS, Retry::UntilDeadline)?;
-    let view = View::from_reply(&reply).map_err(Failure::bad_input)?;
+    let view = connect::parse_status(&reply).map_err(Failure::bad_input)?;
     let mut survey =
         json_of(&reply).and_then(|json| Survey::new(json.as_bytes())).map_err(Failure::bad_input)?;
     let mut members =

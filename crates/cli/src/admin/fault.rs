@@ -7,10 +7,10 @@
 use crate::admin::status;
 use crate::arguments::{Fault, FaultAction};
 use console::connect::reply::json_of;
-use console::connect::view::{CutDirection, Delay};
 use console::connect::{self, Retry};
 use console::terminal::exit::{Exit, Failure};
 use console::terminal::output;
+use proto::status::{CutDirection, LinkDelay};
 use quartet_client::Reply;
 use serde::Deserialize;
 
@@ -21,7 +21,7 @@ struct Report {
     done: Option<String>,
     cuts: Vec<CutDirection>,
     #[serde(default)]
-    delays: Vec<Delay>,
+    delays: Vec<LinkDelay>,
     nodes: Vec<NodeReport>,
 }
 
@@ -32,7 +32,7 @@ struct NodeReport {
     #[serde(default)]
     cuts: Option<Vec<CutDirection>>,
     #[serde(default)]
-    delays: Option<Vec<Delay>>,
+    delays: Option<Vec<LinkDelay>>,
 }
 
 pub(crate) fn run(arguments: &Fault) -> Result<Exit, Failure> {

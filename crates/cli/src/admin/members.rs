@@ -6,12 +6,12 @@
 use crate::admin::request::{self, AdminRequest, Moves, Progress};
 use crate::arguments::{Drain, Leave, Plan, SafetyChecks};
 use console::connect::access::Access;
-use console::connect::view::{NodeView, View};
 use console::connect::{self};
 use console::terminal::exit::{Exit, Failure};
 use console::terminal::output;
 use console::terminal::progress::counted;
 use metadata::Address;
+use proto::status::{NodeStatus, Status};
 use std::net::IpAddr;
 
 pub(crate) fn drain(arguments: &Drain) -> Result<Exit, Failure> {
@@ -95,23 +95,23 @@ pub(crate) fn leave(arguments: &Leave) -> Result<Exit, Failure> {
 
 /// Finds a member by ID, advertised address, host name, or the first label of its host name. With
 /// `prefers_running`, a running node takes precedence over the nodes that it replaced.
-fn find(nodes: &[NodeView], name: &str, prefers_running: bool) -> Result<u64, Failure> {
+fn find(nodes: &[NodeStatus], name: &str, prefers_running: bool) -> Result<u64, Failure> {
     let is_host = |host: &str| {
         let label = host.split('.').next().filter(|_| host.parse::<IpAddr>().is_err());
         host.eq_ignore_ascii_case(name.trim_matches(['[', ']']))
             || label.is_some_and(|label| label.eq_ignore_ascii_case(name))
     };
-    let is_match = |node: &&NodeView| match name.parse::<u64>() {
+    let is_match = |node: &&NodeStatus| match name.parse::<u64>() {
         Ok(id) => node.id == id,
         Err(_) => [&node.resp, &node.http, &node.peer].into_iter().any(|address| {
             address.eq_ignore_ascii_case(name)
                 || address.parse::<Address>().is_ok_and(|address| is_host(&address.host))
         }),
     };
-    let is_replaced = |node: &NodeView| {
+    let is_replaced = |node: &NodeStatus| {
         node.state != "up" && nodes.iter().any(|other| other.state == "up" && other.peer == node.peer)
     };
-    let mut found: Vec<&NodeView> = nodes.iter().filter(is_match).collect();
+    let mut found: Vec<&NodeStatus> = nodes.iter().filter(is_match).collect();
     if prefers_running && found.iter().any(|node| !is_replaced(node)) {
         found.retain(|node| !is_replaced(node));
     }
@@ -121,20 +121,20 @@ fn find(nodes: &[NodeView], name: &str, prefers_running: bool) -> Result<u64, Fa
             "the cluster has no node {name}; `quartet status` lists the nodes"
         ))),
         _ => {
-            let shown = |node: &&NodeView| format!("node {} at {} ({})", node.id, node.peer, node.state);
+            let shown = |node: &&NodeStatus| format!("node {} at {} ({})", node.id, node.peer, node.state);
             let all: Vec<String> = found.iter().map(shown).collect();
             Err(Failure::bad_input(format!("{name} matches {}; specify the node ID", all.join(" and "))))
         }
     }
 }
 
-fn is_unreachable(member: &NodeView) -> bool {
+fn is_unreachable(member: &NodeStatus) -> bool {
     !matches!(member.state.as_str(), "up" | "stopping")
 }
 
 /// Fails if the leaving member is unreachable. The member is also queried directly, because other
 /// nodes need some time to detect that it has stopped.
-fn check_reachable(access: &Access, view: &View, node: u64) -> Result<(), Failure> {
+fn check_reachable(access: &Access, view: &Status, node: u64) -> Result<(), Failure> {
     let Some(member) = member(view, node) else { return Ok(()) };
     let failed =
         |cause: Option<&quartet_client::Error>| unreachable_member(node, cause, "Nothing was changed");
@@ -148,7 +148,7 @@ fn check_reachable(access: &Access, view: &View, node: u64) -> Result<(), Failur
 }
 
 /// Fails if a member has stopped responding since its drain began.
-fn check_still_reachable(view: &View, node: u64) -> Result<(), Failure> {
+fn check_still_reachable(view: &Status, node: u64) -> Result<(), Failure> {
     if member(view, node).is_some_and(is_unreachable) {
         Err(unreachable_after_drain(node, None))
     } else {
@@ -204,11 +204,11 @@ fn planned(moves: &Moves) -> Vec<String> {
 }
 
 /// Describes how many replicas a node still has to hand over.
-fn left(member: &NodeView) -> String {
+fn left(member: &NodeStatus) -> String {
     format!("node {} has {} left", member.id, counted(member.replicas as u64, "replica"))
 }
 
-fn member(view: &View, node: u64) -> Option<&NodeView> {
+fn member(view: &Status, node: u64) -> Option<&NodeStatus> {
     view.nodes.iter().find(|member| member.id == node)
 }
 

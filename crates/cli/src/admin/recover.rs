@@ -10,10 +10,10 @@
 
 use crate::arguments::Recover;
 use console::connect::access::Access;
-use console::connect::view::{ShardView, View};
 use console::connect::{self, Member};
 use console::terminal::exit::{Exit, Failure};
 use console::terminal::{output, time};
+use proto::status::{ShardStatus, Status};
 use quartet_client::Reply;
 use server::doctor::Voters;
 use std::collections::{BTreeMap, BTreeSet};
@@ -115,7 +115,7 @@ impl Targets {
 
 /// The statuses of all responding nodes.
 struct Cluster {
-    views: BTreeMap<u64, View>,
+    views: BTreeMap<u64, Status>,
     /// Members that neither this command nor any member can reach.
     unreachable: BTreeSet<u64>,
     /// Members that the cluster can reach but this command cannot, each with the error.
@@ -165,7 +165,7 @@ impl Cluster {
     }
 
     /// Classifies the members by their replies.
-    fn of(replies: Vec<(u64, Result<View, String>)>) -> Cluster {
+    fn of(replies: Vec<(u64, Result<Status, String>)>) -> Cluster {
         let mut views = BTreeMap::new();
         let mut failed = BTreeMap::new();
         for (node, reply) in replies {
@@ -174,7 +174,7 @@ impl Cluster {
                 Err(why) => drop(failed.insert(node, why)),
             }
         }
-        let is_reached = |node: u64| views.values().any(|view: &View| view.reaches(node));
+        let is_reached = |node: u64| views.values().any(|view: &Status| view.reaches(node));
         let unreachable = failed.keys().copied().filter(|node| !is_reached(*node)).collect();
         failed.retain(|node, _| is_reached(*node));
         Cluster { views, unreachable, unqueried: failed }
@@ -245,8 +245,8 @@ impl Cluster {
     }
 
     /// The node with the longest log of a shard.
-    fn longest(&self, shard: &ShardView) -> Option<u64> {
-        let has = |(node, view): (&u64, &View)| {
+    fn longest(&self, shard: &ShardStatus) -> Option<u64> {
+        let has = |(node, view): (&u64, &Status)| {
             let local = view.shards.iter().find(|s| s.shard == shard.shard)?.local.clone()?;
             Some((local.last_term, local.last, *node))
         };
@@ -255,7 +255,7 @@ impl Cluster {
 
     /// The commit time of the newest write that a node has applied in these shards.
     fn newest_ms(&self, node: u64, shards: &[u32]) -> u64 {
-        let local = |shard: &&ShardView| shards.contains(&shard.shard);
+        let local = |shard: &&ShardStatus| shards.contains(&shard.shard);
         let of_node = self.views[&node].shards.iter().filter(local).filter_map(|shard| shard.local.as_ref());
         of_node.map(|local| local.applied_at_ms).max().unwrap_or_default()
     }
@@ -383,19 +383,19 @@ fn execute(plan: &Plan, cluster: &Cluster, members: &mut [Member]) -> Result<(),
         })?;
     }
     repeat_until_done(plan, members, |view| {
-        let is_pending = |shard: &&ShardView| {
+        let is_pending = |shard: &&ShardStatus| {
             let is_recovered =
                 shard.leader.is_some() && !shard.replicas.iter().any(|node| plan.lost.contains(node));
             plan.shards.contains_key(&shard.shard) && !is_recovered
         };
-        let request = |shard: &ShardView| {
+        let request = |shard: &ShardStatus| {
             ("SHARD", vec![u64::from(shard.shard), plan.shards[&shard.shard].unwrap_or(fallback_node)])
         };
         view.shards.iter().filter(is_pending).map(request).collect()
     })
 }
 
-fn is_member(view: &View, id: u64) -> bool {
+fn is_member(view: &Status, id: u64) -> bool {
     view.nodes.iter().any(|node| node.id == id && node.leaving != "removed")
 }
 
@@ -407,7 +407,7 @@ type Request = (&'static str, Vec<u64>);
 fn repeat_until_done(
     plan: &Plan,
     members: &mut [Member],
-    needed: impl Fn(&View) -> Vec<Request>,
+    needed: impl Fn(&Status) -> Vec<Request>,
 ) -> Result<(), Failure> {
     let end = Instant::now() + RECOVERY_TIMEOUT;
     let mut sent_at = None::<Instant>;
@@ -466,9 +466,9 @@ fn send(member: &mut Member, (name, numbers): &Request) -> Result<Reply, quartet
 #[cfg(test)]
 mod tests {
     use super::*;
-    use console::connect::view::PlacementView;
+    use proto::status::MetadataPlacement;
 
-    fn view(node: u64, nodes: u64, shards: serde_json::Value, leader: Option<u64>) -> (u64, View) {
+    fn view(node: u64, nodes: u64, shards: serde_json::Value, leader: Option<u64>) -> (u64, Status) {
         let member = |id: u64| {
             serde_json::json!({ "id": id, "resp": format!("h:{id}"), "http": "h:2", "peer": "h:3",
                 "state": "up", "heard_ms_ago": 1, "hears": [], "leads": 1 })
@@ -542,7 +542,7 @@ mod tests {
 
     #[test]
     fn a_node_that_other_members_reach_is_not_lost() {
-        let only_first = |first: &View| {
+        let only_first = |first: &Status| {
             let others = (2..=5).map(|node| (node, Err("connection refused".to_owned())));
             Cluster::of([(1, Ok(first.clone()))].into_iter().chain(others).collect())
         };
@@ -580,7 +580,7 @@ mod tests {
             for view in cluster.views.values_mut() {
                 view.metadata = None;
                 view.metadata_placement =
-                    Some(PlacementView { replicas: replicas.into(), learners: Vec::new() });
+                    Some(MetadataPlacement { replicas: replicas.into(), learners: Vec::new(), leader: None });
             }
             cluster
         };

@@ -5,10 +5,10 @@
 //! without them, as the cluster does.
 
 use crate::arguments::Wait;
-use console::connect::view::View;
 use console::connect::{self, Member};
 use console::terminal::exit::{Exit, Failure};
 use console::terminal::output;
+use proto::status::Status;
 use quartet_client::Connector;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -113,7 +113,7 @@ fn poll(addresses: &[String], connector: &Connector, settled: bool) -> Result<Ve
 }
 
 /// Describes the first node that has unresolved writes or lags behind another replica.
-fn unsettled(views: &[View]) -> Option<String> {
+fn unsettled(views: &[Status]) -> Option<String> {
     if let Some(view) = views.iter().find(|view| view.unresolved > 0) {
         return Some(format!(
             "{} tentative writes on node {} are still unresolved",

@@ -20,13 +20,13 @@ pub(crate) use restore::restore;
 
 use crate::arguments::Backup;
 use console::connect::access::Access;
-use console::connect::view::View;
 use console::connect::{self, Member};
 use console::terminal::exit::{Exit, Failure};
 use console::terminal::output;
 use console::terminal::progress::{Progress, keys};
 use console::terminal::time;
 use proto::hlc::Timestamp;
+use proto::status::Status;
 use quartet_client::Reply;
 use repository::{Repository, Reuse};
 use server::backup::member::Link;
@@ -131,7 +131,7 @@ fn snapshot(access: &Access) -> Result<Source, Failure> {
 }
 
 /// Two links to each node that is up.
-fn links(access: &Access, view: &View) -> Result<Vec<[Box<dyn Link>; 2]>, Failure> {
+fn links(access: &Access, view: &Status) -> Result<Vec<[Box<dyn Link>; 2]>, Failure> {
     let pairs = Member::all_up(access, view)?.into_iter().zip(Member::all_up(access, view)?);
     let boxed = |member| -> Box<dyn Link> { Box::new(MemberLink(member)) };
     Ok(pairs.map(|(one, other)| [boxed(one), boxed(other)]).collect())

@@ -4,9 +4,9 @@ use super::report::{latencies_json, latency_table};
 use super::{check_errors, cluster_status, print_results, resolve, scenario_failed};
 use crate::arguments::bench::Levels;
 use console::connect;
-use console::connect::view::View;
 use console::terminal::exit::{Exit, Failure};
 use proto::slots::slot_of;
+use proto::status::Status;
 use serde_json::{Value, json};
 use workload::histogram::Histogram;
 use workload::scenarios::Tls;
@@ -59,7 +59,7 @@ pub(super) fn run(arguments: &Levels) -> Result<Exit, Failure> {
 }
 
 /// Returns hash tags of shards that `node` leads, and of shards that other nodes lead.
-fn select_tags(view: &View, node: u64) -> (Vec<String>, Vec<String>) {
+fn select_tags(view: &Status, node: u64) -> (Vec<String>, Vec<String>) {
     let leader_of = |tag: &str| {
         let slot = slot_of(tag.as_bytes()).0;
         view.shards.iter().find(|shard| (shard.first_slot..=shard.last_slot).contains(&slot))?.leader

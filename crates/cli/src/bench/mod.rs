@@ -12,10 +12,10 @@ mod throughput;
 
 use crate::arguments::bench::{Bench, Scenario, Shared, Store};
 use console::connect::access::Access;
-use console::connect::view::{NodeView, View};
 use console::connect::{self, Retry};
 use console::terminal::exit::{Exit, Failure};
 use console::terminal::output;
+use proto::status::{NodeStatus, Status};
 use quartet_client::Connector;
 use serde_json::Value;
 use std::net::{SocketAddr, ToSocketAddrs};
@@ -38,7 +38,7 @@ pub(crate) fn run(arguments: &Bench) -> Result<Exit, Failure> {
 
 /// Returns the servers to measure: the live nodes of a Quartet cluster along with its status, or
 /// the addresses in `--at` for another store.
-fn find_target(store: Store, access: &Access) -> Result<(Target, Option<View>), Failure> {
+fn find_target(store: Store, access: &Access) -> Result<(Target, Option<Status>), Failure> {
     let connector = connect::connector(access)?;
     let protocol = match store {
         Store::Etcd => Protocol::Etcd { serializable: false },
@@ -64,16 +64,20 @@ fn login(connector: &Connector) -> Login {
     Login { user: connector.user.clone(), password: connector.password.clone() }
 }
 
-fn cluster_status(access: &Access) -> Result<View, Failure> {
-    View::from_reply(&connect::send(access, &[b"QUARTET", b"STATUS"], Retry::UntilDeadline)?).map_err(|why| {
-        if why.starts_with("NOPERM") {
-            return Failure::bad_input(why);
-        }
-        Failure::bad_input("the server is not Quartet; for another store, use --store redis or --store etcd")
-    })
+fn cluster_status(access: &Access) -> Result<Status, Failure> {
+    connect::parse_status(&connect::send(access, &[b"QUARTET", b"STATUS"], Retry::UntilDeadline)?).map_err(
+        |why| {
+            if why.starts_with("NOPERM") {
+                return Failure::bad_input(why);
+            }
+            Failure::bad_input(
+                "the server is not Quartet; for another store, use --store redis or --store etcd",
+            )
+        },
+    )
 }
 
-fn live_nodes(view: &View) -> impl Iterator<Item = &NodeView> {
+fn live_nodes(view: &Status) -> impl Iterator<Item = &NodeStatus> {
     view.nodes.iter().filter(|node| node.state == "up")
 }
 

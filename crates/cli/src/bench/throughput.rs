@@ -5,10 +5,10 @@ use super::{
     WARMUP, check_errors, check_pids, find_target, live_nodes, page, print_results, scenario_failed,
 };
 use crate::arguments::bench::{Bench, KeyDistribution, Load, Store};
-use console::connect::view::View;
 use console::terminal::exit::{Exit, Failure};
 use console::terminal::progress::Progress;
 use proto::level::Level;
+use proto::status::Status;
 use std::time::Duration;
 use workload::resp::Wait;
 use workload::scenarios::throughput::{self, Distribution, Operations, Options, Results};
@@ -84,7 +84,7 @@ fn measure(arguments: &Bench, target: &Target, options: &Options) -> Result<Resu
 }
 
 /// For each slot, the index of its leader among the live nodes.
-fn slot_leaders(view: &View) -> Vec<usize> {
+fn slot_leaders(view: &Status) -> Vec<usize> {
     let mut leaders = Vec::new();
     for shard in &view.shards {
         let leader = live_nodes(view).position(|node| Some(node.id) == shard.leader);

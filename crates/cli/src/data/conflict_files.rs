@@ -9,7 +9,6 @@
 use super::conflicts::winner;
 use crate::arguments::Conflicts;
 use base64::Engine;
-use console::connect::view::{NodeView, View};
 use console::connect::{self, http};
 use console::terminal::exit::{Exit, Failure};
 use console::terminal::output;
@@ -17,6 +16,7 @@ use console::terminal::time::utc;
 use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
 use proto::hlc::Timestamp;
 use proto::printable::escape;
+use proto::status::{NodeStatus, Status};
 use proto::superseded::SupersededBy;
 use quartet_client::Connector;
 use serde::Deserialize;
@@ -49,7 +49,7 @@ pub(crate) fn run(arguments: &Conflicts) -> Result<Exit, Failure> {
     let mut merged = Merged { file, len_bytes: 0, ids: HashSet::new(), places: Vec::new() };
     let mut is_complete = true;
     let is_gone =
-        |node: &NodeView| node.state != "up" && (node.leaving == "removed" || node.replaced_by.is_some());
+        |node: &NodeStatus| node.state != "up" && (node.leaving == "removed" || node.replaced_by.is_some());
     for node in view.nodes.iter().filter(|node| !is_gone(node)) {
         for why in read_node(arguments, (&view, node), &connector, &mut merged)? {
             output::eprint(format_args!("cannot read all records of node {}: {why}", node.id));
@@ -69,7 +69,7 @@ pub(crate) fn run(arguments: &Conflicts) -> Result<Exit, Failure> {
 /// Adds a node's records. Returns what could not be read.
 fn read_node(
     arguments: &Conflicts,
-    (view, node): (&View, &NodeView),
+    (view, node): (&Status, &NodeStatus),
     connector: &Connector,
     merged: &mut Merged,
 ) -> Result<Vec<String>, Failure> {

@@ -7,7 +7,8 @@
 use super::availability;
 use super::layout;
 use super::plan::{LOOPBACK, NodePlan, Plan};
-use console::connect::view::View;
+use console::connect::parse_status;
+use proto::status::Status;
 use quartet_client::blocking::Connection;
 use rustix::process::{Pid, Signal, kill_process};
 use server::config::MAX_DEFAULT_CORES;
@@ -209,11 +210,11 @@ impl Cluster {
     ///
     /// # Errors
     /// The node is unreachable, or its reply is not a status.
-    pub fn view(&self, id: u64) -> Result<View, DevError> {
+    pub fn view(&self, id: u64) -> Result<Status, DevError> {
         let result = Connection::open_with(&self.node(id).resp, &self.plan.connector(), STATUS_TIMEOUT)
             .and_then(|mut connection| connection.call(&[b"QUARTET", b"STATUS"], STATUS_TIMEOUT));
         let reply = result.map_err(|error| DevError(error.to_string()))?;
-        View::from_reply(&reply).map_err(DevError)
+        parse_status(&reply).map_err(DevError)
     }
 
     /// Returns why the cluster is not ready, or `None` if each running node has a leader for every

@@ -5,7 +5,7 @@ use super::TIMEOUT;
 use super::ports::Ports;
 use super::socket::{Socket, eventually, until};
 use cli::dev::{Cluster, Plan};
-use console::connect::view::View;
+use proto::status::Status;
 use proto::versions::Versions;
 use quartet_client::Options;
 use quartet_client::blocking::Client;
@@ -59,13 +59,13 @@ impl TestCluster {
 
     /// Waits until a node's status satisfies `holds`.
     #[track_caller]
-    pub(crate) fn until(&self, id: u64, what: &str, holds: impl Fn(&View) -> bool) {
+    pub(crate) fn until(&self, id: u64, what: &str, holds: impl Fn(&Status) -> bool) {
         until(&format!("node {id} shows {what}"), || self.view(id).is_ok_and(|view| holds(&view)));
     }
 
     /// Waits until a node's status shows no `problem`. Fails at once if any node exits.
     #[track_caller]
-    pub(crate) fn wait_for_view(&mut self, id: u64, problem: impl Fn(&View) -> Option<String>) {
+    pub(crate) fn wait_for_view(&mut self, id: u64, problem: impl Fn(&Status) -> Option<String>) {
         let problem =
             |cluster: &Cluster| cluster.view(id).map_or_else(|why| Some(why.to_string()), |it| problem(&it));
         self.wait_until(TIMEOUT, problem).expect("the status changes");

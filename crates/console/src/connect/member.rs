@@ -9,8 +9,9 @@
 
 use super::ATTEMPT_TIMEOUT;
 use crate::connect::access::Access;
-use crate::connect::view::{NodeView, View};
+use crate::connect::parse_status;
 use crate::terminal::exit::Failure;
+use proto::status::{NodeStatus, Status};
 use quartet_client::blocking::Connection;
 use quartet_client::{Connector, Error, ErrorKind, Reply};
 use std::time::{Duration, Instant};
@@ -42,12 +43,12 @@ struct Link {
 impl Member {
     /// A member in `view`, which is the status of a node of `--at`. It connects with the first
     /// call.
-    pub fn new(access: &Access, view: &View, node: &NodeView) -> Result<Member, Failure> {
+    pub fn new(access: &Access, view: &Status, node: &NodeStatus) -> Result<Member, Failure> {
         Ok(Member::at(&super::addresses(access)?, &super::connector(access)?, view, node))
     }
 
     /// The same, with these addresses in place of `--at`.
-    pub fn at(named: &[String], connector: &Connector, view: &View, node: &NodeView) -> Member {
+    pub fn at(named: &[String], connector: &Connector, view: &Status, node: &NodeStatus) -> Member {
         let mut routes: Vec<Route> =
             named.iter().map(|address| Route { address: address.clone(), is_named: true }).collect();
         match named.iter().position(|address| *address == node.resp) {
@@ -64,7 +65,7 @@ impl Member {
 
     /// Returns all members that are up. Their routes are resolved now, in parallel, so that no
     /// first call waits for an unresponsive address.
-    pub fn all_up(access: &Access, view: &View) -> Result<Vec<Member>, Failure> {
+    pub fn all_up(access: &Access, view: &Status) -> Result<Vec<Member>, Failure> {
         let up = view.nodes.iter().filter(|node| node.state == "up");
         let mut members = up.map(|node| Member::new(access, view, node)).collect::<Result<Vec<_>, _>>()?;
         // A member that fails here is tried again by its next call.
@@ -108,9 +109,9 @@ impl Member {
     }
 
     /// The member's own status.
-    pub fn view(&mut self, limit: Duration) -> Result<View, Error> {
+    pub fn view(&mut self, limit: Duration) -> Result<Status, Error> {
         let reply = self.call(&[b"QUARTET", b"STATUS"], limit)?;
-        View::from_reply(&reply).map_err(|text| Error::new(ErrorKind::Unreachable, text))
+        parse_status(&reply).map_err(|text| Error::new(ErrorKind::Unreachable, text))
     }
 
     /// The member's advertised address, if that leads to it from this machine.
@@ -194,7 +195,7 @@ mod tests {
 
     /// Node 2 of cluster `c`, as node 1 at `named` describes it.
     fn member(named: &str, advertised: &str) -> Member {
-        let view: View = serde_json::from_value(serde_json::json!({
+        let view: Status = serde_json::from_value(serde_json::json!({
             "cluster": "c", "node": 1, "version": "1", "ready": true, "shards": [], "data_bytes": 0,
             "log": { "syncs": 0, "disk_bytes": 0 },
             "nodes": [{ "id": 2, "resp": advertised, "http": "", "peer": "", "state": "up", "hears": [], "leads": 0 }],

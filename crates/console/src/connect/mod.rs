@@ -21,15 +21,16 @@ pub mod pinned_session;
 pub mod reply;
 pub mod scan;
 pub mod secret;
-pub mod view;
+mod status_reply;
 
 pub use login::{addresses, client_tls, connector, has_password};
 pub use member::{Member, in_parallel};
+pub use status_reply::parse_status;
 
 use crate::connect::access::Access;
-use crate::connect::view::View;
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::output;
+use proto::status::Status;
 use quartet_client::blocking::{Client, Connection};
 use quartet_client::{Connector, Error, ErrorKind, Options, Reply};
 use std::io::ErrorKind as IoErrorKind;
@@ -82,7 +83,7 @@ fn client_with(access: &Access, options: Options) -> Result<Client, Failure> {
     let mut addresses = addresses(access)?;
     let connector = connector(access)?;
     let mut direct = Vec::new();
-    if let Ok(view) = View::from_reply(&send(access, &[b"QUARTET", b"STATUS"], Retry::UntilDeadline)?) {
+    if let Ok(view) = parse_status(&send(access, &[b"QUARTET", b"STATUS"], Retry::UntilDeadline)?) {
         let member = |node| Member::at(&addresses, &connector, &view, node);
         let mut up: Vec<Member> = view.nodes.iter().filter(|node| node.state == "up").map(member).collect();
         direct = in_parallel(&mut up, |member| member.direct_address());
@@ -97,9 +98,8 @@ fn client_with(access: &Access, options: Options) -> Result<Client, Failure> {
 }
 
 /// Returns the status of the first node in `--at` that replies.
-pub fn status(access: &Access) -> Result<View, Failure> {
-    View::from_reply(&send(access, &[b"QUARTET", b"STATUS"], Retry::UntilDeadline)?)
-        .map_err(Failure::bad_input)
+pub fn status(access: &Access) -> Result<Status, Failure> {
+    parse_status(&send(access, &[b"QUARTET", b"STATUS"], Retry::UntilDeadline)?).map_err(Failure::bad_input)
 }
 
 /// Sends a command to the first node in `--at` that replies. Waits while the cluster is
@@ -145,11 +145,11 @@ pub(crate) fn send_at(
 }
 
 /// The status of the cluster, from the node at this address.
-pub fn view(address: &str, connector: &Connector, limit: Duration) -> Result<View, Error> {
+pub fn view(address: &str, connector: &Connector, limit: Duration) -> Result<Status, Error> {
     let reply = Connection::open_with(address, connector, limit)?.call(&[b"QUARTET", b"STATUS"], limit)?;
     let is_denied = matches!(&reply, Reply::Error(text) if text.starts_with("NOPERM"));
     let kind = if is_denied { ErrorKind::Invalid } else { ErrorKind::Unreachable };
-    View::from_reply(&reply).map_err(|text| Error::new(kind, text))
+    parse_status(&reply).map_err(|text| Error::new(kind, text))
 }
 
 impl From<Error> for Failure {

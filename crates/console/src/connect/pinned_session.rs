@@ -5,7 +5,6 @@
 //! [`PinnedSession`](quartet_client::blocking::PinnedSession).
 
 use crate::connect::access::Access;
-use crate::connect::view::View;
 use crate::connect::{self, Retry};
 use crate::terminal::exit::Failure;
 use quartet_client::blocking::Place;
@@ -19,7 +18,7 @@ pub fn nodes(access: &Access) -> Result<(Vec<Place>, usize), Failure> {
 /// Like [`nodes`], but queries these addresses instead of `--at`.
 pub fn nodes_at(addresses: &[String], access: &Access) -> Result<(Vec<Place>, usize), Failure> {
     let reply = connect::send_at(addresses, access, &[b"QUARTET", b"STATUS"], Retry::UntilDeadline)?;
-    let view = View::from_reply(&reply).map_err(Failure::bad_input)?;
+    let view = connect::parse_status(&reply).map_err(Failure::bad_input)?;
     let mut places: Vec<Place> =
         view.nodes.iter().map(|node| Place { node: node.id, address: node.resp.clone() }).collect();
     places.sort_by_key(|place| place.node);

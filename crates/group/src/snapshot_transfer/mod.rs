@@ -28,6 +28,7 @@ use partial_files::PartialFiles;
 use proto::ids::{GroupId, LogIndex, NodeId, ReplicaId, ReplicaNumber, Slot, Term};
 use proto::limits::SNAPSHOT_CHUNK_BYTES;
 use proto::peer::{Message, SnapshotPoint, SnapshotStep};
+use proto::status::TransferStatus;
 use proto::time::Mono;
 use shard::Frozen;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -36,7 +37,6 @@ use std::time::Duration;
 use storage::snapshot::{Partial, SlotAssembler, SlotPieces, SnapshotWriter};
 use storage::state::{LazyFree, ShardLoader, ShardState, SlotState};
 use worker::network::Outbox;
-use worker::status::TransferStatus;
 use worker::time::{Deadline, Excused};
 
 /// A transfer without progress for this long has failed.
@@ -279,8 +279,8 @@ impl SnapshotTransfers {
         let ms = |begun: Mono| u64::try_from((now - begun).as_millis()).unwrap_or(u64::MAX);
         let outgoing = self.outgoing.iter().filter(|(_, out)| out.answer != Answer::Declined);
         let outgoing = outgoing.map(|((group, to), out)| TransferStatus {
-            group: *group,
-            peer: to.node(),
+            group: group.0,
+            peer: to.node().0,
             outgoing: true,
             bytes: out.sent_bytes,
             of_bytes: (out.answer == Answer::Accepted).then_some(out.wanted_bytes.max(out.sent_bytes)),
@@ -288,8 +288,8 @@ impl SnapshotTransfers {
             attempt: None,
         });
         let incoming = self.incoming.iter().map(|(group, inc)| TransferStatus {
-            group: *group,
-            peer: inc.from,
+            group: group.0,
+            peer: inc.from.0,
             outgoing: false,
             bytes: inc.received_bytes,
             of_bytes: None,

@@ -13,13 +13,15 @@ use metadata::placement::Placement;
 use proto::database::Database;
 use proto::ids::{GroupId, NodeId, ReplicaId};
 use proto::memory_parts::MemoryParts;
+use proto::status::{
+    BookkeepingStatus, GroupStatus, LargeSlot, LogStatus, MetadataPlacement, NodeStatus, RequestIdStatus,
+    RoundTripStatus, ShardStatus, Status, TransferStatus,
+};
 use proto::time::Now;
 use std::time::Duration;
 use storage::log::Log;
-use worker::status::{
-    BatchStats, BookkeepingStatus, GroupStatus, LargeSlot, LogStatus, MetadataPlacement, NodeStatus,
-    RequestIdStatus, RoundTripStatus, ShardStatus, Status, TransferStatus,
-};
+use storage::state::ShardState;
+use worker::status::BatchStats;
 
 /// A copy of one worker's part of the status and statistics, which any thread can combine.
 #[derive(Debug)]
@@ -47,7 +49,7 @@ struct Addition {
     unresolved_bytes: u64,
     keys: u64,
     requests_under_way: usize,
-    undecided: usize,
+    unresolved: usize,
     hints: usize,
     bookkeeping: BookkeepingStatus,
     transfers: Vec<TransferStatus>,
@@ -89,12 +91,12 @@ impl Addition {
         all.unresolved_bytes += self.unresolved_bytes;
         all.keys += self.keys;
         all.requests_under_way += self.requests_under_way;
-        all.undecided += self.undecided;
+        all.unresolved += self.unresolved;
         all.hints += self.hints;
         all.bookkeeping = all.bookkeeping.join(self.bookkeeping);
         all.transfers.extend_from_slice(&self.transfers);
         for (id, (window_bytes, in_flight_bytes)) in &self.windows {
-            let at = all.nodes.binary_search_by_key(id, |node| node.id).ok();
+            let at = all.nodes.binary_search_by_key(&id.0, |node| node.id).ok();
             if let Some(link) = at.and_then(|at| all.nodes[at].round_trip.as_mut()) {
                 link.window_bytes += *window_bytes as u64;
                 link.in_flight_bytes += *in_flight_bytes as u64;
@@ -128,7 +130,7 @@ impl Core {
                 unresolved_bytes: self.unresolved_bytes(),
                 keys: self.keys(),
                 requests_under_way: self.coordinator.in_progress(),
-                undecided: self.held_operations(),
+                unresolved: self.held_operations(),
                 hints: self.held_hints(),
                 bookkeeping: self.bookkeeping(),
                 transfers: self.transfers.streams().in_progress(now.mono),
@@ -203,43 +205,36 @@ impl Core {
         self.env.replicas.groups.values().map(group_keys).sum()
     }
 
-    /// Everything that `quartet status` shows.
+    /// The status, without the parts that the driver adds.
     pub fn status(&self, now: Now) -> Status {
         let env = &self.env;
         let statistics = env.log.as_owned().map(Log::statistics).unwrap_or_default();
         Status {
-            cluster: env.facts.config.identity.cluster,
-            node: env.facts.me,
+            cluster: env.facts.config.identity.cluster.to_string(),
+            node: env.facts.me.0,
             incarnation: env.facts.config.identity.incarnation.0,
-            version: env!("CARGO_PKG_VERSION"),
+            version: env!("CARGO_PKG_VERSION").to_owned(),
             protocol: env.facts.metadata.protocol(),
-            supported_protocol: env.facts.config.speaks,
+            supported_protocol: Some(env.facts.config.speaks),
             holds_upgrade: env.facts.config.holds_upgrade,
             cores: env.facts.layout.count(),
             ready: self.is_ready(),
             stopping: self.shutdown.is_stopping(),
             nodes: env.facts.metadata.members.keys().map(|node| self.node_status(*node, now)).collect(),
-            shards: env
-                .facts
-                .routing
-                .map()
-                .shards
-                .iter()
-                .map(|placement| self.shard_status(placement))
-                .collect(),
+            shards: env.facts.routing.map().shards.iter().map(|placement| self.shard_status(placement)).collect(),
             metadata: env.replicas.groups.get(&GroupId::METADATA).map(|group| self.group_status(group)),
-            metadata_placement: self.metadata_placement(),
+            metadata_placement: Some(self.metadata_placement()),
             rebuilding: env.replicas.rebuilding.len(),
             taking_over: self.taking_over(),
             catching_up: self.catching_up(),
-            outdated_users_on: self.revocations.members_with_outdated_users(&env.facts, &env.outputs.outbox),
+            outdated_users_on: numbers(self.revocations.members_with_outdated_users(&env.facts, &env.outputs.outbox)),
             data_bytes: self.allocated_bytes() + self.unresolved_bytes(),
             memory: self.memory_parts(),
             weight_bytes: env.replicas.data_bytes(),
             unresolved_bytes: self.unresolved_bytes(),
             bookkeeping_budget_bytes: budget_bytes(&env.facts.config, env.memory.limit_bytes()),
             bookkeeping: self.bookkeeping(),
-            stable_reads: self.stable_reads(),
+            stable_reads: self.stable_reads().into(),
             migration: env.facts.metadata.stage(),
             memory_limit_bytes: env.memory.limit_bytes(),
             can_evict: env.memory.can_evict(),
@@ -247,7 +242,7 @@ impl Core {
             paused_learners: env.memory.nodes().paused_count() as u64,
             keys: self.keys(),
             requests_under_way: self.coordinator.in_progress(),
-            undecided: self.held_operations(),
+            unresolved: self.held_operations(),
             hints: self.held_hints(),
             disk_free_bytes: env.facts.disk_health.free_bytes(),
             disk: match &env.facts.disk_health {
@@ -255,12 +250,14 @@ impl Core {
                 disk_health if disk_health.is_low() => "low",
                 disk_health if disk_health.is_stalled() => "stalled",
                 _ => "ok",
-            },
+            }
+            .to_owned(),
             clock: match &env.facts.time {
                 time if time.is_own_wrong() => "wrong",
                 time if time.is_disputed() => "disputed",
                 _ => "ok",
-            },
+            }
+            .to_owned(),
             log: LogStatus {
                 batches: statistics.batches,
                 syncs: statistics.syncs,
@@ -270,9 +267,14 @@ impl Core {
             },
             transfers: self.transfers.streams().in_progress(now.mono),
             moves_paused: metadata::moves::is_paused(&env.facts.metadata),
-            replication_factor: env.facts.metadata.map.replication_factor,
+            replication_factor: env.facts.metadata.map.replication_factor as usize,
             leader_regions: env.facts.routing.geography().leader_regions().to_vec(),
             replace_after_ms: u64::try_from(env.facts.replace_after().as_millis()).unwrap_or(u64::MAX),
+            faults: Default::default(),
+            delays: Default::default(),
+            conflict_file: Default::default(),
+            process: Default::default(),
+            security: Default::default(),
         }
     }
 
@@ -297,34 +299,30 @@ impl Core {
         let membership = &env.facts.metadata.membership;
         let has = |placement: &&Placement| placement.on(id).is_some() || placement.now.on(id).is_some();
         NodeStatus {
-            id,
+            id: id.0,
             resp: member.resp.to_string(),
             http: member.http.to_string(),
             peer: member.peer.to_string(),
             incarnation: member.incarnation.0,
-            newest_protocol: if id == env.facts.me {
-                Some(offered_version(&env.facts))
-            } else {
-                env.facts.peers.speaks(id)
-            },
-            state,
+            newest_protocol: if id == env.facts.me { Some(offered_version(&env.facts)) } else { env.facts.peers.speaks(id) },
+            state: state.to_owned(),
             heard_ms_ago,
             round_trip: self.round_trip_status(id).filter(|_| state != "silent"),
             slow: self.leaders.slow_nodes().marked().contains(&id),
-            hears,
-            via,
+            hears: hears.into_iter().map(|(node, ms)| (node.0, ms)).collect(),
+            via: via.map(|hop| hop.0),
             leads: env.facts.routing.map().shards.iter().filter(leads).count(),
             replicas: membership.groups.values().filter(has).count(),
             leaving: match id {
                 _ if membership.removed.contains(&id) => "removed",
                 _ if membership.draining.contains(&id) => "drains",
                 _ => "no",
-            },
-            replaced_by: env
-                .facts
-                .metadata
+            }
+            .to_owned(),
+            replaced_by: env.facts.metadata
                 .sharing_address(id)
-                .find(|new| !env.facts.answers(id) && env.facts.answers(*new)),
+                .find(|new| !env.facts.answers(id) && env.facts.answers(*new))
+                .map(|new| new.0),
             zone: membership.zones.get(&id).cloned(),
             region: Some(env.facts.metadata.regions.of(id).to_owned()).filter(|name| !name.is_empty()),
             may_vote: env.facts.routing.geography().may_vote(id),
@@ -334,31 +332,26 @@ impl Core {
 
     fn shard_status(&self, placement: &ShardPlacement) -> ShardStatus {
         let replica_set = self.env.facts.placement(placement.shard.group());
-        let nodes = |replicas: &[ReplicaId]| replicas.iter().map(|replica| replica.node()).collect();
+        let nodes = |replicas: &[ReplicaId]| replicas.iter().map(|replica| replica.node().0).collect();
         ShardStatus {
-            followers: replica_set.map(|replica_set| nodes(&replica_set.now.learners)).unwrap_or_default(),
+            learners: replica_set.map(|replica_set| nodes(&replica_set.now.learners)).unwrap_or_default(),
             next: replica_set.and_then(|it| it.next.as_ref()).map(|next| nodes(&next.voters)),
             shard: placement.shard.0,
             first_slot: placement.first_slot.0,
             last_slot: placement.last_slot.0,
-            replicas: placement.replicas.clone(),
-            leader: self.known_leader(placement.shard.group()),
+            replicas: numbers(placement.replicas.iter().copied()),
+            leader: self.known_leader(placement.shard.group()).map(|leader| leader.0),
             rebuilding: self.env.replicas.rebuilding.contains(placement.shard.group()),
-            local: self
-                .env
-                .replicas
-                .groups
-                .get(&placement.shard.group())
-                .map(|group| self.group_status(group)),
+            local: self.env.replicas.groups.get(&placement.shard.group()).map(|group| self.group_status(group)),
         }
     }
 
     fn metadata_placement(&self) -> MetadataPlacement {
         let replicas = self.env.facts.placement(GroupId::METADATA).map(|placement| &placement.now);
         MetadataPlacement {
-            replicas: replicas.iter().flat_map(|it| it.iter()).map(ReplicaId::node).collect(),
-            followers: replicas.iter().flat_map(|it| &it.learners).map(|learner| learner.node()).collect(),
-            leader: self.known_leader(GroupId::METADATA),
+            replicas: replicas.iter().flat_map(|it| it.iter()).map(|replica| replica.node().0).collect(),
+            learners: replicas.iter().flat_map(|it| &it.learners).map(|learner| learner.node().0).collect(),
+            leader: self.known_leader(GroupId::METADATA).map(|leader| leader.0),
         }
     }
 
@@ -381,21 +374,21 @@ impl Core {
         let view = group.view();
         let ids = shard.map(|shard| shard.dedup().ids());
         GroupStatus {
-            group: group.id(),
-            term: view.term,
-            leader: (view.leader.0 != 0).then_some(view.leader.node()),
+            group: group.id().0,
+            term: view.term.0,
+            leader: (view.leader.0 != 0).then_some(view.leader.node().0),
             migration: shard.map(|shard| shard.migration()).filter(|stage| stage.0 > 0),
-            decided: view.committed,
-            applied: view.applied,
+            committed: view.committed.0,
+            applied: view.applied.0,
             lag: view.committed.0.saturating_sub(view.applied.0),
-            last: view.last,
-            last_term: group.replica_ref().last_term(),
+            last: view.last.0,
+            last_term: group.replica_ref().last_term().0,
             applied_at_ms: group.machine().last().wall_ms(),
-            snapshot: self.snapshots.durable(group.id()),
+            snapshot: self.snapshots.durable(group.id()).0,
             keys: group_keys(group),
             data_bytes: group.machine().allocated_bytes(),
             weight_bytes: group.machine().bytes(),
-            large_slot: shard.and_then(|it| LargeSlot::of(it.state(), self.env.memory.limit_bytes())),
+            large_slot: shard.and_then(|it| large_slot(it.state(), self.env.memory.limit_bytes())),
             request_ids: ids.filter(|ids| !ids.is_empty()).map(|ids| RequestIdStatus {
                 bytes: ids.bytes(),
                 is_full: ids.is_full(),
@@ -439,6 +432,21 @@ impl Core {
             waiting: usage.waiting as u64,
         }
     }
+}
+
+fn numbers(nodes: impl IntoIterator<Item = NodeId>) -> Vec<u64> {
+    nodes.into_iter().map(|node| node.0).collect()
+}
+
+/// Only the slots of a large shard are read, so that a status usually reads none.
+fn large_slot(state: &ShardState, memory_limit_bytes: Option<u64>) -> Option<LargeSlot> {
+    if state.allocated_bytes() < memory_limit_bytes? / 2 {
+        return None;
+    }
+    let (slot, content) = state.dominant_slot()?;
+    let mut databases = Database::numbered().filter(|it| *it != Database::SCRIPTS);
+    let database = databases.find(|it| it.slot() == Some(slot) && content.tagged_len() > 0);
+    Some(LargeSlot { slot: slot.0, database: database.map(Database::number) })
 }
 
 fn group_bookkeeping(group: &Group) -> Option<BookkeepingStatus> {

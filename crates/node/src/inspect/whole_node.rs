@@ -13,9 +13,10 @@ use proto::ids::{GroupId, LogIndex, ShardId};
 use proto::ops::Read;
 use proto::reply::Reply;
 use proto::slots::slot_of;
+use proto::status::Status;
 use proto::time::Now;
 use std::borrow::Borrow;
-use worker::status::{KeyLocation, Status};
+use worker::status::KeyLocation;
 
 /// All workers of a node in their order, or references to them.
 pub struct WholeNode<C>(pub Vec<C>);

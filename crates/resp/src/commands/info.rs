@@ -12,8 +12,8 @@ use crate::state::context::Context;
 use bytes::Bytes;
 use node::InfoStats;
 use proto::level::Level;
+use proto::status::{BookkeepingStatus, Status};
 use std::fmt::Write;
-use worker::status::{BookkeepingStatus, Status};
 
 const DATABASES: [&str; 16] = [
     "db0", "db1", "db2", "db3", "db4", "db5", "db6", "db7", "db8", "db9", "db10", "db11", "db12", "db13",
@@ -159,7 +159,7 @@ fn fields(section: &str, node: &NodeFigures, context: &Context<'_>) -> Vec<Field
 
 /// The nearest thing to a replication offset: how many entries this node has applied.
 fn applied(status: &Status) -> u64 {
-    status.shards.iter().filter_map(|shard| shard.local.as_ref()).map(|local| local.applied.0).sum()
+    status.shards.iter().filter_map(|shard| shard.local.as_ref()).map(|local| local.applied).sum()
 }
 
 fn server(status: &Status, context: &Context<'_>) -> Vec<Field> {
@@ -167,7 +167,7 @@ fn server(status: &Status, context: &Context<'_>) -> Vec<Field> {
     let uptime_seconds = (context.now.mono - context.shared.started).as_secs();
     vec![
         field("redis_version", REDIS_VERSION),
-        field("quartet_version", status.version),
+        field("quartet_version", &status.version),
         field("quartet_cores", status.cores),
         field("redis_git_sha1", "00000000"),
         field("redis_git_dirty", 0),
@@ -192,7 +192,7 @@ fn weak_writes(status: &Status, context: &Context<'_>) -> Vec<Field> {
     let [dropped_lost, dropped_routine] = &file.dropped;
     let rate = |rate: f64| format!("{rate:.12}");
     vec![
-        field("unresolved_writes", status.undecided),
+        field("unresolved_writes", status.unresolved),
         field("unresolved_bytes", status.unresolved_bytes),
         field("bookkeeping_budget_bytes", status.bookkeeping_budget_bytes),
         field("bookkeeping_quota_bytes", quota.bytes()),
@@ -202,7 +202,7 @@ fn weak_writes(status: &Status, context: &Context<'_>) -> Vec<Field> {
         field("false_match_rate_origins", rate(rates.origins)),
         field("false_match_rate_hints", rate(rates.hints)),
         field("false_match_rate_clients", rate(rates.clients)),
-        field("stable_reads", status.stable_reads.status.name()),
+        field("stable_reads", &status.stable_reads.status),
         field("stable_cut_age_ms", status.stable_reads.age_ms),
         field("stable_cut_lag_ms", status.stable_reads.lag_ms),
         field("stable_image_bytes", status.stable_reads.version_bytes),

@@ -15,8 +15,8 @@ use metadata::state::MetadataState;
 use node::Core;
 use proto::ids::GroupId;
 use proto::reply::Reply;
+use proto::status::Status;
 use worker::io::Input;
-use worker::status::Status;
 
 const NO_LEADER: &str = "this node knows no leader, so nothing was changed; repeat the command";
 

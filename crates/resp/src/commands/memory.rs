@@ -6,7 +6,7 @@ use super::cluster_settings;
 use crate::state::context::Context;
 use crate::{Host, NodeFigures, Resident};
 use proto::reply::Reply;
-use worker::status::Status;
+use proto::status::Status;
 
 const MIB: u64 = 1024 * 1024;
 

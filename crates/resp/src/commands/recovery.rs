@@ -13,10 +13,10 @@ use bytes::Bytes;
 use metadata::state::{Change, ChangeOutcome, MetadataState};
 use proto::ids::{GroupId, NodeId, ShardId};
 use proto::reply::Reply;
+use proto::status::NodeStatus;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use worker::io::Input;
-use worker::status::NodeStatus;
 
 const USAGE: &str = "ERR use QUARTET RECOVER SHARD shard node, QUARTET RECOVER DIRECTORY [node …] with the lost nodes, or QUARTET RECOVER REMOVE node";
 /// A node that has just started is not yet connected to all running members. They reconnect within
@@ -43,18 +43,13 @@ enum Contact {
 }
 
 fn contacts(members: &[NodeStatus], is_starting: bool) -> BTreeMap<NodeId, Contact> {
-    let is_up = |member: &&NodeStatus| matches!(member.state, "up" | "stopping");
-    let is_reachable = |node: NodeId| {
-        members
-            .iter()
-            .filter(is_up)
-            .any(|other| other.id == node || other.hears.iter().any(|(id, _)| *id == node))
+    let is_reachable = |node: u64| {
+        let mut responding = members.iter().filter(|member| member.responds());
+        responding.any(|other| other.id == node || other.hears.iter().any(|(id, _)| *id == node))
     };
-    let contact = |member: &NodeStatus| match member {
-        _ if is_reachable(member.id) => Some((member.id, Contact::Reachable)),
-        NodeStatus { state: "never heard", leaving: "no" | "drains", .. } if is_starting => {
-            Some((member.id, Contact::Unknown))
-        }
+    let contact = |member: &NodeStatus| match (member.state.as_str(), member.leaving.as_str()) {
+        _ if is_reachable(member.id) => Some((NodeId(member.id), Contact::Reachable)),
+        ("never heard", "no" | "drains") if is_starting => Some((NodeId(member.id), Contact::Unknown)),
         _ => None,
     };
     members.iter().filter_map(contact).collect()
@@ -166,14 +161,14 @@ mod tests {
 
     /// Three members in these states, as node 1 sees them.
     fn members(states: [&'static str; 3]) -> Vec<NodeStatus> {
-        let member = |(state, id)| NodeStatus {
-            id: NodeId(id),
+        let member = |(state, id): (&str, u64)| NodeStatus {
+            id,
             resp: String::new(),
             http: String::new(),
             peer: String::new(),
             incarnation: 1,
             newest_protocol: None,
-            state,
+            state: state.to_owned(),
             heard_ms_ago: None,
             round_trip: None,
             slow: false,
@@ -181,7 +176,7 @@ mod tests {
             via: None,
             leads: 0,
             replicas: 3,
-            leaving: "no",
+            leaving: "no".to_owned(),
             zone: None,
             region: None,
             may_vote: true,
@@ -237,13 +232,13 @@ mod tests {
     #[test]
     fn a_node_reachable_from_another_member_is_not_lost() {
         let mut all = members(["up", "silent", "up"]);
-        all[2].hears = vec![(NodeId(2), 40)];
+        all[2].hears = vec![(2, 40)];
         assert_eq!(
             reply(&all, false, "REMOVE 2"),
             "ERR node 2 is not lost: it is reachable from the cluster"
         );
         // The last report of an unreachable node proves nothing.
-        all[2].state = "silent";
+        all[2].state = "silent".to_owned();
         assert_eq!(reply(&all, false, "REMOVE 2"), "OK");
     }
 
@@ -254,8 +249,8 @@ mod tests {
             assert!(reply(&all, true, arguments).starts_with("TRYAGAIN "), "{arguments}");
         }
         // Recovery restarts the node after it has removed the lost ones.
-        all[1].leaving = "removed";
-        all[2].leaving = "removed";
+        all[1].leaving = "removed".to_owned();
+        all[2].leaving = "removed".to_owned();
         assert_eq!(reply(&all, true, "SHARD 0 1"), "OK");
     }
 }

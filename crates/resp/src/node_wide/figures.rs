@@ -10,14 +10,13 @@ use crate::state::activity::ActivityHistory;
 use crate::state::command_stats::CommandStats;
 use crate::state::context::{Counts, Shared};
 use crate::state::latency::Latency;
-use crate::state::peaks::WorstDelays;
 use crate::{Host, Resident};
 use node::{Core, CoreFigures, InfoStats};
 use proto::ids::{CoreId, NodeId};
+use proto::status::{Status, WorstDelays};
 use proto::time::{Mono, Now};
 use std::collections::BTreeMap;
 use std::sync::{Arc, MutexGuard, OnceLock};
-use worker::status::Status;
 
 /// The figures of one frontend, or their sums.
 #[derive(Clone, Copy, Debug, Default)]

@@ -4,32 +4,13 @@
 //! slow log may read the status.
 
 use proto::commands::Row;
+use proto::status::Delay;
 use proto::timing::WaitCause;
-use serde::Serialize;
 use std::collections::VecDeque;
 use std::time::Duration;
 
 /// For how long a peak is reported. At most one is kept for each second.
 const WINDOW_S: u64 = 15 * 60;
-
-/// The worst entries of a node's two slow logs.
-#[derive(Clone, Copy, Debug, Default, Serialize)]
-pub struct WorstDelays {
-    /// The longest execution.
-    pub slowest_command: Option<Delay>,
-    /// The longest wait.
-    pub longest_wait: Option<Delay>,
-}
-
-/// A peak, as the status shows it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-pub struct Delay {
-    command: &'static str,
-    duration_us: u64,
-    age_s: u64,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    cause: Option<&'static str>,
-}
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Peak {
@@ -55,10 +36,10 @@ impl Peaks {
 
     pub(super) fn highest(&self, now_s: u64) -> Option<Delay> {
         self.0.iter().find(|peak| peak.at_s + WINDOW_S > now_s).map(|peak| Delay {
-            command: peak.row.name,
+            command: peak.row.name.to_owned(),
             duration_us: peak.took.as_micros() as u64,
             age_s: now_s.saturating_sub(peak.at_s),
-            cause: peak.cause.map(WaitCause::name),
+            cause: peak.cause.map(|cause| cause.name().to_owned()),
         })
     }
 }

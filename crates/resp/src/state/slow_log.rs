@@ -8,7 +8,7 @@
 //! that the frontend handles itself, except DEBUG, count as taking no time, so they are logged only
 //! with `slowlog-log-slower-than 0`.
 
-use super::peaks::{Peak, Peaks, WorstDelays};
+use super::peaks::{Peak, Peaks};
 use super::settings::Settings;
 use crate::connection::Connection;
 use crate::limits::MAX_SLOW_COMMANDS;
@@ -19,6 +19,7 @@ use core::net::SocketAddr;
 use proto::commands::Row;
 use proto::commands::number::parse_i64;
 use proto::reply::Reply;
+use proto::status::WorstDelays;
 use proto::timing::WaitCause;
 use std::collections::VecDeque;
 use std::sync::Arc;

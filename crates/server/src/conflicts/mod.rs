@@ -20,7 +20,7 @@ pub(crate) mod writer;
 
 pub(crate) use queue::ConflictQueue;
 pub(crate) use segment::{Series, is_segment};
-pub(crate) use status::ConflictFileStatus;
+pub(crate) use status::file_status;
 
 /// Reads bytes as a segment and as the payload of a batch; for the fuzz targets.
 pub(crate) fn read_all(disk: &mut dyn storage::disk::Disk, bytes: &[u8]) {

@@ -3,7 +3,6 @@
 use super::file::ConflictFile;
 use super::listing::{self, Cursor};
 use super::segment::{FIRST_BATCH_BYTES, Stored};
-use super::status::Counts;
 use super::writer::Writer;
 use super::*;
 use crate::disk::DataDirDisk;
@@ -18,6 +17,7 @@ use proto::hlc::Timestamp;
 use proto::ids::{NodeId, Slot};
 use proto::limits::SLOT_COUNT;
 use proto::ops::Write;
+use proto::status::{ConflictFileStatus, RecordCounts};
 use proto::tentative::{Dot, Origin, SupersedeReason};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -101,7 +101,7 @@ impl Node {
     }
 
     fn status(&self) -> ConflictFileStatus {
-        ConflictFileStatus::of(&self.queue.metrics)
+        file_status(&self.queue.metrics)
     }
 }
 
@@ -204,7 +204,7 @@ fn the_limit_drops_routine_records_first_and_counts_all() {
     assert!(numbers.starts_with(&[1, 2, 3, 4, 5]) && numbers.ends_with(&[40]) && numbers.len() < 40);
     assert_eq!(
         (status.dropped, status.dropped_s_ago),
-        (Counts { lost: 0, routine: 40 - numbers.len() as u64 }, None)
+        (RecordCounts { lost: 0, routine: 40 - numbers.len() as u64 }, None)
     );
     assert!(!node.pages()[0].lacks_oldest);
     (41..=80).map(lost).for_each(&mut append);
@@ -212,7 +212,7 @@ fn the_limit_drops_routine_records_first_and_counts_all() {
     let numbers = node.listed().0;
     let status = node.status();
     assert!(numbers.iter().copied().eq(81 - numbers.len() as u64..=80), "{numbers:?}");
-    assert_eq!(status.dropped, Counts { lost: 45 - numbers.len() as u64, routine: 36 });
+    assert_eq!(status.dropped, RecordCounts { lost: 45 - numbers.len() as u64, routine: 36 });
     assert!(status.dropped_s_ago.is_some() && node.pages()[0].lacks_oldest);
 }
 
@@ -229,7 +229,10 @@ fn records_wait_while_the_file_cannot_be_written_and_hold_up_no_job() {
     node.write_with([], DISK_RESERVE_BYTES);
     assert!(!node.status().is_failing && node.queue.flush(Duration::MAX));
     assert_eq!(node.listed(), (vec![2, 3], String::new()));
-    assert_eq!((node.status().dropped, node.status().queued_bytes), (Counts { lost: 0, routine: 2 }, 0));
+    assert_eq!(
+        (node.status().dropped, node.status().queued_bytes),
+        (RecordCounts { lost: 0, routine: 2 }, 0)
+    );
 }
 
 #[test]
@@ -238,9 +241,9 @@ fn a_full_queue_drops_routine_records_first() {
     let item = Bytes::from(vec![0; MAX_QUEUED_CONFLICT_BYTES / 4]);
     let large = |number| record(number, Loss::LateExpiry(item.clone()));
     node.queue.push([routine(1)].into_iter().chain((2..=5).map(large)).collect());
-    assert_eq!(node.status().dropped, Counts { lost: 0, routine: 0 });
+    assert_eq!(node.status().dropped, RecordCounts { lost: 0, routine: 0 });
     node.queue.push(vec![routine(6), lost(7)]);
-    assert_eq!(node.status().dropped, Counts { lost: 1, routine: 2 });
+    assert_eq!(node.status().dropped, RecordCounts { lost: 1, routine: 2 });
 }
 
 #[test]

@@ -2,9 +2,10 @@
 //! to hold will fit.
 
 use super::finding::{Finding, Kind, node_list};
-use super::status::{GroupId, LargeSlot, Replica, Status};
+use super::group_id::GroupId;
 use super::survey::Survey;
 use proto::ids::CoreId;
+use proto::status::{GroupStatus, LargeSlot, Status};
 use proto::versions::Versions;
 use worker::limits::{DISK_RESERVE_BYTES, MAX_HELD_BYTES};
 use worker::siblings::Layout;
@@ -17,9 +18,10 @@ const RESOLVE: &str = "reconnect it to a majority of the nodes, which resolves t
 
 pub(super) fn check(survey: &Survey, found: &mut Vec<Finding>) {
     let first = survey.first();
-    let sizes = |size: fn(&Replica) -> u64| -> Vec<u64> {
-        let replicas =
-            |shard| survey.statuses.values().filter_map(move |status| status.replica(GroupId::Shard(shard)));
+    let sizes = |size: fn(&GroupStatus) -> u64| -> Vec<u64> {
+        let replicas = |shard| {
+            survey.statuses.values().filter_map(move |status| GroupId::Shard(shard).replica_in(status))
+        };
         (0..first.shards.len()).map(|shard| replicas(shard).map(size).max().unwrap_or(0)).collect()
     };
     let in_memory = sizes(|replica| replica.data_bytes);
@@ -28,7 +30,8 @@ pub(super) fn check(survey: &Survey, found: &mut Vec<Finding>) {
     for status in survey.statuses.values() {
         let gets_all = has_no_spare_node && first.hosts().any(|host| host.id == status.node);
         let is_due = |shard: &usize| gets_all || first.shards[*shard].is_placed_on(status.node);
-        let absent = (0..first.shards.len()).filter(|shard| status.replica(GroupId::Shard(*shard)).is_none());
+        let absent =
+            (0..first.shards.len()).filter(|shard| GroupId::Shard(*shard).replica_in(status).is_none());
         let due: Vec<usize> = absent.filter(is_due).collect();
         let incoming = |sizes: &[u64]| due.iter().fold(0_u64, |sum, shard| sum.saturating_add(sizes[*shard]));
         found.extend(memory(status, incoming(&in_memory)));
@@ -124,7 +127,10 @@ fn large_shard(status: &Status, limit_bytes: u64) -> Option<(String, &'static st
 pub(super) fn unused_workers(survey: &Survey) -> Option<Finding> {
     let first = survey.first();
     let has_unused = |status: &&Status| {
-        let layout = Layout { last: CoreId(status.cores.saturating_sub(1)), ..Layout::default() };
+        let layout = Layout {
+            last: CoreId(u8::try_from(status.cores.saturating_sub(1)).unwrap_or(u8::MAX)),
+            ..Layout::default()
+        };
         let replicas = first.shards.iter().filter(|shard| shard.is_placed_on(status.node)).count();
         !layout.is_alone() && replicas < layout.serving().len()
     };

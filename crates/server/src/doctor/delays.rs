@@ -1,8 +1,8 @@
 //! Notes on the slowest recent command and the longest recent wait of any node's clients.
 
 use super::finding::{Finding, Kind};
-use super::status::{Delay, Delays};
 use super::survey::Survey;
+use proto::status::{Delay, WorstDelays};
 use proto::timing::WaitCause;
 
 /// A command that runs for this long delays other clients noticeably.
@@ -11,7 +11,7 @@ const NOTABLE_EXECUTION_US: u64 = 100_000;
 const NOTABLE_WAIT_US: u64 = 1_000_000;
 
 pub(super) fn notes(survey: &Survey) -> impl Iterator<Item = Finding> {
-    let worst = |pick: fn(&Delays) -> &Option<Delay>, least_us: u64| {
+    let worst = |pick: fn(&WorstDelays) -> &Option<Delay>, least_us: u64| {
         let all = survey.statuses.values().filter_map(|it| Some((it.node, pick(&it.delays).as_ref()?)));
         all.filter(|(_, delay)| delay.duration_us >= least_us).max_by_key(|(_, delay)| delay.duration_us)
     };

@@ -3,8 +3,9 @@
 
 use super::Voters;
 use super::finding::{Finding, Kind, node_list};
-use super::status::{GroupId, Member, Status};
+use super::group_id::GroupId;
 use super::survey::{Group, Survey};
+use proto::status::Status;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) fn check(survey: &Survey, found: &mut Vec<Finding>) {
@@ -59,7 +60,8 @@ fn quorums(survey: &Survey, groups: &[Group], found: &mut Vec<Finding>) {
     let [mut shards_lost, mut metadata_lost, mut leaderless, mut at_risk]: [Affected; 4] = Default::default();
     let mut is_rebuild_stuck = false;
     for group in groups {
-        let rebuilds = |node| survey.statuses.get(&node).is_some_and(|status| status.rebuilds(group.id));
+        let rebuilds =
+            |node| survey.statuses.get(&node).is_some_and(|status| group.id.is_rebuilding_in(status));
         let voters = Voters::of(group.voters.iter().copied(), |node| first.is_up(node), rebuilds);
         let missing = voters.missing();
         let is_led = group.leader.is_some_and(|leader| first.is_up(leader));
@@ -109,7 +111,9 @@ fn quorums(survey: &Survey, groups: &[Group], found: &mut Vec<Finding>) {
 fn progress(survey: &Survey, groups: &[Group], found: &mut Vec<Finding>) {
     for status in survey.statuses.values() {
         let mut rebuilt = Affected::default();
-        for group in groups.iter().filter(|g| g.voters.contains(&status.node) && status.rebuilds(g.id)) {
+        for group in
+            groups.iter().filter(|g| g.voters.contains(&status.node) && g.id.is_rebuilding_in(status))
+        {
             rebuilt.add(group.id, [status.node]);
         }
         found.extend(rebuilt.finding(
@@ -135,7 +139,7 @@ fn repeated_snapshot(status: &Status) -> Option<Finding> {
     let attempt = transfer.attempt.filter(|attempt| *attempt > 1)?;
     let node = status.node;
     let leader = transfer.peer;
-    let group = group_list(&[transfer.group()]);
+    let group = group_list(&[GroupId::of(transfer)]);
     Some(Kind::SnapshotRepeated.finding(
         [node],
         format!("node {node} is fetching a snapshot of {group} again (attempt {attempt})"),
@@ -147,8 +151,8 @@ fn repeated_snapshot(status: &Status) -> Option<Finding> {
 
 fn voter_counts(survey: &Survey, groups: &[Group], found: &mut Vec<Finding>) {
     let first = survey.first();
-    let too_few = match first.active().filter(|member| member.may_vote()).count() {
-        1 | 2 if !first.active().all(Member::may_vote) => Some((
+    let too_few = match first.active().filter(|member| member.may_vote).count() {
+        1 | 2 if !first.active().all(|member| member.may_vote) => Some((
             "the voter regions have fewer than three nodes: one failure can stop strong requests",
             "start more nodes there with --join, or list more regions with `quartet settings --voter-regions`",
         )),
@@ -162,7 +166,7 @@ fn voter_counts(survey: &Survey, groups: &[Group], found: &mut Vec<Finding>) {
     if let Some((message, action)) = too_few {
         return found.push(Kind::TooFewNodes.finding([], message, action));
     }
-    let hosts = first.hosts().filter(|host| host.may_vote()).count();
+    let hosts = first.hosts().filter(|host| host.may_vote).count();
     let wanted = if first.replication_factor <= hosts { first.replication_factor } else { 0 };
     let [mut single, mut two, mut even, mut short]: [Affected; 4] = Default::default();
     for group in groups {
@@ -232,7 +236,7 @@ fn zones(survey: &Survey, groups: &[Group], found: &mut Vec<Finding>) {
     let zones: BTreeSet<Result<&str, u64>> = survey
         .first()
         .hosts()
-        .filter(|host| host.may_vote())
+        .filter(|host| host.may_vote)
         .map(|host| host.zone.as_deref().ok_or(host.id))
         .collect();
     let action = match zones.len() {

@@ -16,6 +16,7 @@ mod archive;
 mod capacity;
 mod delays;
 mod finding;
+mod group_id;
 mod groups;
 mod migration;
 mod nodes;
@@ -23,7 +24,6 @@ mod regions;
 mod request_ids;
 mod security;
 mod stable_reads;
-mod status;
 mod survey;
 mod versions;
 mod weak_writes;
@@ -34,6 +34,7 @@ pub use survey::{CATCH_UP, Survey};
 
 use finding::Kind;
 use observe::metrics::Metrics;
+use proto::status::Status;
 
 impl Survey {
     /// Runs all checks. The most severe findings come first.
@@ -75,9 +76,8 @@ impl Report {
 
 /// Sets `quartet_finding` from this node's own status. A scrape contacts no other node, so the
 /// kinds that compare nodes have no series.
-pub(crate) fn update_metrics(status: &impl serde::Serialize, metrics: &Metrics) {
-    let json = serde_json::to_vec(status).expect("the status serializes to JSON");
-    let report = Survey::new(&json).expect("the local status is valid").report();
+pub(crate) fn update_metrics(status: Status, metrics: &Metrics) {
+    let report = Survey::of(status).report();
     for kind in Kind::ALL.iter().filter(|kind| !kind.compares_nodes()) {
         metrics.finding(kind.name(), report.has(*kind));
     }

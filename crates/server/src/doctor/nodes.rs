@@ -2,8 +2,8 @@
 //! and versions.
 
 use super::finding::{Finding, Kind, Severity};
-use super::status::Member;
 use super::survey::Survey;
+use proto::status::NodeStatus;
 use std::collections::BTreeSet;
 
 const DISCARDS: &str = "which discards the causal and eventual writes that only it holds";
@@ -38,7 +38,7 @@ fn readiness(survey: &Survey, found: &mut Vec<Finding>) {
 
 fn presence(survey: &Survey, found: &mut Vec<Finding>) {
     let members = &survey.first().nodes;
-    for member @ Member { id, state, peer, .. } in members {
+    for member @ NodeStatus { id, state, peer, .. } in members {
         let absence =
             if state == "never heard" { "has not responded yet".to_owned() } else { format!("is {state}") };
         if member.is_up() {
@@ -106,7 +106,7 @@ fn links(survey: &Survey, found: &mut Vec<Finding>) {
 }
 
 fn slowness(survey: &Survey, found: &mut Vec<Finding>) {
-    for Member { id, .. } in survey.first().nodes.iter().filter(|member| member.slow && member.is_up()) {
+    for NodeStatus { id, .. } in survey.first().nodes.iter().filter(|member| member.slow && member.is_up()) {
         found.push(Kind::NodeSlow.finding(
             [*id],
             format!("node {id} is or recently was much slower than its peers, so leaders avoid it"),

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The nodes without a region, if others have one.
 pub(super) fn missing(survey: &Survey) -> Option<Finding> {
     let (without, with): (Vec<_>, Vec<_>) = survey.first().hosts().partition(|host| host.region.is_none());
-    let effect = match without.first().filter(|_| !with.is_empty())?.may_vote() {
+    let effect = match without.first().filter(|_| !with.is_empty())?.may_vote {
         true => "so votes are not spread over regions",
         false => "which therefore cannot vote",
     };
@@ -18,7 +18,7 @@ pub(super) fn missing(survey: &Survey) -> Option<Finding> {
 
 /// Suggests an order for the voter regions, if there are several and none is preferred.
 pub(super) fn spread_leaders(survey: &Survey) -> Option<Finding> {
-    let voting = || survey.first().hosts().filter(|host| host.may_vote());
+    let voting = || survey.first().hosts().filter(|host| host.may_vote);
     let mut regions: Vec<&str> =
         voting().map(|host| host.region.as_deref()).collect::<Option<BTreeSet<_>>>()?.into_iter().collect();
     if regions.len() < 2 || !survey.first().leader_regions.is_empty() {
@@ -44,7 +44,7 @@ fn cost_of_leading(survey: &Survey, region: &str) -> Vec<u64> {
     let mut shortest_us: BTreeMap<&str, u64> = BTreeMap::new();
     for peer in survey.statuses.values().filter(|it| is_there(it.node)).flat_map(|it| &it.nodes) {
         if let (Some(other), Some(round_trip)) = (peer.region.as_deref(), peer.round_trip)
-            && peer.may_vote()
+            && peer.may_vote
             && other != region
         {
             let known = shortest_us.entry(other).or_insert(u64::MAX);

@@ -1,16 +1,17 @@
 //! Checks whether the shards have room for the request IDs and replies of idempotent writes.
 
 use super::finding::{Finding, Kind};
-use super::status::{GroupId, RequestIds};
+use super::group_id::GroupId;
 use super::survey::Survey;
+use proto::status::RequestIdStatus;
 
 pub(super) fn check(survey: &Survey, found: &mut Vec<Finding>) {
     let tables = |shard: usize| {
-        let replicas = survey.statuses.values().filter_map(move |it| it.replica(GroupId::Shard(shard)));
+        let replicas = survey.statuses.values().filter_map(move |it| GroupId::Shard(shard).replica_in(it));
         replicas.filter_map(|replica| replica.request_ids.as_ref())
     };
     let shards = || 0..survey.first().shards.len();
-    let shards_with = |is_affected: fn(&RequestIds) -> bool| {
+    let shards_with = |is_affected: fn(&RequestIdStatus) -> bool| {
         let numbers = shards().filter(|shard| tables(*shard).any(is_affected));
         let numbers: Vec<String> = numbers.map(|shard| shard.to_string()).collect();
         let noun = if numbers.len() == 1 { "shard" } else { "shards" };
@@ -24,7 +25,7 @@ pub(super) fn check(survey: &Survey, found: &mut Vec<Finding>) {
         ));
     }
     // A busy shard drops young replies all the time. That is harmless until a client retries.
-    let is_harmed = |table: &RequestIds| table.has_missed_retry && table.early_drop_age_ms.is_some();
+    let is_harmed = |table: &RequestIdStatus| table.has_missed_retry && table.early_drop_age_ms.is_some();
     let harmed = shards().flat_map(tables).filter(|table| is_harmed(table));
     let age_ms = harmed.filter_map(|table| table.early_drop_age_ms).min();
     if let (Some(shards), Some(age_ms)) = (shards_with(is_harmed), age_ms) {

@@ -1,8 +1,8 @@
 //! Checks of passwords, certificates and the audit log.
 
 use super::finding::{Finding, Kind, node_list};
-use super::status::Certificate;
 use super::survey::Survey;
+use proto::status::CertificateStatus;
 use std::collections::BTreeSet;
 
 const DAY_S: i64 = 86_400;
@@ -14,8 +14,10 @@ pub(super) fn check(survey: &Survey, found: &mut Vec<Finding>) {
     passwords(survey, found);
     revocations(survey, found);
     for status in survey.statuses.values() {
-        found.extend(status.certificates.iter().filter_map(|certificate| expiry(status.node, certificate)));
-        if status.audit_log_failing {
+        found.extend(
+            status.security.certificates.iter().filter_map(|certificate| expiry(status.node, certificate)),
+        );
+        if status.security.audit_log_failing {
             let message = format!("node {} cannot write its audit log, and drops the records", status.node);
             found.push(Kind::AuditLogFailing.finding(
                 [status.node],
@@ -23,12 +25,12 @@ pub(super) fn check(survey: &Survey, found: &mut Vec<Finding>) {
                 "free space on that disk; the node's log has the error",
             ));
         }
-        for warning in &status.certificate_warnings {
+        for warning in &status.security.certificate_warnings {
             let message =
                 format!("clients may reject node {}, or it may reject them: {warning}", status.node);
             found.push(Kind::CertificateUnusable.finding([status.node], message, "replace the file"));
         }
-        for error in &status.certificate_errors {
+        for error in &status.security.certificate_errors {
             let message = format!("node {} keeps its previous TLS files: {error}", status.node);
             found.push(Kind::CertificateRejected.finding(
                 [status.node],
@@ -40,10 +42,11 @@ pub(super) fn check(survey: &Survey, found: &mut Vec<Finding>) {
 }
 
 fn passwords(survey: &Survey, found: &mut Vec<Finding>) {
-    let with =
-        |has_password| survey.statuses.values().filter(move |status| status.has_password == has_password);
+    let with = |has_password| {
+        survey.statuses.values().filter(move |status| status.security.has_password == Some(has_password))
+    };
     let open: Vec<u64> = with(false).map(|status| status.node).collect();
-    let peers = with(false).flat_map(|status| status.protected_peers.iter().copied());
+    let peers = with(false).flat_map(|status| status.security.protected_peers.iter().copied());
     let protected: BTreeSet<u64> = with(true).map(|status| status.node).chain(peers).collect();
     if !protected.is_empty() && !open.is_empty() {
         let message = format!(
@@ -55,7 +58,7 @@ fn passwords(survey: &Survey, found: &mut Vec<Finding>) {
         found.push(Kind::PasswordMissing.finding(open, message, action));
     }
     let with_ca: Vec<u64> =
-        with(false).filter(|status| status.has_client_ca).map(|status| status.node).collect();
+        with(false).filter(|status| status.security.has_client_ca).map(|status| status.node).collect();
     if !with_ca.is_empty() {
         let message = format!(
             "on {}, a client without a certificate, or with that of a deleted user, is `default` without a password",
@@ -65,7 +68,7 @@ fn passwords(survey: &Survey, found: &mut Vec<Finding>) {
         found.push(Kind::CertificateNotRequired.finding(with_ca, message, action));
     }
     let ignoring: Vec<u64> =
-        survey.statuses.values().filter(|it| it.ignores_password_file).map(|it| it.node).collect();
+        survey.statuses.values().filter(|it| it.security.ignores_password_file).map(|it| it.node).collect();
     if !ignoring.is_empty() {
         let message = format!(
             "the password file of {} has no effect: the cluster stores the user `default` with another password",
@@ -74,7 +77,8 @@ fn passwords(survey: &Survey, found: &mut Vec<Finding>) {
         let action = "set the intended password with ACL SETUSER default, or update the file and restart";
         found.push(Kind::PasswordFileIgnored.finding(ignoring, message, action));
     }
-    let exposed: Vec<u64> = with(false).filter(|status| status.exposed).map(|status| status.node).collect();
+    let exposed: Vec<u64> =
+        with(false).filter(|status| status.security.exposed).map(|status| status.node).collect();
     if !exposed.is_empty() {
         let message = format!("other machines can connect to {} without a password", node_list(&exposed));
         let action =
@@ -94,15 +98,18 @@ fn revocations(survey: &Survey, found: &mut Vec<Finding>) {
         let action = "reconnect or stop those nodes, or run QUARTET BLOCK USER on each";
         found.push(Kind::UsersOutdated.finding(outdated, message, action));
     }
-    for status in survey.statuses.values().filter(|status| !status.blocked_users.is_empty()) {
-        let names = proto::printable::escape(&status.blocked_users.join(", ")).to_string();
+    for status in survey.statuses.values().filter(|status| !status.security.blocked_users.is_empty()) {
+        let names = proto::printable::escape(&status.security.blocked_users.join(", ")).to_string();
         let message = format!("only node {} blocks these users: {names}", status.node);
         let action = "disable them on all nodes with ACL SETUSER NAME off, or run QUARTET UNBLOCK NAME there";
         found.push(Kind::UserBlocked.finding([status.node], message, action));
     }
 }
 
-fn expiry(node: u64, Certificate { option, expires_in_s, lifetime_s }: &Certificate) -> Option<Finding> {
+fn expiry(
+    node: u64,
+    CertificateStatus { option, expires_in_s, lifetime_s, .. }: &CertificateStatus,
+) -> Option<Finding> {
     let (kind, when) = match *expires_in_s {
         ..=0 => (Kind::CertificateExpired, "has expired".to_owned()),
         left if left > WARNING_PERIOD_S.min(lifetime_s / 5) => return None,

@@ -1,8 +1,8 @@
 //! Notes the nodes whose clients make causal requests that a partition could fail.
 
 use super::finding::{Finding, Kind, node_list};
-use super::status::StableReads;
 use super::survey::Survey;
+use proto::status::StableReadsStatus;
 use worker::levels::StableStatus;
 
 /// Why a node lacks stable reads, and the remedy.
@@ -36,7 +36,7 @@ const CAUSES: [(&str, &str, &str); 6] = [
 ];
 
 /// A node of release 0.2.0 pauses instead of restarting, and has the cause in its status.
-fn obstacle(reads: &StableReads) -> &str {
+fn obstacle(reads: &StableReadsStatus) -> &str {
     reads.restart_cause.as_deref().unwrap_or(reads.status.trim_start_matches("paused-for-"))
 }
 

@@ -4,8 +4,10 @@
 //! behind. If one does, the caller waits [`CATCH_UP`] and collects a second survey. A replica lags
 //! only if it then still lacks entries that were committed during the first.
 
-use super::status::{GroupId, Status};
+use super::group_id::GroupId;
+use proto::status::Status;
 use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::time::Duration;
 
 /// How long replicas get to apply what was committed when the first survey was taken.
@@ -35,9 +37,12 @@ impl Survey {
     /// # Errors
     /// The bytes are not a status.
     pub fn new(json: &[u8]) -> Result<Survey, String> {
-        let status = parse(json)?;
+        parse(json).map(Survey::of)
+    }
+
+    pub(super) fn of(status: Status) -> Survey {
         let first = status.node;
-        Ok(Survey { first, statuses: [(first, status)].into(), errors: BTreeMap::new(), earlier: None })
+        Survey { first, statuses: [(first, status)].into(), errors: BTreeMap::new(), earlier: None }
     }
 
     /// The other members that are up, whose statuses the checks need.
@@ -72,11 +77,11 @@ impl Survey {
     }
 
     fn committed(&self) -> BTreeMap<GroupId, u64> {
-        let newest = |group| {
-            let replicas = self.statuses.values().filter_map(|status| status.replica(group));
+        let newest = |group: GroupId| {
+            let replicas = self.statuses.values().filter_map(|status| group.replica_in(status));
             Some((group, replicas.map(|replica| replica.committed).max()?))
         };
-        self.first().groups().filter_map(newest).collect()
+        GroupId::all(self.first()).filter_map(newest).collect()
     }
 
     /// For each node with voting replicas that are behind: their groups, and the entries they lack.
@@ -85,8 +90,8 @@ impl Survey {
         let mut lagging: BTreeMap<u64, Vec<_>> = BTreeMap::new();
         for group in self.groups() {
             let inspected = group.voters.iter().filter_map(|voter| self.statuses.get(voter));
-            for status in inspected.filter(|status| !status.rebuilds(group.id)) {
-                let applied = status.replica(group.id).map_or(0, |replica| replica.applied);
+            for status in inspected.filter(|status| !group.id.is_rebuilding_in(status)) {
+                let applied = group.id.replica_in(status).map_or(0, |replica| replica.applied);
                 let missing = committed.get(&group.id).map_or(0, |index| index.saturating_sub(applied));
                 if missing > 0 {
                     lagging.entry(status.node).or_default().push((group.id, missing));
@@ -103,18 +108,27 @@ impl Survey {
             voters: voters(&shard.replicas, &shard.learners),
             leader: shard.leader,
         });
-        shards.chain([self.metadata_group()]).collect()
+        shards.chain(self.metadata_group()).collect()
     }
 
-    fn metadata_group(&self) -> Group {
-        let placement = &self.first().metadata_placement;
+    fn metadata_group(&self) -> Option<Group> {
+        let placement = self.first().metadata_placement.as_ref()?;
         let voters = voters(&placement.replicas, &placement.learners);
-        Group { id: GroupId::Metadata, voters, leader: placement.leader }
+        Some(Group { id: GroupId::Metadata, voters, leader: placement.leader })
     }
 }
 
 fn parse(json: &[u8]) -> Result<Status, String> {
-    serde_json::from_slice(json).map_err(|error| format!("the status cannot be parsed: {error}"))
+    let cannot_parse = |why: &dyn Display| format!("the status cannot be parsed: {why}");
+    let status: Status = serde_json::from_slice(json).map_err(|error| cannot_parse(&error))?;
+    // The earliest releases omit these, and defaults would lead to false findings.
+    let missing = match &status {
+        Status { metadata_placement: None, .. } => "directory_placement",
+        Status { replication_factor: 0, .. } => "replication_factor",
+        _ if status.security.has_password.is_none() => "has_password",
+        _ => return Ok(status),
+    };
+    Err(cannot_parse(&format_args!("missing field `{missing}`")))
 }
 
 fn voters(replicas: &[u64], learners: &[u64]) -> Vec<u64> {

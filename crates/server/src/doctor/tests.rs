@@ -560,10 +560,20 @@ fn causal_requests_without_stable_reads_get_a_note_and_no_finding() {
     );
     assert_contains(&notes("off", true), "--stable-reads auto");
     assert_contains(&notes("paused-for-stall", true), "having waited five seconds");
-    let cause = worker::levels::RestartCause::Memory;
+    let cause = worker::levels::RestartCause::Memory.name();
     let restarted = json!({ "status": "starting", "is_used": true, "restart_cause": cause });
     let cluster = Cluster::of(3).at(2, |status| status["stable_reads"] = restarted);
     assert_contains(&cluster.survey().report().notes[0].to_string(), "too much memory");
+}
+
+#[test]
+fn a_status_without_the_fields_that_the_checks_need_is_rejected() {
+    for field in ["directory_placement", "replication_factor", "has_password"] {
+        let mut status = Cluster::of(3).0.remove(0);
+        status.as_object_mut().expect("an object").remove(field);
+        let why = Survey::new(status.to_string().as_bytes()).expect_err("it is incomplete");
+        assert_contains(&why, &format!("missing field `{field}`"));
+    }
 }
 
 #[test]

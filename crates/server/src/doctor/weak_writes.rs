@@ -2,8 +2,9 @@
 //! recorded.
 
 use super::finding::{Finding, Kind, node_list};
-use super::status::{FalseMatchRates, Status};
 use super::survey::Survey;
+use proto::quota::FalseMatchRates;
+use proto::status::Status;
 
 /// A false match is reported from this probability on. For an origin it supersedes a write, which
 /// is recorded; for a client it rejects a write that nothing else would have hindered.

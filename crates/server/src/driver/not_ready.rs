@@ -5,10 +5,10 @@
 //! seconds: often enough to be near the end of the log, but not enough to fill a disk.
 
 use node::Core;
+use proto::status::Status;
 use proto::time::{Mono, Now};
 use proto::versions::Versions;
 use std::time::Duration;
-use worker::status::Status;
 
 /// How often readiness is checked.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -101,7 +101,7 @@ fn waits_for(status: &Status) -> String {
     let unreachable: Vec<String> = status
         .nodes
         .iter()
-        .filter(|node| matches!(node.state, "never heard" | "silent") && node.replaced_by.is_none())
+        .filter(|node| matches!(node.state.as_str(), "never heard" | "silent") && node.replaced_by.is_none())
         .map(|node| format!("node {} at {}", node.id, node.peer))
         .collect();
     let leaderless = status.shards.iter().filter(|shard| shard.leader.is_none()).count();

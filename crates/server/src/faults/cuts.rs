@@ -6,6 +6,7 @@
 
 use crate::limits::MAX_FAULT_CUTS;
 use proto::ids::NodeId;
+use proto::status::CutDirection;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use utoipa::ToSchema;
@@ -19,6 +20,12 @@ pub(crate) struct Direction {
     /// The receiver.
     #[schema(value_type = u64)]
     pub to: NodeId,
+}
+
+impl From<Direction> for CutDirection {
+    fn from(Direction { from, to }: Direction) -> CutDirection {
+        CutDirection { from: from.0, to: to.0 }
+    }
 }
 
 impl Direction {

@@ -7,6 +7,7 @@
 use super::Direction;
 use crate::limits::{MAX_FAULT_DELAY_MS, MAX_FAULT_DELAYS};
 use proto::ids::NodeId;
+use proto::status::LinkDelay;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -20,6 +21,12 @@ pub(crate) struct Delay {
     pub nodes: [NodeId; 2],
     /// The delay in each direction, in milliseconds.
     pub ms: u64,
+}
+
+impl From<Delay> for LinkDelay {
+    fn from(Delay { nodes, ms }: Delay) -> LinkDelay {
+        LinkDelay { nodes: nodes.map(|node| node.0), ms }
+    }
 }
 
 /// All delayed links, as one node has them on record.

@@ -55,4 +55,4 @@ pub(crate) use held::HeldFaults;
 pub(crate) use message::{ActiveFaults, FaultMessage, FaultReply, FaultRequest};
 pub(crate) use pending::{FaultClient, PendingFaults, Report};
 pub(crate) use playground::Playground;
-pub(crate) use state::{FaultView, Faults, StatusWithFaults};
+pub(crate) use state::Faults;

@@ -7,42 +7,11 @@
 
 use super::cuts::Cuts;
 use super::delays::Delays;
-use super::{ActiveFaults, Delay, Direction, FaultReply, FaultRequest};
+use super::{ActiveFaults, Delay, FaultReply, FaultRequest};
 use crate::limits::MAX_FAULT_PAUSE_MS;
 use proto::ids::NodeId;
-use serde::Serialize;
+use proto::status::{CutDirection, FaultsStatus, LinkDelay};
 use std::time::Duration;
-
-/// A node's faults as its status shows them.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-pub(crate) struct FaultView {
-    /// Whether the node was started with `--allow-faults`.
-    pub allowed: bool,
-    /// The cuts that this node has on record.
-    pub cuts: Vec<Direction>,
-    /// The slow links that this node has on record.
-    pub delays: Vec<Delay>,
-}
-
-/// The core's status together with the driver's injected faults, conflict file, process and
-/// security state.
-#[derive(Serialize)]
-pub(crate) struct StatusWithFaults<'a> {
-    /// From the core.
-    #[serde(flatten)]
-    pub status: &'a worker::status::Status,
-    /// From the driver.
-    pub faults: FaultView,
-    /// From the frontend.
-    pub delays: resp::WorstDelays,
-    /// From the driver.
-    pub conflict_file: crate::conflicts::ConflictFileStatus,
-    /// From the driver.
-    pub process: crate::process_status::ProcessStatus,
-    /// From the driver.
-    #[serde(flatten)]
-    pub security: crate::security::SecurityStatus,
-}
 
 /// One node's faults.
 #[derive(Debug, Default)]
@@ -136,11 +105,11 @@ impl Faults {
     }
 
     /// The view for the status, if it has changed since the last call.
-    pub(crate) fn take_changes(&mut self) -> Option<FaultView> {
-        std::mem::take(&mut self.has_changed).then(|| FaultView {
+    pub(crate) fn take_changes(&mut self) -> Option<FaultsStatus> {
+        std::mem::take(&mut self.has_changed).then(|| FaultsStatus {
             allowed: self.is_allowed,
-            cuts: self.cuts.list(),
-            delays: self.delays.list(),
+            cuts: self.cuts.list().into_iter().map(CutDirection::from).collect(),
+            delays: self.delays.list().into_iter().map(LinkDelay::from).collect(),
         })
     }
 }
@@ -148,6 +117,7 @@ impl Faults {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::faults::Direction;
 
     #[test]
     fn a_node_that_does_not_allow_faults_rejects_every_request() {
@@ -172,11 +142,11 @@ mod tests {
         assert!(faults.is_cut(one, two) && !faults.is_cut(two, one));
         assert_eq!(faults.take_changes().map(|view| view.cuts.len()), Some(1));
         faults.apply(&FaultRequest::Query, one);
-        assert_eq!(faults.take_changes(), None);
+        assert!(faults.take_changes().is_none());
         let delay = Delay { nodes: [one, two], ms: 10 };
         faults.apply(&FaultRequest::Delay(vec![delay]), one);
         assert_eq!(faults.delay(two, one), Some(Duration::from_millis(10)));
-        assert_eq!(faults.take_changes().map(|view| view.delays), Some(vec![delay]));
+        assert_eq!(faults.take_changes().map(|view| view.delays), Some(vec![delay.into()]));
         faults.apply(&FaultRequest::Heal(Direction::both(one, two).into()), one);
         assert!(!faults.is_cut(one, two) && faults.delay(one, two).is_none());
         faults.apply(&FaultRequest::Delay(vec![delay]), one);

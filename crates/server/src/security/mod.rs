@@ -10,8 +10,6 @@ pub(crate) mod audit;
 mod status;
 pub(crate) mod tls;
 
-pub(crate) use status::SecurityStatus;
-
 use crate::host::ProcessHost;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 

@@ -196,7 +196,7 @@ impl Cluster {
         for (node, core) in self.cores() {
             let now = self.world.machines[node - 1].clocks.now(self.world.now());
             let status = core.status(now);
-            let own = status.undecided - status.hints;
+            let own = status.unresolved - status.hints;
             let hints = status.hints;
             if own > 0 {
                 printed += &format!("{node} holds {own} unresolved\n");

@@ -17,6 +17,7 @@ use crate::world::{Event, World, id_of, number_of};
 use metadata::state::Change;
 use metadata::users::{Edit, Progress, Proposal};
 use proto::acl::{DEFAULT_USER, User};
+use proto::ids::NodeId;
 use worker::io::Input;
 
 /// How often the server proposes a pending change again, and when it replies UNKNOWN.
@@ -186,14 +187,14 @@ impl World {
         let machine = &self.machines[command.node];
         let status =
             machine.core().expect("it serves").0[command.core].status(machine.clocks.now(self.now()));
-        let reachable = status.nodes.iter().filter(|node| matches!(node.state, "up" | "stopping"));
+        let reachable = status.nodes.iter().filter(|node| node.responds()).map(|node| NodeId(node.id));
         // A node that has restarted may have lost its copy of the metadata.
         let revisions = reachable.filter_map(|node| {
-            let process = self.machines[number_of(node.id)].process.as_ref()?;
+            let process = self.machines[number_of(node)].process.as_ref()?;
             let cores = process
                 .core()
                 .filter(|_| !Excuse::RestartedNode.applies(process.number > command.newest_process))?;
-            Some((node.id, cores.first().metadata().users.revision))
+            Some((node, cores.first().metadata().users.revision))
         });
         if let Err(failure) = self.checkers.users.acknowledged(command.id, id_of(command.node), revisions) {
             self.fail(failure);

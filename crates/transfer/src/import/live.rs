@@ -11,8 +11,8 @@ use super::item::{ImportItem, Issue, Sink, Subject};
 use crate::limits::MAX_IMPORT_DATABASES;
 use crate::parts::pages::{Pages, expiries, expiries_request};
 use crate::parts::{Kind, ReadError, groups, is_unknown_command, libraries, now_ms, words};
+use console::connect::parse_status;
 use console::connect::reply::text_of;
-use console::connect::view::View;
 use console::terminal::exit::{Exit, Failure};
 use proto::limits::{MAX_STRING_BYTES, MAX_VALUE_BYTES};
 use quartet_client::{Bytes, Reply};
@@ -83,7 +83,7 @@ impl LiveSource {
         {
             return Err(self.server.rejection(text));
         }
-        Ok(View::from_reply(&reply).ok().map(|view| view.cluster))
+        Ok(parse_status(&reply).ok().map(|view| view.cluster))
     }
 
     pub(super) fn read(&mut self, sink: &mut Sink<'_>) -> Result<(), Failure> {

@@ -32,7 +32,6 @@ pub use arguments::Import;
 use crate::parts::line::{self, Line};
 use crate::parts::{Part, libraries, now_ms, quoted, words};
 use address::Address;
-use console::connect::view::View;
 use console::connect::{self, Retry};
 use console::terminal::exit::{Exit, Failure};
 use console::terminal::progress::{self, Progress};
@@ -107,7 +106,7 @@ fn connect(address: &Address, arguments: &Import) -> Result<LiveSource, Failure>
     let mut live = LiveSource::open(address, arguments.access.deadline)?;
     if let Some(cluster) = live.cluster()? {
         let reply = connect::send(&arguments.access, &[b"QUARTET", b"STATUS"], Retry::UntilDeadline)?;
-        if View::from_reply(&reply).is_ok_and(|view| view.cluster == cluster) {
+        if connect::parse_status(&reply).is_ok_and(|view| view.cluster == cluster) {
             return Err(Failure::bad_input(format!(
                 "{} is a node of the target cluster, and a cluster cannot be imported into itself",
                 address.at

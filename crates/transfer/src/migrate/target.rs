@@ -290,8 +290,7 @@ impl Target {
         let began = Instant::now();
         let next = self.stage.next(now_ms()).0.to_string();
         let status = self.call(words(&[b"QUARTET", b"STATUS"]))?;
-        let mut members =
-            Member::all_up(&self.access, &connect::view::View::from_reply(&status).map_err(rejected)?)?;
+        let mut members = Member::all_up(&self.access, &connect::parse_status(&status).map_err(rejected)?)?;
         while began.elapsed() < self.access.deadline.max(MIN_TIMEOUT) {
             if self.is_migrating() != is_migrating {
                 self.call(words(&[b"QUARTET", b"MIGRATION", b"STAGE", next.as_bytes()]))?;
@@ -306,7 +305,7 @@ impl Target {
                 views
                     .iter()
                     .filter_map(|view| view.shards[shard].local.as_ref())
-                    .any(|it| it.migration == self.stage)
+                    .any(|it| it.migration.unwrap_or_default() == self.stage)
             };
             if self.is_migrating() == is_migrating
                 && views.iter().all(|view| view.migration == self.stage || !view.ready)

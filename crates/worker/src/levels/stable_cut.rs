@@ -4,6 +4,7 @@
 use proto::hlc::Timestamp;
 use proto::peer::GroupBits;
 use proto::session::Session;
+use proto::status::StableReadsStatus;
 use proto::tentative::{Dot, Dots, Origin};
 use proto::time::Mono;
 use serde::{Deserialize, Serialize};
@@ -86,15 +87,8 @@ impl StableStatus {
     }
 }
 
-impl Serialize for StableStatus {
-    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_str(self.name())
-    }
-}
-
 /// Why a node has dropped its cut and started again.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "lowercase")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RestartCause {
     /// Its earlier versions grew too large.
     Memory,
@@ -102,8 +96,18 @@ pub enum RestartCause {
     Stall,
 }
 
+impl RestartCause {
+    /// The word for it in reports.
+    pub const fn name(self) -> &'static str {
+        match self {
+            RestartCause::Memory => "memory",
+            RestartCause::Stall => "stall",
+        }
+    }
+}
+
 /// What a node reports about its stable reads.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct StableReport {
     /// Whether it keeps the promise, or why not.
     pub status: StableStatus,
@@ -114,12 +118,20 @@ pub struct StableReport {
     /// The age of the cut by the node's clock. It also grows while nothing is written.
     pub age_ms: u64,
     /// The memory of the earlier versions.
-    #[serde(rename = "image_bytes")]
     pub version_bytes: u64,
     /// How often it has dropped its cut and started again.
     pub restarts: u64,
     /// Why it last did, until it has a cut again.
     pub restart_cause: Option<RestartCause>,
+}
+
+impl From<StableReport> for StableReadsStatus {
+    fn from(report: StableReport) -> StableReadsStatus {
+        let StableReport { status, is_used, lag_ms, age_ms, version_bytes, restarts, restart_cause } = report;
+        let status = status.name().to_owned();
+        let restart_cause = restart_cause.map(|cause| cause.name().to_owned());
+        StableReadsStatus { status, is_used, lag_ms, age_ms, version_bytes, restarts, restart_cause }
+    }
 }
 
 /// A message about stable reads between two workers.

@@ -8,9 +8,8 @@ mod table;
 
 pub(crate) use table::faults;
 
-use crate::arguments::Status;
+use crate::arguments;
 use console::connect::reply::json_of;
-use console::connect::view::View;
 use console::connect::{self, Retry};
 use console::terminal::exit::{Exit, Failure};
 use console::terminal::output;
@@ -21,7 +20,7 @@ const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 /// Clears the terminal and goes to its first line.
 const CLEAR: &str = "\u{1b}[2J\u{1b}[H";
 
-pub(crate) fn run(arguments: &Status) -> Result<Exit, Failure> {
+pub(crate) fn run(arguments: &arguments::Status) -> Result<Exit, Failure> {
     let colours = output::has_colours();
     let fetch = || -> Result<String, Failure> {
         let reply = connect::send(&arguments.access, &[b"QUARTET", b"STATUS"], Retry::UntilDeadline)?;
@@ -31,7 +30,7 @@ pub(crate) fn run(arguments: &Status) -> Result<Exit, Failure> {
         match arguments.json {
             true => Ok(json_of(&reply).map_err(Failure::bad_input)?.to_owned()),
             false => {
-                let view = View::from_reply(&reply).map_err(Failure::bad_input)?;
+                let view = connect::parse_status(&reply).map_err(Failure::bad_input)?;
                 Ok(table::shown(&table::render(&view, arguments.shards), colours))
             }
         }

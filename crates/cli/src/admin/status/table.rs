@@ -1,11 +1,11 @@
 //! Formats a node's status as tables that fit a terminal. Nodes and links are shown first. Shards
 //! follow with `--shards`, or if they have no leader.
 
-use console::connect::view::{CutDirection, Delay, FaultsView, NodeView, ShardView, TransferView, View};
 use console::terminal::columns::columns;
 use console::terminal::progress::counted;
 use console::terminal::values::size;
 use proto::printable::escape;
+use proto::status::{CutDirection, FaultsStatus, LinkDelay, NodeStatus, ShardStatus, Status, TransferStatus};
 
 /// The maximum number of leaderless shards shown without `--shards`.
 const MAX_SHOWN_SHARDS: usize = 8;
@@ -43,7 +43,7 @@ pub(super) fn shown(lines: &[Line], colours: bool) -> String {
 }
 
 /// The lines of a status. `all` adds every shard, and the nodes' peer addresses.
-pub(super) fn render(view: &View, all: bool) -> Vec<Line> {
+pub(super) fn render(view: &Status, all: bool) -> Vec<Line> {
     let mut lines = node_summary(view);
     lines.push((Severity::Plain, String::new()));
     let mut headers = vec!["NODE", "STATE", "RESP", "HTTP", "LEADING", "LINKS", "ROUND TRIP"];
@@ -63,11 +63,11 @@ pub(super) fn render(view: &View, all: bool) -> Vec<Line> {
     lines
 }
 
-fn has_regions(view: &View) -> bool {
+fn has_regions(view: &Status) -> bool {
     view.nodes.iter().any(|node| node.region.is_some())
 }
 
-fn node_summary(view: &View) -> Vec<Line> {
+fn node_summary(view: &Status) -> Vec<Line> {
     let mut lines = vec![(Severity::Plain, format!("cluster  {}", view.cluster))];
     let (severity, ready) =
         if view.ready { (Severity::Plain, "serving") } else { (Severity::Error, "not serving") };
@@ -130,7 +130,7 @@ fn node_summary(view: &View) -> Vec<Line> {
             "moves    paused; resume them with `quartet plan --resume`".to_owned(),
         ));
     }
-    let FaultsView { cuts, delays, .. } = &view.faults;
+    let FaultsStatus { cuts, delays, .. } = &view.faults;
     if !cuts.is_empty() || !delays.is_empty() {
         lines.push((Severity::Warning, format!("faults   {}", faults(cuts, delays))));
     }
@@ -138,8 +138,8 @@ fn node_summary(view: &View) -> Vec<Line> {
 }
 
 /// Describes an outgoing snapshot transfer and its remaining time.
-fn snapshot_transfer(transfer: &TransferView) -> Line {
-    let TransferView { group, peer, bytes, of_bytes, running_ms, .. } = transfer;
+fn snapshot_transfer(transfer: &TransferStatus) -> Line {
+    let TransferStatus { group, peer, bytes, of_bytes, running_ms, .. } = transfer;
     let what = group.checked_sub(1).map_or("the metadata group".to_owned(), |shard| format!("shard {shard}"));
     let amount = match of_bytes {
         Some(all) if *bytes > 0 => {
@@ -153,10 +153,10 @@ fn snapshot_transfer(transfer: &TransferView) -> Line {
 }
 
 /// Warns if shards have a single voter although the cluster has several nodes.
-fn single_voter_warning(view: &View) -> Option<Line> {
-    let votes = |shard: &&ShardView| shard.replicas.len().saturating_sub(shard.learners.len());
+fn single_voter_warning(view: &Status) -> Option<Line> {
+    let votes = |shard: &&ShardStatus| shard.replicas.len().saturating_sub(shard.learners.len());
     let alone = view.shards.iter().filter(|shard| votes(shard) == 1).count();
-    let text = match view.nodes.iter().filter(|node| node.may_vote != Some(false)).count() {
+    let text = match view.nodes.iter().filter(|node| node.may_vote).count() {
         _ if alone == 0 => return None,
         0 | 1 => return None,
         2 => {
@@ -170,8 +170,8 @@ fn single_voter_warning(view: &View) -> Option<Line> {
 }
 
 /// Adds the shards: all, or those without a leader, or one line if each has one.
-fn shards(view: &View, all: bool, lines: &mut Vec<Line>) {
-    let is_led = |shard: &&ShardView| shard.leader.is_some();
+fn shards(view: &Status, all: bool, lines: &mut Vec<Line>) {
+    let is_led = |shard: &&ShardStatus| shard.leader.is_some();
     let leaderless = view.shards.iter().filter(|shard| !is_led(shard)).count();
     if !all && leaderless == 0 {
         let text = format!("{} shards, each with a leader; --shards shows them", view.shards.len());
@@ -182,7 +182,7 @@ fn shards(view: &View, all: bool, lines: &mut Vec<Line>) {
         let text = format!("{leaderless} of {} shards have no known leader on this node", view.shards.len());
         lines.push((Severity::Error, text));
     }
-    let chosen: Vec<&ShardView> = match all {
+    let chosen: Vec<&ShardStatus> = match all {
         true => view.shards.iter().collect(),
         false => view.shards.iter().filter(|shard| !is_led(shard)).take(MAX_SHOWN_SHARDS).collect(),
     };
@@ -206,7 +206,7 @@ fn table(headers: &[&str], rows: Vec<Vec<String>>, severities: impl Iterator<Ite
 }
 
 /// Formats link faults: `1–2 cut, 1→3 cut, 2–3 10 ms`.
-pub(crate) fn faults(cuts: &[CutDirection], delays: &[Delay]) -> String {
+pub(crate) fn faults(cuts: &[CutDirection], delays: &[LinkDelay]) -> String {
     if cuts.is_empty() && delays.is_empty() {
         return "none".to_owned();
     }
@@ -217,11 +217,11 @@ pub(crate) fn faults(cuts: &[CutDirection], delays: &[Delay]) -> String {
             false => Some(format!("{from}→{to} cut")),
         }
     });
-    let slow = delays.iter().map(|Delay { nodes: [a, b], ms }| format!("{a}–{b} {ms} ms"));
+    let slow = delays.iter().map(|LinkDelay { nodes: [a, b], ms }| format!("{a}–{b} {ms} ms"));
     shown.chain(slow).collect::<Vec<_>>().join(", ")
 }
 
-fn node_row(view: &View, node: &NodeView, all: bool) -> Vec<String> {
+fn node_row(view: &Status, node: &NodeStatus, all: bool) -> Vec<String> {
     let is_active = node.heard_ms_ago.is_some_and(|ms| ms < SILENT_AFTER_MS);
     let state = match (node.heard_ms_ago, node.via) {
         (Some(ms), _) if node.state != "up" => format!("{} for {}", node.state, span(ms)),
@@ -249,14 +249,14 @@ fn node_row(view: &View, node: &NodeView, all: bool) -> Vec<String> {
     let round_trip =
         node.round_trip.map_or("-".to_owned(), |link| format!("{:.1} ms", link.mean_us as f64 / 1e3));
     row.extend([node.leads.to_string(), links(view, node), round_trip]);
-    let role = if node.may_vote == Some(false) { " (non-voting)" } else { "" };
+    let role = if node.may_vote { "" } else { " (non-voting)" };
     row.extend(has_regions(view).then(|| format!("{}{role}", node.region.as_deref().unwrap_or("-"))));
     row
 }
 
 /// Lists the nodes that this node receives from, and how long the other links have been silent. An
 /// unreachable node has no such list.
-fn links(view: &View, node: &NodeView) -> String {
+fn links(view: &Status, node: &NodeStatus) -> String {
     if node.state != "up" && node.state != "stopping" {
         return "-".to_owned();
     }
@@ -269,7 +269,7 @@ fn links(view: &View, node: &NodeView) -> String {
     each.collect::<Vec<_>>().join(", ")
 }
 
-fn shard_row(shard: &ShardView) -> Vec<String> {
+fn shard_row(shard: &ShardStatus) -> Vec<String> {
     let replicas: Vec<String> = shard.replicas.iter().map(u64::to_string).collect();
     let mut row = vec![
         shard.shard.to_string(),
@@ -303,7 +303,7 @@ mod tests {
     #[test]
     fn faults_are_listed_by_node_pair() {
         let all = [(1, 2), (1, 3), (2, 1), (3, 2)].map(|(from, to)| CutDirection { from, to });
-        let slow = [Delay { nodes: [1, 3], ms: 10 }];
+        let slow = [LinkDelay { nodes: [1, 3], ms: 10 }];
         assert_eq!(faults(&all, &[]), "1–2 cut, 1→3 cut, 3→2 cut");
         assert_eq!(faults(&all[..1], &slow), "1→2 cut, 1–3 10 ms");
         assert_eq!((faults(&[], &slow), faults(&[], &[])), ("1–3 10 ms".to_owned(), "none".to_owned()));
@@ -311,7 +311,7 @@ mod tests {
 
     /// The status of two nodes, of which the second is silent, with this many shards without a
     /// leader.
-    fn view(leaderless: usize) -> View {
+    fn view(leaderless: usize) -> Status {
         let shard = |id: usize, leader: &str, local: &str| {
             format!(
                 r#"{{"shard":{id},"first_slot":0,"last_slot":16383,"replicas":[1,2],"leader":{leader},"local":{local}}}"#
@@ -325,7 +325,7 @@ mod tests {
             "nodes":[{"id":1,"resp":"a:1","http":"a:2","peer":"a:3","state":"up","heard_ms_ago":0,"hears":[[2,5400]],"leads":1},
                      {"id":2,"resp":"b:1","http":"b:2","peer":"b:3","state":"silent","heard_ms_ago":5400,"round_trip":{"mean_us":70210},"hears":[[1,90]],"leads":0}],
             "shards":["#.to_owned() + &shards.join(",") + "]}";
-        View::from_reply(&Reply::bulk(json.into_bytes())).unwrap()
+        console::connect::parse_status(&Reply::bulk(json.into_bytes())).unwrap()
     }
 
     #[test]

@@ -18,10 +18,10 @@ fn scrape() -> String {
     tally.answered(Level::Linearizable);
     metrics.add("resp", &tally);
     metrics.group(0, 1, 0);
-    metrics.security.certificate_expiry("tls-cert", 0);
+    metrics.security.certificate_expiry("tls-cert".to_owned(), 0);
     metrics.node.started("0", 0);
-    metrics.node.update_peer(node, &Default::default());
-    metrics.node.update_region(node, "eu", true);
+    metrics.node.update_peer(node.0, &Default::default());
+    metrics.node.update_region(node.0, "eu", true);
     metrics.finding("no_leader", false);
     metrics.observe(&Event::PeerHeard { node });
     metrics.observe(&Event::ClockChecked { node, is_own: true, is_wrong: false, ahead_ms: 0 });

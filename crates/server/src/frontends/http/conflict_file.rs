@@ -9,7 +9,7 @@ use super::handoff::Route;
 use super::problem::Problem;
 use super::{inspection, query};
 use crate::conflicts::listing::{self, Cursor};
-use crate::conflicts::{ConflictFileStatus, Series, commands};
+use crate::conflicts::{Series, commands, file_status};
 use crate::disk::DataDirDisk;
 use axum::Extension;
 use axum::Json;
@@ -186,7 +186,7 @@ fn read(caller: &Caller, query: &Query) -> Option<Page> {
             errors.push(format!("cannot convert the record of {} to commands", record.dot));
         }
     }
-    let has_dropped = lacks_oldest || ConflictFileStatus::of(&queue.metrics).dropped.lost > 0;
+    let has_dropped = lacks_oldest || file_status(&queue.metrics).dropped.lost > 0;
     let cursor =
         next.filter(|next| query.has_routine || next.series() == Series::Lost).map(|it| it.to_string());
     Some(Page { cluster: cluster.to_string(), node: node.0, records, hidden, errors, has_dropped, cursor })

@@ -517,14 +517,14 @@ impl Calls {
         self.metrics.node.update(status, stats);
         let groups = status.shards.iter().filter_map(|shard| shard.local.as_ref()).chain(&status.metadata);
         for group in groups {
-            self.metrics.group(group.group.0, group.term.0, group.lag);
+            self.metrics.group(group.group, group.term, group.lag);
         }
         self.metrics.state_bytes.set(i64::try_from(status.data_bytes).unwrap_or(i64::MAX));
         let received = &self.metrics.snapshot_bytes_in;
         received.inc_by(stats.snapshot_bytes_received.saturating_sub(received.get()));
-        self.metrics.undecided.set(i64::try_from(status.undecided).unwrap_or(i64::MAX));
+        self.metrics.undecided.set(i64::try_from(status.unresolved).unwrap_or(i64::MAX));
         self.metrics.hints.set(i64::try_from(status.hints).unwrap_or(i64::MAX));
-        crate::doctor::update_metrics(&self.host.full_status(figures, &self.security), &self.metrics);
+        crate::doctor::update_metrics(self.host.full_status(figures, &self.security), &self.metrics);
         self.metrics.text()
     }
 }

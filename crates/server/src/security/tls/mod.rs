@@ -20,10 +20,10 @@ use crate::config::{ClientAuth, Config, TlsFiles, TlsMode};
 use crate::error::ServerError;
 use client_certificates::{OpenCertificates, Presented, revoke_untrusted};
 use observe::metrics::Metrics;
+use proto::status::CertificateStatus;
 use resp::security::ClientCertificate;
 use rustls::ServerConfig;
 use rustls::pki_types::CertificateDer;
-use serde::Serialize;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, TrySendError, sync_channel};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
@@ -49,19 +49,6 @@ enum Peers {
     Plain,
     Generated(PeerTls),
     FromFiles(Box<Reloading<PeerTls>>),
-}
-
-/// A file in use, in the status.
-#[derive(Clone, Debug, Serialize)]
-pub(crate) struct CertificateStatus {
-    /// The option that names it.
-    option: &'static str,
-    /// When it expires, in seconds since the Unix epoch.
-    expires_at: i64,
-    /// The seconds until then; negative afterwards.
-    expires_in_s: i64,
-    /// The seconds for which it is valid in total.
-    lifetime_s: i64,
 }
 
 /// The contents of a certificate, its key and a CA bundle.
@@ -227,7 +214,7 @@ impl<T: FromFiles> Reloading<T> {
         let now_s = now_s();
         certificates.extend(T::OPTIONS.iter().zip(&state.validities).map(|(option, validity)| {
             CertificateStatus {
-                option,
+                option: (*option).to_owned(),
                 expires_at: validity.end,
                 expires_in_s: validity.end - now_s,
                 lifetime_s: validity.end - validity.start,

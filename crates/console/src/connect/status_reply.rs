@@ -1,0 +1,94 @@
+//! Parses the reply to `QUARTET STATUS`, from a node of any release.
+
+use crate::connect::reply::json_of;
+use proto::status::Status;
+use quartet_client::Reply;
+
+/// The status in a reply.
+///
+/// # Errors
+/// The reply is an error, or not a status that this version can parse.
+pub fn parse_status(reply: &Reply) -> Result<Status, String> {
+    if let Reply::Error(text) = reply {
+        return Err(text.clone());
+    }
+    serde_json::from_str(json_of(reply)?).map_err(|error| format!("cannot parse the node's status: {error}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::{Value, json};
+
+    /// Replies of the release at each commit, oldest first. `tests/statuses/README.md` describes
+    /// how they were recorded.
+    const RECORDED: [(&str, &str); 5] = [
+        ("5fd7ffe", include_str!("../../tests/statuses/5fd7ffe.json")),
+        ("da7898c", include_str!("../../tests/statuses/da7898c.json")),
+        ("e636056", include_str!("../../tests/statuses/e636056.json")),
+        ("c26d711", include_str!("../../tests/statuses/c26d711.json")),
+        ("4c70e215", include_str!("../../tests/statuses/4c70e215.json")),
+    ];
+
+    fn parse(json: &str) -> Result<Status, String> {
+        parse_status(&Reply::bulk(json.as_bytes().to_vec()))
+    }
+
+    fn newest() -> &'static str {
+        RECORDED[RECORDED.len() - 1].1.trim_end()
+    }
+
+    /// Asserts that `written` has every value of `recorded`, under the same names.
+    fn assert_keeps(written: &Value, recorded: &Value, path: &str) {
+        match recorded {
+            Value::Object(fields) => {
+                for (name, value) in fields {
+                    assert_keeps(&written[name], value, &format!("{path}.{name}"));
+                }
+            }
+            Value::Array(items) => {
+                for (at, item) in items.iter().enumerate() {
+                    assert_keeps(&written[at], item, &format!("{path}[{at}]"));
+                }
+            }
+            _ => assert_eq!(written, recorded, "{path}"),
+        }
+    }
+
+    #[test]
+    fn every_field_of_every_release_is_read() {
+        for (release, json) in RECORDED {
+            let status = parse(json).unwrap_or_else(|why| panic!("{release}: {why}"));
+            assert_eq!(status.problem(1), None, "{release}");
+            assert_eq!(status.hosts().filter(|host| host.is_up() && host.may_vote).count(), 3, "{release}");
+            assert_keeps(&json!(status), &serde_json::from_str(json).unwrap(), release);
+        }
+    }
+
+    /// The order of the fields is that of the newest release, and none was added unnoticed.
+    /// After adding one, append a reply of your build to [`RECORDED`].
+    #[test]
+    fn the_newest_reply_is_written_again_byte_for_byte() {
+        assert_eq!(serde_json::to_string(&parse(newest()).unwrap()).unwrap(), newest());
+    }
+
+    #[test]
+    fn a_later_release_may_add_fields_and_states() {
+        let mut later: Value = serde_json::from_str(newest()).unwrap();
+        for part in ["", "/nodes/0", "/shards/0", "/shards/0/local", "/memory", "/process", "/faults"] {
+            later.pointer_mut(part).unwrap()["added"] = json!({ "list": [1] });
+        }
+        let states = ["/disk", "/clock", "/tls", "/nodes/0/state", "/nodes/0/leaving"];
+        for state in states.into_iter().chain(["/stable_reads/status", "/stable_reads/restart_cause"]) {
+            *later.pointer_mut(state).unwrap() = json!("new");
+        }
+        let status = parse(&later.to_string()).unwrap();
+        assert_eq!([&status.disk, &status.nodes[0].state, &status.stable_reads.status], ["new"; 3]);
+    }
+
+    #[test]
+    fn other_replies_are_rejected() {
+        assert!(parse("{}").unwrap_err().contains("missing field"));
+        assert_eq!(parse_status(&Reply::Error("NOAUTH".to_owned())).unwrap_err(), "NOAUTH");
+    }
+}

@@ -1,0 +1,154 @@
+//! The parts of a status that the driver adds to those of the core.
+
+use serde::{Deserialize, Serialize};
+
+/// The injected faults that a node has on record.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct FaultsStatus {
+    /// Whether the node was started with `--allow-faults`.
+    pub allowed: bool,
+    /// Cut directions.
+    pub cuts: Vec<CutDirection>,
+    /// Slow links.
+    pub delays: Vec<LinkDelay>,
+}
+
+/// One direction of a link, in which every frame is lost.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct CutDirection {
+    /// The node that sends.
+    pub from: u64,
+    /// The node that receives nothing.
+    pub to: u64,
+}
+
+/// A link that delays each frame.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LinkDelay {
+    /// Both ends of the link.
+    pub nodes: [u64; 2],
+    /// The delay in each direction, in milliseconds.
+    pub ms: u64,
+}
+
+/// The worst entries of a node's two slow logs.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct WorstDelays {
+    /// The longest execution.
+    pub slowest_command: Option<Delay>,
+    /// The longest wait.
+    pub longest_wait: Option<Delay>,
+}
+
+/// An entry of a slow log. It has no arguments, because users who may not read the slow log may
+/// read the status.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Delay {
+    /// The name of the command.
+    pub command: String,
+    /// For how long it ran or waited.
+    pub duration_us: u64,
+    /// How long ago that was.
+    pub age_s: u64,
+    /// For a wait, the name of its [`crate::timing::WaitCause`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cause: Option<String>,
+}
+
+/// The conflict file. The counters start at zero when the process starts.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ConflictFileStatus {
+    /// Its size.
+    pub bytes: i64,
+    /// The records that wait to be written.
+    pub queued_bytes: i64,
+    /// Whether records wait because the file cannot be written.
+    pub is_failing: bool,
+    /// The records that were written.
+    pub written: RecordCounts,
+    /// The records that were dropped.
+    pub dropped: RecordCounts,
+    /// How long ago a record that is not routine was last dropped.
+    pub dropped_s_ago: Option<u64>,
+    /// The writes that were lost in the last hour.
+    pub recent_losses: i64,
+}
+
+/// Records of the conflict file, by series.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RecordCounts {
+    /// Those of lost writes.
+    pub lost: u64,
+    /// The routine ones.
+    pub routine: u64,
+}
+
+/// A node's process. Times are ages, so that a reader needs no synchronized clock.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ProcessStatus {
+    /// The time since its start.
+    pub uptime_s: u64,
+    /// Its resident memory. Unknown on other systems than Linux.
+    pub resident_bytes: Option<u64>,
+    /// Open Redis and HTTP connections.
+    pub clients: u64,
+    /// The age of the latest backup that completed while this process ran.
+    pub backup_age_s: Option<u64>,
+    /// The age of the latest time that an archiver has reported as restorable.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub restorable_age_s: Option<u64>,
+    /// During a migration, how far the cluster is at most behind its source.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub migration_lag_ms: Option<u64>,
+    /// The memory limit of its control group, if it has one.
+    pub container_memory_bytes: Option<u64>,
+    /// The free space that it keeps on the volume of its data directory, if it reports it.
+    pub disk_reserve_bytes: Option<u64>,
+}
+
+/// How well a node is protected. In JSON these are fields of the status itself.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct SecurityStatus {
+    /// Whether clients must log in. The earliest releases omit it.
+    pub has_password: Option<bool>,
+    /// Whether the client ports accept connections from other machines.
+    pub exposed: bool,
+    /// If clients need not log in here: the members that have a password.
+    pub protected_peers: Vec<u64>,
+    /// Whether clients can present certificates.
+    pub has_client_ca: bool,
+    /// Whether the stored user `default` lacks the password of `--requirepass-file`.
+    pub ignores_password_file: bool,
+    /// The users of `QUARTET BLOCK`.
+    pub blocked_users: Vec<String>,
+    /// `off`, `optional` or `required`.
+    pub tls: String,
+    /// The files in use.
+    pub certificates: Vec<CertificateStatus>,
+    /// Why the files on disk differ from those in use.
+    pub certificate_errors: Vec<String>,
+    /// Why some clients reject the files in use.
+    pub certificate_warnings: Vec<String>,
+    /// Whether the latest write to the audit log failed.
+    pub audit_log_failing: bool,
+}
+
+/// A TLS file in use.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct CertificateStatus {
+    /// The option that names it.
+    pub option: String,
+    /// When it expires, in seconds since the Unix epoch.
+    #[serde(default)]
+    pub expires_at: i64,
+    /// The seconds until then; negative afterwards.
+    pub expires_in_s: i64,
+    /// The seconds for which it is valid in total.
+    pub lifetime_s: i64,
+}
