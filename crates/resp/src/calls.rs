@@ -8,8 +8,8 @@ use crate::commands::change_log;
 use crate::commands::monitor::{self, Monitors, Origin};
 use crate::commands::transactions::QueuedLine;
 use crate::connection::Connection;
-use crate::row_number;
-use crate::state::context::Shared;
+use crate::state::statistics::Statistics;
+use crate::{Host, row_number};
 use bytes::Bytes;
 use proto::commands::lookup;
 use proto::reply::Reply;
@@ -31,38 +31,35 @@ impl InnerCalls {
         self,
         connection: &Connection,
         reply: &Reply,
-        shared: &mut Shared,
+        host: &dyn Host,
+        statistics: &mut Statistics,
         monitors: &mut Monitors,
     ) {
         let report = self.scripted.as_deref().and_then(ScriptCalls::decode).unwrap_or_default();
         let is_monitored = monitors.is_active();
-        let stats = &mut shared.command_stats;
         for (name, ending, times) in &report.counts {
             let Some(row) = lookup(name.as_bytes()) else { continue };
-            stats.count(row_number(row), *ending, *times);
+            statistics.count_calls(row_number(row), *ending, *times);
             if *ending == Ending::Succeeded {
                 change_log::flush(connection, row, None);
             }
         }
         for (code, times) in &report.errors {
-            stats.errors.count(code, *times);
-            shared.counts.error_replies += times;
+            statistics.count_error(code, *times);
         }
         let mut listed = report.listed.iter().peekable();
         let mut scripts = 0;
         let mut lines = Vec::new();
-        let host = &*shared.host;
         let replies = if let Reply::Array(replies) = reply { &replies[..] } else { &[] };
         for (queued, reply) in self.queued.iter().filter_map(|it| Some((it, replies.get(it.position)?))) {
             if !queued.is_counted {
-                stats.count(row_number(queued.row), Ending::of(reply), 1);
+                statistics.count_calls(row_number(queued.row), Ending::of(reply), 1);
                 if !reply.is_error() {
                     change_log::flush(connection, queued.row, Some(queued.database));
                 }
             }
             if let Reply::Error(text) = reply {
-                stats.errors.count(text, 1);
-                shared.counts.error_replies += 1;
+                statistics.count_error(text, 1);
             }
             if is_monitored {
                 lines.extend(monitor::client_line(

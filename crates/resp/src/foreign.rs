@@ -3,9 +3,9 @@
 //! Each appears as the equivalent Redis command in MONITOR, the slow logs and the statistics.
 
 use crate::commands::monitor::{self, Monitors, Origin};
-use crate::row_number;
-use crate::state::context::Shared;
 use crate::state::slow_log::{LoggedCommand, Spent};
+use crate::state::statistics::Statistics;
+use crate::{Host, row_number};
 use bytes::Bytes;
 use core::net::SocketAddr;
 use observe::tally::Tally;
@@ -28,15 +28,10 @@ pub struct ForeignCommand {
 }
 
 impl ForeignCommand {
-    pub(crate) fn show(&self, shared: &Shared, monitors: &mut Monitors) {
+    pub(crate) fn show(&self, host: &dyn Host, monitors: &mut Monitors) {
         if monitors.is_active() {
             let words = abridged(&self.words);
-            monitors.show_inner(vec![monitor::line(
-                &*shared.host,
-                Origin::Client(self.remote),
-                self.database,
-                words,
-            )]);
+            monitors.show_inner(vec![monitor::line(host, Origin::Client(self.remote), self.database, words)]);
         }
     }
 
@@ -45,7 +40,8 @@ impl ForeignCommand {
         &self,
         (outcome, achieved): (&Outcome, &Achieved),
         total: Duration,
-        shared: &mut Shared,
+        wall_ms: u64,
+        statistics: &mut Statistics,
         tally: &mut Tally,
     ) {
         let Ok(row) = resolve(&self.words) else { return };
@@ -55,11 +51,9 @@ impl ForeignCommand {
             Outcome::Failed(_) => Ending::Failed,
         };
         let spent = Spent::of(total, outcome.execution().duration(), achieved.waited_for);
-        let wall_ms = shared.host.wall_ms();
         let command = LoggedCommand { row, words: &self.words, remote: self.remote, name: &Bytes::new() };
-        shared.command_stats.count_timed(row_number(row), ending, spent.execution);
-        shared.slow_log.record(command, spent, wall_ms);
-        shared.latency.record(spent.execution, wall_ms);
+        statistics.count_timed_call(row_number(row), ending, spent.execution);
+        statistics.record_if_slow(command, spent, wall_ms);
         tally.spent(spent.execution, spent.waited, spent.cause);
     }
 }

@@ -7,6 +7,7 @@ use crate::state::context::{Common, Shared};
 use crate::state::script_diagnostics::WithDiagnostics;
 use crate::state::settings::Settings;
 use crate::state::slow_log::SlowLog;
+use crate::state::startup::Startup;
 use crate::{ClientPorts, Host, RespFrontend, Sentinel};
 use core::net::SocketAddr;
 use node::Core;
@@ -85,8 +86,7 @@ impl NodeSetup {
             settings,
             buffers: Buffers::default(),
             board: Arc::default(),
-            started: now,
-            run_id: self.host.random::<20>().iter().map(|byte| format!("{byte:02x}")).collect(),
+            startup: Startup::new(&self, now),
         };
         let start_worker = |core: &mut Core| {
             core.run_scripts_with(wrap(self.interpreter(&common)));

@@ -6,10 +6,10 @@
 use crate::connection::Connection;
 use crate::security::Security;
 use crate::security::users::{Account, LOCKED, LoginError};
-use crate::state::context::Context;
 use bytes::Bytes;
 use proto::acl::DEFAULT_USER;
 use proto::reply::Reply;
+use proto::time::Mono;
 use std::sync::Arc;
 
 const WRONG_PASSWORD: &str = "WRONGPASS invalid username-password pair or user is disabled.";
@@ -48,9 +48,9 @@ pub(crate) fn authenticate(
     connection: &mut Connection,
     user: &[u8],
     password: &[u8],
-    context: &Context<'_>,
+    security: &Security,
+    now: Mono,
 ) -> Result<(), Reply> {
-    let security = &context.shared.security;
     let remote = connection.peer().remote;
     let by_certificate = security.users.table().named_by(connection.peer().certificate.names());
     let account = match by_certificate
@@ -60,7 +60,7 @@ pub(crate) fn authenticate(
             security.logged_in(&account, "certificate", remote);
             account
         }
-        None => match security.log_in(user, password, remote, || connection.describe(context.now.mono)) {
+        None => match security.log_in(user, password, remote, || connection.describe(now)) {
             Ok(account) => {
                 security.logged_in(&account, "password", remote);
                 account

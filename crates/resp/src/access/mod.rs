@@ -9,13 +9,14 @@
 pub(super) mod audit;
 pub(super) mod login;
 
+use crate::Host;
 use crate::connection::Connection;
 use crate::connection::pipeline::{HiddenKeys, ReplyTransform};
 use crate::lock::locked;
 use crate::security::Security;
 use crate::security::users::log::Context;
 use crate::security::users::{Account, LOCKED};
-use crate::state::context::Shared;
+use crate::state::client_cache::ClientCaches;
 use bytes::Bytes;
 use proto::acl::{Denial, Rights};
 use proto::commands::{ConnectionCommand, Family, Row, TransactionCommand, inner_command, resolve};
@@ -158,12 +159,12 @@ pub(crate) fn check(
 }
 
 /// Whether a connection may still receive what it has asked for, if it had this account.
-pub(crate) fn may_keep_messages(shared: &Shared, connection: &Connection, account: &Account) -> bool {
+pub(crate) fn may_keep_messages(caches: &ClientCaches, connection: &Connection, account: &Account) -> bool {
     let rights = &account.user.rights;
     let monitor = [Bytes::from_static(b"MONITOR")];
     let may_monitor =
         || resolve(&monitor).is_ok_and(|row| rights.check(row, &monitor, Database::MAIN).is_ok());
-    let tracking = shared.client_caches.mode(connection.id());
+    let tracking = caches.mode(connection.id());
     let prefixes = tracking.and_then(|mode| mode.prefixes.as_ref());
     // Its cache may hold keys that it may no longer read. A client empties it on disconnection.
     let is_unchanged =
@@ -190,15 +191,16 @@ pub(crate) fn check_blocked_watch(argv: &[Bytes], has_other_rights: bool) -> Res
 
 /// Adds the denial that ended a script to `ACL LOG`. The script may have run on another node.
 pub(super) fn log_script_error(
-    shared: &Shared,
+    security: &Security,
+    host: &dyn Host,
     connection: &Connection,
     error: &str,
     now: proto::time::Mono,
 ) {
     if let Some((rights, denial)) = connection.restrictions().zip(Denial::in_script_error(error)) {
         let client = connection.describe(now);
-        locked(&shared.security.users.log).add(
-            shared.host.wall_ms(),
+        locked(&security.users.log).add(
+            host.wall_ms(),
             denial.reason_and_object(),
             Context::Script,
             rights.user(),

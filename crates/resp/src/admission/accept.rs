@@ -1,9 +1,11 @@
 //! Admits clients up to the connection limit. Further clients get an error.
 
 use crate::connection::Connection;
-use crate::state::context::Shared;
+use crate::state::startup::Startup;
+use crate::state::statistics::Statistics;
 use crate::support::Throttle;
 use core::net::SocketAddr;
+use observe::metrics::Metrics;
 use proto::ids::CoreId;
 use proto::time::Mono;
 use std::sync::Arc;
@@ -40,6 +42,13 @@ pub(crate) struct Acceptor {
     throttle: Throttle,
 }
 
+/// The limit on clients, and the counters of those that exceed it.
+pub(crate) struct Rejections<'a> {
+    pub startup: &'a Startup,
+    pub metrics: &'a Metrics,
+    pub statistics: &'a mut Statistics,
+}
+
 impl Acceptor {
     pub(crate) fn new(layout: Layout, open: Arc<AtomicUsize>) -> Acceptor {
         Acceptor { layout, open, accepted_count: 0, exchange_count: 0, throttle: Throttle::default() }
@@ -71,12 +80,12 @@ impl Acceptor {
         &mut self,
         worker: CoreId,
         remote: SocketAddr,
-        shared: &mut Shared,
+        rejections: Rejections<'_>,
         now: Mono,
     ) -> Admitted {
-        let is_full = self.open.fetch_add(1, Ordering::Relaxed) >= shared.max_clients;
+        let is_full = self.open.fetch_add(1, Ordering::Relaxed) >= rejections.startup.max_clients();
         if is_full {
-            self.count_rejection(remote, shared, now);
+            self.count_rejection(remote, rejections, now);
         }
         self.accepted_count += 1;
         let number = self.accepted_count * self.layout.count() as u64 + u64::from(worker.0);
@@ -88,21 +97,21 @@ impl Acceptor {
         &mut self,
         remote: SocketAddr,
         negotiating: usize,
-        shared: &mut Shared,
+        rejections: Rejections<'_>,
         now: Mono,
     ) -> Option<&'static str> {
-        if self.open() + negotiating < shared.max_clients + MAX_LINGERING {
+        if self.open() + negotiating < rejections.startup.max_clients() + MAX_LINGERING {
             return None;
         }
-        self.count_rejection(remote, shared, now);
+        self.count_rejection(remote, rejections, now);
         Some(FULL)
     }
 
-    fn count_rejection(&mut self, remote: SocketAddr, shared: &mut Shared, now: Mono) {
-        shared.counts.connections_refused += 1;
-        shared.metrics.connections_refused.inc();
+    fn count_rejection(&mut self, remote: SocketAddr, rejections: Rejections<'_>, now: Mono) {
+        rejections.statistics.count_rejected_client();
+        rejections.metrics.connections_refused.inc();
         if let Some(others) = self.throttle.admit(now) {
-            let most = shared.max_clients;
+            let most = rejections.startup.max_clients();
             tracing::warn!(
                 "rejected client {remote} (and {others} earlier ones): the limit of {most} connections is reached; see --max-clients"
             );

@@ -10,6 +10,7 @@
 
 use crate::state::context::Context;
 use crate::support::backups;
+use observe::metrics::Metrics;
 use proto::archive::{ArchiveLease, ArchiveOrder, LogPosition, LogReply};
 use proto::hlc::Timestamp;
 use proto::ids::{LogIndex, ShardId};
@@ -22,7 +23,12 @@ use worker::io::Input;
 const REPLY_BYTES: usize = 4 * 1024 * 1024;
 
 /// `None` if the arguments are malformed.
-pub(super) fn run(numbers: &[u64], context: &mut Context<'_>) -> Option<Reply> {
+pub(super) fn run(
+    numbers: &[u64],
+    context: &Context<'_>,
+    metrics: &Metrics,
+    core_inputs: &mut Vec<Input>,
+) -> Option<Reply> {
     let (&[archiver, restorable, wants_time, known_metadata], shards) = numbers.split_first_chunk()?;
     let (shards, []) = shards.as_chunks() else { return None };
     let position = |&[shard, index, last, is_wanted]: &[u64; 4]| {
@@ -53,9 +59,9 @@ pub(super) fn run(numbers: &[u64], context: &mut Context<'_>) -> Option<Reply> {
         shards: shards.collect(),
     };
     let buffer_bytes = node.cores().map(|core| core.archive_buffer_bytes()).sum();
-    context.shared.metrics.node.archived(Timestamp(restorable).wall_ms() / 1_000, buffer_bytes);
+    metrics.node.archived(Timestamp(restorable).wall_ms() / 1_000, buffer_bytes);
     let received = positions.into_iter().map(|(shard, (position, _))| (shard, position.index)).collect();
     let lease = ArchiveLease { archiver, received, wants_time: wants_time != 0 };
-    context.shared.core_inputs.push(Input::Archive(Box::new(ArchiveOrder::KeepEntries(lease))));
+    core_inputs.push(Input::Archive(Box::new(ArchiveOrder::KeepEntries(lease))));
     Some(Reply::Bulk(postcard::to_stdvec(&reply).expect("encoding to memory cannot fail").into()))
 }

@@ -17,6 +17,7 @@ use crate::state::context::Context;
 use crate::support::backups::{self, next_bytes};
 use bytes::Bytes;
 use group::snapshots::{CapturedState, PointInTimeSnapshot};
+use observe::metrics::Metrics;
 use proto::archive::ArchiveOrder;
 use proto::hlc::Timestamp;
 use proto::ids::ShardId;
@@ -80,46 +81,62 @@ impl Backups {
     }
 }
 
-pub(crate) fn run(argv: &[Bytes], context: &mut Context<'_>) -> Reply {
+pub(crate) fn run(
+    argv: &[Bytes],
+    context: &Context<'_>,
+    metrics: &Metrics,
+    backups: &mut Backups,
+    core_inputs: &mut Vec<Input>,
+) -> Reply {
     let what = argv.get(2).map(|word| word.to_ascii_lowercase()).unwrap_or_default();
     let numbers: Option<Vec<u64>> =
         argv.iter().skip(3).map(|word| std::str::from_utf8(word).ok()?.parse().ok()).collect();
-    let begun = context.shared.backups.begun;
+    let begun = backups.begun;
     let named = |time: &[u64]| time.first().map(|at| Timestamp(*at));
     let meant = |time: &[u64]| named(time).or(begun).unwrap_or_default();
     match (&what[..], numbers.as_deref()) {
         (b"keep", Some(time @ ([] | [_]))) => {
-            let at = named(time).unwrap_or_else(|| unused_time(context));
-            keep(at, Input::KeepPointInTime { at }, context)
+            let at = named(time).unwrap_or_else(|| unused_time(context, backups));
+            keep(at, Input::KeepPointInTime { at }, context.now.mono, backups, core_inputs)
         }
         (b"base", Some(time @ ([] | [_]))) => {
-            let at = named(time).unwrap_or_else(|| unused_time(context));
-            keep(at, Input::Archive(Box::new(ArchiveOrder::KeepBase(at))), context)
+            let at = named(time).unwrap_or_else(|| unused_time(context, backups));
+            keep(
+                at,
+                Input::Archive(Box::new(ArchiveOrder::KeepBase(at))),
+                context.now.mono,
+                backups,
+                core_inputs,
+            )
         }
-        (b"log", Some(numbers)) => {
-            super::archive_log::run(numbers, context).unwrap_or_else(|| Reply::error(USAGE))
-        }
+        (b"log", Some(numbers)) => super::archive_log::run(numbers, context, metrics, core_inputs)
+            .unwrap_or_else(|| Reply::error(USAGE)),
         (b"leave", Some(&[archiver])) => {
-            context.shared.core_inputs.push(Input::Archive(Box::new(ArchiveOrder::Release(archiver))));
+            core_inputs.push(Input::Archive(Box::new(ArchiveOrder::Release(archiver))));
             Reply::OK
         }
         (b"begin", Some(time @ ([] | [_]))) => {
-            let at = named(time).unwrap_or_else(|| unused_time(context));
-            if let Some(before) = context.shared.backups.begun.replace(at).filter(|before| *before != at) {
-                end(before, context);
+            let at = named(time).unwrap_or_else(|| unused_time(context, backups));
+            if let Some(before) = backups.begun.replace(at).filter(|before| *before != at) {
+                end(before, backups, core_inputs);
             }
-            keep(at, Input::KeepPointInTime { at }, context)
+            keep(at, Input::KeepPointInTime { at }, context.now.mono, backups, core_inputs)
         }
         (b"state", Some(time @ ([] | [_]))) => state(meant(time), context),
-        (b"read", Some([shard, offset, time @ ..])) if time.len() <= 1 => {
-            read(meant(time), ShardId(u32::try_from(*shard).unwrap_or(u32::MAX)), *offset, context)
-        }
+        (b"read", Some([shard, offset, time @ ..])) if time.len() <= 1 => read(
+            meant(time),
+            ShardId(u32::try_from(*shard).unwrap_or(u32::MAX)),
+            *offset,
+            context,
+            backups,
+            core_inputs,
+        ),
         (b"end", Some(time @ ([] | [_]))) => {
-            end(meant(time), context);
+            end(meant(time), backups, core_inputs);
             Reply::OK
         }
         (b"done", Some([at])) => {
-            context.shared.metrics.node.backed_up(Timestamp(*at).wall_ms() / 1_000);
+            metrics.node.backed_up(Timestamp(*at).wall_ms() / 1_000);
             Reply::OK
         }
         _ => Reply::error(USAGE),
@@ -127,31 +144,37 @@ pub(crate) fn run(argv: &[Bytes], context: &mut Context<'_>) -> Reply {
 }
 
 /// A time for a new backup. Backups are named by the millisecond, so each gets its own.
-fn unused_time(context: &Context<'_>) -> Timestamp {
+fn unused_time(context: &Context<'_>, backups: &Backups) -> Timestamp {
     let mut at = context.core.next_point_in_time(LEAD_TIME);
-    while context.shared.backups.leases.contains_key(&at) {
+    while backups.leases.contains_key(&at) {
         at = Timestamp::from_wall_ms(at.wall_ms() + 1);
     }
     at
 }
 
 /// Starts or renews the backup as of this time, and returns the time.
-fn keep(at: Timestamp, input: Input, context: &mut Context<'_>) -> Reply {
-    let leases = &mut context.shared.backups.leases;
+fn keep(
+    at: Timestamp,
+    input: Input,
+    now: Mono,
+    backups: &mut Backups,
+    core_inputs: &mut Vec<Input>,
+) -> Reply {
+    let leases = &mut backups.leases;
     if leases.len() >= MAX_BACKUPS && !leases.contains_key(&at) {
         return Reply::error(format!(
             "ERR {MAX_BACKUPS} backups are already in progress; try again when one has finished (an interrupted one counts for {} s)",
             BACKUP_LEASE_MS / 1000
         ));
     }
-    leases.entry(at).or_default().until = context.now.mono + Duration::from_millis(BACKUP_LEASE_MS);
-    context.shared.core_inputs.push(input);
+    leases.entry(at).or_default().until = now + Duration::from_millis(BACKUP_LEASE_MS);
+    core_inputs.push(input);
     Reply::Int(i64::try_from(at.0).unwrap_or(i64::MAX))
 }
 
-fn end(at: Timestamp, context: &mut Context<'_>) {
-    context.shared.backups.leases.remove(&at);
-    context.shared.core_inputs.push(Input::ReleasePointInTime { at });
+fn end(at: Timestamp, backups: &mut Backups, core_inputs: &mut Vec<Input>) {
+    backups.leases.remove(&at);
+    core_inputs.push(Input::ReleasePointInTime { at });
 }
 
 /// The state of this node's point-in-time snapshots, and the cluster settings and users.
@@ -194,15 +217,22 @@ fn state(at: Timestamp, context: &Context<'_>) -> Reply {
 }
 
 /// The chunk of a shard's file at `offset`; empty at the end. Reading renews the backup.
-fn read(at: Timestamp, shard: ShardId, offset: u64, context: &mut Context<'_>) -> Reply {
+fn read(
+    at: Timestamp,
+    shard: ShardId,
+    offset: u64,
+    context: &Context<'_>,
+    backups: &mut Backups,
+    core_inputs: &mut Vec<Input>,
+) -> Reply {
     let node = context.node();
     let (Some(PointInTimeSnapshot::Kept(kept)), Some(lease)) =
-        (node.point_in_time_of(shard, at), context.shared.backups.leases.get_mut(&at))
+        (node.point_in_time_of(shard, at), backups.leases.get_mut(&at))
     else {
         return Reply::error(NOT_KEPT);
     };
     lease.until = context.now.mono + Duration::from_millis(BACKUP_LEASE_MS);
-    context.shared.core_inputs.push(Input::KeepPointInTime { at });
+    core_inputs.push(Input::KeepPointInTime { at });
     if let Some(stored) = &kept.stored {
         lease.reading = None;
         let failed = |why| Reply::error(format!("ERR cannot read this shard's file for the backup: {why}"));

@@ -8,11 +8,11 @@
 //! successor of a node that led all shards. That reply therefore lists the other voters as
 //! replicas.
 
-use crate::state::context::Context;
+use crate::state::context::{Context, Shared};
 use bytes::Bytes;
 use metadata::Member;
 use metadata::routing::SlotRange;
-use node::Core;
+use node::{Core, InfoStats};
 use proto::commands::{ClusterCommand, help};
 use proto::ids::{ClusterId, NodeId, Slot};
 use proto::limits::SLOT_COUNT;
@@ -22,13 +22,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
 /// Runs a command of [`proto::commands::Family::Cluster`].
-pub(crate) fn run(command: ClusterCommand, argv: &[Bytes], context: &Context<'_>, me: NodeId) -> Reply {
+pub(crate) fn run(
+    command: ClusterCommand,
+    argv: &[Bytes],
+    context: &Context<'_>,
+    shared: &Shared,
+    me: NodeId,
+) -> Reply {
     let core = context.core;
     match command {
         ClusterCommand::Slots => slots(core),
         ClusterCommand::Shards => shards(core),
         ClusterCommand::Nodes => Reply::Verbatim("txt", nodes(core, me)),
-        ClusterCommand::Info => Reply::Verbatim("txt", info(context)),
+        ClusterCommand::Info => Reply::Verbatim("txt", info(context.core, &context.figures(shared).stats)),
         ClusterCommand::MyId => Reply::bulk(id_of(core.metadata().cluster, me)),
         ClusterCommand::KeySlot => Reply::Int(i64::from(slot_of(&argv[2]).0)),
         ClusterCommand::Help => help("cluster"),
@@ -140,9 +146,7 @@ fn nodes(core: &Core, me: NodeId) -> String {
     out
 }
 
-fn info(context: &Context<'_>) -> String {
-    let core = context.core;
-    let figures = context.figures().stats;
+fn info(core: &Core, figures: &InfoStats) -> String {
     let metadata = core.metadata();
     let is_led = |shard: &metadata::ShardPlacement| core.routing().leader_hint(shard.shard).is_some();
     let state = if metadata.map.shards.iter().all(is_led) { "ok" } else { "fail" };

@@ -8,7 +8,6 @@ use super::node_scope;
 use crate::limits::MAX_CLUSTER_NAME_BYTES;
 use crate::node_wide::relayed::Caller;
 use crate::security::Security;
-use crate::state::context::Shared;
 use crate::state::settings::{DUPLICATE, rejection};
 use bytes::Bytes;
 use metadata::state::Change;
@@ -139,12 +138,12 @@ fn parse(pairs: &[Bytes]) -> Result<Vec<(String, String)>, Reply> {
 /// Returns the settings to propose, or else the reply.
 pub(crate) fn prepare(
     argv: &[Bytes],
-    shared: &mut Shared,
     core: &Core,
+    set_locally: impl FnOnce(&[Bytes]) -> Reply,
 ) -> Result<Vec<(String, String)>, Reply> {
     let settings = parse(&argv[2..])?;
     let others = argv[2..].chunks(2).filter(|pair| setting_named(&pair[0]).is_none());
-    let reply = shared.set(&others.flatten().cloned().collect::<Vec<_>>());
+    let reply = set_locally(&others.flatten().cloned().collect::<Vec<_>>());
     let is_over = reply.is_error() || are_stored(core, &settings) && core.is_metadata_everywhere();
     if is_over { Err(reply) } else { Ok(settings) }
 }

@@ -8,7 +8,9 @@ use super::server_commands::modules;
 use crate::access::login::authenticate;
 use crate::connection::dispatch::{Dispatch, misrouted};
 use crate::connection::{Connection, ReplyMode, Session};
+use crate::node_wide::figures::Board;
 use crate::node_wide::figures::ListedClient;
+use crate::security::Security;
 use crate::state::context::Context;
 use bytes::Bytes;
 use proto::acl::DEFAULT_USER;
@@ -18,6 +20,7 @@ use proto::commands::{ConnectionCommand, Row, help};
 use proto::database::Database;
 use proto::reply::Reply;
 use proto::resp::Version;
+use proto::time::Mono;
 
 /// The Redis version that this frontend reports. Some libraries enable `CLIENT TRACKING` only from
 /// 7.4.
@@ -30,10 +33,12 @@ pub(crate) fn run(
     row: &Row,
     argv: &[Bytes],
     context: &Context<'_>,
+    security: &Security,
+    board: &Board,
 ) -> Dispatch {
     Dispatch::Reply(match command {
-        ConnectionCommand::Auth => auth(connection, argv, context),
-        ConnectionCommand::Hello => hello(connection, argv, context),
+        ConnectionCommand::Auth => auth(connection, argv, security, context.now.mono),
+        ConnectionCommand::Hello => hello(connection, argv, security, context.now.mono),
         ConnectionCommand::Ping => pubsub::ping(connection, argv).unwrap_or_else(|| ping(argv)),
         ConnectionCommand::Echo => Reply::Bulk(copy(&argv[1])),
         ConnectionCommand::Quit => return Dispatch::ReplyAndClose(Reply::OK),
@@ -43,7 +48,6 @@ pub(crate) fn run(
             *connection.session_mut() =
                 Session { consistency, library, library_version, ..Default::default() };
             connection.end_session();
-            let security = &context.shared.security;
             connection.begin_session(
                 security.users.table().named_by(connection.peer().certificate.names()),
                 security,
@@ -65,7 +69,7 @@ pub(crate) fn run(
         ConnectionCommand::ClientSetName => set_name(connection, &argv[2]),
         ConnectionCommand::ClientSetInfo => set_info(connection, &argv[2], &argv[3]),
         ConnectionCommand::ClientInfo => Reply::Verbatim("txt", connection.describe(context.now.mono) + "\n"),
-        ConnectionCommand::ClientList => client_list(Some(connection), argv, context),
+        ConnectionCommand::ClientList => client_list(Some(connection), argv, context, board),
         // Clients are never evicted to free memory for data.
         ConnectionCommand::ClientNoEvict => switch(&mut false, &argv[2]),
         ConnectionCommand::ClientNoTouch => switch(&mut connection.session_mut().is_no_touch, &argv[2]),
@@ -125,12 +129,10 @@ fn ping(argv: &[Bytes]) -> Reply {
     }
 }
 
-fn auth(connection: &mut Connection, argv: &[Bytes], context: &Context<'_>) -> Reply {
+fn auth(connection: &mut Connection, argv: &[Bytes], security: &Security, now: Mono) -> Reply {
     let (user, password) = match argv {
         [_, password] => {
-            if context
-                .shared
-                .security
+            if security
                 .users
                 .table()
                 .get(DEFAULT_USER.as_bytes())
@@ -145,10 +147,10 @@ fn auth(connection: &mut Connection, argv: &[Bytes], context: &Context<'_>) -> R
         [_, user, password] => (&user[..], password),
         _ => return Reply::error("ERR syntax error"),
     };
-    authenticate(connection, user, password, context).map_or_else(|rejection| rejection, |()| Reply::OK)
+    authenticate(connection, user, password, security, now).map_or_else(|rejection| rejection, |()| Reply::OK)
 }
 
-fn hello(connection: &mut Connection, argv: &[Bytes], context: &Context<'_>) -> Reply {
+fn hello(connection: &mut Connection, argv: &[Bytes], security: &Security, now: Mono) -> Reply {
     let version = match argv.get(1).map(|version| parse_i64(version)) {
         None => None,
         Some(Some(2)) => Some(Version::Resp2),
@@ -175,7 +177,7 @@ fn hello(connection: &mut Connection, argv: &[Bytes], context: &Context<'_>) -> 
         }
     }
     if let Some((user, password)) = credentials
-        && let Err(rejection) = authenticate(connection, user, password, context)
+        && let Err(rejection) = authenticate(connection, user, password, security, now)
     {
         return rejection;
     }
@@ -245,7 +247,12 @@ fn set_info(connection: &mut Connection, what: &Bytes, value: &Bytes) -> Reply {
 }
 
 /// CLIENT LIST of this node. `connection` is the caller's, if that is here.
-pub(crate) fn client_list(connection: Option<&Connection>, argv: &[Bytes], context: &Context<'_>) -> Reply {
+pub(crate) fn client_list(
+    connection: Option<&Connection>,
+    argv: &[Bytes],
+    context: &Context<'_>,
+    board: &Board,
+) -> Reply {
     let now = context.now.mono;
     let mut wanted: Option<Vec<u64>> = None;
     let mut wants_subscribers = None;
@@ -271,7 +278,7 @@ pub(crate) fn client_list(connection: Option<&Connection>, argv: &[Bytes], conte
     let is_wanted = |id: u64| wanted.as_ref().is_none_or(|wanted| wanted.contains(&id));
     let at_hand = context.others().chain(connection).filter(|client| is_wanted(client.peer().id));
     let elsewhere = context.core.layout().siblings().filter(|_| context.siblings.is_empty());
-    let lists = elsewhere.map(|worker| context.shared.board.clients_of(worker));
+    let lists = elsewhere.map(|worker| board.clients_of(worker));
     let mut text = String::new();
     for list in lists.chain([ListedClient::all(at_hand, now).collect()]) {
         for ListedClient { id, is_subscriber, line } in &*list {

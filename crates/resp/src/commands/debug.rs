@@ -2,7 +2,6 @@
 //! `--allow-faults`.
 
 use crate::limits::MAX_DEBUG_SLEEP_MS;
-use crate::state::context::Shared;
 use crate::{Host, Sibling};
 use bytes::Bytes;
 use node::Core;
@@ -12,12 +11,18 @@ use std::time::Duration;
 const NOT_ALLOWED: &str = "ERR DEBUG is not allowed on this node; for testing, start it with --allow-faults (as `quartet dev` does)";
 
 /// Runs DEBUG. `others` are the paused workers.
-pub(crate) fn run(argv: &[Bytes], shared: &Shared, core: &mut Core, others: &mut [Sibling<'_>]) -> Reply {
+pub(crate) fn run(
+    argv: &[Bytes],
+    is_allowed: bool,
+    host: &dyn Host,
+    core: &mut Core,
+    others: &mut [Sibling<'_>],
+) -> Reply {
     match (&argv[1].to_ascii_lowercase()[..], &argv[2..]) {
-        (b"reload" | b"sleep", _) if !shared.allows_debug => Reply::error(NOT_ALLOWED),
+        (b"reload" | b"sleep", _) if !is_allowed => Reply::error(NOT_ALLOWED),
         (b"reload", []) => reload(core, others),
         (b"reload", _) => Reply::error("ERR DEBUG RELOAD takes no options, because there is no RDB file"),
-        (b"sleep", [seconds]) => sleep(seconds, &*shared.host),
+        (b"sleep", [seconds]) => sleep(seconds, host),
         (b"sleep", _) => Reply::error("ERR wrong number of arguments for 'debug|sleep' command"),
         _ => {
             Reply::error("ERR not supported yet: DEBUG; only RELOAD and SLEEP exist, so use `quartet doctor`")

@@ -8,9 +8,12 @@
 use super::connection_commands::REDIS_VERSION;
 use crate::NodeFigures;
 use crate::lock::locked;
-use crate::state::context::Context;
+use crate::security::Security;
+use crate::state::context::{Context, Shared};
+use crate::state::statistics::Baseline;
 use bytes::Bytes;
 use node::InfoStats;
+use observe::metrics::Metrics;
 use proto::level::Level;
 use proto::status::{BookkeepingStatus, Status};
 use std::fmt::Write;
@@ -48,14 +51,14 @@ const DENIALS: [(&str, &str); 4] = [
 /// A plain INFO omits these.
 const LONG_SECTIONS: [&str; 3] = ["commandstats", "latencystats", "shards"];
 
-/// The text of the requested sections.
-pub(crate) fn text(sections: &[Bytes], context: &mut Context<'_>) -> String {
+/// The text of the requested sections. The worker must have published its statistics.
+pub(crate) fn text(sections: &[Bytes], context: &Context<'_>, shared: &Shared) -> String {
     let sections: Vec<String> =
         sections.iter().map(|name| String::from_utf8_lossy(name).to_ascii_lowercase()).collect();
     let has = |wanted: &str| sections.iter().any(|name| name == wanted);
     let all = has("all") || has("everything");
     let usual = sections.is_empty() || has("default");
-    let node = context.figures();
+    let node = context.figures(shared);
     let mut out = String::new();
     for &section in if context.port.is_sentinel() { &SENTINEL_SECTIONS[..] } else { &SECTIONS } {
         if all || has(section) || usual && !LONG_SECTIONS.contains(&section) {
@@ -66,15 +69,15 @@ pub(crate) fn text(sections: &[Bytes], context: &mut Context<'_>) -> String {
             title[..1].make_ascii_uppercase();
             let title = if section == "cpu" { "CPU" } else { &title };
             let _ = write!(out, "# {title}\r\n");
-            for (name, value) in fields(section, &node, context) {
+            for (name, value) in fields(section, &node, context, shared) {
                 let _ = write!(out, "{name}:{value}\r\n");
             }
             let lines = match section {
-                "memory" => super::memory::info(&node, context),
+                "memory" => super::memory::info(&node, context.core, shared),
                 "shards" => super::memory::shards(&node.status),
-                "sentinel" => context.shared.sentinel.info(node.sentinel_master, context.core),
+                "sentinel" => shared.sentinel.info(node.sentinel_master, context.core),
                 "commandstats" | "errorstats" | "latencystats" => {
-                    context.shared.totals().command_stats.info(section)
+                    shared.statistics.board().totals().command_stats.info(section)
                 }
                 _ => Vec::new(),
             };
@@ -90,15 +93,15 @@ fn field(name: &'static str, value: impl ToString) -> Field {
     (name, value.to_string())
 }
 
-fn fields(section: &str, node: &NodeFigures, context: &Context<'_>) -> Vec<Field> {
+fn fields(section: &str, node: &NodeFigures, context: &Context<'_>, shared: &Shared) -> Vec<Field> {
     let NodeFigures { status, stats: figures, clients, .. } = node;
     let is_cluster = context.port.own_number().is_none();
     match section {
-        "server" => server(status, context),
+        "server" => server(status, context, shared),
         "clients" => vec![
             field("connected_clients", clients.connected),
             field("cluster_connections", if is_cluster { figures.linked_nodes } else { 0 }),
-            field("maxclients", context.shared.settings.value("maxclients")),
+            field("maxclients", shared.settings.value("maxclients")),
             field("blocked_clients", figures.waiting_clients + clients.paused),
             field("tracking_clients", clients.tracking[0]),
         ],
@@ -107,7 +110,7 @@ fn fields(section: &str, node: &NodeFigures, context: &Context<'_>) -> Vec<Field
             field("async_loading", 0),
             field("rdb_changes_since_last_save", 0),
             field("rdb_bgsave_in_progress", 0),
-            field("rdb_last_save_time", context.shared.host.wall_us() / 1_000_000),
+            field("rdb_last_save_time", shared.host.wall_us() / 1_000_000),
             field("rdb_last_bgsave_status", "ok"),
             field("aof_enabled", 1),
             field("aof_rewrite_in_progress", 0),
@@ -116,12 +119,12 @@ fn fields(section: &str, node: &NodeFigures, context: &Context<'_>) -> Vec<Field
             field("aof_last_write_status", if status.disk == "out" { "err" } else { "ok" }),
             field("aof_current_size", status.log.disk_bytes),
         ],
-        "stats" => stats(node, context),
+        "stats" => stats(node, shared.statistics.baseline(), &shared.security),
         "replication" => vec![
             field("role", "master"),
             field("connected_slaves", 0),
             field("master_failover_state", "no-failover"),
-            field("master_replid", &context.shared.run_id),
+            field("master_replid", shared.startup.run_id()),
             field("master_repl_offset", applied(status)),
             field("second_repl_offset", -1),
             field("repl_backlog_active", 0),
@@ -144,7 +147,7 @@ fn fields(section: &str, node: &NodeFigures, context: &Context<'_>) -> Vec<Field
             });
             first.into_iter().chain(others).collect()
         }
-        "quartet" => weak_writes(status, context),
+        "quartet" => weak_writes(status, &shared.metrics),
         "modules" => {
             let (name, version) = proto::json::MODULE;
             vec![field(
@@ -152,7 +155,7 @@ fn fields(section: &str, node: &NodeFigures, context: &Context<'_>) -> Vec<Field
                 format!("name={name},ver={version},api=1,filters=0,usedby=[],using=[],options=[]"),
             )]
         }
-        "cpu" => cpu(node.cpu_s(&*context.shared.host)),
+        "cpu" => cpu(node.cpu_s(&*shared.host)),
         _ => Vec::new(),
     }
 }
@@ -162,9 +165,9 @@ fn applied(status: &Status) -> u64 {
     status.shards.iter().filter_map(|shard| shard.local.as_ref()).map(|local| local.applied).sum()
 }
 
-fn server(status: &Status, context: &Context<'_>) -> Vec<Field> {
-    let (os, process_id) = context.shared.host.process();
-    let uptime_seconds = (context.now.mono - context.shared.started).as_secs();
+fn server(status: &Status, context: &Context<'_>, shared: &Shared) -> Vec<Field> {
+    let (os, process_id) = shared.host.process();
+    let uptime_seconds = shared.startup.uptime(context.now.mono).as_secs();
     vec![
         field("redis_version", REDIS_VERSION),
         field("quartet_version", &status.version),
@@ -175,19 +178,19 @@ fn server(status: &Status, context: &Context<'_>) -> Vec<Field> {
         field("os", os),
         field("arch_bits", usize::BITS),
         field("process_id", process_id),
-        field("run_id", &context.shared.run_id),
-        field("tcp_port", context.port.own_number().unwrap_or(context.shared.listening.port())),
-        field("server_time_usec", context.shared.host.wall_us()),
+        field("run_id", shared.startup.run_id()),
+        field("tcp_port", context.port.own_number().unwrap_or(shared.startup.port())),
+        field("server_time_usec", shared.host.wall_us()),
         field("uptime_in_seconds", uptime_seconds),
         field("uptime_in_days", uptime_seconds / 86_400),
-        field("hz", context.shared.settings.value("hz")),
+        field("hz", shared.settings.value("hz")),
     ]
 }
 
 /// What causal, eventual and idempotent writes need. Redis has no such section.
-fn weak_writes(status: &Status, context: &Context<'_>) -> Vec<Field> {
+fn weak_writes(status: &Status, metrics: &Metrics) -> Vec<Field> {
     let BookkeepingStatus { quota, used, false_match_rates: rates } = status.bookkeeping;
-    let file = &context.shared.metrics.conflicts;
+    let file = &metrics.conflicts;
     let [written_lost, written_routine] = &file.written;
     let [dropped_lost, dropped_routine] = &file.dropped;
     let rate = |rate: f64| format!("{rate:.12}");
@@ -226,12 +229,11 @@ fn answers_at(level: Level) -> &'static str {
     }
 }
 
-fn stats(node: &NodeFigures, context: &Context<'_>) -> Vec<Field> {
-    let shared = &*context.shared;
+fn stats(node: &NodeFigures, baseline: &Baseline, security: &Security) -> Vec<Field> {
     let figures = &node.stats;
-    let before = &shared.figures_before;
+    let before = &baseline.cores;
     let [commands, input_bytes, output_bytes] = node.clients.rates;
-    let counts = node.clients.counts.with(shared.counts_before, u64::saturating_sub);
+    let counts = node.clients.counts.with(baseline.frontends, u64::saturating_sub);
     let kilobytes = |bytes: f64| format!("{:.2}", bytes / 1024.0);
     let [_, tracked_keys, entries, prefixes] = node.clients.tracking;
     let mut fields = vec![
@@ -259,7 +261,7 @@ fn stats(node: &NodeFigures, context: &Context<'_>) -> Vec<Field> {
         field("unexpected_error_replies", 0),
         field("total_error_replies", counts.error_replies),
     ]);
-    let log = locked(&shared.security.users.log);
+    let log = locked(&security.users.log);
     fields.extend(DENIALS.map(|(name, reason)| field(name, log.totals.get(reason).unwrap_or(&0))));
     fields
 }

@@ -21,7 +21,7 @@ use worker::io::Input;
 const NO_LEADER: &str = "this node knows no leader, so nothing was changed; repeat the command";
 
 /// Checks a change and submits it to the metadata group.
-pub(crate) fn change(argv: &[Bytes], context: &mut Context<'_>) -> Reply {
+pub(crate) fn change(argv: &[Bytes], context: &Context<'_>, core_inputs: &mut Vec<Input>) -> Reply {
     let node = context.node();
     let mut accepted = match cluster_changes::check(argv, node.first().metadata(), &node.first().situation())
     {
@@ -37,7 +37,7 @@ pub(crate) fn change(argv: &[Bytes], context: &mut Context<'_>) -> Reply {
     if !accepted.changes.is_empty() && node.first().routing().group_leader(GroupId::METADATA).is_none() {
         accepted.warnings.push(NO_LEADER.to_owned());
     }
-    context.shared.core_inputs.extend(accepted.changes.into_iter().map(|change| Input::Change { change }));
+    core_inputs.extend(accepted.changes.into_iter().map(|change| Input::Change { change }));
     match &accepted.warnings[..] {
         [] => Reply::OK,
         warnings => Reply::Status(format!("OK warning: {}", warnings.join("; warning: "))),

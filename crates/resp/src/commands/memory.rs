@@ -3,16 +3,18 @@
 //! As in Redis, the memory *used* is what `maxmemory` limits, and the *RSS* is that of the process.
 
 use super::cluster_settings;
-use crate::state::context::Context;
+use crate::connection::buffers::Buffers;
+use crate::state::context::Shared;
 use crate::{Host, NodeFigures, Resident};
+use node::Core;
 use proto::reply::Reply;
 use proto::status::Status;
 
 const MIB: u64 = 1024 * 1024;
 
 /// The lines of `INFO memory`.
-pub(super) fn info(node: &NodeFigures, context: &Context<'_>) -> Vec<String> {
-    let host = &*context.shared.host;
+pub(super) fn info(node: &NodeFigures, core: &Core, shared: &Shared) -> Vec<String> {
+    let host = &*shared.host;
     let (Resident { now_bytes: resident, peak_bytes: resident_peak }, total) = node.memory(host);
     let Status { data_bytes: used, memory: parts, memory_limit_bytes: limit, .. } = node.status;
     let with_human = [
@@ -31,7 +33,7 @@ pub(super) fn info(node: &NodeFigures, context: &Context<'_>) -> Vec<String> {
         ("used_memory_request_ids", parts.request_ids),
         ("used_memory_other", parts.other),
         ("used_memory_lua", 0),
-        ("number_of_cached_scripts", context.shared.scripts.count() as u64),
+        ("number_of_cached_scripts", shared.scripts.count() as u64),
         ("lazyfree_pending_objects", 0),
     ];
     let mut lines = Vec::new();
@@ -42,7 +44,7 @@ pub(super) fn info(node: &NodeFigures, context: &Context<'_>) -> Vec<String> {
     lines.extend(databases.map(|(number, bytes)| format!("used_memory_db{number}:{bytes}")));
     lines.extend(plain.map(|(name, value)| format!("{name}:{value}")));
     lines.extend([
-        format!("maxmemory_policy:{}", cluster_settings::eviction_policy(context.core)),
+        format!("maxmemory_policy:{}", cluster_settings::eviction_policy(core)),
         // An empty node would have an infinite ratio.
         format!("mem_fragmentation_ratio:{:.2}", resident as f64 / used.max(MIB) as f64),
         "mem_allocator:mimalloc".to_owned(),
@@ -59,11 +61,10 @@ pub(super) fn shards(status: &Status) -> Vec<String> {
 }
 
 /// MEMORY STATS: the fields of Redis that this node measures.
-pub(crate) fn stats(context: &Context<'_>) -> Reply {
-    let Status { keys, data_bytes: used, memory: parts, .. } = context.figures().status;
-    let peak = context.shared.host.peak_data_bytes(used);
+pub(crate) fn stats(status: &Status, host: &dyn Host, buffers: &Buffers) -> Reply {
+    let Status { keys, data_bytes: used, memory: parts, .. } = *status;
+    let peak = host.peak_data_bytes(used);
     let dataset = parts.in_databases();
-    let buffers = &context.shared.buffers;
     let number = |number: u64| Reply::Int(number as i64);
     let percentage = |part: u64, whole: u64| Reply::Double(100.0 * part as f64 / whole.max(1) as f64);
     let fields = [

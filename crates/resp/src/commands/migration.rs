@@ -4,11 +4,12 @@
 //! During a migration, only attached connections write. They keep their records beside the stored
 //! scripts, where `FLUSHALL` and other clients do not reach.
 
+use crate::Host;
 use crate::connection::Connection;
-use crate::state::context::{Context, Shared};
 use bytes::Bytes;
 use metadata::state::Change;
 use node::Core;
+use observe::metrics::Metrics;
 use proto::command::Command;
 use proto::commands::number::parse_u64;
 use proto::commands::parse_in;
@@ -20,13 +21,9 @@ use worker::io::Input;
 const SYNTAX: &str = "ERR syntax error; this command is for `quartet migrate`";
 
 /// QUARTET FEED LAG, at each node.
-pub(super) fn record_lag(argv: &[Bytes], context: &Context<'_>) -> Reply {
+pub(super) fn record_lag(argv: &[Bytes], host: &dyn Host, metrics: &Metrics) -> Reply {
     let Some(lag_ms) = argv.get(3).and_then(|word| parse_u64(word)) else { return Reply::error(SYNTAX) };
-    context
-        .shared
-        .metrics
-        .node
-        .migrated_up_to((context.shared.host.wall_us() / 1_000).saturating_sub(lag_ms));
+    metrics.node.migrated_up_to((host.wall_us() / 1_000).saturating_sub(lag_ms));
     Reply::OK
 }
 
@@ -47,7 +44,12 @@ pub(crate) fn on_record(words: &[Bytes]) -> Result<Command, Reply> {
 }
 
 /// QUARTET MIGRATION. A stage is only proposed: the status shows whether it was reached.
-pub(crate) fn run(connection: &mut Connection, argv: &[Bytes], shared: &mut Shared, core: &Core) -> Reply {
+pub(crate) fn run(
+    connection: &mut Connection,
+    argv: &[Bytes],
+    core: &Core,
+    core_inputs: &mut Vec<Input>,
+) -> Reply {
     match (&argv[2].to_ascii_lowercase()[..], &argv[3..]) {
         _ if core.awaits_protocol() => {
             return Reply::error(
@@ -57,7 +59,7 @@ pub(crate) fn run(connection: &mut Connection, argv: &[Bytes], shared: &mut Shar
         (b"attach", []) => connection.session_mut().is_feed = true,
         (b"stage", [stage]) if let Some(stage) = parse_u64(stage) => {
             let change = Change::Setting { name: SETTING.to_owned(), value: stage.to_string() };
-            shared.core_inputs.push(Input::Change { change });
+            core_inputs.push(Input::Change { change });
         }
         _ => return Reply::error(SYNTAX),
     }

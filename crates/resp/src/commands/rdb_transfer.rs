@@ -3,12 +3,13 @@
 //! The host writes the file in the background. Meanwhile the client gets a newline each second,
 //! as from Redis. The file follows at the client's pace, and then the connection ends.
 
+use crate::Host;
 use crate::admission::queues::Queues;
 use crate::connection::Connection;
 use crate::connection::dispatch::Dispatch;
 use crate::connection::table::Connections;
+use crate::security::Security;
 use crate::security::users::log::Context;
-use crate::state::context::Shared;
 use crate::{RdbContent, RdbFile, access};
 use bytes::Bytes;
 use node::Core;
@@ -84,7 +85,8 @@ impl RdbTransfers {
     pub(crate) fn begin(
         &mut self,
         connection: &mut Connection,
-        shared: &Shared,
+        security: &Security,
+        host: &dyn Host,
         core: &Core,
         now: Now,
     ) -> Dispatch {
@@ -103,8 +105,8 @@ impl RdbTransfers {
             let has_keys = !options.omits_keys;
             let has_libraries = !options.omits_libraries;
             let members = core.metadata().members.keys().copied().collect();
-            access::check(&shared.security, connection, command, Context::TopLevel, now)
-                .and_then(|()| shared.host.start_rdb_file(RdbContent { members, has_keys, has_libraries }))
+            access::check(security, connection, command, Context::TopLevel, now)
+                .and_then(|()| host.start_rdb_file(RdbContent { members, has_keys, has_libraries }))
         };
         started.map_or_else(Dispatch::Reply, |file| {
             self.0.insert(connection.id(), RdbTransfer { file, is_written: false });

@@ -8,6 +8,7 @@
 //! rebuilt does not count toward a quorum, but its node stays a member.
 
 use crate::state::context::Context;
+use crate::state::startup::Startup;
 use crate::support::Voters;
 use bytes::Bytes;
 use metadata::state::{Change, ChangeOutcome, MetadataState};
@@ -24,10 +25,14 @@ const USAGE: &str = "ERR use QUARTET RECOVER SHARD shard node, QUARTET RECOVER D
 const STARTUP_GRACE: Duration = Duration::from_secs(3);
 
 /// Parses and checks the command. Returns the input for the core, or an error reply.
-pub(crate) fn parse_and_check(argv: &[Bytes], context: &Context<'_>) -> Result<Input, Reply> {
+pub(crate) fn parse_and_check(
+    argv: &[Bytes],
+    context: &Context<'_>,
+    startup: &Startup,
+) -> Result<Input, Reply> {
     let node = context.node();
     let core = node.first();
-    let is_starting = context.now.mono - context.shared.started < STARTUP_GRACE;
+    let is_starting = startup.uptime(context.now.mono) < STARTUP_GRACE;
     let members = core.status(context.now).nodes;
     check(argv, core.metadata(), &contacts(&members, is_starting), &|group| {
         node.of(group).rebuilding_voters(group)

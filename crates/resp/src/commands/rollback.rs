@@ -9,14 +9,12 @@
 
 use super::pubsub::subscription_of;
 use super::rdb_transfer::SyncOptions;
-use super::tracking;
-use crate::admission::queues::Queues;
+use super::tracking::Tracking;
 use crate::connection::rejected::Rejections;
 use crate::connection::subscriptions::ClientSubscriptions;
 use crate::connection::{Connection, ReplyMode, Session};
 use crate::security::users::Account;
-use crate::state::client_cache::Mode;
-use crate::state::context::Shared;
+use crate::state::client_cache::{ClientCaches, Mode};
 use bytes::Bytes;
 use proto::commands::consistency::Consistency;
 use proto::commands::{ConnectionCommand, Family, Row, TrackingCommand};
@@ -111,7 +109,7 @@ pub(crate) struct Checkpoint {
 impl Checkpoint {
     /// The state that the queued commands with these rows can change. `None` if there are none.
     pub(crate) fn take<'a>(
-        shared: &Shared,
+        caches: &ClientCaches,
         connection: &Connection,
         mut rows: impl Iterator<Item = &'a Row> + Clone,
     ) -> Option<Checkpoint> {
@@ -124,7 +122,7 @@ impl Checkpoint {
             settings: Settings::of(connection.session()),
             account: connection.session().account.clone(),
             subscriptions: subscribes.then(|| connection.session().subscriptions.clone()),
-            tracking: tracks.then(|| shared.client_caches.mode(connection.id()).cloned()),
+            tracking: tracks.then(|| caches.mode(connection.id()).cloned()),
         })
     }
 
@@ -183,10 +181,9 @@ impl Rollbacks {
         connection: &mut Connection,
         request: RequestId,
         exec: Uncommitted,
-        shared: &mut Shared,
-        queues: &mut Queues,
+        tracking: &mut Tracking<'_>,
     ) {
-        self.restore(connection, exec.checkpoint, shared, queues);
+        self.restore(connection, exec.checkpoint, tracking);
         let version = connection.session().version;
         let subscriptions = connection.session().subscriptions.clone();
         let expects_pushes = version == Version::Resp3 || !subscriptions.is_empty();
@@ -204,10 +201,9 @@ impl Rollbacks {
         &mut self,
         connection: &mut Connection,
         checkpoint: Checkpoint,
-        shared: &mut Shared,
-        queues: &mut Queues,
+        tracking: &mut Tracking<'_>,
     ) {
-        let Checkpoint { settings, account, subscriptions, tracking } = checkpoint;
+        let Checkpoint { settings, account, subscriptions, tracking: mode } = checkpoint;
         let session = connection.session_mut();
         settings.restore(session);
         // Its user was deleted meanwhile, and the connection is closing.
@@ -223,14 +219,10 @@ impl Rollbacks {
             changed.extend(before.without(after).chain(after.without(&before)).cloned());
             session.subscriptions = before;
         }
-        match tracking {
+        match mode {
             None => {}
-            Some(None) => tracking::stop(connection.id(), shared, queues),
-            Some(Some(mode)) => {
-                tracking::start(connection.id(), mode, shared);
-                // Changes may have been missed under the other options.
-                shared.client_caches.invalidate_all(connection.id());
-            }
+            Some(None) => tracking.stop(connection.id()),
+            Some(Some(mode)) => tracking.restore(connection.id(), mode),
         }
         self.0.push(RolledBack { connection: connection.id(), subscriptions: changed });
     }

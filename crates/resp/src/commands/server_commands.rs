@@ -2,13 +2,16 @@
 //! QUARTET FAULT in `faults`.
 
 use super::{backup, cluster_settings, info, members, recovery, standalone};
+use crate::Host;
 use crate::connection::dispatch::misrouted;
 use crate::lock::locked;
+use crate::node_wide::figures::Board;
 use crate::node_wide::needs::worker_of;
 use crate::state::activity;
-use crate::state::context::Context;
-use crate::state::context::Shared;
+use crate::state::context::{Context, Shared};
+use crate::state::trace::Trace;
 use bytes::Bytes;
+use observe::metrics::Metrics;
 use proto::commands::{
     Family, Row, ServerCommand, command_count, command_docs, command_getkeys, command_getkeysandflags,
     command_info, command_list, help,
@@ -20,8 +23,9 @@ use std::time::Duration;
 const ALREADY_SAVED: Reply =
     Reply::Simple("No save needed: acknowledged writes are on disk; use `quartet backup` for a copy");
 
-/// Runs a command of [`proto::commands::Family::Server`].
-pub(crate) fn run(row: &Row, argv: &[Bytes], context: &mut Context<'_>) -> Reply {
+/// Runs a command of [`proto::commands::Family::Server`], and passes its handler the parts of
+/// `shared` that it uses.
+pub(crate) fn run(row: &Row, argv: &[Bytes], context: &Context<'_>, shared: &mut Shared) -> Reply {
     let rest = argv.get(2..).unwrap_or_default();
     // WITH is the only other command that a transaction queues for the frontend.
     let Family::Server(command) = row.family else { return help(row.name) };
@@ -34,30 +38,31 @@ pub(crate) fn run(row: &Row, argv: &[Bytes], context: &mut Context<'_>) -> Reply
         ServerCommand::CommandGetKeys => command_getkeys(rest),
         ServerCommand::CommandGetKeysAndFlags => command_getkeysandflags(rest),
         ServerCommand::ConfigGet => {
-            context.shared.settings.show_cluster_settings(cluster_settings::current(context.core));
-            standalone::settings(context.port, context.shared.settings.get(rest))
+            shared.settings.show_cluster_settings(cluster_settings::current(context.core));
+            standalone::settings(context.port, shared.settings.get(rest))
         }
-        ServerCommand::ConfigSet => context.shared.set(rest),
+        ServerCommand::ConfigSet => shared.set(rest),
         ServerCommand::ConfigResetStat => {
-            let figures = context.figures();
-            context.shared.figures_before = figures.stats;
-            context.shared.counts_before = figures.clients.counts;
-            context.shared.totals().command_stats = Default::default();
-            locked(&context.shared.security.users.log).totals.clear();
+            let figures = context.figures(shared);
+            shared.statistics.reset(&figures);
+            locked(&shared.security.users.log).totals.clear();
             Reply::OK
         }
-        ServerCommand::Info => Reply::Verbatim("txt", info::text(&argv[1..], context)),
+        ServerCommand::Info => {
+            shared.statistics.publish();
+            Reply::Verbatim("txt", info::text(&argv[1..], context, shared))
+        }
         ServerCommand::Monitor => Reply::error("ERR MONITOR inside MULTI is not allowed"),
-        ServerCommand::LatencyDoctor => context.shared.totals().latency.doctor(),
-        ServerCommand::LatencyHistogram => context.shared.totals().command_stats.histogram(rest),
-        ServerCommand::LatencyHistory => context.shared.totals().latency.history(&argv[2]),
-        ServerCommand::LatencyLatest => context.shared.totals().latency.latest(),
-        ServerCommand::LatencyReset => context.shared.totals().latency.reset(rest),
-        ServerCommand::SlowlogGet => context.shared.slow_log.get(argv.get(2)),
-        ServerCommand::QuartetWaits => context.shared.slow_log.waits(argv.get(2)),
-        ServerCommand::SlowlogLen => context.shared.slow_log.len(),
-        ServerCommand::SlowlogReset => context.shared.slow_log.reset(),
-        ServerCommand::Role if context.port.is_sentinel() => context.shared.sentinel.role(),
+        ServerCommand::LatencyDoctor => shared.statistics.totals().latency.doctor(),
+        ServerCommand::LatencyHistogram => shared.statistics.totals().command_stats.histogram(rest),
+        ServerCommand::LatencyHistory => shared.statistics.totals().latency.history(&argv[2]),
+        ServerCommand::LatencyLatest => shared.statistics.totals().latency.latest(),
+        ServerCommand::LatencyReset => shared.statistics.totals().latency.reset(rest),
+        ServerCommand::SlowlogGet => shared.statistics.slow_log().get(argv.get(2)),
+        ServerCommand::QuartetWaits => shared.statistics.slow_log().waits(argv.get(2)),
+        ServerCommand::SlowlogLen => shared.statistics.slow_log().len(),
+        ServerCommand::SlowlogReset => shared.statistics.slow_log().reset(),
+        ServerCommand::Role if context.port.is_sentinel() => shared.sentinel.role(),
         ServerCommand::Role => {
             Reply::Array(vec![Reply::bulk("master"), Reply::Int(0), Reply::Array(Vec::new())])
         }
@@ -69,26 +74,30 @@ pub(crate) fn run(row: &Row, argv: &[Bytes], context: &mut Context<'_>) -> Reply
             _ => Reply::error("ERR syntax error"),
         },
         ServerCommand::BgRewriteAof => Reply::Simple("No rewrite needed: the log is compacted automatically"),
-        ServerCommand::LastSave => Reply::Int((context.shared.host.wall_us() / 1_000_000) as i64),
-        ServerCommand::MemoryStats => super::memory::stats(context),
+        ServerCommand::LastSave => Reply::Int((shared.host.wall_us() / 1_000_000) as i64),
+        ServerCommand::MemoryStats => {
+            super::memory::stats(&context.figures(shared).status, &*shared.host, &shared.buffers)
+        }
         ServerCommand::ModuleList => modules(),
-        ServerCommand::Time => time(context.shared.host.wall_us()),
+        ServerCommand::Time => time(shared.host.wall_us()),
         ServerCommand::QuartetStatus => {
-            encoded(context.shared.host.status(&context.figures(), &context.shared.security))
+            encoded(shared.host.status(&context.figures(shared), &shared.security))
         }
         ServerCommand::QuartetPlan if argv.len() == 2 => json(&members::plan(context.core_of(CoreId::FIRST))),
-        ServerCommand::QuartetBackup => backup::run(argv, context),
-        ServerCommand::QuartetFeed => super::migration::record_lag(argv, context),
-        ServerCommand::QuartetTrace => trace(argv, context),
+        ServerCommand::QuartetBackup => {
+            backup::run(argv, context, &shared.metrics, &mut shared.backups, &mut shared.core_inputs)
+        }
+        ServerCommand::QuartetFeed => super::migration::record_lag(argv, &*shared.host, &shared.metrics),
+        ServerCommand::QuartetTrace => trace(argv, context, &mut shared.trace),
         ServerCommand::QuartetSettings if argv.len() == 2 => {
             json(&members::settings(context.core_of(CoreId::FIRST)))
         }
         ServerCommand::QuartetMember | ServerCommand::QuartetPlan | ServerCommand::QuartetSettings => {
-            members::change(argv, context)
+            members::change(argv, context, &mut shared.core_inputs)
         }
-        ServerCommand::QuartetRecover => match recovery::parse_and_check(argv, context) {
+        ServerCommand::QuartetRecover => match recovery::parse_and_check(argv, context, &shared.startup) {
             Ok(input) => {
-                context.shared.core_inputs.push(input);
+                shared.core_inputs.push(input);
                 Reply::OK
             }
             Err(rejection) => rejection,
@@ -97,14 +106,16 @@ pub(crate) fn run(row: &Row, argv: &[Bytes], context: &mut Context<'_>) -> Reply
             Some(key) => json(&context.core_of(worker_of(key, context.core)).locate_key(key)),
             None => Reply::error("ERR wrong number of arguments for 'quartet|where' command"),
         },
-        ServerCommand::Sentinel(command) => context.shared.sentinel.run(
+        ServerCommand::Sentinel(command) => shared.sentinel.run(
             command,
             argv,
             context.port,
-            context.figures().sentinel_master,
+            context.figures(shared).sentinel_master,
             context.core,
         ),
-        ServerCommand::QuartetActivity => activity(rest, context),
+        ServerCommand::QuartetActivity => {
+            activity(rest, &*shared.host, &shared.metrics, shared.statistics.board())
+        }
         ServerCommand::QuartetReplica => {
             json(&super::replica::describe(context.core_of(worker_of(&argv[2], context.core)), &argv[2]))
         }
@@ -121,27 +132,26 @@ pub(crate) fn run(row: &Row, argv: &[Bytes], context: &mut Context<'_>) -> Reply
 }
 
 /// QUARTET ACTIVITY [HISTORY]
-fn activity(arguments: &[Bytes], context: &mut Context<'_>) -> Reply {
+fn activity(arguments: &[Bytes], host: &dyn Host, metrics: &Metrics, board: &Board) -> Reply {
     let has_history = match arguments {
         [] => false,
         [word] if word.eq_ignore_ascii_case(b"history") => true,
         _ => return Reply::error("ERR syntax error"),
     };
-    let Shared { metrics, board, host, .. } = &*context.shared;
     let totals = board.totals();
     json(&activity::report(&metrics.levels, host.wall_ms(), has_history.then_some(&totals.activity)))
 }
 
 /// QUARTET TRACE: starts a trace of the given duration, or returns the records so far.
-fn trace(argv: &[Bytes], context: &mut Context<'_>) -> Reply {
+fn trace(argv: &[Bytes], context: &Context<'_>, recorder: &mut Trace) -> Reply {
     const LONGEST_S: u64 = 600;
     let word = argv.get(2).map(|word| String::from_utf8_lossy(word).to_ascii_lowercase()).unwrap_or_default();
     match word.parse() {
-        _ if word == "end" => json(&context.shared.trace.end()),
-        _ if word == "take" => json(&context.shared.trace.take()),
+        _ if word == "end" => json(&recorder.end()),
+        _ if word == "take" => json(&recorder.take()),
         Ok(seconds @ 1..=LONGEST_S) => {
             let span = Duration::from_secs(seconds);
-            context.shared.trace.begin(context.core.node(), context.now, span);
+            recorder.begin(context.core.node(), context.now, span);
             Reply::OK
         }
         _ => Reply::error(format!(

@@ -2,8 +2,8 @@
 
 use crate::admission::queues::Queues;
 use crate::connection::Connection;
-use crate::state::client_cache::Mode;
-use crate::state::context::{Context, Shared};
+use crate::state::client_cache::{ClientCaches, Mode};
+use crate::state::context::Context;
 use crate::{INDEX_BITS, client_id};
 use bytes::Bytes;
 use proto::commands::TrackingCommand;
@@ -16,18 +16,62 @@ use worker::io::Input;
 /// The setting that limits how many keys each worker tracks.
 pub(crate) const MAX_KEYS_SETTING: &str = "tracking-table-max-keys";
 
+/// Starts and stops tracking. The core follows changes of keys only while some client tracks them.
+pub(crate) struct Tracking<'a> {
+    caches: &'a mut ClientCaches,
+    core_inputs: &'a mut Vec<Input>,
+    queues: &'a mut Queues,
+}
+
+impl<'a> Tracking<'a> {
+    pub(crate) fn new(
+        caches: &'a mut ClientCaches,
+        core_inputs: &'a mut Vec<Input>,
+        queues: &'a mut Queues,
+    ) -> Tracking<'a> {
+        Tracking { caches, core_inputs, queues }
+    }
+
+    /// Enables tracking for a client, or changes its options.
+    fn start(&mut self, id: ConnectionId, mode: Mode) {
+        if self.caches.is_empty() {
+            self.core_inputs.push(Input::FollowChanges { is_on: true });
+        }
+        self.caches.track(id, mode);
+    }
+
+    /// Returns a client to its earlier options.
+    pub(crate) fn restore(&mut self, id: ConnectionId, mode: Mode) {
+        self.start(id, mode);
+        // Changes may have been missed under the other options.
+        self.caches.invalidate_all(id);
+    }
+
+    /// Disables tracking for a client.
+    pub(crate) fn stop(&mut self, id: ConnectionId) {
+        if self.caches.mode(id).is_some() {
+            self.caches.forget(id);
+            // A reply may have waited for invalidations.
+            self.queues.flush_again(id);
+            if self.caches.is_empty() {
+                self.core_inputs.push(Input::FollowChanges { is_on: false });
+            }
+        }
+    }
+}
+
 /// Runs a tracking command.
 pub(crate) fn run(
     connection: &Connection,
     command: TrackingCommand,
     argv: &[Bytes],
-    context: &mut Context<'_>,
-    queues: &mut Queues,
+    context: &Context<'_>,
+    tracking: &mut Tracking<'_>,
 ) -> Reply {
     let id = connection.id();
-    let client_caches = &mut context.shared.client_caches;
+    let client_caches = &mut *tracking.caches;
     match command {
-        TrackingCommand::Tracking => track(connection, argv, context, queues).unwrap_or_else(Reply::error),
+        TrackingCommand::Tracking => track(connection, argv, context, tracking).unwrap_or_else(Reply::error),
         TrackingCommand::Caching => {
             let is_on = match &argv[2].to_ascii_lowercase()[..] {
                 b"yes" => true,
@@ -51,19 +95,18 @@ pub(crate) fn run(
             };
             Reply::error(rejection)
         }
-        TrackingCommand::GetRedir => Reply::Int(redirected(id, context)),
-        TrackingCommand::Info => info(id, context),
+        TrackingCommand::GetRedir => Reply::Int(redirected(id, context.core.node(), client_caches)),
+        TrackingCommand::Info => info(id, context.core.node(), client_caches),
     }
 }
 
 /// The ID of a client's REDIRECT target: -1 if tracking is off, 0 if it is not redirected.
-fn redirected(id: ConnectionId, context: &Context<'_>) -> i64 {
-    let to = |mode: &Mode| mode.redirect.map_or(0, |to| client_id_of(context.core.node(), to));
-    context.shared.client_caches.mode(id).map_or(-1, to)
+fn redirected(id: ConnectionId, node: NodeId, client_caches: &ClientCaches) -> i64 {
+    let to = |mode: &Mode| mode.redirect.map_or(0, |to| client_id_of(node, to));
+    client_caches.mode(id).map_or(-1, to)
 }
 
-fn info(id: ConnectionId, context: &Context<'_>) -> Reply {
-    let client_caches = &context.shared.client_caches;
+fn info(id: ConnectionId, node: NodeId, client_caches: &ClientCaches) -> Reply {
     let mode = client_caches.mode(id).cloned();
     let caching = client_caches.caching(id);
     let is_on = mode.is_some();
@@ -83,7 +126,7 @@ fn info(id: ConnectionId, context: &Context<'_>) -> Reply {
     let prefixes = mode.prefixes.into_iter().flatten().map(Reply::Bulk);
     Reply::Map(vec![
         (Reply::bulk("flags"), Reply::Set(flags.collect())),
-        (Reply::bulk("redirect"), Reply::Int(redirected(id, context))),
+        (Reply::bulk("redirect"), Reply::Int(redirected(id, node, client_caches))),
         (Reply::bulk("prefixes"), Reply::Array(prefixes.collect())),
     ])
 }
@@ -92,8 +135,8 @@ fn info(id: ConnectionId, context: &Context<'_>) -> Reply {
 fn track(
     connection: &Connection,
     argv: &[Bytes],
-    context: &mut Context<'_>,
-    queues: &mut Queues,
+    context: &Context<'_>,
+    tracking: &mut Tracking<'_>,
 ) -> Result<Reply, String> {
     let is = |word: &Bytes, name: &str| word.eq_ignore_ascii_case(name.as_bytes());
     let syntax = || "ERR syntax error".to_owned();
@@ -127,13 +170,13 @@ fn track(
         }
     }
     if is(&argv[2], "OFF") {
-        stop(connection.id(), context.shared, queues);
+        tracking.stop(connection.id());
         return Ok(Reply::OK);
     }
     if !is(&argv[2], "ON") {
         return Err(syntax());
     }
-    let known = context.shared.client_caches.mode(connection.id());
+    let known = tracking.caches.mode(connection.id());
     if !prefixes.is_empty() && !is_broadcast {
         return Err("ERR PREFIX option requires BCAST mode to be enabled".to_owned());
     }
@@ -154,28 +197,8 @@ fn track(
         let known = known.and_then(|known| known.prefixes.clone()).unwrap_or_default();
         mode.prefixes = Some(with_prefixes(known, prefixes)?);
     }
-    start(connection.id(), mode, context.shared);
+    tracking.start(connection.id(), mode);
     Ok(Reply::OK)
-}
-
-/// Enables tracking for a client, or changes its options.
-pub(crate) fn start(id: ConnectionId, mode: Mode, shared: &mut Shared) {
-    if shared.client_caches.is_empty() {
-        shared.core_inputs.push(Input::FollowChanges { is_on: true });
-    }
-    shared.client_caches.track(id, mode);
-}
-
-/// Disables tracking for a client.
-pub(crate) fn stop(id: ConnectionId, shared: &mut Shared, queues: &mut Queues) {
-    if shared.client_caches.mode(id).is_some() {
-        shared.client_caches.forget(id);
-        // A reply may have waited for invalidations.
-        queues.flush_again(id);
-        if shared.client_caches.is_empty() {
-            shared.core_inputs.push(Input::FollowChanges { is_on: false });
-        }
-    }
 }
 
 pub(crate) fn client_id_of(node: NodeId, id: ConnectionId) -> i64 {

@@ -4,10 +4,10 @@
 //! change at a time, because each is computed from the result of the one before
 //! (`metadata::users`).
 
+use crate::Host;
 use crate::limits::MAX_PENDING_USER_CHANGES;
 use crate::node_wide::relayed::Caller;
 use crate::security::Security;
-use crate::state::context::Shared;
 use bytes::Bytes;
 use metadata::users::{Edit, Progress, Proposal};
 use node::Core;
@@ -117,13 +117,13 @@ impl UserChanges {
         &self,
         command: AclCommand,
         argv: &[Bytes],
-        shared: &Shared,
+        security: &Security,
+        host: &dyn Host,
         core: &Core,
     ) -> Result<Proposal, Reply> {
-        let edit =
-            parse_edit(&shared.security, command, argv).map_err(|why| Reply::error(format!("ERR {why}")))?;
-        let id = u64::from_le_bytes(shared.host.random()).max(1);
-        let mut proposal = Proposal::new(edit, id, shared.security.users.default.clone());
+        let edit = parse_edit(security, command, argv).map_err(|why| Reply::error(format!("ERR {why}")))?;
+        let id = u64::from_le_bytes(host.random()).max(1);
+        let mut proposal = Proposal::new(edit, id, security.users.default.clone());
         let is_dry_run = command == AclCommand::Apply && argv.len() > 3;
         if is_dry_run {
             return Err(match proposal.poll(&core.metadata().users) {

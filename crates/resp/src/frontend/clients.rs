@@ -4,7 +4,7 @@ use super::DRAIN_GRACE;
 use crate::access::check_blocked_watch;
 use crate::admission::accept::Admitted;
 use crate::admission::queues::Lane;
-use crate::commands::{client_kill, pubsub, tracking};
+use crate::commands::{client_kill, pubsub};
 use crate::connection::dispatch::Dispatch;
 use crate::connection::timeouts::Timeout;
 use crate::connection::transport::Transport;
@@ -28,7 +28,7 @@ impl RespFrontend {
     /// Opens a connection on this worker. A driver that chooses workers in this way must not also
     /// use [`RespFrontend::admit`], which could assign the same ID.
     pub fn connect(&mut self, peer: Peer, transport: Box<dyn Transport>, now: Mono) -> ConnectionId {
-        let admitted = self.acceptor.admit(self.layout.me, peer.remote, &mut self.shared, now);
+        let admitted = self.acceptor.admit(self.layout.me, peer.remote, self.shared.rejections(), now);
         self.open_connection(admitted, peer, transport, now)
     }
 
@@ -40,12 +40,12 @@ impl RespFrontend {
         negotiating: usize,
         now: Mono,
     ) -> Option<&'static str> {
-        self.acceptor.reject_at_once(remote, negotiating, &mut self.shared, now)
+        self.acceptor.reject_at_once(remote, negotiating, self.shared.rejections(), now)
     }
 
     /// Assigns a client to a worker, round-robin. Only the first worker does this.
     pub fn admit(&mut self, remote: SocketAddr, now: Mono) -> Admitted {
-        self.acceptor.admit(self.acceptor.next_worker(), remote, &mut self.shared, now)
+        self.acceptor.admit(self.acceptor.next_worker(), remote, self.shared.rejections(), now)
     }
 
     /// Forgets a client whose connection cannot be opened.
@@ -86,7 +86,7 @@ impl RespFrontend {
             let by_certificate = security
                 .log_in_by_certificate(connection.peer().certificate.names(), connection.peer().remote);
             connection.begin_session(by_certificate, security);
-            self.shared.counts.connections_received += 1;
+            self.shared.statistics.count_accepted_client();
             self.shared.metrics.connections_accepted.inc();
             self.queues.push(Lane::Ready, &mut connection);
         }
@@ -110,7 +110,7 @@ impl RespFrontend {
         }
         self.shared.metrics.http_exchanges.inc();
         let id = self.connections.add(self.acceptor.number_exchange(), None);
-        let mut connection = request.open(id, self.shared.listening.port(), responder, core, now);
+        let mut connection = request.open(id, self.shared.startup.port(), responder, core, now);
         if connection.awaited_request().is_none() {
             self.queues.push(Lane::Idle, &mut connection);
         }
@@ -151,7 +151,7 @@ impl RespFrontend {
             table.successor(before).is_some_and(|after| after.user.rights != before.user.rights);
         connection.session_mut().account = table
             .successor(before)
-            .filter(|account| access::may_keep_messages(&self.shared, connection, account));
+            .filter(|account| access::may_keep_messages(&self.shared.client_caches, connection, account));
         if connection.session().account.is_none() {
             self.end_session(connection, core, now);
         } else if let Some(argv) = connection.blocking_command()
@@ -174,7 +174,7 @@ impl RespFrontend {
     fn end_session(&mut self, connection: &mut Connection, core: &mut Core, now: Now) {
         connection.close();
         connection.session_mut().is_monitor = false;
-        tracking::stop(connection.id(), &mut self.shared, &mut self.queues);
+        self.shared.tracking(&mut self.queues).stop(connection.id());
         pubsub::unsubscribe_all(connection, core, now);
         if connection.is_blocked() {
             connection.deny_blocked(Reply::error("NOPERM this user was deleted or revoked"));
@@ -202,17 +202,17 @@ impl RespFrontend {
         self.shared.hot_keys.poll(&*self.shared.host, now.mono);
         // This finds the paused clients that have disconnected.
         self.retry_paused(core, now);
-        let shared = &mut self.shared;
-        let totals =
-            [shared.counts.commands_processed, shared.counts.input_bytes, shared.counts.output_bytes];
-        shared.rates.sample(now.mono, totals);
+        self.shared.statistics.sample_rates(now.mono);
         if !self.layout.is_alone() {
             self.post_figures(core, now);
         }
-        if self.layout.is_first() && self.shared.board.totals().activity.is_due(self.shared.host.wall_ms()) {
+        if self.layout.is_first()
+            && self.shared.statistics.board().totals().activity.is_due(self.shared.host.wall_ms())
+        {
             self.add_to_totals();
             self.shared
-                .board
+                .statistics
+                .board()
                 .totals()
                 .activity
                 .sample(&self.shared.metrics.levels, self.shared.host.wall_ms());
@@ -331,10 +331,10 @@ impl RespFrontend {
         } else {
             self.shared.metrics.http_exchanges.dec();
         }
-        self.shared.counts.error_replies += connection.report_errors(&mut self.shared.command_stats.errors);
+        self.shared.statistics.count_errors_of(&mut connection);
         self.rdb_transfers.remove(connection.id());
         self.audits.closed(connection.id());
-        tracking::stop(connection.id(), &mut self.shared, &mut self.queues);
+        self.shared.tracking(&mut self.queues).stop(connection.id());
         core.step(now, Input::ConnectionClosed { connection: connection.id() });
         connection.end_exchange();
     }

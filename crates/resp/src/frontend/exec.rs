@@ -116,7 +116,7 @@ impl RespFrontend {
             Queued::Own(row, _) => Some(*row),
             _ => None,
         });
-        let checkpoint = Checkpoint::take(&self.shared, connection, own);
+        let checkpoint = Checkpoint::take(&self.shared.client_caches, connection, own);
         let Prepared {
             commands,
             known,
@@ -143,7 +143,8 @@ impl RespFrontend {
                 std::mem::take(&mut exec.calls).record(
                     connection,
                     &exec.reply,
-                    &mut self.shared,
+                    &*self.shared.host,
+                    &mut self.shared.statistics,
                     &mut self.monitors,
                 );
             }
@@ -172,7 +173,11 @@ impl RespFrontend {
             Ok(request) => request,
             Err(rejection) => {
                 if let Some(checkpoint) = checkpoint {
-                    self.rollbacks.restore(connection, checkpoint, &mut self.shared, &mut self.queues);
+                    self.rollbacks.restore(
+                        connection,
+                        checkpoint,
+                        &mut self.shared.tracking(&mut self.queues),
+                    );
                 }
                 return Dispatch::Reply(rejection);
             }
@@ -258,7 +263,7 @@ impl RespFrontend {
                     transforms.push((at, ReplyTransform::Replace(Reply::OK)));
                 }
                 Queued::Own(row, argv) => {
-                    self.shared.figures = None; // they lack the effects of the commands before it
+                    self.shared.statistics.end_round(); // they lack the effects of the commands before it
                     let dispatch =
                         self.run_queued(connection, (row, &argv), confirmations, core, others, now);
                     known.push((at, own_replies.counted(connection.reply_in_exec(dispatch))));
@@ -331,7 +336,7 @@ impl RespFrontend {
             connection.session_mut().replies = ReplyMode::On;
         }
         let DeferredExec { meta, reply, confirmations, calls, .. } = *exec;
-        calls.record(connection, &reply, &mut self.shared, &mut self.monitors);
+        calls.record(connection, &reply, &*self.shared.host, &mut self.shared.statistics, &mut self.monitors);
         let reply = if reply.weight_bytes() > MAX_NODE_REPLY_BYTES {
             Reply::too_large(MAX_NODE_REPLY_BYTES)
         } else {

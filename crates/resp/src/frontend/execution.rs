@@ -77,13 +77,13 @@ impl RespFrontend {
         if let Ok(row) = row
             && !matches!(row.family, Family::Data(_))
             && others.is_empty()
-            && self.shared.figures.is_none()
+            && self.shared.statistics.round().is_none()
             && let Some(need) = Need::of_client(connection, row, &head.argv, core)
         {
             connection.put_back(head);
             return self.park_client(connection, need);
         }
-        self.shared.counts.commands_processed += 1;
+        self.shared.statistics.count_command();
         let is_skipped = connection.session().replies == ReplyMode::SkipNext;
         if is_skipped {
             connection.session_mut().replies = ReplyMode::On;
@@ -141,7 +141,7 @@ impl RespFrontend {
     #[cold]
     fn reject_unresolved(&mut self, connection: &mut Connection, argv: &[Bytes], rejection: Reply) -> Reply {
         if let Some(row) = lookup(&argv[0]).filter(|row| row.subcommands().is_empty()) {
-            self.shared.command_stats.count(row_number(row), Ending::Rejected, 1);
+            self.shared.statistics.count_calls(row_number(row), Ending::Rejected, 1);
         }
         if argv[0].eq_ignore_ascii_case(b"EXEC") {
             connection.session_mut().transaction = Default::default();
@@ -162,7 +162,7 @@ impl RespFrontend {
         let row = &table()[number];
         let unmet = connection.begin_command(number, now.mono);
         let rejection = access::authorize(&self.shared.security, connection, row, argv, now).or(unmet)?;
-        self.shared.command_stats.count(number, Ending::Rejected, 1);
+        self.shared.statistics.count_calls(number, Ending::Rejected, 1);
         // The commands of an exchange must not run outside of their transaction.
         let is_last = connection.is_exchange() && row.name == "multi";
         Some(if is_last { Dispatch::ReplyAndClose(rejection) } else { Dispatch::Reply(rejection) })
@@ -189,14 +189,15 @@ impl RespFrontend {
         // Other commands of the frontend are too short to be worth a clock reading.
         let began =
             matches!(row.family, Family::Server(ServerCommand::Debug)).then(|| self.shared.host.mono());
-        let words = (began.is_some() || self.shared.slow_log.keeps_all()).then(|| head.argv.clone());
+        let words =
+            (began.is_some() || self.shared.statistics.slow_log().keeps_all()).then(|| head.argv.clone());
         let queued = connection.session().transaction.next_line(row, &head.argv);
         let is_audited = self.shared.security.audit.is_on();
         let audited = is_audited.then(|| Audited::of(connection, row, &head.argv)).flatten();
         let dispatch = self.dispatch_command(connection, head, meta, core, others, now);
         let took = began
             .map(|began| self.shared.host.mono() - began)
-            .inspect(|took| self.shared.latency.record(*took, self.shared.host.wall_ms()))
+            .inspect(|took| self.shared.statistics.record_latency(*took, self.shared.host.wall_ms()))
             .unwrap_or_default();
         // It is recorded when it runs.
         if queued.is_some_and(|line| connection.session_mut().transaction.keep_line(line)) {
@@ -211,7 +212,7 @@ impl RespFrontend {
         }
         if let (Some(words), false) = (words, matches!(dispatch, Dispatch::NoReply)) {
             let spent = Spent { execution: took, ..Spent::default() };
-            self.shared.slow_log.record(
+            self.shared.statistics.slow_log().record(
                 LoggedCommand::of(connection, row, &words),
                 spent,
                 self.shared.host.wall_ms(),
@@ -224,7 +225,7 @@ impl RespFrontend {
             }
             Dispatch::NoReply => matches!(row.family, Family::Subscription(_)).then_some(Ending::Succeeded),
         };
-        ending.into_iter().for_each(|ending| self.shared.command_stats.count_timed(meta.row, ending, took));
+        ending.into_iter().for_each(|ending| self.shared.statistics.count_timed_call(meta.row, ending, took));
         dispatch
     }
 
@@ -315,11 +316,15 @@ impl RespFrontend {
             Family::Server(ServerCommand::ConfigSet) if cluster_settings::is_named(argv) => {
                 self.set_cluster_settings(connection, argv, meta, core, now)
             }
-            Family::Server(ServerCommand::Debug) => {
-                Dispatch::Reply(debug::run(argv, &self.shared, core, others))
-            }
+            Family::Server(ServerCommand::Debug) => Dispatch::Reply(debug::run(
+                argv,
+                self.shared.startup.allows_debug(),
+                &*self.shared.host,
+                core,
+                others,
+            )),
             Family::Server(ServerCommand::QuartetMigration) => {
-                Dispatch::Reply(migration::run(connection, argv, &mut self.shared, core))
+                Dispatch::Reply(migration::run(connection, argv, core, &mut self.shared.core_inputs))
             }
             Family::Server(ServerCommand::QuartetFeed) => {
                 self.feed_command(connection, argv, meta, core, now)
@@ -328,7 +333,7 @@ impl RespFrontend {
                 Dispatch::Reply(connection.session_mut().sync.set(&argv[1..]))
             }
             Family::Server(ServerCommand::Sync) => {
-                self.rdb_transfers.begin(connection, &self.shared, core, now)
+                self.rdb_transfers.begin(connection, &self.shared.security, &*self.shared.host, core, now)
             }
             Family::Server(ServerCommand::Monitor) => {
                 Dispatch::Reply(self.monitors.add(connection, &mut self.outbox))
@@ -379,26 +384,39 @@ impl RespFrontend {
                 return Dispatch::Reply(Reply::OK);
             }
             Family::Connection(ConnectionCommand::Reset) => {
-                tracking::stop(connection.id(), &mut self.shared, &mut self.queues);
+                self.shared.tracking(&mut self.queues).stop(connection.id());
                 pubsub::unsubscribe_all(connection, core, now);
             }
             _ => {}
         }
-        let mut context = Context {
+        let context = Context {
             now,
             port: connection.peer().port,
             core,
             connections: &self.connections,
             siblings: others,
-            shared: &mut self.shared,
         };
         match row.family {
-            Family::Connection(ConnectionCommand::Tracking(command)) => {
-                Dispatch::Reply(tracking::run(connection, command, argv, &mut context, &mut self.queues))
+            Family::Connection(ConnectionCommand::Tracking(command)) => Dispatch::Reply(tracking::run(
+                connection,
+                command,
+                argv,
+                &context,
+                &mut self.shared.tracking(&mut self.queues),
+            )),
+            Family::Connection(command) => connection_commands::run(
+                connection,
+                command,
+                row,
+                argv,
+                &context,
+                &self.shared.security,
+                self.shared.statistics.board(),
+            ),
+            Family::Cluster(command) => {
+                Dispatch::Reply(cluster::run(command, argv, &context, &self.shared, self.me))
             }
-            Family::Connection(command) => connection_commands::run(connection, command, row, argv, &context),
-            Family::Cluster(command) => Dispatch::Reply(cluster::run(command, argv, &context, self.me)),
-            _ => Dispatch::Reply(server_commands::run(row, argv, &mut context)),
+            _ => Dispatch::Reply(server_commands::run(row, argv, &context, &mut self.shared)),
         }
     }
 
@@ -444,17 +462,20 @@ impl RespFrontend {
         core: &mut Core,
         now: Now,
     ) -> Dispatch {
-        cluster_settings::prepare(argv, &mut self.shared, core).map_or_else(Dispatch::Reply, |settings| {
-            crate::commands::change_log::settings(connection, &settings);
-            self.setting_changes.add(
-                Caller::waiting(connection, meta),
-                settings,
-                self.users_generation,
-                now.mono,
-            );
-            self.poll_pending_settings(core, now);
-            Dispatch::NoReply
-        })
+        cluster_settings::prepare(argv, core, |pairs| self.shared.set(pairs)).map_or_else(
+            Dispatch::Reply,
+            |settings| {
+                crate::commands::change_log::settings(connection, &settings);
+                self.setting_changes.add(
+                    Caller::waiting(connection, meta),
+                    settings,
+                    self.users_generation,
+                    now.mono,
+                );
+                self.poll_pending_settings(core, now);
+                Dispatch::NoReply
+            },
+        )
     }
 
     pub(super) fn poll_pending_settings(&mut self, core: &mut Core, now: Now) {
@@ -473,7 +494,7 @@ impl RespFrontend {
         core: &Core,
         now: Now,
     ) -> Dispatch {
-        self.user_changes.prepare(command, argv, &self.shared, core).map_or_else(
+        self.user_changes.prepare(command, argv, &self.shared.security, &*self.shared.host, core).map_or_else(
             Dispatch::Reply,
             |proposal| {
                 let caller = Caller::waiting(connection, meta);

@@ -258,12 +258,18 @@ impl RespFrontend {
 
     /// Shows a request that the driver passes to the core itself to the MONITOR clients.
     pub fn foreign_began(&mut self, command: &ForeignCommand) {
-        command.show(&self.shared, &mut self.monitors);
+        command.show(&*self.shared.host, &mut self.monitors);
     }
 
     /// Records such a request in the slow logs and the statistics, `total` after its arrival.
     pub fn foreign_ended(&mut self, command: &ForeignCommand, end: (&Outcome, &Achieved), total: Duration) {
-        command.record(end, total, &mut self.shared, self.tallies.http());
+        command.record(
+            end,
+            total,
+            self.shared.host.wall_ms(),
+            &mut self.shared.statistics,
+            self.tallies.http(),
+        );
     }
 }
 

@@ -48,7 +48,7 @@ impl RespFrontend {
         }
         let Some(found) = self.connections.get_mut(connection) else { return };
         if let Outcome::Done { reply: Reply::Error(error), .. } = &outcome {
-            access::log_script_error(&self.shared, found, error, now);
+            access::log_script_error(&self.shared.security, &*self.shared.host, found, error, now);
         }
         self.shared.trace.record_outcome(connection.0 >> INDEX_BITS, &outcome);
         if !self.shared.client_caches.is_empty() {
@@ -66,7 +66,7 @@ impl RespFrontend {
         if let Some(exec) = aborted
             && let Some(mut found) = self.connections.take(connection)
         {
-            self.rollbacks.abort(&mut found, request, *exec, &mut self.shared, &mut self.queues);
+            self.rollbacks.abort(&mut found, request, *exec, &mut self.shared.tracking(&mut self.queues));
             self.connections.put_back(found);
         }
     }
@@ -101,7 +101,7 @@ impl RespFrontend {
 
     fn write(&mut self, connection: &mut Connection, now: Now) {
         self.buffer_untracked_replies(connection, now);
-        self.shared.counts.error_replies += connection.report_errors(&mut self.shared.command_stats.errors);
+        self.shared.statistics.count_errors_of(connection);
         let Some(transport) = self.connections.transport(connection.id()) else { return };
         if self.corks.holds(connection, now.mono)
             || self.shared.client_caches.awaits_redirect(connection.id())
@@ -109,7 +109,7 @@ impl RespFrontend {
             return;
         }
         let n = connection.write(transport, now.mono);
-        self.shared.counts.output_bytes += n as u64;
+        self.shared.statistics.count_output(n);
         self.tallies.of(connection).output_bytes += n as u64;
         if !self.rdb_transfers.is_empty() {
             self.rdb_transfers.send_next_part(connection, &mut self.queues, now.mono);
@@ -155,10 +155,13 @@ impl RespFrontend {
         };
         // These are the node's own reads of stored scripts.
         if !matches!(table()[row].name, "function" | "script") {
-            self.shared.command_stats.count_timed(counted, ending, spent.execution);
+            self.shared.statistics.count_timed_call(counted, ending, spent.execution);
         }
-        self.shared.slow_log.record(LoggedCommand::of(connection, &table()[row], words), spent, now.wall_ms);
-        self.shared.latency.record(spent.execution, now.wall_ms);
+        self.shared.statistics.record_if_slow(
+            LoggedCommand::of(connection, &table()[row], words),
+            spent,
+            now.wall_ms,
+        );
         self.shared.hot_keys.record(&answered, spent.execution, now.mono);
         let tally = self.tallies.of(connection);
         tally.spent(spent.execution, spent.waited, spent.cause);
@@ -170,13 +173,19 @@ impl RespFrontend {
             }
             if is_wrapper || table()[row].takes_level() {
                 tally.answered(level);
-                self.shared.counts.answers_by_level[level as usize] += 1;
+                self.shared.statistics.count_answer(level);
             }
             // Excludes queueing time, which reflects the offered load and not the command's cost.
             self.admission.record(row, level, answered.served_by, now.mono - begun);
         }
         if let Some((calls, reply)) = answered.inner {
-            calls.record(connection, &reply, &mut self.shared, &mut self.monitors);
+            calls.record(
+                connection,
+                &reply,
+                &*self.shared.host,
+                &mut self.shared.statistics,
+                &mut self.monitors,
+            );
         }
     }
 

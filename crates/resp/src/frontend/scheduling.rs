@@ -195,7 +195,7 @@ impl RespFrontend {
                 0 => return Ok(()),
                 n => {
                     read += n;
-                    self.shared.counts.input_bytes += n as u64;
+                    self.shared.statistics.count_input(n);
                     self.tallies.of(connection).input_bytes += n as u64;
                 }
             }

@@ -88,7 +88,7 @@ impl RespFrontend {
 
     fn resume(&mut self, parked: Parked, core: &mut Core, others: &mut [Sibling<'_>], now: Now) {
         match parked {
-            Parked::Driver => self.outbox.set_figures(self.shared.figures.take()),
+            Parked::Driver => self.outbox.set_figures(self.shared.statistics.end_round()),
             Parked::Relayed(command) => self.run_forwarded(&command, core, others, now),
             Parked::Client(id) => {
                 let Some(mut connection) = self.connections.take(id) else { return };
@@ -130,10 +130,10 @@ impl RespFrontend {
         self.shared.metrics.statistics_rounds.inc();
         self.shared.metrics.stale_statistics_rounds.inc_by(is_stale.into());
         for parked in due {
-            self.shared.figures = Some(figures.clone());
+            self.shared.statistics.begin_round(figures.clone());
             self.resume(parked, core, &mut [], now);
         }
-        self.shared.figures = None;
+        self.shared.statistics.end_round();
         self.step_core_inputs(core, now);
     }
 
@@ -142,20 +142,20 @@ impl RespFrontend {
         self.post_figures(core, now);
         if round.detail == Detail::Clients {
             let clients = ListedClient::all(self.connections.iter(), now.mono);
-            self.shared.board.post_clients(self.layout.me, clients.collect());
+            self.shared.statistics.board().post_clients(self.layout.me, clients.collect());
         }
         self.outbox.send(by, SiblingMessage::FiguresPosted(self.layout.me, round));
     }
 
     pub(crate) fn post_figures(&mut self, core: &Core, now: Now) {
         self.add_to_totals();
-        self.shared.board.post(WorkerFigures::take(core, &self.connections, &self.shared, now));
+        self.shared.statistics.board().post(WorkerFigures::take(core, &self.connections, &self.shared, now));
     }
 
     /// Adds this frontend's tallies to the metrics, and its records to those of the node.
     pub(super) fn add_to_totals(&mut self) {
         self.tallies.add_to(&self.shared.metrics);
-        drop(self.shared.totals());
+        self.shared.statistics.publish();
     }
 
     /// At the first worker, begins a relayed command. Its reply will be among
@@ -216,19 +216,13 @@ impl RespFrontend {
         if let Dispatch::Reply(reply) = dispatch {
             return reply;
         }
-        let mut context = Context {
-            now,
-            port: Port::default(),
-            core,
-            connections: &self.connections,
-            siblings: others,
-            shared: &mut self.shared,
-        };
+        let context =
+            Context { now, port: Port::default(), core, connections: &self.connections, siblings: others };
         match row.family {
             Family::Connection(ConnectionCommand::ClientList) => {
-                connection_commands::client_list(None, argv, &context)
+                connection_commands::client_list(None, argv, &context, self.shared.statistics.board())
             }
-            _ => server_commands::run(row, argv, &mut context),
+            _ => server_commands::run(row, argv, &context, &mut self.shared),
         }
     }
 

@@ -8,8 +8,9 @@ use crate::connection::table::Connections;
 use crate::lock::{Mutex, locked};
 use crate::state::activity::ActivityHistory;
 use crate::state::command_stats::CommandStats;
-use crate::state::context::{Counts, Shared};
+use crate::state::context::Shared;
 use crate::state::latency::Latency;
+use crate::state::statistics::Counts;
 use crate::{Host, Resident};
 use node::{Core, CoreFigures, InfoStats};
 use proto::ids::{CoreId, NodeId};
@@ -62,8 +63,8 @@ impl WorkerFigures {
             clients: ClientFigures {
                 connected: connections.clone().count(),
                 paused: shared.pause.count(connections, now.mono),
-                counts: shared.counts,
-                rates: shared.rates.per_second,
+                counts: shared.statistics.counts(),
+                rates: shared.statistics.rates(),
                 tracking: shared.client_caches.counts(),
             },
         }

@@ -1,65 +1,38 @@
-//! The state available to command handlers: the node, the clock, the settings and the other
-//! connections.
+//! The state of a frontend that commands use, and the context in which a command runs.
+//!
+//! Only the frontend and the dispatcher in `commands::server_commands` may change all of
+//! [`Shared`]. A handler gets the [`Context`], which it cannot change, and each part that it
+//! changes as a parameter of its own. Reports such as INFO borrow the whole immutably.
 
 use super::client_cache::ClientCaches;
-use super::command_stats::CommandStats;
 use super::hot_keys::HotKeys;
-use super::latency::Latency;
-use super::rates::Rates;
 use super::settings::Settings;
 use super::slow_log::SlowLog;
+use super::startup::Startup;
+use super::statistics::Statistics;
 use super::trace::Trace;
+use crate::admission::accept::Rejections;
+use crate::admission::queues::Queues;
 use crate::commands::backup::Backups;
 use crate::commands::pause::Pause;
 use crate::commands::scripts::ScriptCache;
+use crate::commands::tracking::Tracking;
 use crate::connection::Connection;
 use crate::connection::buffers::Buffers;
 use crate::connection::table::Connections;
 use crate::lock::locked;
-use crate::node_wide::figures::{Board, NodeFigures, Totals, WorkerFigures};
+use crate::node_wide::figures::{Board, NodeFigures, WorkerFigures};
 use crate::security::Security;
 use crate::security::users::log::MAX_LEN_SETTING;
 use crate::{Host, NodeSetup, Port, Sentinel, Sibling};
 use bytes::Bytes;
-use core::net::SocketAddr;
-use node::{Core, InfoStats, WholeNode};
+use node::{Core, WholeNode};
 use observe::metrics::Metrics;
 use proto::ids::CoreId;
-use proto::level::Level;
 use proto::reply::Reply;
-use proto::time::{Mono, Now};
-use std::sync::{Arc, MutexGuard};
+use proto::time::Now;
+use std::sync::Arc;
 use worker::io::Input;
-
-/// The counters of INFO, since the start.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Counts {
-    pub commands_processed: u64,
-    pub connections_received: u64,
-    pub connections_refused: u64,
-    pub input_bytes: u64,
-    pub output_bytes: u64,
-    pub error_replies: u64,
-    /// Replies served from the state, by the level achieved.
-    pub answers_by_level: [u64; Level::ALL.len()],
-}
-
-impl Counts {
-    /// Combines each counter with its counterpart in `other`.
-    pub(crate) fn with(self, other: Counts, both: fn(u64, u64) -> u64) -> Counts {
-        Counts {
-            commands_processed: both(self.commands_processed, other.commands_processed),
-            connections_received: both(self.connections_received, other.connections_received),
-            connections_refused: both(self.connections_refused, other.connections_refused),
-            input_bytes: both(self.input_bytes, other.input_bytes),
-            output_bytes: both(self.output_bytes, other.output_bytes),
-            error_replies: both(self.error_replies, other.error_replies),
-            answers_by_level: std::array::from_fn(|at| {
-                both(self.answers_by_level[at], other.answers_by_level[at])
-            }),
-        }
-    }
-}
 
 /// Shared by all connections of one worker.
 #[derive(Debug)]
@@ -72,42 +45,18 @@ pub(crate) struct Shared {
     pub host: Arc<dyn Host>,
     /// CONFIG.
     pub settings: Settings,
-    /// The maximum number of clients, across all frontends.
-    pub max_clients: usize,
     /// The counters.
     pub metrics: Arc<Metrics>,
-    /// When the frontend started.
-    pub started: Mono,
-    /// Random for each start, like Redis's `run_id`.
-    pub run_id: String,
-    /// The address of the node's own port.
-    pub listening: SocketAddr,
-    /// This frontend's counters.
-    pub counts: Counts,
-    /// The totals of all frontends at the last CONFIG RESETSTAT.
-    pub counts_before: Counts,
+    /// What was fixed when the node started.
+    pub startup: Startup,
+    /// INFO, SLOWLOG and LATENCY.
+    pub statistics: Statistics,
     /// The bytes that clients hold.
     pub buffers: Buffers,
-    /// Commands, input bytes and output bytes per second.
-    pub rates: Rates,
-    /// The core's counters as they were at CONFIG RESETSTAT.
-    pub figures_before: InfoStats,
-    /// Whether DEBUG may stall the node.
-    pub allows_debug: bool,
     /// The script cache.
     pub scripts: ScriptCache,
     /// CLIENT PAUSE.
     pub pause: Pause,
-    /// SLOWLOG.
-    pub slow_log: SlowLog,
-    /// The figures of all workers.
-    pub board: Arc<Board>,
-    /// Their sums, while a command runs that has waited for them.
-    pub figures: Option<Arc<NodeFigures>>,
-    /// The spikes for LATENCY that are not yet in the node's totals.
-    pub latency: Latency,
-    /// The same for the statistics by command and by error.
-    pub command_stats: CommandStats,
     /// HOTKEYS.
     pub hot_keys: HotKeys,
     /// CLIENT TRACKING.
@@ -127,14 +76,13 @@ pub(crate) struct Common {
     pub slow_log: SlowLog,
     pub buffers: Buffers,
     pub board: Arc<Board>,
-    pub started: Mono,
-    pub run_id: String,
+    pub startup: Startup,
 }
 
 impl Shared {
     /// Combines the figures that the workers have posted last.
     pub(crate) fn node_figures(&self) -> NodeFigures {
-        self.board.combine(self.slow_log.worst(self.host.wall_ms()))
+        self.statistics.combine(self.host.wall_ms())
     }
 
     pub(crate) fn new(setup: &NodeSetup, common: Common) -> Shared {
@@ -144,24 +92,12 @@ impl Shared {
             host: setup.host.clone(),
             metrics: setup.metrics.clone(),
             settings: common.settings,
-            slow_log: common.slow_log,
+            startup: common.startup,
+            statistics: Statistics::new(common.slow_log, common.board),
             buffers: common.buffers,
-            board: common.board,
-            figures: None,
-            max_clients: setup.max_clients,
-            started: common.started,
-            run_id: common.run_id,
-            listening: setup.listening,
-            counts: Default::default(),
-            counts_before: Default::default(),
-            rates: Default::default(),
             hot_keys: Default::default(),
-            figures_before: Default::default(),
-            allows_debug: setup.allows_debug,
             scripts: ScriptCache::new(setup.host.cpu_clock()),
             pause: Default::default(),
-            latency: Default::default(),
-            command_stats: Default::default(),
             client_caches: Default::default(),
             trace: Default::default(),
             backups: Default::default(),
@@ -172,18 +108,19 @@ impl Shared {
     /// CONFIG SET, for settings that are local to this node.
     pub(crate) fn set(&mut self, pairs: &[Bytes]) -> Reply {
         let reply = self.settings.set(pairs);
-        self.slow_log.follow(&self.settings);
-        self.latency.follow(&self.settings);
+        self.statistics.configure(&self.settings);
         locked(&self.security.users.log).set_max_len(self.settings.number(MAX_LEN_SETTING));
         reply
     }
 
-    /// The node's records, including all of this worker.
-    pub(crate) fn totals(&mut self) -> MutexGuard<'_, Totals> {
-        let mut totals = self.board.totals();
-        totals.latency.collect(&mut self.latency);
-        totals.command_stats.collect(&mut self.command_stats);
-        totals
+    /// The parts that the admission of a client uses.
+    pub(crate) fn rejections(&mut self) -> Rejections<'_> {
+        Rejections { startup: &self.startup, metrics: &self.metrics, statistics: &mut self.statistics }
+    }
+
+    /// The parts that CLIENT TRACKING changes.
+    pub(crate) fn tracking<'a>(&'a mut self, queues: &'a mut Queues) -> Tracking<'a> {
+        Tracking::new(&mut self.client_caches, &mut self.core_inputs, queues)
     }
 
     /// Takes over another worker's part of the node-wide state, before a command on all workers.
@@ -195,16 +132,14 @@ impl Shared {
     /// Copies the settings that such a command changed on another worker.
     pub(crate) fn follow(&mut self, other: &Shared) {
         self.settings.clone_from(&other.settings);
-        self.slow_log.follow(&self.settings);
-        self.latency.follow(&self.settings);
+        self.statistics.configure(&self.settings);
         self.trace.follow(&other.trace);
         self.pause = other.pause;
-        self.counts_before = other.counts_before;
-        self.figures_before = other.figures_before;
+        self.statistics.follow(&other.statistics);
     }
 }
 
-/// The context of one command.
+/// When and where a command runs.
 pub(crate) struct Context<'a> {
     /// Both clocks.
     pub now: Now,
@@ -216,8 +151,6 @@ pub(crate) struct Context<'a> {
     pub connections: &'a Connections,
     /// The other workers, if they are borrowed (`node_wide`).
     pub siblings: &'a [Sibling<'a>],
-    /// Shared by all connections.
-    pub shared: &'a mut Shared,
 }
 
 impl<'a> Context<'a> {
@@ -234,16 +167,16 @@ impl<'a> Context<'a> {
     }
 
     /// The figures of the command's round. Without one, the workers at hand post theirs now.
-    pub(crate) fn figures(&self) -> Arc<NodeFigures> {
-        self.shared.figures.clone().unwrap_or_else(|| {
-            let board = &self.shared.board;
+    pub(crate) fn figures(&self, shared: &Shared) -> Arc<NodeFigures> {
+        shared.statistics.round().cloned().unwrap_or_else(|| {
+            let board = shared.statistics.board();
             for Sibling { core, frontend } in self.siblings {
                 board.post(WorkerFigures::take(core, frontend.connections(), frontend.shared(), self.now));
             }
-            let mut own = WorkerFigures::take(self.core, self.connections, self.shared, self.now);
+            let mut own = WorkerFigures::take(self.core, self.connections, shared, self.now);
             own.clients.connected += 1; // the caller
             board.post(own);
-            Arc::new(self.shared.node_figures())
+            Arc::new(shared.node_figures())
         })
     }
 

@@ -1,6 +1,7 @@
 //! The state that the connections of one worker share.
 //!
 //! * `context`: `Shared`, which holds all of it, and the `Context` that command handlers receive.
+//! * `startup`: what is fixed when the node starts. `statistics`: counters and records of commands.
 //! * `settings`: the parameters of CONFIG.
 //! * `activity`: the request counts of the dashboard's charts.
 //! * `slow_log`, `peaks`, `latency`, `rates`: the records behind SLOWLOG, LATENCY and the rates in
@@ -20,5 +21,7 @@ pub(super) mod script_diagnostics;
 mod setting_values;
 pub(super) mod settings;
 pub(super) mod slow_log;
+pub(super) mod startup;
+pub(super) mod statistics;
 pub(super) mod tallies;
 pub(super) mod trace;
