@@ -55,24 +55,10 @@ use worker::network::Outbox;
 use worker::siblings::{DirectRead, DirectReadResult, WorkerMessage};
 use worker::time::Clock;
 
-/// What decides whether a read is direct: the worker's facts, to which it dereferences, and the
-/// running replicas.
-pub(crate) struct ReadEnv<'a> {
-    pub(crate) facts: &'a Facts,
-    pub(crate) groups: &'a mut GroupMap<Group>,
-}
-
-impl std::ops::Deref for ReadEnv<'_> {
-    type Target = Facts;
-
-    fn deref(&self) -> &Facts {
-        self.facts
-    }
-}
-
 /// The state from which direct reads are served.
 pub(crate) struct ReadContext<'a> {
-    pub(crate) env: ReadEnv<'a>,
+    pub(crate) facts: &'a Facts,
+    pub(crate) groups: &'a mut GroupMap<Group>,
     pub(crate) dirty: &'a mut GroupSet,
     pub(crate) clock: &'a mut Clock,
     pub(crate) outputs: &'a mut Outputs,
@@ -185,18 +171,18 @@ impl DirectReads {
     /// At the start of a flush, serves the queued requests that qualify for the fast path and
     /// passes the rest to the coordinator.
     pub(crate) fn serve_queued_requests(&mut self, ctx: &mut ReadContext<'_>) {
-        prefetch_queued(&ctx.env.routing, ctx.env.groups, &self.arrived, &self.forwarded_reads);
+        prefetch_queued(&ctx.facts.routing, ctx.groups, &self.arrived, &self.forwarded_reads);
         self.serve_forwarded_reads(ctx);
         let mut arrived = std::mem::take(&mut self.arrived);
         ctx.outputs.out.reserve(arrived.len());
         for (connection, request, body) in arrived.drain(..) {
             match self.as_direct_read(ctx, connection, &body) {
-                Some((direct, read)) if !ctx.env.layout.has(direct.group) => {
-                    self.ask_sibling(ctx.env.facts, (direct, read.clone()), (connection, request, body));
+                Some((direct, read)) if !ctx.facts.layout.has(direct.group) => {
+                    self.ask_sibling(ctx.facts, (direct, read.clone()), (connection, request, body));
                 }
                 direct => match direct.and_then(|(direct, read)| ctx.read_directly(direct, read)) {
                     Some(found) => ctx.answer_directly(connection, request, body.wants_token, found),
-                    None => self.take_slow_path(ctx.env.facts, ctx.coordinator, connection, request, body),
+                    None => self.take_slow_path(ctx.facts, ctx.coordinator, connection, request, body),
                 },
             }
         }
@@ -210,7 +196,7 @@ impl DirectReads {
         let mut forwarded = std::mem::take(&mut self.forwarded_reads);
         for (group, read) in forwarded.drain(..) {
             let Some(found) = ctx.read_for_peer(group, &read) else {
-                forwarded_read(ctx.env.groups, ctx.dirty, &mut ctx.outputs.outbox, group, read);
+                forwarded_read(ctx.groups, ctx.dirty, &mut ctx.outputs.outbox, group, read);
                 continue;
             };
             reached(Mark::ForwardedReadAnsweredDirectly);
@@ -222,20 +208,20 @@ impl DirectReads {
     /// Returns the read, unless the request or its connection requires the slow path.
     fn as_direct_read<'a>(
         &self,
-        ReadContext { env, coordinator, .. }: &ReadContext<'_>,
+        ReadContext { facts, groups, coordinator, .. }: &ReadContext<'_>,
         connection: ConnectionId,
         body: &'a Request,
     ) -> Option<(DirectRead, &'a Read)> {
         let Command::Read { slot, read } = &body.command else { return None };
-        let group = env.routing.shard_of(*slot).group();
-        let level = Shortcut::DirectRead.level_for(body, &env.routing)?;
-        let is_here = match (level, env.layout.has(group)) {
-            (Level::Linearizable, true) => env.groups.get(&group)?.view().serves,
-            (Level::Linearizable, false) => env.routing.group_leader(group)?.1 == env.me,
-            (_, is_own) => is_own || env.routing.replicas(group).contains(&env.me),
+        let group = facts.routing.shard_of(*slot).group();
+        let level = Shortcut::DirectRead.level_for(body, &facts.routing)?;
+        let is_here = match (level, facts.layout.has(group)) {
+            (Level::Linearizable, true) => groups.get(&group)?.view().serves,
+            (Level::Linearizable, false) => facts.routing.group_leader(group)?.1 == facts.me,
+            (_, is_own) => is_own || facts.routing.replicas(group).contains(&facts.me),
         };
         let is_plain = is_here
-            && env.config.fast_paths.has(FastPath::DirectReads)
+            && facts.config.fast_paths.has(FastPath::DirectReads)
             && !coordinator.may_delay(group, read, &body.ladder)
             && !read.is_keyspace_read()
             && !read.needs_seed();
@@ -319,11 +305,11 @@ impl DirectReads {
                 }
                 None => {
                     reached(Mark::SiblingReadSentBack);
-                    ctx.coordinator.request(connection, request, body, &ctx.env.routing);
+                    ctx.coordinator.request(connection, request, body, &ctx.facts.routing);
                 }
             }
             if is_last {
-                self.release_behind(ctx.env.facts, ctx.coordinator, connection);
+                self.release_behind(ctx.facts, ctx.coordinator, connection);
             }
         }
     }
@@ -344,9 +330,9 @@ impl DirectReads {
 
 impl ReadContext<'_> {
     fn read_for_peer(&self, group: GroupId, read: &PendingRead) -> Option<DirectReadResult> {
-        let shard = self.env.groups.get(&group)?.shard()?;
+        let shard = self.groups.get(&group)?.shard()?;
         // The leader keeps track of the keys of a WATCH.
-        let is_plain = self.env.config.fast_paths.has(FastPath::DirectReads)
+        let is_plain = self.facts.config.fast_paths.has(FastPath::DirectReads)
             && read.dots.is_empty()
             && !read.read.is_keyspace_read()
             && !matches!(read.read, Read::Key(KeyRead::Versions { .. }))
@@ -368,20 +354,20 @@ impl ReadContext<'_> {
         DirectRead { group: id, level, session, uses_cut }: DirectRead,
         read: &Read,
     ) -> Option<DirectReadResult> {
-        let group = self.env.groups.get(&id)?;
+        let group = self.groups.get(&id)?;
         let shard = group.shard()?;
-        let is_stale = self.env.config.planted.is(Planted::LeaseByAnEarlierClock);
+        let is_stale = self.facts.config.planted.is(Planted::LeaseByAnEarlierClock);
         let may_answer = match level {
             Level::Linearizable => {
-                group.is_newest_at(if is_stale { self.env.stepped_at } else { self.env.now.mono })
+                group.is_newest_at(if is_stale { self.facts.stepped_at } else { self.facts.now.mono })
             }
             Level::Sequential => true,
             Level::Causal | Level::Eventual => !self.tentative.has_overlay(id, read, shard),
         };
-        if !may_answer || !self.env.time.is_known_for_logs() || shard.is_locked(read) {
+        if !may_answer || !self.facts.time.is_known_for_logs() || shard.is_locked(read) {
             return None;
         }
-        let now_ms = self.clock.peek(self.env.now.wall_ms).max(shard.last()).wall_ms();
+        let now_ms = self.clock.peek(self.facts.now.wall_ms).max(shard.last()).wall_ms();
         let safe = if uses_cut { self.time_at_cut((id, shard), session, read)? } else { shard.last() };
         if matches!(level, Level::Sequential | Level::Causal) && safe < session
             || query::needs_empty_entry(shard.state(), now_ms, read)
@@ -389,21 +375,22 @@ impl ReadContext<'_> {
         {
             return None;
         }
-        let timer = self.env.config.execution_clock.start();
+        let timer = self.facts.config.execution_clock.start();
         let answered = Some(query::serve_within_limit(shard, now_ms, read))
             .filter(|answered| answered.dots.is_empty())?;
         let execution = timer.stop();
         reached(Mark::ReadAnsweredDirectly);
-        let is_capped = uses_cut && !self.env.config.planted.is(Planted::VersionNotCapped);
+        let is_capped = uses_cut && !self.facts.config.planted.is(Planted::VersionNotCapped);
         let seen = if is_capped { answered.seen.min(safe) } else { answered.seen };
         let session = if level == Level::Eventual { session } else { session.max(seen) };
         let as_of = if level == Level::Sequential { session } else { safe };
         let age_ms = if level == Level::Linearizable {
             0
         } else {
-            self.env.now.wall_ms.saturating_sub(safe.wall_ms())
+            self.facts.now.wall_ms.saturating_sub(safe.wall_ms())
         };
-        let certificate = Certificate { version: answered.version, as_of, served_by: self.env.me, execution };
+        let certificate =
+            Certificate { version: answered.version, as_of, served_by: self.facts.me, execution };
         let reply = answered.reply;
         let lookups = answered.lookups;
         Some(DirectReadResult { reply, certificate, level, session, safe, age_ms, lookups })

@@ -43,24 +43,24 @@ impl ReadBundles {
 
     #[inline(never)]
     fn send_and_serve(&mut self, ctx: &mut ReadContext<'_>) {
-        for (to, bundle) in ctx.coordinator.take_bundles(&ctx.env.routing, &ctx.outputs.outbox) {
+        for (to, bundle) in ctx.coordinator.take_bundles(&ctx.facts.routing, &ctx.outputs.outbox) {
             match to == ctx.outputs.outbox.coordinator() {
                 true => self.queue(to, bundle),
                 false => ctx.outputs.outbox.send(to.node(), Message::ReadBundle(bundle)),
             }
         }
-        prefetch_bundles(ctx.env.groups, &self.0);
+        prefetch_bundles(ctx.groups, &self.0);
         self.0.drain(..).for_each(|(from, bundle)| serve(ctx, from, bundle));
     }
 }
 
 fn serve(ctx: &mut ReadContext<'_>, from: CoordinatorId, bundle: ReadBundle) {
     let ReadBundle { incarnation, kind, at, deadline_ms, parts } = bundle;
-    let now = ctx.env.now;
+    let now = ctx.facts.now;
     let min_expiry_time_ms = at.wall_ms();
     // A direct read evaluates expiry by the clock, which rejects a time that is too far ahead.
     let may_be_direct =
-        ctx.clock.merge_session(at, now.wall_ms) && ctx.env.config.fast_paths.has(FastPath::DirectReads);
+        ctx.clock.merge_session(at, now.wall_ms) && ctx.facts.config.fast_paths.has(FastPath::DirectReads);
     let mut reply =
         BundleReply { incarnation, kind, parts: Vec::with_capacity(parts.len()), values: Vec::new() };
     let mut room_bytes = MAX_BUNDLE_BYTES;
@@ -70,12 +70,12 @@ fn serve(ctx: &mut ReadContext<'_>, from: CoordinatorId, bundle: ReadBundle) {
             if let Some(found) = add(&mut reply, &mut room_bytes, id, found) {
                 ctx.outputs.outbox.answer(from, read_reply(incarnation, id, found));
             }
-        } else if ctx.env.layout.has(group) {
+        } else if ctx.facts.layout.has(group) {
             reached(Mark::BundlePartWaits);
             let deadline = now.mono + Duration::from_millis(deadline_ms.min(MAX_DEADLINE_MS));
             let read = PendingRead::new(from, incarnation, id, deadline, read);
             forwarded_read(
-                ctx.env.groups,
+                ctx.groups,
                 ctx.dirty,
                 &mut ctx.outputs.outbox,
                 group,
@@ -85,7 +85,7 @@ fn serve(ctx: &mut ReadContext<'_>, from: CoordinatorId, bundle: ReadBundle) {
             // The sender did not know how many workers this node has.
             let demand = ReadRequirement::EverythingAt { after_write: 0, dots: Dots::NONE, at };
             let message = Message::ForwardRead { group, id, incarnation, demand, deadline_ms, read };
-            ctx.outputs.outbox.post(ctx.env.layout.core_of(group), WorkerMessage::Message(from, message));
+            ctx.outputs.outbox.post(ctx.facts.layout.core_of(group), WorkerMessage::Message(from, message));
         }
     }
     if !reply.parts.is_empty() {

@@ -105,7 +105,7 @@ pub(crate) fn serve_pulls(
         watch_sources.history_bytes().unwrap_or_else(|| history_bytes(facts, replicas, memory));
     let page_bytes = facts.config.watch_page_bytes;
     let Some(group) = replicas.groups.get_mut(&id).filter(|_| facts.time.is_known_for_logs()) else { return };
-    let mut ctx = SourceContext { now: facts.now, clock: clock, outbox: outbox, history_bytes, page_bytes };
+    let mut ctx = SourceContext { now: facts.now, clock, outbox, history_bytes, page_bytes };
     if watch_sources.serve(id, group, &mut ctx) {
         replicas.dirty.insert(id);
     }

@@ -249,7 +249,7 @@ fn is_under_replicated(status: &Status, shard: &ShardStatus) -> bool {
         .filter(|node| node.may_vote && node.leaving != "removed" && node.replaced_by.is_none());
     let up = status.nodes.iter().filter(|node| node.responds());
     let voters = up.filter(|node| shard.replicas.contains(&node.id) && !shard.learners.contains(&node.id));
-    voters.count() < members.count().min(status.replication_factor as usize)
+    voters.count() < members.count().min(status.replication_factor)
 }
 
 /// The resources that the process uses.

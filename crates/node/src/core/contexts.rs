@@ -4,7 +4,7 @@
 //! next to the component (`GroupContext` in `group`, for example).
 
 use crate::core::Core;
-use crate::direct_reads::{DirectReads, ReadContext, ReadEnv};
+use crate::direct_reads::{DirectReads, ReadContext};
 use crate::disk::snapshot_files::SnapshotContext;
 use crate::transfers::{TransferContext, Transfers};
 use group::eviction::{Eviction, EvictionContext};
@@ -47,7 +47,8 @@ impl Core {
     pub(super) fn with_reads(&mut self, body: impl FnOnce(&mut DirectReads, &mut ReadContext<'_>)) {
         let env = &mut self.env;
         let mut ctx = ReadContext {
-            env: ReadEnv { facts: &env.facts, groups: &mut env.replicas.groups },
+            facts: &env.facts,
+            groups: &mut env.replicas.groups,
             dirty: &mut env.replicas.dirty,
             clock: &mut env.clock,
             outputs: &mut env.outputs,

@@ -221,13 +221,22 @@ impl Core {
             ready: self.is_ready(),
             stopping: self.shutdown.is_stopping(),
             nodes: env.facts.metadata.members.keys().map(|node| self.node_status(*node, now)).collect(),
-            shards: env.facts.routing.map().shards.iter().map(|placement| self.shard_status(placement)).collect(),
+            shards: env
+                .facts
+                .routing
+                .map()
+                .shards
+                .iter()
+                .map(|placement| self.shard_status(placement))
+                .collect(),
             metadata: env.replicas.groups.get(&GroupId::METADATA).map(|group| self.group_status(group)),
             metadata_placement: Some(self.metadata_placement()),
             rebuilding: env.replicas.rebuilding.len(),
             taking_over: self.taking_over(),
             catching_up: self.catching_up(),
-            outdated_users_on: numbers(self.revocations.members_with_outdated_users(&env.facts, &env.outputs.outbox)),
+            outdated_users_on: numbers(
+                self.revocations.members_with_outdated_users(&env.facts, &env.outputs.outbox),
+            ),
             data_bytes: self.allocated_bytes() + self.unresolved_bytes(),
             memory: self.memory_parts(),
             weight_bytes: env.replicas.data_bytes(),
@@ -304,7 +313,11 @@ impl Core {
             http: member.http.to_string(),
             peer: member.peer.to_string(),
             incarnation: member.incarnation.0,
-            newest_protocol: if id == env.facts.me { Some(offered_version(&env.facts)) } else { env.facts.peers.speaks(id) },
+            newest_protocol: if id == env.facts.me {
+                Some(offered_version(&env.facts))
+            } else {
+                env.facts.peers.speaks(id)
+            },
             state: state.to_owned(),
             heard_ms_ago,
             round_trip: self.round_trip_status(id).filter(|_| state != "silent"),
@@ -319,7 +332,9 @@ impl Core {
                 _ => "no",
             }
             .to_owned(),
-            replaced_by: env.facts.metadata
+            replaced_by: env
+                .facts
+                .metadata
                 .sharing_address(id)
                 .find(|new| !env.facts.answers(id) && env.facts.answers(*new))
                 .map(|new| new.0),
@@ -342,7 +357,12 @@ impl Core {
             replicas: numbers(placement.replicas.iter().copied()),
             leader: self.known_leader(placement.shard.group()).map(|leader| leader.0),
             rebuilding: self.env.replicas.rebuilding.contains(placement.shard.group()),
-            local: self.env.replicas.groups.get(&placement.shard.group()).map(|group| self.group_status(group)),
+            local: self
+                .env
+                .replicas
+                .groups
+                .get(&placement.shard.group())
+                .map(|group| self.group_status(group)),
         }
     }
 
