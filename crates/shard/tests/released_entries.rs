@@ -26,8 +26,11 @@ fn fixture(name: &str) -> Vec<u8> {
     std::fs::read(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures").join(name)).expect(name)
 }
 
+/// The words of a line, in which `<9B>` stands for a word of that many bytes.
 fn words(line: &str) -> Vec<Bytes> {
-    line.split(' ').map(|word| Bytes::copy_from_slice(word.as_bytes())).collect()
+    let length = |word: &str| word.strip_prefix('<')?.strip_suffix("B>")?.parse().ok();
+    let expanded = |word: &str| length(word).map_or(word.to_owned(), |length| "x".repeat(length));
+    line.split(' ').map(|word| expanded(word).into()).collect()
 }
 
 /// Compares lines with those of a fixture, and reports the first that differs.
