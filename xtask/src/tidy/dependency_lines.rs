@@ -60,8 +60,16 @@ fn explained_name(line: &str) -> Option<&str> {
 fn declared(manifest: &str) -> Vec<&str> {
     sections(manifest)
         .filter(|(section, _, line)| *section == "workspace.dependencies" && !line.contains("path ="))
-        .filter_map(|(_, _, line)| line.split_once('=').map(|(name, _)| name.trim()))
+        .filter_map(|(_, _, line)| package_of(line))
         .collect()
+}
+
+/// The package of a dependency line, which may give it another name.
+fn package_of(line: &str) -> Option<&str> {
+    match line.split_once("package = \"") {
+        Some((_, rest)) => rest.split('"').next(),
+        None => line.split_once('=').map(|(name, _)| name.trim()),
+    }
 }
 
 /// Dependency lines of a member's manifest that do not inherit.

@@ -2,8 +2,8 @@
 //!
 //! Planted bugs are behind the feature `planted`. Cargo unifies the features of everything that it
 //! builds together, but uses dev-dependencies only for the tests of their own package. So nothing
-//! may enable it except a dev-dependency of a package whose tests plant bugs, and the product's outer crates must not
-//! declare it.
+//! may enable it except a dev-dependency of a package whose tests plant bugs, and the product's
+//! outer crates must not declare it.
 
 use std::collections::BTreeSet;
 
