@@ -67,7 +67,7 @@ pub fn core_frames(bytes: &[u8]) {
     let mut cluster = Cluster::stopped(3, 4);
     cluster.configure =
         |config| config.segment_sizes = SegmentSizes { first_bytes: 64 << 10, largest_bytes: 1 << 20 };
-    cluster.ignores_removal = true;
+    cluster.allows_intended_stops = true;
     // Every frame that the node sends must decode for this filter, and then goes nowhere.
     cluster.lost = Some(Box::new(|_| true));
     cluster.cut = Some(0);
