@@ -18,6 +18,7 @@ mod document;
 mod editor;
 mod lock;
 mod meter;
+mod office;
 mod profile;
 mod queue;
 mod report;
@@ -25,6 +26,7 @@ mod session;
 
 use crate::clients::client::{CallError, CallResult, Client};
 use crate::clients::style::Style;
+use crate::faults::sickness::Sickness;
 use crate::world::World;
 use crate::world::random::Random;
 use proto::slots::slot_of;
@@ -67,6 +69,8 @@ pub enum Actor {
     Archive,
     /// JSON documents whose members, counters and arrays are edited at several levels and nodes.
     Profile,
+    /// Caches, watches, scripts, users and settings at every node of a cluster with a sick node.
+    Office,
 }
 
 /// The actors of a world.
@@ -80,12 +84,15 @@ pub struct ActorParams {
     pub is_uneven: bool,
     /// Whether the faults are only those that `checkers::availability` knows.
     pub requires_availability: bool,
+    /// The lasting fault, if the world has one instead of a plan of faults.
+    pub sickness: Option<Sickness>,
 }
 
 impl fmt::Display for ActorParams {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:?}, think {} ms", self.actors, self.think_ns / 1_000_000)?;
         f.write_str(if self.is_uneven { ", uneven keys" } else { "" })?;
+        self.sickness.iter().try_for_each(|sickness| write!(f, ", {sickness}"))?;
         f.write_str(if self.requires_availability { ", availability checked" } else { "" })
     }
 }
@@ -99,6 +106,7 @@ struct Deployment {
     is_uneven: bool,
     /// Whether its budget for bookkeeping is so small that histories are compacted.
     compacts: bool,
+    sickness: Option<Sickness>,
 }
 
 impl Deployment {
@@ -120,7 +128,9 @@ struct Launcher<'a> {
 
 impl Launcher<'_> {
     fn style(&mut self) -> Style {
-        self.common.vary(&mut self.random)
+        let style = self.common.vary(&mut self.random);
+        // A client of a dead node could not have brought its session to another.
+        Style { changes_nodes: style.changes_nodes && self.deployment.sickness.is_none(), ..style }
     }
 
     /// Starts a task at any node.
@@ -169,7 +179,7 @@ impl World {
         let nodes = self.nodes();
         let is_uneven = params.is_uneven;
         let deployment =
-            Deployment { nodes, is_fully_replicated: self.params.replicas >= nodes, is_uneven, compacts };
+            Deployment { nodes, is_fully_replicated: self.params.replicas >= nodes, is_uneven, compacts, sickness: params.sickness };
         for (number, &actor) in (self.params.workload.clients..).zip(&params.actors) {
             if self.params.limits.only_clients.as_ref().is_some_and(|only| !only.contains(&number)) {
                 continue;
@@ -192,6 +202,7 @@ impl World {
                 Actor::Audit => audit::launch,
                 Actor::Archive => archive::launch,
                 Actor::Profile => profile::launch,
+Actor::Office => office::launch,
             };
             launch(&mut Launcher { world: self, random, deployment, common });
         }

@@ -43,6 +43,7 @@ mod resolved;
 mod retried;
 mod sequentiality;
 mod sessions;
+pub(crate) mod sick_node;
 pub(crate) mod single_origin;
 mod traffic;
 mod used_ids;

@@ -40,6 +40,8 @@ pub struct Call {
     /// The error with which it finds its key absent, if its program expects that, and a session
     /// that has seen the key.
     absence: Option<(&'static str, Option<u64>)>,
+    /// Whether its program expects any error, and a closed connection.
+    may_fail: bool,
 }
 
 impl Call {
@@ -112,6 +114,16 @@ impl Call {
     /// must find the key in the session by which it was `seen`.
     pub fn unless_absent(self, error: &'static str, seen: Option<u64>) -> Call {
         Call { absence: Some((error, seen)), ..self }
+    }
+
+    /// Allows any error, and the end of its connection.
+    pub fn expecting_errors(self) -> Call {
+        Call { may_fail: true, ..self }
+    }
+
+    /// Whether it does.
+    pub fn may_fail(&self) -> bool {
+        self.may_fail
     }
 
     /// Whether this reply says that a weak call, or the first command of its transaction, found no

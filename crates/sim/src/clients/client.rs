@@ -364,6 +364,7 @@ impl Client {
         };
         self.handle.error_texts.borrow_mut().push(error.clone());
         match kind {
+            _ if call.may_fail() => {}
             ErrorKind::Invalid | ErrorKind::Level => {
                 let is_oversized =
                     call.commands().iter().flatten().any(|word| word.len() > MAX_ARGUMENT_BYTES);

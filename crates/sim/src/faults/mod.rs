@@ -4,6 +4,7 @@
 //! * `inject`: carries out the plan. `affected`: the nodes that a fault affects at present.
 //! * `timeline`: when the faults occurred.
 //! * `outages`: long outages, and second faults and slow links during a return.
+//! * `sickness`: one node that half works for the whole run.
 //! * `disk`: lost, corrupt and misdirected data.
 //! * `silent_links`: link faults that neither end is notified of.
 //! * `membership`: nodes that join, leave or are lost. `replica_moves`: replicas that move between
@@ -19,6 +20,7 @@ pub mod membership;
 pub(crate) mod outages;
 pub mod regions;
 pub(crate) mod replica_moves;
+pub mod sickness;
 pub mod silent_links;
 pub(crate) mod timeline;
 pub mod upgrade;

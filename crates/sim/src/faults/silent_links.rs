@@ -1,5 +1,5 @@
 //! Link faults that neither end is notified of: frames that are delayed and arrive in a burst,
-//! frames that are dropped while the link is up, and late vote requests.
+//! frames that are dropped while the link is up, lost packets, and late vote requests.
 //!
 //! Unlike the partitions in `world::network`, these appear to a node only as silence or a flood.
 //! Real causes are a full queue in a switch, a half-open connection, or a slow reader.
@@ -18,6 +18,28 @@ use bytes::Bytes;
 /// election timeout.
 const MAX_VOTE_DELAY_NS: u64 = 600 * MILLISECOND;
 
+/// TCP's shortest wait before it sends a lost packet again. Each further loss doubles it.
+const RETRANSMISSION_NS: u64 = 200 * MILLISECOND;
+
+/// One direction of a link that loses packets.
+#[derive(Clone, Copy, Default)]
+struct PacketLoss {
+    percent: u64,
+    /// When the last retransmission succeeds. Later frames wait for it.
+    blocked_until: Instant,
+}
+
+impl PacketLoss {
+    /// How long a frame that is sent now waits. Those that wait together share their packets.
+    fn delay_ns(&mut self, now: Instant, random: &mut Random) -> u64 {
+        if self.percent > 0 && now >= self.blocked_until {
+            let losses = (0..6).take_while(|_| random.chance(self.percent, 100)).count();
+            self.blocked_until = now.after(RETRANSMISSION_NS * ((1 << losses) - 1));
+        }
+        self.blocked_until.0.saturating_sub(now.0)
+    }
+}
+
 /// The state of these faults. Nodes are numbered from 0.
 pub struct SilentLinkFaults {
     nodes: usize,
@@ -28,6 +50,8 @@ pub struct SilentLinkFaults {
     pub unclogged_at: Instant,
     /// For each direction, until when frames are dropped.
     swallowed: Vec<Instant>,
+    /// For each direction, its loss of packets.
+    lossy: Vec<PacketLoss>,
     /// Until when requests for votes come late.
     late_votes: Instant,
     /// Whether a delayed frame still takes its link's whole latency once the clog ends.
@@ -44,6 +68,7 @@ impl SilentLinkFaults {
             clogged: none.clone(),
             unclogged_at: Instant(0),
             swallowed: none,
+lossy: vec![PacketLoss::default(); nodes * nodes],
             late_votes: Instant(0),
             keeps_latency: false,
             random,
@@ -61,6 +86,17 @@ impl SilentLinkFaults {
     pub fn swallow(&mut self, node: usize, until: Instant) {
         let directions = self.some_directions(node);
         directions.into_iter().for_each(|at| self.swallowed[at] = until);
+    }
+
+    /// Drops the frames of one direction until the given time.
+    pub fn swallow_direction(&mut self, from: usize, to: usize, until: Instant) {
+        self.swallowed[from * self.nodes + to] = until;
+    }
+
+    /// Lets a link lose this share of its packets, until the faults end.
+    pub fn lose_packets(&mut self, one: usize, other: usize, percent: u64) {
+        self.lossy[one * self.nodes + other].percent = percent;
+        self.lossy[other * self.nodes + one].percent = percent;
     }
 
     /// Drops all frames from a node until the given time.
@@ -84,6 +120,7 @@ impl SilentLinkFaults {
     pub fn calm(&mut self) {
         self.clogged.fill(Instant(0));
         self.swallowed.fill(Instant(0));
+self.lossy.iter_mut().for_each(|loss| loss.percent = 0);
         self.late_votes = Instant(0);
     }
 
@@ -117,7 +154,8 @@ impl SilentLinkFaults {
                 *delay_ns += self.random.below(MAX_VOTE_DELAY_NS);
             }
         }
-        let until = self.clogged[direction];
+        let retransmitted = now.after(self.lossy[direction].delay_ns(now, &mut self.random));
+        let until = self.clogged[direction].max(retransmitted);
         if now < until && !deliveries.is_empty() {
             // The frames keep their order, as in a blocked queue.
             let wait_ns = until.0 - now.0;

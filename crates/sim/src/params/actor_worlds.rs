@@ -1,7 +1,9 @@
 //! The kinds of world whose only clients are `actors`. `aims` describes them.
 
 use crate::actors::{Actor, ActorParams};
+use crate::checkers::sick_node::ADAPTATION_NS;
 use crate::faults::Kind;
+use crate::faults::sickness::Sickness;
 use crate::faults::upgrade::Protocol;
 use crate::params::Params;
 use crate::world::random::Random;
@@ -119,12 +121,28 @@ pub(super) fn slow_commands(params: &mut Params, random: &mut Random) {
     params.inject_faults_for(12 * SECOND);
 }
 
+pub(super) fn sick_node(params: &mut Params, random: &mut Random) {
+    let second = *random.pick(&[Actor::Cart, Actor::Queue, Actor::Bank, Actor::Lock]);
+    use_actors(params, &[Actor::Office, second], 300, random);
+    use_faults_on_tcp(params, &[]);
+    params.nodes = *random.pick(&[3, 3, 5]);
+    params.shards = random.between(2, 4) as u32;
+    params.max_cores = *random.pick(&[1, 1, 2]);
+    params.network.latency_ns = *random.pick(&[100, 1_000, 5_000]) * 1_000;
+    params.disk.sync_ns = *random.pick(&[500, 2_000]) * 1_000;
+    // A full disk soon stops the WAL.
+    params.segment_bytes = 64 << 10;
+    let sickness = Sickness::draw(params.nodes, random);
+    params.actors.sickness = Some(sickness);
+    params.safety_ns = sickness.since.0 + ADAPTATION_NS + 10 * SECOND;
+}
+
 fn use_actors(params: &mut Params, actors: &[Actor], think_ms: u64, random: &mut Random) {
     let mut actors = actors.to_vec();
     actors.dedup();
     let is_uneven = random.chance(1, 4);
     params.actors =
-        ActorParams { actors, think_ns: think_ms * MILLISECOND, is_uneven, requires_availability: false };
+        ActorParams { actors, think_ns: think_ms * MILLISECOND, is_uneven, ..ActorParams::default() };
     params.workload.clients = 0;
     params.nodes = *random.pick(&[3, 3, 3, 3, 5]);
     params.shards = *random.pick(&[1, 2, 2, 3]);
@@ -133,9 +151,14 @@ fn use_actors(params: &mut Params, actors: &[Actor], think_ms: u64, random: &mut
     params.budget_per_shard_bytes = None;
 }
 
-/// Gives a world only these faults, and links that behave like TCP.
+/// Gives a world only these faults, for which `checkers::availability` knows the outcome.
 fn require_availability(params: &mut Params, faults: &[Kind]) {
     params.actors.requires_availability = true;
+    use_faults_on_tcp(params, faults);
+}
+
+/// Gives a world only these faults, and links that behave like TCP.
+fn use_faults_on_tcp(params: &mut Params, faults: &[Kind]) {
     params.faults.kinds = faults.to_vec();
     let network = &mut params.network;
     network.loss_ppm = 0;

@@ -63,6 +63,8 @@ aims! {
     Stranded: "stranded", 1, actor_worlds::stranded;
     /// Actors beside commands that take seconds.
     SlowCommands: "slow-commands", 4, actor_worlds::slow_commands;
+    /// Actors beside one node whose disk, CPU or links half work for the whole run.
+    SickNode: "sick-node", 1, actor_worlds::sick_node;
     /// The strong levels, under any two kinds of fault.
     Strong: "strong", 5, worlds::strong;
     /// Pipelined reads and writes of one key, on links that reorder frames.

@@ -144,6 +144,8 @@ pub(crate) enum Event {
     RegionsPolled,
     /// A backup is started or polled.
     BacksUp,
+    /// The lasting fault begins, or has its next burst.
+    SicknessStrikes,
     /// The next fault of the plan begins.
     FaultBegins(Box<Fault>),
     /// A fault that lasted is over.
@@ -318,6 +320,9 @@ impl World {
             let delay = world.random.fork("first backup", 0).below(SECOND + world.params.safety_ns / 8);
             world.schedule.after(delay, Event::BacksUp);
         }
+        if let Some(sickness) = world.params.actors.sickness {
+            world.schedule.at(sickness.since, Event::SicknessStrikes);
+        }
         world.plan_next_fault();
         world
     }
@@ -404,7 +409,8 @@ impl World {
             Event::BacksUp => self.backs_up(),
             Event::OperatorPolls => self.operator_polls(),
             Event::RegionsPolled => self.poll_regions(),
-            Event::FaultBegins(fault) => self.fault_begins(*fault),
+            Event::SicknessStrikes => crate::faults::sickness::strike(self),
+Event::FaultBegins(fault) => self.fault_begins(*fault),
             Event::FaultEnds(ending) => self.fault_ends(ending),
         }
     }
