@@ -217,8 +217,11 @@ groups:
             quartet_finding{
               job="quartet",
               kind!~"shard_quorum_lost|no_leader|quorum_at_risk|under_replicated|mixed_versions",
-              kind!~"causal_unprotected|migrating|leaders_spread|upgrade_(not_)?held",
+              kind!~"causal_unprotected|migrating|leaders_spread|upgrade_held|upgrade_not_held",
               kind!~"workers_unused|writes_lost|memory_unlimited|slow_command|long_wait",
+              kind!~"node_avoided|disk_slower|connections_high|slow_reader|requests_failing",
+              kind!~"handshakes_failing|writes_unresolved|replicas_diverged|node_restarting",
+              kind!~"connections_full|disk_slow",
               kind!~"node_(down|not_ready|rebuilding)|memory_(low|full)|disk_(low|full|stalled)"
             }
           ) == 1

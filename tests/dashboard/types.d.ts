@@ -33,7 +33,13 @@ interface Resources {
   disk: string | null;
   disk_free_bytes: number | null;
   certificates: { option: string; expires_at: number; expires_in_s: number }[] | null;
-  process: { uptime_s: number; resident_bytes: number | null; clients: number; backup_age_s: number | null } | null;
+  process: {
+    uptime_s: number;
+    resident_bytes: number | null;
+    clients: number;
+    connections?: { limit: number } | null;
+    backup_age_s: number | null;
+  } | null;
   memory: { databases: number[]; scripts: number; unresolved_writes: number; histories: number; request_ids: number; other: number } | null;
   largest_shards: { shard: number; data_bytes: number }[];
 }
@@ -73,6 +79,8 @@ interface Member {
   may_vote: boolean;
   round_trip: { min_us: number } | null;
   clock_ahead_ms: number | null;
+  slowness?: { cause: string };
+  fsync_us?: number | null;
 }
 
 interface Shard {

@@ -7,7 +7,7 @@
 //! that replica.
 
 use crate::life_cycle::attempt::PartId;
-use crate::nearest::{Rejections, next_replica};
+use crate::nearest::{Purpose, Rejections, next_replica};
 use crate::precedence::remove_covered;
 use maps::IdMap;
 use metadata::routing::Routing;
@@ -196,7 +196,7 @@ impl PendingReads {
                 (None, demand) if demand.is_linearizable() => {
                     routing.group_leader(read.group).map(|(_, leader)| leader)
                 }
-                (None, _) => next_replica(routing.replicas(read.group), read.target, outbox),
+                (None, _) => next_replica(routing.replicas(read.group), read.target, Purpose::Read, outbox),
             };
             let Some(target) = target.filter(|target| read.timer.is_due(now) && outbox.reaches(*target))
             else {

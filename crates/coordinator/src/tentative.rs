@@ -24,7 +24,7 @@
 //! in the order in which the clients sent them.
 
 use crate::life_cycle::attempt::PartId;
-use crate::nearest::{Rejections, next_replica};
+use crate::nearest::{Purpose, Rejections, next_replica};
 use crate::precedence::{Precedence, WaitLimit};
 use instruments::marks::{Mark, reached};
 use maps::SmallMap;
@@ -115,7 +115,7 @@ impl Entry {
         let node = earlier.origin.node;
         let replicas = routing.replicas(asked.group);
         let is_forwarded = !replicas.contains(&outbox.me());
-        let is_usable = replicas.contains(&node) && outbox.may_hand_to(node) && !outbox.is_stopping(node);
+        let is_usable = replicas.contains(&node) && outbox.is_current(node) && !outbox.is_stopping(node);
         if is_forwarded && is_usable && self.rejected_by.is_none() {
             return Some(node);
         }
@@ -215,8 +215,9 @@ impl PendingWeakWrites {
             // If one replica without a vote is catching up, the others may be too.
             let voters = routing.voters(asked.group);
             let learner = entry.rejected_by.filter(|node| replicas.contains(node) && !voters.contains(node));
-            let target = learner.and_then(|_| next_replica(voters, learner, outbox));
-            let target = target.or_else(|| next_replica(replicas, entry.rejected_by, outbox));
+            let target = learner.and_then(|_| next_replica(voters, learner, Purpose::WeakWrite, outbox));
+            let target =
+                target.or_else(|| next_replica(replicas, entry.rejected_by, Purpose::WeakWrite, outbox));
             let earlier =
                 target.and_then(|target| precedence.write_elsewhere(asked.group, &asked.action, target));
             let mut target = target.or_else(|| is_hint().then(|| outbox.me()));

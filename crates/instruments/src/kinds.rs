@@ -153,6 +153,7 @@ kinds! {
         Unlocked "unlocked" = Message::Unlocked { .. },
         Resent "resent" = Message::Resent { .. },
         SlowPeers "slow-peers" = Message::SlowPeers { .. },
+        Health "health" = Message::Health(_),
         ShardWeights "shard-weights" = Message::ShardWeights { .. },
         Region "region" = Message::Region(_),
         Idle "idle" = Message::Idle { .. },

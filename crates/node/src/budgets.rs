@@ -46,7 +46,7 @@ impl Budgets {
         memory: &mut Memory,
         outbox: &mut Outbox,
     ) {
-        let has_new_peer = memory.nodes_mut().follow_reach(|node| outbox.may_hand_to(node));
+        let has_new_peer = memory.nodes_mut().follow_reach(|node| outbox.makes_progress(node));
         if has_new_peer {
             self.complete_at = facts.now.mono + 2 * REPEAT_INTERVAL;
         }

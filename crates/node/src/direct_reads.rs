@@ -208,7 +208,7 @@ impl DirectReads {
     /// Returns the read, unless the request or its connection requires the slow path.
     fn as_direct_read<'a>(
         &self,
-        ReadContext { facts, groups, coordinator, .. }: &ReadContext<'_>,
+        ReadContext { facts, groups, coordinator, outputs, .. }: &ReadContext<'_>,
         connection: ConnectionId,
         body: &'a Request,
     ) -> Option<(DirectRead, &'a Read)> {
@@ -218,6 +218,7 @@ impl DirectReads {
         let is_here = match (level, facts.layout.has(group)) {
             (Level::Linearizable, true) => groups.get(&group)?.view().serves,
             (Level::Linearizable, false) => facts.routing.group_leader(group)?.1 == facts.me,
+            _ if !outputs.outbox.standings().own().is_current() => false,
             (_, is_own) => is_own || facts.routing.replicas(group).contains(&facts.me),
         };
         let is_plain = is_here

@@ -123,7 +123,7 @@ fn trim_log(
 ) -> u64 {
     let follower = |replica: ReplicaId| match transfers.streams().follower(id, replica) {
         Some(follower) => follower,
-        None if outbox.may_hand_to(replica.node()) => Follower::Present,
+        None if outbox.makes_progress(replica.node()) => Follower::Present,
         None => Follower::Absent,
     };
     let group = replicas.groups.get_mut(&id).filter(|_| bytes > 0);

@@ -5,6 +5,7 @@ use crate::outputs::Outputs;
 use coordinator::Coordinator;
 use proto::ids::{ConnectionId, CoreId, Incarnation, NodeId};
 use proto::peer::Message;
+use proto::peer::SlowCause;
 use proto::reply::Reply;
 use proto::subscribers::{CountReport, Publication, SubscribersStep, Subscription, ToSubscribers};
 use worker::facts::Facts;
@@ -124,7 +125,9 @@ impl PubSub {
         order: &ToSubscribers,
     ) -> Option<Reply> {
         let ToSubscribers::Publish(message) = order else { return None };
-        (!facts.routing.geography().share_region(facts.me, node) && !outbox.is_congested(node))
+        let is_far = !facts.routing.geography().share_region(facts.me, node);
+        let replies_late = outbox.standings().slowness(node).is_some_and(|cause| cause != SlowCause::Disk);
+        ((is_far || replies_late) && !outbox.is_congested(node))
             .then(|| Reply::Int(self.subscriber_counts.receivers_at(node, message)))
     }
 

@@ -7,7 +7,6 @@
 //! * All share the *precedents* that the next request of any client follows: the commits of which
 //!   the node has heard, and its own weak writes.
 
-use crate::members::leaders::Leaders;
 use crate::outputs::Outputs;
 use coordinator::Coordinator;
 use proto::ids::{CoreId, NodeId};
@@ -17,6 +16,7 @@ use std::sync::Arc;
 use weak::Tentative;
 use worker::disk::SharedLog;
 use worker::facts::Facts;
+use worker::health::Standings;
 use worker::io::Output;
 use worker::memory::Memory;
 use worker::network::Outbox;
@@ -31,6 +31,7 @@ struct Conditions {
     knows_time: [bool; 2],
     lacks_space: [bool; 2],
     may_lead: bool,
+    standings: Standings,
 }
 
 /// The first worker's record of all workers.
@@ -94,54 +95,35 @@ impl Siblings {
     }
 
     /// Sends the view if it has changed. Called once per tick.
-    pub(crate) fn update_view(
-        &mut self,
-        facts: &Facts,
-        log: &SharedLog,
-        outbox: &mut Outbox,
-        leaders: &Leaders,
-    ) {
+    pub(crate) fn update_view(&mut self, facts: &Facts, log: &SharedLog, outbox: &mut Outbox) {
         let peers = outbox.reachable().filter(|node| outbox.may_hand_to(*node));
         let conditions = Conditions {
             peers: peers.map(|node| (node, outbox.is_stopping(node))).collect(),
             knows_time: [facts.time.is_known(), facts.time.is_known_for_logs()],
             lacks_space: [facts.disk_health.is_low(), facts.disk_health.is_out()],
             may_lead: facts.may_lead(),
+            standings: outbox.standings().clone(),
         };
         if self.conditions != conditions {
             self.conditions = conditions;
-            self.broadcast_view(facts, log, outbox, leaders);
+            self.broadcast_view(facts, log, outbox);
         } else if self.is_view_outdated {
-            self.send_view(facts, log, outbox, leaders, false);
+            self.send_view(facts, log, outbox, false);
         }
     }
 
     /// Sends the view, and wakes the workers so that they act on it.
-    pub(crate) fn broadcast_view(
-        &mut self,
-        facts: &Facts,
-        log: &SharedLog,
-        outbox: &mut Outbox,
-        leaders: &Leaders,
-    ) {
-        self.send_view(facts, log, outbox, leaders, true);
+    pub(crate) fn broadcast_view(&mut self, facts: &Facts, log: &SharedLog, outbox: &mut Outbox) {
+        self.send_view(facts, log, outbox, true);
     }
 
-    fn send_view(
-        &mut self,
-        facts: &Facts,
-        log: &SharedLog,
-        outbox: &mut Outbox,
-        leaders: &Leaders,
-        is_urgent: bool,
-    ) {
+    fn send_view(&mut self, facts: &Facts, log: &SharedLog, outbox: &mut Outbox, is_urgent: bool) {
         self.is_view_outdated = false;
         for core in facts.layout.siblings() {
             let view = NodeView {
                 is_urgent,
                 time: facts.time.clone(),
                 peers: facts.peers.clone(),
-                slow_nodes: leaders.slow_nodes().clone(),
                 routes: outbox.routes().clone(),
                 disk_health: facts.disk_health.clone(),
                 log: log.stats_for(Layout { me: core, ..facts.layout }),

@@ -19,12 +19,13 @@ use worker::network::Outbox;
 use worker::notifications::{ChangedKeys, PendingChanges, all_keys_changed};
 use worker::siblings::WorkerMessage;
 
-/// How often this node asks for the changes of a shard that it does not replicate.
+/// How often this node asks for the changes of a shard that it does not replicate, or if it is not
+/// current.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The longest time for which a part that waits for its outcome holds back the reports to peers.
 const MAX_REPORT_LAG_MS: u64 = 200;
 
-/// The polling state of a shard without a local replica.
+/// The polling state of a shard without a current local replica.
 #[derive(Default)]
 struct RemoteShard {
     up_to: Timestamp,
@@ -95,8 +96,9 @@ impl Tracking {
         since: Timestamp,
     ) -> bool {
         let id = facts.routing.shard_of(slot_of(key)).group();
+        let is_polled_beyond = || self.elsewhere.get(&id).is_some_and(|known| known.up_to > since);
         match replicas.shard_machine(id) {
-            Some(shard) => shard.state().version_of(key) > since,
+            Some(shard) => shard.state().version_of(key) > since || is_polled_beyond(),
             None if !facts.layout.has(id) => {
                 self.at_siblings.get(&id).is_some_and(|(known_since, newest)| {
                     let is_later = |change: &Change| {
@@ -105,7 +107,7 @@ impl Tracking {
                     since < *known_since || newest.iter().any(is_later)
                 })
             }
-            None => self.elsewhere.get(&id).is_some_and(|known| known.up_to > since),
+            None => is_polled_beyond(),
         }
     }
 
@@ -181,21 +183,25 @@ impl Tracking {
             return;
         }
         let shards = facts.routing.map().shards.iter().map(|placement| placement.shard.group());
-        for id in shards.filter(|id| facts.layout.has(*id) && !replicas.groups.contains_key(id)) {
+        let is_current = outbox.standings().own().is_current();
+        let is_local =
+            |id: &GroupId| replicas.groups.get(id).is_some_and(|group| is_current || group.view().leads);
+        for id in shards.filter(|id| facts.layout.has(*id) && !is_local(id)) {
             let known = self.elsewhere.entry(id).or_default();
             if now - known.asked < POLL_INTERVAL && known.up_to >= known.awaited {
                 continue;
             }
             known.asked = now;
-            let reached = facts.routing.replicas(id).iter().find(|node| outbox.reaches(**node));
-            if let Some(node) = reached {
+            // Only the leader is sure to have every change.
+            let leader = facts.routing.group_leader(id).map(|(_, leader)| leader);
+            let mut sources = leader.into_iter().chain(facts.routing.replicas(id).iter().copied());
+            if let Some(node) = sources.find(|node| *node != facts.me && outbox.may_hand_to(*node)) {
                 let step = ChangedKeysStep::Wanted { after: known.up_to };
-                outbox.send(*node, Message::ChangedKeys { group: id, step });
+                outbox.send(node, Message::ChangedKeys { group: id, step });
             }
         }
-        // Changes may have been missed while a replica moved to this node.
-        let arrived: Vec<GroupId> =
-            self.elsewhere.keys().copied().filter(|id| replicas.groups.contains_key(id)).collect();
+        // Changes may have been missed while a replica moved to this node, or caught up.
+        let arrived: Vec<GroupId> = self.elsewhere.keys().copied().filter(is_local).collect();
         for id in arrived {
             self.elsewhere.remove(&id);
             self.state_replaced(replicas, id);
@@ -239,7 +245,10 @@ impl Tracking {
 
     /// Records that all changes of these shards up to these times have been reported.
     pub(crate) fn reported(&mut self, times: impl IntoIterator<Item = (GroupId, Timestamp)>) {
-        self.reported_up_to.extend(times);
+        for (id, up_to) in times {
+            let reported = self.reported_up_to.entry(id).or_default();
+            *reported = up_to.max(*reported);
+        }
     }
 
     /// Where the local replicas record their changes.

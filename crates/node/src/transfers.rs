@@ -26,6 +26,7 @@ use storage::snapshot::AssembleError;
 use storage::state::LazyFree;
 use worker::event::Event;
 use worker::facts::Facts;
+use worker::health::Standing;
 use worker::memory::Memory;
 use worker::network::Outbox;
 use worker::siblings::{Priority, TurnMessage, WorkerMessage};
@@ -126,8 +127,9 @@ impl Transfers {
     ) {
         let to = wanted.to.node();
         let index = wanted.point.index;
-        // The offer would be lost, and a node that returns soon would wait for its timeout.
-        if !outputs.outbox.reaches(to) {
+        // The offer would be lost, and a node that returns soon would wait for its timeout. A stuck
+        // node could not store the snapshot.
+        if !outputs.outbox.reaches(to) || outputs.outbox.standings().of(to) == Standing::Stuck {
             return report_transfer(replicas, id, wanted.to, false);
         }
         outputs.events.push(Event::SnapshotOffered { group: id, to, index });

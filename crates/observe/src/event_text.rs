@@ -1,6 +1,8 @@
 //! The log message and log level of each node event.
 
 use proto::ids::GroupId;
+use proto::ids::NodeId;
+use proto::peer::SlowCause;
 use proto::printable::escape;
 use tracing::Level;
 use worker::event::Event;
@@ -53,19 +55,26 @@ pub fn describe(event: &Event) -> (Level, String) {
         Event::Rerouted { node, via } => {
             (Level::WARN, format!("the direct link to node {node} is down; relaying through node {via}"))
         }
-        Event::SlowNode { is_own: true, is_slow: true, .. } => (
+        Event::SlowNode { node, is_own, cause: Some(cause) } => {
+            let why = match cause {
+                SlowCause::Cpu => "its process waits for a CPU; check the machine's load and its CPU quota",
+                SlowCause::Disk => "its fsyncs are slow; check its disk",
+                SlowCause::PacketLoss => "its frames arrive in bursts; check its network for lost packets",
+                SlowCause::RoundTrip => "its round trips are long; check its network and CPU",
+            };
+            let name = name_of(*node, *is_own);
+            (Level::WARN, format!("{name} responds much more slowly than its peers, so it leads only groups that no other node can lead: {why}"))
+        }
+        Event::SlowNode { node, is_own, cause: None } => {
+            (Level::INFO, format!("{} no longer counts as slow", name_of(*node, *is_own)))
+        }
+        Event::NodeStuck { node, is_own, is_stuck: true } => (
             Level::WARN,
-            "this node responds much more slowly than its peers: it leads only groups that no other node can lead; check its network and CPU"
-                .to_owned(),
+            format!("{} applies no entries, because its disk is full or hung: other replicas serve its clients, and it is not ready", name_of(*node, *is_own)),
         ),
-        Event::SlowNode { node, is_slow: true, .. } => (
-            Level::WARN,
-            format!(
-                "node {node} responds much more slowly than its peers: it leads only groups that no other node can lead; check its network and CPU"
-            ),
-        ),
-        Event::SlowNode { is_own: true, .. } => (Level::INFO, "this node no longer counts as slow".to_owned()),
-        Event::SlowNode { node, .. } => (Level::INFO, format!("node {node} no longer counts as slow")),
+        Event::NodeStuck { node, is_own, is_stuck: false } => {
+            (Level::INFO, format!("{} no longer counts as stuck", name_of(*node, *is_own)))
+        }
         Event::Relayed { bytes } => (Level::TRACE, format!("relayed a frame of {bytes} bytes")),
         Event::PeerRejected { node, why } => (Level::WARN, format!("rejected a message from node {node}: {why}")),
         Event::ClockChecked { is_own: true, is_wrong: true, ahead_ms, .. } => (
@@ -229,6 +238,10 @@ fn name(group: GroupId) -> String {
         Some(shard) => format!("shard {shard}"),
         None => "the metadata group".to_owned(),
     }
+}
+
+fn name_of(node: NodeId, is_own: bool) -> String {
+    if is_own { "this node".to_owned() } else { format!("node {node}") }
 }
 
 #[cfg(test)]

@@ -62,6 +62,16 @@ impl LevelMetrics {
         self.durations.get_or_create(&LevelLabels { level: level.name() }).buckets()
     }
 
+    /// The numbers of served and of failed requests, at all levels. Every stop of a node can close
+    /// connections, so those do not count as failures.
+    pub fn totals(&self) -> (u64, u64) {
+        let served = Level::ALL.into_iter().flat_map(|level| self.buckets(level)).sum();
+        let errors = || FAILURES.into_iter().map(|(_, error)| error).filter(|error| *error != "closed");
+        let failed =
+            Level::ALL.into_iter().flat_map(|level| errors().map(move |it| self.failures(level, it)));
+        (served, failed.sum())
+    }
+
     /// The number of failures with a label of [`FAILURES`].
     pub fn failures(&self, level: Level, error: &'static str) -> u64 {
         self.failures.get_or_create(&FailureLabels { level: level.name(), error }).get()

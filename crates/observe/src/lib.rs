@@ -4,6 +4,7 @@
 //! affects a node's behaviour.
 
 mod batch_metrics;
+pub mod client_addresses;
 pub mod conflict_metrics;
 pub mod event_text;
 pub mod level_metrics;

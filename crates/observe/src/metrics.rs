@@ -94,9 +94,11 @@ pub struct Metrics {
     peer_heard: Family<NodeLabels, Gauge>,
     clock_wrong: Family<NodeLabels, Gauge>,
     node_slow: Family<NodeLabels, Gauge>,
+    node_stuck: Family<NodeLabels, Gauge>,
     refused_peer_messages: Counter,
     relayed_frames: Counter,
-    state_differences: Counter,
+    /// Comparisons in which a local replica differed from another.
+    pub state_differences: Counter,
     quarantines: Counter,
     damaged_snapshots: Counter,
     relayed_bytes: Counter,
@@ -139,6 +141,10 @@ pub struct Metrics {
     pub connections_accepted: Counter,
     /// Client connections rejected since the start.
     pub connections_refused: Counter,
+    /// Client connections that were closed because they did not read their replies or messages.
+    pub slow_reader_disconnections: Counter,
+    /// The open client connections by their address. It is not exported.
+    pub client_addresses: crate::client_addresses::ClientAddresses,
     /// TLS, logins and the audit log.
     pub security: SecurityMetrics,
     /// Durations and failures by consistency level.
@@ -186,6 +192,7 @@ impl Metrics {
             peer_heard: Family::default(),
             clock_wrong: Family::default(),
             node_slow: Family::default(),
+            node_stuck: Family::default(),
             refused_peer_messages: Counter::default(),
             relayed_frames: Counter::default(),
             state_differences: Counter::default(),
@@ -209,6 +216,8 @@ impl Metrics {
             hints: Gauge::default(),
             connections_accepted: Counter::default(),
             connections_refused: Counter::default(),
+            slow_reader_disconnections: Counter::default(),
+            client_addresses: Default::default(),
             security: SecurityMetrics::default(),
             levels: LevelMetrics::default(),
             waits: WaitMetrics::default(),
@@ -256,6 +265,8 @@ impl Metrics {
         r.register("clock_wrong", help, self.clock_wrong.clone());
         let help = "1 while leaders avoid the node with the ID in `node` because it is slow, 0 afterwards";
         r.register("node_slow", help, self.node_slow.clone());
+        let help = "1 while a node cannot apply entries although a majority can";
+        r.register("node_stuck", help, self.node_stuck.clone());
         let help = "Messages from other nodes that this node rejected as invalid";
         r.register("peer_messages_refused", help, self.refused_peer_messages.clone());
         let help = "Times that the state of a replica on this node differed from another replica's \
@@ -306,6 +317,8 @@ impl Metrics {
         r.register("connections_accepted", help, self.connections_accepted.clone());
         let help = "Redis and HTTP client connections rejected at the connection limit";
         r.register("connections_refused", help, self.connections_refused.clone());
+        let help = "Clients that were disconnected because they did not read their replies or messages";
+        r.register("slow_reader_disconnections", help, self.slow_reader_disconnections.clone());
         self.security.register(r);
         self.levels.register(r);
         self.waits.register(r);
@@ -370,8 +383,11 @@ impl Metrics {
             Event::ClockChecked { node, is_wrong, .. } => {
                 self.clock_wrong.get_or_create(&NodeLabels { node: node.0 }).set(i64::from(*is_wrong));
             }
-            Event::SlowNode { node, is_slow, .. } => {
-                self.node_slow.get_or_create(&NodeLabels { node: node.0 }).set(i64::from(*is_slow));
+            Event::NodeStuck { node, is_stuck, .. } => {
+                self.node_stuck.get_or_create(&NodeLabels { node: node.0 }).set(i64::from(*is_stuck));
+            }
+            Event::SlowNode { node, cause, .. } => {
+                self.node_slow.get_or_create(&NodeLabels { node: node.0 }).set(i64::from(cause.is_some()));
             }
             Event::SnapshotWritten { .. } => drop(self.snapshots_written.inc()),
             Event::SnapshotInstalled { .. } => drop(self.snapshots_installed.inc()),

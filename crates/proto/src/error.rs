@@ -38,8 +38,8 @@ pub enum ErrorKind {
     Behind,
     /// The command does not support the requested level. Nothing was applied: use a stronger level.
     Level,
-    /// The disk of the shard's leader is nearly full, and the write would grow the data. Nothing
-    /// was applied: make space, or delete keys.
+    /// The disk of the node that would store the write is nearly full, and it would grow the data.
+    /// Nothing was applied: make space, or delete keys.
     DiskFull,
     /// Nothing was applied, and the coordinator queues the request again. No client gets this kind.
     Returned(Return),

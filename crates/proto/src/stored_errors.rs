@@ -30,7 +30,7 @@ pub fn for_client(message: &str) -> &str {
             "the write timed out after it was sent to the leader; it may have been applied, or may still be; read before you retry, or use a request ID (WITH … ID)"
         }
         DISK_FULL => {
-            "the disk of the shard's leader is nearly full and this write would grow the data; nothing was applied; free space on the file system of its data directory, or delete keys"
+            "the disk of the node that would store this write is nearly full; nothing was applied; `quartet doctor` names the node: free space on the file system of its data directory, or delete keys"
         }
         REQUEST_ID_EXPIRED => {
             "the reply to this request ID is no longer stored, so the outcome of earlier attempts is unknown; the write was not applied now"

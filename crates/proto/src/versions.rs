@@ -44,6 +44,8 @@ impl Versions {
     pub const REVISED_COMPARISONS: u8 = 16;
     /// The first version in which the parts of a batch divide the limits on work and replies.
     pub const SHARED_LIMITS: u8 = 16;
+    /// The first version in which nodes report the state of their disks and CPUs to each other.
+    pub const HEALTH_REPORTS: u8 = 16;
 
     // Every peer supports the remaining versions. Logs may have entries from before them, and those
     // keep their effect.

@@ -34,6 +34,8 @@ pub struct NodeSetup {
     pub open: Arc<AtomicUsize>,
     /// The limit for `open`, at most `MAX_CONNECTIONS`.
     pub max_clients: usize,
+    /// How many clients beyond that are accepted briefly, to send them the error.
+    pub max_lingering: usize,
     /// The settings `bind` and `port`, as the operator has given them.
     pub bind: (String, u16),
     /// The address of the main port.
@@ -58,6 +60,7 @@ impl NodeSetup {
             metrics,
             open: Arc::default(),
             max_clients: DEFAULT_MAX_CLIENTS,
+            max_lingering: crate::MAX_LINGERING,
             bind: (listening.ip().to_string(), listening.port()),
             listening,
             has_password: false,

@@ -6,6 +6,7 @@ use crate::config::Config;
 use crate::conflicts;
 use crate::error::ServerError;
 use crate::faults::FaultCommand;
+use crate::incidents::{Counters, Incidents};
 use crate::os::clock::{self, Clock};
 use crate::os::{memory, process, random};
 use crate::process_status::{Surroundings, process_status};
@@ -30,6 +31,7 @@ pub(crate) struct ProcessHost {
     /// Set before the node serves clients.
     pub rdb_jobs: OnceLock<Arc<RdbJobs>>,
     faults: Mutex<FaultsStatus>,
+    incidents: Mutex<Incidents>,
     clock: Clock,
     metrics: Arc<Metrics>,
     surroundings: Surroundings,
@@ -40,6 +42,7 @@ impl ProcessHost {
     pub(crate) fn start(
         config: &Config,
         is_exposed: bool,
+        max_clients: usize,
         metrics: &Arc<Metrics>,
     ) -> Result<(Arc<ProcessHost>, Arc<Security>), ServerError> {
         let password = config.password.as_deref();
@@ -51,9 +54,10 @@ impl ProcessHost {
             audit: AuditLog::start(config.audit_log.as_deref(), config.audit_log_bytes, metrics)?,
             rdb_jobs: OnceLock::new(),
             faults: Mutex::default(),
+            incidents: Mutex::default(),
             clock: Clock::start(),
             metrics: metrics.clone(),
-            surroundings: Surroundings::of(&config.data),
+            surroundings: Surroundings::of(config, max_clients),
         });
         let has_client_ca = host.certificates.has_client_ca();
         let is_audited = host.audit.is_on();
@@ -66,6 +70,13 @@ impl ProcessHost {
         *locked(&self.faults) = view;
     }
 
+    /// Reads the counters for the status.
+    pub(crate) fn sample_incidents(&self, core: &node::Core) {
+        let others = core.metadata().members.iter().filter(|(node, _)| **node != core.node());
+        let members = others.map(|(node, member)| (*node, member.incarnation)).collect();
+        locked(&self.incidents).sample(Counters::read(&self.metrics), &members, self.clock.mono());
+    }
+
     pub(crate) fn allows_faults(&self) -> bool {
         locked(&self.faults).allowed
     }
@@ -73,11 +84,12 @@ impl ProcessHost {
     /// Adds the driver's part to the status of the cores.
     pub(crate) fn full_status(&self, figures: &NodeFigures, security: &Security) -> Status {
         let faults = locked(&self.faults).clone();
+        let incidents = locked(&self.incidents).status(figures.stats.oldest_unresolved, self.clock.mono());
         Status {
             faults,
             delays: figures.delays.clone(),
             conflict_file: conflicts::file_status(&self.metrics),
-            process: process_status(&self.metrics, figures.status.migration, self.surroundings),
+            process: process_status(&self.metrics, figures.status.migration, self.surroundings, incidents),
             security: self.security_status(security),
             ..figures.status.clone()
         }

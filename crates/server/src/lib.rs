@@ -34,6 +34,7 @@ mod frontends;
 #[doc(hidden)]
 pub mod fuzz_entry;
 mod host;
+mod incidents;
 pub mod limits;
 mod links;
 mod os;

@@ -1,12 +1,14 @@
 //! The state of the node's process, as `QUARTET STATUS` shows it. The metrics have the figures
 //! that change.
 
+use crate::config::Config;
 use crate::disk::volume::Volume;
+use crate::os::descriptors;
 use crate::os::{cgroup, clock, memory};
 use observe::metrics::Metrics;
 use proto::migration::Stage;
 use proto::status::ProcessStatus;
-use std::path::Path;
+use proto::status::{ConnectionsStatus, IncidentsStatus};
 
 /// What the process found of its surroundings when it started.
 #[derive(Clone, Copy, Debug)]
@@ -15,12 +17,20 @@ pub(crate) struct Surroundings {
     container_memory_bytes: Option<u64>,
     /// The free space that it keeps on the volume of its data directory.
     disk_reserve_bytes: u64,
+    max_clients: usize,
+    /// Its limit of open files, if that has lowered `max_clients`.
+    file_limit: Option<u64>,
 }
 
 impl Surroundings {
-    pub(crate) fn of(data: &Path) -> Surroundings {
-        let disk_reserve_bytes = Volume::of(data).reserve_bytes();
-        Surroundings { container_memory_bytes: cgroup::memory_bytes(), disk_reserve_bytes }
+    pub(crate) fn of(config: &Config, max_clients: usize) -> Surroundings {
+        let disk_reserve_bytes = Volume::of(&config.data).reserve_bytes();
+        Surroundings {
+            container_memory_bytes: cgroup::memory_bytes(),
+            disk_reserve_bytes,
+            max_clients,
+            file_limit: (max_clients < config.max_clients).then(descriptors::limit),
+        }
     }
 }
 
@@ -28,12 +38,19 @@ pub(crate) fn process_status(
     metrics: &Metrics,
     migration: Stage,
     surroundings: Surroundings,
+    incidents: IncidentsStatus,
 ) -> ProcessStatus {
     let age_s = |at_s: u64| (clock::wall_us() / 1_000_000).saturating_sub(at_s);
+    let clients = metrics.connected_clients.get().try_into().unwrap_or(0);
+    let limit = surroundings.max_clients as u64;
+    let busiest = (2 * clients >= limit).then(|| metrics.client_addresses.busiest()).flatten();
+    let busiest_address = busiest.map(|(address, count)| (address.to_string(), count));
     ProcessStatus {
         uptime_s: age_s(metrics.node.started_at_s()),
         resident_bytes: Some(memory::resident().now_bytes).filter(|bytes| *bytes > 0),
-        clients: metrics.connected_clients.get().try_into().unwrap_or(0),
+        clients,
+        connections: Some(ConnectionsStatus { limit, file_limit: surroundings.file_limit, busiest_address }),
+        incidents,
         backup_age_s: metrics.node.backed_up_at_s().map(age_s),
         restorable_age_s: metrics.node.restorable_at_s().map(age_s),
         migration_lag_ms: metrics.node.update_migration_lag(migration, clock::wall_us() / 1_000),

@@ -302,11 +302,15 @@ stories! {
     }
     slow_nodes {
         a_healthy_cluster_sends_no_reports
+        a_new_leader_whose_disk_hangs_gives_way
+        a_node_with_a_hung_disk_follows_the_users_and_forwards_its_requests
         a_slow_node_leads_a_shard_that_no_other_node_can
         a_slow_node_takes_over_if_the_preferred_replica_lags
         intermittent_slowness_moves_leaders_only_at_first
         leaders_leave_a_delayed_node_and_return
+        leaders_leave_a_slow_disk_and_return
         leaders_leave_two_delayed_nodes_of_five_on_every_worker
+        no_leader_moves_if_all_disks_are_slow
         no_leader_moves_unless_one_node_stands_out
     }
     regions {

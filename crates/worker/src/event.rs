@@ -45,8 +45,17 @@ pub enum Event {
         node: NodeId,
         /// Whether it is this node.
         is_own: bool,
-        /// Whether leaders avoid it from now on.
-        is_slow: bool,
+        /// Why leaders avoid it from now on, if they do.
+        cause: Option<proto::peer::SlowCause>,
+    },
+    /// A node has stopped applying entries, or has resumed.
+    NodeStuck {
+        /// The node.
+        node: NodeId,
+        /// Whether it is this node.
+        is_own: bool,
+        /// Whether it applies no entries, although a majority does.
+        is_stuck: bool,
     },
     /// This node's replica and another node's have applied the same entries, and their states
     /// differ.

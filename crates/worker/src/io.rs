@@ -117,6 +117,12 @@ pub enum Input {
         /// The part that this process may still use.
         free_bytes: u64,
     },
+    /// The process has just been kept from running, for example by a CPU quota. The driver reports
+    /// only pauses that a client could notice.
+    CpuWait {
+        /// The length of the pause.
+        span: std::time::Duration,
+    },
     /// Changes the cluster metadata, for an operator or a joining node. The core sends the change
     /// once to the leader of the metadata group. The caller must repeat it until it appears in the
     /// local metadata.

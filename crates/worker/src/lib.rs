@@ -1,6 +1,6 @@
 //! What all components of one worker share: its contract with the driver ([`io`]), what it knows
-//! ([`facts`]), its clocks, its outbox, its part of the WAL and of the memory limit, and the
-//! messages to its [`siblings`].
+//! ([`facts`]), the [`health`] of all nodes, its clocks, its outbox, its part of the WAL and of the
+//! memory limit, and the messages to its [`siblings`].
 //!
 //! The core owns one of each, and lends a component those that it may use for one call.
 //!
@@ -12,6 +12,7 @@ pub mod config;
 pub mod disk;
 pub mod event;
 pub mod facts;
+pub mod health;
 pub mod io;
 pub mod levels;
 pub mod limits;

@@ -87,6 +87,12 @@ fn behaviour() -> Vec<Step> {
             ..OPTIMISED
         },
         Step {
+            name: "sick-nodes",
+            tools: &[PYTHON, Tool::Root, Tool::Program("prlimit"), Tool::Program("redis-benchmark")],
+            commands: &["python3 -m tests.sick.run", "python3 -m tests.sick.saturation --minutes 5"],
+            ..OPTIMISED
+        },
+        Step {
             name: "kubernetes",
             tools: &[
                 PYTHON,

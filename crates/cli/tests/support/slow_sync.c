@@ -1,5 +1,6 @@
-/* Loaded with LD_PRELOAD. Delays every fdatasync and fsync by SLOW_SYNC_MS, and blocks it while the
-   file SLOW_SYNC_WHILE exists. Appends a dot to the file SLOW_SYNC_COUNT for each call. */
+/* Loaded with LD_PRELOAD. Delays every fdatasync and fsync by SLOW_SYNC_MS, or by as many
+   milliseconds as the file SLOW_SYNC_BY has bytes. Blocks it while the file SLOW_SYNC_WHILE exists.
+   Appends a dot to the file SLOW_SYNC_COUNT for each call. */
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <errno.h>
@@ -9,6 +10,7 @@
 #include <stddef.h>
 #include <stdlib.h>
 #include <sys/prctl.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <time.h>
 #include <unistd.h>
@@ -29,7 +31,9 @@ __attribute__((constructor)) static void force_fdatasync(void) {
 
 static void slow(void) {
   const char *ms = getenv("SLOW_SYNC_MS"), *count = getenv("SLOW_SYNC_COUNT");
-  long span = ms ? atol(ms) : 0;
+  const char *by = getenv("SLOW_SYNC_BY");
+  struct stat found;
+  long span = by && stat(by, &found) == 0 ? found.st_size : ms ? atol(ms) : 0;
   struct timespec pause = {span / 1000, span % 1000 * 1000000};
   nanosleep(&pause, 0);
   const char *hangs = getenv("SLOW_SYNC_WHILE");

@@ -5,9 +5,9 @@
 //! replica has caught up. A node that is stopping, or whose disk is unhealthy, transfers all its
 //! groups immediately.
 //!
-//! The plan leaves out the nodes that are marked as slow (`slowness`). Such a node still leads a
-//! group that has no other eligible replica, and still takes over from a leader that must transfer
-//! at once and cannot do so to the preferred replica.
+//! The plan leaves out the nodes that are marked as slow (`worker::health`). Such a node still
+//! leads a group that has no other eligible replica, and still takes over from a leader that must
+//! transfer at once and cannot do so to the preferred replica.
 //!
 //! With the setting `voter-regions`, a group goes to the first listed region that has such a node
 //! among its voters (`leader_regions`).
@@ -115,7 +115,8 @@ impl Leadership {
         let mut begun = Vec::new();
         for (id, group) in groups.iter_mut() {
             let view = group.view();
-            if !view.leads || !view.serves {
+            // A new leader whose disk hangs never gets to serve.
+            if !view.leads || !view.serves && !at_once {
                 continue;
             }
             let fallback = self.fallback.get(id).copied().filter(|_| at_once);

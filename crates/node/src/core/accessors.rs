@@ -104,9 +104,15 @@ impl Core {
         self.has_caught_up() && self.serves_every_shard()
     }
 
+    /// Whether this node cannot apply entries, although a majority can.
+    pub fn is_stuck(&self) -> bool {
+        self.env.outputs.outbox.standings().own() == worker::health::Standing::Stuck
+    }
+
     /// Whether no local replica is being rebuilt, the node votes in the groups that it takes over
     /// (`readiness`), and every group has a known, reachable leader. A local leader must also be
-    /// serving, and the cluster must use a protocol version of this build.
+    /// serving, the node must not be stuck, and the cluster must use a protocol version of this
+    /// build.
     pub(crate) fn serves_every_shard(&self) -> bool {
         let env = &self.env;
         let led = |group: GroupId| {
@@ -114,6 +120,7 @@ impl Core {
                 || env.facts.announced_leader(group).is_some()
         };
         !env.facts.routing.awaits_protocol()
+            && !self.is_stuck()
             && self.readiness.are_replicas_ready(&env.replicas)
             && self.siblings.reports()[1..].iter().all(|report| report.is_ready)
             && env.facts.routing.map().shards.iter().all(|placement| led(placement.shard.group()))
@@ -254,8 +261,11 @@ impl Core {
         let leader = self.metadata_leader();
         let geography = env.facts.routing.geography();
         let is_near = |node: &NodeId| geography.share_region(env.facts.me, *node);
-        let is_usable =
-            |node: &NodeId| env.facts.answers(*node) && !env.facts.metadata.membership.removed.contains(node);
+        let is_usable = |node: &NodeId| {
+            env.facts.answers(*node)
+                && env.outputs.outbox.standings().of(*node).is_current()
+                && !env.facts.metadata.membership.removed.contains(node)
+        };
         let near = || env.facts.metadata.members.keys().copied().filter(is_near);
         let is_site =
             || !geography.may_vote(env.facts.me) && 2 * near().filter(is_usable).count() >= near().count();
@@ -606,7 +616,7 @@ impl Core {
         self.transfers.check_invariants();
         self.timers.check_invariants();
         self.mesh.check_invariants();
-        self.leaders.check_invariants();
+        env.health.check_invariants();
         self.wal.check_invariants(&env.facts, &env.replicas, &env.log, &env.outputs.jobs);
         self.agenda.check_invariants(&env.replicas);
         self.replica_changes.check_invariants(&env.replicas);

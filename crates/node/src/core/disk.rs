@@ -27,7 +27,7 @@ impl Core {
             && env.facts.layout.is_first()
         {
             env.with_disk_health(|disk_health, ctx| disk_health.ran_out(ctx, error));
-            self.siblings.broadcast_view(&env.facts, &env.log, &mut env.outputs.outbox, &self.leaders);
+            self.siblings.broadcast_view(&env.facts, &env.log, &mut env.outputs.outbox);
         }
         let owner = env.facts.layout.core_of_number(job.0);
         if owner != env.facts.layout.me {
@@ -51,7 +51,7 @@ impl Core {
         }
         match purpose {
             Purpose::Batch(batch) => {
-                let took = self.env.facts.disk_health.sync_ends(self.env.facts.now.mono);
+                let took = self.env.facts.disk_health.sync_ends(batch.bytes(), self.env.facts.now.mono);
                 let part = batch_durable(&mut self.env.log, &mut self.env.outputs, batch, took);
                 self.part_durable(part);
             }

@@ -4,6 +4,7 @@
 //! State that only one or two components need does not belong here.
 
 use crate::inspect::info_stats::WorkCounts;
+use crate::members::health::Health;
 use crate::outputs::Outputs;
 use group::archive_buffer::ArchiveBuffer;
 use group::{LeaderCounts, Replicas};
@@ -29,6 +30,9 @@ pub(super) struct Env {
     /// Deleted data of groups, snapshots and transfers that is not freed yet.
     pub(super) remains: LazyFree,
 
+    /// The source of the standings in the outbox.
+    pub(super) health: Health,
+
     // What leaves the worker, and the counts for its statistics.
     pub(super) outputs: Outputs,
     pub(super) leader_counts: LeaderCounts,
@@ -41,7 +45,9 @@ impl Env {
     #[inline]
     pub(super) fn peer_responds(&mut self, node: NodeId) {
         let Outputs { outbox, events, .. } = &mut self.outputs;
-        if self.facts.peers.frame_received(node, self.facts.now.mono, events) || outbox.has_overdue() {
+        if self.facts.peers.frame_received(node, self.facts.now.mono, events)
+            || outbox.has_overdue() && !self.facts.peers.is_deaf(node)
+        {
             outbox.set_silent(node, false);
         }
     }

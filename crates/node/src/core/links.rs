@@ -43,7 +43,7 @@ impl Core {
         let (changes, peers_changed) = self.mesh.update(env.facts.now.mono);
         if !(changes.gained.is_empty() && changes.lost.is_empty() && changes.rerouted.is_empty()) {
             env.outputs.outbox.set_hops(self.mesh.hops());
-            self.siblings.broadcast_view(&env.facts, &env.log, &mut env.outputs.outbox, &self.leaders);
+            self.siblings.broadcast_view(&env.facts, &env.log, &mut env.outputs.outbox);
         }
         changes.lost.into_iter().for_each(|node| self.route_changed(node, RouteChange::Lost));
         changes.gained.into_iter().for_each(|node| self.route_changed(node, RouteChange::Gained));

@@ -282,7 +282,7 @@ impl Core {
 
     /// Handles a copy of the metadata from a peer.
     pub(super) fn metadata_copied(&mut self, from: NodeId, index: LogIndex, state: &[u8]) {
-        if self.env.replicas.follows_metadata() || index <= self.env.facts.metadata.index() {
+        if index <= self.env.facts.metadata.index() {
             return;
         }
         match MetadataState::decode(state) {

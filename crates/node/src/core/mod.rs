@@ -174,6 +174,7 @@ impl Core {
             Input::Busy(busy) => self.busy(busy),
             Input::DiskDone { job, result } => self.disk_done(job, result),
             Input::DiskSpace { free_bytes } => env.facts.disk_health.report(free_bytes),
+            Input::CpuWait { span } => env.health.cpu_waited(span, now.mono),
             Input::WorkerBatch(batch) => self.receive_worker_batch(now, batch),
             Input::Change { .. } | Input::RecoverMetadata { .. } if !env.facts.layout.is_first() => {
                 env.outputs.outbox.pass_on(CoreId::FIRST, input)

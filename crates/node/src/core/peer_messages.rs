@@ -8,7 +8,7 @@
 use crate::budgets::memory_reported;
 use crate::core::Core;
 use crate::key_ownership::owns_keys;
-use crate::members::local_metadata::metadata_wanted;
+use crate::members::local_metadata::{metadata_wanted, needs_copy};
 use crate::members::protocol_version::is_held_too_early;
 use crate::members::readiness::FIRST_READ_ID;
 use crate::members::replica_changes::removal_requested;
@@ -76,11 +76,16 @@ impl Core {
             self.env.peer_responds(source);
         }
         let sender = CoordinatorId::of(source, frame.cores.source);
+        // Sessions that read a deaf node's weak writes would come to depend on it.
+        let is_deaf = self.env.outputs.outbox.has_absences() && self.env.facts.peers.is_deaf(source);
         loop {
             // Most messages are those of Raft. They are handled where they are, without a move.
             let mut next = payload.next_message();
             let Some(message) = &mut next else { break };
             self.mesh.count_message();
+            if is_deaf && !matches!(message, Message::Announce(_) | Message::Links { .. }) {
+                continue;
+            }
             instruments::marks::heard(message);
             if let Message::Consensus { group, from: replica, to, message } = message
                 && self.env.facts.layout.has(*group)
@@ -149,7 +154,8 @@ impl Core {
                 &report,
             ),
             Message::ShardWeights { weights } => self.planner.weights_reported(weights),
-            Message::SlowPeers { nodes } => self.leaders.slow_peers_reported(from, nodes, now),
+            Message::SlowPeers { nodes } => env.health.round_trips_reported(from, nodes, now),
+            Message::Health(report) => env.health.reported(&env.facts, from, report),
             Message::Links { .. } => {} // only from other nodes, and handled with their frame
             Message::Consensus { group, from: replica, to, mut message } => {
                 self.consensus_message(from, group, (replica, to), &mut message);
@@ -367,6 +373,7 @@ impl Core {
     fn can_serve_locally(&self, from: NodeId, id: GroupId, number: u64, outcome: &Outcome) -> bool {
         let env = &self.env;
         from != env.facts.me
+            && env.outputs.outbox.standings().own().is_current()
             && matches!(outcome, Outcome::Failed(_))
             && outcome.as_return().is_none()
             && (env.replicas.groups.contains_key(&id)
@@ -396,7 +403,7 @@ impl Core {
         for (group, term) in &announce.leads {
             self.learn_leader(*group, *term, from);
         }
-        if announce.metadata > self.env.facts.metadata.index() && !self.env.replicas.follows_metadata() {
+        if needs_copy(&self.env.facts, &self.env.replicas, from, &announce) {
             self.env
                 .outputs
                 .outbox

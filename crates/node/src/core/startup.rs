@@ -111,6 +111,7 @@ impl Core {
             archive: Default::default(),
             remains: LazyFree::default(),
             outputs: Outputs { outbox, jobs: DiskJobs::new(layout), events, out: Vec::new() },
+            health: Default::default(),
             leader_counts: Default::default(),
             batch_stats: Default::default(),
             work: Default::default(),

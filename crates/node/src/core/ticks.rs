@@ -43,7 +43,9 @@ impl Core {
         if self.participant.next_deadline().is_some_and(|due| due <= now) {
             self.participant.release_outcomes(&self.env.facts, &mut self.env.replicas);
         }
+        let delay = now - self.timers.next_deadline();
         if self.timers.begin_tick(&self.env.facts) {
+            self.env.health.timer_fired(delay, now);
             self.tick();
         }
         if let Some(visits_groups) = self.timers.begin_announcement(&self.env.facts) {
@@ -127,7 +129,7 @@ impl Core {
         }
         if !env.facts.layout.is_alone() {
             if env.facts.layout.is_first() {
-                self.siblings.update_view(&env.facts, &env.log, &mut env.outputs.outbox, &self.leaders);
+                self.siblings.update_view(&env.facts, &env.log, &mut env.outputs.outbox);
             }
             self.timers.doze(&env.facts);
         }
@@ -238,9 +240,16 @@ impl Core {
             let fresh = self.mesh.fresh();
             self.send_link_states(&fresh);
             let env = &mut self.env;
-            let silent = env.facts.peers.tick(now, env.facts.config.silence, &mut env.outputs.events);
-            env.outputs.outbox.fell_silent(silent, env.facts.peers.overdue(now, env.facts.config.silence));
-            self.leaders.find_slow_nodes(&env.facts, &mut env.outputs, |node| self.busy.has(node, now));
+            let silence = env.facts.config.silence;
+            let round_trips = env.outputs.outbox.round_trips();
+            let receives_nothing = |node| {
+                self.mesh.lacks_route_to(node)
+                    && round_trips.of(node).is_none_or(|it| now - it.echoed > silence)
+            };
+            let silent = env.facts.peers.tick(now, silence, receives_nothing, &mut env.outputs.events);
+            env.outputs.outbox.fell_silent(silent, env.facts.peers.overdue(now, silence));
+            env.health
+                .review(&mut env.facts, &mut self.mesh, &mut env.outputs, |node| self.busy.has(node, now));
             self.siblings.outdate_view();
         }
         self.revocations.require_revocation(&self.env.facts, &self.env.outputs.outbox, false);
@@ -281,7 +290,7 @@ impl Core {
         let now = env.facts.now.mono;
         let was_busy = self.busy.has_recent_own(env.outputs.outbox.round_trips().farthest(), now);
         let is_busy = |node| self.busy.has(node, now);
-        let urgency = self.leaders.urgency(&env.facts, &self.shutdown);
+        let urgency = self.leaders.urgency(&env.facts, &env.outputs.outbox, &self.shutdown);
         // If this node was busy a moment ago, its followers may be running the same slow write
         // without having been reported yet. A busy successor would campaign much later, and with an
         // outdated log.

@@ -165,11 +165,10 @@ impl Core {
 
     fn take_view(&mut self, now: Now, view: NodeView) {
         let env = &mut self.env;
-        let NodeView { is_urgent: _, time, peers, slow_nodes, routes, disk_health, log } = view;
+        let NodeView { is_urgent: _, time, peers, routes, disk_health, log } = view;
         env.facts.time = time;
         env.facts.peers = peers;
         env.facts.disk_health = disk_health;
-        self.leaders.adopt_slow_nodes(slow_nodes);
         self.revocations.require_revocation(&env.facts, &env.outputs.outbox, false);
         env.outputs.outbox.set_routes(routes);
         env.log.set_stats(log);

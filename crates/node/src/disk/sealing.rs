@@ -253,6 +253,12 @@ fn awaits_segment(facts: &Facts, log: &SharedLog) -> bool {
     facts.disk_health.is_out() && log.as_owned().is_some_and(Log::needs_segment)
 }
 
+impl Batch {
+    pub(crate) fn bytes(&self) -> u64 {
+        self.bytes
+    }
+}
+
 /// Tells the siblings that a batch is durable, and returns this worker's part.
 pub(crate) fn batch_durable(
     log: &mut SharedLog,

@@ -3,14 +3,14 @@
 //!
 //! A node with a replica of the metadata group copies that replica's state. Any other node fetches
 //! it from a peer that announces a newer copy. So does a node whose replica has no leader, because
-//! the replica may have been removed without its knowledge. Only the group's leader proposes
-//! changes.
+//! the replica may have been removed without its knowledge, and one whose replica is late, so that
+//! a change of users never waits for a disk. Only the group's leader proposes changes.
 
 use bytes::Bytes;
 use group::Replicas;
 use proto::ids::{GroupId, LogIndex, NodeId};
 use proto::migration::Stage;
-use proto::peer::Message;
+use proto::peer::{Announce, Message};
 use worker::facts::Facts;
 use worker::network::Outbox;
 
@@ -22,6 +22,13 @@ pub(crate) fn is_metadata_current(facts: &Facts, replicas: &Replicas) -> bool {
     replicas.leads_metadata()
         || facts.reaches_majority()
             && newest.is_some_and(|newest| (LogIndex(1)..=facts.metadata.index()).contains(&newest))
+}
+
+/// Whether to fetch the copy that a peer has just announced. A replica that follows its leader has
+/// until the peer's next announcement.
+pub(crate) fn needs_copy(facts: &Facts, replicas: &Replicas, from: NodeId, announce: &Announce) -> bool {
+    let is_newer = |announce: &Announce| announce.metadata > facts.metadata.index();
+    is_newer(announce) && (!replicas.follows_metadata() || facts.announcement_of(from).is_some_and(is_newer))
 }
 
 /// Proposes a metadata change, if this node leads the metadata group.

@@ -9,6 +9,7 @@
 //! * `revocations`: changes of users that reach a node late.
 
 pub(crate) mod forced_recovery;
+pub(crate) mod health;
 pub(crate) mod leaders;
 pub(crate) mod local_metadata;
 pub(crate) mod planner;

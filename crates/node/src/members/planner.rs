@@ -35,6 +35,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use worker::event::Event;
 use worker::facts::Facts;
+use worker::health::{Standing, Standings};
 use worker::memory::Memory;
 use worker::network::Outbox;
 
@@ -166,7 +167,7 @@ impl Planner {
     fn plan_members(&mut self, facts: &Facts, replicas: &Replicas, memory: &Memory, outputs: &mut Outputs) {
         let now = facts.now.mono;
         let leads = replicas.leads_metadata();
-        self.note_silence(facts);
+        self.note_silence(facts, outputs.outbox.standings());
         if !leads || now - self.planned < PLAN_INTERVAL || !facts.config.moves_replicas {
             return;
         }
@@ -177,15 +178,15 @@ impl Planner {
         }
     }
 
-    /// Records which nodes are silent, and since when. The time does not run while a node's whole
-    /// region is silent. Otherwise the first of them to return would get the replicas of the
-    /// others.
-    fn note_silence(&mut self, facts: &Facts) {
+    /// Records which nodes are silent or stuck, and since when. The time does not run while a
+    /// node's whole region is silent. Otherwise the first of them to return would get the replicas
+    /// of the others.
+    fn note_silence(&mut self, facts: &Facts, standings: &Standings) {
         let now = facts.now.mono;
         for nodes in facts.routing.geography().by_region().values() {
             let is_region_silent = !nodes.iter().any(|node| facts.answers(*node));
             for node in nodes {
-                if facts.answers(*node) {
+                if facts.answers(*node) && standings.of(*node) != Standing::Stuck {
                     self.silent_since.remove(node);
                 } else if is_region_silent || !self.silent_since.contains_key(node) {
                     self.silent_since.insert(*node, now);

@@ -16,6 +16,8 @@ const DEVIATIONS: u32 = 4;
 /// After its first silence, a link must work for this long before it counts again. Each further
 /// silence doubles this.
 const INITIAL_PROBATION: Duration = Duration::from_millis(100);
+/// A gap counts for less time than the delays of the nodes that may explain it.
+const GAP_MEMORY: Duration = Duration::from_millis(800);
 const MAX_DOUBLINGS: u32 = 6;
 const STABLE_PERIOD: Duration = Duration::from_secs(10);
 
@@ -63,18 +65,29 @@ pub(super) struct LinkHealth {
     since: Option<Mono>,
     falls: u32,
     stable_since: Mono,
+    /// The longest recent gap between two frames, and its end.
+    gap: (Duration, Mono),
 }
 
 impl LinkHealth {
     /// The first frame has arrived on the link.
     pub(super) fn new(now: Mono) -> LinkHealth {
-        LinkHealth { last: now, since: Some(now), falls: 0, stable_since: now }
+        LinkHealth { last: now, since: Some(now), falls: 0, stable_since: now, gap: (Duration::ZERO, now) }
     }
 
     /// A frame has arrived.
     pub(super) fn frame(&mut self, now: Mono) {
+        if now > self.last && now - self.last > self.recent_gap(now) {
+            self.gap = (now - self.last, now);
+        }
         self.last = now;
         self.since.get_or_insert(now);
+    }
+
+    /// The longest gap between two frames that has recently ended.
+    pub(super) fn recent_gap(&self, now: Mono) -> Duration {
+        let (gap, ended) = self.gap;
+        if now - ended < GAP_MEMORY { gap } else { Duration::ZERO }
     }
 
     /// Marks the link as down after a silence longer than `timeout`.

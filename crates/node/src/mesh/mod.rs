@@ -10,7 +10,8 @@
 //! directly, and forwards changes immediately. So all nodes of a connected cluster have the same
 //! directed graph, whichever links are broken. Frames for a node that does not receive from this
 //! one are sent to the first relay on a shortest path. Each connected component therefore appears
-//! fully connected to the layers above.
+//! fully connected to the layers above. A link that keeps losing packets is used only if there is
+//! no other path (`members::health`).
 //!
 //! Invariants:
 //!
@@ -61,6 +62,10 @@ pub(crate) struct Mesh {
     fresh: BTreeSet<NodeId>,
     /// The first hop to each node that can be reached.
     hops: SmallMap<NodeId, NodeId>,
+    /// The linked peers that are tried directly, although their link states show no route.
+    unrouted: BTreeSet<NodeId>,
+    /// The links that are used only if there is no other route.
+    lossy: BTreeSet<(NodeId, NodeId)>,
     stale: bool,
     /// Messages from other nodes since the node started.
     received: u64,
@@ -93,6 +98,8 @@ impl Mesh {
             states: SmallMap::new(),
             fresh: BTreeSet::new(),
             hops: SmallMap::new(),
+            unrouted: BTreeSet::new(),
+            lossy: BTreeSet::new(),
             stale: false,
             received: 0,
         }
@@ -204,7 +211,14 @@ impl Mesh {
                 }
             }
         }
-        let mut hops = routes::first_hops(self.me, |node| heard_by.get(&node).cloned().unwrap_or_default());
+        let all = |node| heard_by.get(&node).cloned().unwrap_or_default();
+        let mut hops = routes::first_hops(self.me, all);
+        if !self.lossy.is_empty() {
+            let sound =
+                |from| all(from).into_iter().filter(|to| !self.lossy.contains(&(from, *to))).collect();
+            hops.extend(routes::first_hops(self.me, sound));
+        }
+        self.unrouted = self.linked.iter().copied().filter(|peer| !hops.contains_key(peer)).collect();
         for peer in &self.linked {
             hops.entry(*peer).or_insert(*peer);
         }
@@ -227,6 +241,27 @@ impl Mesh {
     fn is_gone(&self, node: NodeId) -> bool {
         let hears_it = |other: &NodeId| self.states[other].state.hears.iter().any(|(peer, _)| *peer == node);
         !self.linked.contains(&node) && !self.hears.contains(&node) && !self.fresh.iter().any(hears_it)
+    }
+
+    /// Sets the links that lose packets. The next update routes around them.
+    pub(crate) fn set_lossy_links(&mut self, links: BTreeSet<(NodeId, NodeId)>) {
+        self.stale |= links != self.lossy;
+        self.lossy = links;
+    }
+
+    /// Whether the link to this peer is one of them.
+    pub(crate) fn is_lossy(&self, peer: NodeId) -> bool {
+        self.lossy.contains(&(self.me, peer))
+    }
+
+    /// The longest recent gap between two frames on the link from this peer.
+    pub(crate) fn recent_gap(&self, peer: NodeId, now: Mono) -> Duration {
+        self.link_health.get(&peer).map_or(Duration::ZERO, |health| health.recent_gap(now))
+    }
+
+    /// Whether a node's fresh link state shows that no frame of this node can get there.
+    pub(crate) fn lacks_route_to(&self, node: NodeId) -> bool {
+        self.fresh.contains(&node) && (self.unrouted.contains(&node) || !self.hops.contains_key(&node))
     }
 
     /// Peers to which the driver has a link.

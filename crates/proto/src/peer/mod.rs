@@ -14,6 +14,7 @@ mod consensus;
 mod executions;
 mod forward;
 mod group_bits;
+mod health;
 mod memory;
 mod region;
 mod snapshot;
@@ -23,6 +24,7 @@ pub use bundle::{BundleKind, BundlePart, BundleReply, PartResult, ReadBundle};
 pub use consensus::{Configuration, ConsensusEntry, ConsensusKind, ConsensusMessage, EntryKind};
 pub use forward::{ForwardedWrite, ReadRequirement, RejectReason, RejectedRequest};
 pub use group_bits::GroupBits;
+pub use health::{HealthReport, LogProgress, Micros, SlowCause, SlowPeer, Vitals};
 pub use memory::{MemoryReport, NodeLimit};
 pub use region::{NodeReport, RegionMessage};
 pub use snapshot::{SnapshotPoint, SnapshotStep};
@@ -611,4 +613,6 @@ pub enum Message {
     ReadBundle(ReadBundle),
     /// The reply to `ReadBundle`.
     BundleReply(BundleReply),
+    /// Takes the place of `SlowPeers`, from `Versions::HEALTH_REPORTS` on.
+    Health(HealthReport),
 }

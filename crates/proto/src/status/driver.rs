@@ -88,7 +88,7 @@ pub struct RecordCounts {
 }
 
 /// A node's process. Times are ages, so that a reader needs no synchronized clock.
-#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ProcessStatus {
     /// The time since its start.
@@ -97,6 +97,10 @@ pub struct ProcessStatus {
     pub resident_bytes: Option<u64>,
     /// Open Redis and HTTP connections.
     pub clients: u64,
+    /// How close those are to their limit. Earlier releases omit it.
+    pub connections: Option<ConnectionsStatus>,
+    /// What has recently gone wrong.
+    pub incidents: IncidentsStatus,
     /// The age of the latest backup that completed while this process ran.
     pub backup_age_s: Option<u64>,
     /// The age of the latest time that an archiver has reported as restorable.
@@ -109,6 +113,42 @@ pub struct ProcessStatus {
     pub container_memory_bytes: Option<u64>,
     /// The free space that it keeps on the volume of its data directory, if it reports it.
     pub disk_reserve_bytes: Option<u64>,
+}
+
+/// The limit on a node's client connections.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ConnectionsStatus {
+    /// The most clients that can connect.
+    pub limit: u64,
+    /// The process's limit of open files, if that has lowered the limit of clients.
+    pub file_limit: Option<u64>,
+    /// The IP address with the most connections, and their number, if the limit is near.
+    pub busiest_address: Option<(String, u64)>,
+}
+
+/// What has recently gone wrong in a node's process.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct IncidentsStatus {
+    /// The requests that have ended in the last two minutes.
+    pub requests: u64,
+    /// Those of them that failed, without a mistake of the client.
+    pub failed_requests: u64,
+    /// The TLS handshakes of clients that have failed in that time.
+    pub failed_handshakes: u64,
+    /// How many seconds ago a client was last rejected at the limit of connections.
+    pub rejection_age_s: Option<u64>,
+    /// The same for a lack of file descriptors.
+    pub descriptor_shortage_age_s: Option<u64>,
+    /// The same for the disconnection of a client that did not read its replies or messages.
+    pub slow_reader_age_s: Option<u64>,
+    /// The same for a replica whose state differed from another's.
+    pub divergence_age_s: Option<u64>,
+    /// The other members that have started more than three times in the last 20 minutes.
+    pub restarting_nodes: Vec<u64>,
+    /// For how many seconds its oldest unresolved write has waited.
+    pub oldest_unresolved_write_s: u64,
 }
 
 /// How well a node is protected. In JSON these are fields of the status itself.

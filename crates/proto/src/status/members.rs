@@ -35,6 +35,18 @@ pub struct NodeStatus {
     /// Whether a majority of the members reports it as slow, so that leaders avoid it.
     #[serde(default)]
     pub slow: bool,
+    /// Why it is slow, and whether it still is. Earlier releases omit it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub slowness: Option<SlownessStatus>,
+    /// How long its WAL takes for an fsync, in microseconds, if it has reported that.
+    pub fsync_us: Option<u64>,
+    /// Whether it counts as silent because it receives nothing from the reporting node, although
+    /// its own frames arrive.
+    #[serde(default)]
+    pub is_deaf: bool,
+    /// Whether its direct link with the reporting node loses packets, or recently did.
+    #[serde(default)]
+    pub is_link_lossy: bool,
     /// How many shards it leads, according to the reporting node.
     #[serde(default)]
     pub leads: usize,
@@ -73,6 +85,16 @@ impl NodeStatus {
     pub fn responds(&self) -> bool {
         matches!(self.state.as_str(), "up" | "stopping")
     }
+}
+
+/// Why a member counts as slow.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct SlownessStatus {
+    /// `cpu`, `disk`, `packet-loss` or `round-trip`.
+    pub cause: String,
+    /// Whether that seems to be over. Leaders avoid the node for a while longer.
+    pub has_recovered: bool,
 }
 
 /// The round trip to a peer, and the flow control that depends on it.

@@ -14,14 +14,14 @@ mod groups;
 mod members;
 
 pub use driver::{
-    CertificateStatus, ConflictFileStatus, CutDirection, Delay, FaultsStatus, LinkDelay, ProcessStatus,
-    RecordCounts, SecurityStatus, WorstDelays,
+    CertificateStatus, ConflictFileStatus, ConnectionsStatus, CutDirection, Delay, FaultsStatus,
+    IncidentsStatus, LinkDelay, ProcessStatus, RecordCounts, SecurityStatus, WorstDelays,
 };
 pub use groups::{
     BookkeepingStatus, GroupStatus, LargeSlot, MetadataPlacement, RequestIdStatus, ShardStatus,
     TransferStatus,
 };
-pub use members::{NodeStatus, RoundTripStatus};
+pub use members::{NodeStatus, RoundTripStatus, SlownessStatus};
 
 use crate::memory_parts::MemoryParts;
 use crate::migration::Stage;
@@ -140,6 +140,9 @@ pub struct Status {
     /// The write-ahead log.
     #[serde(default)]
     pub log: LogStatus,
+    /// How its disk and its CPU compare with their past.
+    #[serde(default)]
+    pub health: HealthStatus,
     /// Transfers of snapshots.
     #[serde(default)]
     pub transfers: Vec<TransferStatus>,
@@ -237,7 +240,7 @@ impl Status {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct StableReadsStatus {
-    /// `on`, or why not: `starting`, `unused`, `off`, `upgrading` or `lacks-shards`.
+    /// `on`, or why not: `starting`, `unused`, `off`, `upgrading`, `lacks-shards` or `behind`.
     pub status: String,
     /// Whether its clients have made a causal request in the last hour.
     pub is_used: bool,
@@ -252,6 +255,22 @@ pub struct StableReadsStatus {
     pub restarts: u64,
     /// Why it last did, until it has a cut again: `memory` or `stall`.
     pub restart_cause: Option<String>,
+}
+
+/// What a node has noticed about its own disk and CPU.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct HealthStatus {
+    /// Whether it cannot apply entries, although a majority can. It is then not ready.
+    pub is_stuck: bool,
+    /// Whether an fsync of its WAL has not completed for seconds.
+    pub is_disk_hung: bool,
+    /// How long an fsync usually takes, in microseconds.
+    pub usual_fsync_us: Option<u64>,
+    /// How long one has lately taken, if that is persistently much longer.
+    pub slow_fsync_us: Option<u64>,
+    /// The percentage of the time in which its process could not run, if that is persistently high.
+    pub cpu_wait_percent: Option<u64>,
 }
 
 /// The write-ahead log.

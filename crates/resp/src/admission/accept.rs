@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use worker::siblings::Layout;
 
-/// This many clients beyond the limit are accepted briefly, to send them the error.
+/// At most this many clients beyond the limit are accepted briefly, to send them the error.
 pub const MAX_LINGERING: usize = 64;
 /// The numbers of exchanges begin above those of clients.
 const FIRST_EXCHANGE: u64 = 1 << 40;
@@ -100,7 +100,7 @@ impl Acceptor {
         rejections: Rejections<'_>,
         now: Mono,
     ) -> Option<&'static str> {
-        if self.open() + negotiating < rejections.startup.max_clients() + MAX_LINGERING {
+        if self.open() + negotiating < rejections.startup.max_sockets() {
             return None;
         }
         self.count_rejection(remote, rejections, now);

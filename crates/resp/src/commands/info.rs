@@ -102,8 +102,11 @@ fn fields(section: &str, node: &NodeFigures, context: &Context<'_>, shared: &Sha
             field("connected_clients", clients.connected),
             field("cluster_connections", if is_cluster { figures.linked_nodes } else { 0 }),
             field("maxclients", shared.settings.value("maxclients")),
+            field("client_recent_max_input_buffer", clients.largest_buffers[0]),
+            field("client_recent_max_output_buffer", clients.largest_buffers[1]),
             field("blocked_clients", figures.waiting_clients + clients.paused),
             field("tracking_clients", clients.tracking[0]),
+            field("pubsub_clients", clients.subscribers),
         ],
         "persistence" => vec![
             field("loading", 0),
@@ -180,7 +183,7 @@ fn server(status: &Status, context: &Context<'_>, shared: &Shared) -> Vec<Field>
         field("process_id", process_id),
         field("run_id", shared.startup.run_id()),
         field("tcp_port", context.port.own_number().unwrap_or(shared.startup.port())),
-        field("server_time_usec", shared.host.wall_us()),
+        field("server_time_usec", super::server_commands::cluster_time_us(context.core, &*shared.host)),
         field("uptime_in_seconds", uptime_seconds),
         field("uptime_in_days", uptime_seconds / 86_400),
         field("hz", shared.settings.value("hz")),
@@ -260,6 +263,7 @@ fn stats(node: &NodeFigures, baseline: &Baseline, security: &Security) -> Vec<Fi
         field("tracking_total_prefixes", prefixes),
         field("unexpected_error_replies", 0),
         field("total_error_replies", counts.error_replies),
+        field("client_output_buffer_limit_disconnections", counts.slow_readers),
     ]);
     let log = locked(&security.users.log);
     fields.extend(DENIALS.map(|(name, reason)| field(name, log.totals.get(reason).unwrap_or(&0))));

@@ -33,6 +33,7 @@ pub(super) fn info(node: &NodeFigures, core: &Core, shared: &Shared) -> Vec<Stri
         ("used_memory_request_ids", parts.request_ids),
         ("used_memory_other", parts.other),
         ("used_memory_lua", 0),
+        ("mem_clients_normal", (shared.buffers.requests.bytes() + shared.buffers.replies.bytes()) as u64),
         ("number_of_cached_scripts", shared.scripts.count() as u64),
         ("lazyfree_pending_objects", 0),
     ];

@@ -79,7 +79,7 @@ pub(crate) fn run(row: &Row, argv: &[Bytes], context: &Context<'_>, shared: &mut
             super::memory::stats(&context.figures(shared).status, &*shared.host, &shared.buffers)
         }
         ServerCommand::ModuleList => modules(),
-        ServerCommand::Time => time(shared.host.wall_us()),
+        ServerCommand::Time => time(cluster_time_us(context.core, &*shared.host)),
         ServerCommand::QuartetStatus => {
             encoded(shared.host.status(&context.figures(shared), &shared.security))
         }
@@ -158,6 +158,16 @@ fn trace(argv: &[Bytes], context: &Context<'_>, recorder: &mut Trace) -> Reply {
             "ERR use QUARTET TRACE seconds (1 to {LONGEST_S}), QUARTET TRACE TAKE or QUARTET TRACE END"
         )),
     }
+}
+
+/// The time by which keys expire, in microseconds. The core counts whole milliseconds, so the
+/// host's clock is used while the two agree.
+pub(super) fn cluster_time_us(core: &node::Core, host: &dyn Host) -> u64 {
+    const TOLERANCE_US: u64 = 5_000;
+    let latest = core.latest_time();
+    let elapsed_us = u64::try_from((host.mono() - latest.mono).as_micros()).unwrap_or(u64::MAX);
+    let cluster_us = (latest.wall_ms * 1_000).saturating_add(elapsed_us);
+    Some(host.wall_us()).filter(|own_us| own_us.abs_diff(cluster_us) <= TOLERANCE_US).unwrap_or(cluster_us)
 }
 
 /// Seconds since the Unix epoch, and microseconds within the current second.

@@ -6,6 +6,9 @@ use proto::resp::Version;
 use proto::subscribers::Subscription;
 use proto::time::Mono;
 
+/// Redis lists the length of a client's output in blocks of this size.
+const REPLY_BLOCK_BYTES: usize = 16 * 1024;
+
 impl Connection {
     /// Whether other clients can list and kill it.
     pub(crate) fn is_listed(&self) -> bool {
@@ -19,7 +22,7 @@ impl Connection {
         let local = self.local_address();
         let resp = if session.version == Version::Resp3 { 3 } else { 2 };
         format!(
-            "id={} addr={} laddr={local} fd=0 name={} age={} idle={} flags={} db={} sub={} psub={} ssub={} multi={} watch={} qbuf={} qbuf-free=0 argv-mem={} multi-mem=0 rbs=0 rbp=0 obl={} oll=0 omem=0 tot-mem={} events=r cmd={} user={} redir=-1 resp={resp} lib-name={} lib-ver={}",
+            "id={} addr={} laddr={local} fd=0 name={} age={} idle={} flags={} db={} sub={} psub={} ssub={} multi={} watch={} qbuf={} qbuf-free=0 argv-mem={} multi-mem=0 rbs=0 rbp=0 obl={} oll={} omem={} tot-mem={} events=r cmd={} user={} redir=-1 resp={resp} lib-name={} lib-ver={}",
             self.peer.id,
             self.peer.remote,
             text(&session.name),
@@ -35,12 +38,22 @@ impl Connection {
             self.input.unparsed_bytes(),
             self.input.partial().0,
             self.out.len_bytes(),
+            self.reply_bytes().div_ceil(REPLY_BLOCK_BYTES),
+            self.reply_bytes(),
             self.request_bytes() + self.reply_bytes(),
             proto::commands::table()[self.last_row].name,
             session.account.as_ref().map_or(proto::acl::DEFAULT_USER, |account| account.user.name()),
             text(&session.library),
             text(&session.library_version),
         )
+    }
+
+    /// Its address and, if it has one, its name, for the log. A name has only printable characters.
+    pub(crate) fn label(&self) -> String {
+        match &self.session.name[..] {
+            [] => self.peer.remote.to_string(),
+            name => format!("{} (name={})", self.peer.remote, name.escape_ascii()),
+        }
     }
 
     /// The node's end of the connection.

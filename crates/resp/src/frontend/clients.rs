@@ -74,6 +74,7 @@ impl RespFrontend {
         let Admitted { worker, rejection, number } = client;
         debug_assert_eq!(worker, self.layout.me);
         self.shared.metrics.connected_clients.inc();
+        self.shared.metrics.client_addresses.opened(peer.remote.ip());
         self.shared.metrics.security.plaintext_clients.inc_by(transport.is_plaintext().into());
         let id = self.connections.add(number, Some(transport));
         let mut connection = Connection::new(id, Peer { id: client_id(self.me, number), ..peer }, now);
@@ -223,7 +224,10 @@ impl RespFrontend {
             let Some(mut connection) = self.connections.take_at(at) else { continue };
             let timeout = connection.sweep(idle_timeout, is_full, now.mono);
             if let Some(Timeout::Slow(why)) = &timeout {
-                tracing::warn!("closed the connection of client {}: {why}", connection.peer().remote);
+                tracing::warn!("closed the connection of client {}: {why}", connection.label());
+                if connection.reply_bytes() > 0 {
+                    self.shared.count_slow_reader();
+                }
             }
             match timeout {
                 Some(_) => self.remove(*connection, core, now),
@@ -308,13 +312,14 @@ impl RespFrontend {
                 now,
                 "it does not read its replies, and the node's reply buffers are full",
             );
+            frontend.shared.count_slow_reader();
             frontend.count_broadcasts();
         }
     }
 
     pub(super) fn disconnect(&mut self, id: ConnectionId, core: &mut Core, now: Now, why: &str) {
         if let Some(connection) = self.connections.take(id) {
-            tracing::warn!("closed the connection of client {}: {why}", connection.peer().remote);
+            tracing::warn!("closed the connection of client {}: {why}", connection.label());
             self.remove(*connection, core, now);
         }
     }
@@ -327,6 +332,7 @@ impl RespFrontend {
         if let Some(transport) = self.connections.remove(connection.id()) {
             self.acceptor.release();
             self.shared.metrics.connected_clients.dec();
+            self.shared.metrics.client_addresses.closed(connection.peer().remote.ip());
             self.shared.metrics.security.plaintext_clients.dec_by(transport.is_plaintext().into());
         } else {
             self.shared.metrics.http_exchanges.dec();

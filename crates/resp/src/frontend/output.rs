@@ -236,6 +236,7 @@ impl RespFrontend {
                     "it reads Pub/Sub messages too slowly (more than {MAX_SUBSCRIBER_UNREAD_BYTES} bytes unread)"
                 );
                 self.disconnect(*id, core, now, &why);
+                self.shared.count_slow_reader();
             } else if self.shared.buffers.replies.bytes() > MAX_NODE_REPLY_BYTES / 2
                 && let Some(mut connection) = self.connections.take(*id)
             {

@@ -23,6 +23,9 @@ use std::sync::{Arc, MutexGuard, OnceLock};
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct ClientFigures {
     pub connected: usize,
+    pub subscribers: usize,
+    /// The most request bytes, and the most reply bytes, that one client holds.
+    pub largest_buffers: [usize; 2],
     /// Clients that wait for the end of CLIENT PAUSE.
     pub paused: usize,
     pub counts: Counts,
@@ -36,6 +39,10 @@ impl ClientFigures {
     fn with(self, other: ClientFigures) -> ClientFigures {
         ClientFigures {
             connected: self.connected + other.connected,
+            subscribers: self.subscribers + other.subscribers,
+            largest_buffers: std::array::from_fn(|at| {
+                self.largest_buffers[at].max(other.largest_buffers[at])
+            }),
             paused: self.paused + other.paused,
             counts: self.counts.with(other.counts, u64::saturating_add),
             rates: std::array::from_fn(|at| self.rates[at] + other.rates[at]),
@@ -62,6 +69,9 @@ impl WorkerFigures {
             sentinel_master: core.sentinel_master(),
             clients: ClientFigures {
                 connected: connections.clone().count(),
+                subscribers: connections.clone().filter(|it| !it.session().subscriptions.is_empty()).count(),
+                largest_buffers: [Connection::request_bytes, Connection::reply_bytes]
+                    .map(|bytes| connections.clone().map(bytes).max().unwrap_or(0)),
                 paused: shared.pause.count(connections, now.mono),
                 counts: shared.statistics.counts(),
                 rates: shared.statistics.rates(),

@@ -113,6 +113,12 @@ impl Shared {
         reply
     }
 
+    /// Counts the disconnection of a client that did not read its replies or messages.
+    pub(crate) fn count_slow_reader(&mut self) {
+        self.statistics.count_slow_reader();
+        self.metrics.slow_reader_disconnections.inc();
+    }
+
     /// The parts that the admission of a client uses.
     pub(crate) fn rejections(&mut self) -> Rejections<'_> {
         Rejections { startup: &self.startup, metrics: &self.metrics, statistics: &mut self.statistics }

@@ -11,6 +11,7 @@ pub(crate) struct Startup {
     run_id: String,
     port: u16,
     max_clients: usize,
+    max_lingering: usize,
     allows_debug: bool,
 }
 
@@ -21,6 +22,7 @@ impl Startup {
             run_id: setup.host.random::<20>().iter().map(|byte| format!("{byte:02x}")).collect(),
             port: setup.listening.port(),
             max_clients: setup.max_clients,
+            max_lingering: setup.max_lingering,
             allows_debug: setup.allows_debug,
         }
     }
@@ -42,6 +44,11 @@ impl Startup {
     /// The maximum number of clients, across all frontends.
     pub(crate) fn max_clients(&self) -> usize {
         self.max_clients
+    }
+
+    /// The most sockets that clients have, including those that only get an error.
+    pub(crate) fn max_sockets(&self) -> usize {
+        self.max_clients + self.max_lingering
     }
 
     /// Whether DEBUG may stall the node.

@@ -24,6 +24,7 @@ pub(crate) struct Counts {
     pub commands_processed: u64,
     pub connections_received: u64,
     pub connections_refused: u64,
+    pub slow_readers: u64,
     pub input_bytes: u64,
     pub output_bytes: u64,
     pub error_replies: u64,
@@ -38,6 +39,7 @@ impl Counts {
             commands_processed: both(self.commands_processed, other.commands_processed),
             connections_received: both(self.connections_received, other.connections_received),
             connections_refused: both(self.connections_refused, other.connections_refused),
+            slow_readers: both(self.slow_readers, other.slow_readers),
             input_bytes: both(self.input_bytes, other.input_bytes),
             output_bytes: both(self.output_bytes, other.output_bytes),
             error_replies: both(self.error_replies, other.error_replies),
@@ -92,6 +94,10 @@ impl Statistics {
 
     pub(crate) fn count_rejected_client(&mut self) {
         self.counts.connections_refused += 1;
+    }
+
+    pub(crate) fn count_slow_reader(&mut self) {
+        self.counts.slow_readers += 1;
     }
 
     #[inline]

@@ -200,6 +200,7 @@ fn is_regular(kind: MessageKind) -> bool {
             | MessageKind::QuotaReport
             | MessageKind::CausalUse
             | MessageKind::SlowPeers
+            | MessageKind::Health
             | MessageKind::ShardWeights
             | MessageKind::Memory
             | MessageKind::Region

@@ -30,6 +30,7 @@ pub(crate) mod threads;
 pub(crate) mod volume;
 
 use crate::disk::lock::LOCK_FILE;
+use crate::os::descriptors;
 use bytes::Bytes;
 #[cfg(not(target_os = "linux"))]
 use no_ring as ring;
@@ -127,7 +128,7 @@ impl DataDirDisk {
         let mut tries = 0_u32;
         loop {
             match open() {
-                Err(error) if self.is_blocking && is_without_descriptors(&error) => {
+                Err(error) if self.is_blocking && descriptors::note_shortage(&error) => {
                     if tries.is_multiple_of(RETRIES_PER_LOG_LINE) {
                         tracing::warn!(
                             "disk I/O is blocked because no file descriptor is free ({error}); raise the limit (`ulimit -n`, LimitNOFILE=, fs.file-max), or close connections"
@@ -146,7 +147,7 @@ impl DataDirDisk {
     }
 
     fn keep(&mut self, name: &str, file: File) {
-        if self.open.len() >= MAX_OPEN_FILES {
+        if self.open.len() >= descriptors::share_of_reserve(MAX_OPEN_FILES) {
             self.open.clear();
         }
         // It may have unsynced writes from an earlier handle.
@@ -171,6 +172,8 @@ fn write_through(file: &File, mut offset: u64, mut data: &[u8]) -> io::Result<()
                 data = &data[written..];
                 offset += written as u64;
             }
+            // A network or FUSE file system can be interrupted. The same bytes are written again.
+            Err(Errno::INTR) => {}
             Err(Errno::OPNOTSUPP | Errno::NOSYS) => return Err(ErrorKind::Unsupported.into()),
             Err(error) => return Err(error.into()),
         }
@@ -193,12 +196,6 @@ fn failed(place: String, sync: bool, error: &io::Error) -> DiskError {
     let full =
         matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded | ErrorKind::FileTooLarge);
     DiskError { place, message: error.to_string(), full, sync }
-}
-
-/// Whether this process, or the whole machine, has as many files open as it may.
-fn is_without_descriptors(error: &io::Error) -> bool {
-    let out = [rustix::io::Errno::MFILE, rustix::io::Errno::NFILE].map(|errno| errno.raw_os_error());
-    error.raw_os_error().is_some_and(|code| out.contains(&code))
 }
 
 /// Fsyncs a directory, so that its entries survive a power failure.

@@ -209,6 +209,11 @@ fn disk(status: &Status, incoming_bytes: u64) -> Option<Finding> {
             ),
             enlarge,
         ),
+        ("stalled", _) if status.health.is_disk_hung => (
+            Kind::DiskStalled,
+            "hangs: an fsync has not completed for over 5 s, so the node applies no entries".to_owned(),
+            "check the machine's kernel log and I/O load",
+        ),
         ("stalled", _) => (
             Kind::DiskStalled,
             "does not complete fsync in time".to_owned(),

@@ -90,6 +90,8 @@ kinds! {
     NoLeader "no_leader" Critical,
     MemoryFull "memory_full" Critical,
     DiskFull "disk_full" Critical,
+    ConnectionsFull "connections_full" Critical,
+    DescriptorsExhausted "descriptors_exhausted" Critical,
     RequestIdsFull "request_ids_full" Critical,
     PasswordMissing "password_missing" Critical,
     OpenToNetwork "open_to_network" Critical,
@@ -118,6 +120,8 @@ kinds! {
     DiskLow "disk_low" Warning,
     DiskTooSmall "disk_too_small" Warning,
     DiskStalled "disk_stalled" Warning,
+    DiskSlow "disk_slow" Warning,
+    CpuStarved "cpu_starved" Warning,
     RepliesDropped "replies_dropped" Warning,
     FalseMatches "false_matches" Warning,
     ConflictRecordsDropped "conflict_records_dropped" Warning,
@@ -144,6 +148,16 @@ kinds! {
     MemoryUnlimited "memory_unlimited" Info,
     SlowCommand "slow_command" Info,
     LongWait "long_wait" Info,
+    NodeAvoided "node_avoided" Info,
+    DiskSlower "disk_slower" Info,
+    ConnectionsHigh "connections_high" Info,
+    SlowReader "slow_reader" Info,
+    RequestsFailing "requests_failing" Info,
+    HandshakesFailing "handshakes_failing" Info,
+    WritesUnresolved "writes_unresolved" Info,
+    ReplicasDiverged "replicas_diverged" Info,
+    NodeRestarting "node_restarting" Info,
+    BackupOverdue "backup_overdue" Info,
 }
 
 impl Kind {
@@ -151,7 +165,11 @@ impl Kind {
     pub(super) fn compares_nodes(self) -> bool {
         matches!(
             self,
-            Kind::NodeNotInspected | Kind::ReplicaLagging | Kind::MemoryTooSmall | Kind::DiskTooSmall
+            Kind::NodeNotInspected
+                | Kind::BackupOverdue
+                | Kind::ReplicaLagging
+                | Kind::MemoryTooSmall
+                | Kind::DiskTooSmall
         )
     }
 

@@ -6,7 +6,7 @@
 //!
 //! * `status`: the fields of a status that the checks read. `survey`: the statuses of all members.
 //! * `nodes`, `groups`, `capacity`, `request_ids`, `weak_writes`, `stable_reads`, `security`,
-//!   `delays`, `versions`: the checks.
+//!   `slowness`, `connections`, `incidents`, `delays`, `versions`: the checks.
 //! * `finding`: their results.
 //!
 //! Invariant: there are no findings only if every member was inspected, and every group keeps its
@@ -14,15 +14,18 @@
 
 mod archive;
 mod capacity;
+mod connections;
 mod delays;
 mod finding;
 mod group_id;
 mod groups;
+mod incidents;
 mod migration;
 mod nodes;
 mod regions;
 mod request_ids;
 mod security;
+mod slowness;
 mod stable_reads;
 mod survey;
 mod versions;
@@ -48,9 +51,15 @@ impl Survey {
         request_ids::check(self, &mut findings);
         weak_writes::check(self, &mut findings);
         findings.extend(archive::check(self));
+        let graded = slowness::check(self).chain(connections::check(self));
+        let (minor, major): (Vec<_>, Vec<_>) = graded.partition(|finding| finding.severity == Severity::Info);
+        // A cause comes before its effects of the same severity, such as a replica that lags.
+        findings.splice(..0, major);
         findings.sort_by_key(|finding| finding.severity);
         let notes = weak_writes::lost_writes(self)
             .into_iter()
+            .chain(minor)
+            .chain(incidents::notes(self))
             .chain(delays::notes(self))
             .chain(stable_reads::check(self))
             .chain(regions::spread_leaders(self))

@@ -1,4 +1,4 @@
-//! Checks of the members: whether they are up and were inspected, their links, speed, clocks
+//! Checks of the members: whether they are up and were inspected, their links, clocks
 //! and versions.
 
 use super::finding::{Finding, Kind, Severity};
@@ -13,7 +13,6 @@ pub(super) fn check(survey: &Survey, found: &mut Vec<Finding>) {
     readiness(survey, found);
     presence(survey, found);
     links(survey, found);
-    slowness(survey, found);
     clocks(survey, found);
     super::versions::mixed(survey, found);
     if survey.first().moves_paused {
@@ -27,7 +26,11 @@ fn readiness(survey: &Survey, found: &mut Vec<Finding>) {
     if found.iter().any(|finding| finding.severity == Severity::Critical) {
         return;
     }
-    for status in survey.statuses.values().filter(|status| !status.ready && status.rebuilding == 0) {
+    for status in survey
+        .statuses
+        .values()
+        .filter(|status| !status.ready && status.rebuilding == 0 && !status.health.is_stuck)
+    {
         found.push(Kind::NodeNotReady.finding(
             [status.node],
             format!("node {} is not ready", status.node),
@@ -70,6 +73,12 @@ fn presence(survey: &Survey, found: &mut Vec<Finding>) {
                     "unless its data directory can be brought back, it can be removed: `quartet remove {id} --force`, {DISCARDS}"
                 ),
             ));
+        } else if member.is_deaf {
+            found.push(Kind::NodeDown.finding(
+                [*id],
+                format!("the network works in only one direction: node {id} is running, but receives nothing from node {}", survey.first().node),
+                "check the firewalls and routes between their peer ports",
+            ));
         } else {
             found.push(Kind::NodeDown.finding(
                 [*id],
@@ -97,20 +106,17 @@ fn links(survey: &Survey, found: &mut Vec<Finding>) {
             1 => String::new(),
             count => format!(" ({count} links are down in all)"),
         };
+        let is_lossy = |at: &u64, to: &u64| {
+            survey.statuses.get(at).and_then(|it| it.member(*to)).is_some_and(|it| it.is_link_lossy)
+        };
+        let state = match is_lossy(a, b) || is_lossy(b, a) {
+            true => "bypass their direct link, which has been losing packets",
+            false => "have no direct link",
+        };
         found.push(Kind::LinkDown.finding(
             pairs.iter().flat_map(|(a, b)| [*a, *b]).collect::<BTreeSet<u64>>(),
-            format!("nodes {a} and {b} have no direct link{more}"),
+            format!("nodes {a} and {b} {state}{more}"),
             "check the network between their peer ports",
-        ));
-    }
-}
-
-fn slowness(survey: &Survey, found: &mut Vec<Finding>) {
-    for NodeStatus { id, .. } in survey.first().nodes.iter().filter(|member| member.slow && member.is_up()) {
-        found.push(Kind::NodeSlow.finding(
-            [*id],
-            format!("node {id} is or recently was much slower than its peers, so leaders avoid it"),
-            "check its network and CPU; `quartet status` shows the round trips",
         ));
     }
 }

@@ -6,7 +6,8 @@ use proto::status::StableReadsStatus;
 use worker::levels::StableStatus;
 
 /// Why a node lacks stable reads, and the remedy.
-const CAUSES: [(&str, &str, &str); 6] = [
+const CAUSES: [(&str, &str, &str); 7] = [
+    (StableStatus::Behind.name(), "its disk keeps it behind the other nodes", "repair that disk"),
     (
         StableStatus::Disabled.name(),
         "the setting `stable-reads` is off",

@@ -16,6 +16,7 @@
 //! Steps 2 to 4 each have a timeout, and a second signal exits immediately. Every acknowledged
 //! write is already durable, so an unfinished disk job loses none.
 
+mod cpu_waits;
 pub(crate) mod discovery;
 mod faults;
 mod node_wide;
@@ -101,6 +102,7 @@ pub(crate) struct Driver {
     /// Relayed commands and health checks in flight.
     admin: Admin,
     unready: Unready,
+    next_incident_sample: Mono,
     settings_log: settings_log::SettingsLog,
 }
 
@@ -137,6 +139,7 @@ impl Driver {
             playground: Playground::new(crate::os::random::number()),
             admin: Admin::new(crate::os::random::number()),
             unready: Unready::new(now),
+            next_incident_sample: now,
         }
     }
 
@@ -177,6 +180,10 @@ impl Driver {
             let now = self.runtime.clock.now();
             if let Some(ready) = ready.take_if(|_| self.first.poll_ready(&self.worker.core, now.mono)) {
                 ready();
+            }
+            if now.mono >= self.next_incident_sample {
+                self.next_incident_sample = now.mono + crate::incidents::SAMPLE_INTERVAL;
+                self.runtime.host.sample_incidents(&self.worker.core);
             }
             if self.phase == Phase::Serving && self.unready.poll(&self.worker.core, now) {
                 self.runtime.calls.log_unready();
@@ -315,6 +322,9 @@ impl Driver {
         }
         if let Some(free_bytes) = self.lanes.free_bytes() {
             self.worker.core.step(now, Input::DiskSpace { free_bytes });
+        }
+        if let Some(span) = self.worker.watched.take_cpu_wait() {
+            self.worker.core.step(now, Input::CpuWait { span });
         }
         self.first.follow_users(&self.worker.core);
         calls.update_readiness(|| self.worker.core.has_caught_up() && !links.is_shut_out());

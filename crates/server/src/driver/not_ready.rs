@@ -76,6 +76,9 @@ pub(crate) fn log_reasons(status: &Status) {
 /// Why a node is not ready while the cluster's protocol version is too old.
 const AWAITS_PROTOCOL: &str = "it has not reached a quorum since the cluster was created or upgraded";
 
+/// Why a node is not ready although its peers are.
+const STUCK: &str = "it cannot apply entries, because its disk is full or hung";
+
 /// Why a node that is not yet a voter in this many groups is not ready.
 fn taking_over(groups: usize) -> String {
     format!("it is not yet a voter in {groups} of the groups that it is taking over (see `quartet plan`)")
@@ -89,6 +92,7 @@ fn catching_up(groups: usize) -> String {
 /// Why a node fails a readiness probe.
 pub(crate) fn reason(core: &Core) -> String {
     match (core.taking_over(), core.catching_up()) {
+        _ if core.is_stuck() => format!("this node is not ready: {STUCK}"),
         (0, 0) if core.awaits_protocol() => format!("this node is not ready: {AWAITS_PROTOCOL}"),
         (0, 0) => "a shard has no known leader, or this node has not caught up".to_owned(),
         (0, groups) => format!("this node is not ready: {}", catching_up(groups)),
@@ -111,6 +115,9 @@ fn waits_for(status: &Status) -> String {
         let more = if more > 0 { format!(" and {more} more") } else { String::new() };
         let named = &unreachable[..unreachable.len().min(NAMED_NODES)];
         reasons.push(format!("it cannot reach {}{more}", named.join(", ")));
+    }
+    if status.health.is_stuck {
+        reasons.push(STUCK.to_owned());
     }
     if leaderless > 0 {
         reasons.push(format!("it sees no leader for {leaderless} of {} shards", status.shards.len()));

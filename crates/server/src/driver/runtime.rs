@@ -111,7 +111,7 @@ impl Runtime {
         let metrics = Arc::new(Metrics::new());
         metrics.node.started(env!("CARGO_PKG_VERSION"), crate::os::clock::wall_us() / 1_000_000);
         let is_exposed = address(&resp_std).is_ok_and(|address| !is_loopback(&address));
-        let (host, security) = ProcessHost::start(config, is_exposed, &metrics)?;
+        let (host, security) = ProcessHost::start(config, is_exposed, max_clients, &metrics)?;
         if metadata_copy::is_damaged(&mut DataDirDisk::new(&config.data)).unwrap_or(true) {
             security.users.lock();
         }

@@ -10,6 +10,7 @@
 //! has spent `SLOW_CPU_TICKS` without producing outputs, or is stuck. Statistics wait for any other
 //! worker, so their content does not depend on the scheduler.
 
+use super::cpu_waits;
 use crate::links::BusyNotices;
 use proto::ids::CoreId;
 use proto::limits::{MAX_BUSY_MS, MAX_CORES};
@@ -17,7 +18,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// A worker's first notice leaves after one to two of these, well before an election timeout.
 const POLL_INTERVAL: Duration = Duration::from_millis(40);
@@ -38,8 +39,8 @@ struct Slot {
     slow_before: AtomicU64,
     /// How often the worker was found busy.
     notices: AtomicU64,
-    /// The thread's `stat` file below `/proc`.
-    stat: OnceLock<PathBuf>,
+    /// The thread's directory below `/proc`.
+    thread: OnceLock<PathBuf>,
 }
 
 impl Slot {
@@ -55,6 +56,8 @@ pub(crate) struct Watchdog {
     /// The sum of all slots' notices.
     notices: AtomicU64,
     is_stuck: AtomicBool,
+    /// The time that the process has lost (`cpu_waits`), and that the core has not been told of.
+    cpu_wait_ns: AtomicU64,
 }
 
 impl Watchdog {
@@ -69,6 +72,19 @@ impl Watchdog {
     /// Whether a worker has been in one turn for longer than `MAX_BUSY_MS`.
     pub(crate) fn is_stuck(&self) -> bool {
         self.is_stuck.load(Ordering::Relaxed)
+    }
+
+    /// Adds the time that the process has lost in this period. An idle worker is not examined.
+    fn count_cpu_wait(&self, samples: &mut [Sample], elapsed: Duration) {
+        let queued_in_period = |(slot, seen): (&Slot, &mut Sample)| {
+            let is_in_turn = !slot.turn.load(Ordering::Relaxed).is_multiple_of(2);
+            let total = slot.thread.get().filter(|_| is_in_turn).and_then(|it| cpu_waits::time_queued(it));
+            let before = std::mem::replace(&mut seen.queued, total)?;
+            total?.checked_sub(before)
+        };
+        let queued = self.slots.iter().zip(samples).filter_map(queued_in_period).max().unwrap_or_default();
+        let lost = cpu_waits::lost_time(POLL_INTERVAL, elapsed, queued);
+        self.cpu_wait_ns.fetch_add(u64::try_from(lost.as_nanos()).unwrap_or(0), Ordering::Relaxed);
     }
 
     /// Checks all workers once. Returns whether the peers must get a busy notice.
@@ -118,13 +134,18 @@ struct Sample {
     /// Its progress in that turn, and the CPU time at which it is slow without more.
     progress: u64,
     slow_at_ticks: u64,
+    /// Its time in the run queue, if the last check found it in a turn.
+    queued: Option<Duration>,
 }
 
 fn watch(watchdog: &Weak<Watchdog>, peers: &BusyNotices) {
     let mut samples = [Sample::default(); MAX_CORES as usize];
+    let mut checked = Instant::now();
     loop {
         std::thread::sleep(POLL_INTERVAL);
         let Some(watchdog) = watchdog.upgrade() else { return };
+        let elapsed = std::mem::replace(&mut checked, Instant::now()).elapsed();
+        watchdog.count_cpu_wait(&mut samples, elapsed);
         if watchdog.check(&mut samples, is_computing) {
             peers.send();
         }
@@ -134,7 +155,7 @@ fn watch(watchdog: &Weak<Watchdog>, peers: &BusyNotices) {
 /// Whether a thread is runnable, or has used CPU time since the last call. Without `/proc` every
 /// thread counts as computing.
 fn is_computing(slot: &Slot, cpu_ticks: &mut u64) -> bool {
-    let stat = slot.stat.get().and_then(|path| std::fs::read_to_string(path).ok());
+    let stat = slot.thread.get().and_then(|thread| std::fs::read_to_string(thread.join("stat")).ok());
     let (is_runnable, ticks) =
         stat.as_deref().and_then(parse_stat).unwrap_or((true, *cpu_ticks + SLOW_CPU_TICKS));
     let before = std::mem::replace(cpu_ticks, ticks);
@@ -173,7 +194,7 @@ impl Watched {
     /// Registers the calling thread as the worker.
     pub(crate) fn attach(&self) {
         if let Ok(thread) = std::fs::read_link("/proc/thread-self") {
-            let _ = self.slot().stat.set(Path::new("/proc").join(thread).join("stat"));
+            let _ = self.slot().thread.set(Path::new("/proc").join(thread));
         }
     }
 
@@ -198,6 +219,13 @@ impl Watched {
     pub(crate) fn is_slow(&self, worker: CoreId) -> bool {
         let slot = &self.watchdog.slots[worker.index()];
         slot.progress() < slot.slow_before.load(Ordering::Relaxed)
+    }
+
+    /// The time that the process has lost since the last call, if any. Only the first worker asks.
+    #[inline]
+    pub(crate) fn take_cpu_wait(&self) -> Option<Duration> {
+        let lost = &self.watchdog.cpu_wait_ns;
+        (lost.load(Ordering::Relaxed) > 0).then(|| Duration::from_nanos(lost.swap(0, Ordering::Relaxed)))
     }
 
     /// The cores of this node that were found busy since the last call.
@@ -265,8 +293,8 @@ mod tests {
         assert_eq!(parse_stat(stat), Some((false, 122)));
         let watched = Watched::new(Arc::default(), CoreId(0));
         watched.attach();
-        let own =
-            std::fs::read_to_string(watched.slot().stat.get().expect("Linux has it")).expect("readable");
+        let own = std::fs::read_to_string(watched.slot().thread.get().expect("Linux has it").join("stat"))
+            .expect("readable");
         assert!(matches!(parse_stat(&own), Some((true, _))), "this thread is running");
     }
 }

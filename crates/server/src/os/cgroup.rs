@@ -1,4 +1,5 @@
-//! The memory limit of the process's control group, which containers and systemd set.
+//! The memory limit of the process's control group, which containers and systemd set. Above
+//! `memory.high` the kernel nearly stops a process, so that counts as a limit too.
 
 use super::memory;
 use std::path::Path;
@@ -25,15 +26,16 @@ pub fn automatic_memory_limit_bytes() -> Option<u64> {
 fn lowest_limit(mount: &Path, groups: &str) -> Option<u64> {
     let limit = |line: &str| {
         let (controllers, group) = line.split_once(':')?.1.split_once(':')?;
-        let (root, file) = match controllers {
-            "" => (mount.to_owned(), "memory.max"),
+        let (root, files): (_, &[&str]) = match controllers {
+            "" => (mount.to_owned(), &["memory.max", "memory.high"]),
             _ if controllers.split(',').any(|it| it == "memory") => {
-                (mount.join("memory"), "memory.limit_in_bytes")
+                (mount.join("memory"), &["memory.limit_in_bytes"])
             }
             _ => return None,
         };
-        let read = |dir| std::fs::read_to_string(root.join(dir).join(file)).ok()?.trim().parse::<u64>().ok();
-        Path::new(group.trim_start_matches('/')).ancestors().filter_map(read).min()
+        let read = |path| std::fs::read_to_string(path).ok()?.trim().parse::<u64>().ok();
+        let paths = |dir| files.iter().map(|file| root.join(dir).join(file)).collect::<Vec<_>>();
+        Path::new(group.trim_start_matches('/')).ancestors().flat_map(paths).filter_map(read).min()
     };
     groups.lines().filter_map(limit).min()
 }
@@ -58,6 +60,8 @@ mod tests {
         assert_eq!(limit(&nested, "0::/a/b/c\n"), Some(500));
         assert_eq!(limit(&nested, "0::/\n"), None);
         assert_eq!(limit(&[("memory.max", "700")], "0::/\n"), Some(700));
+        assert_eq!(limit(&[("memory.max", "700"), ("memory.high", "600")], "0::/\n"), Some(600));
+        assert_eq!(limit(&[("memory.max", "700"), ("memory.high", "max")], "0::/\n"), Some(700));
     }
 
     #[test]

@@ -50,9 +50,13 @@ mod linux {
         Resident { now_bytes, peak_bytes: bytes_of("VmHWM:", status).max(now_bytes) }
     }
 
-    /// The memory of the machine.
+    /// The memory of the machine. A container may show less in `/proc/meminfo`, and a service with
+    /// `ProcSubset=pid` does not have that file.
     pub(crate) fn total_bytes() -> u64 {
-        bytes_of("MemTotal:", &std::fs::read_to_string("/proc/meminfo").unwrap_or_default())
+        let listed = bytes_of("MemTotal:", &std::fs::read_to_string("/proc/meminfo").unwrap_or_default());
+        let system = rustix::system::sysinfo();
+        let bytes = (system.totalram as usize as u64).saturating_mul(system.mem_unit.into());
+        if listed > 0 { listed } else { bytes }
     }
 
     fn bytes_of(name: &str, lines: &str) -> u64 {

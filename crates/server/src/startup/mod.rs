@@ -277,6 +277,7 @@ fn with_frontends(mut cores: Vec<Core>, config: &Config, runtime: &Runtime) -> V
         metrics: runtime.metrics.clone(),
         open: runtime.open.clone(),
         max_clients: runtime.max_clients,
+        max_lingering: crate::os::descriptors::share_of_reserve(resp::MAX_LINGERING),
         bind: (config.listen.clone(), config.resp_port),
         listening: runtime.resp_address,
         has_password: config.password.is_some(),

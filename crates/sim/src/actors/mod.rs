@@ -178,8 +178,13 @@ impl World {
         let compacts = self.params.budget_per_shard_bytes.is_some();
         let nodes = self.nodes();
         let is_uneven = params.is_uneven;
-        let deployment =
-            Deployment { nodes, is_fully_replicated: self.params.replicas >= nodes, is_uneven, compacts, sickness: params.sickness };
+        let deployment = Deployment {
+            nodes,
+            is_fully_replicated: self.params.replicas >= nodes,
+            is_uneven,
+            compacts,
+            sickness: params.sickness,
+        };
         for (number, &actor) in (self.params.workload.clients..).zip(&params.actors) {
             if self.params.limits.only_clients.as_ref().is_some_and(|only| !only.contains(&number)) {
                 continue;
@@ -202,7 +207,7 @@ impl World {
                 Actor::Audit => audit::launch,
                 Actor::Archive => archive::launch,
                 Actor::Profile => profile::launch,
-Actor::Office => office::launch,
+                Actor::Office => office::launch,
             };
             launch(&mut Launcher { world: self, random, deployment, common });
         }

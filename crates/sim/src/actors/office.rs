@@ -111,7 +111,8 @@ async fn cache(mut client: Client, office: Office) {
             session = client.call(Call::new("CLIENT TRACKING ON")).await.ok().and(client.session());
             continue;
         }
-        // A notice that is cached must not be read again, or that would hide a missing invalidation.
+        // A notice that is cached must not be read again, or that would hide a missing
+        // invalidation.
         let missing = office.notices().find(|notice| !cached.contains_key(notice));
         let call = missing.as_ref().map_or(Call::new("PING"), |notice| Call::new(format!("GET {notice}")));
         let Ok(reply) = client.continue_with(call).await else { continue };

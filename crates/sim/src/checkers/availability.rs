@@ -125,7 +125,8 @@ impl World {
     /// Fails the run if this call had to succeed.
     pub(crate) fn check_failed_call(&mut self, failed: &FailedCall) {
         if let Some(sickness) = self.params.actors.sickness
-            && let Err(failure) = super::sick_node::check_failed_call(sickness, Instant(self.params.safety_ns), failed)
+            && let Err(failure) =
+                super::sick_node::check_failed_call(sickness, Instant(self.params.safety_ns), failed)
         {
             self.fail(failure);
         }

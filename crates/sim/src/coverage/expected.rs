@@ -19,7 +19,7 @@ const RAREST: &[(Family, &str, &str)] = &[
     (
         Family::Messages,
         "slow-peers",
-        "links differ little, so a peer must stay behind relays or a queue; covered by the stories in `slow_nodes`",
+        "only protocol 15 has it, and a peer must be slow before the upgrade; covered by the stories in `slow_nodes`",
     ),
     (
         Family::Messages,
@@ -32,7 +32,6 @@ const RAREST: &[(Family, &str, &str)] = &[
         "only the first start on a data directory needs space",
     ),
     (Family::Messages, "summaries", "as summaries-wanted"),
-    (Family::Events, "node marked as slow or unmarked", "as slow-peers, for a majority at once"),
     (
         Family::Branches,
         "a leader proposes writes without their copies, because their origin is silent",

@@ -121,6 +121,7 @@ kinds! {
         PeerSilent "peer silent" = Observation::PeerSilent { .. },
         PeerRejected "peer rejected" = Observation::PeerRejected { .. },
         SlowNode "node marked as slow or unmarked" = Observation::SlowNode { .. },
+        NodeStuck "node found stuck or no longer stuck" = Observation::NodeStuck { .. },
         ClockWrong "clock wrong" = Observation::ClockChecked { is_wrong: true, .. },
         ClockRight "clock right again" = Observation::ClockChecked { .. },
         ClocksDisputed "clocks disputed" = Observation::ClocksDisputed { .. },

@@ -25,7 +25,8 @@ impl World {
             || machine.disk_slowness > 1
             || machine.disk.capacity_bytes.is_some()
             || machine.is_damaged
-|| self.plan.is_some() && self.params.actors.sickness.is_some_and(|it| it.node == node && it.since <= self.now())
+            || self.plan.is_some()
+                && self.params.actors.sickness.is_some_and(|it| it.node == node && it.since <= self.now())
             || machine.clocks.wall_offset_ms().unsigned_abs() > MAX_CLOCK_OFFSET_MS / 2
     }
 

@@ -6,6 +6,8 @@ use crate::world::random::Random;
 use crate::world::schedule::{Instant, MILLISECOND, SECOND};
 use crate::world::{Event, World};
 use std::fmt;
+use std::time::Duration;
+use worker::io::Input;
 
 /// What is wrong with the node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -122,6 +124,7 @@ pub(crate) fn strike(world: &mut World) {
         }
         Ailment::StarvedCpu { pause_ms } => {
             machine.paused_until = after_ms(pause_ms);
+            world.enqueue(node, Input::CpuWait { span: Duration::from_millis(pause_ms) });
             world.schedule.at(after_ms(pause_ms + RUN_MS).after(1), Event::SicknessStrikes);
         }
         Ailment::OneWay { is_inbound, peer } => {

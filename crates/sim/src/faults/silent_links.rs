@@ -68,7 +68,7 @@ impl SilentLinkFaults {
             clogged: none.clone(),
             unclogged_at: Instant(0),
             swallowed: none,
-lossy: vec![PacketLoss::default(); nodes * nodes],
+            lossy: vec![PacketLoss::default(); nodes * nodes],
             late_votes: Instant(0),
             keeps_latency: false,
             random,
@@ -120,7 +120,7 @@ lossy: vec![PacketLoss::default(); nodes * nodes],
     pub fn calm(&mut self) {
         self.clogged.fill(Instant(0));
         self.swallowed.fill(Instant(0));
-self.lossy.iter_mut().for_each(|loss| loss.percent = 0);
+        self.lossy.iter_mut().for_each(|loss| loss.percent = 0);
         self.late_votes = Instant(0);
     }
 

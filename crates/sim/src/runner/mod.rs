@@ -245,6 +245,9 @@ fn phases(world: &mut World, checked: &mut CheckedCounts) -> u64 {
     world.begin_pinned_sessions();
     world.run_until(Instant(world.params.safety_ns));
     let healed_at = world.now();
+    if let Err(failure) = crate::checkers::sick_node::check_diagnosis(world) {
+        world.fail(failure);
+    }
     if world.failure.is_none() {
         world.workload.stats.batches = world.checkers.batches();
         world.heal();

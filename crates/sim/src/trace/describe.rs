@@ -131,6 +131,7 @@ fn message(message: &Message) -> String {
         | Message::QuotaReport { .. }
         | Message::CausalUse { .. }
         | Message::SlowPeers { .. }
+        | Message::Health(_)
         | Message::ShardWeights { .. }
         | Message::Region(_)
         | Message::Idle { .. }

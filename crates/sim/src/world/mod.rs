@@ -410,7 +410,7 @@ impl World {
             Event::OperatorPolls => self.operator_polls(),
             Event::RegionsPolled => self.poll_regions(),
             Event::SicknessStrikes => crate::faults::sickness::strike(self),
-Event::FaultBegins(fault) => self.fault_begins(*fault),
+            Event::FaultBegins(fault) => self.fault_begins(*fault),
             Event::FaultEnds(ending) => self.fault_ends(ending),
         }
     }

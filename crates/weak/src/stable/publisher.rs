@@ -131,6 +131,7 @@ impl Publisher {
             has_protocol,
             has_all_shards: self.site.is_complete,
             is_isolated,
+            is_current: ctx.outbox.standings().own().is_current(),
             newest: self.newest(),
             cut: state.cut.time,
         };

@@ -24,6 +24,7 @@ pub(super) struct Conditions {
     pub(super) has_protocol: bool,
     pub(super) has_all_shards: bool,
     pub(super) is_isolated: bool,
+    pub(super) is_current: bool,
     /// The time of the newest entry of any shard, and that of the cut.
     pub(super) newest: Timestamp,
     pub(super) cut: Timestamp,
@@ -63,6 +64,8 @@ impl Switch {
             StableReadsMode::Auto if self.used_until.is_none() => Some(StableStatus::Unused),
             _ if !conditions.has_protocol => Some(StableStatus::Upgrading),
             _ if !conditions.has_all_shards => Some(StableStatus::LacksShards),
+            // Its region peers would otherwise wait for its reports.
+            _ if !conditions.is_current => Some(StableStatus::Behind),
             _ => None,
         }
     }
@@ -95,6 +98,7 @@ mod tests {
         has_protocol: true,
         has_all_shards: true,
         is_isolated: false,
+        is_current: true,
         newest: Timestamp::ZERO,
         cut: Timestamp::ZERO,
     };

@@ -54,7 +54,7 @@ impl Tentative {
         let now = ctx.facts.now.mono;
         let Some((machine, _)) = ctx.groups.led(id) else { return };
         let shard = self.shards.get_mut(&id).expect("the caller checked that the shard exists");
-        let is_heard = |origin: Origin| ctx.outbox.may_hand_to(origin.node);
+        let is_heard = |origin: Origin| ctx.outbox.is_current(origin.node);
         let wants_floor = machine.arbitration().wants_floor();
         let lags = |(origin, promise)| promise < machine.written_at() && is_heard(origin);
         if !wants_floor && !machine.filters().promises().any(lags) {
@@ -155,7 +155,7 @@ impl Tentative {
         shard.gc_floor.promises.insert(origin, gc_floor);
         shard.gc_floor.awaited_members.retain(|node| *node != from);
         let has_replied =
-            |it: Origin| shard.gc_floor.promises.contains_key(&it) || !ctx.outbox.may_hand_to(it.node);
+            |it: Origin| shard.gc_floor.promises.contains_key(&it) || !ctx.outbox.is_current(it.node);
         if machine.origins().iter().all(has_replied) && shard.gc_floor.awaited_members.is_empty() {
             self.propose_promises(ctx, id);
         }

@@ -72,10 +72,10 @@ pub(super) fn unrecorded_members(machine: &ShardMachine, routing: &Routing) -> O
     recorded.ne(members(machine, routing)).then(|| members(machine, routing).collect())
 }
 
-/// Asks the reachable members with the oldest promises for new ones, and returns them.
+/// Asks the current members with the oldest promises for new ones, and returns them.
 pub(super) fn request_promises(id: GroupId, machine: &ShardMachine, outbox: &mut Outbox) -> Vec<NodeId> {
     let mut all: Vec<_> =
-        machine.filters().hint_origins().filter(|(node, _)| outbox.may_hand_to(*node)).collect();
+        machine.filters().hint_origins().filter(|(node, _)| outbox.is_current(*node)).collect();
     all.sort_by_key(|(_, promise)| *promise);
     let asked: Vec<NodeId> = all.into_iter().take(ASKED_PER_ROUND).map(|(node, _)| node).collect();
     asked.iter().for_each(|node| outbox.send(*node, last_entry(id, machine, true)));

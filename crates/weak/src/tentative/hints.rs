@@ -312,12 +312,14 @@ impl Tentative {
         let Some(ShardHints { holdings, resolved_up_to, handover, .. }) = shards.get_mut(&id) else { return };
         let now = ctx.facts.now.mono;
         let leader = ctx.facts.routing.group_leader(id);
-        let mut targets =
+        let targets =
             leader.map(|(_, node)| node).into_iter().chain(ctx.facts.routing.replicas(id).iter().copied());
         // The shard may have moved here, and have no other replica.
         let here = ctx.groups.view(id).filter(|view| view.serves).map(|_| ctx.outbox.me());
         let is_reachable = |node: &NodeId| *node != ctx.outbox.me() && ctx.outbox.reaches(*node);
-        let Some(target) = here.or_else(|| targets.find(is_reachable)) else { return };
+        let best =
+            || targets.filter(is_reachable).min_by_key(|node| !ctx.outbox.standings().of(*node).is_current());
+        let Some(target) = here.or_else(best) else { return };
         handover.take_if(|handover| (handover.target, handover.leader) != (target, leader));
         let handover = handover.get_or_insert(Handover {
             target,

@@ -8,7 +8,9 @@
 //!   entries and no tentative writes are written. Reads continue in both states.
 //! * *Stalled*: a WAL batch has been in flight for longer than `Config::stall`. A leader with a
 //!   stalled disk would block its clients, so it transfers leadership, which does not need its
-//!   disk. It is not preferred again until a while after the stall.
+//!   disk. It is not preferred again until a while after the stall. If most other disks are as
+//!   slow, it keeps its leaderships.
+//! * *Hung*: a batch has been in flight for `HUNG_AFTER`, and none has completed in time since.
 //!
 //! The driver's reports do not reflect quotas or file size limits. If a write still fails for lack
 //! of space, the disk counts as full. That state ends after an exponential backoff, unless the WAL
@@ -19,9 +21,10 @@
 
 use crate::config::Config;
 use crate::event::Event;
+use crate::health::Waits;
 use crate::outcomes::GrowthRejection;
 use proto::error::{ErrorKind, Failure};
-use proto::peer::ConsensusMessage;
+use proto::peer::{ConsensusMessage, LogProgress};
 use proto::time::Mono;
 use std::time::Duration;
 use storage::disk::DiskError;
@@ -31,6 +34,17 @@ use storage::log::Log;
 const HYSTERESIS_PERCENT: u64 = 125;
 /// How long after a stall the disk still counts as unhealthy.
 const STALL_COOLDOWN: Duration = Duration::from_secs(3);
+
+/// For this long after a stall, another must be expected.
+const STALL_MEMORY: Duration = Duration::from_secs(15);
+/// A disk that takes this long for a batch no longer counts as merely slow.
+const HUNG_AFTER: Duration = Duration::from_secs(5);
+/// A single fsync of this length counts as the disk's speed, although the others are fast.
+const BURST_FROM: Duration = Duration::from_millis(250);
+/// The time per byte of a large batch that does not count as slowness: 100 MB a second.
+const TRANSFER_NS_PER_BYTE: u64 = 10;
+/// A suspect disk without other work gets an empty batch this often, so that its recovery shows.
+const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The minimum and maximum backoff after a write ran out of space. A retry may write a whole
 /// segment of zeros.
@@ -58,10 +72,16 @@ pub struct DiskHealth {
     is_out: bool,
     /// When the core sealed the newest batch.
     sealed: Option<Mono>,
-    /// When the batch in flight was sealed.
+    /// When the batch in flight was sealed, or since when records have waited for a segment.
     syncing_since: Option<Mono>,
+    fsyncs: Waits,
+    is_hung: bool,
+    /// Whether it seems slow in any comparison, and whether most other disks are as slow.
+    is_suspect: bool,
+    is_slowness_shared: bool,
     is_stalled: bool,
     stalled_until: Option<Mono>,
+    last_stall: Option<Mono>,
 }
 
 /// A write that ran out of space.
@@ -95,9 +115,39 @@ impl DiskHealth {
         self.syncing_since = self.syncing_since.map(|since| now.min(since + span));
     }
 
-    /// The WAL batch is durable. Returns how long it took.
-    pub fn sync_ends(&mut self, now: Mono) -> Duration {
-        self.syncing_since.take().map_or(Duration::ZERO, |since| now - since)
+    /// The WAL batch of this size is durable. Returns how long it took.
+    pub fn sync_ends(&mut self, bytes: u64, now: Mono) -> Duration {
+        let took = self.syncing_since.take().map_or(Duration::ZERO, |since| now - since);
+        self.fsyncs.record(took.saturating_sub(Duration::from_nanos(bytes * TRANSFER_NS_PER_BYTE)), now);
+        self.is_hung &= took >= HUNG_AFTER;
+        took
+    }
+
+    /// How long an fsync takes at present, once there has been one.
+    pub fn fsync(&self, now: Mono) -> Option<Duration> {
+        let longest =
+            self.fsyncs.longest(now).max(self.syncing_since.map_or(Duration::ZERO, |since| now - since));
+        self.fsyncs.typical(now).max(Some(longest).filter(|longest| *longest >= BURST_FROM))
+    }
+
+    /// Records the result of comparing that with its past and with the other nodes.
+    pub fn set_comparison(&mut self, is_suspect: bool, is_slowness_shared: bool) {
+        self.is_suspect = is_suspect;
+        self.is_slowness_shared = is_slowness_shared;
+    }
+
+    /// Whether the WAL makes entries durable.
+    pub fn progress(&self, now: Mono) -> LogProgress {
+        match self.is_out || self.is_hung {
+            true => LogProgress::Stopped,
+            false if self.last_stall.is_some_and(|at| now - at < STALL_MEMORY) => LogProgress::Stalled,
+            false => LogProgress::Steady,
+        }
+    }
+
+    /// Whether the WAL's fsync has not completed for seconds.
+    pub fn is_hung(&self) -> bool {
+        self.is_hung
     }
 
     /// Whether this node rejects writes that grow the data.
@@ -117,7 +167,7 @@ impl DiskHealth {
 
     /// Whether the disk is healthy enough for this node to lead.
     pub fn may_lead(&self) -> bool {
-        !self.is_low && !self.is_stalled()
+        !self.is_low && (!self.is_stalled() || self.is_slowness_shared)
     }
 
     /// Whether there is space for a file of this many bytes, and for the next WAL segment after it.
@@ -165,6 +215,12 @@ impl DiskHealth {
                 events.push(Event::DiskSpace { low: self.is_low, out: self.is_out, free_bytes: free });
             }
         }
+        // The next segment may be what hangs.
+        if !log.in_flight() {
+            let is_blocked = log.has_queued() && log.needs_segment() && !self.is_out;
+            self.syncing_since = is_blocked.then(|| self.syncing_since.unwrap_or(now));
+        }
+        self.is_hung |= self.syncing_since.is_some_and(|since| now - since >= HUNG_AFTER);
         let is_stalled = self.syncing_since.is_some_and(|since| now - since >= config.stall);
         if is_stalled != self.is_stalled {
             self.is_stalled = is_stalled;
@@ -172,6 +228,7 @@ impl DiskHealth {
         }
         if is_stalled {
             self.stalled_until = Some(now + STALL_COOLDOWN);
+            self.last_stall = Some(now);
         } else if self.stalled_until.is_some_and(|until| now >= until) {
             self.stalled_until = None;
         }
@@ -229,8 +286,10 @@ impl DiskHealth {
         let events = self.update(ctx.now, ctx.log, ctx.config);
         ctx.events.extend(events);
         ctx.log.set_may_prepare(self.may_prepare(ctx.now, ctx.config));
-        let is_quiet = self.sealed.is_none_or(|sealed| ctx.now - sealed >= CAP_AFTER);
-        if is_quiet && !self.is_out() && ctx.log.wants_cap() {
+        let is_quiet_for = |span| self.sealed.is_none_or(|sealed| ctx.now - sealed >= span);
+        let is_idle = !ctx.log.in_flight() && !ctx.log.has_queued();
+        let needs_probe = (self.is_suspect || self.is_hung) && is_idle && is_quiet_for(PROBE_INTERVAL);
+        if !self.is_out() && (needs_probe || is_quiet_for(CAP_AFTER) && ctx.log.wants_cap()) {
             ctx.log.cap();
         }
         could_lead != self.may_lead()

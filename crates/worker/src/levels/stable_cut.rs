@@ -71,6 +71,8 @@ pub enum StableStatus {
     Upgrading,
     /// The node lacks a shard, and so do the nodes of its region that keep a cut.
     LacksShards,
+    /// Its disk keeps it far behind the others, so they serve its clients.
+    Behind,
 }
 
 impl StableStatus {
@@ -83,6 +85,7 @@ impl StableStatus {
             StableStatus::Disabled => "off",
             StableStatus::Upgrading => "upgrading",
             StableStatus::LacksShards => "lacks-shards",
+            StableStatus::Behind => "behind",
         }
     }
 }

@@ -6,10 +6,8 @@ pub(crate) mod peers;
 pub(crate) mod resend_timer;
 pub(crate) mod round_trips;
 pub(crate) mod send_window;
-pub(crate) mod slowness;
 
 pub use outbox::Outbox;
 pub use peers::Peers;
 pub use resend_timer::ResendTimer;
 pub use round_trips::MIN_REQUEST_TIMEOUT;
-pub use slowness::{Detector, Tally};

@@ -17,6 +17,10 @@ use std::time::Duration;
 struct Peer {
     heard: Mono,
     silent: bool,
+    /// Since when its frames have arrived without a silence.
+    heard_since: Mono,
+    /// Whether it counts as silent because nothing reaches it.
+    is_deaf: bool,
     announce: Announce,
 }
 
@@ -32,15 +36,23 @@ impl Peers {
         match self.peers.get_mut(&node) {
             Some(neighbour) => {
                 neighbour.heard = now;
+                if neighbour.is_deaf {
+                    return false;
+                }
                 let was_silent = std::mem::replace(&mut neighbour.silent, false);
                 if was_silent {
+                    neighbour.heard_since = now;
                     events.push(Event::PeerHeard { node });
                 }
                 was_silent
             }
             None => {
                 events.push(Event::PeerHeard { node });
-                self.peers.insert(node, Peer { heard: now, silent: false, announce: Announce::default() });
+                let announce = Announce::default();
+                self.peers.insert(
+                    node,
+                    Peer { heard: now, silent: false, heard_since: now, is_deaf: false, announce },
+                );
                 false
             }
         }
@@ -60,17 +72,33 @@ impl Peers {
         }
     }
 
-    /// Returns the peers that have fallen silent.
-    pub fn tick(&mut self, now: Mono, silence: Duration, events: &mut Vec<Event>) -> Vec<NodeId> {
+    /// Returns the peers that have fallen silent. So has one whose frames arrive, but that
+    /// `receives_nothing` from this node: it could not reply to any request.
+    pub fn tick(
+        &mut self,
+        now: Mono,
+        silence: Duration,
+        receives_nothing: impl Fn(NodeId) -> bool,
+        events: &mut Vec<Event>,
+    ) -> Vec<NodeId> {
         let mut fallen_silent = Vec::new();
         for (node, neighbour) in &mut self.peers {
-            if !neighbour.silent && now - neighbour.heard > silence {
+            let is_heard = now - neighbour.heard <= silence;
+            let has_had_time =
+                neighbour.is_deaf || !neighbour.silent && now - neighbour.heard_since > silence;
+            neighbour.is_deaf = is_heard && has_had_time && receives_nothing(*node);
+            if !neighbour.silent && (!is_heard || neighbour.is_deaf) {
                 neighbour.silent = true;
                 events.push(Event::PeerSilent { node: *node });
                 fallen_silent.push(*node);
             }
         }
         fallen_silent
+    }
+
+    /// Whether a peer counts as silent although its frames arrive.
+    pub fn is_deaf(&self, node: NodeId) -> bool {
+        self.peers.get(&node).is_some_and(|peer| peer.is_deaf)
     }
 
     /// The peers that do not count as silent yet, although most of that time has passed. The rest

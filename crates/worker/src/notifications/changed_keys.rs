@@ -1,8 +1,8 @@
 //! Tracks changed keys for client-side caching (`CLIENT TRACKING`).
 //!
 //! While a tracking client is connected, local replicas record every key that an entry touches. For
-//! shards without a local replica, this node polls a remote one about ten times a second. That
-//! replica keeps its shard's most recent changes for as long as it is being polled.
+//! shards without a current local replica, this node polls the leader about ten times a second.
+//! That replica keeps its shard's most recent changes for as long as it is being polled.
 //!
 //! A change without a key invalidates all keys: the shard was flushed, its state was replaced by a
 //! snapshot, or the change history is gone.
@@ -78,7 +78,8 @@ impl ChangedKeys {
     /// No change of this shard up to this time is missing.
     pub fn complete(&mut self, id: GroupId, up_to: Timestamp) {
         if self.is_followed() {
-            self.pending_up_to.insert(id, up_to);
+            let pending = self.pending_up_to.entry(id).or_default();
+            *pending = up_to.max(*pending);
         }
     }
 

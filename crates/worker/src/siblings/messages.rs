@@ -8,7 +8,6 @@ use crate::memory::worker_usage::WorkerUsage;
 use crate::memory::{EvictionState, WorkerMemory};
 use crate::network::outbox::{Routes, weight_bytes};
 use crate::network::peers::Peers;
-use crate::network::slowness::Tally;
 use crate::notifications::subscriber_counts::SubscriberCounts;
 use crate::notifications::subscriptions::Requester;
 use crate::siblings::direct_read::{DirectRead, DirectReadResult};
@@ -209,8 +208,6 @@ pub struct NodeView {
     pub time: ClusterTime,
     /// Which peers respond.
     pub peers: Peers,
-    /// The nodes that leaders avoid.
-    pub slow_nodes: Tally,
     /// The next hop to each peer.
     pub routes: Routes,
     /// Whether the disk has space and keeps up.

@@ -107,6 +107,7 @@ impl Layout {
             | Message::QuotaReport { .. }
             | Message::CausalUse { .. }
             | Message::SlowPeers { .. }
+            | Message::Health(_)
             | Message::ShardWeights { .. }
             | Message::Region(_)
             | Message::PendingWatermark(_)

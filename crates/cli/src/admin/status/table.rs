@@ -46,7 +46,7 @@ pub(super) fn shown(lines: &[Line], colours: bool) -> String {
 pub(super) fn render(view: &Status, all: bool) -> Vec<Line> {
     let mut lines = node_summary(view);
     lines.push((Severity::Plain, String::new()));
-    let mut headers = vec!["NODE", "STATE", "RESP", "HTTP", "LEADING", "LINKS", "ROUND TRIP"];
+    let mut headers = vec!["NODE", "STATE", "RESP", "HTTP", "LEADING", "LINKS", "ROUND TRIP", "FSYNC"];
     if all {
         headers.insert(4, "PEER");
     }
@@ -224,13 +224,18 @@ pub(crate) fn faults(cuts: &[CutDirection], delays: &[LinkDelay]) -> String {
 fn node_row(view: &Status, node: &NodeStatus, all: bool) -> Vec<String> {
     let is_active = node.heard_ms_ago.is_some_and(|ms| ms < SILENT_AFTER_MS);
     let state = match (node.heard_ms_ago, node.via) {
+        _ if node.is_deaf => format!("{}, receives nothing", node.state),
         (Some(ms), _) if node.state != "up" => format!("{} for {}", node.state, span(ms)),
         // Right after a node fails, the others briefly report it as relayed.
         (_, Some(via)) if is_active => format!("{} via node {via}", node.state),
         (Some(ms), _) if !is_active => format!("{}, no traffic for {}", node.state, span(ms)),
         _ => node.state.clone(),
     };
-    let state = if node.slow { format!("{state}, slow") } else { state };
+    let state = match &node.slowness {
+        Some(slowness) => format!("{state}, slow ({})", escape(&slowness.cause)),
+        None if node.slow => format!("{state}, slow"),
+        None => state,
+    };
     let state = match node.clock_ahead_ms {
         Some(ms @ ..0) => format!("{state}, clock {} behind", span(ms.unsigned_abs())),
         Some(ms) => format!("{state}, clock {} ahead", span(ms.unsigned_abs())),
@@ -248,7 +253,8 @@ fn node_row(view: &Status, node: &NodeStatus, all: bool) -> Vec<String> {
     }
     let round_trip =
         node.round_trip.map_or("-".to_owned(), |link| format!("{:.1} ms", link.mean_us as f64 / 1e3));
-    row.extend([node.leads.to_string(), links(view, node), round_trip]);
+    let fsync = node.fsync_us.map_or("-".to_owned(), |us| format!("{:.1} ms", us as f64 / 1e3));
+    row.extend([node.leads.to_string(), links(view, node), round_trip, fsync]);
     let role = if node.may_vote { "" } else { " (non-voting)" };
     row.extend(has_regions(view).then(|| format!("{}{role}", node.region.as_deref().unwrap_or("-"))));
     row
@@ -336,16 +342,16 @@ cluster  00ff
 source   node 1 (version 0.1.0), serving
 storage  2.0 KiB of data (no limit), 4.0 MiB of WAL, 7 fsyncs
 
-NODE  STATE           RESP  HTTP  LEADING  LINKS               ROUND TRIP
-1     up              a:1   a:2   1        2 (silent for 5 s)  -
-2     silent for 5 s  b:1   b:2   0        -                   70.2 ms
+NODE  STATE           RESP  HTTP  LEADING  LINKS               ROUND TRIP  FSYNC
+1     up              a:1   a:2   1        2 (silent for 5 s)  -           -
+2     silent for 5 s  b:1   b:2   0        -                   70.2 ms     -
 
 1 shards, each with a leader; --shards shows them";
         assert_eq!(text(false), expected);
         let expected = "
-NODE  STATE           RESP  HTTP  PEER  LEADING  LINKS               ROUND TRIP
-1     up              a:1   a:2   a:3   1        2 (silent for 5 s)  -
-2     silent for 5 s  b:1   b:2   b:3   0        -                   70.2 ms
+NODE  STATE           RESP  HTTP  PEER  LEADING  LINKS               ROUND TRIP  FSYNC
+1     up              a:1   a:2   a:3   1        2 (silent for 5 s)  -           -
+2     silent for 5 s  b:1   b:2   b:3   0        -                   70.2 ms     -
 
 SHARD  SLOTS    LEADER  REPLICAS  TERM  COMMITTED  APPLIED  LAG  KEYS  MEMORY
 0      0-16383  1       1,2       3     9          9        0    4     0 B";

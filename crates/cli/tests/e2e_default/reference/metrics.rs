@@ -25,7 +25,8 @@ fn scrape() -> String {
     metrics.finding("no_leader", false);
     metrics.observe(&Event::PeerHeard { node });
     metrics.observe(&Event::ClockChecked { node, is_own: true, is_wrong: false, ahead_ms: 0 });
-    metrics.observe(&Event::SlowNode { node, is_own: true, is_slow: false });
+    metrics.observe(&Event::SlowNode { node, is_own: true, cause: None });
+    metrics.observe(&Event::NodeStuck { node, is_own: true, is_stuck: false });
     let text = metrics.text();
     // The encoder omits a labelled family without samples, but the registry lists it.
     let registered = format!("{metrics:?}").matches("Descriptor {").count();

@@ -6,7 +6,8 @@
 //! * At most one write is in flight, and only while the log thread has no job.
 //! * The ring writes only to the segment that the thread has just fsynced and opened (`segment`),
 //!   because a write makes nothing durable but its own bytes.
-//! * A failed write is never retried. The thread repeats one that was short or refused.
+//! * A failed write is never retried. The thread repeats one that was short, interrupted or
+//!   refused.
 
 mod segment;
 #[cfg(test)]
@@ -185,6 +186,7 @@ fn outcome(job: &DiskJob, written: io::Result<usize>, took: Duration) -> RingOut
         Ok(bytes) if bytes == data.len() => RingOutcome::Durable { took, bytes },
         Ok(_) => RingOutcome::Short,
         Err(error) => match Errno::from_io_error(&error) {
+            Some(Errno::INTR) => RingOutcome::Short,
             // None of these is a disk fault. `CANCELED`: the kernel could not start a worker.
             Some(Errno::INVAL | Errno::OPNOTSUPP | Errno::AGAIN | Errno::CANCELED) => {
                 RingOutcome::Refused(error)

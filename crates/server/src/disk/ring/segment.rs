@@ -1,7 +1,7 @@
 //! The WAL's last segment, opened for the ring. Opening and closing may block, so the log thread
 //! does both.
 
-use crate::disk::is_without_descriptors;
+use crate::os::descriptors;
 use rustix::fs::{Advice, fadvise};
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -9,6 +9,9 @@ use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::sync::Arc;
+
+/// The magic numbers of the kernel's SMB clients (`statfs(2)`).
+const SMB_FILE_SYSTEMS: [u32; 3] = [0x517b, 0xfe53_4d42, 0xff53_4d42];
 
 /// A file whose writes bypass the page cache, and are durable when they complete.
 pub(crate) struct Segment {
@@ -21,6 +24,9 @@ impl Segment {
         // `rustix` defines its `DSYNC` as `O_SYNC`, which also waits for the timestamps.
         let flags = libc::O_DIRECT | libc::O_DSYNC;
         let file = OpenOptions::new().write(true).custom_flags(flags).open(dir.join(name))?;
+        if SMB_FILE_SYSTEMS.contains(&(rustix::fs::fstatfs(&file)?.f_type as u32)) {
+            return Err(io::Error::other("locks on SMB are mandatory, and would block the log thread"));
+        }
         // The next process waits for this lock (`disk::lock`).
         file.try_lock()?;
         // Cached pages only make direct writes slower.
@@ -51,7 +57,7 @@ impl SegmentOpener {
         self.last.take_if(|last| last.name != name);
         if self.last.is_none() {
             match Segment::open(dir, name) {
-                Err(error) if is_without_descriptors(&error) => {}
+                Err(error) if descriptors::note_shortage(&error) => {}
                 opened => self.last = Some(Arc::new(opened?)),
             }
         }

@@ -274,7 +274,8 @@ impl Handoff {
 }
 
 impl Calls {
-    /// Makes the node ready for `Scope::Node` once `is_ready` holds. It then stays so.
+    /// Makes the node ready for `Scope::Node` once `is_ready` holds. It then stays so, unless
+    /// it is stuck.
     pub(crate) fn update_readiness(&mut self, is_ready: impl FnOnce() -> bool) {
         self.has_been_ready = self.has_been_ready || is_ready();
     }
@@ -327,7 +328,7 @@ impl Calls {
                 Call::Ready { responder, .. } if users.is_locked() => {
                     drop(responder.send(Err(LOCKED.trim_start_matches("LOADING ").to_owned())))
                 }
-                Call::Ready { scope: Scope::Node, responder } if self.has_been_ready => {
+                Call::Ready { scope: Scope::Node, responder } if self.has_been_ready && !core.is_stuck() => {
                     drop(responder.send(Ok("")))
                 }
                 // A closed receiver means that the client has disconnected.

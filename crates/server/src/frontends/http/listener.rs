@@ -19,6 +19,7 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
 use observe::metrics::Metrics;
 use std::io;
+use std::net::IpAddr;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -108,15 +109,17 @@ impl HttpThread {
 struct Counted {
     open: Arc<AtomicUsize>,
     metrics: Arc<Metrics>,
+    address: IpAddr,
     is_plain: bool,
 }
 
 impl Counted {
-    fn new(open: &Arc<AtomicUsize>, metrics: &Arc<Metrics>) -> Counted {
+    fn new(open: &Arc<AtomicUsize>, metrics: &Arc<Metrics>, address: IpAddr) -> Counted {
         open.fetch_add(1, Ordering::Relaxed);
         metrics.connections_accepted.inc();
         metrics.connected_clients.inc();
-        Counted { open: open.clone(), metrics: metrics.clone(), is_plain: false }
+        metrics.client_addresses.opened(address);
+        Counted { open: open.clone(), metrics: metrics.clone(), address, is_plain: false }
     }
 
     fn set_plain(&mut self, is_plain: bool) {
@@ -129,6 +132,7 @@ impl Drop for Counted {
     fn drop(&mut self) {
         self.open.fetch_sub(1, Ordering::Relaxed);
         self.metrics.connected_clients.dec();
+        self.metrics.client_addresses.closed(self.address);
         self.metrics.security.plaintext_clients.dec_by(self.is_plain.into());
     }
 }
@@ -152,6 +156,7 @@ async fn serve(
         let (stream, remote) = match accepted {
             Ok(accepted) => accepted,
             Err(error) => {
+                crate::os::descriptors::note_shortage(&error);
                 tracing::warn!("cannot accept an HTTP connection: {error}");
                 tokio::time::sleep(Duration::from_millis(100)).await; // avoids spinning when out of file descriptors
                 continue;
@@ -162,7 +167,7 @@ async fn serve(
             overflow.admit(incoming).await;
             continue;
         }
-        let mut counted = Counted::new(&streams.clients, &metrics);
+        let mut counted = Counted::new(&streams.clients, &metrics, remote.ip());
         let service = TowerToHyperService::new(app.clone());
         let mut stopping = stopping.clone();
         connections.spawn(async move {

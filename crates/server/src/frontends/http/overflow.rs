@@ -10,6 +10,7 @@
 use super::opening::{Incoming, Opened};
 use super::problem::Problem;
 use crate::limits::MAX_OVERFLOW_CONNECTIONS;
+use crate::os::descriptors;
 use crate::security::locked;
 use axum::Router;
 use axum::http::StatusCode;
@@ -71,13 +72,19 @@ impl Progress {
 /// The connections beyond the limit.
 pub(super) struct Overflow {
     slots: Vec<(JoinHandle<()>, Arc<Progress>)>,
+    limit: usize,
     app: Router,
     metrics: Arc<Metrics>,
 }
 
 impl Overflow {
     pub(super) fn new(app: Router, metrics: Arc<Metrics>) -> Overflow {
-        Overflow { slots: Vec::new(), app, metrics }
+        Overflow {
+            slots: Vec::new(),
+            limit: descriptors::share_of_reserve(MAX_OVERFLOW_CONNECTIONS),
+            app,
+            metrics,
+        }
     }
 
     /// Starts serving a connection, as soon as there is a slot for it.
@@ -96,7 +103,7 @@ impl Overflow {
             // The connections first read what has arrived, in case this thread was delayed.
             tokio::task::yield_now().await;
             self.slots.retain(|(task, _)| !task.is_finished());
-            if self.slots.len() < MAX_OVERFLOW_CONNECTIONS {
+            if self.slots.len() < self.limit {
                 return;
             }
             let stages: Vec<_> = self.slots.iter().map(|(_, progress)| progress.get()).collect();

@@ -37,8 +37,8 @@ fn send_with_limit(limit: usize, request: &'static str, password: Option<&str>) 
     let waker = Arc::new(mio::Waker::new(poll.registry(), mio::Token(0)).expect("a waker"));
     let metrics = Arc::new(Metrics::new());
     let config = Config { password: password.map(Into::into), ..Config::new("data".into()) };
-    let (host, security) =
-        crate::host::ProcessHost::start(&config, false, &metrics).expect("it reads no file");
+    let (host, security) = crate::host::ProcessHost::start(&config, false, config.max_clients, &metrics)
+        .expect("it reads no file");
     let (handoff, mut calls) = channel(waker, metrics.clone(), host, security.clone(), 0);
     let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
     let at = listener.local_addr().expect("bound");

@@ -5,6 +5,7 @@
 
 use super::negotiation::{Negotiator, NewClient};
 use super::socket::ClientSocket;
+use crate::os::descriptors::share_of_reserve;
 use mio::net::TcpListener;
 use proto::reply::Reply;
 use proto::time::Mono;
@@ -27,7 +28,7 @@ impl EarlyClients {
     ) {
         for (listener, port) in listeners {
             while let Ok((stream, remote)) = listener.accept() {
-                if negotiator.in_progress() < MAX_LINGERING
+                if negotiator.in_progress() < share_of_reserve(MAX_LINGERING)
                     && let Some(client) = negotiator.begin(stream, remote, port)
                 {
                     self.reject(client, why, now);
@@ -45,7 +46,7 @@ impl EarlyClients {
         let peer = client.peer();
         let transport = Box::new(ClientSocket(client.socket));
         if let Some(rejected) = RejectedClient::new(peer, transport, Reply::error(error), now) {
-            if self.0.len() >= MAX_LINGERING {
+            if self.0.len() >= share_of_reserve(MAX_LINGERING) {
                 self.0.pop_front();
             }
             self.0.push_back(rejected);

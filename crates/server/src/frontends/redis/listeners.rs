@@ -75,6 +75,7 @@ impl Listeners {
                         // descriptors.
                         *may_accept = false;
                         if error.kind() != ErrorKind::WouldBlock {
+                            crate::os::descriptors::note_shortage(&error);
                             tracing::warn!("cannot accept a client connection: {error}");
                         }
                     }

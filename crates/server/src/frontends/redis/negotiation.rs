@@ -67,7 +67,7 @@ impl Negotiator {
         max_clients: usize,
         waker: &Arc<Waker>,
     ) -> Negotiator {
-        let limit = max_clients + MAX_LINGERING;
+        let limit = max_clients + crate::os::descriptors::share_of_reserve(MAX_LINGERING);
         let thread = handshakes.map(|handshakes| {
             let (sender, results) = sync_channel(limit);
             Thread { handshakes, waker: waker.clone(), sender, results }

@@ -17,8 +17,8 @@ where k
 4 is assigned a replica
 4 has rebuilt its replica
 1 stops leading in term 1
-4 leads in term 2
-4 stops leading in term 2
+3 leads in term 2
+3 stops leading in term 2
 2 leads in term 3
 1 has no replica any more
 k is in shard 0, at 2 3 4

@@ -1,5 +1,6 @@
+# In protocol 15, a report of slow peers is a message of its own.
 # Failure: reports add to the idle traffic.
-nodes 3
+nodes 3 protocol=15
 hold slow-peers
 run 10s
 held

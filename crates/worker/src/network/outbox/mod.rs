@@ -17,6 +17,7 @@ pub(crate) use weights::weight_bytes;
 use super::absences::Absences;
 use super::round_trips::RoundTrips;
 use super::send_window::SendWindow;
+use crate::health::Standings;
 use crate::io::Output;
 use crate::limits::MAX_FORWARDED_REPLY_BYTES;
 use crate::siblings::Layout;
@@ -53,6 +54,7 @@ pub struct Routes {
     /// messages internally.
     last_cores: SmallMap<NodeId, CoreId>,
     round_trips: RoundTrips,
+    standings: Standings,
 }
 
 /// The messages of one flush.

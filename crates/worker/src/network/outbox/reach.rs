@@ -1,6 +1,7 @@
 //! Which nodes and groups can be reached, and so be given requests.
 
 use super::Outbox;
+use crate::health::{Standing, Standings};
 use metadata::routing::Routing;
 use proto::ids::{CoordinatorId, CoreId, GroupId, NodeId};
 use proto::time::Mono;
@@ -54,6 +55,29 @@ impl Outbox {
     /// request cannot be retried another way.
     pub fn may_hand_to(&self, node: NodeId) -> bool {
         self.reaches(node) && !self.routes.silent.contains(&node)
+    }
+
+    /// Whether that holds, and the node applies entries about as soon as they are committed. Use
+    /// this instead of `may_hand_to` to decide whether to wait for a node's replicas or its disk.
+    pub fn is_current(&self, node: NodeId) -> bool {
+        self.may_hand_to(node) && self.standings().of(node).is_current()
+    }
+
+    /// Whether requests may be handed to a node, and it applies entries at all. Use this to decide
+    /// what to keep for its replicas.
+    pub fn makes_progress(&self, node: NodeId) -> bool {
+        self.may_hand_to(node) && self.standings().of(node) != Standing::Stuck
+    }
+
+    /// How far each node is relied on.
+    #[inline]
+    pub fn standings(&self) -> &Standings {
+        &self.routes.standings
+    }
+
+    /// Sets that, at the first worker.
+    pub fn set_standings(&mut self, standings: Standings) {
+        self.routes.standings = standings;
     }
 
     /// Whether a shard can be expected to commit: that holds for its leader, and for a majority of

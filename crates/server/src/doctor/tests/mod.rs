@@ -1,5 +1,7 @@
 //! One test for each state of a cluster that the checks must recognize.
 
+mod sick_nodes;
+
 use super::finding::Kind;
 use super::*;
 use serde_json::{Value, json};
@@ -578,7 +580,7 @@ fn a_status_without_the_fields_that_the_checks_need_is_rejected() {
 
 #[test]
 fn the_documentation_lists_every_kind_with_its_severity() {
-    let page = include_str!("../../../../docs/reference/doctor.md");
+    let page = include_str!("../../../../../docs/reference/doctor.md");
     for kind in Kind::ALL {
         let severity = json!(kind.severity());
         assert_contains(page, &format!("| `{}` | {} |", kind.name(), severity.as_str().expect("a name")));
