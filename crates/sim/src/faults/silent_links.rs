@@ -27,16 +27,20 @@ struct PacketLoss {
     percent: u64,
     /// When the last retransmission succeeds. Later frames wait for it.
     blocked_until: Instant,
+    /// When the newest frame arrives.
+    last_arrival: Instant,
 }
 
 impl PacketLoss {
-    /// How long a frame that is sent now waits. Those that wait together share their packets.
-    fn delay_ns(&mut self, now: Instant, random: &mut Random) -> u64 {
+    /// How long a frame that is sent now takes. Those that wait together share their packets, and
+    /// all keep their order.
+    fn delay_ns(&mut self, latency_ns: u64, now: Instant, random: &mut Random) -> u64 {
         if self.percent > 0 && now >= self.blocked_until {
             let losses = (0..6).take_while(|_| random.chance(self.percent, 100)).count();
             self.blocked_until = now.after(RETRANSMISSION_NS * ((1 << losses) - 1));
         }
-        self.blocked_until.0.saturating_sub(now.0)
+        self.last_arrival = self.blocked_until.max(now).after(latency_ns).max(self.last_arrival.after(1));
+        self.last_arrival.0 - now.0
     }
 }
 
@@ -154,8 +158,13 @@ impl SilentLinkFaults {
                 *delay_ns += self.random.below(MAX_VOTE_DELAY_NS);
             }
         }
-        let retransmitted = now.after(self.lossy[direction].delay_ns(now, &mut self.random));
-        let until = self.clogged[direction].max(retransmitted);
+        let loss = &mut self.lossy[direction];
+        if loss.percent > 0 || now < loss.last_arrival {
+            deliveries
+                .iter_mut()
+                .for_each(|delay_ns| *delay_ns = loss.delay_ns(*delay_ns, now, &mut self.random));
+        }
+        let until = self.clogged[direction];
         if now < until && !deliveries.is_empty() {
             // The frames keep their order, as in a blocked queue.
             let wait_ns = until.0 - now.0;
