@@ -47,7 +47,7 @@ def main(results: Results) -> None:
                     clients = [client if client.poll() is None else stack.enter_context(client.restarted()) for client in clients]
             lines = [line for node in cluster.nodes for line in node.log.read_text().splitlines()]
             marks = [line for line in lines if "much more slowly" in line or "applies no entries" in line]
-            results.record(load[:60], not marks, "\n".join(marks))
+            results.record(load[:60], not marks, "\n".join([*marks, str(cluster.nodes[0].status()["nodes"])]))
             if marks:
                 return
 

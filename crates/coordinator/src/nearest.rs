@@ -26,10 +26,10 @@ pub(crate) enum Purpose {
 /// its slowness is no reason to use another.
 fn standing_for(purpose: Purpose, node: NodeId, outbox: &Outbox) -> Standing {
     let standings = outbox.standings();
-    let is_usable = purpose == Purpose::Read || !standings.lacks_space();
+    let is_usable = purpose == Purpose::Read || !standings.should_forward_writes();
     match node == outbox.me() {
         true if standings.own().is_current() && is_usable => Standing::Healthy,
-        true => standings.own(),
+        true => standings.own().max(Standing::Impaired),
         false => standings.of(node),
     }
 }

@@ -7,7 +7,7 @@ use crate::compaction::{CompactionCursor, compact_memory};
 use crate::core::Core;
 use crate::inspect::replica::{ReplicaKey, replica_key};
 use crate::inspect::whole_node::Probe;
-use crate::members::local_metadata::is_metadata_current;
+use crate::members::local_metadata::{is_everywhere, is_metadata_current};
 use crate::members::protocol_version::may_raise_version;
 use bytes::Bytes;
 use consensus::View;
@@ -465,10 +465,7 @@ impl Core {
     /// Whether the metadata can be changed, and every reachable node has a copy at least as new as
     /// this node's.
     pub fn is_metadata_everywhere(&self) -> bool {
-        let mut heard =
-            self.env.facts.metadata.members.keys().filter_map(|node| self.env.facts.announcement_of(*node));
-        heard.all(|announce| announce.metadata >= self.env.facts.metadata.index())
-            && self.can_change_metadata()
+        is_everywhere(&self.env.facts) && self.can_change_metadata()
     }
 
     /// Why a group cannot be force-recovered. `None` if it can: it has no leader, and most of its

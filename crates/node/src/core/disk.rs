@@ -14,6 +14,7 @@ use proto::peer::{ConsensusKind, ConsensusMessage};
 use storage::disk::{JobId, JobResult};
 use worker::disk::fatal_disk_message;
 use worker::event::Event;
+use worker::facts::Facts;
 use worker::io::{Input, Output};
 
 impl Core {
@@ -51,7 +52,9 @@ impl Core {
         }
         match purpose {
             Purpose::Batch(batch) => {
-                let took = self.env.facts.disk_health.sync_ends(batch.bytes(), self.env.facts.now.mono);
+                let Facts { now, config, disk_health, .. } = &mut self.env.facts;
+                disk_health.note_delay(now.mono - self.timers.next_deadline(), config.tick);
+                let took = disk_health.sync_ends(batch.bytes(), now.mono);
                 let part = batch_durable(&mut self.env.log, &mut self.env.outputs, batch, took);
                 self.part_durable(part);
             }

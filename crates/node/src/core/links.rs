@@ -48,6 +48,11 @@ impl Core {
         changes.lost.into_iter().for_each(|node| self.route_changed(node, RouteChange::Lost));
         changes.gained.into_iter().for_each(|node| self.route_changed(node, RouteChange::Gained));
         for (node, via) in changes.rerouted {
+            // New frames would overtake those that wait for a retransmission. Readers of a later
+            // weak write would then depend on one that has not arrived.
+            if self.mesh.is_lossy(node) {
+                self.route_changed(node, RouteChange::Broken);
+            }
             self.env.outputs.events.push(Event::Rerouted { node, via });
         }
         if peers_changed {

@@ -155,7 +155,7 @@ impl Core {
             ),
             Message::ShardWeights { weights } => self.planner.weights_reported(weights),
             Message::SlowPeers { nodes } => env.health.round_trips_reported(from, nodes, now),
-            Message::Health(report) => env.health.reported(&env.facts, from, report),
+            Message::Health(report) => env.health.reported(&mut env.facts, from, report),
             Message::Links { .. } => {} // only from other nodes, and handled with their frame
             Message::Consensus { group, from: replica, to, mut message } => {
                 self.consensus_message(from, group, (replica, to), &mut message);

@@ -46,6 +46,7 @@ impl Core {
         let delay = now - self.timers.next_deadline();
         if self.timers.begin_tick(&self.env.facts) {
             self.env.health.timer_fired(delay, now);
+            self.env.facts.disk_health.note_delay(delay, self.env.facts.config.tick);
             self.tick();
         }
         if let Some(visits_groups) = self.timers.begin_announcement(&self.env.facts) {

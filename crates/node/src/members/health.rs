@@ -4,6 +4,7 @@
 //! Until the cluster has `Versions::HEALTH_REPORTS`, nodes exchange only their slow peers. They are
 //! then compared only by their round trips, and a node that announces itself unfit is impaired.
 
+use super::local_metadata::outdated_members;
 use crate::mesh::Mesh;
 use crate::outputs::Outputs;
 use maps::SmallMap;
@@ -45,9 +46,10 @@ impl Health {
     }
 
     /// Handles a peer's report.
-    pub(crate) fn reported(&mut self, facts: &Facts, from: NodeId, report: HealthReport) {
+    pub(crate) fn reported(&mut self, facts: &mut Facts, from: NodeId, report: HealthReport) {
         if facts.metadata.members.contains_key(&from) {
             self.vitals.insert(from, report.vitals);
+            facts.peers.reported_outdated(from, report.outdated);
             self.record_slow_peers(from, report.slow_peers, facts.now.mono);
         }
     }
@@ -82,9 +84,9 @@ impl Health {
 
         let slow_peers: Vec<SlowPeer> = self.slow_peers.reported(now).collect();
         if facts.metadata.protocol() >= Versions::HEALTH_REPORTS {
-            outputs
-                .outbox
-                .send_to_peers(&Message::Health(HealthReport { vitals, slow_peers: slow_peers.clone() }));
+            let outdated = outdated_members(facts, &outputs.outbox);
+            let report = HealthReport { vitals, slow_peers: slow_peers.clone(), outdated };
+            outputs.outbox.send_to_peers(&Message::Health(report));
         } else if !slow_peers.is_empty() {
             outputs
                 .outbox
@@ -109,9 +111,8 @@ impl Health {
         // The core notices the end of an fsync only after its current turn, which on average delays
         // a timer by half its length.
         let turn = 2 * self.timer_delays.typical(now).unwrap_or_default();
-        let unnoticed = turn.max(self.cpu_waits.longest(now));
         Vitals {
-            fsync: facts.disk_health.fsync(now).map(|fsync| fsync.saturating_sub(unnoticed).into()),
+            fsync: facts.disk_health.fsync(now).map(|fsync| fsync.saturating_sub(turn).into()),
             cpu_wait: cpu_wait.into(),
             lateness: self.timer_delays.longest(now).into(),
             log: facts.disk_health.progress(now),
@@ -137,7 +138,7 @@ impl Health {
             Measurements {
                 cpu_wait: vitals.map(|it| it.cpu_wait.into()),
                 fsync: vitals.and_then(|it| it.fsync).map(Duration::from),
-                frame_gap: explained.map(|explained| mesh.recent_gap(node, now).saturating_sub(explained)),
+                frame_gap: explained.map(|explained| mesh.longest_gap(node, now).saturating_sub(explained)),
                 round_trip,
                 is_voter: geography.may_vote(node) && geography.may_vote(facts.me),
                 is_near: geography.share_region(facts.me, node),

@@ -24,6 +24,22 @@ pub(crate) fn is_metadata_current(facts: &Facts, replicas: &Replicas) -> bool {
             && newest.is_some_and(|newest| (LogIndex(1)..=facts.metadata.index()).contains(&newest))
 }
 
+fn lagging_members(facts: &Facts) -> impl Iterator<Item = NodeId> + '_ {
+    let members = facts.metadata.members.keys().copied();
+    members.filter(|node| *node != facts.me && facts.peers.metadata_of(*node) < facts.metadata.index())
+}
+
+/// The members that may lack this node's metadata, unless they have been silent for a while.
+pub(crate) fn outdated_members(facts: &Facts, outbox: &Outbox) -> Vec<NodeId> {
+    lagging_members(facts).filter(|node| facts.answers(*node) || !outbox.is_absent(*node)).collect()
+}
+
+/// Whether every member has this node's metadata, or is silent for all nodes that have it. One that
+/// is silent only here may still be in touch with a majority, and so would not know that it lags.
+pub(crate) fn is_everywhere(facts: &Facts) -> bool {
+    !lagging_members(facts).any(|node| facts.answers(node) || facts.peers.is_outdated_elsewhere(node))
+}
+
 /// Whether to fetch the copy that a peer has just announced. A replica that follows its leader has
 /// until the peer's next announcement.
 pub(crate) fn needs_copy(facts: &Facts, replicas: &Replicas, from: NodeId, announce: &Announce) -> bool {

@@ -1,8 +1,8 @@
 //! Keeps a node that has missed a revocation from committing anything under the earlier users.
 //!
-//! A change of users returns to its client when every node that is not silent has it. What such a
-//! node has admitted under the earlier users is concurrent with the change, and may proceed. Only a
-//! node that was *out of touch* may have admitted a request after that.
+//! A change of users returns to its client when every node has it, unless that is silent for all
+//! others. What such a node has admitted under the earlier users is concurrent with the change, and
+//! may proceed. Only a node that was *out of touch* may have admitted a request after that.
 //!
 //! * Other nodes require the latest revocation of it. They do not take its forwarded writes, which
 //!   carry the revision of its users, or its changes of the metadata, until it has that revocation.
@@ -55,7 +55,7 @@ impl Revocations {
         let Some(latest) = self.latest else { return Vec::new() };
         let is_outdated = |node: &NodeId| {
             !is_in_touch_with(facts, outbox, *node)
-                && announced_metadata(facts, *node) < latest.at
+                && facts.peers.metadata_of(*node) < latest.at
                 && !facts.metadata.is_replaced(*node)
         };
         facts.metadata.members.keys().copied().filter(is_outdated).collect()
@@ -144,12 +144,8 @@ impl Revocations {
     /// The same for a node's change of the metadata. Changes and announcements arrive in order.
     pub(crate) fn is_change_outdated(&self, facts: &Facts, outbox: &Outbox, node: NodeId) -> bool {
         node != facts.me
-            && self.required_of(facts, outbox, node).is_some_and(|it| announced_metadata(facts, node) < it.at)
+            && self.required_of(facts, outbox, node).is_some_and(|it| facts.peers.metadata_of(node) < it.at)
     }
-}
-
-fn announced_metadata(facts: &Facts, node: NodeId) -> LogIndex {
-    facts.peers.get(node, facts.now.mono).map(|(_, _, announce)| announce.metadata).unwrap_or_default()
 }
 
 /// Whether a node has echoed a recent announcement. That ends before either side counts the

@@ -254,9 +254,11 @@ impl Mesh {
         self.lossy.contains(&(self.me, peer))
     }
 
-    /// The longest recent gap between two frames on the link from this peer.
-    pub(crate) fn recent_gap(&self, peer: NodeId, now: Mono) -> Duration {
-        self.link_health.get(&peer).map_or(Duration::ZERO, |health| health.recent_gap(now))
+    /// The longest recent gap between two frames on the link from this peer, or the present one.
+    pub(crate) fn longest_gap(&self, peer: NodeId, now: Mono) -> Duration {
+        self.link_health
+            .get(&peer)
+            .map_or(Duration::ZERO, |health| health.recent_gap(now).max(now - health.last))
     }
 
     /// Whether a node's fresh link state shows that no frame of this node can get there.

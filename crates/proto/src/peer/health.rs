@@ -11,6 +11,8 @@ pub struct HealthReport {
     pub vitals: Vitals,
     /// At most a minority of the members.
     pub slow_peers: Vec<SlowPeer>,
+    /// The members that may lack the sender's metadata, and have not been silent for it for long.
+    pub outdated: Vec<NodeId>,
 }
 
 /// What a node has measured of itself in the last second.

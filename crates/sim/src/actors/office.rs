@@ -9,7 +9,7 @@
 //! Delays are checked only where `checkers::sick_node` hides the fault.
 
 use super::Launcher;
-use crate::checkers::sick_node::is_hidden;
+use crate::checkers::sick_node::{ADAPTATION_NS, is_hidden};
 use crate::clients::call::Call;
 use crate::clients::client::Client;
 use crate::clients::replies::{elements, text, texts};
@@ -180,9 +180,13 @@ async fn intrude(mut client: Client, sickness: Sickness, revoked: Revoked) {
             let is_weak = sickness.is_of_disk() && client.random.chance(1, 2);
             let level = if is_weak { Level::Eventual } else { Level::Linearizable };
             result = client.continue_with(Call::new("SET app:graffiti x").at(level).expecting_errors()).await;
-            client.check(!(is_revoked && result.is_ok()), "a deleted user commits no write", || {
-                format!("{sickness}; user{user} has written at {level}")
-            });
+            // So does one that still leads the shard.
+            let is_promised = sickness.is_of_disk() || client.now() >= sickness.since.after(ADAPTATION_NS);
+            client.check(
+                !(is_revoked && is_promised && result.is_ok()),
+                "a deleted user commits no write",
+                || format!("{sickness}; user{user} has written at {level}"),
+            );
         }
         user += 1;
     }

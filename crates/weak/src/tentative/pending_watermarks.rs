@@ -86,6 +86,7 @@ impl OfOrigin {
         let round_trips = ctx.outbox.round_trips();
         let timeout = round_trips.request_timeout(node) + round_trips.farthest();
         !ctx.outbox.reaches(node)
+            || ctx.outbox.standings().slowness(node).is_some()
             || !ctx.facts.planted().is(Planted::WatermarkOfWholeBacklog)
                 && self.received.iter().any(|it| ctx.facts.now.mono - it.at >= timeout)
     }

@@ -55,7 +55,7 @@ impl Shard {
     pub(super) fn forwards(&self, origin: Origin, now: Mono, outbox: &Outbox) -> bool {
         let timeout = TIMEOUTS_BEFORE_FORWARDING * outbox.round_trips().request_timeout(origin.node);
         origin.node == outbox.me()
-            || !outbox.may_hand_to(origin.node)
+            || !outbox.is_prompt(origin.node)
             || self.oldest.get(&origin).is_some_and(|oldest| now - oldest.since >= timeout)
     }
 }

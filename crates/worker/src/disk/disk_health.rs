@@ -74,6 +74,8 @@ pub struct DiskHealth {
     sealed: Option<Mono>,
     /// When the batch in flight was sealed, or since when records have waited for a segment.
     syncing_since: Option<Mono>,
+    /// For how much of that time the core would not have noticed its end.
+    unnoticed: Duration,
     fsyncs: Waits,
     is_hung: bool,
     /// Whether it seems slow in any comparison, and whether most other disks are as slow.
@@ -108,6 +110,7 @@ impl DiskHealth {
     pub fn sync_begins(&mut self, now: Mono) {
         self.syncing_since = Some(now);
         self.sealed = Some(now);
+        self.unnoticed = Duration::ZERO;
     }
 
     /// The core was busy for this long. That time does not count against the disk.
@@ -115,18 +118,27 @@ impl DiskHealth {
         self.syncing_since = self.syncing_since.map(|since| now.min(since + span));
     }
 
+    /// A timer is this late, so the core has not run for a while. Unless that is short, it does not
+    /// count for the speed of the disk.
+    pub fn note_delay(&mut self, delay: Duration, tick: Duration) {
+        if delay >= tick {
+            self.unnoticed += delay + tick;
+        }
+    }
+
     /// The WAL batch of this size is durable. Returns how long it took.
     pub fn sync_ends(&mut self, bytes: u64, now: Mono) -> Duration {
         let took = self.syncing_since.take().map_or(Duration::ZERO, |since| now - since);
-        self.fsyncs.record(took.saturating_sub(Duration::from_nanos(bytes * TRANSFER_NS_PER_BYTE)), now);
+        let explained = self.unnoticed + Duration::from_nanos(bytes * TRANSFER_NS_PER_BYTE);
+        self.fsyncs.record(took.saturating_sub(explained), now);
         self.is_hung &= took >= HUNG_AFTER;
         took
     }
 
     /// How long an fsync takes at present, once there has been one.
     pub fn fsync(&self, now: Mono) -> Option<Duration> {
-        let longest =
-            self.fsyncs.longest(now).max(self.syncing_since.map_or(Duration::ZERO, |since| now - since));
+        let pending = self.syncing_since.map_or(Duration::ZERO, |since| now - since);
+        let longest = self.fsyncs.longest(now).max(pending.saturating_sub(self.unnoticed));
         self.fsyncs.typical(now).max(Some(longest).filter(|longest| *longest >= BURST_FROM))
     }
 
@@ -219,6 +231,7 @@ impl DiskHealth {
         if !log.in_flight() {
             let is_blocked = log.has_queued() && log.needs_segment() && !self.is_out;
             self.syncing_since = is_blocked.then(|| self.syncing_since.unwrap_or(now));
+            self.unnoticed = Duration::ZERO;
         }
         self.is_hung |= self.syncing_since.is_some_and(|since| now - since >= HUNG_AFTER);
         let is_stalled = self.syncing_since.is_some_and(|since| now - since >= config.stall);

@@ -65,7 +65,7 @@ pub struct Standings {
     sick: SmallMap<NodeId, Standing>,
     slow: SmallMap<NodeId, SlowCause>,
     own: Standing,
-    lacks_space: bool,
+    should_forward_writes: bool,
 }
 
 impl Standings {
@@ -78,12 +78,16 @@ impl Standings {
         lacks_space: bool,
     ) -> Standings {
         let slow = conditions.iter().filter_map(|(node, it)| Some((*node, it.slowness?))).collect();
+        // Other nodes would get its weak writes in part, and their readers would wait for the rest.
+        let loses_packets =
+            conditions.get(&me).is_some_and(|own| own.slowness == Some(SlowCause::PacketLoss));
+        let should_forward_writes = loses_packets || has_majority && lacks_space;
         if !has_majority {
-            return Standings { slow, ..Standings::default() };
+            return Standings { slow, should_forward_writes, ..Standings::default() };
         }
         let all = conditions.iter().map(|(node, condition)| (*node, condition.standing()));
         let sick: SmallMap<_, _> = all.filter(|(_, standing)| *standing != Standing::Healthy).collect();
-        Standings { own: sick.get(&me).copied().unwrap_or_default(), sick, slow, lacks_space }
+        Standings { own: sick.get(&me).copied().unwrap_or_default(), sick, slow, should_forward_writes }
     }
 
     /// The standing of a member. That of a silent one is healthy, because nothing is known.
@@ -98,8 +102,8 @@ impl Standings {
     }
 
     /// Whether another node should store the weak writes of this node's clients, if one can.
-    pub fn lacks_space(&self) -> bool {
-        self.lacks_space
+    pub fn should_forward_writes(&self) -> bool {
+        self.should_forward_writes
     }
 
     /// Why leaders avoid a member, if it is marked as slow.

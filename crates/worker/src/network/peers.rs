@@ -8,6 +8,7 @@
 use crate::event::Event;
 use maps::SmallMap;
 use proto::ids::{LogIndex, NodeId};
+use proto::limits::MAX_NODES;
 use proto::peer::Announce;
 use proto::time::Mono;
 use std::collections::BTreeSet;
@@ -21,6 +22,8 @@ struct Peer {
     heard_since: Mono,
     /// Whether it counts as silent because nothing reaches it.
     is_deaf: bool,
+    /// See `HealthReport::outdated`.
+    outdated: Vec<NodeId>,
     announce: Announce,
 }
 
@@ -51,7 +54,14 @@ impl Peers {
                 let announce = Announce::default();
                 self.peers.insert(
                     node,
-                    Peer { heard: now, silent: false, heard_since: now, is_deaf: false, announce },
+                    Peer {
+                        heard: now,
+                        silent: false,
+                        heard_since: now,
+                        is_deaf: false,
+                        outdated: Vec::new(),
+                        announce,
+                    },
                 );
                 false
             }
@@ -63,6 +73,24 @@ impl Peers {
         if let Some(neighbour) = self.peers.get_mut(&node) {
             neighbour.announce = announce;
         }
+    }
+
+    /// A peer has reported which of the members that it reaches lack its metadata. An overlong list
+    /// is ignored.
+    pub fn reported_outdated(&mut self, node: NodeId, outdated: Vec<NodeId>) {
+        if let Some(peer) = self.peers.get_mut(&node).filter(|_| outdated.len() <= MAX_NODES) {
+            peer.outdated = outdated;
+        }
+    }
+
+    /// Whether a peer that is not silent has reported this member.
+    pub fn is_outdated_elsewhere(&self, node: NodeId) -> bool {
+        self.peers.values().any(|peer| !peer.silent && peer.outdated.contains(&node))
+    }
+
+    /// The index of the metadata that a peer has last announced, or 0.
+    pub fn metadata_of(&self, node: NodeId) -> LogIndex {
+        self.peers.get(&node).map(|peer| peer.announce.metadata).unwrap_or_default()
     }
 
     /// Excludes a span in which this node was too busy to read from the silence of its peers.

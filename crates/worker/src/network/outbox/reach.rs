@@ -69,6 +69,12 @@ impl Outbox {
         self.may_hand_to(node) && self.standings().of(node) != Standing::Stuck
     }
 
+    /// Whether requests may be handed to a node, and it is not marked as slow. The timeouts that
+    /// follow from a slow node's round trips are too long to wait for.
+    pub fn is_prompt(&self, node: NodeId) -> bool {
+        self.may_hand_to(node) && self.standings().slowness(node).is_none()
+    }
+
     /// How far each node is relied on.
     #[inline]
     pub fn standings(&self) -> &Standings {
