@@ -443,6 +443,7 @@ tests:
     input_series:
       - {series: 'quartet_finding{job="quartet", kind="causal_unprotected"}', values: 1x30}
       - {series: 'quartet_finding{job="quartet", kind="migrating"}', values: 1x30}
+      - {series: 'quartet_finding{job="quartet", kind="archiver_awaited"}', values: 1x30}
       - {series: 'quartet_finding{job="quartet", kind="leaders_spread"}', values: 1x30}
       - {series: 'quartet_finding{job="quartet", kind="workers_unused"}', values: 1x30}
       - {series: 'quartet_finding{job="quartet", kind="writes_lost"}', values: 1x30}

@@ -9,6 +9,7 @@
 //! durability. Consensus belongs to `node`, links and files to `server`.
 
 pub mod address;
+pub mod archive;
 pub mod bootstrap;
 pub mod capacity;
 pub mod change;

@@ -1,10 +1,11 @@
 //! The cluster settings that operators change at run time: the number of replicas, the time until a
-//! silent node counts as lost, stable reads, the size of the history of changes, and the voter
-//! regions.
+//! silent node counts as lost, stable reads, the size of the history of changes, the voter
+//! regions, and whether an archiver is expected.
 //!
 //! All travel as `Change::Setting`. The number of replicas is stored in the shard map, where it
 //! has always been, so that there is one place to read it.
 
+use crate::archive::Expectation;
 use crate::change::{Change, ChangeOutcome, Rejection};
 use crate::limits::{
     MAX_REPLACE_AFTER_MS, MAX_WATCH_HISTORY_BYTES, MIN_REPLACE_AFTER_MS, MIN_WATCH_HISTORY_BYTES,
@@ -26,6 +27,8 @@ pub const STABLE_READS: &str = "stable-reads";
 pub const WATCH_HISTORY: &str = "watch-history";
 /// The regions that get votes, in the order in which leaders prefer them (`regions`).
 pub const VOTER_REGIONS: &str = "voter-regions";
+/// Whether the cluster expects an archiver (`archive`).
+pub const ARCHIVE: &str = "archive";
 
 /// A value of [`STABLE_READS`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -86,9 +89,10 @@ pub fn change(name: &str, value: &str) -> Result<Change, String> {
         WATCH_HISTORY => watch_history(value)?.to_string(),
         VOTER_REGIONS if value == regions::AUTO => String::new(),
         VOTER_REGIONS => regions::parse_list(value)?.join(","),
+        ARCHIVE => Expectation::parse(value).ok_or(format!("{ARCHIVE} must be expected or off"))?.value(),
         _ => {
             return Err(format!(
-                "unknown setting; the settings are {REPLICAS}, {REPLACE_AFTER}, {STABLE_READS}, {WATCH_HISTORY} and {VOTER_REGIONS}"
+                "unknown setting; the settings are {REPLICAS}, {REPLACE_AFTER}, {STABLE_READS}, {WATCH_HISTORY}, {VOTER_REGIONS} and {ARCHIVE}"
             ));
         }
     };
@@ -130,6 +134,11 @@ impl MetadataState {
     /// The time after which a silent node counts as lost, if an operator has set it.
     pub fn replace_after(&self) -> Option<Duration> {
         self.settings.get(REPLACE_AFTER)?.parse().ok().map(Duration::from_millis)
+    }
+
+    /// Whether the cluster expects an archiver.
+    pub fn archive(&self) -> Expectation {
+        Expectation::of(&self.settings)
     }
 
     /// The stage of migration.

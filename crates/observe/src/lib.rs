@@ -3,6 +3,7 @@
 //! This crate reads the events and status of `node`, which does not depend on it. Nothing here
 //! affects a node's behaviour.
 
+pub mod archive_reports;
 mod batch_metrics;
 pub mod client_addresses;
 pub mod conflict_metrics;

@@ -1,5 +1,6 @@
 //! The metrics that are read from the node's status and from the process at each scrape.
 
+use crate::archive_reports::{ArchiveReport, ArchiveReports};
 use crate::batch_metrics::BatchMetrics;
 use node::InfoStats;
 use prometheus_client::encoding::EncodeLabelSet;
@@ -9,6 +10,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 use proto::status::{BookkeepingStatus, RoundTripStatus, ShardStatus, Status};
 use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, Mutex, PoisonError};
 use worker::levels::StableStatus;
 
 /// A name, its description, and how to read its value.
@@ -324,6 +326,9 @@ pub struct NodeMetrics {
     start_time_s: Gauge,
     last_backup_s: Gauge,
     restorable_s: Gauge,
+    /// The time of the latest backup that is no archive.
+    backed_up_s: Gauge,
+    archive_reports: Arc<Mutex<ArchiveReports>>,
     archive_buffer_bytes: Gauge,
     /// The Unix time up to which a migration has applied its source's writes.
     migrated_ms: Gauge,
@@ -370,7 +375,7 @@ impl NodeMetrics {
         r.register("start_time_seconds", "Unix time at which the node started", self.start_time_s.clone());
         let help = "Unix time of the latest backup that completed while this process ran; 0 if there is none";
         r.register("last_backup_timestamp_seconds", help, self.last_backup_s.clone());
-        let help = "Unix time up to which an archive can be restored; 0 if no archiver has reported one to this process";
+        let help = "Unix time up to which an archive can be restored; 0 if no archiver has reported one to this process, or the archive is gone";
         r.register("restorable_timestamp_seconds", help, self.restorable_s.clone());
         let help = "Memory of the applied entries that archivers had yet to read, at the latest call of one";
         r.register("archive_buffer_bytes", help, self.archive_buffer_bytes.clone());
@@ -395,20 +400,27 @@ impl NodeMetrics {
 
     /// Records a complete backup of the state at this Unix time.
     pub fn backed_up(&self, at_s: u64) {
-        set(&self.last_backup_s, at_s.max(self.last_backup_s.get().unsigned_abs()));
+        set(&self.backed_up_s, at_s.max(self.backed_up_s.get().unsigned_abs()));
+        self.update_last_backup();
     }
 
-    /// An archiver has called, and its archive can be restored up to this Unix time, or to none if
-    /// that is 0. The archive counts as a backup of that time.
-    pub fn archived(&self, at_s: u64, buffer_bytes: u64) {
-        self.backed_up(at_s);
-        set(&self.restorable_s, at_s.max(self.restorable_s.get().unsigned_abs()));
+    /// Records the call of an archiver.
+    pub fn archived(&self, report: ArchiveReport, buffer_bytes: u64) {
+        let mut reports = self.archive_reports.lock().unwrap_or_else(PoisonError::into_inner);
+        reports.add(report);
+        set(&self.restorable_s, reports.restorable_s().unwrap_or(0));
         set(&self.archive_buffer_bytes, buffer_bytes);
+        self.update_last_backup();
     }
 
-    /// The latest such time.
-    pub fn restorable_at_s(&self) -> Option<u64> {
-        Some(self.restorable_s.get().unsigned_abs()).filter(|at_s| *at_s > 0)
+    /// An archive counts as a backup of its restorable time.
+    fn update_last_backup(&self) {
+        self.last_backup_s.set(self.backed_up_s.get().max(self.restorable_s.get()));
+    }
+
+    /// What archivers have reported.
+    pub fn archive_reports(&self) -> ArchiveReports {
+        *self.archive_reports.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Records that a migration has applied its source's writes up to this Unix time.

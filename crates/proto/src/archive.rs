@@ -1,10 +1,19 @@
-//! What an archiver and a node exchange in `QUARTET BACKUP LOG`.
+//! What an archiver and a node exchange in `QUARTET BACKUP LOG`, and what a status shows of that.
 
 use crate::hlc::Timestamp;
 use crate::ids::{LogIndex, ShardId};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+
+/// The status of a cluster that expects an archiver.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ArchiveStatus {
+    /// The time since a restore has created the cluster, if no archiver has called it yet.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub restored_age_s: Option<u64>,
+}
 
 /// A place in a shard's log. The time tells apart two logs that a forced recovery has separated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -89,7 +89,7 @@ impl ProcessHost {
             faults,
             delays: figures.delays.clone(),
             conflict_file: conflicts::file_status(&self.metrics),
-            process: process_status(&self.metrics, figures.status.migration, self.surroundings, incidents),
+            process: process_status(&self.metrics, &figures.status, self.surroundings, incidents),
             security: self.security_status(security),
             ..figures.status.clone()
         }

@@ -6,9 +6,7 @@ use crate::disk::volume::Volume;
 use crate::os::descriptors;
 use crate::os::{cgroup, clock, memory};
 use observe::metrics::Metrics;
-use proto::migration::Stage;
-use proto::status::ProcessStatus;
-use proto::status::{ConnectionsStatus, IncidentsStatus};
+use proto::status::{ConnectionsStatus, IncidentsStatus, ProcessStatus, Status};
 
 /// What the process found of its surroundings when it started.
 #[derive(Clone, Copy, Debug)]
@@ -36,11 +34,15 @@ impl Surroundings {
 
 pub(crate) fn process_status(
     metrics: &Metrics,
-    migration: Stage,
+    status: &Status,
     surroundings: Surroundings,
     incidents: IncidentsStatus,
 ) -> ProcessStatus {
     let age_s = |at_s: u64| (clock::wall_us() / 1_000_000).saturating_sub(at_s);
+    // Backups and archives have cluster time.
+    let cluster_ms = (clock::wall_us() / 1_000).saturating_add_signed(status.time_ahead_ms.unwrap_or(0));
+    let cluster_age_s = |at_s: u64| (cluster_ms / 1_000).saturating_sub(at_s);
+    let reports = status.archive.map(|_| metrics.node.archive_reports()).unwrap_or_default();
     let clients = metrics.connected_clients.get().try_into().unwrap_or(0);
     let limit = surroundings.max_clients as u64;
     let busiest = (2 * clients >= limit).then(|| metrics.client_addresses.busiest()).flatten();
@@ -49,11 +51,12 @@ pub(crate) fn process_status(
         uptime_s: age_s(metrics.node.started_at_s()),
         resident_bytes: Some(memory::resident().now_bytes).filter(|bytes| *bytes > 0),
         clients,
-        connections: Some(ConnectionsStatus { limit, file_limit: surroundings.file_limit, busiest_address }),
-        incidents,
-        backup_age_s: metrics.node.backed_up_at_s().map(age_s),
-        restorable_age_s: metrics.node.restorable_at_s().map(age_s),
-        migration_lag_ms: metrics.node.update_migration_lag(migration, clock::wall_us() / 1_000),
+connections: Some(ConnectionsStatus { limit, file_limit: surroundings.file_limit, busiest_address }),
+incidents,
+        backup_age_s: metrics.node.backed_up_at_s().map(cluster_age_s),
+        restorable_age_s: reports.restorable_s().map(cluster_age_s),
+        archiver_age_s: reports.first_call_s().map(cluster_age_s),
+        migration_lag_ms: metrics.node.update_migration_lag(status.migration, clock::wall_us() / 1_000),
         container_memory_bytes: surroundings.container_memory_bytes,
         disk_reserve_bytes: Some(surroundings.disk_reserve_bytes),
     }

@@ -1,6 +1,6 @@
 //! `settings`: shows or changes the replication factor, the time after which an unreachable node's
-//! replicas are replaced, stable reads, the history of watches, and the voter regions. Also shows
-//! the eviction settings, which CONFIG SET changes.
+//! replicas are replaced, stable reads, the history of watches, the voter regions, and whether an
+//! archiver is expected. Also shows the eviction settings, which CONFIG SET changes.
 
 use crate::admin::request::{self, AdminRequest, Progress};
 use crate::arguments::Settings;
@@ -8,7 +8,7 @@ use console::connect::access::Access;
 use console::connect::reply::json_of;
 use console::terminal::exit::{Exit, Failure};
 use console::terminal::output;
-use metadata::settings::{REPLACE_AFTER, REPLICAS, STABLE_READS, VOTER_REGIONS, WATCH_HISTORY};
+use metadata::settings::{ARCHIVE, REPLACE_AFTER, REPLICAS, STABLE_READS, VOTER_REGIONS, WATCH_HISTORY};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 
@@ -21,6 +21,8 @@ struct Current {
     stable_reads: Option<String>,
     watch_history_bytes: Option<u64>,
     voter_regions: Option<Vec<String>>,
+    /// A node of release 0.3.0 does not have this.
+    archive: Option<String>,
     #[serde(default)]
     eviction: BTreeMap<String, String>,
 }
@@ -34,8 +36,16 @@ impl Current {
 }
 
 pub(crate) fn run(arguments: &Settings) -> Result<Exit, Failure> {
-    let Settings { replicas, replace_after, stable_reads, watch_history, voter_regions, checks, access } =
-        arguments;
+    let Settings {
+        replicas,
+        replace_after,
+        stable_reads,
+        watch_history,
+        voter_regions,
+        archive,
+        checks,
+        access,
+    } = arguments;
     let replace_after_ms = replace_after.map(|span| u64::try_from(span.as_millis()).unwrap_or(u64::MAX));
     let mut now = current(access)?;
     let mut words = vec!["SETTINGS".to_owned()];
@@ -44,6 +54,7 @@ pub(crate) fn run(arguments: &Settings) -> Result<Exit, Failure> {
     words.extend(stable_reads.iter().flat_map(|mode| [STABLE_READS.to_owned(), mode.clone()]));
     words.extend(watch_history.iter().flat_map(|bytes| [WATCH_HISTORY.to_owned(), bytes.to_string()]));
     words.extend(voter_regions.iter().flat_map(|list| [VOTER_REGIONS.to_owned(), list.clone()]));
+    words.extend(archive.iter().flat_map(|mode| [ARCHIVE.to_owned(), mode.clone()]));
     if words.len() > 1 {
         let mut change = AdminRequest::new(&words);
         change.check(access, *checks)?;
@@ -56,7 +67,8 @@ pub(crate) fn run(arguments: &Settings) -> Result<Exit, Failure> {
                 && replace_after_ms.is_none_or(|ms| ms == now.replace_after_ms)
                 && (stable_reads.is_none() || *stable_reads == now.stable_reads)
                 && (watch_history.is_none() || *watch_history == now.watch_history_bytes)
-                && (voter_regions.is_none() || *voter_regions == now.voter_regions());
+                && (voter_regions.is_none() || *voter_regions == now.voter_regions())
+                && (archive.is_none() || *archive == now.archive);
             Ok(if is_set { Progress::Done } else { Progress::Unconfirmed })
         })?;
     }
@@ -75,6 +87,9 @@ pub(crate) fn run(arguments: &Settings) -> Result<Exit, Failure> {
     if let Some(list) = now.voter_regions() {
         output::print(format_args!("{VOTER_REGIONS:<20} {}", proto::printable::escape(&list)))?;
     }
+    if let Some(mode) = &now.archive {
+        output::print(format_args!("{ARCHIVE:<20} {}", proto::printable::escape(mode)))?;
+    }
     Ok(Exit::Done)
 }
 
@@ -89,6 +104,7 @@ pub(crate) fn shown(name: &str, value: &str) -> String {
     match (name, value.parse()) {
         (REPLACE_AFTER, Ok(ms)) => span(ms),
         (WATCH_HISTORY, Ok(bytes)) => size(bytes),
+        (ARCHIVE, _) => metadata::archive::Expectation::Expected.name().to_owned(),
         _ => value.to_owned(),
     }
 }

@@ -67,6 +67,10 @@ pub(crate) struct Settings {
     /// and `auto` restores the default
     #[arg(long, value_name = "LIST", value_parser = voter_regions)]
     pub(crate) voter_regions: Option<String>,
+    /// Set whether `doctor` expects an archiver; a running one sets `expected`, so stop it before
+    /// `off`
+    #[arg(long, value_name = "MODE", value_parser = ["expected", "off"])]
+    pub(crate) archive: Option<String>,
     #[command(flatten)]
     pub(crate) checks: SafetyChecks,
     #[command(flatten)]

@@ -129,7 +129,10 @@ fn a_node_leaves_through_its_own_port_and_settings_change() {
     expect_exit(&changed, 0);
     let shown = stdout(&changed).split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(shown.starts_with("replicas 3 replace-after 90s maxmemory 0 "), "{shown}");
-    assert!(shown.ends_with(" stable-reads auto watch-history 4mb voter-regions auto"), "{shown}");
+    assert!(
+        shown.ends_with(" stable-reads auto watch-history 4mb voter-regions auto archive off"),
+        "{shown}"
+    );
     // A failover may lose the request, so it is repeated.
     cluster.until(0, "one replica", |status| {
         assert_eq!(post(&cluster, "/admin/settings", &json!({ "replicas": 1 })).0, 202);

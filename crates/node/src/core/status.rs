@@ -245,6 +245,8 @@ impl Core {
             bookkeeping: self.bookkeeping(),
             stable_reads: self.stable_reads().into(),
             migration: env.facts.metadata.stage(),
+            archive: self.archive_status(),
+            time_ahead_ms: env.facts.time.ahead_of_clock_ms(),
             memory_limit_bytes: env.memory.limit_bytes(),
             can_evict: env.memory.can_evict(),
             needed_bytes: env.memory.nodes().needed_bytes(),
@@ -369,6 +371,13 @@ impl Core {
                 .get(&placement.shard.group())
                 .map(|group| self.group_status(group)),
         }
+    }
+
+    /// A restore notes its time by the wall clock.
+    fn archive_status(&self) -> Option<proto::archive::ArchiveStatus> {
+        let facts = &self.env.facts;
+        let clock_ms = facts.now.wall_ms.saturating_add_signed(-facts.time.ahead_of_clock_ms().unwrap_or(0));
+        facts.metadata.archive().status(clock_ms / 1_000)
     }
 
     fn metadata_placement(&self) -> MetadataPlacement {

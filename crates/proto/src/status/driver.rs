@@ -106,6 +106,9 @@ pub struct ProcessStatus {
     /// The age of the latest time that an archiver has reported as restorable.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restorable_age_s: Option<u64>,
+    /// The time since an archiver first called this process.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub archiver_age_s: Option<u64>,
     /// During a migration, how far the cluster is at most behind its source.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub migration_lag_ms: Option<u64>,

@@ -23,6 +23,7 @@ pub use groups::{
 };
 pub use members::{NodeStatus, RoundTripStatus, SlownessStatus};
 
+use crate::archive::ArchiveStatus;
 use crate::memory_parts::MemoryParts;
 use crate::migration::Stage;
 use serde::{Deserialize, Serialize};
@@ -103,6 +104,13 @@ pub struct Status {
     /// The cluster's stage of migration.
     #[serde(default)]
     pub migration: Stage,
+    /// Present if the cluster expects an archiver.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub archive: Option<ArchiveStatus>,
+    /// How far the cluster's time is ahead of this node's wall clock, if they disagree. It is
+    /// negative if the clock is ahead.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub time_ahead_ms: Option<i64>,
     /// The limit above which the node rejects writes that grow the data.
     pub memory_limit_bytes: Option<u64>,
     /// Whether the node expects to stay below that limit by evicting keys.

@@ -7,9 +7,14 @@
 //! The archiver names its position in every shard, so that all nodes can drop what it has, and
 //! wants each shard's entries from only one of them. The reply is a `proto::archive::LogReply` in
 //! postcard.
+//!
+//! The call also makes the cluster expect an archiver. So that needs no further permission, and
+//! works with the archivers of all releases.
 
 use crate::state::context::Context;
 use crate::support::backups;
+use metadata::archive::Expectation;
+use observe::archive_reports::ArchiveReport;
 use observe::metrics::Metrics;
 use proto::archive::{ArchiveLease, ArchiveOrder, LogPosition, LogReply};
 use proto::hlc::Timestamp;
@@ -59,7 +64,12 @@ pub(super) fn run(
         shards: shards.collect(),
     };
     let buffer_bytes = node.cores().map(|core| core.archive_buffer_bytes()).sum();
-    metrics.node.archived(Timestamp(restorable).wall_ms() / 1_000, buffer_bytes);
+    let is_unexpected = metadata.archive() != Expectation::Expected;
+    let [restorable_s, at_s] = [Timestamp(restorable), reply.now].map(|at| at.wall_ms() / 1_000);
+    metrics.node.archived(ArchiveReport { archiver, restorable_s, at_s, is_unexpected }, buffer_bytes);
+    if is_unexpected && !node.first().awaits_protocol() {
+        core_inputs.push(Input::Change { change: Expectation::Expected.change() });
+    }
     let received = positions.into_iter().map(|(shard, (position, _))| (shard, position.index)).collect();
     let lease = ArchiveLease { archiver, received, wants_time: wants_time != 0 };
     core_inputs.push(Input::Archive(Box::new(ArchiveOrder::KeepEntries(lease))));

@@ -5,6 +5,7 @@ use crate::disk::DataDirDisk;
 use crate::disk::restore_target::Target;
 use crate::error::ServerError;
 use crate::startup::bootstrap;
+use metadata::archive::Expectation;
 use metadata::bootstrap::{BootstrapNode, BootstrapSet, Pattern};
 use metadata::map::ShardPlacement;
 use metadata::state::PROTOCOL_SETTING;
@@ -66,9 +67,12 @@ pub(super) fn create(
     let target = Target::begin(data)?;
     let mut disk = DataDirDisk::new(data);
     let set = bootstrap_set(bootstrap::data_dir_id(&mut disk)?, &manifest, options);
+    let now_ms = crate::os::clock::wall_us() / 1_000;
+    if let Some(value) = manifest.settings.get_mut(metadata::settings::ARCHIVE) {
+        *value = Expectation::Restored { at_s: now_ms / 1_000 }.value();
+    }
     let (changes, metadata) = setting_changes(&manifest, &set)?;
     let mut old = OldShards { load, files: &manifest.shards, read: None };
-    let now_ms = crate::os::clock::wall_us() / 1_000;
     let mut keys = 0;
     let mut expired_keys = 0;
     let state_of = |place: &ShardPlacement| {

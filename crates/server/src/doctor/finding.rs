@@ -137,6 +137,8 @@ kinds! {
     AuditLogFailing "audit_log_failing" Warning,
     MovesPaused "moves_paused" Warning,
     ArchiveBehind "archive_behind" Warning,
+    TimeAhead "time_ahead" Warning,
+    ArchiverAwaited "archiver_awaited" Info,
     MixedVersions "mixed_versions" Info,
     UpgradeHeld "upgrade_held" Info,
     UpgradeNotHeld "upgrade_not_held" Info,

@@ -66,6 +66,7 @@ impl Survey {
             .chain(capacity::unused_workers(self))
             .chain(capacity::unlimited_memory(self))
             .chain(migration::check(self))
+            .chain(archive::awaited(self))
             .chain(versions::hold(self))
             .collect();
         Report { node: self.first().node, findings, notes }

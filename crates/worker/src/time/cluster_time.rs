@@ -211,6 +211,12 @@ impl ClusterTime {
         self.is_known_for_logs
     }
 
+    /// How far cluster time is ahead of this node's wall clock, unless it follows that clock.
+    pub fn ahead_of_clock_ms(&self) -> Option<i64> {
+        let ahead_us = self.anchor_us.saturating_sub(self.own_us);
+        (ahead_us.unsigned_abs() > TOLERANCE_US as u64).then_some(ahead_us / 1_000)
+    }
+
     /// The newest step.
     pub fn newest_step(&self) -> Step {
         self.step

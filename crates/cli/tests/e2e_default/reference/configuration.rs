@@ -67,7 +67,9 @@ fn cluster_settings_are_documented() {
          | `watch-history` | `4mb` | `64kb` to `256mb` | Size of each shard's \
          [change history](../guide/watches.md#history) |\n\
          | `voter-regions` | `auto` | regions, separated by commas | The [regions](../operations/regions.md) \
-         that get votes, in the order in which leaders prefer them |\n"
+         that get votes, in the order in which leaders prefer them |\n\
+         | `archive` | `off` | `expected`, `off` | Whether `doctor` expects an \
+         [archiver](../operations/archive.md#monitoring-the-archive). A running one sets `expected` |\n"
     );
     assert_generated(PAGE, "settings", &table);
 }

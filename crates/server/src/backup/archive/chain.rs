@@ -9,6 +9,8 @@ use super::object::{Object, Section};
 use crate::backup::new_cluster::{self, Options, Restored};
 use crate::backup::{Files, Manifest, ShardFile, read, versions};
 use crate::error::ServerError;
+use metadata::archive::Expectation;
+use metadata::settings::ARCHIVE;
 use metadata::state::PROTOCOL_SETTING;
 use metadata::users::Rules;
 use proto::hlc::Timestamp;
@@ -173,7 +175,25 @@ impl ChainReplay {
         each: impl FnMut(u32),
     ) -> Result<Restored, ServerError> {
         let load = &mut |file: &ShardFile| self.state_of(base, file, &mut |_, _| ());
-        new_cluster::create(self.manifest.clone(), load, data, options, each)
+        // The cluster has had an archiver, even if its release did not record that.
+        let mut manifest = self.manifest.clone();
+        manifest.settings.insert(ARCHIVE.to_owned(), Expectation::Expected.value());
+        new_cluster::create(manifest, load, data, options, each)
+    }
+
+    /// Counts the keys as of the time, shard by shard, until there are `enough`.
+    ///
+    /// # Errors
+    /// The chain is damaged.
+    pub fn count_keys(&self, base: &mut dyn Files, enough: u64) -> Result<u64, ServerError> {
+        let mut keys = 0;
+        for file in &self.manifest.shards {
+            if keys >= enough {
+                break;
+            }
+            keys += self.state_of(base, file, &mut |_, _| ())?.freeze_for_backup().keys();
+        }
+        Ok(keys)
     }
 
     /// Replays all shards. Where they pass the base of the `next` chain, they must have its data.

@@ -624,3 +624,26 @@ fn an_archive_is_behind_if_no_node_knows_a_recent_restorable_time() {
     assert_contains(&stale.finds(&["archive_behind"]), "400 s old");
     stale.at(2, |status| status["process"]["restorable_age_s"] = json!(70)).finds(&[]);
 }
+
+#[test]
+fn an_expected_archiver_must_call_and_store_something() {
+    let expecting = |process: Value| {
+        Cluster::of(3).all(|status| {
+            status["archive"] = json!({});
+            status["process"] = process.clone();
+        })
+    };
+    let restarted = expecting(json!({ "uptime_s": 5 }));
+    restarted.finds(&[]);
+    restarted.at(3, |status| status["process"]["uptime_s"] = json!(60)).finds(&["archive_behind"]);
+    expecting(json!({ "uptime_s": 900, "archiver_age_s": 60 })).finds(&[]);
+    expecting(json!({ "uptime_s": 900, "archiver_age_s": 200 })).finds(&["archive_behind"]);
+}
+
+#[test]
+fn the_time_is_ahead_only_if_all_good_clocks_show_that() {
+    let ahead = |status: &mut Value| status["time_ahead_ms"] = json!(60_000);
+    let cluster = Cluster::of(3).all(|status| status["clock"] = json!("ok"));
+    cluster.clone().at(2, ahead).finds(&[]);
+    cluster.all(ahead).finds(&["time_ahead"]);
+}

@@ -8,7 +8,7 @@ use axum::Extension;
 use axum::body::Body;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
-use metadata::settings::{REPLACE_AFTER, REPLICAS, STABLE_READS, VOTER_REGIONS, WATCH_HISTORY};
+use metadata::settings::{ARCHIVE, REPLACE_AFTER, REPLICAS, STABLE_READS, VOTER_REGIONS, WATCH_HISTORY};
 use serde::Deserialize;
 use utoipa::ToSchema;
 
@@ -32,6 +32,9 @@ pub(super) struct NewSettings {
     /// restores the default.
     #[serde(default)]
     voter_regions: Option<Vec<String>>,
+    /// Whether the cluster expects an archiver: `expected` or `off`.
+    #[serde(default)]
+    archive: Option<String>,
     /// Make the change even if it would lose a quorum.
     #[serde(default)]
     allow_unsafe: bool,
@@ -42,7 +45,7 @@ pub(super) struct NewSettings {
 
 /// Returns the cluster settings.
 #[utoipa::path(get, path = "/admin/settings", tag = "admin", responses(
-    (status = 200, description = "`replicas`, `replace_after_ms`, `stable_reads`, `watch_history_bytes`, `voter_regions` and `eviction`", body = serde_json::Value, content_type = "application/json"),
+    (status = 200, description = "`replicas`, `replace_after_ms`, `stable_reads`, `watch_history_bytes`, `voter_regions`, `archive` and `eviction`", body = serde_json::Value, content_type = "application/json"),
     (status = 503, description = "The node is starting or stopping; code `not_ready`", body = Problem, content_type = "application/problem+json"),
 ))]
 pub(super) async fn settings(Extension(caller): Extension<Caller>) -> Result<Response, Problem> {
@@ -71,6 +74,7 @@ pub(super) async fn change_settings(
         stable_reads,
         watch_history_bytes,
         voter_regions,
+        archive,
         allow_unsafe,
         dry_run,
     } = parse(&body, "{\"replicas\":5}")?;
@@ -85,10 +89,11 @@ pub(super) async fn change_settings(
         let list = if regions.is_empty() { metadata::regions::AUTO.to_owned() } else { regions.join(",") };
         words.extend([VOTER_REGIONS.to_owned(), list]);
     }
+    words.extend(archive.into_iter().flat_map(|mode| [ARCHIVE.to_owned(), mode]));
     if words.len() == 1 {
         return Err(Problem::bad_request(
             "bad_order",
-            "set `replicas`, `replace_after_ms`, `stable_reads`, `watch_history_bytes` or `voter_regions`",
+            "set `replicas`, `replace_after_ms`, `stable_reads`, `watch_history_bytes`, `voter_regions` or `archive`",
         ));
     }
     order(&caller, words, allow_unsafe, dry_run).await
