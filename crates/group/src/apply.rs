@@ -88,7 +88,7 @@ impl Group {
             applied.unwrap_or_else(|cause| report_panic(self.id, index, &*cause));
             if let Some(shard) = self.id.shard().filter(|_| ctx.archive.is_on()) {
                 ctx.archive.push(shard, before, &source, &self.machine);
-                ctx.archive.fit(ctx.memory.spare_bytes(), ctx.facts.config.cores.into());
+                ctx.archive.fit(ctx.facts.config.cores.into());
             }
             if let StateMachine::Shard(shard) = &mut self.machine {
                 self.applied_work = self.applied_work.saturating_add(shard.take_work());

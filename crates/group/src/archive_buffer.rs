@@ -6,10 +6,10 @@
 //!
 //! Invariants:
 //! * A shard's entries are consecutive.
-//! * It takes only memory that the limit leaves free, and drops its oldest entries for that, but
+//! * It does not count toward the memory limit. At its own limit it drops its oldest entries, but
 //!   never the newest. So a slow archiver loses entries, and never delays or rejects a write.
 
-use crate::limits::{ARCHIVE_LEASE, MAX_ARCHIVE_BUFFER_BYTES, MAX_ARCHIVERS, MIN_ARCHIVE_BUFFER_BYTES};
+use crate::limits::{ARCHIVE_LEASE, MAX_ARCHIVE_BUFFER_BYTES, MAX_ARCHIVERS};
 use bytes::Bytes;
 use proto::archive::{ArchiveLease, LogPage, LogPosition};
 use proto::hlc::Timestamp;
@@ -142,11 +142,9 @@ impl ArchiveBuffer {
         self.arrivals.push_back((shard, LogIndex(before.index.0 + 1)));
     }
 
-    /// Drops the oldest entries, down to this worker's share of the node's spare memory.
-    pub(crate) fn fit(&mut self, spare_bytes: Option<u64>, workers: u64) {
-        let max_bytes =
-            spare_bytes.unwrap_or(u64::MAX).clamp(MIN_ARCHIVE_BUFFER_BYTES, MAX_ARCHIVE_BUFFER_BYTES)
-                / workers;
+    /// Drops the oldest entries, down to this worker's share of the limit.
+    pub(crate) fn fit(&mut self, workers: u64) {
+        let max_bytes = MAX_ARCHIVE_BUFFER_BYTES / workers;
         while self.bytes > max_bytes
             && self.arrivals.len() > 1
             && let Some((shard, index)) = self.arrivals.pop_front()
@@ -206,12 +204,13 @@ mod tests {
 
     const SHARD: ShardId = ShardId(0);
 
-    /// Applies an entry of 1 MiB, and returns the position before it.
+    /// Applies an entry of 1 MiB at a worker whose share is 4 MiB, and returns the position before
+    /// it.
     fn push(buffer: &mut ArchiveBuffer, machine: &mut StateMachine, index: u64) -> LogPosition {
         let before = LogPosition { index: LogIndex(index), last: machine.last() };
         machine.apply(&[]);
         buffer.push(SHARD, before, &vec![0; 1 << 20], machine);
-        buffer.fit(Some(0), 1);
+        buffer.fit(MAX_ARCHIVE_BUFFER_BYTES >> 22);
         before
     }
 

@@ -46,11 +46,8 @@ pub(crate) const MAX_REPORTED_ACCESSES: usize = 32_768;
 /// `BEHIND`.
 pub(crate) const MAX_HELD_PULLS: usize = 65_536;
 
-/// The memory of a node for the entries that an archiver has yet to read.
+/// The memory of a node for the entries that an archiver has yet to read, beside its memory limit.
 pub const MAX_ARCHIVE_BUFFER_BYTES: u64 = 64 * 1024 * 1024;
-/// The memory that a node allows for the entries that an archiver has yet to read, even if its
-/// memory limit leaves none.
-pub const MIN_ARCHIVE_BUFFER_BYTES: u64 = 4 * 1024 * 1024;
 /// How long a node keeps entries after an archiver's last call.
 pub const ARCHIVE_LEASE: std::time::Duration = std::time::Duration::from_secs(600);
 /// The archivers for which a node keeps entries.
