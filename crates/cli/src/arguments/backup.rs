@@ -49,6 +49,10 @@ pub(crate) struct Backup {
     /// With --follow, keep at least this much history, such as 7d [default: all]
     #[arg(long, value_name = "TIME", value_parser = seconds, requires = "follow")]
     pub(crate) keep_for: Option<Duration>,
+    /// With --follow, create this file once a base is complete, for a readiness probe [default:
+    /// $QUARTET_READY_FILE]
+    #[arg(long, value_name = "FILE", requires = "follow")]
+    pub(crate) ready_file: Option<PathBuf>,
     /// List the backups, the restorable times and the flushes instead of creating a backup
     #[arg(long, conflicts_with_all = ["verify", "follow", "keep"])]
     pub(crate) list: bool,
@@ -71,7 +75,7 @@ pub(crate) struct Restore {
     /// Restore the state as of this time, such as 2027-01-01T14:03:00Z [default: the latest]
     #[arg(long, value_name = "TIME", value_parser = console::terminal::time::parse)]
     pub(crate) time: Option<Timestamp>,
-    /// The ID of the cluster, if the location has the archives of several
+    /// The ID of the cluster, if the location has the backups or archives of several
     #[arg(long, value_name = "ID")]
     pub(crate) cluster: Option<String>,
     /// Restore from data directories although shards or writes may be missing

@@ -6,16 +6,14 @@
 //!
 //! A bucket has no locks, so an incomplete backup counts as running for a day after its last write.
 
-use super::failed;
 use super::repository::{Repository, Reuse, name_of};
 use super::s3::{Object, Store, Upload};
+use super::{failed, staging};
 use console::terminal::exit::{Exit, Failure};
 use proto::hlc::Timestamp;
-use server::ServerError;
-use server::backup::{self, Files, MANIFEST, Manifest, ShardFile};
+use server::backup::{self, MANIFEST, Manifest, ShardFile};
 use std::collections::BTreeMap;
-use std::fs::Permissions;
-use std::os::unix::fs::PermissionsExt;
+use std::ops::ControlFlow;
 use std::path::PathBuf;
 use tempfile::TempDir;
 
@@ -40,12 +38,6 @@ pub(super) struct Bucket {
 /// The files of a backup, by their names.
 type Contents = BTreeMap<String, Object>;
 
-/// A temporary directory that only this user can read.
-pub(super) fn staging() -> Result<TempDir, Failure> {
-    let made = tempfile::Builder::new().permissions(Permissions::from_mode(0o700)).tempdir();
-    made.map_err(|error| failed(&std::env::temp_dir(), &error))
-}
-
 impl Bucket {
     pub(super) fn new(store: Store, bucket: &str, prefix: &str) -> Result<Bucket, Failure> {
         let prefix = if prefix.is_empty() { String::new() } else { format!("{prefix}/") };
@@ -62,14 +54,18 @@ impl Bucket {
     /// Lists the backup directories whose names begin with `start`, oldest first, with their files.
     fn dirs(&self, start: &str) -> Result<BTreeMap<String, Contents>, Failure> {
         let mut dirs: BTreeMap<String, Contents> = BTreeMap::new();
-        for object in self.store.list(&format!("{}{start}", self.prefix))? {
-            let name = object.key.strip_prefix(&self.prefix).and_then(|rest| rest.split_once('/'));
-            if let Some((dir, file)) = name
-                && backup::is_name(dir)
-            {
+        self.store.list(&format!("{}{start}", self.prefix), |object| {
+            let name = object.key.strip_prefix(&self.prefix).unwrap_or_default();
+            if let Some((dir, file)) = name.split_once('/').filter(|(dir, _)| backup::is_name(dir)) {
                 dirs.entry(dir.to_owned()).or_default().insert(file.to_owned(), object.clone());
             }
-        }
+            // The names of backups begin with a digit, and an archive after them may be very long.
+            if name.starts_with(|first| first > '9') {
+                ControlFlow::Break(())
+            } else {
+                ControlFlow::Continue(())
+            }
+        })?;
         Ok(dirs)
     }
 
@@ -86,40 +82,14 @@ impl Bucket {
         let dir = staging()?;
         let key = self.key(&self.name, &file.name());
         let path = dir.path().join(file.name());
-        if !self.store.download(&key, &path, file.bytes.saturating_add(1))? {
+        if self
+            .store
+            .download(&key, file.bytes.saturating_add(1), || server::private::create_file(&path))?
+            .is_none()
+        {
             return Ok(Some("it is missing".to_owned()));
         }
         Ok(file.check(dir.path()).err())
-    }
-
-    /// Finds the backup at this prefix, or else the newest one below it.
-    pub(super) fn stored(self) -> Result<Stored, Failure> {
-        let itself = format!("{}{MANIFEST}", self.prefix);
-        let mut skipped = Vec::new();
-        let (dir, manifest) = match self.store.get(&itself)? {
-            Some(manifest) => (self.prefix.clone(), Some(manifest)),
-            None => {
-                let mut newest = None;
-                for (name, contents) in self.dirs("")?.into_iter().rev() {
-                    if contents.contains_key(MANIFEST) {
-                        newest = Some(name);
-                        break;
-                    }
-                    skipped.push(format!("s3://{}/{}{name}", self.bucket, self.prefix));
-                }
-                let dir = format!("{}{}/", self.prefix, newest.unwrap_or_default());
-                let manifest = self.store.get(&format!("{dir}{MANIFEST}"))?;
-                (dir, manifest)
-            }
-        };
-        let Some(manifest) = manifest else {
-            return Err(Failure::bad_input(format!(
-                "no backup found in s3://{}/{}; specify a location that `quartet backup` has written to",
-                self.bucket, self.prefix
-            )));
-        };
-        let Bucket { store, bucket, staging, .. } = self;
-        Ok(Stored { store, bucket, dir, staging, manifest, skipped })
     }
 }
 
@@ -226,51 +196,5 @@ impl Repository for Bucket {
     fn remove(&mut self, name: &str) -> Result<(), Failure> {
         self.store.delete(&self.key(name, MANIFEST))?;
         self.contents(name)?.values().try_for_each(|object| self.store.delete(&object.key))
-    }
-}
-
-/// One backup in a bucket.
-pub(super) struct Stored {
-    store: Store,
-    bucket: String,
-    /// The key prefix of its files.
-    dir: String,
-    /// Holds the most recently requested file.
-    staging: TempDir,
-    manifest: Vec<u8>,
-    /// The locations of newer backups that have no manifest, newest first.
-    pub(super) skipped: Vec<String>,
-}
-
-impl Stored {
-    pub(super) fn location(&self) -> String {
-        format!("s3://{}/{}", self.bucket, self.dir.trim_end_matches('/'))
-    }
-}
-
-impl Files for Stored {
-    fn manifest(&mut self) -> Result<Manifest, ServerError> {
-        Manifest::parse(&self.manifest, &format!("{}/{MANIFEST}", self.location()))
-    }
-
-    fn dir_with(&mut self, file: &ShardFile) -> Result<PathBuf, ServerError> {
-        let dir = self.staging.path();
-        let location = Files::place(self, file);
-        let rejected = |why: String| ServerError::new(format!("{location}: {why}"));
-        let before = std::fs::read_dir(dir).map_err(|error| rejected(error.to_string()))?;
-        for old in before.flatten() {
-            std::fs::remove_file(old.path()).map_err(|error| rejected(error.to_string()))?;
-        }
-        let name = file.name();
-        let key = format!("{}{name}", self.dir);
-        match self.store.download(&key, &dir.join(name), file.bytes.saturating_add(1)) {
-            Ok(true) => Ok(dir.to_owned()),
-            Ok(false) => Err(rejected("it is missing; use another backup".to_owned())),
-            Err(failure) => Err(rejected(failure.message.unwrap_or_default())),
-        }
-    }
-
-    fn place(&self, file: &ShardFile) -> String {
-        format!("{}/{}", Stored::location(self), file.name())
     }
 }

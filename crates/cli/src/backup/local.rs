@@ -82,20 +82,6 @@ fn is_abandoned(unfinished: &Path) -> io::Result<bool> {
     Ok(written.elapsed().is_ok_and(|age| age > ABANDONED_AFTER))
 }
 
-/// The backups in a directory that have no manifest and are newer than the chosen one, the newest
-/// first. The age of a renamed backup is not known, so all count as newer than it.
-pub(super) fn skipped(location: &Path, chosen: &Path) -> Vec<String> {
-    if location == chosen {
-        return Vec::new();
-    }
-    let is_timed = |path: &Path| path.file_name().and_then(|name| name.to_str()).is_some_and(backup::is_name);
-    let entries = std::fs::read_dir(location).into_iter().flatten().flatten().map(|entry| entry.path());
-    let mut newer: Vec<PathBuf> =
-        entries.filter(|path| is_timed(path) && (!is_timed(chosen) || path.as_path() > chosen)).collect();
-    newer.sort();
-    newer.iter().rev().map(|path| path.display().to_string()).collect()
-}
-
 /// Another command may have removed the same files.
 fn unless_gone(result: io::Result<()>) -> io::Result<()> {
     result.or_else(|error| if error.kind() == ErrorKind::NotFound { Ok(()) } else { Err(error) })

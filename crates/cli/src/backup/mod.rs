@@ -1,18 +1,27 @@
 //! `backup` and `restore`: write a point-in-time snapshot of a running cluster to a directory or
 //! bucket, and create a new cluster from it.
 //!
-//! `server::backup` fetches and reads the files, and a `repository` (`local` or `bucket`) stores
-//! them. `rdb_export` converts them for Redis. `archive` adds the entries between such snapshots,
-//! and `restore` chooses what to restore from.
+//! * `server::backup` fetches and reads the files, and a `repository` (`local` or `bucket`) writes
+//!   and removes whole backups. `archive` adds the entries between such snapshots.
+//! * `sources` lists what the `store` of a location can restore. `restore` makes a `choice` among
+//!   them, `listing` describes and verifies them, and `rdb_export` converts one for Redis.
 
 mod archive;
 mod bucket;
+mod choice;
+mod fault;
+mod listing;
 mod local;
 mod location;
+mod prefetch;
 pub(crate) mod rdb_export;
 mod repository;
 mod restore;
 mod s3;
+mod shard_files;
+mod sources;
+mod store;
+mod stored_backup;
 #[cfg(test)]
 mod tests;
 
@@ -25,15 +34,19 @@ use console::terminal::exit::{Exit, Failure};
 use console::terminal::output;
 use console::terminal::progress::{Progress, keys};
 use console::terminal::time;
+use fault::Fault;
 use proto::hlc::Timestamp;
 use proto::status::Status;
 use quartet_client::Reply;
 use repository::{Repository, Reuse};
+use server::backup::ShardFile;
 use server::backup::member::Link;
 use server::backup::source::{Place, Source, SourceError};
-use server::backup::{self, ShardFile};
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::time::{Duration, Instant};
+use tempfile::TempDir;
 
 /// A node is unreachable after this long without a reply.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -41,11 +54,11 @@ const REPLY_TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) fn run(arguments: &Backup) -> Result<Exit, Failure> {
     let Backup { location, verify, keep, rate, access, follow, list, .. } = arguments;
     if *verify {
-        return verified(location);
+        return listing::verify(location);
     } else if *follow {
         return archive::follow(arguments);
     } else if *list {
-        return archive::list(location);
+        return listing::list(location);
     }
     let mut repository = repository::open(location)?;
     let earlier = repository.names()?;
@@ -181,26 +194,10 @@ fn reused(repository: &mut dyn Repository, from: &str, file: &ShardFile, progres
     reuse == Reuse::Done
 }
 
-fn verified(location: &Path) -> Result<Exit, Failure> {
-    let backup = repository::find(location);
-    let is_named = matches!(&backup, Ok((_, found)) if Path::new(found) == location);
-    let has_archive = !is_named && archive::verify(location)?;
-    let (mut files, location) = match backup {
-        Err(failure) if has_archive && failure.exit == Exit::BadInput => return Ok(Exit::Done),
-        found => found?,
-    };
-    let mut progress = Progress::new(false);
-    let each = |file: &ShardFile| progress.show(format_args!("verifying shard {}", file.shard));
-    let manifest =
-        backup::verify(&mut *files, each).map_err(|why| Failure::new(Exit::Rejected, why.to_string()))?;
-    let found: u64 = manifest.shards.iter().map(|file| file.keys).sum();
-    drop(progress);
-    output::print(format_args!(
-        "{location} is intact: {} as of {}",
-        keys(found),
-        time::utc(Timestamp(manifest.at))
-    ))?;
-    Ok(Exit::Done)
+/// A temporary directory that only this user can read.
+fn staging() -> Result<TempDir, Fault> {
+    let made = tempfile::Builder::new().permissions(Permissions::from_mode(0o700)).tempdir();
+    made.map_err(|error| Fault::of_temporary_file(&error))
 }
 
 fn rejected(why: impl ToString) -> Failure {

@@ -1,6 +1,6 @@
 //! `export --rdb`: writes a backup, taken now or stored, as an RDB file for Redis or Valkey.
 
-use super::repository;
+use super::sources::{Sources, Wanted};
 use crate::arguments::Export;
 use console::terminal::exit::{Exit, Failure};
 use console::terminal::progress::{Progress, and_libraries, keys};
@@ -28,7 +28,8 @@ pub(crate) fn run(arguments: &Export) -> Result<Exit, Failure> {
     let show = |done: Exported| progress.show(format_args!("{} exported", keys(done.keys)));
     let done = match from {
         Some(location) => {
-            repository::find(location).map(|(mut files, _)| export().of_backup(&mut *files, show))
+            let sources = Sources::find(super::store::open(location)?, Wanted::Backups, None)?;
+            sources.files_of(sources.newest_backup()?).map(|mut files| export().of_backup(&mut files, show))
         }
         None => {
             tempfile::tempfile().map_err(|error| Failure::temporary_file(&error))?;

@@ -2,14 +2,13 @@
 //! backup is the base of the next one, and which ones `--keep` removes.
 
 use super::bucket::Bucket;
-use super::local::{self, LocalRepository};
+use super::local::LocalRepository;
 use super::location::Location;
 use super::s3::Store;
 use console::terminal::exit::Failure;
-use console::terminal::output;
 use console::terminal::time;
 use proto::hlc::Timestamp;
-use server::backup::{Files, MANIFEST, Manifest, ShardFile};
+use server::backup::{Manifest, ShardFile};
 use std::path::{Path, PathBuf};
 
 /// A store of backups. Each backup has its own directory, named after its time. Several commands
@@ -58,37 +57,6 @@ pub(super) fn open(location: &Path) -> Result<Box<dyn Repository>, Failure> {
         }
         Location::Local(path) => Box::new(LocalRepository::open(path)?),
     })
-}
-
-/// The names of the backups at a location, which is not created if it is missing.
-pub(super) fn existing_names(location: &Path) -> Result<Vec<String>, Failure> {
-    match Location::parse(location)? {
-        Location::Local(path) if !path.is_dir() => Ok(Vec::new()),
-        _ => open(location)?.names(),
-    }
-}
-
-/// Opens the backup at this location, or the newest one below it, and returns it with its location.
-/// Warns about newer incomplete backups.
-pub(super) fn find(location: &Path) -> Result<(Box<dyn Files>, String), Failure> {
-    if let Location::Bucket { bucket, prefix } = Location::parse(location)? {
-        let stored = Bucket::new(Store::from_environment(bucket)?, bucket, prefix)?.stored()?;
-        let location = stored.location();
-        warn_skipped(&stored.skipped, &location);
-        return Ok((Box::new(stored), location));
-    }
-    let path = server::backup::newest(location).map_err(|why| Failure::bad_input(why.to_string()))?;
-    let chosen = path.display().to_string();
-    warn_skipped(&local::skipped(location, &path), &chosen);
-    Ok((Box::new(path), chosen))
-}
-
-fn warn_skipped(skipped: &[String], chosen: &str) {
-    for location in skipped {
-        output::eprint(format_args!(
-            "warning: skipped {location}, which has no readable {MANIFEST} (it is incomplete, or still being written); using {chosen} instead"
-        ));
-    }
 }
 
 /// The name of the backup as of this time, such as `2026-12-20T02-23-55.911Z`.

@@ -1,8 +1,9 @@
 //! `restore`: chooses among a backup, an archive and the data directories of stopped nodes, and
 //! reports what the new cluster has.
 
-use super::archive::Catalog;
-use super::{rejected, repository};
+use super::choice::Choice;
+use super::sources::{Sources, Wanted};
+use super::{rejected, store};
 use crate::admin::settings;
 use crate::arguments::Restore;
 use console::terminal::exit::{Exit, Failure};
@@ -11,7 +12,7 @@ use console::terminal::{output, time};
 use metadata::Change;
 use proto::hlc::Timestamp;
 use server::backup::stopped::{DataDirs, Findings, SalvageError, is_data_dir};
-use server::backup::{self, Options, Restored};
+use server::backup::{Options, Restored};
 use std::collections::BTreeMap;
 use std::path::Path;
 
@@ -21,7 +22,7 @@ pub(crate) fn restore(arguments: &Restore) -> Result<Exit, Failure> {
     let mut progress = Progress::new(false);
     let (restored, origin) = match (&locations[..], locations.iter().find(|path| !is_data_dir(path))) {
         (_, None) => of_data_dirs(arguments, options, &mut progress)?,
-        ([location], _) => of_repository(location, arguments, options, &mut progress)?,
+        ([location], _) => of_location(location, arguments, options, &mut progress)?,
         (_, Some(other)) => {
             return Err(Failure::bad_input(format!(
                 "{} is not the data directory of a node, and only those can be combined",
@@ -32,33 +33,21 @@ pub(crate) fn restore(arguments: &Restore) -> Result<Exit, Failure> {
     report(&restored, &origin, data, &mut progress)
 }
 
-/// Without a time, the archive is used if it is newer than every backup.
-fn of_repository(
+fn of_location(
     location: &Path,
     arguments: &Restore,
     options: Options,
     progress: &mut Progress,
 ) -> Result<(Restored, String), Failure> {
     let Restore { data, time, cluster, .. } = arguments;
-    let backup = (time.is_none() && cluster.is_none()).then(|| repository::find(location));
-    // A backup that is named needs no permission to list its bucket.
-    let is_named = matches!(&backup, Some(Ok((_, found))) if Path::new(found) == location);
-    let catalog = (!is_named).then(|| Catalog::open(location, cluster.as_deref())).transpose()?;
-    let latest = catalog.as_ref().and_then(Catalog::latest);
-    let backup = match backup {
-        Some(Err(failure)) if failure.exit == Exit::BadInput && latest.is_some() => None,
-        found => found.transpose()?,
-    };
-    if let Some((mut files, location)) = backup
-        && latest.is_none_or(|latest| files.manifest().is_ok_and(|manifest| manifest.at >= latest.0))
-    {
-        let each = |shard| progress.show(format_args!("restoring shard {shard}"));
-        let restored = backup::restore(&mut *files, data, options, each).map_err(rejected)?;
-        return Ok((restored, format!("{location}, a backup")));
-    }
-    let restored =
-        catalog.expect("a backup that is named was restored").restore(*time, data, options, progress)?;
-    Ok((restored, format!("{}, an archive", location.display())))
+    let sources =
+        Sources::find(store::open(location)?, time.map_or(Wanted::Latest, Wanted::At), cluster.as_deref())?;
+    let choice = time.map_or_else(|| Choice::latest(&sources), |at| Choice::at(&sources, at))?;
+    let restored = choice.load(progress, |mut loaded, progress| {
+        Ok((loaded.restore(data, options, progress)?, loaded.origin))
+    })?;
+    choice.remarks(time.is_some()).iter().for_each(|remark| progress.eprint(format_args!("{remark}")));
+    Ok(restored)
 }
 
 fn of_data_dirs(
@@ -156,6 +145,11 @@ fn report(restored: &Restored, origin: &str, data: &Path, progress: &mut Progres
     {
         progress.eprint(format_args!(
             "warning: replica moves are paused, so nodes that join get no data until you run `quartet plan --resume`"
+        ));
+    }
+    if manifest.settings.contains_key(metadata::settings::ARCHIVE) {
+        progress.eprint(format_args!(
+            "the new cluster expects an archiver; within an hour, start `quartet backup --follow` for it, or run `quartet settings --archive off`"
         ));
     }
     if !manifest.users.contains_key(proto::acl::DEFAULT_USER) {

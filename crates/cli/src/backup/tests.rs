@@ -2,13 +2,17 @@
 //! one cluster, and concurrent backups do not interfere.
 
 use super::bucket::Bucket;
-use super::local::{self, LocalRepository};
+use super::local::LocalRepository;
 use super::repository::{Repository, Reuse, name_of, newest_of, prune};
 use super::s3::mock::{Fault, MODIFIED_MS, Mock};
+use super::sources::{Sources, Wanted};
+use super::store::{self, BucketStore, Store};
+use super::stored_backup::StoredBackups;
 use console::terminal::exit::Failure;
 use proto::hlc::Timestamp;
 use server::backup::{self, Files, MANIFEST, Manifest};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use tempfile::TempDir;
 
 const HOUR_MS: u64 = 3_600_000;
@@ -66,11 +70,17 @@ impl Location {
         }
     }
 
-    fn newest_verifies(&self) -> bool {
+    fn store(&self) -> Arc<dyn Store> {
         match self {
-            Location::Local(dir) => backup::verify(&mut backup::newest(dir.path()).unwrap(), |_| ()).is_ok(),
-            Location::Bucket(mock) => backup::verify(&mut bucket(mock).stored().unwrap(), |_| ()).is_ok(),
+            Location::Local(dir) => store::open(dir.path()).unwrap(),
+            Location::Bucket(mock) => Arc::new(BucketStore::new(mock.store(u64::MAX), "bucket", "shop")),
         }
+    }
+
+    fn newest_verifies(&self) -> bool {
+        let sources = Sources::find(self.store(), Wanted::Backups, None).unwrap();
+        let files = sources.files_of(sources.newest_backup().unwrap());
+        files.is_ok_and(|mut files| backup::verify(&mut files, |_| ()).is_ok())
     }
 
     fn make(&self, hour: u64, cluster: &str) {
@@ -229,19 +239,44 @@ fn newer_backups_without_a_manifest_are_reported_as_skipped() {
     for location in locations() {
         (1..=4).for_each(|hour| location.make(hour, "a"));
         let incomplete = [1, 3, 4].map(|hour| format!("{}/{MANIFEST}", name(hour)));
-        let skipped = match &location {
-            Location::Local(root) => {
-                incomplete.iter().for_each(|file| std::fs::remove_file(root.path().join(file)).unwrap());
-                local::skipped(root.path(), &backup::newest(root.path()).unwrap())
-            }
-            Location::Bucket(mock) => {
-                mock.state().objects.retain(|key, _| !incomplete.iter().any(|file| key.ends_with(file)));
-                bucket(mock).stored().unwrap().skipped
-            }
-        };
-        let names: Vec<&str> = skipped.iter().filter_map(|location| location.rsplit('/').next()).collect();
-        assert_eq!(names, [4, 3].map(name));
+        incomplete.iter().for_each(|file| location.store().remove(file).unwrap());
+        let skipped = StoredBackups::find(&location.store()).unwrap().skipped;
+        assert_eq!(skipped, [4, 3].map(|hour| format!("{}/", name(hour))));
     }
+}
+
+#[test]
+fn a_cluster_narrows_the_backups_and_a_location_may_have_none() {
+    for location in locations() {
+        let newest = |cluster| {
+            let sources = Sources::find(location.store(), Wanted::Latest, cluster)?;
+            sources.newest_backup().map(|backup| backup.dir.clone())
+        };
+        assert!(newest(None).unwrap_err().message.unwrap().contains("no backup"));
+        [(1, "a"), (2, "a"), (3, "b")].into_iter().for_each(|(hour, cluster)| location.make(hour, cluster));
+        assert_eq!([None, Some("a")].map(|it| newest(it).unwrap()), [3, 2].map(|hour| name(hour) + "/"));
+        assert!(newest(Some("c")).unwrap_err().message.unwrap().contains("only of a, b"));
+    }
+}
+
+#[test]
+fn only_directories_with_files_are_subdirectories() {
+    for location in locations() {
+        let store = location.store();
+        ["a/1/x", "a/2/x", "a-b/1/x", "file", "z/x"]
+            .iter()
+            .for_each(|it| store.put(&format!("top/{it}"), b"").unwrap());
+        let mut found = store.subdirectories("top/").unwrap();
+        found.sort();
+        assert_eq!(found, ["a", "a-b", "z"]);
+    }
+}
+
+#[test]
+fn a_backup_does_not_list_the_archive_beside_it() {
+    let mock = Mock::start();
+    mock.state().objects.extend((0..100).map(|number| (format!("shop/archive/c/{number}"), Vec::new())));
+    assert!(bucket(&mock).names().unwrap().is_empty() && mock.state().requests.len() == 1);
 }
 
 #[test]

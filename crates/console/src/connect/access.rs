@@ -29,6 +29,15 @@ pub struct Access {
     pub login: Login,
 }
 
+impl Access {
+    /// Forgets the password, so that its file is read again. A pipe can be read only once.
+    pub fn forget_password(&mut self) {
+        if self.login.requirepass_file.as_ref().is_some_and(|file| file.is_file()) {
+            self.login.password = Password::default();
+        }
+    }
+}
+
 /// The user and the TLS settings of a command.
 #[derive(Clone, Debug, Args)]
 pub struct Login {

@@ -1,362 +1,399 @@
-//! `backup --follow`: writes chains of a base and its objects, until it is stopped.
+//! The archiver: writes chains of a base and its objects, step by step.
 //!
 //! It keeps no state between runs, and begins a new chain at each start. So two archivers never
-//! write to the same chain. A planned chain gets the same objects as the one before it, until its
-//! base is restorable.
+//! write to the same chain.
 //!
-//! Invariant: a chain's objects have every entry from its start on. If entries are lost, all chains
-//! end.
+//! Invariants:
+//! * A chain's objects have every entry from its start on. If entries are lost, all chains end.
+//! * The time that it reports to the nodes is one that a restore would find in the location, as of
+//!   a recent inspection.
 
-use super::base::BaseJob;
-use super::catalog::Catalog;
-use super::log_reader::{LogReader, Polled};
-use super::names::{self, ObjectName};
-use super::uploader::{MAX_WAITING_BYTES, Uploader};
-use crate::arguments::Backup;
-use crate::backup::rejected;
-use console::terminal::exit::{Exit, Failure};
-use console::terminal::{output, time};
+use super::clock_notes::ClockWatch;
+use super::cluster::{Cluster, Polled};
+use super::host::Host;
+use super::inspector::Inspector;
+use super::leftovers::Leftovers;
+use super::names;
+use super::open_chains::{Change, OpenChains};
+use super::retention::Retention;
+use super::setbacks::{Setbacks, Work};
+use super::uploader::{Attempt, MAX_WAITING_BYTES, Uploader};
+use crate::backup::fault::{Fault, Kind};
+use crate::backup::store::Store;
+use console::terminal::time;
 use proto::hlc::Timestamp;
-use server::backup::Manifest;
 use server::backup::archive::ObjectBuilder;
-use signal_hook::consts::{SIGINT, SIGTERM};
-use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// The pause while the cluster is busy, or the archiver is stopping.
+const SHORT_INTERVAL: Duration = Duration::from_millis(25);
 /// An object is written after this time or at this size, and without writes after `IDLE_INTERVAL`.
 const OBJECT_INTERVAL: Duration = Duration::from_secs(5);
 const OBJECT_BYTES: usize = 16 * 1024 * 1024;
 const IDLE_INTERVAL: Duration = Duration::from_secs(60);
 /// Idle shards are asked for their time this long before an object is written.
 const TIME_LEAD: Duration = Duration::from_secs(1);
-/// A new chain begins after this time, or when the entries outgrow both the base and these bytes.
-const CHAIN_INTERVAL: Duration = Duration::from_secs(24 * 3600);
-const MIN_CHAIN_BYTES: u64 = 256 * 1024 * 1024;
 /// The archiver warns if an object is this late.
 const STALL_TIME: Duration = Duration::from_secs(15);
-/// The pause after a base has failed doubles, from the first to the second.
-const BASE_RETRY_INTERVALS: [Duration; 2] = [Duration::from_secs(10), Duration::from_secs(600)];
-/// With less, an archiver could remove the chain of another one that is only late.
-const MIN_KEEP_FOR: Duration = Duration::from_secs(3600);
-const RETENTION_INTERVAL: Duration = Duration::from_secs(3600);
-/// How long a stopping archiver waits for its last entries to be stored.
+/// How long a stopping archiver reads the last entries, and how long it takes in all.
+const LAST_READ_TIMEOUT: Duration = Duration::from_secs(10);
 const STOP_TIMEOUT: Duration = Duration::from_secs(20);
 
-enum Base {
-    /// The copy ends when the second part is dropped.
-    Copying(JoinHandle<Result<Manifest, Failure>>, #[expect(dead_code)] Arc<()>),
-    /// With its time and its size.
-    Stored(Timestamp, u64),
-}
-
-/// A chain that gets the next object.
-struct OpenChain {
-    dir: String,
-    base: Base,
-    begun: Instant,
-    objects: u64,
-    entry_bytes: u64,
-    /// The restorable time of its last object that is stored.
-    stored: Timestamp,
-}
-
-impl OpenChain {
-    fn restorable(&self) -> Option<Timestamp> {
-        matches!(self.base, Base::Stored(at, _) if at <= self.stored).then_some(self.stored)
-    }
-
-    fn is_long(&self) -> bool {
-        matches!(self.base, Base::Stored(_, bytes) if self.entry_bytes > bytes.max(MIN_CHAIN_BYTES) || self.begun.elapsed() > CHAIN_INTERVAL)
-    }
-}
-
-struct Archiver<'a> {
-    arguments: &'a Backup,
-    reader: LogReader,
-    uploader: Uploader,
-    /// The older one first; at most two.
-    chains: Vec<OpenChain>,
+/// See the module documentation.
+pub(super) struct Archiver<C> {
+    host: Arc<dyn Host>,
+    store: Arc<dyn Store>,
+    cluster: C,
+    chains: OpenChains,
     object: ObjectBuilder,
     /// When the last object was queued, and its restorable time.
-    last_object: (Instant, Timestamp),
-    /// The latest time that the stored files can restore.
-    restorable: Timestamp,
-    next_base: Instant,
-    base_retry_interval: Duration,
-    next_retention: Instant,
-    /// The warning that was printed last, while it holds.
-    warning: Option<String>,
+    last_object: (Duration, Timestamp),
+    uploader: Uploader,
+    inspector: Inspector,
+    leftovers: Leftovers,
+    retention: Option<Retention>,
+    setbacks: Setbacks,
+    clock_watch: ClockWatch,
+    /// The cluster time that was last compared with the clock.
+    compared: Timestamp,
+    /// The restorable time that the nodes are told.
+    reported: Timestamp,
+    /// Whether a chain of this run has been restorable.
+    has_archived: bool,
 }
 
-pub(in crate::backup) fn follow(arguments: &Backup) -> Result<Exit, Failure> {
-    if arguments.keep_for.is_some_and(|keep_for| keep_for < MIN_KEEP_FOR) {
-        return Err(Failure::bad_input("--keep-for must be at least 1h; give it a unit, as in 7d"));
+impl<C: Cluster> Archiver<C> {
+    pub(super) fn new(
+        host: Arc<dyn Host>,
+        store: Arc<dyn Store>,
+        cluster: C,
+        keep_for: Option<Duration>,
+    ) -> Result<Archiver<C>, Fault> {
+        Ok(Archiver {
+            chains: OpenChains::default(),
+            object: ObjectBuilder::default(),
+            last_object: (host.now(), Timestamp::ZERO),
+            uploader: Uploader::new(store.clone())?,
+            inspector: Inspector::new(store.clone(), cluster.id()),
+            leftovers: Leftovers::new(store.clone()),
+            retention: keep_for.map(|span| Retention::new(store.clone(), cluster.id(), span, host.now())),
+            setbacks: Setbacks::default(),
+            clock_watch: ClockWatch::default(),
+            compared: cluster.times().now,
+            reported: Timestamp::ZERO,
+            has_archived: false,
+            host,
+            store,
+            cluster,
+        })
     }
-    // A wrong location or login fails now, instead of being retried.
-    crate::backup::repository::open(&arguments.location)?.names()?;
-    let is_stopping = Arc::new(AtomicBool::new(false));
-    for signal in [SIGINT, SIGTERM] {
-        signal_hook::flag::register(signal, is_stopping.clone()).map_err(rejected)?;
-    }
-    let mut archiver = Archiver {
-        arguments,
-        reader: LogReader::connect(&arguments.access)?,
-        uploader: Uploader::start(&arguments.location)?,
-        chains: Vec::new(),
-        object: ObjectBuilder::default(),
-        last_object: (Instant::now(), Timestamp::ZERO),
-        restorable: Timestamp::ZERO,
-        next_base: Instant::now(),
-        base_retry_interval: BASE_RETRY_INTERVALS[0],
-        next_retention: Instant::now(),
-        warning: None,
-    };
-    output::eprint(format_args!(
-        "archiving cluster {} to {}",
-        archiver.reader.cluster,
-        arguments.location.display()
-    ));
-    while !is_stopping.load(Ordering::Relaxed) {
-        if archiver.step() != Polled::Behind {
-            std::thread::sleep(POLL_INTERVAL);
-        }
-    }
-    archiver.stop()
-}
 
-impl Archiver<'_> {
-    fn step(&mut self) -> Polled {
-        self.collect_results();
-        if let Err(why) = self.begin_chain_if_due() {
-            self.warn(Some(why.clone()));
-            return Polled::Stalled(why);
+    /// Whether a chain of this run has been restorable.
+    pub(super) fn has_archived(&self) -> bool {
+        self.has_archived
+    }
+
+    /// Does what is due, and returns the pause before the next step.
+    ///
+    /// # Errors
+    /// The archiver cannot continue, and must be closed.
+    pub(super) fn step(&mut self) -> Result<Duration, Fault> {
+        self.collect_results()?;
+        let pause = if self.chains.has_open() { self.read()? } else { self.begin_first_chain()? };
+        self.compare_clocks();
+        if let Some(retention) = &mut self.retention {
+            retention.step(&self.host, || self.chains.dirs());
         }
-        // A chain is restorable only once an object has passed the time of its base.
-        let awaits_object = |chain: &OpenChain| matches!(chain.base, Base::Stored(at, _) if at > self.last_object.1 || chain.objects == 0);
-        let interval = match self.chains.iter().any(awaits_object) {
+        self.start_tasks();
+        Ok(pause)
+    }
+
+    /// Begins a chain when there is none, unless it must wait.
+    fn begin_first_chain(&mut self) -> Result<Duration, Fault> {
+        let is_backlogged = self.uploader.waiting_bytes() > MAX_WAITING_BYTES / 2;
+        let may_begin = !is_backlogged && self.setbacks.allows_chain(self.host.now());
+        let called =
+            if may_begin { self.cluster.start(self.reported) } else { self.cluster.pause(self.reported) };
+        self.note_reading(called.as_ref().err())?;
+        if called.is_ok() && may_begin {
+            self.object = ObjectBuilder::default();
+            self.begin_chain();
+        } else if called.is_ok() {
+            self.warn_stalled(if is_backlogged { "entries wait for the store" } else { "it has no base" });
+        }
+        Ok(POLL_INTERVAL)
+    }
+
+    fn begin_chain(&mut self) {
+        let dir = names::chain(self.cluster.id(), self.cluster.times().now, self.host.random());
+        self.last_object.0 = self.host.now();
+        self.chains.begin(&*self.host, self.store.clone(), dir, self.cluster.base());
+    }
+
+    /// Reads the next entries, and queues an object or begins a further chain if that is due.
+    fn read(&mut self) -> Result<Duration, Fault> {
+        let interval = match self.chains.awaits_object() {
             true => TIME_LEAD,
-            false if self.reader.written_at > self.last_object.1 => OBJECT_INTERVAL,
+            false if self.cluster.times().written_at > self.last_object.1 => OBJECT_INTERVAL,
             false => IDLE_INTERVAL,
         };
-        let age = self.last_object.0.elapsed();
-        let polled = self.reader.poll(&mut self.object, self.restorable, age + TIME_LEAD >= interval);
-        let has_advanced = self.reader.restorable() > self.last_object.1 || interval == TIME_LEAD;
+        let age = self.host.now() - self.last_object.0;
+        let polled = self.cluster.poll(&mut self.object, self.reported, age + TIME_LEAD >= interval);
+        let has_advanced = self.chains.is_advanced_by(self.cluster.times().restorable);
         match &polled {
-            Polled::Gap(_) => {}
-            Polled::Stalled(why) => self.warn(Some(why.clone())),
-            _ if !has_advanced && age > interval + STALL_TIME => {
-                self.warn(Some("some shard applies no entries; check `quartet doctor`".to_owned()))
+            Polled::Gap(shard) => {
+                self.queue_object()?;
+                self.end_chains(&format!("no replica has the next entry of shard {shard}"));
+                return Ok(POLL_INTERVAL);
             }
-            _ => self.warn(None),
+            Polled::Stalled(fault) => self.note_reading(Some(fault))?,
+            _ => {
+                self.note_reading(None)?;
+                if !has_advanced && age > interval + STALL_TIME {
+                    self.warn_stalled("some shard applies no entries; check `quartet doctor`");
+                }
+            }
         }
-        if let Polled::Gap(shard) = polled {
-            self.queue_object();
-            self.end_chains(&format!("no replica has the next entry of shard {shard}"));
-        } else if age >= interval && has_advanced || self.object.bytes() >= OBJECT_BYTES {
-            self.queue_object();
+        let now = self.host.now();
+        let wants_successor =
+            has_advanced && self.chains.wants_successor(now) && self.setbacks.allows_chain(now);
+        if age >= interval && has_advanced || self.object.bytes() >= OBJECT_BYTES || wants_successor {
+            self.queue_object()?;
         }
-        polled
+        if wants_successor && self.chains.has_open() {
+            self.begin_chain();
+        }
+        Ok(match polled {
+            Polled::Behind => Duration::ZERO,
+            Polled::Busy => SHORT_INTERVAL,
+            _ => POLL_INTERVAL,
+        })
     }
 
-    fn warn(&mut self, why: Option<String>) {
-        match &why {
-            Some(why) if self.warning.is_none() => {
-                output::eprint(format_args!("warning: the archive does not advance: {why}"))
-            }
-            None if self.warning.is_some() => output::eprint(format_args!("the archive advances again")),
-            _ => {}
-        }
-        self.warning = why;
-    }
-
-    /// # Errors
-    /// Why there is no chain.
-    fn begin_chain_if_due(&mut self) -> Result<(), String> {
-        match &self.chains[..] {
-            [] if self.uploader.waiting_bytes() > MAX_WAITING_BYTES / 2 => {
-                return Err("entries wait for the store".to_owned());
-            }
-            [] if Instant::now() < self.next_base => return Err("it has no base".to_owned()),
-            [] => {
-                self.reader.reset();
-                self.object = ObjectBuilder::default();
-                self.reader.start(self.restorable)?;
-            }
-            [chain] if chain.is_long() && Instant::now() >= self.next_base => self.queue_object(),
-            _ => return Ok(()),
-        }
-        let Backup { location, access, rate, .. } = self.arguments;
-        let cluster = self.reader.cluster.clone();
-        let indexes = self.reader.indexes();
-        if indexes.is_empty() {
-            return Err("it has no base".to_owned());
-        }
-        let dir = names::chain(&cluster, self.reader.now, RandomState::new().hash_one(0) as u32);
-        let job = BaseJob {
-            access: access.clone(),
-            cluster,
-            location: location.clone(),
-            dir: dir.clone(),
-            indexes,
-            rate: *rate,
+    fn note_reading(&mut self, fault: Option<&Fault>) -> Result<(), Fault> {
+        let Some(fault) = fault else {
+            self.setbacks.succeeded(Work::Reading);
+            return Ok(());
         };
-        let is_wanted = Arc::new(());
-        let weak = Arc::downgrade(&is_wanted);
-        let base = Base::Copying(std::thread::spawn(move || job.run(&weak)), is_wanted);
-        self.chains.push(OpenChain {
-            dir,
-            base,
-            begun: Instant::now(),
-            objects: 0,
-            entry_bytes: 0,
-            stored: Timestamp::ZERO,
-        });
+        self.setbacks.failed(Work::Reading, fault, self.host.now())?;
+        self.warn_stalled(&fault.why);
         Ok(())
     }
 
-    /// Queues what was read as the next object of each chain.
-    fn queue_object(&mut self) {
+    fn warn_stalled(&mut self, why: &str) {
+        self.setbacks.warn(&*self.host, format!("the archive does not advance: {why}"));
+    }
+
+    /// Queues what was read as the next object of each open chain.
+    fn queue_object(&mut self) -> Result<(), Fault> {
         let builder = std::mem::take(&mut self.object);
-        let restorable = self.reader.restorable();
-        let bytes = builder.bytes() as u64;
-        let object = builder.finish(self.reader.cluster.clone(), restorable);
-        let name_in = |chain: &mut OpenChain| {
-            chain.objects += 1;
-            chain.entry_bytes += bytes;
-            let name = ObjectName {
-                number: chain.objects,
-                has_base: matches!(chain.base, Base::Stored(..)),
-                restorable,
-                has_flush: !object.flushes.is_empty(),
-            };
-            format!("{}/{}", chain.dir, name.file())
-        };
-        let names = self.chains.iter_mut().map(name_in).collect();
-        self.last_object = (Instant::now(), restorable);
-        match self.uploader.push(names, restorable, &object.encode()) {
-            Err(failure) => self.end_chains(&failure.message.unwrap_or_default()),
-            Ok(()) if self.uploader.waiting_bytes() > MAX_WAITING_BYTES => {
-                self.end_chains(&format!("{} MiB of entries wait for the store", MAX_WAITING_BYTES >> 20))
+        let entry_bytes = builder.bytes() as u64;
+        let object = builder.finish(self.cluster.id().to_owned(), self.cluster.times().restorable);
+        let content = match self.uploader.spool(&object.encode()) {
+            Ok(content) => content,
+            Err(fault) => {
+                self.end_chains(&fault.why);
+                return if fault.kind == Kind::Outage { Ok(()) } else { Err(fault) };
             }
-            Ok(()) => {}
+        };
+        for (dir, file) in self.chains.add(&object, entry_bytes) {
+            self.uploader.push(dir, file, object.restorable, &content);
         }
+        self.last_object = (self.host.now(), object.restorable);
+        if self.uploader.waiting_bytes() > MAX_WAITING_BYTES {
+            self.end_chains(&format!("{} MiB of entries wait for the store", MAX_WAITING_BYTES >> 20));
+        }
+        Ok(())
     }
 
     fn end_chains(&mut self, why: &str) {
-        output::eprint(format_args!(
-            "warning: {why}; the times from {} until the next base cannot be restored",
-            time::utc(self.last_object.1)
-        ));
-        self.chains.clear();
-        self.reader.reset();
-    }
-
-    /// Notes the objects and bases that were stored.
-    fn collect_results(&mut self) {
-        let was_restorable = self.chains.last().is_some_and(|chain| chain.restorable().is_some());
-        while let Some(upload) = self.uploader.next_stored() {
-            let has_it =
-                |chain: &&mut OpenChain| upload.names.iter().any(|name| name.starts_with(&chain.dir));
-            self.chains.iter_mut().filter(has_it).for_each(|chain| chain.stored = upload.restorable);
-        }
-        if let Some(chain) =
-            self.chains.pop_if(|chain| matches!(&chain.base, Base::Copying(job, _) if job.is_finished()))
-            && let Base::Copying(job, _) = chain.base
-        {
-            match job.join().unwrap_or_else(|_| Err(rejected("its thread has panicked"))) {
-                Ok(Manifest { at, shards, .. }) => {
-                    let base = Base::Stored(Timestamp(at), shards.iter().map(|file| file.bytes).sum());
-                    self.chains.push(OpenChain { base, ..chain });
-                    self.base_retry_interval = BASE_RETRY_INTERVALS[0];
-                }
-                Err(failure) => {
-                    let why = failure.message.unwrap_or_default();
-                    output::eprint(format_args!("warning: cannot copy a base: {why}; trying again"));
-                    self.next_base = Instant::now() + self.base_retry_interval;
-                    self.base_retry_interval = (2 * self.base_retry_interval).min(BASE_RETRY_INTERVALS[1]);
-                }
-            }
-        }
-        self.restorable =
-            self.chains.iter().filter_map(OpenChain::restorable).fold(self.restorable, Timestamp::max);
-        if let Some(newest @ OpenChain { base: Base::Stored(at, _), .. }) = self.chains.last()
-            && newest.restorable().is_some()
-        {
-            if !was_restorable {
-                output::eprint(format_args!(
-                    "the base is complete; any time from {} on can be restored",
-                    time::utc(*at)
-                ));
-                self.next_retention = Instant::now();
-            }
-            self.chains.drain(..self.chains.len() - 1);
-            self.remove_old_chains_if_due();
+        if self.chains.has_open() {
+            let from = time::utc(self.last_object.1);
+            self.host.print(&format!(
+                "warning: {why}; the times from {from} until the next base cannot be restored"
+            ));
+            self.chains.close();
+            self.setbacks.chain_failed(self.host.now());
         }
     }
 
-    /// A thread does that, because the nodes keep only so many entries.
-    fn remove_old_chains_if_due(&mut self) {
-        let Some(keep_for) = self.arguments.keep_for.filter(|_| Instant::now() >= self.next_retention) else {
+    fn compare_clocks(&mut self) {
+        let cluster_time = self.cluster.times().now;
+        if std::mem::replace(&mut self.compared, cluster_time) == cluster_time {
             return;
-        };
-        self.next_retention = Instant::now() + RETENTION_INTERVAL;
-        let location = self.arguments.location.clone();
-        let cluster = self.reader.cluster.clone();
-        let now = self.reader.now;
-        let cutoff = Timestamp::from_wall_ms(now.wall_ms().saturating_sub(keep_for.as_millis() as u64));
-        std::thread::spawn(move || {
-            if let Err(failure) =
-                Catalog::open(&location, Some(&cluster)).and_then(|it| it.remove_before(cutoff, now))
-            {
-                output::eprint(format_args!(
-                    "warning: --keep-for cannot remove old files: {}",
-                    failure.message.unwrap_or_default()
-                ));
+        }
+        let clock_ms = self.host.clock_ms();
+        let now = self.host.now();
+        self.retention.iter_mut().for_each(|retention| retention.observe(cluster_time, clock_ms, now));
+        if self.uploader.waiting_bytes() <= MAX_WAITING_BYTES
+            && let Some(note) = self.clock_watch.compare(cluster_time, clock_ms, now)
+        {
+            self.host.print(&format!(
+                "warning: the cluster's time is {} s ahead of this machine's clock, and `restore --time` means the cluster's time; check the clocks",
+                note.ahead_ms() / 1_000
+            ));
+            // The next object finds out if the spool has failed.
+            if let Ok(content) = self.uploader.spool(&[]) {
+                self.uploader.push(names::archive(self.cluster.id()), note.file(), Timestamp::ZERO, &content);
             }
-        });
+        }
     }
 
-    /// Stores the entries up to now. Only the shards' safe times prove that none is missing.
-    fn stop(mut self) -> Result<Exit, Failure> {
-        let end = Instant::now() + STOP_TIMEOUT;
+    /// Takes the results of the work in the background, and updates the restorable time.
+    fn collect_results(&mut self) -> Result<(), Fault> {
+        self.collect_uploads()?;
+        self.collect_base()?;
+        self.collect_inspection()?;
+        self.chains.sweep(&mut self.uploader).into_iter().for_each(|dir| self.leftovers.add(dir));
+        let restorable = self.chains.restorable();
+        if restorable > self.reported && !self.inspector.is_recent(self.host.now()) {
+            return Ok(());
+        }
+        if std::mem::replace(&mut self.reported, restorable) < restorable && self.chains.is_healthy() {
+            self.setbacks.advanced(&*self.host);
+        }
+        Ok(())
+    }
+
+    fn collect_uploads(&mut self) -> Result<(), Fault> {
+        let now = self.host.now();
+        let Some(Attempt { stored, fault }) = self.uploader.result(now) else {
+            if self.uploader.is_late(now) {
+                self.warn_stalled("the store is slow or does not respond; entries wait in TMPDIR");
+            }
+            return Ok(());
+        };
+        stored.iter().for_each(|upload| self.chains.note_stored(upload));
+        if !stored.is_empty() && self.setbacks.succeeded(Work::Storing) && fault.is_none() {
+            self.host.print("the store accepts entries again");
+        }
+        if let Some(fault) = fault.map(|fault| fault.during("cannot store entries")) {
+            self.setbacks.failed(Work::Storing, &fault, now)?;
+            self.setbacks.warn(&*self.host, format!("{}; they wait in TMPDIR", fault.why));
+        }
+        Ok(())
+    }
+
+    fn collect_base(&mut self) -> Result<(), Fault> {
+        match self.chains.base_result() {
+            Some(Ok(())) => drop(self.setbacks.succeeded(Work::Copying)),
+            Some(Err(fault)) => {
+                let fault = fault.during("cannot copy a base");
+                self.setbacks.failed(Work::Copying, &fault, self.host.now())?;
+                let pause_s = self.setbacks.chain_failed(self.host.now()).as_secs();
+                self.host.print(&format!("warning: {}; trying again in {pause_s} s", fault.why));
+            }
+            None => {}
+        }
+        Ok(())
+    }
+
+    fn collect_inspection(&mut self) -> Result<(), Fault> {
+        let inspection = match self.inspector.result() {
+            None => return Ok(()),
+            Some(Ok(inspection)) => inspection,
+            Some(Err(fault)) => {
+                let fault = fault.during("cannot list the archive");
+                self.setbacks.failed(Work::Inspecting, &fault, self.host.now())?;
+                self.setbacks.warn(&*self.host, fault.why);
+                return Ok(());
+            }
+        };
+        self.setbacks.succeeded(Work::Inspecting);
+        for change in self.chains.apply(inspection) {
+            self.host.print(&match change {
+                Change::Confirmed(start) => {
+                    self.has_archived = true;
+                    format!("the base is complete; any time from {} on can be restored", time::exact(start))
+                }
+                Change::Lost(dir) => {
+                    self.setbacks.chain_failed(self.host.now());
+                    let place = self.store.place(&dir);
+                    format!("warning: files of {place} have disappeared, so its latest times cannot be restored; a new base is needed")
+                }
+            });
+        }
+        Ok(())
+    }
+
+    fn start_tasks(&mut self) {
+        self.uploader.start_if_due(&*self.host);
+        self.inspector.start_if_due(&*self.host, self.chains.awaits_inspection(), || self.chains.claims());
+        self.leftovers.step(&*self.host);
+    }
+
+    /// Stores the entries up to now, and returns the time up to which the archive can be restored.
+    ///
+    /// # Errors
+    /// Some entries are not archived.
+    pub(super) fn stop(mut self) -> Result<Timestamp, Fault> {
+        let began = self.host.now();
+        let wanted = self.read_last_entries(began + LAST_READ_TIMEOUT);
+        self.finish(began + STOP_TIMEOUT)?;
+        let why = match self.reported {
+            _ if !self.has_archived => {
+                "stopped before a base was complete, so this run has archived nothing".to_owned()
+            }
+            Timestamp::ZERO => "stopped, and the archive has no time that can be restored".to_owned(),
+            at if wanted?.is_none_or(|wanted| at < wanted) => {
+                format!("stopped, and any writes after {} are not archived", time::utc(at))
+            }
+            _ if self.chains.awaits_inspection() => {
+                "stopped, but the archive could not be listed; check it with `quartet backup --list`"
+                    .to_owned()
+            }
+            at => return Ok(at),
+        };
+        Err(Fault::new(Kind::Final, why))
+    }
+
+    /// Stores what was read before an error, as far as the store allows it.
+    pub(super) fn close(mut self) {
+        let _the_first_error_counts = self.finish(self.host.now() + STOP_TIMEOUT);
+    }
+
+    /// Reads up to the cluster's current time, and returns that. Only the shards' safe times prove
+    /// that no entry is missing.
+    fn read_last_entries(&mut self, end: Duration) -> Result<Option<Timestamp>, Fault> {
         let mut wanted = None;
-        while !self.chains.is_empty()
-            && wanted.is_none_or(|wanted| self.reader.restorable() < wanted)
-            && Instant::now() < end - STOP_TIMEOUT / 2
+        while self.chains.has_open()
+            && wanted.is_none_or(|wanted| self.cluster.times().restorable < wanted)
+            && self.host.now() < end
         {
-            let polled = self.reader.poll(&mut self.object, self.restorable, true);
-            if matches!(polled, Polled::Behind | Polled::CaughtUp) {
-                wanted.get_or_insert(self.reader.now);
+            let polled = self.cluster.poll(&mut self.object, self.reported, true);
+            if matches!(polled, Polled::Behind | Polled::Busy | Polled::CaughtUp) {
+                wanted.get_or_insert(self.cluster.times().now);
             }
             if self.object.bytes() >= OBJECT_BYTES {
-                self.queue_object();
+                self.queue_object()?;
             } else if polled != Polled::Behind {
-                std::thread::sleep(POLL_INTERVAL / 5);
+                self.host.sleep(SHORT_INTERVAL);
             }
+            self.collect_results()?;
+            self.start_tasks();
         }
-        self.collect_results();
-        self.queue_object();
-        self.reader.leave();
-        while self.uploader.waiting_bytes() > 0 && Instant::now() < end {
-            std::thread::sleep(POLL_INTERVAL / 5);
-            self.collect_results();
+        Ok(wanted)
+    }
+
+    /// Ends the chains, and waits until they are stored and inspected, or removed.
+    fn finish(&mut self, end: Duration) -> Result<(), Fault> {
+        self.collect_base()?;
+        if self.chains.has_open() {
+            self.queue_object()?;
         }
-        let until = time::utc(self.restorable);
-        match self.restorable {
-            Timestamp::ZERO => {
-                Err(rejected("stopped before a base was complete, so this run has archived nothing"))
+        self.chains.close();
+        self.chains.abandon_copies();
+        self.cluster.leave();
+        loop {
+            self.collect_results()?;
+            self.start_tasks();
+            let is_stored = self.chains.is_empty() && self.uploader.waiting_bytes() == 0;
+            if is_stored && !self.leftovers.is_busy() || self.host.now() >= end {
+                return Ok(());
             }
-            at if wanted.is_none_or(|wanted| at < wanted) => {
-                Err(rejected(format!("stopped, and any writes after {until} are not archived")))
-            }
-            _ => {
-                output::eprint(format_args!("stopped; the archive can be restored up to {until}"));
-                Ok(Exit::Done)
-            }
+            self.host.sleep(SHORT_INTERVAL);
         }
     }
 }

@@ -1,16 +1,13 @@
-//! Copies the current state of all shards, as the base of a chain.
+//! Copies the current state of all shards from the nodes, as the base of a chain.
 
-use super::store::{Store, staging};
-use crate::backup::{RateLimiter, failed, links, rejected, source_failure};
-use console::connect;
+use super::calls::{status_fault, view_of};
+use super::cluster::BaseTarget;
+use crate::backup::fault::{Fault, Kind};
+use crate::backup::{RateLimiter, links, source_failure, staging};
 use console::connect::access::Access;
-use console::terminal::exit::Failure;
 use console::terminal::output;
 use server::backup::Manifest;
-use server::backup::archive::BASE_MANIFEST;
-use server::backup::source::{Place, Source};
-use std::path::PathBuf;
-use std::sync::Weak;
+use server::backup::source::{Place, Source, SourceError};
 use std::time::{Duration, Instant};
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
@@ -19,38 +16,29 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 pub(super) struct BaseJob {
     pub(super) access: Access,
     pub(super) cluster: String,
-    pub(super) location: PathBuf,
-    /// The directory of its chain.
-    pub(super) dir: String,
     /// The chain has the entries of each shard after this index.
     pub(super) indexes: Vec<u64>,
     pub(super) rate: Option<u64>,
 }
 
+/// A node also rejects a base while it serves too many backups, and `TMPDIR` may be full or have
+/// been cleaned. The next attempt finds out if it is missing.
+fn outage(error: SourceError) -> Fault {
+    Fault::of(Kind::Outage, source_failure(error))
+}
+
 impl BaseJob {
-    /// Decodes and stores one shard after the other, and the manifest last. It gives up when
-    /// nothing holds `is_wanted` any more.
-    pub(super) fn run(self, is_wanted: &Weak<()>) -> Result<Manifest, Failure> {
-        let store = Store::open(&self.location)?;
+    /// Decodes and stores one shard after the other, and the manifest last.
+    pub(super) fn run(self, target: &BaseTarget) -> Result<Manifest, Fault> {
         let staging = staging()?;
-        let view = connect::status(&self.access)?;
-        if view.cluster != self.cluster {
-            return Err(rejected(format!("--at now leads to another cluster, {}", view.cluster)));
-        }
-        let put = |file: &str| {
-            let path = staging.path().join(file);
-            store.put(&format!("{}/{file}", self.dir), &path)?;
-            std::fs::remove_file(&path).map_err(|error| failed(&path, &error))
-        };
-        let mut source =
-            Source::begin_base(self.cluster.clone(), links(&self.access, &view)?, self.indexes.clone())
-                .map_err(source_failure)?;
+        let view = view_of(&self.access, &self.cluster)?;
+        let links = links(&self.access, &view).map_err(status_fault)?;
+        let mut source = Source::begin_base(self.cluster, links, self.indexes).map_err(outage)?;
         let mut limiter = RateLimiter::new(self.rate);
         let mut files = Vec::new();
         let mut shown = Instant::now();
         let shards = source.shards();
         for shard in &shards {
-            is_wanted.upgrade().ok_or_else(|| rejected("its chain has ended"))?;
             let fetched = source.fetch(shard.shard, Place::Named(staging.path()), |bytes| {
                 limiter.sent(bytes);
                 if shown.elapsed() >= PROGRESS_INTERVAL {
@@ -61,14 +49,12 @@ impl BaseJob {
                     shown = Instant::now();
                 }
             });
-            let (file, _) = fetched.map_err(source_failure)?;
-            put(&file.name())?;
+            let (file, _) = fetched.map_err(outage)?;
+            let path = staging.path().join(file.name());
+            target.put_file(&file.name(), &path)?;
+            let _removed_with_the_directory = std::fs::remove_file(&path);
             files.push(file);
         }
-        let manifest = source.base_manifest(files);
-        let path = staging.path().join(BASE_MANIFEST);
-        manifest.check().map_err(rejected)?;
-        std::fs::write(&path, manifest.text()).map_err(|error| failed(&path, &error))?;
-        put(BASE_MANIFEST).map(|()| manifest)
+        target.complete(source.base_manifest(files))
     }
 }

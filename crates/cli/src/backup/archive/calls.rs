@@ -6,10 +6,12 @@
 //! Invariant: a member has at most one call in progress.
 
 use crate::backup::REPLY_TIMEOUT;
+use crate::backup::fault::{Fault, Kind};
 use console::connect::access::Access;
-use console::connect::{self, Member};
-use console::terminal::exit::Failure;
+use console::connect::{self, Member, Retry};
+use console::terminal::exit::{Exit, Failure};
 use proto::archive::LogReply;
+use proto::status::Status;
 use quartet_client::Reply;
 use server::backup::archive::log_reply;
 use std::collections::{BTreeMap, BTreeSet};
@@ -42,6 +44,34 @@ pub(super) struct Calls<T> {
     listed: Instant,
     /// By node: when its last call has failed, and why.
     failures: BTreeMap<u64, (Instant, String)>,
+    /// Why the members could not be listed at the last attempt.
+    listing_fault: Option<Fault>,
+}
+
+/// The status of the cluster, from a node in `--at`.
+pub(super) fn view_of(access: &Access, cluster: &str) -> Result<Status, Fault> {
+    let reply =
+        connect::send(access, &[b"QUARTET", b"STATUS"], Retry::UntilDeadline).map_err(status_fault)?;
+    let view = connect::parse_status(&reply).map_err(reply_fault)?;
+    if view.cluster == cluster {
+        return Ok(view);
+    }
+    let why = format!(
+        "--at now leads to another cluster, {}; start the archiver again to archive that",
+        view.cluster
+    );
+    Err(Fault::new(Kind::Final, why))
+}
+
+/// A rejected login counts as bad input.
+pub(super) fn status_fault(failure: Failure) -> Fault {
+    Fault::of(if failure.exit == Exit::BadInput { Kind::Rejection } else { Kind::Outage }, failure)
+}
+
+/// The error of a call is a rejection if the node does not accept the archiver's user.
+fn reply_fault(why: String) -> Fault {
+    let is_denied = why.split([' ', ':']).any(|word| ["NOAUTH", "WRONGPASS", "NOPERM"].contains(&word));
+    Fault::new(if is_denied { Kind::Rejection } else { Kind::Outage }, why)
 }
 
 fn call(member: &mut Member, numbers: &[u64]) -> Result<LogReply, String> {
@@ -63,13 +93,15 @@ impl<T: Clone + Send + 'static> Calls<T> {
     pub(super) fn connect(access: &Access) -> Result<Calls<T>, Failure> {
         let view = connect::status(access)?;
         Ok(Calls {
-            access: access.clone(),
+            // A long deadline is for the start. Later it would hold up the uploads and a stop.
+            access: Access { deadline: access.deadline.min(MEMBERS_INTERVAL), ..access.clone() },
             idle: Member::all_up(access, &view)?,
             cluster: view.cluster,
             busy: BTreeSet::new(),
             ended: sync_channel(0),
             listed: Instant::now(),
             failures: BTreeMap::new(),
+            listing_fault: None,
         })
     }
 
@@ -77,9 +109,16 @@ impl<T: Clone + Send + 'static> Calls<T> {
         &self.cluster
     }
 
-    /// The error of some node whose last call has failed.
-    pub(super) fn failure(&self) -> Option<String> {
-        self.failures.first_key_value().map(|(node, (_, why))| format!("node {node}: {why}"))
+    pub(super) fn access(&self) -> &Access {
+        &self.access
+    }
+
+    /// Why the cluster or some node does not reply. A permanent reason comes first.
+    pub(super) fn fault(&self) -> Option<Fault> {
+        let of_node =
+            |(node, (_, why)): (&u64, &(Instant, String))| reply_fault(format!("node {node}: {why}"));
+        let faults = self.listing_fault.clone().into_iter().chain(self.failures.iter().map(of_node));
+        faults.min_by_key(|fault| fault.kind == Kind::Outage)
     }
 
     /// Whether a node is late, but has not failed yet.
@@ -121,6 +160,7 @@ impl<T: Clone + Send + 'static> Calls<T> {
             match result {
                 Ok(reply) => {
                     self.failures.remove(&node);
+                    self.listing_fault.take_if(|fault| fault.kind != Kind::Final);
                     answers.push(Answer { node, asked, reply });
                 }
                 Err(why) => drop(self.failures.insert(node, (Instant::now(), why))),
@@ -136,22 +176,22 @@ impl<T: Clone + Send + 'static> Calls<T> {
     }
 
     /// From time to time, adds the members that have joined, and drops those that were removed.
-    pub(super) fn list_members(&mut self) -> Result<(), String> {
+    /// After a rejection, it reads the password and the certificates again.
+    pub(super) fn list_members(&mut self) {
         if self.listed.elapsed() < MEMBERS_INTERVAL {
-            return Ok(());
+            return;
         }
-        self.listed = Instant::now();
+        if self.fault().is_some_and(|fault| fault.kind == Kind::Rejection) {
+            self.access.forget_password();
+        }
         let mut answering = self.idle.iter_mut().filter(|member| !self.failures.contains_key(&member.id));
-        let view = match answering.find_map(|member| member.view(BRIEF_TIMEOUT).ok()) {
-            Some(view) => view,
-            None => connect::status(&self.access).map_err(|failure| failure.message.unwrap_or_default())?,
-        };
-        if view.cluster != self.cluster {
-            return Err(format!(
-                "--at now leads to another cluster, {}; restart the archiver to archive that",
-                view.cluster
-            ));
-        }
+        let view = answering.find_map(|member| member.view(BRIEF_TIMEOUT).ok());
+        let view = view.map_or_else(|| view_of(&self.access, &self.cluster), Ok);
+        self.listed = Instant::now();
+        self.listing_fault = view.map(|view| self.update_members(&view)).err();
+    }
+
+    fn update_members(&mut self, view: &Status) {
         let is_member = |id: u64| view.nodes.iter().any(|node| node.id == id);
         self.failures.retain(|id, _| is_member(*id));
         self.idle.retain(|member| is_member(member.id));
@@ -159,9 +199,8 @@ impl<T: Clone + Send + 'static> Calls<T> {
             // A node that has failed may have a new address.
             self.idle.retain(|member| member.id != node.id || !self.failures.contains_key(&node.id));
             if self.idle.iter().all(|member| member.id != node.id) {
-                self.idle.extend(Member::new(&self.access, &view, node).ok());
+                self.idle.extend(Member::new(&self.access, view, node).ok());
             }
         }
-        Ok(())
     }
 }

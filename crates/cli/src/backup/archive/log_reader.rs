@@ -6,8 +6,10 @@
 //!
 //! Invariant: the entries that it returns for a shard are consecutive, until it reports a gap.
 
+use super::base::BaseJob;
 use super::calls::{Answer, Calls};
-use crate::backup::rejected;
+use super::cluster::{Cluster, CopyBase, Polled, Times};
+use crate::backup::fault::{Fault, Kind};
 use console::connect::access::Access;
 use console::terminal::exit::Failure;
 use proto::archive::{LogPosition, LogReply};
@@ -25,6 +27,8 @@ const LOST_AFTER: Duration = Duration::from_secs(15);
 /// The reader is behind if a replica has entries that are this many milliseconds newer than its
 /// own.
 const BEHIND_MS: u64 = 100;
+/// The cluster is busy if one poll returns this many bytes.
+const BUSY_BYTES: usize = 256 * 1024;
 
 /// How far the reader has come in a shard.
 #[derive(Debug)]
@@ -36,74 +40,40 @@ struct Cursor {
     lacking_since: Option<Instant>,
 }
 
-/// The result of one poll.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) enum Polled {
-    /// A replica has further entries.
-    Behind,
-    CaughtUp,
-    /// No replica has the next entry of this shard.
-    Gap(ShardId),
-    /// Why some shard cannot be read at the moment.
-    Stalled(String),
-}
-
 pub(super) struct LogReader {
     /// Each call remembers the positions after which it has asked for entries.
     calls: Calls<Vec<LogPosition>>,
-    pub(super) cluster: String,
     id: u64,
+    /// The limit for the copy of a base, in bytes per second.
+    rate: Option<u64>,
     /// Empty until the reader has started.
     cursors: Vec<Cursor>,
     metadata: (u64, String),
-    /// The latest cluster time that a node has reported.
-    pub(super) now: Timestamp,
-    /// No entry that the reader has returned is a client's write after this time.
-    pub(super) written_at: Timestamp,
+    /// As in [`Times`].
+    now: Timestamp,
+    written_at: Timestamp,
 }
 
-impl LogReader {
-    /// Fails if no node accepts the archiver.
-    pub(super) fn connect(access: &Access) -> Result<LogReader, Failure> {
-        let calls = Calls::connect(access)?;
-        let mut reader = LogReader {
-            cluster: calls.cluster().to_owned(),
-            calls,
-            id: RandomState::new().hash_one(0),
-            cursors: Vec::new(),
-            metadata: Default::default(),
-            now: Timestamp::ZERO,
-            written_at: Timestamp::ZERO,
-        };
-        if reader.call(Timestamp::ZERO, false).is_empty() {
-            return Err(rejected(format!("no node accepts the archiver: {}", reader.reason())));
-        }
-        Ok(reader)
+impl Cluster for LogReader {
+    fn id(&self) -> &str {
+        self.calls.cluster()
     }
 
-    /// The index up to which each shard was read. It is empty before the start.
-    pub(super) fn indexes(&self) -> Vec<u64> {
-        self.cursors.iter().map(|cursor| cursor.position.index.0).collect()
+    fn times(&self) -> Times {
+        let restorable = self.cursors.iter().map(|cursor| cursor.safe_time).min().unwrap_or_default();
+        Times { now: self.now, restorable, written_at: self.written_at }
     }
 
-    /// The lowest safe time of a shard.
-    pub(super) fn restorable(&self) -> Timestamp {
-        self.cursors.iter().map(|cursor| cursor.safe_time).min().unwrap_or_default()
-    }
-
-    /// Forgets its positions, after entries were lost.
-    pub(super) fn reset(&mut self) {
+    fn pause(&mut self, reported: Timestamp) -> Result<(), Fault> {
         self.cursors.clear();
+        self.calls.list_members();
+        if self.call(reported, false).is_empty() { Err(self.fault()) } else { Ok(()) }
     }
 
-    /// Starts at the most advanced replica of each shard.
-    ///
-    /// # Errors
-    /// Why some shard has no replica that replies.
-    pub(super) fn start(&mut self, reported: Timestamp) -> Result<(), String> {
-        self.calls.list_members()?;
+    /// It starts at the most advanced replica of each shard.
+    fn start(&mut self, reported: Timestamp) -> Result<(), Fault> {
         // The nodes keep only the entries that they apply after the first call.
-        self.call(reported, false);
+        self.pause(reported)?;
         let replies = self.call(reported, false);
         let count = replies.first().map_or(1, |(_, reply)| reply.shard_count);
         let cursor = |shard: u32| {
@@ -117,19 +87,13 @@ impl LogReader {
         };
         let cursors = (0..count).map(cursor).collect::<Option<_>>();
         self.cursors =
-            cursors.ok_or_else(|| format!("some shard has no replica that replies: {}", self.reason()))?;
+            cursors.ok_or_else(|| self.fault().during("some shard has no replica that replies"))?;
         Ok(())
     }
 
-    /// Adds the next entries and changes of the metadata to an object. The nodes learn the
-    /// restorable time that was `reported`.
-    pub(super) fn poll(
-        &mut self,
-        object: &mut ObjectBuilder,
-        reported: Timestamp,
-        wants_time: bool,
-    ) -> Polled {
+    fn poll(&mut self, object: &mut ObjectBuilder, reported: Timestamp, wants_time: bool) -> Polled {
         let before = self.now;
+        let bytes_before = object.bytes();
         let mut replies = self.call(reported, wants_time);
         let mut polled = Polled::CaughtUp;
         for (_, reply) in &mut replies {
@@ -140,7 +104,8 @@ impl LogReader {
                 self.metadata = (reply.metadata_index, json);
             }
         }
-        let reason = self.calls.list_members().err().unwrap_or_else(|| self.reason());
+        self.calls.list_members();
+        let fault = self.fault();
         for (cursor, shard) in self.cursors.iter_mut().zip((0..).map(ShardId)) {
             let replicas = replies.iter().filter_map(|(node, reply)| {
                 Some((&reply.shards[reply.shards.binary_search_by_key(&shard, |log| log.shard).ok()?], *node))
@@ -158,8 +123,7 @@ impl LogReader {
                     return Polled::Gap(shard);
                 }
                 if !self.calls.expects_reply() {
-                    polled =
-                        Polled::Stalled(format!("no replica of shard {shard} has its next entry: {reason}"));
+                    polled = Polled::Stalled(fault.clone().during(&format!("cannot read shard {shard}")));
                 }
                 continue;
             };
@@ -180,17 +144,44 @@ impl LogReader {
             cursor.source = best;
             cursor.lacking_since = None;
         }
-        polled
+        let is_busy = polled == Polled::CaughtUp && object.bytes() >= bytes_before + BUSY_BYTES;
+        if is_busy { Polled::Busy } else { polled }
     }
 
-    /// Ends its leases.
-    pub(super) fn leave(&mut self) {
+    fn base(&self) -> CopyBase {
+        let job = BaseJob {
+            access: self.calls.access().clone(),
+            cluster: self.id().to_owned(),
+            indexes: self.cursors.iter().map(|cursor| cursor.position.index.0).collect(),
+            rate: self.rate,
+        };
+        Box::new(move |target| job.run(target))
+    }
+
+    fn leave(&mut self) {
         let id = self.id.to_string();
         self.calls.notify(&["QUARTET", "BACKUP", "LEAVE", &id].map(str::as_bytes));
     }
+}
 
-    fn reason(&self) -> String {
-        self.calls.failure().unwrap_or_else(|| "the nodes have dropped it".to_owned())
+impl LogReader {
+    /// Fails if no node accepts the archiver.
+    pub(super) fn connect(access: &Access, rate: Option<u64>) -> Result<LogReader, Failure> {
+        let mut reader = LogReader {
+            calls: Calls::connect(access)?,
+            id: RandomState::new().hash_one(0),
+            rate,
+            cursors: Vec::new(),
+            metadata: Default::default(),
+            now: Timestamp::ZERO,
+            written_at: Timestamp::ZERO,
+        };
+        reader.pause(Timestamp::ZERO).map_err(|fault| fault.during("no node accepts the archiver"))?;
+        Ok(reader)
+    }
+
+    fn fault(&self) -> Fault {
+        self.calls.fault().unwrap_or_else(|| Fault::new(Kind::Outage, "no replica has its next entry"))
     }
 
     /// The replies of the nodes to `QUARTET BACKUP LOG`.

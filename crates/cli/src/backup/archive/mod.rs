@@ -1,21 +1,36 @@
 //! Archives: bases and the entries after them, from which any time can be restored
 //! (`docs/internals/formats/archive.md`).
 //!
-//! * `archiver` runs `backup --follow`. It gets entries from the `log_reader`, and has the
-//!   `uploader` write them, while `base` copies the shards of each new chain.
-//! * The `catalog` knows the chains in a `store`, and restores, verifies and removes them.
-//!   `listing` describes them.
+//! * `follow` runs the `archiver` as a process. The archiver gets clocks and threads from a `host`,
+//!   and entries from a `cluster`: in production the `log_reader`, with its `calls` and `base`.
+//! * The archiver keeps its `open_chains`. The `uploader` stores their objects from the `spool`,
+//!   and the `inspector` checks that they are still there. `retention` and `leftovers` remove
+//!   chains. `setbacks` decides when to warn, to retry and to give up.
+//! * The `catalog` finds the chains of a cluster by their `names`, and a `chain` is replayed.
+//!   `clock_notes` record when the cluster's time was ahead.
 
 mod archiver;
 mod base;
 mod calls;
 mod catalog;
-mod listing;
+mod chain;
+mod clock_notes;
+mod cluster;
+mod follow;
+mod host;
+mod inspector;
+mod leftovers;
 mod log_reader;
 mod names;
-mod store;
+mod open_chains;
+mod retention;
+mod setbacks;
+mod spool;
+#[cfg(test)]
+mod tests;
 mod uploader;
 
-pub(super) use archiver::follow;
 pub(super) use catalog::Catalog;
-pub(super) use listing::{list, verify};
+pub(super) use chain::Chain;
+pub(super) use clock_notes::ClockNote;
+pub(super) use follow::follow;

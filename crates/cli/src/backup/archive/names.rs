@@ -1,6 +1,9 @@
-//! The names of the files in an archive: `CLUSTER/CHAIN/FILE`.
+//! The names of the files in an archive: `archive/CLUSTER/CHAIN/FILE`.
 
 use proto::hlc::Timestamp;
+
+/// The directory of all archives in a location.
+pub(super) const ARCHIVES: &str = "archive/";
 
 /// What the name of an object tells, so that a listing needs no download.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -35,9 +38,15 @@ impl ObjectName {
     }
 }
 
-/// The directory of a new chain. The random number keeps two archivers apart.
+/// The directory of a cluster's archive.
+pub(super) fn archive(cluster: &str) -> String {
+    format!("{ARCHIVES}{cluster}/")
+}
+
+/// The directory of a new chain. The random number keeps two archivers apart. The directories of a
+/// cluster sort by their times.
 pub(super) fn chain(cluster: &str, begun: Timestamp, random: u32) -> String {
-    format!("{cluster}/{}-{random:08x}", console::terminal::time::file_name(begun))
+    format!("{}{}-{random:08x}/", archive(cluster), console::terminal::time::file_name(begun))
 }
 
 /// Whether the last part of a directory is the name of a chain.

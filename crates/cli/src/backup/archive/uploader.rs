@@ -1,100 +1,132 @@
-//! Stores objects in their order, from a thread. While the store is unreachable, they wait in
-//! files.
+//! Stores objects in their order, in the background. While the store fails, they wait in the spool.
 
-use super::store::{Store, staging};
-use crate::backup::failed;
-use console::terminal::exit::Failure;
-use console::terminal::output;
+use super::host::{Host, Task};
+use super::spool::{Spool, Spooled};
+use crate::backup::fault::Fault;
+use crate::backup::store::Store;
 use proto::hlc::Timestamp;
 use std::collections::VecDeque;
-use std::path::{Path, PathBuf};
-use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
+use std::sync::Arc;
 use std::time::Duration;
-use tempfile::TempDir;
 
-/// The objects that may wait in `TMPDIR`. Each counts as at least `MIN_OBJECT_BYTES`.
+/// The archiver ends its chains when more than this waits. Each object counts as at least
+/// `MIN_OBJECT_BYTES`, which bounds their number.
 pub(super) const MAX_WAITING_BYTES: u64 = 1024 * 1024 * 1024;
 const MIN_OBJECT_BYTES: u64 = 64 * 1024;
-/// The archiver adds an object or two after the limit is reached.
-const MAX_WAITING_OBJECTS: usize = (MAX_WAITING_BYTES / MIN_OBJECT_BYTES) as usize + 8;
+/// One task stores objects until it has this much.
+const TASK_BYTES: u64 = 4 * 1024 * 1024;
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
+/// A task is late after this time. The client of a bucket retries for minutes before it fails.
+const LATE_AFTER: Duration = Duration::from_secs(30);
 
-/// An object that is to be stored in one chain or two.
-struct Job {
-    path: PathBuf,
-    names: Vec<String>,
+/// A file that waits, or that was stored.
+#[derive(Clone)]
+pub(super) struct Upload {
+    pub(super) dir: String,
+    file: String,
+    pub(super) restorable: Timestamp,
+    content: Spooled,
 }
 
-/// An object that waits, or that was stored.
-pub(super) struct Upload {
-    pub(super) names: Vec<String>,
-    pub(super) restorable: Timestamp,
-    bytes: u64,
+impl Upload {
+    fn weight_bytes(&self) -> u64 {
+        self.content.bytes().max(MIN_OBJECT_BYTES)
+    }
+}
+
+/// What one task has done.
+pub(super) struct Attempt {
+    pub(super) stored: Vec<Upload>,
+    /// Why it has stored no more.
+    pub(super) fault: Option<Fault>,
 }
 
 pub(super) struct Uploader {
-    spool: TempDir,
-    jobs: SyncSender<Job>,
-    done: Receiver<()>,
+    store: Arc<dyn Store>,
+    spool: Spool,
     waiting: VecDeque<Upload>,
     waiting_bytes: u64,
-    count: u64,
+    /// It returns how many it has stored, and why no more.
+    task: Task<(usize, Option<Fault>)>,
+    /// How many of the waiting files the task has, and since when.
+    taken: (usize, Duration),
+    next_attempt: Duration,
 }
 
 impl Uploader {
-    pub(super) fn start(location: &Path) -> Result<Uploader, Failure> {
-        let store = Store::open(location)?;
-        let (jobs, queued) = sync_channel::<Job>(MAX_WAITING_OBJECTS);
-        let (finished, done) = sync_channel(MAX_WAITING_OBJECTS);
-        std::thread::spawn(move || {
-            for Job { path, names } in queued {
-                names.iter().for_each(|name| put_until_stored(&store, name, &path));
-                let _removed_with_the_directory = std::fs::remove_file(&path);
-                let _archiver_may_have_ended = finished.send(());
-            }
-        });
-        Ok(Uploader { spool: staging()?, jobs, done, waiting: VecDeque::new(), waiting_bytes: 0, count: 0 })
+    pub(super) fn new(store: Arc<dyn Store>) -> Result<Uploader, Fault> {
+        Ok(Uploader {
+            store,
+            spool: Spool::new()?,
+            waiting: VecDeque::new(),
+            waiting_bytes: 0,
+            task: Task::idle(),
+            taken: (0, Duration::ZERO),
+            next_attempt: Duration::ZERO,
+        })
     }
 
     pub(super) fn waiting_bytes(&self) -> u64 {
         self.waiting_bytes
     }
 
-    /// Queues an object under these names.
-    pub(super) fn push(
-        &mut self,
-        names: Vec<String>,
-        restorable: Timestamp,
-        content: &[u8],
-    ) -> Result<(), Failure> {
-        self.count += 1;
-        let path = self.spool.path().join(self.count.to_string());
-        let bytes = (content.len() as u64).max(MIN_OBJECT_BYTES);
-        std::fs::write(&path, content).map_err(|error| failed(&path, &error))?;
-        self.jobs.send(Job { path, names: names.clone() }).expect("the thread runs as long as the uploader");
-        self.waiting.push_back(Upload { names, restorable, bytes });
-        self.waiting_bytes += bytes;
-        Ok(())
+    pub(super) fn is_late(&self, now: Duration) -> bool {
+        self.task.is_running() && now > self.taken.1 + LATE_AFTER
     }
 
-    /// The next object that was stored.
-    pub(super) fn next_stored(&mut self) -> Option<Upload> {
-        self.done.try_recv().ok()?;
-        self.waiting.pop_front().inspect(|upload| self.waiting_bytes -= upload.bytes)
+    /// Writes the content of a file to the spool.
+    pub(super) fn spool(&mut self, content: &[u8]) -> Result<Spooled, Fault> {
+        self.spool.add(content)
     }
-}
 
-fn put_until_stored(store: &Store, name: &str, path: &Path) {
-    let mut last_why = None;
-    while let Err(failure) = store.put(name, path) {
-        if last_why != failure.message {
-            let why = failure.message.as_deref().unwrap_or_default();
-            output::eprint(format_args!("warning: cannot store entries: {why}; they wait in TMPDIR"));
+    /// Queues a file.
+    pub(super) fn push(&mut self, dir: String, file: String, restorable: Timestamp, content: &Spooled) {
+        let upload = Upload { dir, file, restorable, content: content.clone() };
+        self.waiting_bytes += upload.weight_bytes();
+        self.waiting.push_back(upload);
+    }
+
+    /// Whether a file of this directory has yet to be stored.
+    pub(super) fn has_files_of(&self, dir: &str) -> bool {
+        self.waiting.iter().any(|upload| upload.dir == dir)
+    }
+
+    /// Drops the files of a directory, except those that are being stored.
+    pub(super) fn discard(&mut self, dir: &str) {
+        let mut rest = self.waiting.split_off(self.taken.0);
+        rest.retain(|upload| upload.dir != dir);
+        self.waiting.append(&mut rest);
+        self.waiting_bytes = self.waiting.iter().map(Upload::weight_bytes).sum();
+    }
+
+    /// The result of the task, once it has ended.
+    pub(super) fn result(&mut self, now: Duration) -> Option<Attempt> {
+        let (count, fault) = self.task.result()?.unwrap_or_else(|fault| (0, Some(fault)));
+        let stored: Vec<Upload> = self.waiting.drain(..count).collect();
+        self.waiting_bytes -= stored.iter().map(Upload::weight_bytes).sum::<u64>();
+        self.taken.0 = 0;
+        self.next_attempt = if fault.is_some() { now + RETRY_INTERVAL } else { now };
+        Some(Attempt { stored, fault })
+    }
+
+    pub(super) fn start_if_due(&mut self, host: &dyn Host) {
+        if self.task.is_running() || self.waiting.is_empty() || host.now() < self.next_attempt {
+            return;
         }
-        last_why = failure.message;
-        std::thread::sleep(RETRY_INTERVAL);
-    }
-    if last_why.is_some() {
-        output::eprint(format_args!("the store accepts entries again"));
+        let mut bytes = 0;
+        let has_room = |upload: &&Upload| {
+            let before = bytes;
+            bytes += upload.weight_bytes();
+            before < TASK_BYTES
+        };
+        let uploads: Vec<Upload> = self.waiting.iter().take_while(has_room).cloned().collect();
+        self.taken = (uploads.len(), host.now());
+        let store = self.store.clone();
+        self.task = Task::start(host, move || {
+            let put = |it: &Upload| store.put(&format!("{}{}", it.dir, it.file), &it.content.read()?);
+            let failed =
+                uploads.iter().enumerate().find_map(|(at, upload)| Some((at, Some(put(upload).err()?))));
+            Ok(failed.unwrap_or((uploads.len(), None)))
+        });
     }
 }

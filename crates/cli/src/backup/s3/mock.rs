@@ -1,5 +1,6 @@
 //! An in-process S3 server with one bucket, for tests. A hook sees every request and injects
-//! faults. It checks `Content-MD5` and no signatures.
+//! faults. It checks `Content-MD5`, and rejects empty path segments as MinIO does. It checks no
+//! signatures.
 
 use super::Store;
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -33,6 +34,8 @@ pub(crate) enum Fault {
     Error(u16, String, &'static str),
     /// Executes the request, and closes the connection without a response.
     LostResponse,
+    /// Responds with success and this body.
+    Body(String),
 }
 
 type Hook = Box<dyn FnMut(&mut Request) -> Option<Fault> + Send>;
@@ -45,6 +48,8 @@ pub(crate) struct State {
     pub(crate) requests: Vec<Request>,
     /// The client's pause before each retry.
     pub(crate) pauses: Vec<Duration>,
+    /// The number of names in one page of a listing.
+    pub(crate) page: usize,
     hook: Option<Hook>,
 }
 
@@ -56,8 +61,10 @@ pub(crate) struct Mock {
 impl Mock {
     pub(crate) fn start() -> Mock {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let mock =
-            Mock { endpoint: format!("http://{}", listener.local_addr().unwrap()), state: Arc::default() };
+        let mock = Mock {
+            endpoint: format!("http://{}", listener.local_addr().unwrap()),
+            state: Arc::new(Mutex::new(State { page: PAGE, ..State::default() })),
+        };
         let state = mock.state.clone();
         std::thread::spawn(move || listener.incoming().for_each(|stream| serve(&stream.unwrap(), &state)));
         mock
@@ -92,6 +99,7 @@ fn serve(mut stream: &TcpStream, state: &Mutex<State>) {
     let (status, headers, body) = match state.hook.as_mut().and_then(|hook| hook(&mut request)) {
         Some(Fault::Error(status, headers, code)) => (status, headers, error(status, code).2),
         Some(Fault::LostResponse) => return drop(state.handle(request)),
+        Some(Fault::Body(text)) => ok(text),
         None => state.handle(request),
     };
     drop(state);
@@ -138,6 +146,7 @@ impl State {
         let hex: String = digest.iter().map(|byte| format!("{byte:02x}")).collect();
         let stored = (200, format!("ETag: \"{hex}\"\r\n"), Vec::new());
         match (method.as_str(), query.get("uploadId")) {
+            _ if key.starts_with('/') || key.contains("//") => error(400, "XMinioInvalidObjectName"),
             ("GET", _) if key.is_empty() => self.list(&query),
             ("GET", _) => {
                 self.objects.get(&key).map_or_else(|| error(404, "NoSuchKey"), |bytes| ok(&bytes[..]))
@@ -175,21 +184,30 @@ impl State {
     }
 
     fn list(&self, query: &BTreeMap<String, String>) -> Response {
-        let is_listed = |key: &String| {
-            key.starts_with(&query["prefix"])
-                && query.get("continuation-token").is_none_or(|after| key > after)
-        };
-        let page: Vec<_> = self.objects.iter().filter(|(key, _)| is_listed(key)).take(PAGE).collect();
+        let prefix = &query["prefix"];
         let mut text = "<ListBucketResult>".to_owned();
-        for (key, bytes) in &page {
-            let size = bytes.len();
-            text += &format!(
-                "<Contents><Key>{key}</Key><LastModified>{MODIFIED}</LastModified><Size>{size}</Size></Contents>"
-            );
+        let after = query.get("start-after").map(|key| format!("{key}!"));
+        // The token is the lowest key of the next page.
+        let mut from = query.get("continuation-token").cloned().or(after).unwrap_or(prefix.clone());
+        for _ in 0..self.page {
+            let Some((key, bytes)) =
+                self.objects.range(from..).next().filter(|(key, _)| key.starts_with(prefix))
+            else {
+                return ok(text + "</ListBucketResult>");
+            };
+            if let Some((dir, _)) =
+                key[prefix.len()..].split_once('/').filter(|_| query.contains_key("delimiter"))
+            {
+                text += &format!("<CommonPrefixes><Prefix>{prefix}{dir}/</Prefix></CommonPrefixes>");
+                from = format!("{prefix}{dir}0");
+            } else {
+                let size = bytes.len();
+                text += &format!(
+                    "<Contents><Key>{key}</Key><LastModified>{MODIFIED}</LastModified><Size>{size}</Size></Contents>"
+                );
+                from = format!("{key}!");
+            }
         }
-        if let Some((last, _)) = page.get(PAGE - 1) {
-            text += &format!("<NextContinuationToken>{last}</NextContinuationToken>");
-        }
-        ok(text + "</ListBucketResult>")
+        ok(format!("{text}<NextContinuationToken>{from}</NextContinuationToken></ListBucketResult>"))
     }
 }

@@ -1,11 +1,15 @@
 //! The operations on an S3 bucket that backups need.
 //!
-//! The endpoint and the credentials come from the environment variables that the AWS tools use. No
-//! metadata service is asked for credentials. `transport` sends the requests.
+//! The environment variables of the AWS tools select the endpoint and the `credentials`.
+//! `transport` sends the requests.
 
+#[cfg(test)]
+mod credential_tests;
+mod credentials;
 #[cfg(test)]
 pub(super) mod mock;
 mod proxy;
+mod roles;
 #[cfg(test)]
 mod tests;
 mod transport;
@@ -13,19 +17,23 @@ mod transport;
 use super::failed;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use console::terminal::exit::{Exit, Failure};
+use credentials::Provider;
 use md5::{Digest, Md5};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use proto::printable::redact_url;
 use proxy::Proxies;
-use rusty_s3::actions::ListObjectsV2;
+use rusty_s3::actions::{ListObjectsV2, ListObjectsV2Response};
 use rusty_s3::{Bucket, Credentials, S3Action, UrlStyle};
 use std::fs::File;
 use std::io::{Read, Write};
+use std::ops::ControlFlow;
 use std::path::Path;
 use transport::{Error, Transport, element, header, xml};
 
 /// Larger files are uploaded in parts of this size, one of which is in memory.
 const PART_BYTES: u64 = 16 * 1024 * 1024;
+/// The size of one read of a download.
+const PIECE_BYTES: usize = 256 * 1024;
 /// The maximum number of parts that S3 accepts for one object.
 const MAX_PARTS: u64 = 10_000;
 /// The characters of a key that must be escaped in a header.
@@ -34,7 +42,7 @@ const UNSAFE: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'-').remove(b'_
 /// A bucket, and the credentials for it.
 pub(super) struct Store {
     bucket: Bucket,
-    credentials: Credentials,
+    credentials: Provider,
     transport: Transport,
     part_bytes: u64,
 }
@@ -65,19 +73,9 @@ impl Store {
     }
 
     fn new(bucket: &str, setting: impl Fn(&str) -> Option<String>) -> Result<Store, Failure> {
-        let (Some(key), Some(secret)) = (setting("AWS_ACCESS_KEY_ID"), setting("AWS_SECRET_ACCESS_KEY"))
-        else {
-            return Err(Failure::bad_input(
-                "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY; for a profile or a role, \
-                 `aws configure export-credentials --format env` prints them",
-            ));
-        };
-        let credentials = match setting("AWS_SESSION_TOKEN") {
-            Some(token) => Credentials::new_with_token(key, secret, token),
-            None => Credentials::new(key, secret),
-        };
         let region = setting("AWS_REGION").or_else(|| setting("AWS_DEFAULT_REGION"));
         let region = region.unwrap_or_else(|| "us-east-1".to_owned());
+        let credentials = Provider::new(&setting, &region)?;
         let own = setting("AWS_ENDPOINT_URL_S3").or_else(|| setting("AWS_ENDPOINT_URL"));
         // Certificates of AWS are not valid for bucket names with dots in them.
         let style =
@@ -95,59 +93,118 @@ impl Store {
         Ok(Store { bucket, credentials, transport, part_bytes: PART_BYTES })
     }
 
-    /// All objects whose keys begin with this prefix, in the order of their keys.
-    pub(super) fn list(&self, prefix: &str) -> Result<Vec<Object>, Failure> {
-        let mut found = Vec::new();
+    /// Makes a request with the current credentials. If the store rejects it, and there are newer
+    /// ones, it is made once more.
+    fn signed<T>(&self, request: impl Fn(Option<&Credentials>) -> Result<T, Error>) -> Result<T, Error> {
+        let credentials = self.credentials.current().map_err(Error::NoCredentials)?;
+        let result = request(Some(&credentials));
+        if matches!(result, Err(Error::Permanent(_)))
+            && let Some(newer) = self.credentials.instead_of(&credentials).map_err(Error::NoCredentials)?
+        {
+            return request(Some(&newer));
+        }
+        result
+    }
+
+    /// Visits the objects whose keys begin with this prefix, in the order of their keys.
+    pub(super) fn list(
+        &self,
+        prefix: &str,
+        mut visit: impl FnMut(Object) -> ControlFlow<()>,
+    ) -> Result<(), Failure> {
+        self.pages(prefix, &[], |page| {
+            page.contents.into_iter().try_for_each(|object| {
+                visit(Object {
+                    key: object.key,
+                    bytes: object.size.unwrap_or(0),
+                    modified: object.last_modified,
+                })
+            })
+        })
+    }
+
+    /// The keys that begin with this prefix, each up to the next slash, and without repetitions.
+    pub(super) fn list_level(&self, prefix: &str) -> Result<Vec<String>, Failure> {
+        let mut keys = Vec::new();
+        self.pages(prefix, &[("delimiter", "/")], |page| {
+            keys.extend(page.contents.into_iter().map(|object| object.key));
+            keys.extend(page.common_prefixes.into_iter().map(|common| common.prefix));
+            ControlFlow::Continue(())
+        })?;
+        Ok(keys)
+    }
+
+    /// The first key with this prefix, or the first that follows another one.
+    pub(super) fn next_key(&self, prefix: &str, after: Option<&str>) -> Result<Option<String>, Failure> {
+        let parameters: Vec<_> = after.map(|key| ("start-after", key)).into_iter().collect();
+        let mut first = None;
+        self.pages(prefix, &parameters, |page| {
+            first = page.contents.into_iter().next().map(|object| object.key);
+            if first.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        })?;
+        match first {
+            Some(key) if Some(&key[..]) <= after => Err(unexpected(&"the listing does not advance")),
+            first => Ok(first),
+        }
+    }
+
+    fn pages(
+        &self,
+        prefix: &str,
+        parameters: &[(&str, &str)],
+        mut visit: impl FnMut(ListObjectsV2Response) -> ControlFlow<()>,
+    ) -> Result<(), Failure> {
         let mut from = None::<String>;
         loop {
-            let mut action = self.bucket.list_objects_v2(Some(&self.credentials));
-            action.with_prefix(prefix);
-            if let Some(token) = from.clone() {
-                action.with_continuation_token(token);
-            }
-            let text = self.transport.send(action, &[], xml)?;
-            let page = ListObjectsV2::parse_response(&with_namespace("ListBucketResult", &text))
+            let text = self.signed(|credentials| {
+                let mut action = self.bucket.list_objects_v2(credentials);
+                action.with_prefix(prefix);
+                parameters.iter().for_each(|(name, value)| action.query_mut().insert(*name, *value));
+                from.iter().for_each(|token| action.with_continuation_token(token.as_str()));
+                self.transport.send(action, &[], xml)
+            })?;
+            let mut page = ListObjectsV2::parse_response(&with_namespace("ListBucketResult", &text))
                 .map_err(|error| unexpected(&error))?;
-            found.extend(page.contents.into_iter().map(|object| Object {
-                key: object.key,
-                bytes: object.size.unwrap_or(0),
-                modified: object.last_modified,
-            }));
-            match page.next_continuation_token {
-                None => return Ok(found),
-                token if token == from => return Err(unexpected(&"the listing does not advance")),
-                token => from = token,
+            let next = page.next_continuation_token.take();
+            if visit(page).is_break() || next.is_none() {
+                return Ok(());
+            } else if next == from {
+                return Err(unexpected(&"the listing does not advance"));
             }
+            from = next;
         }
     }
 
     /// The content of a small object, if there is one.
     pub(super) fn get(&self, key: &str) -> Result<Option<Vec<u8>>, Failure> {
-        let action = self.bucket.get_object(Some(&self.credentials), key);
-        found(self.transport.send(action, &[], transport::bytes))
+        found(self.signed(|it| self.transport.send(self.bucket.get_object(it, key), &[], transport::bytes)))
     }
 
-    /// Writes an object into a file, up to `max_bytes`. Returns whether the object exists.
-    pub(super) fn download(&self, key: &str, path: &Path, max_bytes: u64) -> Result<bool, Failure> {
-        let action = self.bucket.get_object(Some(&self.credentials), key);
-        let here = |error: std::io::Error| Error::Permanent(format!("{}: {error}", path.display()));
-        let written = self.transport.send(action, &[], |response| {
+    /// Copies up to `max_bytes` of an object, if there is one. Each attempt opens its target again.
+    pub(super) fn download<W: Write>(
+        &self,
+        key: &str,
+        max_bytes: u64,
+        open: impl Fn() -> std::io::Result<W>,
+    ) -> Result<Option<W>, Failure> {
+        let here = |error| Error::Permanent(Failure::temporary_file(&error).message.unwrap_or_default());
+        let copy = |response: ureq::http::Response<ureq::Body>| {
             let mut from = response.into_body().into_reader().take(max_bytes);
-            let mut piece = vec![0; 1024 * 1024];
-            let mut file = server::private::create_file(path).map_err(here)?;
+            let mut piece = vec![0; PIECE_BYTES];
+            let mut target = open().map_err(here)?;
             loop {
                 match from.read(&mut piece).map_err(|error| Error::Transient(error.to_string(), None))? {
-                    0 => return Ok(()),
-                    read => file.write_all(&piece[..read]).map_err(here)?,
+                    0 => return Ok(target),
+                    read => target.write_all(&piece[..read]).map_err(here)?,
                 }
             }
-        });
-        Ok(found(written)?.is_some())
+        };
+        found(self.signed(|it| self.transport.send(self.bucket.get_object(it, key), &[], copy)))
     }
 
-    /// Writes a small object.
+    /// Writes an object in one request.
     pub(super) fn put(&self, key: &str, content: &[u8]) -> Result<Upload, Failure> {
-        let (_, upload) = self.send_checked(self.bucket.put_object(Some(&self.credentials), key), content)?;
+        let (_, upload) = self.signed(|it| self.send_checked(self.bucket.put_object(it, key), content))?;
         Ok(upload)
     }
 
@@ -179,21 +236,21 @@ impl Store {
         if bytes <= self.part_bytes {
             return self.put(key, &std::fs::read(path).map_err(|error| failed(path, &error))?);
         }
-        let credentials = Some(&self.credentials);
-        let started = self.transport.send(self.bucket.create_multipart_upload(credentials, key), &[], xml)?;
+        let started =
+            self.signed(|it| self.transport.send(self.bucket.create_multipart_upload(it, key), &[], xml))?;
         let id =
             element(&started, "UploadId").ok_or_else(|| unexpected(&"a multipart upload has no UploadId"))?;
         let sent = self.upload_parts(key, &id, path, self.part_bytes.max(bytes.div_ceil(MAX_PARTS)));
         if sent.is_err() {
             // The parts would otherwise be stored and billed until a lifecycle rule removes them.
-            let mut abort = self.bucket.abort_multipart_upload(credentials, key, &id);
-            let _best_effort = self.transport.send_once(&mut abort, &[]);
+            let _best_effort = self.signed(|it| {
+                self.transport.send_once(&mut self.bucket.abort_multipart_upload(it, key, &id), &[])
+            });
         }
         sent
     }
 
     fn upload_parts(&self, key: &str, id: &str, path: &Path, part_bytes: u64) -> Result<Upload, Failure> {
-        let credentials = Some(&self.credentials);
         let file = File::open(path).map_err(|error| failed(path, &error))?;
         let mut tags = Vec::new();
         let mut is_confirmed = true;
@@ -205,14 +262,18 @@ impl Store {
             }
             let number = u16::try_from(tags.len() + 1).expect("at most MAX_PARTS parts");
             let (tag, upload) =
-                self.send_checked(self.bucket.upload_part(credentials, key, number, id), &part)?;
+                self.signed(|it| self.send_checked(self.bucket.upload_part(it, key, number, id), &part))?;
             tags.push(tag.ok_or_else(|| unexpected(&"an uploaded part has no ETag"))?);
             is_confirmed &= upload == Upload::Confirmed;
         }
-        let action =
-            || self.bucket.complete_multipart_upload(credentials, key, id, tags.iter().map(String::as_str));
+        let completed = self.signed(|credentials| {
+            let action = || {
+                self.bucket.complete_multipart_upload(credentials, key, id, tags.iter().map(String::as_str))
+            };
+            self.transport.send(action(), action().body().as_bytes(), xml)
+        });
         // If an earlier attempt succeeded and its response was lost, the upload is unknown now.
-        let result = found(self.transport.send(action(), action().body().as_bytes(), xml))?;
+        let result = found(completed)?;
         let is_complete = result.is_some_and(|text| element(&text, "ETag").is_some());
         Ok(if is_confirmed && is_complete { Upload::Confirmed } else { Upload::Unconfirmed })
     }
@@ -220,17 +281,25 @@ impl Store {
     /// Copies an object within the bucket.
     pub(super) fn copy(&self, from: &str, to: &str) -> Result<(), Failure> {
         let source = format!("/{}/{}", self.bucket.name(), utf8_percent_encode(from, UNSAFE));
-        let mut action = self.bucket.put_object(Some(&self.credentials), to);
-        action.headers_mut().insert("x-amz-copy-source", source);
-        self.transport.send(action, &[], xml)?;
+        self.signed(|credentials| {
+            let mut action = self.bucket.put_object(credentials, to);
+            action.headers_mut().insert("x-amz-copy-source", source.as_str());
+            self.transport.send(action, &[], xml)
+        })?;
         Ok(())
     }
 
     /// Deletes an object, if it exists.
     pub(super) fn delete(&self, key: &str) -> Result<(), Failure> {
-        found(self.transport.send(self.bucket.delete_object(Some(&self.credentials), key), &[], xml))
-            .map(drop)
+        found(self.signed(|it| self.transport.send(self.bucket.delete_object(it, key), &[], xml))).map(drop)
     }
+}
+
+/// Whether a failure ends by itself, or when someone frees space. Stores report a full quota with
+/// codes of their own, which all have this word.
+pub(super) fn is_outage(failure: &Failure) -> bool {
+    failure.exit == Exit::Unreachable
+        || failure.message.as_ref().is_some_and(|why| why.contains("QuotaExceeded"))
 }
 
 /// Turns 404 into `None`.

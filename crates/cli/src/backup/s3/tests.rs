@@ -98,7 +98,7 @@ fn permanent_errors_are_reported_at_once() {
         (301, "", "PermanentRedirect", "301"),
     ] {
         let mock = failing(1, status, headers, code);
-        let failure = mock.store(4).list("").unwrap_err();
+        let failure = mock.store(4).list_level("").unwrap_err();
         assert!(
             failure.exit == Exit::Rejected && failure.message.as_ref().unwrap().contains(expected),
             "{failure:?}"

@@ -7,8 +7,8 @@
 use super::proxy::Proxies;
 use console::terminal::exit::{Exit, Failure};
 use rusty_s3::{Method, S3Action};
-use std::cell::Cell;
 use std::hash::{BuildHasher, RandomState};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 use ureq::http::{Request, Response};
 use ureq::tls::{Certificate, RootCerts, TlsConfig};
@@ -32,7 +32,8 @@ const IO_TIMEOUT: Duration = Duration::from_secs(60);
 const SIGNATURE_LIFETIME: Duration = Duration::from_secs(3600);
 /// Error codes that are transient regardless of the HTTP status. The last two mean that the body
 /// was damaged in transit.
-const TRANSIENT_CODES: [&str; 10] = [
+const TRANSIENT_CODES: [&str; 11] = [
+    "IDPCommunicationError",
     "InternalError",
     "OperationAborted",
     "RequestLimitExceeded",
@@ -54,6 +55,8 @@ pub(super) enum Error {
     NotFound,
     /// It would fail again.
     Permanent(String),
+    /// It could not be signed.
+    NoCredentials(Failure),
 }
 
 /// The connections to one store.
@@ -61,9 +64,9 @@ pub(super) struct Transport {
     agent: Agent,
     proxies: Proxies,
     region: String,
-    has_responded: Cell<bool>,
+    has_responded: AtomicBool,
     /// Waits between attempts. Tests replace it.
-    pub(super) sleep: Box<dyn Fn(Duration) + Send>,
+    pub(super) sleep: Box<dyn Fn(Duration) + Send + Sync>,
 }
 
 impl Transport {
@@ -72,7 +75,7 @@ impl Transport {
             agent: agent(endpoint, &proxies)?,
             proxies,
             region: region.to_owned(),
-            has_responded: Cell::new(false),
+            has_responded: AtomicBool::new(false),
             sleep: Box::new(std::thread::sleep),
         })
     }
@@ -95,7 +98,9 @@ impl Transport {
             };
             attempts += 1;
             let spent = waited.max(first_failure.get_or_insert_with(Instant::now).elapsed());
-            if spent >= RETRY_FOR || !self.has_responded.get() && attempts >= FIRST_CONTACT_ATTEMPTS {
+            if spent >= RETRY_FOR
+                || !self.has_responded.load(Ordering::Relaxed) && attempts >= FIRST_CONTACT_ATTEMPTS
+            {
                 return Err(Error::Transient(format!("{why} ({attempts} attempts)"), None));
             }
             let pause =
@@ -116,7 +121,7 @@ impl Transport {
         let mut agent = self.agent.clone();
         for _ in 0..=MAX_REDIRECTS {
             let response = exchange(&agent, &url, action, body)?;
-            self.has_responded.set(true);
+            self.has_responded.store(true, Ordering::Relaxed);
             let status = response.status().as_u16();
             if (200..300).contains(&status) {
                 return Ok(response);
@@ -169,12 +174,17 @@ fn exchange<'a, A: S3Action<'a>>(
         Method::Put | Method::Post => agent.run(request.body(body).map_err(invalid)?),
         _ => agent.run(request.body(()).map_err(invalid)?),
     };
-    response.map_err(|error| match error {
-        ureq::Error::Rustls(_) | ureq::Error::Tls(_) | ureq::Error::BadUri(_) => {
+    response.map_err(unsent)
+}
+
+/// Classifies the failure of a request that has no response.
+pub(super) fn unsent(error: ureq::Error) -> Error {
+    match error {
+        ureq::Error::Rustls(_) | ureq::Error::Tls(_) | ureq::Error::BadUri(_) | ureq::Error::Http(_) => {
             Error::Permanent(error.to_string())
         }
         error => Error::Transient(error.to_string(), None),
-    })
+    }
 }
 
 /// The URL for the request after a redirect. A signature covers the host, so the same request at
@@ -204,7 +214,8 @@ fn redirected<'a>(from: &Url, location: &str, action: &mut impl S3Action<'a>) ->
     Ok(target)
 }
 
-fn classify(status: u16, text: &str, retry_after: Option<Duration>) -> Error {
+/// Classifies an error response by its status and its XML body.
+pub(super) fn classify(status: u16, text: &str, retry_after: Option<Duration>) -> Error {
     let code = element(text, "Code");
     let why = match (&code, element(text, "Message")) {
         (Some(code), Some(message)) => format!("{status} {code}: {message}"),
@@ -240,6 +251,7 @@ impl From<Error> for Failure {
                 Exit::Unreachable,
                 format!("the object store is unavailable: {why}; check AWS_ENDPOINT_URL, or try again later"),
             ),
+            Error::NoCredentials(failure) => failure,
             Error::NotFound => Failure::new(Exit::Rejected, "the object store returned 404 Not Found"),
             Error::Permanent(why) => {
                 Failure::new(Exit::Rejected, format!("the object store request failed: {why}"))
@@ -249,7 +261,7 @@ impl From<Error> for Failure {
 }
 
 /// A client for this URL, which uses the system's CA certificates.
-fn agent(url: &Url, proxies: &Proxies) -> Result<Agent, String> {
+pub(super) fn agent(url: &Url, proxies: &Proxies) -> Result<Agent, String> {
     let proxy = proxies.for_url(url)?;
     let needs_tls = url.scheme() == "https"
         || proxy.as_ref().is_some_and(|proxy| proxy.protocol() == ProxyProtocol::Https);

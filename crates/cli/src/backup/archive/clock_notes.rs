@@ -1,0 +1,74 @@
+//! Records when a cluster's time was ahead of the archiver's clock, so that a restore can warn.
+//!
+//! Cluster time never goes back. After clocks were set back, it runs slower until they have caught
+//! up, and a time that an operator reads from a clock means an earlier state meanwhile.
+//!
+//! A note is an empty file beside the chains, so a listing of their names includes it, and readers
+//! of earlier releases ignore it.
+
+use proto::hlc::Timestamp;
+use std::time::Duration;
+
+/// A smaller difference is not noted.
+const MAX_AHEAD_MS: u64 = 5_000;
+/// The difference is noted again after this time, or after a tenth of the difference if that is
+/// longer.
+const INTERVAL_MS: u64 = 600_000;
+/// The clocks were probably wrong for some time before a note, which then also covers this much.
+const LEAD_MS: u64 = 60_000;
+
+/// The two times at one moment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(in crate::backup) struct ClockNote {
+    pub(super) cluster_ms: u64,
+    clock_ms: u64,
+}
+
+impl ClockNote {
+    pub(super) fn parse(file: &str) -> Option<ClockNote> {
+        let (cluster_ms, clock_ms) = file.strip_prefix("clock-")?.split_once('-')?;
+        let note = ClockNote { cluster_ms: cluster_ms.parse().ok()?, clock_ms: clock_ms.parse().ok()? };
+        (note.file() == file && Timestamp::from_wall_ms(note.cluster_ms).wall_ms() == note.cluster_ms)
+            .then_some(note)
+    }
+
+    pub(super) fn file(self) -> String {
+        format!("clock-{}-{}", self.cluster_ms, self.clock_ms)
+    }
+
+    pub(super) fn ahead_ms(self) -> u64 {
+        self.cluster_ms.saturating_sub(self.clock_ms)
+    }
+
+    /// How far the cluster's time was ahead when the clock showed `at`. The notes are oldest first.
+    pub(in crate::backup) fn ahead_at(notes: impl Iterator<Item = ClockNote>, at: Timestamp) -> Option<u64> {
+        let covers = |note: &ClockNote| {
+            let last_ms = note.cluster_ms.max(note.clock_ms.saturating_add(INTERVAL_MS));
+            (note.clock_ms.saturating_sub(LEAD_MS)..=last_ms).contains(&at.wall_ms())
+        };
+        notes.filter(covers).last().map(ClockNote::ahead_ms)
+    }
+}
+
+/// Decides when a note is due.
+#[derive(Debug, Default)]
+pub(super) struct ClockWatch {
+    /// The last note and its monotonic time, while the cluster's time is ahead.
+    last: Option<(ClockNote, Duration)>,
+}
+
+impl ClockWatch {
+    /// Compares a time that a node has just reported with the clock.
+    pub(super) fn compare(&mut self, cluster: Timestamp, clock_ms: u64, now: Duration) -> Option<ClockNote> {
+        let note = ClockNote { cluster_ms: cluster.wall_ms(), clock_ms };
+        let is_due = self.last.is_none_or(|(last, noted)| {
+            now >= noted + Duration::from_millis(INTERVAL_MS.max(last.ahead_ms() / 10))
+                || note.ahead_ms() > last.ahead_ms() + MAX_AHEAD_MS
+        });
+        if !is_due {
+            return None;
+        }
+        self.last = (note.ahead_ms() > MAX_AHEAD_MS).then_some((note, now));
+        self.last.map(|(note, _)| note)
+    }
+}

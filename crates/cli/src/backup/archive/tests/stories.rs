@@ -1,0 +1,236 @@
+//! What the archiver does about one mishap, and what it and `doctor` say.
+
+use super::node::Node;
+use super::world::{DAY, HOUR, MINUTE, SECOND, World};
+use crate::backup::choice::Choice;
+use crate::backup::fault::Kind;
+use crate::backup::sources::Wanted;
+use console::terminal::progress::Progress;
+use metadata::archive::Expectation;
+use proto::hlc::Timestamp;
+use std::time::Duration;
+
+/// A world whose archive is restorable.
+fn archiving(keep_for: Option<Duration>) -> World {
+    let mut world = World::new(1, keep_for);
+    world.run(2 * MINUTE);
+    world.check_reported().unwrap();
+    world
+}
+
+fn chains(world: &World) -> usize {
+    world.sources(Wanted::All, None).unwrap().chains().count()
+}
+
+/// Stops the archiver for this long, and returns its last restorable time.
+fn pause(world: &mut World, span: Duration) -> Timestamp {
+    let last = world.stop().unwrap();
+    world.is_supervised = false;
+    world.skip(span);
+    world.is_supervised = true;
+    last
+}
+
+#[test]
+fn an_archiver_that_may_not_write_fails_at_its_start() {
+    let mut world = World::new(1, None);
+    world.store.state().write_fault = Some(Kind::Rejection);
+    world.run(20 * SECOND);
+    assert!(world.exits[0].why.starts_with("cannot copy a base"), "{:?}", world.exits);
+    world.run(3 * MINUTE);
+    assert!(world.doctor_finds("archive_behind") && world.printed("advances again") == 0);
+}
+
+#[test]
+fn a_warning_outlasts_restarts_until_the_archiver_is_retired() {
+    let mut world = archiving(None);
+    pause(&mut world, HOUR);
+    world.is_supervised = false;
+    world.node().restart();
+    world.run(MINUTE);
+    assert!(world.doctor_finds("archive_behind"));
+    world.node().expectation = Expectation::Off;
+    assert!(!world.doctor_finds("archive_behind"));
+}
+
+#[test]
+fn after_a_restore_a_missing_archiver_is_a_note_for_an_hour() {
+    let mut world = archiving(None);
+    world.is_supervised = false;
+    world.node().restore_as("successor".to_owned());
+    let findings =
+        |world: &World| ["archiver_awaited", "archive_behind"].map(|kind| world.doctor_finds(kind));
+    world.run(59 * MINUTE);
+    assert_eq!((findings(&world), world.exits.len()), ([true, false], 1));
+    world.run(2 * MINUTE);
+    assert_eq!(findings(&world), [false, true]);
+}
+
+#[test]
+fn an_emptied_location_gets_a_new_base_and_keeps_no_useless_objects() {
+    let mut world = archiving(None);
+    world.store.state().files.clear();
+    world.run(3 * MINUTE);
+    world.check_reported().unwrap();
+    assert_eq!(
+        (world.printed("have disappeared"), world.printed("the base is complete"), chains(&world)),
+        (1, 2, 1)
+    );
+}
+
+#[test]
+fn a_lost_archive_is_not_reported_and_fails_the_stop() {
+    let mut world = archiving(None);
+    world.store.state().files.clear();
+    assert!(world.stop().unwrap_err().why.contains("no time that can be restored"));
+
+    let mut world = archiving(None);
+    world.store.state().files.clear();
+    world.store.state().capacity_bytes = Some(0);
+    world.run(90 * SECOND);
+    assert_eq!((world.node().reported(), world.printed("advances again")), (None, 0));
+}
+
+#[test]
+fn a_full_location_is_freed_by_retention_and_not_filled_by_failed_bases() {
+    let mut world = archiving(Some(7 * DAY));
+    world.run(20 * MINUTE);
+    pause(&mut world, HOUR);
+    world.run(2 * MINUTE);
+    pause(&mut world, 8 * DAY);
+    let files = world.store.state().files.clone();
+    let base_bytes = files.iter().rfind(|(name, _)| name.contains("snapshot")).unwrap().1.len();
+
+    // There is room for the shard of a base, but not for its manifest.
+    world.keep_for = None;
+    let used_bytes = world.store.state().bytes();
+    world.store.state().capacity_bytes = Some(used_bytes + base_bytes);
+    world.run(5 * MINUTE);
+    assert!(world.stop().is_err() && world.printed("cannot copy a base") == 6);
+    assert!(world.store.state().files == files && world.printed("advances again") == 0);
+
+    world.keep_for = Some(7 * DAY);
+    world.store.state().capacity_bytes = Some(used_bytes);
+    world.run(MINUTE);
+    assert_eq!(world.printed("which is not needed"), 1);
+}
+
+#[test]
+fn the_last_state_before_a_long_gap_stays_until_a_later_one_is_old() {
+    let mut world = archiving(Some(DAY));
+    let last = pause(&mut world, 8 * DAY);
+    world.skip(23 * HOUR);
+    assert!(world.keys_at("cluster-0", last).is_ok());
+    world.skip(3 * HOUR);
+    assert!(world.keys_at("cluster-0", last).is_err() && world.printed("removed archive/cluster-0/") == 1);
+}
+
+#[test]
+fn retention_keeps_the_history_of_the_period_and_no_more() {
+    let mut world = archiving(Some(2 * DAY));
+    world.skip(10 * DAY);
+    let sources = world.sources(Wanted::All, None).unwrap();
+    let [(_, from, _)] = sources.ranges()[..] else { panic!("the archive has a gap") };
+    let kept_hours = (world.true_ms() - from.wall_ms()) / 3_600_000;
+    assert!((48..75).contains(&kept_hours), "{kept_hours}");
+}
+
+#[test]
+fn clocks_that_jump_ahead_remove_no_history() {
+    let mut world = archiving(Some(7 * DAY));
+    let (first, _) = world.check_reported().unwrap();
+    world.skip(3 * DAY);
+    world.node_ahead_ms = (30 * DAY).as_millis() as u64;
+    world.host.machine().ahead_ms = world.node_ahead_ms as i64;
+    world.skip(2 * HOUR);
+    world.node_ahead_ms = 0;
+    world.host.machine().ahead_ms = 0;
+    pause(&mut world, HOUR);
+    world.skip(2 * HOUR);
+    assert!(world.keys_at("cluster-0", first).is_ok() && world.printed("removed") == 0);
+}
+
+#[test]
+fn retention_warns_about_another_cluster_and_leaves_its_chains() {
+    let mut world = archiving(Some(HOUR));
+    let (last, keys) = world.check_reported().unwrap();
+    world.node().restore_as("successor".to_owned());
+    world.skip(3 * DAY);
+    assert_eq!(
+        (world.printed("remove archive/cluster-0/ manually"), world.keys_at("cluster-0", last).unwrap()),
+        (1, keys)
+    );
+}
+
+#[test]
+fn while_the_time_is_ahead_the_archiver_doctor_and_a_restore_warn() {
+    let mut world = archiving(None);
+    world.run(5 * MINUTE);
+    let (before, _) = world.check_reported().unwrap();
+    world.run(2 * MINUTE);
+    world.node_ahead_ms = 3_600_000;
+    world.host.machine().ahead_ms = 3_600_000;
+    world.run(10 * SECOND);
+    world.node_ahead_ms = 0;
+    world.host.machine().ahead_ms = 0;
+    world.run(10 * SECOND);
+    let by_clock = Timestamp::from_wall_ms(world.true_ms());
+    world.run(2 * MINUTE);
+    assert!(world.doctor_finds("time_ahead") && world.printed("ahead of this machine's clock") == 1);
+    let remarks = |at| Choice::at(&world.sources(Wanted::At(at), None).unwrap(), at).unwrap().remarks(true);
+    assert!(
+        remarks(before).is_empty() && remarks(by_clock)[0].contains("about 3599 s ahead"),
+        "{:?}",
+        remarks(by_clock)
+    );
+
+    world.kill();
+    world.is_supervised = false;
+    world.run(4 * MINUTE);
+    assert!(world.doctor_finds("archive_behind"));
+}
+
+#[test]
+fn a_successor_is_restored_unless_it_has_under_a_tenth_of_the_keys() {
+    let mut world = archiving(None);
+    (0..200).for_each(|_| world.node().write());
+    world.stop().unwrap();
+    let earlier = world.node().writes.len() as u64;
+    *world.node() = Node::new("successor".to_owned(), world.true_ms());
+    let restored = |world: &World, cluster| {
+        let sources = world.sources(Wanted::Latest, cluster)?;
+        Choice::latest(&sources)?.load(&mut Progress::new(false), |mut loaded, _| loaded.count_keys(u64::MAX))
+    };
+    world.run(MINUTE);
+    let why = restored(&world, None).unwrap_err().message.unwrap();
+    assert!(
+        why.contains("cluster successor") && why.contains(&format!("cluster cluster-0 had {earlier} keys")),
+        "{why}"
+    );
+    assert_eq!(restored(&world, Some("cluster-0")).unwrap(), earlier);
+    assert!(restored(&world, Some("successor")).unwrap() < 20);
+
+    // Neither base has these keys.
+    while (world.node().writes.len() as u64) * 10 < earlier {
+        world.node().write();
+    }
+    world.stop().unwrap();
+    assert_eq!(restored(&world, None).unwrap(), earlier.div_ceil(10));
+}
+
+#[test]
+fn each_reason_of_a_stall_is_printed_once_and_so_is_its_end() {
+    let mut world = archiving(None);
+    for kind in [Kind::Outage, Kind::Rejection] {
+        world.node().fault = Some(kind);
+        world.run(30 * SECOND);
+        assert_eq!(world.printed(&format!("{kind:?} of the cluster")), 1);
+    }
+    assert_eq!(world.printed("advances again"), 0);
+    world.node().fault = None;
+    world.run(2 * MINUTE);
+    assert_eq!(
+        (world.printed("advances again"), world.printed("the base is complete"), world.exits.len()),
+        (1, 1, 0)
+    );
+}

@@ -1,0 +1,215 @@
+//! Chooses the source of a restore, and reads it.
+//!
+//! Without a time, that is the newest data of any cluster, because a restored cluster continues in
+//! the location of its predecessor. But a cluster that has lost its volumes also continues there,
+//! so one with far fewer keys than its predecessor must be chosen by name.
+//!
+//! Invariant: a restore has exactly the requested time, or fails and names what is missing.
+
+use super::archive::{Chain, ClockNote};
+use super::rejected;
+use super::shard_files::ShardFiles;
+use super::sources::{Source, Sources};
+use super::stored_backup::StoredBackup;
+use console::terminal::exit::Failure;
+use console::terminal::progress::{Progress, keys};
+use console::terminal::time;
+use proto::hlc::Timestamp;
+use server::backup::archive::ChainReplay;
+use server::backup::{self, Files, Options, Restored};
+use std::path::Path;
+
+/// The newest cluster is restored without `--cluster` unless its predecessor has more than this
+/// many times its keys.
+const MAX_SHRINKAGE: u64 = 10;
+
+/// A source that is ready to be restored.
+pub(super) struct Loaded {
+    /// The backup, or the base.
+    files: ShardFiles,
+    replay: Option<ChainReplay>,
+    /// What it is, for messages.
+    pub(super) origin: String,
+}
+
+impl Loaded {
+    fn of_backup(sources: &Sources, backup: &StoredBackup) -> Result<Loaded, Failure> {
+        let origin = format!("{}, a backup", sources.store().place(&backup.dir));
+        Ok(Loaded { files: sources.files_of(backup)?, replay: None, origin })
+    }
+
+    fn of_chain(
+        sources: &Sources,
+        chain: &Chain,
+        at: Timestamp,
+        progress: &mut Progress,
+    ) -> Result<Loaded, Failure> {
+        let (replay, files) = chain.replay(sources.store(), at, progress)?;
+        Ok(Loaded {
+            files,
+            replay: Some(replay),
+            origin: format!("{}, an archive", sources.store().place("")),
+        })
+    }
+
+    /// Counts the keys, at least until there are `enough`.
+    pub(super) fn count_keys(&mut self, enough: u64) -> Result<u64, Failure> {
+        let counted = match &self.replay {
+            Some(replay) => replay.count_keys(&mut self.files, enough),
+            None => self.files.manifest().map(|manifest| manifest.shards.iter().map(|file| file.keys).sum()),
+        };
+        counted.map_err(rejected)
+    }
+
+    /// Fills the data directory of a new cluster.
+    pub(super) fn restore(
+        &mut self,
+        data: &Path,
+        options: Options,
+        progress: &mut Progress,
+    ) -> Result<Restored, Failure> {
+        if let Some((from, to)) = self.replay.as_ref().and_then(ChainReplay::unobserved_change) {
+            progress.eprint(format_args!(
+                "warning: users or settings changed between {} and {}, while the archiver was held up; the new cluster has the earlier ones",
+                time::utc(from),
+                time::utc(to)
+            ));
+        }
+        let each = |shard| progress.show(format_args!("restoring shard {shard}"));
+        let restored = match &self.replay {
+            Some(replay) => replay.restore(&mut self.files, data, options, each),
+            None => backup::restore(&mut self.files, data, options, each),
+        };
+        restored.map_err(rejected)
+    }
+}
+
+/// The state to restore.
+pub(super) struct Choice<'a> {
+    sources: &'a Sources,
+    cluster: &'a str,
+    at: Timestamp,
+    /// `None` for an archive.
+    backup: Option<&'a StoredBackup>,
+    /// The newest intact source of any other cluster, if the choice must be compared with it.
+    predecessor: Option<&'a Source>,
+}
+
+impl<'a> Choice<'a> {
+    /// The state as of a time.
+    pub(super) fn at(sources: &'a Sources, at: Timestamp) -> Result<Choice<'a>, Failure> {
+        let mut clusters = sources.chains().filter(|chain| chain.restores(at)).map(Chain::cluster);
+        let cluster = clusters.next().ok_or_else(|| sources.lacks(at))?;
+        if let Some(other) = clusters.find(|other| *other != cluster) {
+            return Err(Failure::bad_input(format!(
+                "the archives of {cluster} and {other} both have that time; choose one with --cluster"
+            )));
+        }
+        Ok(Choice { sources, cluster, at, backup: None, predecessor: None })
+    }
+
+    /// The newest state. A backup is preferred to an archive of the same time.
+    pub(super) fn latest(sources: &'a Sources) -> Result<Choice<'a>, Failure> {
+        let timed = sources.all().iter().rev().filter_map(|source| Some((source.latest()?, source)));
+        let (at, cluster, backup) = match timed.max_by_key(|(at, _)| *at) {
+            Some((at, Source::Chain(chain))) => (at, chain.cluster(), None),
+            _ => {
+                // A damaged manifest hides its time, so the names decide among backups.
+                let backup = sources.newest_backup()?;
+                let manifest = backup.manifest.as_ref().map_err(rejected)?;
+                (Timestamp(manifest.at), &manifest.cluster[..], Some(backup))
+            }
+        };
+        let others = sources.all().iter().filter(|source| source.cluster() != Some(cluster));
+        let ended = others.filter_map(|source| Some((source.range()?.1, source)));
+        let predecessor = ended.max_by_key(|(end, _)| *end).map(|(_, source)| source);
+        Ok(Choice { sources, cluster, at, backup, predecessor })
+    }
+
+    /// What the operator should know about the choice. `is_by_clock`: the operator has named the
+    /// time.
+    pub(super) fn remarks(&self, is_by_clock: bool) -> Vec<String> {
+        let Choice { sources, cluster, at, .. } = *self;
+        let others: Vec<&str> = sources.clusters().filter(|other| *other != cluster).collect();
+        let kind = if self.backup.is_some() { "a backup" } else { "the archive" };
+        let other = (!others.is_empty()).then(|| {
+            format!(
+                "note: using {kind} of cluster {cluster}; --cluster chooses another: {}",
+                others.join(", ")
+            )
+        });
+        let newest_backup = sources.backups().next_back().filter(|_| self.backup.is_none());
+        let damage = newest_backup.and_then(|backup| backup.manifest.as_ref().err());
+        let damage = damage
+            .map(|why| format!("warning: using the archive, although the newest backup may be later: {why}"));
+        let ahead = ClockNote::ahead_at(sources.clock_notes(cluster), at).filter(|_| is_by_clock).map(|ahead_ms| {
+            format!(
+                "warning: the cluster's time was about {} s ahead of the archiver's clock then, and --time means the cluster's time; if you took it from a clock, the state lacks the latest writes, and you need about --time {}",
+                ahead_ms / 1_000,
+                time::exact(Timestamp::from_wall_ms(at.wall_ms() + ahead_ms))
+            )
+        });
+        [other, damage, ahead].into_iter().flatten().collect()
+    }
+
+    /// Loads the state and passes it on. If a chain fails, another one with that time is tried.
+    pub(super) fn load<T>(
+        &self,
+        progress: &mut Progress,
+        mut then: impl FnMut(Loaded, &mut Progress) -> Result<T, Failure>,
+    ) -> Result<T, Failure> {
+        let predecessor = self.predecessor.and_then(|source| Some((source, self.keys_of(source, progress)?)));
+        let mut proceed = |mut loaded: Loaded, progress: &mut Progress| {
+            predecessor.map_or(Ok(()), |(source, count)| self.compare(&mut loaded, source, count))?;
+            then(loaded, progress)
+        };
+        if let Some(backup) = self.backup {
+            return proceed(Loaded::of_backup(self.sources, backup)?, progress);
+        }
+        let mut first_failure = None;
+        for chain in
+            self.sources.chains().rev().filter(|it| it.cluster() == self.cluster && it.restores(self.at))
+        {
+            match Loaded::of_chain(self.sources, chain, self.at, progress)
+                .and_then(|it| proceed(it, progress))
+            {
+                Ok(result) => return Ok(result),
+                Err(failure) => drop(first_failure.get_or_insert(failure)),
+            }
+        }
+        Err(first_failure.unwrap_or_else(|| self.sources.lacks(self.at)))
+    }
+
+    /// The keys in the last state of a source. Damage in it must not prevent the restore of
+    /// another.
+    fn keys_of(&self, source: &Source, progress: &mut Progress) -> Option<u64> {
+        let loaded = match source {
+            Source::Backup(backup) => Loaded::of_backup(self.sources, backup),
+            Source::Chain(chain) => Loaded::of_chain(self.sources, chain, chain.range()?.1, progress),
+        };
+        let warn = |failure: Failure| {
+            let why = failure.message.unwrap_or_default();
+            progress.eprint(format_args!(
+                "warning: cannot compare the keys with those of the previous cluster: {why}"
+            ));
+        };
+        loaded.and_then(|mut loaded| loaded.count_keys(u64::MAX)).map_err(warn).ok()
+    }
+
+    fn compare(&self, loaded: &mut Loaded, predecessor: &Source, earlier_keys: u64) -> Result<(), Failure> {
+        let enough = earlier_keys.div_ceil(MAX_SHRINKAGE);
+        let count = loaded.count_keys(enough)?;
+        if count >= enough {
+            return Ok(());
+        }
+        Err(Failure::bad_input(format!(
+            "nothing was restored: the newest data is that of cluster {}, with {} as of {}, but cluster {} had {} as of {}; choose one with --cluster",
+            self.cluster,
+            keys(count),
+            time::utc(self.at),
+            predecessor.cluster().unwrap_or_default(),
+            keys(earlier_keys),
+            time::utc(predecessor.range().unwrap_or_default().1)
+        )))
+    }
+}

@@ -1,0 +1,166 @@
+//! The credentials that sign requests: where they come from, and when they are renewed.
+//!
+//! The environment selects one origin, by the variables of the AWS tools. Nothing is tried without
+//! its variable, so no metadata service is contacted by default. `roles` fetches temporary
+//! credentials.
+//!
+//! Invariant: no message contains a secret.
+
+use super::proxy::Proxies;
+use super::roles::{Container, WebIdentity};
+use console::terminal::exit::Failure;
+use rusty_s3::Credentials;
+use std::io::Read;
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+/// Temporary credentials are renewed this long before they expire, or after half of their time.
+const RENEWAL_LEAD: Duration = Duration::from_secs(300);
+/// The pause after a failed renewal, while the credentials are still valid.
+const RENEWAL_RETRY_INTERVAL: Duration = Duration::from_secs(30);
+/// The limit for a file with credentials or a token.
+const MAX_FILE_BYTES: u64 = 1024 * 1024;
+
+enum Origin {
+    Variables(Credentials),
+    WebIdentity(WebIdentity),
+    /// It is read for every request, because another program may renew it.
+    File {
+        path: PathBuf,
+        profile: String,
+    },
+    Container(Container),
+}
+
+/// Credentials, as their origin has issued them.
+pub(super) struct Issued {
+    pub(super) credentials: Credentials,
+    /// How long they are valid, if that is known.
+    pub(super) lifetime: Option<Duration>,
+}
+
+struct Known {
+    credentials: Credentials,
+    renew_at: Instant,
+    expires_at: Option<Instant>,
+}
+
+/// The current credentials of one origin.
+pub(super) struct Provider {
+    origin: Origin,
+    /// It stays locked during a renewal, so that parallel requests cause only one.
+    known: Mutex<Option<Known>>,
+}
+
+impl Provider {
+    /// Selects the origin. It reads no file and sends no request yet.
+    pub(super) fn new(setting: &impl Fn(&str) -> Option<String>, region: &str) -> Result<Provider, Failure> {
+        let origin = if let (Some(key), Some(secret)) =
+            (setting("AWS_ACCESS_KEY_ID"), setting("AWS_SECRET_ACCESS_KEY"))
+        {
+            Origin::Variables(credentials(key, secret, setting("AWS_SESSION_TOKEN")))
+        } else if let Some(role) = WebIdentity::new(setting, region, &Proxies::new(setting))? {
+            Origin::WebIdentity(role)
+        } else if let Some(path) = shared_file(setting) {
+            Origin::File { path, profile: setting("AWS_PROFILE").unwrap_or_else(|| "default".to_owned()) }
+        } else if let Some(container) = Container::new(setting)? {
+            Origin::Container(container)
+        } else {
+            return Err(Failure::bad_input(
+                "there are no credentials for the bucket; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, \
+                 AWS_SHARED_CREDENTIALS_FILE, AWS_WEB_IDENTITY_TOKEN_FILE and AWS_ROLE_ARN, or \
+                 AWS_CONTAINER_CREDENTIALS_FULL_URI",
+            ));
+        };
+        Ok(Provider { origin, known: Mutex::new(None) })
+    }
+
+    /// The credentials for the next request. If a renewal fails, the earlier ones serve until they
+    /// expire.
+    pub(super) fn current(&self) -> Result<Credentials, Failure> {
+        let mut known = self.lock();
+        if let Some(known) = known.as_ref().filter(|known| Instant::now() < known.renew_at) {
+            return Ok(known.credentials.clone());
+        }
+        self.renew(&mut known).or_else(|failure| {
+            let now = Instant::now();
+            let known = known.as_mut().filter(|known| known.expires_at.is_none_or(|at| now < at));
+            let known = known.ok_or(failure)?;
+            known.renew_at = known.expires_at.map_or(now, |at| at.min(now + RENEWAL_RETRY_INTERVAL));
+            Ok(known.credentials.clone())
+        })
+    }
+
+    /// Other credentials than those which the store has rejected, if the origin has any.
+    pub(super) fn instead_of(&self, rejected: &Credentials) -> Result<Option<Credentials>, Failure> {
+        let mut known = self.lock();
+        let newer = known.as_ref().map(|known| known.credentials.clone()).filter(|known| known != rejected);
+        let newer = newer.map_or_else(|| self.renew(&mut known), Ok)?;
+        Ok(Some(newer).filter(|newer| newer != rejected))
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Option<Known>> {
+        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn renew(&self, known: &mut Option<Known>) -> Result<Credentials, Failure> {
+        let Issued { credentials, lifetime } = match &self.origin {
+            Origin::Variables(fixed) => Issued { credentials: fixed.clone(), lifetime: None },
+            Origin::WebIdentity(role) => role.fetch()?,
+            Origin::File { path, profile } => {
+                Issued { credentials: of_profile(path, profile)?, lifetime: None }
+            }
+            Origin::Container(container) => container.fetch()?,
+        };
+        let now = Instant::now();
+        let unchanged_for = lifetime.map_or(Duration::ZERO, |it| it.saturating_sub(RENEWAL_LEAD).max(it / 2));
+        let expires_at = lifetime.map(|lifetime| now + lifetime);
+        *known = Some(Known { credentials: credentials.clone(), renew_at: now + unchanged_for, expires_at });
+        Ok(credentials)
+    }
+}
+
+pub(super) fn credentials(key: String, secret: String, token: Option<String>) -> Credentials {
+    match token {
+        Some(token) => Credentials::new_with_token(key, secret, token),
+        None => Credentials::new(key, secret),
+    }
+}
+
+/// The credentials file, if the environment names it or one of its profiles.
+fn shared_file(setting: &impl Fn(&str) -> Option<String>) -> Option<PathBuf> {
+    let default = || Some(Path::new(&setting("AWS_PROFILE").and(setting("HOME"))?).join(".aws/credentials"));
+    setting("AWS_SHARED_CREDENTIALS_FILE").map(PathBuf::from).or_else(default)
+}
+
+/// The text of a file with secrets, without white space at its ends.
+pub(super) fn read_secret(path: &Path, what: &str) -> Result<String, Failure> {
+    let mut text = String::new();
+    std::fs::File::open(path)
+        .and_then(|file| file.take(MAX_FILE_BYTES).read_to_string(&mut text))
+        .map_err(|error| Failure::bad_input(format!("cannot read the {what} {}: {error}", path.display())))?;
+    Ok(text.trim_start_matches('\u{feff}').trim().to_owned())
+}
+
+fn of_profile(path: &Path, profile: &str) -> Result<Credentials, Failure> {
+    let text = read_secret(path, "credentials file")?;
+    let value = |name: &str| {
+        let is_header = |line: &&str| line.starts_with('[');
+        let is_of_profile = |line: &&str| {
+            let header = line.strip_prefix('[').and_then(|rest| rest.split_once(']'));
+            header.is_some_and(|(name, _)| name.trim() == profile)
+        };
+        let lines = text.lines().map(str::trim).skip_while(|line| !is_of_profile(line)).skip(1);
+        let mut pairs = lines.take_while(|line| !is_header(line)).filter_map(|line| line.split_once('='));
+        let (_, value) = pairs.find(|(key, _)| key.trim().eq_ignore_ascii_case(name))?;
+        Some(value.trim().to_owned()).filter(|value| !value.is_empty())
+    };
+    let (Some(key), Some(secret)) = (value("aws_access_key_id"), value("aws_secret_access_key")) else {
+        return Err(Failure::bad_input(format!(
+            "{} has no aws_access_key_id and aws_secret_access_key below [{profile}]; check AWS_PROFILE",
+            path.display()
+        )));
+    };
+    Ok(credentials(key, secret, value("aws_session_token")))
+}

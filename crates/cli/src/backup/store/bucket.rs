@@ -1,0 +1,127 @@
+//! The files below a prefix in an S3 bucket. An upload is read back unless the store has confirmed
+//! its checksum.
+
+use super::{Fetched, Store};
+use crate::backup::fault::{Fault, Kind};
+use crate::backup::s3::{self, Upload};
+use console::terminal::exit::Failure;
+use server::backup::checksum;
+use std::ops::ControlFlow;
+use std::path::Path;
+
+/// Upload attempts for a file that fails verification.
+const MAX_UPLOAD_ATTEMPTS: usize = 3;
+/// The limit for a file that is read into memory. It is far above the largest object of an archive.
+const MAX_READ_BYTES: u64 = 4 * 1024 * 1024 * 1024;
+
+pub(in crate::backup) struct BucketStore {
+    s3: s3::Store,
+    bucket: String,
+    /// The prefix of all keys: empty, or ending in a slash.
+    prefix: String,
+}
+
+fn classified(failure: Failure) -> Fault {
+    Fault::of(if s3::is_outage(&failure) { Kind::Outage } else { Kind::Rejection }, failure)
+}
+
+impl BucketStore {
+    pub(in crate::backup) fn new(s3: s3::Store, bucket: &str, prefix: &str) -> BucketStore {
+        let prefix = if prefix.is_empty() { String::new() } else { format!("{prefix}/") };
+        BucketStore { s3, bucket: bucket.to_owned(), prefix }
+    }
+
+    fn key(&self, name: &str) -> String {
+        format!("{}{name}", self.prefix)
+    }
+
+    fn put_verified(
+        &self,
+        name: &str,
+        upload: impl Fn(&str) -> Result<Upload, Failure>,
+        is_stored: impl Fn() -> Result<bool, Fault>,
+    ) -> Result<(), Fault> {
+        for _ in 0..MAX_UPLOAD_ATTEMPTS {
+            if upload(&self.key(name)).map_err(classified)? == Upload::Confirmed || is_stored()? {
+                return Ok(());
+            }
+        }
+        let why = format!("the object store did not store {} correctly; check the store", self.place(name));
+        Err(Fault::new(Kind::Outage, why))
+    }
+}
+
+impl Store for BucketStore {
+    fn place(&self, name: &str) -> String {
+        format!("s3://{}/{}", self.bucket, self.key(name)).trim_end_matches('/').to_owned()
+    }
+
+    fn children(&self, dir: &str) -> Result<Vec<String>, Fault> {
+        let prefix = self.key(dir);
+        let name = |key: &String| Some(key.strip_prefix(&prefix)?.trim_end_matches('/').to_owned());
+        let keys = self.s3.list_level(&prefix).map_err(classified)?;
+        let mut names: Vec<String> = keys.iter().filter_map(name).filter(|name| !name.is_empty()).collect();
+        names.sort_unstable();
+        names.dedup();
+        Ok(names)
+    }
+
+    /// It asks for the first key of each. With a delimiter, some stores omit a directory that has
+    /// only further directories.
+    fn subdirectories(&self, dir: &str) -> Result<Vec<String>, Fault> {
+        let prefix = self.key(dir);
+        let mut names = Vec::new();
+        let mut after = None;
+        while let Some(key) = self.s3.next_key(&prefix, after.as_deref()).map_err(classified)? {
+            let name = key.strip_prefix(&prefix).and_then(|rest| rest.split_once('/')).map(|(name, _)| name);
+            names.extend(name.filter(|name| !name.is_empty()).map(str::to_owned));
+            // The zero is the character after the slash.
+            after = Some(name.map_or(key.clone(), |name| format!("{prefix}{name}0")));
+        }
+        Ok(names)
+    }
+
+    /// One listing of all keys takes far fewer requests than one for each directory.
+    fn grandchildren(&self, dir: &str, visit: &mut dyn FnMut(&str, &str)) -> Result<(), Fault> {
+        let prefix = self.key(dir);
+        let listed = self.s3.list(&prefix, |object| {
+            if let Some((child, file)) = object.key.strip_prefix(&prefix).and_then(|it| it.split_once('/')) {
+                visit(child, file);
+            }
+            ControlFlow::Continue(())
+        });
+        listed.map_err(classified)
+    }
+
+    fn read(&self, name: &str) -> Result<Option<Vec<u8>>, Fault> {
+        self.s3.download(&self.key(name), MAX_READ_BYTES, || Ok(Vec::new())).map_err(classified)
+    }
+
+    fn fetch(&self, name: &str, max_bytes: u64) -> Result<Option<Fetched>, Fault> {
+        let fetched = Fetched::staged(name)?;
+        let file =
+            self.s3.download(&self.key(name), max_bytes, || server::private::create_file(&fetched.path));
+        Ok(file.map_err(classified)?.map(|_| fetched))
+    }
+
+    fn put(&self, name: &str, content: &[u8]) -> Result<(), Fault> {
+        self.put_verified(
+            name,
+            |key| self.s3.put(key, content),
+            || Ok(self.read(name)?.as_deref() == Some(content)),
+        )
+    }
+
+    fn put_file(&self, name: &str, from: &Path) -> Result<(), Fault> {
+        let sum = |path: &Path| checksum(path).map_err(|error| Fault::of_file(path, &error));
+        let is_stored = || match self.fetch(name, u64::MAX)? {
+            Some(stored) => Ok(sum(&stored.path)? == sum(from)?),
+            None => Ok(false),
+        };
+        self.put_verified(name, |key| self.s3.upload(key, from), is_stored)
+    }
+
+    fn remove(&self, name: &str) -> Result<(), Fault> {
+        self.s3.delete(&self.key(name)).map_err(classified)
+    }
+}

@@ -1,0 +1,95 @@
+//! The files of a location, which is a `directory` or a prefix in a `bucket`.
+//!
+//! Files are named by their path below the location. The name of a directory is empty, or ends in a
+//! slash.
+//!
+//! Invariant: a file appears only when it is complete and durable, and is never changed.
+
+mod bucket;
+mod directory;
+#[cfg(test)]
+pub(super) mod memory;
+
+pub(super) use bucket::BucketStore;
+
+use super::fault::Fault;
+use super::location::Location;
+use super::s3;
+use console::terminal::exit::Failure;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use tempfile::TempDir;
+
+/// See the module documentation.
+pub(super) trait Store: Send + Sync {
+    /// The path or URL of a file or directory, for messages.
+    fn place(&self, name: &str) -> String;
+
+    /// Whether its directories can be renamed.
+    fn is_local(&self) -> bool {
+        false
+    }
+
+    /// The sorted names of the files and directories in a directory, without slashes.
+    fn children(&self, dir: &str) -> Result<Vec<String>, Fault>;
+
+    /// The names of the directories in a directory that are not empty. There should be few.
+    fn subdirectories(&self, dir: &str) -> Result<Vec<String>, Fault> {
+        let mut names = Vec::new();
+        for name in self.children(dir)? {
+            if !self.children(&format!("{dir}{name}/"))?.is_empty() {
+                names.push(name);
+            }
+        }
+        Ok(names)
+    }
+
+    /// Visits each file in each subdirectory of a directory, with the names of both.
+    fn grandchildren(&self, dir: &str, visit: &mut dyn FnMut(&str, &str)) -> Result<(), Fault> {
+        for child in self.children(dir)? {
+            self.children(&format!("{dir}{child}/"))?.iter().for_each(|file| visit(&child, file));
+        }
+        Ok(())
+    }
+
+    /// The content of a file; `None` if it is missing.
+    fn read(&self, name: &str) -> Result<Option<Vec<u8>>, Fault>;
+
+    /// Makes a file available on this machine, or at least its first `max_bytes`.
+    fn fetch(&self, name: &str, max_bytes: u64) -> Result<Option<Fetched>, Fault>;
+
+    /// Stores a file.
+    fn put(&self, name: &str, content: &[u8]) -> Result<(), Fault>;
+
+    /// Stores a copy of a local file.
+    fn put_file(&self, name: &str, from: &Path) -> Result<(), Fault>;
+
+    /// Removes a file, if it exists.
+    fn remove(&self, name: &str) -> Result<(), Fault>;
+}
+
+/// A local file that has the name of the stored one.
+pub(super) struct Fetched {
+    pub(super) path: PathBuf,
+    /// The directory of a copy, which is removed with this value.
+    _staging: Option<TempDir>,
+}
+
+impl Fetched {
+    /// The place for a copy of a file, in a temporary directory of its own.
+    fn staged(name: &str) -> Result<Fetched, Fault> {
+        let staging = super::staging()?;
+        let path = staging.path().join(name.rsplit('/').next().unwrap_or(name));
+        Ok(Fetched { path, _staging: Some(staging) })
+    }
+}
+
+/// The store of a location, which need not exist.
+pub(super) fn open(location: &Path) -> Result<Arc<dyn Store>, Failure> {
+    Ok(match Location::parse(location)? {
+        Location::Local(path) => Arc::new(directory::DirectoryStore::new(path)),
+        Location::Bucket { bucket, prefix } => {
+            Arc::new(BucketStore::new(s3::Store::from_environment(bucket)?, bucket, prefix))
+        }
+    })
+}
