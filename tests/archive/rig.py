@@ -1,14 +1,19 @@
 """A cluster with transfers across shards, an archiver, and restores. Everything that a case starts ends with it."""
 
 import itertools
+import json
 import os
 import re
-from collections.abc import Iterator
+import time
+from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from random import Random
+from typing import Any
 
 from tests.lab import Cluster, Connection, Node, Process, attempt, memory_directory, quartet_binary, repeating, wait_for, words
+
+from .minio import BUCKET, KEY, SECRET, Minio
 
 ACCOUNTS = [f"account:{number}" for number in range(20)]
 TOTAL = 1_000 * len(ACCOUNTS)
@@ -22,13 +27,20 @@ class Rig(ExitStack):
         self.cluster = Cluster(self, memory_directory())
         self.directory, self.numbers = self.cluster.directory, itertools.count()
         self.location: object = self.directory / "backups"
-        self.environment: dict[str, str] = {}
+        # No credentials of the machine may reach a command.
+        self.environment = {name: "" for name in os.environ if name.startswith("AWS_")}
         # The numbers of the transfers that were acknowledged.
         self.acknowledged: list[int] = []
 
-    def start(self, nodes: int, *options: str) -> list[Node]:
+    def use_minio(self) -> Minio:
+        minio = Minio(self, self.directory)
+        self.environment |= {"AWS_ENDPOINT_URL": minio.endpoint, "AWS_ACCESS_KEY_ID": KEY, "AWS_SECRET_ACCESS_KEY": SECRET}
+        self.location = f"s3://{BUCKET}/shop"
+        return minio
+
+    def start(self, nodes: int, *options: str, **settings: Any) -> list[Node]:
         for _ in range(nodes):
-            self.cluster.define("--shards=8", *options)
+            self.cluster.define("--shards=8", *options, **settings)
         self.cluster.bootstrap()
         self.cluster.wait_for_newest_protocol()
         self.environment["QUARTET_AT"] = ",".join(node.at for node in self.cluster.nodes)
@@ -40,12 +52,31 @@ class Rig(ExitStack):
         assert done.returncode == code, f"{arguments} exited with {done.returncode}:\n{done.stdout}{done.stderr}"
         return done.stdout + done.stderr
 
-    def follow(self, *options: object) -> Process:
+    def spawn(self, *options: object, program: Sequence[object] = (), **environment: str) -> Process:
+        """Starts an archiver. `program` replaces the binary under test."""
+        command = [*(program or [quartet_binary()]), "backup", self.location, "--follow", *options]
+        log = self.directory / f"archiver-{next(self.numbers)}.log"
+        return self.enter_context(Process(command, log, env=os.environ | self.environment | environment))
+
+    def follow(self, *options: object, program: Sequence[object] = (), **environment: str) -> Process:
         """Starts an archiver, and waits for its base."""
-        command = [quartet_binary(), "backup", self.location, "--follow", *options]
-        archiver = self.enter_context(Process(command, self.directory / f"archiver-{next(self.numbers)}.log", env=os.environ | self.environment))
+        archiver = self.spawn(*options, program=program, **environment)
         self.await_output(archiver, "the base is complete")
         return archiver
+
+    def await_failure(self, archiver: Process, reason: str) -> None:
+        assert archiver.wait(LIMIT_S) in (2, 3) and reason in archiver.log.read_text().splitlines()[-1], archiver
+
+    def await_archived(self, node: Node) -> None:
+        """Waits until everything that was acknowledged can be restored."""
+        now = time.time()
+        node.run(("SET", "after", 1))
+        wait_for("the archive to reach this time", lambda: node.metric("restorable_timestamp_seconds") > now, LIMIT_S)
+
+    def doctor(self, node: Node) -> dict[str, str]:
+        """The severity of each kind of finding and note."""
+        report = json.loads(node.get("/admin/doctor"))
+        return {finding["kind"]: finding["severity"] for finding in report["findings"] + report.get("notes", [])}
 
     def await_output(self, process: Process, text: str, times: int = 1) -> None:
         wait_for(f"the output {text!r}", lambda: process.running().log.read_text().count(text) >= times, LIMIT_S)

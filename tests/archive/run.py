@@ -1,6 +1,8 @@
 """Tests `backup --follow` and `restore` with real processes.
 
     QUARTET_BIN=target/debug/quartet python3 -m tests.archive.run [CASE]...
+
+Some cases need root, libfaketime, systemd's tools, or MinIO in target/gate/minio.
 """
 
 import argparse
@@ -12,8 +14,9 @@ import time
 from pathlib import Path
 
 from tests.clients import s3_backups
-from tests.lab import MIB, ROOT, Node, Results, frozen, run_suite, wait_for, words
+from tests.lab import MIB, ROOT, Results, frozen, run_suite, wait_for, words
 
+from . import buckets, mishaps, units
 from .rig import LIMIT_S, Rig
 
 FIXTURE = ROOT / "crates/cli/tests/stored/archive-1"
@@ -54,6 +57,11 @@ def flush(rig: Rig) -> None:
 
 def flush_in_bucket(rig: Rig) -> None:
     use_bucket(rig)
+    flush(rig)
+
+
+def flush_in_minio(rig: Rig) -> None:
+    rig.use_minio()
     flush(rig)
 
 
@@ -157,20 +165,13 @@ def stalled(rig: Rig) -> None:
     shutil.copytree(aside, chain, dirs_exist_ok=True)
     rig.await_output(archiver, "accepts entries again")
     assert "cannot be restored" not in archiver.log.read_text(), archiver.log.read_text()
-    await_archived(node)
+    rig.await_archived(node)
     with frozen(archiver.pid):
-        node.run(*[("SET", "large", bytes(MIB))] * 40)
+        node.run(*[("SET", "large", bytes(MIB))] * 80)
     rig.await_output(archiver, "the base is complete", 2)
     rig.stop(archiver)
     assert "cannot be restored" in archiver.log.read_text() and len(rig.ranges()) == 2
     assert known <= rig.transfers_in(rig.location, "--time", rig.ranges()[0][1])
-
-
-def await_archived(node: Node) -> None:
-    """Waits until everything that was acknowledged can be restored."""
-    now = time.time()
-    node.run(("SET", "after", 1))
-    wait_for("the archive to reach this time", lambda: node.metric("restorable_timestamp_seconds") > now, LIMIT_S)
 
 
 def large(rig: Rig) -> None:
@@ -194,7 +195,7 @@ def large(rig: Rig) -> None:
             with rig.transferring(nodes[0]):
                 rig.await_transfers()
             time.sleep(10)
-    await_archived(nodes[0])
+    rig.await_archived(nodes[0])
     print(f"the archiver's peak memory is {archiver.memory_bytes('VmHWM') // MIB} MiB", flush=True)
     archiver.kill()
     for node in rig.cluster.nodes:
@@ -241,7 +242,8 @@ def stored(rig: Rig) -> None:
         assert client.require("KEYS", "*").leaves() == [b"after"]
 
 
-CASES = {case.__name__: case for case in (flush, stopped_nodes, stored, flush_in_bucket, failures, frozen_node, damage, backlog, stalled, large)}
+OWN_CASES = (flush, stopped_nodes, stored, flush_in_bucket, flush_in_minio, failures, frozen_node, damage, backlog, stalled, large)
+CASES = {case.__name__: case for case in (*OWN_CASES, *mishaps.CASES, *buckets.CASES, *units.CASES)}
 
 
 def main(results: Results) -> None:

@@ -138,7 +138,7 @@ fn external_tests() -> Vec<Step> {
         Step {
             name: "archive",
             tools: &[PYTHON],
-            commands: &["python3 -m tests.archive.run flush stopped_nodes stored"],
+            commands: &["python3 -m tests.archive.run flush stopped_nodes stored empty_successor"],
             ..Step::TEST
         },
         Step {

@@ -159,7 +159,15 @@ fn behaviour() -> Vec<Step> {
         Step { name: "scale", tools: DIFFERENTIAL, commands: &["python3 -m tests.scale.run"], ..OPTIMISED },
         Step {
             name: "archives",
-            tools: &[PYTHON, Tool::Program("node"), Tool::NodeModule("s3rver")],
+            tools: &[
+                PYTHON,
+                Tool::Root,
+                Tool::Program("node"),
+                Tool::NodeModule("s3rver"),
+                Tool::Directory("minio"),
+                Tool::Program("curl"),
+                Tool::Program("systemd-analyze"),
+            ],
             commands: &["env LARGE_MIB=1024 OUTAGE_S=600 LIMIT_S=900 python3 -m tests.archive.run"],
             ..OPTIMISED
         },
