@@ -17,6 +17,13 @@ MANIFEST_HEADER = """\
 # It needs the Secrets quartet-auth and quartet-tls: see docs/operations/kubernetes.md.
 """
 S3 = "backup.enabled=true,backup.s3.url=s3://bucket/prefix,backup.s3.existingSecret=s3"
+BUCKET = "backup.enabled=true,backup.follow.enabled=true,backup.s3.url=s3://bucket"
+# What each source of credentials adds to a pod.
+CREDENTIALS = {
+    "credentialsSecret=s3": "name: AWS_SHARED_CREDENTIALS_FILE",
+    "roleArn=arn:aws:iam::1:role/a": "name: AWS_WEB_IDENTITY_TOKEN_FILE",
+    "serviceAccountName=with-role": "serviceAccountName: with-role",
+}
 DIGEST = f"sha256:{'0' * 64}"
 PLATFORM = (
     f"commonLabels.team=shop,image.digest={DIGEST},serviceAccount.create=true,serviceAccount.annotations.a=b,"
@@ -31,6 +38,7 @@ VARIANTS = [
     MANIFEST_VALUES,
     S3,
     f"{S3},backup.volume.retain=true",
+    *(f"{BUCKET},restore.enabled=true,restore.cluster=a,backup.s3.region=b,backup.s3.{source}" for source in CREDENTIALS),
     f"{S3},restore.enabled=true,restore.name=older",
     f"{S3},backup.follow.enabled=true,networkPolicy.enabled=true",
     f"{S3},backup.follow.enabled=true,restore.enabled=true,restore.time=2027-01-01T14:03:00Z",
@@ -56,6 +64,7 @@ BAD_VALUES = {
     "resources.limits=null": "limits",
     "stopDelaySeconds=50": "terminationGracePeriodSeconds",
     "backup.enabled=true,backup.s3.url=s3://bucket": "backup.s3.existingSecret",
+    f"{BUCKET},backup.s3.credentialsSecret=a,backup.s3.roleArn=arn:b": "only one source",
     "backup.follow.enabled=true": "needs a bucket",
     f"{S3},backup.follow.keepFor=week": "keepFor",
     "backup.volume.retain=always": "retain",
@@ -110,6 +119,13 @@ def test_the_archiver_pauses_for_a_restore() -> None:
     for values, replicas in {"restore.enabled=false": 1, "restore.enabled=true": 0}.items():
         text = render(f"{MANIFEST_VALUES},{S3},backup.follow.enabled=true,{values}", "--show-only=templates/archiver.yaml")
         expect(f"replicas: {replicas}\n" in text and "--keep-for=7d\n" in text, f"the archiver is wrong with {values}")
+
+
+def test_only_the_pods_that_use_the_bucket_get_its_credentials() -> None:
+    for source, part in CREDENTIALS.items():
+        text = render(f"{MANIFEST_VALUES},{BUCKET},restore.enabled=true,restore.cluster=a,backup.s3.{source}")
+        templates = [re.findall(r"templates/(\w+)", it)[0] for it in text.split("\n---\n") if part in it]
+        expect(sorted(templates) == ["archiver", "backup", "restore"] and "--cluster=a\n" in text, f"{templates} have {part!r}")
 
 
 def test_alerts_link_to_their_runbooks() -> None:

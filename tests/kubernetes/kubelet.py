@@ -14,7 +14,7 @@ import signal
 import ssl
 import threading
 import traceback
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from tests.lab import expect
@@ -36,6 +36,11 @@ class Pod:
     is_stopping: bool = False
     is_lost: bool = False
     restarts: int = 0
+
+    def passes_command_probe(self) -> bool:
+        """Runs the command of its readiness probe, if it has one."""
+        probe = self.manifest["spec"]["containers"][0].get("readinessProbe")
+        return not probe or replace(self.container, entry_point=probe["exec"]["command"]).execute().returncode == 0
 
     def probe(self, kind: str) -> int | None:
         """The HTTP status of one of the pod's probes, or None without a response."""
@@ -177,7 +182,7 @@ class Kubelet(threading.Thread):
                 pod.process = Process(pod.container, pod.arguments, self.directory / f"{pod.name}.log")
                 pod.restarts += 1
         elif "startupProbe" not in pod.manifest["spec"]["containers"][0]:
-            pod.has_started = pod.is_ready = True
+            pod.has_started, pod.is_ready = True, pod.passes_command_probe()
         elif not pod.has_started:
             pod.has_started = pod.probe("startupProbe") == 200
         else:

@@ -300,6 +300,10 @@ def test_the_archiver_allows_a_restore_to_before_a_flush(plane: ControlPlane, di
                 before_flush = datetime.now(UTC).isoformat()
                 time.sleep(1)
                 connection.require("FLUSHALL")
+            # The old pod of a rollout stops only after the new one has a base.
+            source.upgrade("backup.follow.keepFor=8d")
+            wait_until("the old archiver to stop", lambda: "stopped" in archiver_output())
+            expect(archiver_output().count("the base is complete") == 2, archiver_output())
             source.upgrade("backup.follow.enabled=false")
             wait_until("the archiver to stop", lambda: len(source.kubelet.pods) == 3)
         with new_release(plane, directory, "copy") as copy:

@@ -156,7 +156,7 @@ backup:
   enabled: false
   schedule: "17 3 * * *"
   keep: 7
-  # Ends a job that hangs, which would block all later ones.
+  # Ends a job that hangs, which would block all later ones. An archiver has as long for its first base.
   timeoutSeconds: 21600
   # Used unless s3.url is set. The chart keeps the claim that it creates.
   volume:
@@ -169,10 +169,20 @@ backup:
   s3:
     # s3://BUCKET/PREFIX
     url: ""
+    region: ""
+    # The credentials need one of the next four values.
     # A Secret whose keys become variables: AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, and optionally
-    # AWS_REGION and AWS_ENDPOINT_URL.
+    # AWS_REGION and AWS_ENDPOINT_URL. With one of the other three, it may have only the last two.
     existingSecret: ""
+    # A Secret with an AWS credentials file in the key `credentials`. You can renew it at any time.
+    credentialsSecret: ""
+    # A role to assume with the pod's service account token. The role must trust the cluster's OIDC issuer.
+    roleArn: ""
+    # An existing service account for the pods that use the bucket, instead of that of the nodes. On
+    # EKS, IRSA or Pod Identity can give it a role.
+    serviceAccountName: ""
   # Runs an archiver, so that any time can be restored. It needs s3.url, and not `enabled` above.
+  # After you disable it, run `quartet settings --archive off`.
   follow:
     enabled: false
     keepFor: 7d
@@ -190,6 +200,8 @@ restore:
   name: ""
   # A time to restore from the archive in that location, such as "2027-01-01T14:03:00Z".
   time: ""
+  # The ID of the cluster to restore, if the location has the data of several. Empty selects the newest.
+  cluster: ""
 
 # For the Prometheus Operator. The job is named quartet, as the alerts in packaging/monitoring
 # expect.

@@ -276,21 +276,75 @@ resources:
   persistentVolumeClaim:
     claimName: {{ .Values.backup.volume.existingClaim | default (printf "%s-backups" (include "quartet.name" .)) }}
   {{- end }}
+{{- with .Values.backup.s3 }}
+{{- if and .url .credentialsSecret }}
+- name: s3-credentials
+  secret:
+    secretName: {{ .credentialsSecret }}
+    defaultMode: 0440
+    items:
+      - key: credentials
+        path: credentials
+{{- else if and .url .roleArn }}
+- name: s3-credentials
+  projected:
+    defaultMode: 0440
+    sources:
+      - serviceAccountToken:
+          audience: sts.amazonaws.com
+          path: token
+{{- end }}
+{{- end }}
 {{- end }}
 
-{{/* The fields that the containers of both jobs share. It ends inside volumeMounts. */}}
+{{/* The service account of the pods that use the location of the backups. */}}
+{{- define "quartet.backupAccount" -}}
+{{ .Values.backup.s3.serviceAccountName | default (include "quartet.serviceAccount" .) }}
+{{- end }}
+
+{{/* The variables that lead to the bucket's credentials, apart from those of existingSecret. */}}
+{{- define "quartet.s3Variables" -}}
+{{- with .Values.backup.s3 }}
+{{- if and .url .region }}
+- name: AWS_REGION
+  value: {{ .region | quote }}
+{{- end }}
+{{- if and .url .credentialsSecret }}
+- name: AWS_SHARED_CREDENTIALS_FILE
+  value: /etc/quartet/s3/credentials
+{{- else if and .url .roleArn }}
+- name: AWS_ROLE_ARN
+  value: {{ .roleArn | quote }}
+- name: AWS_WEB_IDENTITY_TOKEN_FILE
+  value: /etc/quartet/s3/token
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* The fields that the containers of the jobs and the archiver share. It ends inside volumeMounts. */}}
 {{- define "quartet.backupContainer" -}}
+{{- $s3 := .Values.backup.s3 -}}
+{{- if and $s3.url (not (or $s3.existingSecret $s3.credentialsSecret $s3.roleArn $s3.serviceAccountName)) }}
+{{- fail "backup.s3.url needs credentials; set backup.s3.existingSecret, credentialsSecret, roleArn or serviceAccountName" }}
+{{- else if and $s3.credentialsSecret $s3.roleArn }}
+{{- fail "the bucket can have only one source of credentials; set backup.s3.credentialsSecret or backup.s3.roleArn" }}
+{{- end -}}
 {{ include "quartet.container" . }}
 resources:
   {{- toYaml .Values.backup.resources | nindent 2 }}
-{{- if .Values.backup.s3.url }}
+{{- if and $s3.url $s3.existingSecret }}
 envFrom:
   - secretRef:
-      name: {{ required "backup.s3.url needs credentials; set backup.s3.existingSecret" .Values.backup.s3.existingSecret }}
+      name: {{ $s3.existingSecret }}
 {{- end }}
 volumeMounts:
   - name: backups
-    mountPath: {{ .Values.backup.s3.url | empty | ternary "/backups" "/tmp" }}
+    mountPath: {{ $s3.url | empty | ternary "/backups" "/tmp" }}
+  {{- if and $s3.url (or $s3.credentialsSecret $s3.roleArn) }}
+  - name: s3-credentials
+    mountPath: /etc/quartet/s3
+    readOnly: true
+  {{- end }}
 {{- end }}
 
 {{/* The ports to open, as YAML. Values for chart 0.1.0 may use 26379 for another port. */}}

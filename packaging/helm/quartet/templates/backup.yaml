@@ -17,7 +17,7 @@ spec:
           labels:
             {{- include "quartet.podLabels" (list $ "backup") | nindent 12 }}
         spec:
-          {{- include "quartet.pod" (list $ (include "quartet.serviceAccount" .)) | nindent 10 }}
+          {{- include "quartet.pod" (list $ (include "quartet.backupAccount" .)) | nindent 10 }}
           restartPolicy: Never
           containers:
             - name: backup
@@ -29,6 +29,9 @@ spec:
                 {{- include "quartet.adminOptions" . | splitList " " | toYaml | nindent 16 }}
               env:
                 {{- include "quartet.adminVariables" (list $ (printf "%s.$(POD_NAMESPACE).svc.%s" $name .Values.clusterDomain)) | nindent 16 }}
+                {{- with include "quartet.s3Variables" . | trim }}
+                {{- . | nindent 16 }}
+                {{- end }}
               {{- include "quartet.backupContainer" . | nindent 14 }}
                 {{- include "quartet.adminMounts" . | nindent 16 }}
           volumes:

@@ -21,7 +21,7 @@ spec:
       labels:
         {{- include "quartet.podLabels" (list $ "restore") | nindent 8 }}
     spec:
-      {{- include "quartet.pod" (list $ (include "quartet.serviceAccount" .)) | nindent 6 }}
+      {{- include "quartet.pod" (list $ (include "quartet.backupAccount" .)) | nindent 6 }}
       {{- with .Values.affinity }}
       affinity:
         {{- toYaml . | nindent 8 }}
@@ -36,6 +36,13 @@ spec:
             {{- with .Values.restore.time }}
             - --time={{ . }}
             {{- end }}
+            {{- with .Values.restore.cluster }}
+            - --cluster={{ . }}
+            {{- end }}
+          {{- with include "quartet.s3Variables" . | trim }}
+          env:
+            {{- . | nindent 12 }}
+          {{- end }}
           {{- include "quartet.backupContainer" . | nindent 10 }}
             - name: data
               mountPath: /var/lib/quartet
