@@ -40,8 +40,8 @@ fn is_newly_restored(survey: &Survey) -> bool {
 fn behind(survey: &Survey) -> Option<Finding> {
     // Nodes of release 0.3.0 show only the restorable time.
     let expects = |status: &&Status| status.archive.is_some() || status.process.restorable_age_s.is_some();
-    let processes: Vec<ProcessStatus> =
-        survey.statuses.values().filter(expects).map(|status| status.process).collect();
+    let processes: Vec<&ProcessStatus> =
+        survey.statuses.values().filter(expects).map(|status| &status.process).collect();
     let restorable_age_s = processes.iter().filter_map(|process| process.restorable_age_s).min();
     let archiver_age_s = processes.iter().filter_map(|process| process.archiver_age_s).max();
     let uptime_s = processes.iter().map(|process| process.uptime_s).max()?;
