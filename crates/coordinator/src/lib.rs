@@ -196,7 +196,7 @@ impl Coordinator {
             unlocked: Vec::new(),
             watermarks: Watermarks::default(),
             heard: HeardTimes::default(),
-            precedence: Precedence::new(options.node_seed, options.has_siblings),
+            precedence: Precedence::new(Some(me.node()), options.node_seed, options.has_siblings),
             stepped_down: SteppedDown::default(),
             known_times: KnownTimes::default(),
             script_paths: ScriptPaths::default(),

@@ -91,6 +91,13 @@ pub(crate) fn bulk<'a>(content: impl Into<Piece<'a>>) -> Reply {
     Reply::Bulk(content.into().to_bytes())
 }
 
+/// The elements in these replies.
+pub(crate) fn names_in<'a>(replies: impl Iterator<Item = &'a Reply>) -> Vec<bytes::Bytes> {
+    replies
+        .filter_map(|reply| if let Reply::Bulk(name) = reply { Some(name.clone()) } else { None })
+        .collect()
+}
+
 pub(crate) fn too_large(max_bytes: usize) -> Reply {
     Reply::error(format!(
         "ERR the answer would be larger than {max_bytes} bytes; ask for a part, with a range, a count or a scan"

@@ -100,4 +100,4 @@ mod writer;
 pub use apply::{Applied, apply, apply_reporting, flush_copy};
 pub use growth::grows;
 pub use read::read;
-pub use report::{Event, Report};
+pub use report::{Event, Listing, Report};

@@ -89,14 +89,25 @@ pub(crate) enum Role {
 pub struct Report {
     changes: Vec<(Bytes, Role)>,
     lists_events: bool,
-    has_changes: bool,
+    count: u32,
+    listing: Option<Box<Listing>>,
+}
+
+/// What one write has changed, for a caller that cannot tell from the write itself.
+#[derive(Debug, Default)]
+pub struct Listing {
+    /// The keys, if they were asked for. They may be repeated.
+    pub keys: Option<Vec<Bytes>>,
+    /// The members that a pop or a range removal has removed. `None` if they were too many.
+    pub removed: Option<Vec<Bytes>>,
+    max_removed: usize,
 }
 
 impl Report {
     /// An empty report. Unless it lists events, it allocates nothing for them.
     #[inline]
     pub fn new(lists_events: bool) -> Report {
-        Report { changes: Vec::new(), lists_events, has_changes: false }
+        Report { changes: Vec::new(), lists_events, count: 0, listing: None }
     }
 
     /// Whether it lists events.
@@ -107,7 +118,10 @@ impl Report {
 
     #[inline]
     pub(crate) fn add(&mut self, key: &[u8], role: Role) {
-        self.has_changes = true;
+        self.count = self.count.saturating_add(1);
+        if let Some(Listing { keys: Some(keys), .. }) = self.listing.as_deref_mut() {
+            keys.push(Bytes::copy_from_slice(key));
+        }
         if self.lists_events || matches!(role, Role::Transient) {
             self.changes.push((Bytes::copy_from_slice(key), role));
         }
@@ -116,7 +130,35 @@ impl Report {
     /// Whether any key was created or deleted, or had an event. A plain SET counts only if events
     /// are listed.
     pub fn has_changes(&self) -> bool {
-        self.has_changes
+        self.count > 0
+    }
+
+    /// A number that grows with each such change.
+    pub fn count(&self) -> u32 {
+        self.count
+    }
+
+    /// Lists what the next write changes: up to this many members that it does not name, and with
+    /// `has_keys` its keys.
+    pub fn begin_listing(&mut self, max_removed: usize, has_keys: bool) {
+        let listing = Listing { keys: has_keys.then(Vec::new), removed: Some(Vec::new()), max_removed };
+        self.listing = Some(Box::new(listing));
+    }
+
+    /// Takes what was listed since `begin_listing`.
+    pub fn end_listing(&mut self) -> Listing {
+        self.listing.take().map(|listing| *listing).unwrap_or_default()
+    }
+
+    /// Whether this many removed members fit in the listing.
+    pub(crate) fn lists_members(&self, count: usize) -> bool {
+        self.listing.as_ref().is_some_and(|listing| count <= listing.max_removed)
+    }
+
+    pub(crate) fn note_removed(&mut self, members: Option<Vec<Bytes>>) {
+        if let Some(listing) = &mut self.listing {
+            listing.removed = members;
+        }
     }
 
     /// The keys that were absent before and after a write, and had a value in between.

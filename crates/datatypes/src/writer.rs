@@ -8,6 +8,7 @@
 //! entries of peer protocol 13 keep their effect.
 
 use crate::report::{Event, Report, Role, Transfer};
+use bytes::Bytes;
 use proto::hlc::Timestamp;
 use std::ops::Deref;
 use storage::state::{Collection, Edited, Item, ShardState, Text, TextEditor, Value};
@@ -151,6 +152,13 @@ impl<'a> Writer<'a> {
             }
         }
         result
+    }
+
+    /// Reports that the write is about to remove `count` members which it does not name. `members` is
+    /// called only if the report lists them.
+    pub(crate) fn note_removed(&mut self, count: usize, members: impl FnOnce(&ShardState) -> Vec<Bytes>) {
+        let members = self.report.lists_members(count).then(|| members(self.state));
+        self.report.note_removed(members);
     }
 
     /// Reports the event of an edit, if only the edit could determine it.

@@ -2,19 +2,21 @@
 
 use bytes::Bytes;
 use datatypes::keys::summary_of;
+use proto::conflict_record::Loss;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex, Term};
-use proto::log_entry::LogEntry;
+use proto::log_entry::{EntryAction, LogEntry};
 use proto::outcome::Outcome;
+use proto::reply::Reply;
 use proto::tentative::Dot;
 use proto::watch::ItemSummary;
 use proto::wire::Wire;
 use shard::arbitration::Verdict;
-use shard::{Applied, BatchProgress, StateMachine};
+use shard::{Applied, BatchProgress, ShardMachine, StateMachine};
 use storage::state::Item;
 
 /// An entry that a replica applied.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct AppliedEntry {
     /// The group.
     pub group: GroupId,
@@ -38,6 +40,16 @@ pub struct AppliedEntry {
     pub has_short_hashes: bool,
     /// Histories up to this time may have been compacted.
     pub compacted: Timestamp,
+    /// Histories up to this time may have been compacted or dropped.
+    pub horizon: Timestamp,
+    /// Its time, and the commit time of its writes, which is earlier for a cross-shard request.
+    pub at: Timestamp,
+    /// See `at`.
+    pub committed: Timestamp,
+    /// Whether its transaction did not run, because a watched key had changed.
+    pub is_aborted: bool,
+    /// What its tentative write has lost.
+    pub losses: Vec<Loss>,
 }
 
 /// A key as an entry has left it.
@@ -56,34 +68,20 @@ pub struct KeyAfterEntry {
 }
 
 impl KeyAfterEntry {
-    /// Reads these keys from a state that has just applied the entry.
-    pub(crate) fn read(
-        machine: &StateMachine,
-        keys: Vec<Bytes>,
-        entry: Option<&LogEntry>,
-        result: &Applied,
-    ) -> Vec<KeyAfterEntry> {
-        let Some(shard) = machine.as_shard() else { return Vec::new() };
-        let applied = machine.last();
-        let committed = match (result, entry) {
-            (Applied::Batch(BatchProgress::Applied(_, at)), _)
-            | (_, Some(LogEntry::Decided { committed: Some(at), .. })) => *at,
-            _ => applied,
-        };
-        let read = |key: Bytes| {
-            let value = shard.state().get(&key).map(|item| item.to_item());
-            let item = value.as_ref().map(|item| (item.version, summary_of(item.view())));
-            KeyAfterEntry { key, committed, applied, item, value }
-        };
-        keys.into_iter().map(read).collect()
+    fn read(shard: &ShardMachine, key: Bytes, committed: Timestamp) -> KeyAfterEntry {
+        let value = shard.state().get(&key).map(|item| item.to_item());
+        let item = value.as_ref().map(|item| (item.version, summary_of(item.view())));
+        KeyAfterEntry { key, committed, applied: shard.last(), item, value }
     }
 }
 
 impl AppliedEntry {
-    /// The record of an entry that is first at its index.
-    pub(crate) fn of(
+    /// The record of an entry that is first at its index, and that a state has just applied. It may
+    /// have changed these `keys`.
+    pub fn of(
         (group, index, term): (GroupId, LogIndex, Term),
-        data: Bytes,
+        (data, entry): (Bytes, Option<&LogEntry>),
+        (machine, keys): (&StateMachine, Vec<Bytes>),
         applied: &Applied,
     ) -> AppliedEntry {
         let fresh = matches!(
@@ -92,20 +90,40 @@ impl AppliedEntry {
                 | Applied::Finished { outcome: Some(_), .. }
                 | Applied::Batch(BatchProgress::Prepared | BatchProgress::Applied(..))
         );
-        let data = Some(data);
-        let decision = Decision::of(applied);
-        AppliedEntry {
-            group,
-            index,
-            offset: 0,
-            term,
-            data,
+        let at = machine.last();
+        let committed = match (applied, entry) {
+            (Applied::Batch(BatchProgress::Applied(_, at)), _)
+            | (_, Some(LogEntry::Decided { committed: Some(at), .. })) => *at,
+            _ => at,
+        };
+        let record = AppliedEntry {
+            data: Some(data),
             fresh,
-            decision,
-            keys: Vec::new(),
-            has_reply: false,
-            has_short_hashes: false,
-            compacted: Timestamp::ZERO,
+            decision: Decision::of(applied),
+            at,
+            committed,
+            ..AppliedEntry::restored(group, index, term)
+        };
+        let Some(shard) = machine.as_shard() else { return record };
+        let has_watches = matches!(entry, Some(LogEntry::Write { action: EntryAction::Atomic(it), .. }) if !it.watches.is_empty());
+        AppliedEntry {
+            keys: keys.into_iter().map(|key| KeyAfterEntry::read(shard, key, committed)).collect(),
+            has_reply: AppliedEntry::finds_reply(shard, entry),
+            has_short_hashes: shard.has_short_hashes(),
+            compacted: shard.arbitration().compacted(),
+            horizon: shard.arbitration().horizon(),
+            is_aborted: has_watches
+                && matches!(
+                    applied,
+                    Applied::Write { outcome: Outcome::Done { reply: Reply::NilArray, .. }, .. }
+                ),
+            losses: shard
+                .conflict_records()
+                .iter()
+                .filter(|it| it.at == at)
+                .map(|it| it.loss.clone())
+                .collect(),
+            ..record
         }
     }
 
@@ -117,29 +135,15 @@ impl AppliedEntry {
     }
 
     /// Whether a state machine has a reply for the request ID of this entry's tentative write.
-    pub(crate) fn finds_reply(machine: &StateMachine, entry: Option<&LogEntry>) -> bool {
-        let (Some(shard), Some(LogEntry::Tentative { operation, .. })) = (machine.as_shard(), entry) else {
-            return false;
-        };
+    fn finds_reply(shard: &ShardMachine, entry: Option<&LogEntry>) -> bool {
+        let Some(LogEntry::Tentative { operation, .. }) = entry else { return false };
         let outcome = operation.client.as_ref().and_then(|id| shard.dedup().ids().repeated(id));
         matches!(outcome, Some(Outcome::Done { .. }))
     }
 
     /// The record of a snapshot that has replaced all entries up to this one.
     pub(crate) fn restored(group: GroupId, index: LogIndex, term: Term) -> AppliedEntry {
-        AppliedEntry {
-            group,
-            index,
-            offset: 0,
-            term,
-            data: None,
-            fresh: false,
-            decision: None,
-            keys: Vec::new(),
-            has_reply: false,
-            has_short_hashes: false,
-            compacted: Timestamp::ZERO,
-        }
+        AppliedEntry { group, index, term, ..AppliedEntry::default() }
     }
 
     /// Its index and offset, which order the entries of a group.

@@ -3,7 +3,7 @@
 //! After about a second of estimated work, a group leaves its remaining entries to the next flush.
 //! So a replica that catches up on slow commands still serves requests and writes snapshots.
 
-use crate::applied_entry::{AppliedEntry, KeyAfterEntry};
+use crate::applied_entry::AppliedEntry;
 use crate::execution::slow_command;
 use crate::reads::reading;
 use crate::state_digests::EVERY_ENTRIES;
@@ -20,7 +20,7 @@ use proto::outcome::Lookups;
 use proto::peer::{ConsensusEntry, EntryKind, Message, RejectReason, RejectedRequest};
 use proto::timing::Execution;
 use proto::two_phase::TwoPhaseStep;
-use shard::{Applied, BatchProgress, ShardMachine, StateMachine};
+use shard::{Applied, BatchProgress, StateMachine};
 use std::any::Any;
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -186,20 +186,14 @@ impl Group {
             self.capture_point_in_time(place.index, entry.as_deref(), ctx);
         }
         if let (Some(recorded), Some((data, keys))) = (&mut self.recorded, data) {
-            let keys = KeyAfterEntry::read(&self.machine, keys, entry.as_deref(), &applied);
             let Place { index, term, offset } = place;
-            recorded.push(AppliedEntry {
-                offset,
-                keys,
-                has_reply: AppliedEntry::finds_reply(&self.machine, entry.as_deref()),
-                has_short_hashes: self.machine.as_shard().is_some_and(ShardMachine::has_short_hashes),
-                compacted: self
-                    .machine
-                    .as_shard()
-                    .map(|shard| shard.arbitration().compacted())
-                    .unwrap_or_default(),
-                ..AppliedEntry::of((self.id, index, term), data, &applied)
-            });
+            let record = AppliedEntry::of(
+                (self.id, index, term),
+                (data, entry.as_deref()),
+                (&self.machine, keys),
+                &applied,
+            );
+            recorded.push(AppliedEntry { offset, ..record });
         }
         self.notify(applied, execution, ctx);
     }

@@ -370,6 +370,14 @@ planted! {
     StrongOvertakesWeak,
     /// A strong write of an element counts for all elements of a key that has no history.
     ElementMarksKey,
+/// A strong pop or range removal counts for all members.
+PopWritesAllMembers,
+/// A strong write of the expiry counts for the value too.
+ExpiryWritesValue,
+/// A write inherits the lifetime of a value whose deletion it follows.
+DeletedLifetimeInherited,
+/// A weak expiry that arrives late removes what was written strongly after its deadline.
+LateExpiryApplies,
     /// A weak change of the expiry supersedes an older SET or DEL.
     RenewalSupersedesValue,
     /// A session that has made no causal request waits for its dots until the deadline.

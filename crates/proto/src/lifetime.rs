@@ -36,6 +36,21 @@ pub struct Details {
     /// It is encoded after the other fields.
     #[serde(skip)]
     pub heard: Option<Heard>,
+    /// What an origin adds from protocol 16 on. A write without it keeps the rules of protocol 15.
+    /// It is encoded last.
+    #[serde(skip)]
+    pub renewal: Option<Renewal>,
+}
+
+/// What a write has done to the expiry of the value that its origin saw.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Renewal {
+    /// Nothing.
+    None,
+    /// `EXPIRE … NX` has given the value an expiry. The log evaluates that condition again.
+    Conditional,
+    /// It has set or removed the expiry.
+    Unconditional,
 }
 
 impl Details {
@@ -53,7 +68,7 @@ impl Details {
 pub struct Lifetime {
     /// The key's expiry after the write, in milliseconds since the Unix epoch.
     pub until_ms: Option<u64>,
-    /// The later write that has set `until_ms`, if one has.
+    /// The latest write that has set `until_ms` without a condition, if one has.
     pub renewed_by: Option<Stamp>,
 }
 

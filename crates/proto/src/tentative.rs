@@ -12,7 +12,7 @@
 
 use crate::hlc::Timestamp;
 use crate::ids::{GroupId, NodeId};
-use crate::lifetime::{Details, Found, Lifetime};
+use crate::lifetime::{Details, Found, Lifetime, Renewal};
 use crate::limits::PROMPT_WRITE_MS;
 use crate::log_entry::ClientRequestId;
 use crate::ops::Write;
@@ -276,7 +276,33 @@ impl Operation {
 
     /// Whether it changes the expiry of a value that its origin saw.
     pub fn is_renewal(&self) -> bool {
-        self.found().is_some() && self.writes().any(Write::changes_only_expiry)
+        self.found().is_some() && self.sets_expiry()
+    }
+
+    /// Whether it has changed an expiry at its origin, other than by replacing the value.
+    pub fn sets_expiry(&self) -> bool {
+        self.renewal().map_or_else(|| self.writes().any(Write::changes_only_expiry), |it| it != Renewal::None)
+    }
+
+    /// What it has done to the expiry at its origin. `None` for a write of protocol 15 or earlier.
+    pub fn renewal(&self) -> Option<Renewal> {
+        self.details.as_ref()?.renewal
+    }
+
+    /// Whether the rule of parts resolves it (`Versions::PARTS`).
+    pub fn has_parts(&self) -> bool {
+        self.renewal().is_some()
+    }
+
+    /// The deadline of its last command that has one, if none has taken effect at its origin. In the
+    /// log it may.
+    pub fn unforeseen_deadline_ms(&self) -> Option<u64> {
+        self.writes().rev().filter(|_| self.renewal() == Some(Renewal::None)).find_map(Write::deadline_ms)
+    }
+
+    /// Whether, with this lifetime, it may leave a value that has expired by this time.
+    pub fn ends_by(&self, lifetime: Lifetime, ms: u64) -> bool {
+        lifetime.is_over_at(ms) || self.unforeseen_deadline_ms().is_some_and(|at_ms| at_ms <= ms)
     }
 
     /// Whether, with this lifetime, it continues a value that may expire in the log before the
@@ -313,6 +339,7 @@ enum Additions<Id, D> {
     Id(Id),
     Details(Option<Id>, D),
     Heard(Option<Id>, D, Heard),
+    Parts(Option<Id>, D, Heard, Renewal),
 }
 
 impl From<StoredOperation> for Operation {
@@ -326,6 +353,11 @@ impl From<StoredOperation> for Operation {
                 details.heard = Some(heard);
                 (client, Some(details))
             }
+            Additions::Parts(client, mut details, heard, renewal) => {
+                details.heard = Some(heard);
+                details.renewal = Some(renewal);
+                (client, Some(details))
+            }
         };
         Operation { dot, predecessor, time, seen, held, dep_hlc, dots, client, details, write }
     }
@@ -337,9 +369,10 @@ impl Serialize for Operation {
         let additions = match (client.as_ref(), details) {
             (None, None) => Additions::None,
             (Some(client), None) => Additions::Id(client),
-            (client, Some(details)) => match details.heard {
-                Some(heard) => Additions::Heard(client, details, heard),
-                None => Additions::Details(client, details),
+            (client, Some(details)) => match (details.heard, details.renewal) {
+                (Some(heard), Some(renewal)) => Additions::Parts(client, details, heard, renewal),
+                (Some(heard), None) => Additions::Heard(client, details, heard),
+                (None, _) => Additions::Details(client, details),
             },
         };
         (dot, predecessor, time, seen, held, dep_hlc, dots, additions, write).serialize(serializer)

@@ -79,7 +79,7 @@ impl ShardMachine {
         operation: &Operation,
     ) -> Option<(Bytes, KeptValue)> {
         let is_late = self.followed.wants_expiries()
-            && operation.lifetime()?.is_over_at(at.wall_ms())
+            && operation.ends_by(operation.lifetime()?, at.wall_ms())
             && !operation.replaces_value();
         let key = single_key(&operation.write).filter(|_| is_late)?;
         Some((Bytes::copy_from_slice(key), KeptValue::before_entry(self, key, at)?))

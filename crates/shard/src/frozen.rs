@@ -6,7 +6,7 @@
 //! slots pass through the pieces of which files and transfers consist, and indexes are rebuilt as
 //! after a restart. A state that differs is not installed.
 
-use crate::arbitration::{Arbitration, LaterParts, MixedParts};
+use crate::arbitration::{Arbitration, LaterParts, MixedParts, StoredParts};
 use crate::batch::Batches;
 use crate::bookkeeping::AppliedQuota;
 use crate::change_history::{Account, ChangeHistory, StoredChangeHistory};
@@ -39,7 +39,8 @@ const MAX_COUNTED_BYTES: u64 = 1 << 44;
 /// The snapshot encoding of a shard's state outside its slots. It is followed by the list of
 /// origins, the transactions without a sequencer, the batches, the history of changes, the staged
 /// values, what the shard has gained with its quota, its filters, its stage of migration, the
-/// version of its rules, the filters for hints, and what arbitration has gained with those rules.
+/// version of its rules, the filters for hints, and what arbitration has gained with the rules of
+/// protocols 15 and 16.
 /// Trailing parts that a shard does not use are omitted, so earlier tables end before them.
 #[derive(Deserialize)]
 struct ShardTables {
@@ -67,10 +68,12 @@ impl ShardTables {
         };
         let (accounts, rest) = optional::<Vec<Account>>(rest)?;
         let (migration, rest) = optional::<Stage>(rest)?;
-        let ((rules, of_hints, mixed), _) = optional::<(u8, Option<Rows>, MixedParts<'_>)>(rest)?;
+        let ((rules, of_hints, mixed), rest) = optional::<(u8, Option<Rows>, MixedParts<'_>)>(rest)?;
+        let (parts, _) = optional::<(Timestamp, Vec<StoredParts>)>(rest)?;
         (self.dedup.ids.restore(Some((ids, of_clients)))
             && self.arbitration.restore(later)
             && self.arbitration.restore_mixed(rules, filters.seed(), mixed)
+            && self.arbitration.restore_parts(parts)
             && filters.restore(of_hints.unwrap_or_default()))
         .then_some((quota, filters, accounts, migration))
     }
@@ -202,6 +205,9 @@ impl StateMachine {
             if arbitration.rules() > 0 {
                 let of_hints = with_filters.then(|| filters.rows_of_hints());
                 parts.push(&(arbitration.rules(), of_hints, arbitration.mixed_parts()), true);
+            }
+            if arbitration.has_parts() {
+                parts.push(&arbitration.stored_parts(), true);
             }
         }
         Bytes::from(parts.bytes).slice(..parts.needed)

@@ -358,6 +358,11 @@ impl StateMachine {
 }
 
 impl ShardMachine {
+    /// The conflict records that `StateMachine::take_tally` has not taken yet.
+    pub fn conflict_records(&self) -> &[ConflictRecord] {
+        &self.tally.conflict_records
+    }
+
     /// Its keys.
     pub fn state(&self) -> &ShardState {
         &self.state

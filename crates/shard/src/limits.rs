@@ -41,6 +41,12 @@ pub(crate) const MAX_WATCHED_ABSENT_BYTES: usize = 8 * 1024 * 1024;
 /// A shard's leader tracks an absent key for `WATCH` for at least this long, unless it reaches
 /// [`MAX_WATCHED_ABSENT_BYTES`].
 pub(crate) const WATCHED_ABSENT_RETENTION_MS: u64 = 5 * 60 * 1_000;
+/// A strong pop or range removal of more members than this counts as a write of all members. This
+/// is part of the log's semantics.
+pub const MAX_MARKED_MEMBERS: usize = 4_096;
+/// A weak deletion or range removal that has concurrent writes is superseded if it would have to
+/// compare more elements than this with them. This is part of the log's semantics.
+pub(crate) const MAX_COMPARED_ELEMENTS: usize = 262_144;
 /// Superseded writes in the conflict log of one shard. Beyond that it drops the oldest.
 pub const MAX_CONFLICTS: usize = 1_024;
 /// Bytes of the superseded writes in the conflict log of one shard. Beyond that it drops the

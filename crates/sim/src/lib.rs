@@ -15,6 +15,7 @@
 //! * `disasters`: backup, restore and forced recovery.
 //! * `drills`: experiments that bound the bytes and waiting times of cross-shard requests.
 //! * `endurance`: fixed cases in which applications run through an outage of minutes.
+//! * `miniature`: worlds of one key, which try the rule for weak writes on every command.
 //! * `checkers`: the invariants.
 //! * `runner`: the phases of a run, batches, shrinking and the command line.
 //! * `trace`, `coverage`: the record of a run, and counts of what it reached.
@@ -31,6 +32,7 @@ pub mod disasters;
 pub mod drills;
 pub mod endurance;
 pub mod faults;
+pub mod miniature;
 pub mod params;
 pub mod runner;
 pub mod stories;

@@ -6,6 +6,7 @@ mod endurance;
 mod excuses;
 mod fast_paths;
 mod frontend;
+mod miniature;
 mod partitions;
 mod planted_stories;
 mod same_seed;

@@ -15,4 +15,7 @@ mod stable;
 mod tentative;
 
 pub use stable::{StableContext, StableReads};
-pub use tentative::{Groups, Shard, Tentative, TentativeContext, Weak, WeakRequest, skip_released_numbers};
+pub use tentative::{
+    Draft, Groups, Renewals, Shard, Tentative, TentativeContext, Trial, Weak, WeakRequest,
+    skip_released_numbers,
+};

@@ -82,6 +82,8 @@ pub(crate) enum Reason {
     FullSession,
     /// The resolution of this node's weak writes of its keys (`precedence`).
     OwnWrites,
+    /// The same if this node holds all those writes, and their shards can commit.
+    Backlog,
     /// Room in its session for the dots that its completed attempt has observed.
     SessionRoom,
     /// Enough replicas for its WAIT.
@@ -96,7 +98,7 @@ pub(crate) enum Reason {
 
 impl Reason {
     /// The reasons that depend on the level, so that the next ladder step may not have them.
-    pub(crate) const WEAK_WRITES: RangeInclusive<Reason> = Reason::Dependencies..=Reason::OwnWrites;
+    pub(crate) const WEAK_WRITES: RangeInclusive<Reason> = Reason::Dependencies..=Reason::Backlog;
     /// The reasons of the requests with a `Task`.
     pub(crate) const TASKS: RangeInclusive<Reason> = Reason::Replicas..=Reason::Changes;
 
@@ -122,6 +124,10 @@ impl Reason {
             // The write was applied, but success must not be reported without the matching session.
             Reason::SessionRoom => Failure::unknown(),
             Reason::Order | Reason::Returned | Reason::OwnWrites => no_quorum(),
+            Reason::Backlog => Failure::new(
+                ErrorKind::Retry,
+                "this node has not yet delivered its earlier causal or eventual writes of these keys; nothing was applied: retry in a moment",
+            ),
             // A task has a reply for its timeout, so this is only for one that is cut off.
             Reason::Replicas | Reason::Element | Reason::SubRequest | Reason::Changes => no_quorum(),
         }

@@ -67,8 +67,7 @@ impl Coordinator {
             self.precedence.look_up(&mut plan.wait, &plan.operations, arrival, now, routing);
             // If the session blocks the request anyway, passing this node's writes gains nothing.
             let never_passes = schedule.ends_weak() || wait.is_some() && session.is_causal;
-            let ends = self.precedence.await_writes(&mut plan.wait, now, until, never_passes);
-            wait = wait.or(ends.map(|ends| (Reason::OwnWrites, ends)));
+            wait = wait.or(self.precedence.await_writes(&mut plan.wait, now, until, never_passes));
         }
         let Some((reason, ends)) = wait else {
             if let Some(unfolded) = plan.unfolded.take() {

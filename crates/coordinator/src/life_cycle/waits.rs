@@ -78,7 +78,11 @@ impl Waits {
             State::Queued | State::Parked(Reason::Order) => Some(WaitCause::Connection),
             State::Parked(Reason::ChannelRoom(_) | Reason::Protocol) => Some(WaitCause::Quorum),
             State::Parked(
-                Reason::Dependencies | Reason::FullSession | Reason::OwnWrites | Reason::SessionRoom,
+                Reason::Dependencies
+                | Reason::FullSession
+                | Reason::OwnWrites
+                | Reason::Backlog
+                | Reason::SessionRoom,
             ) => Some(WaitCause::Session),
             State::Parked(Reason::Returned) | State::Sent => self.obstacle,
             State::Parked(Reason::Replicas | Reason::Element | Reason::SubRequest | Reason::Changes) => None,

@@ -7,9 +7,10 @@
 //! * A session that has made no causal request still joins the dots of what it reads, so that it
 //!   normally sees causes before their effects.
 //!
-//! Such a client must need only a quorum. So either wait ends after half of the request's time. It
-//! does not begin if the origin is unreachable, or if an earlier wait for it has failed and that
-//! write is still unresolved. `events` connects all this to the coordinator.
+//! Such a client must need only a quorum. A write that this node itself holds needs no more than
+//! that, so a request never passes one of its keys. Any other wait ends after half of the request's
+//! time. It does not begin if the origin is unreachable, or if an earlier wait for it has failed and
+//! that write is still unresolved. `events` connects all this to the coordinator.
 //!
 //! Invariant: without weak writes, every table here is empty.
 
@@ -17,8 +18,8 @@ mod events;
 mod keys;
 mod own_writes;
 
-use crate::life_cycle::RecordId;
 use crate::life_cycle::attempt::PartId;
+use crate::life_cycle::{Reason, RecordId};
 use crate::plan::Operation;
 use instruments::marks::{Mark, reached};
 use keys::Access;
@@ -79,6 +80,8 @@ pub(crate) struct Horizon {
 /// One worker's knowledge of the weak writes that requests may have to follow.
 #[derive(Debug, Default)]
 pub(crate) struct Precedence {
+    /// This node.
+    node: Option<NodeId>,
     writes: OwnWrites,
     /// Those of this worker's clients that its siblings lack. `None` if it has no siblings.
     unshared: Option<Vec<OwnWrite>>,
@@ -100,8 +103,9 @@ pub(crate) struct Precedence {
 
 impl Precedence {
     /// All workers of a node must have the same seed.
-    pub(crate) fn new(seed: u64, has_siblings: bool) -> Precedence {
+    pub(crate) fn new(node: Option<NodeId>, seed: u64, has_siblings: bool) -> Precedence {
         Precedence {
+            node,
             writes: OwnWrites::new(seed),
             unshared: has_siblings.then(Vec::new),
             ..Precedence::default()
@@ -170,22 +174,25 @@ impl Precedence {
         found.iter_mut().for_each(|(_, dot)| dot.number = dot.number.min(horizon.dots.of(dot.origin)));
     }
 
-    /// Returns until when a request still waits for the writes that were looked up, if it does. Its
-    /// ladder step ends at `until`. A request that can step down to a weak level `never_passes`.
+    /// Returns why and until when a request still waits for the writes that were looked up, if it does.
+    /// Its ladder step ends at `until`. A request that can step down to a weak level `never_passes`.
     pub(super) fn await_writes(
         &mut self,
         wait: &mut UnaskedWait,
         now: Mono,
         until: Mono,
         never_passes: bool,
-    ) -> Option<Mono> {
+    ) -> Option<(Reason, Mono)> {
         let awaited = wait.writes.as_mut()?;
         // Passing them would not help a request while its shard cannot commit.
         let is_stalled = |all: &Precedence, group| !wait.may_be_needless && all.unavailable.contains(group);
+        let node = self.node;
+        let is_held_here = |dot: Dot| !wait.may_be_needless && Some(dot.origin.node) == node;
         awaited.retain(|&(group, dot)| {
             let may_pass = !never_passes && !is_stalled(self, group);
             let Some(series) = self.writes.series_of(group, dot) else { return false };
-            let is_hopeless = series.is_stuck() && may_pass || self.unreachable.contains(&dot.origin.node);
+            let is_hopeless = !is_held_here(dot)
+                && (series.is_stuck() && may_pass || self.unreachable.contains(&dot.origin.node));
             self.probe(group, dot);
             self.passed += u64::from(is_hopeless);
             !is_hopeless
@@ -196,24 +203,27 @@ impl Precedence {
         reached(Mark::StrongAwaitsWeak);
         if awaited.iter().any(|(group, _)| is_stalled(self, *group)) {
             wait.limit = WaitLimit::default();
-            return Some(until);
+            return Some((Reason::OwnWrites, until));
         }
-        if never_passes {
-            return Some(until);
+        let has_others = awaited.iter().any(|(_, dot)| !is_held_here(*dot));
+        if never_passes || !has_others {
+            return Some((if has_others { Reason::OwnWrites } else { Reason::Backlog }, until));
         }
         let ends = wait.limit.ends(now, until);
         if now < ends {
-            return Some(ends);
+            return Some((Reason::OwnWrites, ends));
         }
         reached(Mark::StrongPassesWeak);
         self.passed += 1;
-        for (group, dot) in awaited.drain(..).filter(|_| wait.limit.is_conclusive()) {
+        for (group, dot) in
+            awaited.extract_if(.., |(_, dot)| !is_held_here(*dot)).filter(|_| wait.limit.is_conclusive())
+        {
             self.writes
                 .series_of(group, dot)
                 .into_iter()
                 .for_each(|it| it.missed = it.missed.max(dot.number));
         }
-        None
+        (!awaited.is_empty()).then_some((Reason::Backlog, until))
     }
 
     /// Asks the leader to reply once this write is resolved, unless a probe covers it.

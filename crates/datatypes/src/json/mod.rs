@@ -142,7 +142,7 @@ pub(crate) fn transfer(write: &JsonWrite) -> Option<Transfer> {
     matches!(write, JsonWrite::MSet { .. }).then(|| Transfer::of_result(MSET))
 }
 
-/// The write that an origin logs in place of a tentative one, given the state that it sees.
+/// The write that an origin of protocol 15 logs in place of a tentative one, given its state.
 ///
 /// A write of the root checks the key's type now, and then replaces the key as SET and DEL do. Any
 /// other write must fail in the log if its path has gone, so that it is recorded as lost.
@@ -168,7 +168,20 @@ pub fn members(document: DocumentRef<'_>) -> impl Iterator<Item = &[u8]> {
     member_names(document.text())
 }
 
-/// The same for any normal text.
+/// The names and values of those members, in normal text. `None` if the root is no object.
+pub fn entries(document: DocumentRef<'_>) -> Option<impl Iterator<Item = (&[u8], &[u8])>> {
+    Some(
+        Node::root(document.text()).of(Kind::Object)?.children().map(|member| (member.name(), member.text())),
+    )
+}
+
+/// The normal text of an object with these entries, whose names must differ.
+pub fn object_of<'a>(entries: impl Iterator<Item = (&'a [u8], &'a [u8])>) -> Bytes {
+    let entries: Vec<Vec<u8>> = entries.map(|(name, value)| [b"\"", name, b"\":", value].concat()).collect();
+    [&b"{"[..], &entries.join(&b','), b"}"].concat().into()
+}
+
+/// The names of the members of any normal text.
 pub(crate) fn member_names(text: &[u8]) -> impl Iterator<Item = &[u8]> {
     Node::root(text).of(Kind::Object).into_iter().flat_map(Node::children).map(Node::name)
 }

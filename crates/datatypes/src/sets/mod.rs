@@ -5,7 +5,7 @@ pub(crate) mod footprint;
 
 use crate::collection::{
     Small, bounded, bounded_pops, bulk, check_combination_size, check_pop_size, count, either, look,
-    look_all, references, scan, store,
+    look_all, names_in, references, scan, store,
 };
 use crate::compact;
 use crate::random::SeededRandom;
@@ -155,7 +155,9 @@ fn pop(state: &mut Writer<'_>, key: &[u8], wanted: Option<u64>, seed: u64) -> Re
     if popped.is_empty() {
         return Ok(nothing());
     }
-    if indices.len() == set.len() {
+    let takes_all = indices.len() == set.len();
+    state.note_removed(popped.len(), |_| names_in(popped.iter()));
+    if takes_all {
         state.remove_elements(key, POP);
     } else {
         state.edit(key, &[POP], |set: &mut Set| {

@@ -6,7 +6,7 @@ pub(crate) mod footprint;
 pub mod unions;
 
 use crate::collection::{
-    Small, bounded, bounded_pairs, bounded_popped_pairs, bulk, count, either, look, scan, store,
+    Small, bounded, bounded_pairs, bounded_popped_pairs, bulk, count, either, look, names_in, scan, store,
 };
 use crate::compact;
 use crate::lists::between;
@@ -354,6 +354,10 @@ fn remove_range(state: &mut Writer<'_>, key: &[u8], range: &Range) -> Result<Rep
         Range::Score { .. } => "zremrangebyscore",
         Range::Name { .. } => "zremrangebylex",
     };
+    state.note_removed(gone, |state| {
+        let sorted = look::<SortedSet>(state, key).ok().flatten();
+        sorted.iter().flat_map(|sorted| sorted.range(places.clone())).map(|it| it.name.to_bytes()).collect()
+    });
     take(state, key, places, len, Event::sorted_set(name));
     Ok(count(gone))
 }
@@ -374,6 +378,7 @@ fn popped(
             (len - wanted..len, bounded_popped_pairs(sorted.range(len - wanted..len).rev().map(shown))?)
         }
     };
+    state.note_removed(wanted, |_| names_in(members.iter().map(|(member, _)| member)));
     let name = if end == ScoreEnd::Min { "zpopmin" } else { "zpopmax" };
     take(state, key, places, len, Event::sorted_set(name));
     Ok(members)

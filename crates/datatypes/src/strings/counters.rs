@@ -11,6 +11,7 @@ use storage::state::Piece;
 pub(super) fn increase(state: &mut Writer<'_>, key: &[u8], delta: i64) -> Reply {
     let old = match state.get(key) {
         None => 0,
+        Some(item) if !item.value.is_string() => return Reply::wrong_type(),
         Some(item) => match integer_in(content(item)) {
             Some(number) => number,
             None => return Reply::error("ERR value is not an integer or out of range"),

@@ -132,8 +132,9 @@ fn reads_a_string(write: &StringWrite) -> Option<&Bytes> {
         | StringWrite::DelIfEq { key, .. }
         | StringWrite::Append { key, .. }
         | StringWrite::SetRange { key, .. }
-        | StringWrite::IncrBy { key, .. }
         | StringWrite::IncrByFloat { key, .. } => Some(key),
+        // It checks the type itself, which saves a lookup.
+        StringWrite::IncrBy { .. } => None,
         StringWrite::Set { .. }
         | StringWrite::Put { .. }
         | StringWrite::MSet { .. }

@@ -6,8 +6,7 @@
 //! condition, a pop, a move) is neither, and is rejected below sequential.
 //!
 //! A tentative write has one key and uses absolute times. It is unknown when it will be resolved,
-//! so a relative expiry counts from the time at which the origin accepted it. For a few commands,
-//! the origin reads the key and logs a simpler write ([`Write::is_decided_by_origin`]).
+//! so a relative expiry counts from the time at which the origin accepted it.
 
 use super::keys::ExpireCondition;
 use super::strings::{Condition, SetExpiry};
@@ -18,7 +17,7 @@ use std::borrow::Cow;
 /// The semantics of a write at the weak levels.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum WeakSemantics<'a> {
-    /// It sets the whole key: SET, DEL, EXPIRE, PERSIST.
+    /// It sets the whole value or the expiry: SET, DEL, EXPIRE, PERSIST, GETEX.
     Assigns,
     /// It adds to the value, whatever that is: INCR, APPEND, RPUSH, PFADD, SETBIT 1.
     Adds,
@@ -35,6 +34,10 @@ pub enum WeakSemantics<'a> {
     ImprovesElements(Vec<&'a Bytes>),
     /// It caps the length of a list: LTRIM 0 n, LTRIM -n -1. It is applied in log order.
     Caps,
+    /// It removes the members in a range of scores or names, or beyond a number of members.
+    RemovesRange,
+    /// It creates an empty document or member, unless that exists: an *empty start*.
+    Starts,
 }
 
 impl Write {
@@ -88,8 +91,8 @@ impl Write {
         }
     }
 
-    /// Whether the origin replaces this write by its result on the value that it sees: a plain
-    /// change of the expiry, a removal of named members, or nothing.
+    /// Whether an origin of protocol 15 replaces this write by its result on the value that it sees:
+    /// a plain change of the expiry, a removal of named members, or nothing.
     pub fn is_decided_by_origin(&self) -> bool {
         self.is_expire_nx()
             || matches!(
@@ -99,7 +102,7 @@ impl Write {
             )
     }
 
-    /// Whether this is `EXPIRE … NX`. An origin that finds no key leaves its condition to the log.
+    /// Whether this is `EXPIRE … NX`.
     pub fn is_expire_nx(&self) -> bool {
         match self {
             Write::Key(KeyWrite::ExpireAt { condition, .. } | KeyWrite::ExpireAfter { condition, .. }) => {
@@ -109,22 +112,31 @@ impl Write {
         }
     }
 
-    /// Whether only a node that has the value can accept this write. A write of a document needs
-    /// its expiry, or a path that exists.
+    /// Whether only a node that has the value can accept this write, because its reply would
+    /// otherwise be useless.
     pub fn reads_at_origin(&self) -> bool {
         matches!(self, Write::Json(_)) || self.is_decided_by_origin() && !self.is_expire_nx()
     }
 
     /// Whether this tentative write can create its key.
     pub fn may_create_key(&self) -> bool {
-        !matches!(self, Write::Key(_) | Write::Json(JsonWrite::Edit { .. })) && !self.removes_elements()
+        match self {
+            Write::Json(JsonWrite::Edit { edit, .. }) => {
+                edit.path.is_root() && matches!(edit.change, JsonChange::Set(..))
+            }
+            Write::Key(_) | Write::String(StringWrite::GetEx { .. }) => false,
+            other => !other.removes_elements(),
+        }
     }
 
     /// Whether this tentative write only removes elements.
     pub fn removes_elements(&self) -> bool {
         matches!(self, Write::Hash(HashWrite::Delete { .. }))
             || matches!(self, Write::Json(JsonWrite::Edit { edit, .. }) if edit.change == JsonChange::Delete)
-            || matches!(self.weak_semantics(), Some(WeakSemantics::RemovesElements(_) | WeakSemantics::Caps))
+            || matches!(
+                self.weak_semantics(),
+                Some(WeakSemantics::RemovesElements(_) | WeakSemantics::RemovesRange | WeakSemantics::Caps)
+            )
     }
 
     /// Whether this write only adds to its value, so that it never loses.
@@ -133,9 +145,31 @@ impl Write {
         matches!(self.weak_semantics(), Some(Adds | AddsElements(_) | AddsToElement(_)))
     }
 
-    /// Whether this tentative write is EXPIRE or PERSIST.
+    /// The expiry that this tentative write sets, in milliseconds since the Unix epoch.
+    pub fn deadline_ms(&self) -> Option<u64> {
+        match self {
+            Write::String(
+                StringWrite::Set { expiry: SetExpiry::AtMs(at_ms), .. }
+                | StringWrite::Put { expiry: SetExpiry::AtMs(at_ms), .. }
+                | StringWrite::GetEx { expiry: SetExpiry::AtMs(at_ms), .. },
+            ) => Some(*at_ms),
+            Write::Key(KeyWrite::ExpireAt { at_ms, .. }) => Some(u64::try_from(*at_ms).unwrap_or(0)),
+            _ => None,
+        }
+    }
+
+    /// Whether this is an empty start of a document or of a top-level member.
+    pub fn is_empty_start(&self) -> bool {
+        matches!(self, Write::Json(JsonWrite::Edit { edit, .. }) if edit.is_empty_start())
+    }
+
+    /// Whether this tentative write is EXPIRE, PERSIST or GETEX.
     pub fn changes_only_expiry(&self) -> bool {
-        matches!(self, Write::Key(KeyWrite::ExpireAt { .. } | KeyWrite::Persist { .. }))
+        matches!(
+            self,
+            Write::Key(KeyWrite::ExpireAt { .. } | KeyWrite::Persist { .. })
+                | Write::String(StringWrite::GetEx { .. })
+        )
     }
 
     /// Whether this tentative write leaves nothing of the earlier value, as SET and DEL do.
@@ -145,7 +179,7 @@ impl Write {
             Write::String(StringWrite::Set { .. } | StringWrite::Put { .. })
                 | Write::Key(KeyWrite::Del { .. } | KeyWrite::Delete { .. })
                 | Write::Json(JsonWrite::Put { .. })
-        )
+        ) || matches!(self, Write::Json(JsonWrite::Edit { edit, .. }) if edit.change == JsonChange::Delete && edit.path.is_root())
     }
 
     /// This tentative write with another expiry, if it stores a value together with one.

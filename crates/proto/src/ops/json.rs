@@ -23,8 +23,8 @@ pub enum JsonWrite {
     Edit { key: Bytes, edit: Box<JsonEdit> },
     /// JSON.MSET, with a path and a value for each key.
     MSet { keys: Vec<Bytes>, values: Vec<(Path, Bytes)> },
-    /// The tentative form of setting the root, with the expiry that its origin saw. Like SET, it
-    /// replaces a value of any type.
+    /// The tentative form of setting the root in protocol 15, with the expiry that its origin saw.
+    /// Like SET, it replaces a value of any type.
     Put { key: Bytes, value: Bytes, expires_at_ms: Option<u64> },
 }
 
@@ -94,7 +94,38 @@ impl JsonChange {
     }
 }
 
+/// Whether normal text has only `0`, `""`, `[]` and objects of those.
+fn is_empty_value(mut text: &[u8]) -> bool {
+    loop {
+        text = match text {
+            [] => return true,
+            [b'{' | b'}' | b',' | b'0', rest @ ..] | [b'[', b']', rest @ ..] => rest,
+            [b'"', b'"', rest @ ..] if !rest.starts_with(b":") => rest,
+            [b'"', rest @ ..] if let [b':', rest @ ..] = after_string(rest) => rest,
+            _ => return false,
+        };
+    }
+}
+
+/// What follows the closing quote of a string.
+fn after_string(mut text: &[u8]) -> &[u8] {
+    loop {
+        text = match text {
+            [] => return text,
+            [b'"', rest @ ..] => return rest,
+            [b'\\', _, rest @ ..] | [_, rest @ ..] => rest,
+        };
+    }
+}
+
 impl JsonEdit {
+    /// Whether it is `JSON.SET … NX` of the root or a top-level member, with an empty value. With any
+    /// other value, `NX` could pass for a lock.
+    pub fn is_empty_start(&self) -> bool {
+        matches!(&self.change, JsonChange::Set(value, Presence::Absent) if is_empty_value(value))
+            && (self.path.is_root() || self.path.member().is_some() && self.path.segments().len() == 1)
+    }
+
     /// Only paths of names are supported, because an index may select another element by the time
     /// the write is resolved. Two assignments below one member would share its mark, so one would
     /// lose without a conflict.
@@ -108,6 +139,7 @@ impl JsonEdit {
             (JsonChange::Set(_, Presence::Any) | JsonChange::Delete, Some(member)) if segments.len() == 1 => {
                 Some(WeakSemantics::AssignsElements(vec![member]))
             }
+            _ if self.is_empty_start() => Some(WeakSemantics::Starts),
             (JsonChange::Increment(_) | JsonChange::Concatenate(_) | JsonChange::Append(_), member) => {
                 Some(member.map_or(WeakSemantics::Adds, WeakSemantics::AddsToElement))
             }

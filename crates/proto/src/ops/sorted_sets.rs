@@ -62,6 +62,27 @@ pub enum Range {
 }
 
 impl Range {
+    /// The name and the arguments of the command that removes these members.
+    pub fn removal(&self) -> (&'static str, [Bytes; 2]) {
+        let score = |bound: &ScoreBound| {
+            let prefix = if bound.exclusive { "(" } else { "" };
+            Bytes::from(format!("{prefix}{}", crate::score::shortest_text(bound.score.get())))
+        };
+        let name = |bound: &NameBound| match bound {
+            NameBound::First => Bytes::from_static(b"-"),
+            NameBound::Last => Bytes::from_static(b"+"),
+            NameBound::Included(name) => [b"[", &name[..]].concat().into(),
+            NameBound::Excluded(name) => [b"(", &name[..]].concat().into(),
+        };
+        match self {
+            Range::Rank { start, stop } => {
+                ("ZREMRANGEBYRANK", [start, stop].map(|rank| rank.to_string().into()))
+            }
+            Range::Score { min, max } => ("ZREMRANGEBYSCORE", [min, max].map(score)),
+            Range::Name { min, max } => ("ZREMRANGEBYLEX", [min, max].map(name)),
+        }
+    }
+
     /// A name that bounds a range may be as long as any member.
     fn payload_bytes(&self) -> usize {
         let bound = |bound: &NameBound| match bound {
@@ -203,6 +224,15 @@ impl SortedSetWrite {
             SortedSetWrite::Remove { members, .. } => {
                 Some(WeakSemantics::RemovesElements(members.iter().collect()))
             }
+            // With any other ranks, two consumers would each remove members that neither has read.
+            SortedSetWrite::RemoveRange {
+                range:
+                    Range::Score { .. }
+                    | Range::Name { .. }
+                    | Range::Rank { start: 0, stop: ..0 }
+                    | Range::Rank { start: 0.., stop: -1 },
+                ..
+            } => Some(WeakSemantics::RemovesRange),
             SortedSetWrite::Add { .. }
             | SortedSetWrite::RemoveRange { .. }
             | SortedSetWrite::Pop { .. }

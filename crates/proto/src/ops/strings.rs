@@ -188,6 +188,9 @@ impl StringWrite {
             {
                 Some(WeakSemantics::Assigns)
             }
+            StringWrite::GetEx { expiry: SetExpiry::Never | SetExpiry::AtMs(_), .. } => {
+                Some(WeakSemantics::Assigns)
+            }
             StringWrite::Append { .. } | StringWrite::IncrBy { .. } | StringWrite::IncrByFloat { .. } => {
                 Some(WeakSemantics::Adds)
             }

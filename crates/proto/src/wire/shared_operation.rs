@@ -2,7 +2,7 @@
 //! bytes go to the other replicas, into their journals and into the leader's log entry.
 
 use super::{Reader, Wire, put_derived};
-use crate::lifetime::{Details, Lifetime};
+use crate::lifetime::{Details, Lifetime, Renewal};
 use crate::tentative::{Heard, Operation};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -15,6 +15,7 @@ const MAX_DUPLICATED_BYTES: usize = 512;
 const WITH_DETAILS: u8 = 2;
 /// The same if the details include what its node has heard.
 const WITH_HEARD: u8 = 3;
+const WITH_PARTS: u8 = 4;
 
 /// An [`Operation`] with its encoding. It is cheap to clone.
 #[derive(Clone, Deserialize)]
@@ -105,12 +106,17 @@ fn put_header(operation: &Operation, out: &mut Vec<u8>) {
     operation.dep_hlc.put(out);
     operation.dots.put(out);
     let Some(details) = &operation.details else { return operation.client.put(out) };
-    out.push(if details.heard.is_some() { WITH_HEARD } else { WITH_DETAILS });
+    out.push(match (details.heard, details.renewal) {
+        (Some(_), Some(_)) => WITH_PARTS,
+        (Some(_), None) => WITH_HEARD,
+        (None, _) => WITH_DETAILS,
+    });
     operation.client.put(out);
     details.put(out);
     if let Some(Heard { time, is_live }) = details.heard {
         time.put(out);
         out.push(u8::from(is_live));
+        out.extend(details.renewal.map(|renewal| renewal as u8));
     }
 }
 
@@ -127,6 +133,7 @@ impl Wire for Box<Details> {
                 reply: None,
                 copy: None,
                 heard: _,
+                renewal: _,
             } if *lifetime == Lifetime::default() && later_writes.is_empty() => {
                 out.extend_from_slice(&plain_details(*removes));
             }
@@ -158,12 +165,17 @@ fn take_operation(input: &mut Reader<'_>, at_write: impl FnOnce(&[u8])) -> Optio
     let held = input.take()?;
     let dep_hlc = input.take()?;
     let dots = input.take()?;
-    let has_heard = input.skip(WITH_HEARD);
+    let has_parts = input.skip(WITH_PARTS);
+    let has_heard = has_parts || input.skip(WITH_HEARD);
     let has_details = has_heard || input.skip(WITH_DETAILS);
     let client = input.take()?;
     let mut details: Option<Box<Details>> = if has_details { Some(input.take()?) } else { None };
     if let Some(details) = details.as_mut().filter(|_| has_heard) {
         details.heard = Some(Heard { time: input.take()?, is_live: input.skip(1) || input.derived()? });
+        if has_parts {
+            details.renewal =
+                Some(if input.skip(Renewal::None as u8) { Renewal::None } else { input.derived()? });
+        }
     }
     at_write(input.rest);
     Some(Operation {

@@ -50,6 +50,10 @@ fn repeating(write: &Write) -> Option<Command> {
                 _ => ("SET", vec![value.clone()]),
             }
         }
+        Write::String(StringWrite::GetEx { .. }) => (
+            "GETEX",
+            write.deadline_ms().map_or(vec![text("PERSIST")], |at_ms| vec![text("PXAT"), text(at_ms)]),
+        ),
         Write::String(StringWrite::Append { value, .. }) => ("APPEND", vec![value.clone()]),
         Write::String(StringWrite::IncrBy { delta, .. }) => ("INCRBY", vec![text(delta)]),
         Write::String(StringWrite::IncrByFloat { delta, .. }) => ("INCRBYFLOAT", vec![delta.clone()]),
@@ -79,6 +83,10 @@ fn repeating(write: &Write) -> Option<Command> {
             )
         }
         Write::SortedSet(SortedSetWrite::Remove { members, .. }) => ("ZREM", members.clone()),
+        Write::SortedSet(SortedSetWrite::RemoveRange { range, .. }) => {
+            let (name, bounds) = range.removal();
+            (name, bounds.into())
+        }
         Write::List(ListWrite::Push { values, end, only_if_present: false, .. }) => {
             (if *end == End::Left { "LPUSH" } else { "RPUSH" }, values.clone())
         }
@@ -93,7 +101,7 @@ fn repeating(write: &Write) -> Option<Command> {
     })
 }
 
-fn editing(JsonEdit { path, change, .. }: &JsonEdit) -> Option<Command> {
+fn editing(edit @ JsonEdit { path, change, .. }: &JsonEdit) -> Option<Command> {
     let name = match change {
         JsonChange::Set(..) => "JSON.SET",
         JsonChange::Delete => "JSON.DEL",
@@ -102,7 +110,15 @@ fn editing(JsonEdit { path, change, .. }: &JsonEdit) -> Option<Command> {
         JsonChange::Append(_) => "JSON.ARRAPPEND",
         _ => return None,
     };
-    Some((name, [&path.text].into_iter().chain(change.values()).cloned().collect()))
+    Some((
+        name,
+        [&path.text]
+            .into_iter()
+            .chain(change.values())
+            .cloned()
+            .chain(edit.is_empty_start().then(|| text("NX")))
+            .collect(),
+    ))
 }
 
 /// The shortest text that parses to the same number.

@@ -162,6 +162,13 @@ fn format_write(write: &Write) -> String {
         }
         Write::Key(KeyWrite::ExpireAt { at_ms, .. }) => format!("PEXPIREAT {at_ms}"),
         Write::Key(KeyWrite::Persist { .. }) => "PERSIST".to_owned(),
+        Write::String(StringWrite::GetEx { .. }) => {
+            write.deadline_ms().map_or("GETEX PERSIST".to_owned(), |at_ms| format!("GETEX PXAT {at_ms}"))
+        }
+        Write::SortedSet(SortedSetWrite::RemoveRange { range, .. }) => {
+            let (name, bounds) = range.removal();
+            all(name, &mut bounds.iter().map(|bound| quoted(bound)))
+        }
         Write::Hash(HashWrite::Set { fields, .. }) => {
             all("HSET", &mut fields.iter().map(|(field, value)| quoted(field) + &quoted(value)))
         }

@@ -8,14 +8,15 @@
 //! with time. A key that is being written therefore has few surplus marks, however large it is. An
 //! idle key loses all marks together with its history.
 //!
-//! From protocol 15 on, an element whose last write was strong has its mark in `strong_marks`.
+//! From protocol 15 on, an element whose last write was strong has its mark in `strong_marks`. From
+//! protocol 16 on, the writes that do not overwrite their elements have a list of their own there.
 //!
 //! Invariant: `name_bytes` is the sum of the names' lengths. It is not encoded: the encoding is a
 //! sequence of pairs, sorted by name.
 
 use super::key_histories::ElementMark;
 use super::pairs;
-use super::strong_marks::StrongMarks;
+use super::strong_marks::{Run, StrongMarks};
 use bytes::Bytes;
 use imbl::OrdMap;
 use proto::hlc::Timestamp;
@@ -31,38 +32,85 @@ const NAME_BYTES_PER_MARK: usize = 256;
 /// The memory of a map's first node, and of each mark without its name.
 const FIRST_NODE_BYTES: usize = 1_792;
 const MARK_BYTES: usize = 288;
+const DETAIL_BYTES: usize = 64;
 
 /// The marks of one key's elements.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct ElementMarks {
     marks: OrdMap<Bytes, ElementMark>,
     name_bytes: usize,
-    /// They count for the elements that `key_histories` lacks. They are encoded separately.
+    /// The number of those that have a detail.
+    details: usize,
+    /// They count for the elements that `marks` lacks. Both are encoded separately.
     pub(super) strong: Option<Box<StrongMarks>>,
+    pub(super) changed: Option<Box<StrongMarks>>,
 }
 
 impl ElementMarks {
     pub(super) fn get(&self, name: &[u8]) -> Option<Cow<'_, ElementMark>> {
-        let strong = || self.strong.as_ref()?.get(name).map(ElementMark::strongly).map(Cow::Owned);
-        self.marks.get(name).map(Cow::Borrowed).or_else(strong)
+        let time = |marks: &Option<Box<StrongMarks>>| marks.as_ref()?.get(name);
+        let hashed = || ElementMark::of_strong_writes(time(&self.strong), time(&self.changed));
+        self.marks.get(name).map(Cow::Borrowed).or_else(|| hashed().map(Cow::Owned))
+    }
+
+    /// The mark of an element, unless only its hash is on record.
+    pub(super) fn named(&self, name: &[u8]) -> Option<&ElementMark> {
+        self.marks.get(name)
     }
 
     /// Removes a mark so that it can be changed and reinserted.
     pub(super) fn take(&mut self, name: &[u8]) -> Option<ElementMark> {
-        self.take_named(name).or_else(|| self.strong.as_mut()?.take(name).map(ElementMark::strongly))
+        let time = |marks: &mut Option<Box<StrongMarks>>| marks.as_mut()?.take(name);
+        self.take_named(name)
+            .or_else(|| ElementMark::of_strong_writes(time(&mut self.strong), time(&mut self.changed)))
     }
 
     fn take_named(&mut self, name: &[u8]) -> Option<ElementMark> {
         let mark = self.marks.remove(name)?;
         self.name_bytes -= name.len();
+        self.details -= usize::from(mark.detail.is_some());
         Some(mark)
     }
 
     /// Inserts or replaces a mark.
     pub(super) fn put(&mut self, name: &Bytes, mark: ElementMark) {
-        if self.marks.insert(Bytes::copy_from_slice(name), mark).is_none() {
-            self.name_bytes += name.len();
+        self.details += usize::from(mark.detail.is_some());
+        match self.marks.insert(Bytes::copy_from_slice(name), mark) {
+            Some(old) => self.details -= usize::from(old.detail.is_some()),
+            None => self.name_bytes += name.len(),
         }
+    }
+
+    /// Records a strong write that builds on what the element had.
+    #[inline]
+    pub(super) fn put_changed(&mut self, name: &Bytes, at: Timestamp, gc_floor: Timestamp, seed: u64) {
+        if !self.marks.is_empty() {
+            self.forget_some(name, gc_floor);
+            if let Some(mark) = self.take_named(name) {
+                return self.put(name, mark.changed_strongly(at));
+            }
+        }
+        self.changed.get_or_insert_with(|| Box::new(StrongMarks::new(seed))).put(name, at, gc_floor);
+        self.strong.iter_mut().for_each(|strong| strong.forget_runs(gc_floor));
+    }
+
+    /// The lists of hashed marks.
+    pub(super) fn hashed(&self) -> impl Iterator<Item = &StrongMarks> {
+        self.strong.as_deref().into_iter().chain(self.changed.as_deref())
+    }
+
+    /// The latest time in the oldest run of hashed marks.
+    pub(super) fn oldest_run(&self) -> Option<Timestamp> {
+        self.hashed().filter_map(StrongMarks::oldest_run).min()
+    }
+
+    pub(super) fn take_oldest_run(&mut self) -> Option<Run> {
+        let oldest = self.oldest_run();
+        self.strong
+            .iter_mut()
+            .chain(&mut self.changed)
+            .find(|marks| marks.oldest_run() == oldest)?
+            .take_oldest_run()
     }
 
     /// Replaces a mark by that of a strong write. A write that follows it follows all earlier ones.
@@ -73,6 +121,7 @@ impl ElementMarks {
             self.forget_some(name, gc_floor);
         }
         self.strong.get_or_insert_with(|| Box::new(StrongMarks::new(seed))).put(name, at, gc_floor);
+        self.changed.iter_mut().for_each(|changed| changed.forget_runs(gc_floor));
     }
 
     /// The marks that are not in `strong`.
@@ -91,11 +140,15 @@ impl ElementMarks {
 
     /// The memory that is allocated for them.
     pub(super) fn bytes(&self) -> usize {
-        let strong = self.strong.as_deref().map_or(0, StrongMarks::bytes);
+        let strong = self.hashed().map(StrongMarks::bytes).sum();
         if self.marks.is_empty() {
             strong
         } else {
-            strong + FIRST_NODE_BYTES + MARK_BYTES * self.marks.len() + self.name_bytes
+            strong
+                + FIRST_NODE_BYTES
+                + MARK_BYTES * self.marks.len()
+                + DETAIL_BYTES * self.details
+                + self.name_bytes
         }
     }
 
@@ -107,7 +160,7 @@ impl ElementMarks {
         let looked_at = behind.chain(ends).filter(|(_, mark)| mark.newest() <= gc_floor);
         let old: Vec<Bytes> = looked_at.map(|(name, _)| name.clone()).collect();
         old.iter().for_each(|name| drop(self.take_named(name)));
-        self.strong.iter_mut().for_each(|strong| strong.forget_runs(gc_floor));
+        self.strong.iter_mut().chain(&mut self.changed).for_each(|strong| strong.forget_runs(gc_floor));
     }
 }
 
@@ -121,7 +174,7 @@ impl<'de> Deserialize<'de> for ElementMarks {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<ElementMarks, D::Error> {
         let marks: OrdMap<Bytes, ElementMark> = pairs::deserialize(deserializer)?;
         let name_bytes = marks.keys().map(Bytes::len).sum();
-        Ok(ElementMarks { marks, name_bytes, strong: None })
+        Ok(ElementMarks { marks, name_bytes, ..ElementMarks::default() })
     }
 }
 
@@ -130,7 +183,9 @@ impl ElementMarks {
     pub(super) fn check_invariants(&self) {
         let bytes: usize = self.marks.keys().map(Bytes::len).sum();
         assert_eq!(self.name_bytes, bytes, "the marks of elements have miscounted their names");
-        self.strong.iter().for_each(|strong| strong.check_invariants());
+        let details = self.marks.values().filter(|mark| mark.detail.is_some()).count();
+        assert_eq!(self.details, details, "the marks of elements have miscounted their details");
+        self.hashed().for_each(StrongMarks::check_invariants);
     }
 }
 

@@ -115,8 +115,7 @@ impl Arbitration {
         reached(Mark::HistoryCompacted);
         // A busy key is never the oldest, but its old marks must not displace newer histories.
         let has_older_run = |(_, it): &(&Name, &KeyHistory)| {
-            let oldest = it.elements.strong.as_ref().and_then(|marks| marks.oldest_run());
-            oldest.is_some_and(|newest| newest <= history.resolved_at)
+            it.elements.oldest_run().is_some_and(|newest| newest <= history.resolved_at)
         };
         let candidates = [Some((&key, history)), self.keys.newest_queued()];
         let with_run = candidates.into_iter().flatten().find(has_older_run).map(|(key, _)| key.clone());
@@ -136,8 +135,7 @@ impl Arbitration {
     /// Moves the oldest run of a key's strong marks into the filters.
     fn compact_run(&mut self, key: &[u8], filters: &mut OriginFilters) {
         self.keys.change_in_place(key, |history| {
-            let run = history.elements.strong.as_mut().and_then(|marks| marks.take_oldest_run());
-            let Some(run) = run else { return impossible() };
+            let Some(run) = history.elements.take_oldest_run() else { return impossible() };
             for &(hash, at) in run.marks.iter() {
                 filters.forget(key, Trace::HashedStrongElement(hash), &|_| at);
             }

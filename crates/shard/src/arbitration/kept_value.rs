@@ -9,14 +9,15 @@
 
 use super::Arbitration;
 use super::commit_times::CommitTimes;
-use super::conflict_rules::Known;
-use super::expiry_rules::Supply;
+use super::contest::Known;
+use super::copies::Supply;
 use super::key_histories::KeyHistory;
 use super::later_history::LaterHistory;
 use super::overlay::OverlayWrite;
+use super::parts::StoredParts;
+use super::resolver::{Context, rule};
 use super::resolving::unseen_attempt;
 use super::retries::FirstAttempt;
-use super::rules::{Context, rule};
 use crate::origin_filters::{OriginFilters, Trace};
 use crate::{Committed, ShardMachine};
 use bytes::Bytes;
@@ -53,7 +54,8 @@ pub struct KeptValue {
 }
 
 /// The encoding in the journal. From the shard's first `LogEntry::Rules` on, it is followed by
-/// the rules, the strong marks, the commit times and the retries.
+/// the rules, the strong marks, the commit times and the retries. What the rule of parts has
+/// recorded comes last.
 type Stored = (Option<Bytes>, KeyHistory, LaterHistory, [Timestamp; 3], Dots, BTreeSet<Dot>);
 
 impl KeptValue {
@@ -116,7 +118,7 @@ impl KeptValue {
     }
 
     fn of_item(arbitration: &Arbitration, key: &[u8], item: Item, as_of: Timestamp) -> KeptValue {
-        let implied = || arbitration.history_of_version(item.version, item.past);
+        let implied = || arbitration.history_of_version(key, item.version, item.past);
         let mut history = arbitration.keys.get(key).map_or_else(implied, KeyHistory::clone);
         arbitration.join_dependencies(key, &mut history.dots, &mut history.folded);
         let flushed = arbitration.flush_of_database(key);
@@ -295,6 +297,9 @@ impl KeptValue {
                 .and_then(|it| it.expires_at_ms)
                 .is_some_and(|ms| ms <= history.whole.wall_ms()),
         };
+        // Under the rule of parts, a write that only empties the key does not write its expiry.
+        let may_be_emptied =
+            history.parts.map_or(may_be_emptied, |parts| may_be_emptied && parts.expiry < history.whole);
         history.modified_at() < history.whole || history.modified_at() == history.whole && !may_be_emptied
     }
 
@@ -341,13 +346,13 @@ impl KeptValue {
         let item = self.item.as_ref().map(|item| encode_item(key, item));
         let times = [self.gc_floor, self.horizon, self.as_of];
         let stored = (item, &self.history, &self.history.later, times, &includes, &self.duplicates);
+        let parts = StoredParts::of(&self.history);
+        let strong = &self.history.elements.strong;
+        let mixed = (self.rules, strong, &self.commit_times, self.history.later.retries());
         let encoded = match self.rules {
+            _ if !parts.is_empty() => postcard::to_stdvec(&(stored, mixed, parts)),
             (0, _) => postcard::to_stdvec(&stored),
-            rules => {
-                let strong = &self.history.elements.strong;
-                let retries = self.history.later.retries();
-                postcard::to_stdvec(&(stored, rules, strong, &self.commit_times, retries))
-            }
+            _ => postcard::to_stdvec(&(stored, mixed)),
         };
         encoded.expect("encoding to memory cannot fail").into()
     }
@@ -359,9 +364,13 @@ impl KeptValue {
         let mut rules = (0, Timestamp::ZERO);
         let mut commit_times = CommitTimes::default();
         if !rest.is_empty() {
-            let retries;
-            (rules, history.elements.strong, commit_times, retries) = postcard::from_bytes(rest).ok()?;
+            let (retries, parts);
+            ((rules, history.elements.strong, commit_times, retries), parts) =
+                postcard::take_from_bytes(rest).ok()?;
             later.restore_retries(retries);
+            if !parts.is_empty() && !postcard::from_bytes::<StoredParts>(parts).ok()?.add_to(&mut history) {
+                return None;
+            }
         }
         let item = item.map(|item| decode_item(&item)).transpose().ok()?;
         let history = KeyHistory { later, ..history };

@@ -9,6 +9,7 @@
 use super::element_marks::ElementMarks;
 use super::history_queue::{HistoryQueue, Place};
 use super::later_history::LaterHistory;
+use super::parts::{MarkDetail, PartTimes};
 use super::retries::Retries;
 use super::strong_marks::StrongMarks;
 use bytes::Bytes;
@@ -57,6 +58,9 @@ pub(super) struct ElementMark {
     /// For each origin, the newest write that added the member, and its commit timestamp. A removal
     /// must have observed them.
     pub(super) adds: Vec<(Dot, Timestamp)>,
+    /// `None` if the fields above imply it. It is encoded separately.
+    #[serde(skip)]
+    pub(super) detail: Option<Box<MarkDetail>>,
 }
 
 impl ElementMark {
@@ -75,7 +79,7 @@ impl ElementMark {
     pub(super) fn newest(&self) -> Timestamp {
         let tentative =
             self.winner.map(|winner| winner.at).into_iter().chain(self.adds.iter().map(|(_, at)| *at));
-        tentative.fold(self.strong, Timestamp::max)
+        tentative.fold(self.strong.max(self.detail().newest()), Timestamp::max)
     }
 }
 
@@ -102,6 +106,9 @@ pub(super) struct KeyHistory {
     /// What only a shard with a quota records.
     #[serde(skip)]
     pub(super) later: LaterHistory,
+    /// `None` if the released rules have changed the key last. It is encoded separately.
+    #[serde(skip)]
+    pub(super) parts: Option<PartTimes>,
 }
 
 impl KeyHistory {
@@ -132,7 +139,12 @@ impl KeyHistory {
     /// The memory that is allocated for it. Replicas must agree on this.
     pub(super) fn bytes(&self, key: &[u8]) -> usize {
         let names = if key.len() > INLINE_NAME_BYTES { 2 * key.len() } else { 0 };
-        HISTORY_BYTES + names + 32 * self.dots.len() + self.elements.bytes() + self.later.heap_bytes()
+        HISTORY_BYTES
+            + names
+            + 32 * self.dots.len()
+            + self.elements.bytes()
+            + self.later.heap_bytes()
+            + self.parts.map_or(0, |_| PartTimes::BYTES)
     }
 }
 
@@ -227,7 +239,8 @@ impl KeyHistories {
         is_complete
     }
 
-    fn iter(&self) -> impl Iterator<Item = (&Name, &KeyHistory)> {
+    /// The histories of the index in the order of their keys, and then the queued ones.
+    pub(super) fn iter(&self) -> impl Iterator<Item = (&Name, &KeyHistory)> {
         self.keys.iter().map(|(key, history)| (key, &**history)).chain(self.queue.iter())
     }
 
@@ -319,6 +332,17 @@ impl KeyHistories {
             Some(place) => self.change_queued(key, place, change),
             None => self.update(key, KeyHistory::default, change),
         }
+    }
+
+    /// Whether a history that was just located has the times of its parts.
+    #[inline]
+    pub(super) fn has_parts(&self, key: &[u8], located: &Located) -> bool {
+        let history = if let Located::Queued(place) = located {
+            Some(self.queue.at(*place).1)
+        } else {
+            self.indexed(key)
+        };
+        history.is_some_and(|history| history.parts.is_some())
     }
 
     fn remove_queued(&mut self, place: Place) -> (Name, Box<KeyHistory>) {

@@ -10,11 +10,11 @@
 //! unresolved writes need not be replayed for each request. Every such method returns `false` if
 //! the view must be built again instead.
 
-use super::expiry_rules::Supply;
+use super::copies::Supply;
 use super::overlay::OverlayWrite;
+use super::resolver::{Context, rule};
 use super::resolving::{Attempt, attempt_at, unseen_attempt};
 use super::retries::FirstAttempt;
-use super::rules::{Context, rule};
 use super::{Arbitration, Verdict};
 use crate::Committed;
 use crate::followed::KeyChange;
@@ -24,7 +24,7 @@ use instruments::Planted;
 use proto::hlc::Timestamp;
 use proto::limits::MAX_FIELDS_EXPIRED_AT_ONCE;
 use proto::log_entry::ClientRequestId;
-use proto::ops::{KeyWrite, SetExpiry, StringWrite, WeakSemantics, Write};
+use proto::ops::{WeakSemantics, Write};
 use proto::session::Session;
 use proto::tentative::{Dot, Dots, Operation, Stamp};
 use std::collections::BTreeMap;
@@ -178,8 +178,7 @@ impl KeyView {
             None => self.item().and_then(ItemRef::expires_at_ms),
         };
         // A change of the expiry moves the lifetimes of the writes that it held.
-        let sets_lifetimes =
-            operation.writes().any(|write| write.replaces_value() || write.changes_only_expiry());
+        let sets_lifetimes = operation.replaces_value() || operation.sets_expiry();
         if is_latest && sets_lifetimes && verdict == Verdict::Applied {
             self.lasts_until_ms = 0;
         }
@@ -187,7 +186,10 @@ impl KeyView {
         let now_ms = self.state.last().wall_ms();
         self.ended_ms = held
             .lifetime
-            .map_or_else(|| expiry_of(&operation.write), |_| until_ms)
+            .map_or_else(
+                || operation.write.deadline_ms(),
+                |_| until_ms.or(operation.unforeseen_deadline_ms()),
+            )
             .filter(|at| *at <= now_ms)
             .max(self.ended_ms);
     }
@@ -348,42 +350,5 @@ impl KeyView {
     /// Frees what the view's writes have replaced.
     pub fn tidy(&mut self) {
         *self.state.lazy_free() = Default::default();
-    }
-}
-
-/// The expiry that a write of protocol 13 sets.
-fn expiry_of(write: &Write) -> Option<u64> {
-    match write {
-        Write::String(
-            StringWrite::Set { expiry: SetExpiry::AtMs(at_ms), .. }
-            | StringWrite::Put { expiry: SetExpiry::AtMs(at_ms), .. },
-        ) => Some(*at_ms),
-        Write::Key(KeyWrite::ExpireAt { at_ms, .. }) => u64::try_from(*at_ms).ok(),
-        _ => None,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::StateMachine;
-    use proto::ids::{NodeId, Slot};
-    use proto::tentative::Origin;
-
-    /// A relative expiry would otherwise be in the view's past, and delete its key.
-    #[test]
-    fn a_write_from_a_fast_clock_does_not_move_the_view_ahead() {
-        let machine = StateMachine::shard(Slot(0), 16_384);
-        let shard = machine.as_shard().unwrap().into();
-        let key = Bytes::from("k");
-        let operation = Operation::new(
-            Dot { origin: Origin::first_of(NodeId(1)), number: 1 },
-            0,
-            Timestamp::from_wall_ms(30_000),
-            Write::String(StringWrite::Append { key: key.clone(), value: "a".into() }),
-        );
-        let mut view = KeyView::new(shard, &key, 1_000, &[], &|_| Supply::Nothing);
-        assert!(view.extend(shard, OverlayWrite::of(&operation), 1_200, &|_| Supply::Nothing));
-        assert_eq!(view.scratch().last().wall_ms(), 1_200);
     }
 }

@@ -170,7 +170,7 @@ impl KeyHistory {
         filters.forget(key, Trace::Whole, &whole);
         filters.forget(key, Trace::Part, &part);
         filters.forget(key, Trace::Timed, &|_| self.later.timed);
-        for &(hash, at) in self.elements.strong.iter().flat_map(|marks| marks.iter()) {
+        for &(hash, at) in self.elements.hashed().flat_map(|marks| marks.iter()) {
             filters.forget(key, Trace::HashedStrongElement(hash), &|_| at);
         }
         for (name, element) in self.elements.iter() {
@@ -190,11 +190,16 @@ impl KeyHistory {
 
     /// The latest write of the key that was strong, or of another origin than this.
     pub(super) fn written_by_others(&self, origin: Origin) -> Timestamp {
+        self.strong.max(self.written_weakly_by_others(origin))
+    }
+
+    /// The same without the strong writes.
+    pub(super) fn written_weakly_by_others(&self, origin: Origin) -> Timestamp {
         let tentative = self.later.weak.as_ref().map_or(Timestamp::ZERO, |weak| match weak.latest {
             Some((of, at)) if of != origin => at,
             _ => weak.of_others,
         });
-        self.strong.max(self.unattributed()).max(tentative)
+        self.unattributed().max(tentative)
     }
 
     /// The writes that a change of the expiry must beat.

@@ -17,28 +17,25 @@
 //! * the most recently superseded writes (`conflicts`), for operators.
 //!
 //! `resolving` checks a write's order and request ID, and `retries` links the attempts of one
-//! request. `conflict_rules` says what loses, `rules`
-//! applies the rest, and `expiry_rules` adds lifetimes. `strong` records strong writes. `key_view`
-//! and `overlay` apply the same rules to unresolved writes on a copy, and `kept_value` to a value
-//! that may have to be restored. `watched` remembers dropped histories for `WATCH`, outside the
-//! replicated state.
+//! request. `parts` has the rules, and `released` those for the writes of earlier protocols. Both
+//! build on `contest` (what a write follows), `copies` (expired values), `resolver` and `strong`.
+//! `key_view` and `overlay` apply the same rules to unresolved writes on a copy, and `kept_value` to
+//! a value that may have to be restored. `watched` remembers dropped histories for `WATCH`, outside
+//! the replicated state.
 //!
-//! Conservative approximations:
-//! * A strong removal of elements that it does not name counts as a write of all elements.
-//! * A compacted write of another origin counts as newer than any other write of its key or
-//!   element.
-//! * A strong write that changed nothing counts if its reply asserted presence or absence
-//!   (`strong`). It does not count if its condition was not met.
+//! One approximation is conservative: a compacted write of another origin counts as newer than any
+//! other write of its key or element.
 //!
 //! `weak::tentative` holds the unresolved writes, and `weak::tentative::gc_floor` collects the
 //! promises that raise the gc floor.
 
 mod commit_times;
-mod conflict_rules;
 mod conflicts;
+mod contest;
+mod copies;
 mod element_marks;
 mod elements;
-mod expiry_rules;
+
 mod gc_floor;
 mod history_queue;
 mod kept_value;
@@ -47,9 +44,12 @@ mod key_view;
 mod later_history;
 pub mod overlay;
 mod pairs;
+mod parts;
+mod released;
+mod resolver;
 mod resolving;
 mod retries;
-mod rules;
+
 mod slot_dependencies;
 mod strong;
 mod strong_marks;
@@ -57,10 +57,11 @@ mod watched;
 
 pub use conflicts::Conflict;
 pub use conflicts::format_writes;
+pub use copies::{Forecast, Supply};
 pub use elements::is_there;
-pub use expiry_rules::{Forecast, Supply};
 pub use kept_value::KeptValue;
 pub use key_view::KeyView;
+pub(crate) use parts::StoredParts;
 pub use resolving::{REPLY_IS_VALUE, attached_copy, forecast, is_duplicate};
 pub(crate) use resolving::{is_first_attempt, resolve};
 pub use strong::keys_of;
@@ -83,7 +84,7 @@ use retries::FirstAttempt;
 use serde::{Deserialize, Serialize};
 use slot_dependencies::SlotDependencies;
 use std::ops::Range;
-use storage::state::{Past, ShardState};
+use storage::state::{ItemRef, Past, ShardState};
 use watched::Watched;
 
 /// The outcome of a tentative write in the log.
@@ -156,6 +157,9 @@ pub struct Arbitration {
     /// The time of its first such entry.
     #[serde(skip)]
     mixed_since: Timestamp,
+    /// The time from which it records strong writes by their parts.
+    #[serde(skip)]
+    parts_since: Timestamp,
     #[serde(skip)]
     commit_times: CommitTimes,
     /// In a copy of an earlier state: the table of that time, whose rows may have been dropped.
@@ -200,11 +204,19 @@ impl Arbitration {
         self.rules >= Versions::MIXED_LEVELS
     }
 
+    /// Whether the shard follows the rules of `Versions::PARTS`.
+    pub fn has_parts(&self) -> bool {
+        self.rules >= Versions::PARTS
+    }
+
     /// `seed` is that of the shard's filters.
     pub(super) fn set_rules(&mut self, version: u8, seed: u64, at: Timestamp) {
         if !self.mixes_levels() && version >= Versions::MIXED_LEVELS {
             self.mixed_since = at;
             self.keys.begin_queue(seed);
+        }
+        if !self.has_parts() && version >= Versions::PARTS {
+            self.parts_since = at;
         }
         self.rules = self.rules.max(version);
     }
@@ -444,8 +456,13 @@ impl Arbitration {
         at: Timestamp,
     ) {
         for key in keys {
-            let is_written = state.get(key).is_some_and(|item| item.version == at);
-            let history = self.keys.take(key).or_else(|| is_written.then(|| KeyHistory::strongly(at)));
+            let written = state.get(key).filter(|item| item.version == at);
+            let new = |item: ItemRef<'_>| KeyHistory {
+                parts: self.parts_of_version(key, at, item.past),
+                ..KeyHistory::strongly(at)
+            };
+            let new = written.map(new);
+            let history = self.keys.take(key).or(new);
             if let Some(mut history) = history {
                 history.dots.join(dots);
                 history.folded = history.folded.max(*folded);
@@ -483,7 +500,7 @@ impl Arbitration {
     /// The history that a key without one counts as having.
     fn implied_history(&self, state: &ShardState, key: &[u8]) -> KeyHistory {
         let mut history = match state.stored(key) {
-            Some(item) => self.history_of_version(item.version, item.past),
+            Some(item) => self.history_of_version(key, item.version, item.past),
             None if self.compacted > self.gc_floor => {
                 KeyHistory::default().with_unknown_past(true, state.version_of(key).min(self.compacted))
             }
@@ -491,16 +508,20 @@ impl Arbitration {
         };
         history.strong = history.strong.max(self.flushed);
         history.whole = history.strong;
+        if self.has_parts() && state.stored(key).is_none() {
+            history.parts = Some(self.parts_of_absent(key));
+        }
         history
     }
 
     /// The history that an item without one counts as having. Its version is that of a strong
     /// write, unless its history was compacted.
-    fn history_of_version(&self, version: Timestamp, past: Past) -> KeyHistory {
-        match past.is_compacted() {
+    fn history_of_version(&self, key: &[u8], version: Timestamp, past: Past) -> KeyHistory {
+        let history = match past.is_compacted() {
             true => KeyHistory::new(self.flushed).with_unknown_past(true, self.commit_time(version)),
             false => KeyHistory::new(version),
-        }
+        };
+        KeyHistory { parts: self.parts_of_version(key, version, past), ..history }
     }
 
     /// What it knows about a key now.
@@ -520,6 +541,7 @@ impl Arbitration {
             watermarks: self.watermarks.clone(),
             rules: self.rules,
             mixed_since: self.mixed_since,
+            parts_since: self.parts_since,
             commit_times: self.commit_times.clone(),
             earlier_commit_times: self.earlier_commit_times.clone(),
             planted: self.planted,
@@ -581,7 +603,8 @@ impl SavedHistory {
     /// About how much memory it occupies. Most marks of elements are shared.
     pub(crate) fn bytes(&self) -> usize {
         self.history.as_ref().map_or(0, |history| {
-            2 * size_of::<KeyHistory>() + history.elements.strong.as_ref().map_or(0, |it| it.unshared_bytes())
+            2 * size_of::<KeyHistory>()
+                + history.elements.hashed().map(|it| it.unshared_bytes()).sum::<usize>()
         })
     }
 }

@@ -6,7 +6,7 @@
 //! A reply carries the version of the underlying committed state. From then on the reader depends
 //! on that version, and on what the views depend on. Nothing here changes the shard.
 
-use super::expiry_rules::Supply;
+use super::copies::Supply;
 use super::key_view::KeyView;
 use crate::query::{self, ReadResult};
 use crate::{Committed, ShardMachine};

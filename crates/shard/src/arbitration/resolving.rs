@@ -2,13 +2,13 @@
 //!
 //! Order is checked first: each origin's writes are resolved once, in order, and after all writes
 //! of the shard that the origin held. Then the first attempt with a request ID consumes that ID,
-//! whatever its verdict. `rules` decides the rest. Whatever does not take effect is recorded.
+//! whatever its verdict. `resolver` decides the rest. Whatever does not take effect is recorded.
 
 use super::Verdict;
 use super::conflicts::Conflict;
-use super::expiry_rules::{self, Forecast, Supply};
+use super::copies::{self, Forecast, Supply};
+use super::resolver::{Context, Resolution, rule};
 use super::retries::FirstAttempt;
-use super::rules::{Context, Resolution, rule};
 use crate::dedup::IdState;
 use crate::{Committed, ShardMachine};
 use datatypes::Report;
@@ -98,12 +98,7 @@ pub(crate) fn is_first_attempt(shard: &ShardMachine, operation: &Operation) -> b
 pub fn forecast(shard: &ShardMachine, at: Timestamp, operation: &Operation, lifetime: Lifetime) -> Forecast {
     match attempt_of(shard, operation) {
         Attempt::Duplicate | Attempt::ProbablyDuplicate => Forecast::NoEffect,
-        _ => expiry_rules::forecast(
-            (&shard.state, &shard.arbitration, &shard.filters),
-            at,
-            operation,
-            lifetime,
-        ),
+        _ => copies::forecast((&shard.state, &shard.arbitration, &shard.filters), at, operation, lifetime),
     }
 }
 
@@ -138,7 +133,8 @@ pub(crate) fn resolve(
     let lacks = |held: Dot| held.origin != origin && held.number > arbitration.resolved_number(held.origin);
     // The new rules keep state that only a shard with a quota stores.
     let lacks_quota = operation.details.is_some() && shard.quota().is_none();
-    if !follows || operation.held.iter().any(lacks) || lacks_quota {
+    let lacks_rules = operation.has_parts() && !arbitration.has_parts();
+    if !follows || operation.held.iter().any(lacks) || lacks_quota || lacks_rules {
         return Verdict::TooEarly;
     }
     let attempt = attempt_of(shard, operation);

@@ -300,7 +300,13 @@ impl ShardMachine {
         let quiet =
             self.state.get(key).filter(|item| item.past.is_quiet() && is_changed_only_quietly(scratch, key));
         let modified_at = quiet.map(ItemRef::modified_at);
+        // A new birth would count as a write of the expiry.
+        let past =
+            self.state.get(key).filter(|_| is_written_here && self.arbitration.has_parts()).map(|it| it.past);
         self.state.put(key, with_version(item, at));
+        if let Some(past) = past.filter(|past| !past.is_quiet()) {
+            self.state.change_past(key, |_| past);
+        }
         if let Some(version) = modified_at {
             self.state.set_modified_at(key, version);
         }

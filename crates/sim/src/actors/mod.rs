@@ -23,6 +23,7 @@ mod profile;
 mod queue;
 mod report;
 mod session;
+mod tinker;
 
 use crate::clients::client::{CallError, CallResult, Client};
 use crate::clients::style::Style;
@@ -71,6 +72,8 @@ pub enum Actor {
     Profile,
     /// Caches, watches, scripts, users and settings at every node of a cluster with a sick node.
     Office,
+    /// Every kind of write, on shared keys at all levels.
+    Tinker,
 }
 
 /// The actors of a world.
@@ -208,6 +211,7 @@ impl World {
                 Actor::Archive => archive::launch,
                 Actor::Profile => profile::launch,
                 Actor::Office => office::launch,
+                Actor::Tinker => tinker::launch,
             };
             launch(&mut Launcher { world: self, random, deployment, common });
         }

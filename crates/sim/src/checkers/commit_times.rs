@@ -148,10 +148,7 @@ mod tests {
             data: Some(postcard::to_stdvec(entry).unwrap().into()),
             fresh: true,
             decision: None,
-            keys: Vec::new(),
-            has_reply: false,
-            has_short_hashes: false,
-            compacted: Timestamp::ZERO,
+..AppliedEntry::default()
         };
         entries.iter().zip(1..).map(applied).collect()
     }
@@ -171,7 +168,7 @@ mod tests {
         let value = Bytes::from("element");
         let values = vec![value.clone()];
         let push = ListWrite::Push { key: key.clone(), values, end: End::Left, only_if_present: false };
-        part_with_chunk(Write::List(push)).iter().for_each(|entry| contents.applied(entry).unwrap());
+        part_with_chunk(Write::List(push)).iter().for_each(|entry| contents.applied(entry));
         contents.acknowledged(&[(key, value)]).unwrap();
     }
 }

@@ -1,31 +1,28 @@
-//! Checks that sets, lists and hashes hold what the log implies (`collections`), and that every
-//! entry appended to a stream exists and was delivered to a consumer.
+//! Checks that every entry appended to a stream exists and was delivered to a consumer, and that
+//! every acknowledged push took effect once.
 //!
-//! The first replica to apply an entry is checked at once: each collection touched since the last
-//! check must have the expected contents. The other replicas are checked for equality with it
-//! (`replicas`).
+//! The first replica to apply an entry is checked at once. The other replicas are checked for
+//! equality with it (`replicas`).
 //!
-//! Not here: replies to clients; registers, counters and strings, which are checked through their
-//! replies (`weak`).
+//! Not here: replies to clients, and the results of weak writes (`oracle`).
 
-use super::collections::{Collections, is_modelled};
-use super::precedence::follows_compacted;
+use super::used_ids::{Attempt, UsedIds};
 use crate::actors::is_actor_key;
 use crate::checkers::excuses::Excuse;
 use crate::drills::is_drill_key;
 use crate::runner::verdict::Failure;
-use crate::workload::offline::elements::is_offline_key;
-use crate::world::id_of;
 use bytes::Bytes;
 use group::AppliedEntry;
 use node::Core;
-use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex};
-use proto::log_entry::{ClientRequestId, EntryAction, LogEntry};
-use proto::ops::{ListWrite, Read, SetWrite, Step, StreamRead, StreamWrite, Transaction, Write, single_key};
+use proto::log_entry::{EntryAction, LogEntry};
+use proto::ops::{ListWrite, Read, StreamRead, StreamWrite, Write};
 use proto::reply::Reply;
 use shard::arbitration::Verdict;
 use std::collections::{BTreeMap, BTreeSet};
+
+/// How often each value was pushed to each list, whether or not it is still there.
+type Pushes = BTreeMap<(Bytes, Bytes), u64>;
 
 /// One shard, up to the newest entry that any replica has applied.
 #[derive(Default)]
@@ -33,32 +30,43 @@ struct Shard {
     applied: LogIndex,
     /// The position of the last applied entry in its run.
     offset: u32,
-    last: Timestamp,
-    collections: Collections,
+    ids: UsedIds,
+    pushes: Pushes,
+    /// The pushes that were superseded by a false match of their request IDs.
+    mistaken_pushes: Pushes,
     /// How many entries each stream got.
     entries: BTreeMap<Bytes, usize>,
     /// The streams appended to since the last check.
     appended: BTreeSet<Bytes>,
-    /// The prepared part of a cross-shard transaction, until its outcome is known.
-    prepared: Option<Transaction>,
+    /// The writes of the prepared part of a cross-shard transaction, until its outcome is known.
+    prepared: Vec<Write>,
     /// The entries that have carried such a part out.
     outcomes: BTreeSet<LogIndex>,
-    /// The keys that a command outside the model has changed.
-    unmodelled: BTreeSet<Bytes>,
     /// The checker missed an entry, so later contents cannot be verified.
     is_lost: bool,
 }
 
 impl Shard {
-    /// Operations that have taken effect together.
-    fn atomic(&mut self, at: Timestamp, client: Option<&ClientRequestId>, transaction: &Transaction) {
-        for write in transaction.writes().filter(|write| !is_checked_elsewhere(write)) {
-            if let Write::Stream(StreamWrite::Add { key, .. }) = write {
+    /// Operations that have taken effect together. Only the random workloads deliver each entry of
+    /// their streams at once.
+    fn atomic<'a>(&mut self, writes: impl Iterator<Item = &'a Write>, checks_streams: bool) {
+        for write in writes {
+            if let Write::Stream(StreamWrite::Add { key, .. }) = write
+                && checks_streams
+                && !is_actor_key(key)
+                && !is_drill_key(key)
+            {
                 *self.entries.entry(key.clone()).or_default() += 1;
                 self.appended.insert(key.clone());
             }
-            self.collections.strong(at, client, write);
+            count(&mut self.pushes, write);
         }
+    }
+}
+
+fn count(pushes: &mut Pushes, write: &Write) {
+    if let Write::List(ListWrite::Push { key, values, .. }) = write {
+        values.iter().for_each(|value| *pushes.entry((key.clone(), value.clone())).or_default() += 1);
     }
 }
 
@@ -70,8 +78,7 @@ pub(super) struct Contents {
     compared: u64,
     /// The cluster had data before this checker started, so contents cannot be verified.
     pub(super) began_before: bool,
-    /// Clients may send commands that the model lacks, such as `LPOP` or `EXPIRE`. A key is then
-    /// checked until one of them changes it.
+    /// Clients may send any command, so their streams are not those of the random workloads.
     pub(super) has_any_command: bool,
 }
 
@@ -79,120 +86,69 @@ fn wrong(explanation: String) -> Failure {
     Failure::safety("collections match the log", explanation)
 }
 
-/// Elements popped from a queue or a pool are checked through the replies (`workload::atomic`,
-/// `workload::transacting`), collections that expire by `lifetimes`, and those of `drills` there.
-fn is_checked_elsewhere(write: &Write) -> bool {
-    match write {
-        _ if single_key(write).is_some_and(|key| is_offline_key(key) || is_drill_key(key)) => true,
-        Write::List(ListWrite::Push { key, .. } | ListWrite::Pop { key, .. }) => key.ends_with(b"queue"),
-        Write::List(ListWrite::PopFirst { .. }) => true,
-        Write::Set(SetWrite::Add { key, .. }) => key.ends_with(b"pool"),
-        _ => false,
-    }
-}
-
-/// Whether an entry is a single write whose effect the model computes.
-fn is_modelled_entry(entry: &LogEntry) -> bool {
-    match entry {
-        LogEntry::Write { action: EntryAction::Apply(write), .. } => is_modelled(write),
-        LogEntry::Tentative { operation, .. } => {
-            operation.writes().count() == 1 && is_modelled(&operation.write)
-        }
-        _ => false,
-    }
-}
-
 impl Contents {
     /// Records an entry that a replica has applied.
-    pub(super) fn applied(&mut self, entry: &AppliedEntry) -> Result<(), Failure> {
-        let Some(data) = entry.data.as_ref().filter(|_| !self.began_before) else { return Ok(()) };
+    pub(super) fn applied(&mut self, entry: &AppliedEntry) {
+        let Some(data) = entry.data.as_ref().filter(|_| !self.began_before) else { return };
         let shard = match self.shards.get_mut(&entry.group) {
             Some(shard) => shard,
             None if entry.group.shard().is_some() => {
                 let applied = LogIndex(entry.index.0 - 1);
                 self.shards.entry(entry.group).or_insert(Shard { applied, ..Shard::default() })
             }
-            None => return Ok(()),
+            None => return,
         };
         if entry.place() <= (shard.applied, shard.offset) || shard.is_lost {
-            return Ok(());
+            return;
         }
         shard.is_lost = entry.offset == 0 && entry.index.0 != shard.applied.0 + 1;
         (shard.applied, shard.offset) = entry.place();
         let decoded = if data.is_empty() { None } else { postcard::from_bytes::<LogEntry>(data).ok() };
-        let proposed = decoded.as_ref().map_or(Timestamp::ZERO, LogEntry::proposed);
-        shard.last = proposed.max(shard.last.next());
         self.moved.insert(entry.group);
-        let has_any_command = self.has_any_command || entry.keys.iter().any(|it| is_actor_key(&it.key));
-        if has_any_command && !decoded.as_ref().is_some_and(is_modelled_entry) {
-            shard.unmodelled.extend(entry.keys.iter().map(|changed| changed.key.clone()));
-        }
+        let checks_streams = !self.has_any_command;
         match (decoded, entry.decision) {
-            (Some(LogEntry::Write { action: EntryAction::Apply(write), .. }), _)
-                if is_checked_elsewhere(&write) =>
-            {
-                Ok(())
-            }
-            (Some(LogEntry::Write { client, action: EntryAction::Apply(write), .. }), _) if entry.fresh => {
-                shard.collections.strong(shard.last, client.as_ref(), &write);
-                Ok(())
-            }
-            (Some(LogEntry::Write { client, action: EntryAction::Atomic(transaction), .. }), _)
-                if entry.fresh =>
-            {
-                shard.atomic(shard.last, client.as_ref(), &transaction);
-                Ok(())
+            (Some(LogEntry::Write { client, action, .. }), _) if entry.fresh => {
+                client.iter().for_each(|id| _ = shard.ids.strong(id));
+                match &action {
+                    EntryAction::Apply(write) => count(&mut shard.pushes, write),
+                    EntryAction::Atomic(transaction) if !entry.is_aborted => {
+                        shard.atomic(transaction.writes(), checks_streams)
+                    }
+                    _ => {}
+                }
             }
             (Some(LogEntry::BatchPrepare { part, .. }), _) if entry.fresh && part.chunk.is_none() => {
-                let steps = part.writes().cloned().map(Step::Write).collect();
-                shard.prepared = Some(Transaction { steps, ..Transaction::default() });
-                Ok(())
+                shard.prepared = part.writes().cloned().collect()
             }
             (Some(LogEntry::BatchCommit { .. } | LogEntry::BatchOutcome { .. }), _) if entry.fresh => {
                 shard.outcomes.insert(entry.index);
-                let transaction = shard.prepared.take().unwrap_or_default();
-                let committed = entry.keys.first().filter(|_| shard.collections.has_rules_15);
-                shard.atomic(committed.map_or(shard.last, |key| key.committed), None, &transaction);
-                Ok(())
+                let writes = std::mem::take(&mut shard.prepared);
+                shard.atomic(writes.iter(), checks_streams);
             }
-            (Some(LogEntry::Rules { .. }), _) => {
-                shard.collections.has_rules_15 = true;
-                Ok(())
-            }
-            (Some(LogEntry::Quota { .. }), _) => {
-                shard.collections.ids.has_quota = true;
-                Ok(())
-            }
-            (Some(LogEntry::Tentative { operation, .. }), _) if is_checked_elsewhere(&operation.write) => {
-                Ok(())
-            }
-            (Some(LogEntry::Tentative { operation, .. }), Some(decision)) => {
-                if follows_compacted(&operation, decision.at) < entry.compacted
-                    && decision.verdict == Verdict::Applied
-                {
-                    shard.collections.allow_partial(&operation.write);
+            (Some(LogEntry::Quota { .. }), _) => shard.ids.has_quota = true,
+            (Some(LogEntry::Tentative { operation, .. }), Some(decision))
+                if matches!(
+                    decision.verdict,
+                    Verdict::Applied | Verdict::Superseded(_) | Verdict::Expired
+                ) =>
+            {
+                match shard.ids.tentative(&operation, decision.verdict, decision.at) {
+                    Attempt::First if decision.verdict == Verdict::Applied => {
+                        count(&mut shard.pushes, &operation.write)
+                    }
+                    Attempt::Mistaken => count(&mut shard.mistaken_pushes, &operation.write),
+                    Attempt::First | Attempt::Duplicate => {}
                 }
-                if entry.has_reply {
-                    shard.collections.link_attempts(&operation, decision.verdict);
-                }
-                let checked = shard.collections.tentative(shard.last, &operation, decision.verdict);
-                if single_key(&operation.write)
-                    .is_some_and(|key| Excuse::UnmodelledCommand.applies(shard.unmodelled.contains(key)))
-                {
-                    return Ok(());
-                }
-                checked.map_err(|why| wrong(format!("group {} index {}: {why}", entry.group, entry.index)))
             }
-            _ => Ok(()),
+            _ => {}
         }
     }
 
     /// Compares a node that has just applied entries before all others.
-    pub(super) fn look(&mut self, node: usize, core: &Core) -> Result<(), Failure> {
+    pub(super) fn look(&mut self, core: &Core) -> Result<(), Failure> {
         for group in std::mem::take(&mut self.moved) {
             let Some(shard) = self.shards.get_mut(&group).filter(|shard| !shard.is_lost) else { continue };
-            let is_checked = |key: &Bytes| !Excuse::UnmodelledCommand.applies(shard.unmodelled.contains(key));
-            for key in std::mem::take(&mut shard.appended).into_iter().filter(is_checked) {
+            for key in std::mem::take(&mut shard.appended) {
                 let group = Bytes::from_static(b"group");
                 let read = Read::Stream(StreamRead::PendingSummary { key: key.clone(), group });
                 let given = core.look(&read);
@@ -208,19 +164,6 @@ impl Contents {
                 }
                 self.compared += 1;
             }
-            for (key, read) in shard.collections.take_touched().into_iter().filter(|(key, _)| is_checked(key))
-            {
-                let Some(reply) = core.look(&read) else { continue };
-                self.compared += 1;
-                if let Some(why) = shard.collections.differs(&key, &reply) {
-                    let node = id_of(node);
-                    let key = key.escape_ascii();
-                    let index = shard.applied;
-                    return Err(wrong(format!(
-                        "node {node}, group {group}, index {index}, key {key}: {why}"
-                    )));
-                }
-            }
         }
         Ok(())
     }
@@ -232,8 +175,9 @@ impl Contents {
             return Ok(());
         }
         for (key, value) in pushes {
-            let count: u64 = self.shards.values().map(|shard| shard.collections.pushes(key, value)).sum();
-            let is_mistaken = || self.shards.values().any(|shard| shard.collections.was_mistaken(key, value));
+            let push = (key.clone(), value.clone());
+            let count: u64 = self.shards.values().filter_map(|shard| shard.pushes.get(&push)).sum();
+            let is_mistaken = || self.shards.values().any(|shard| shard.mistaken_pushes.contains_key(&push));
             if !Excuse::MistakenId.applies(count == 0 && is_mistaken()) && count != 1 {
                 let key = key.escape_ascii();
                 let value = value.escape_ascii();
@@ -249,7 +193,7 @@ impl Contents {
         self.shards.get(&group).is_none_or(|shard| shard.is_lost || shard.outcomes.contains(&index))
     }
 
-    /// How often a collection was compared.
+    /// How often a stream was compared.
     pub(super) fn compared(&self) -> u64 {
         self.compared
     }

@@ -75,8 +75,8 @@ excuses! {
     NewEstimate "new-estimate" = CONSISTENCY => "a weak write gets a new estimate while it is unresolved",
     /// A renewed value had expired all the same when its origin learned the verdict.
     RenewalExpired "renewal-expired" = CONSISTENCY => "A write expires with the value that it changed",
-    /// A write of several fields may have lost some of them to compacted writes.
-    CompactedFields "compacted-fields" = CONSISTENCY =>
+    /// The product skipped more of a write than the oracle, after it had compacted a history.
+    Summarized "summarized" = CONSISTENCY =>
         "After bookkeeping is summarized, an assignment loses to an unseen write of the same key or field",
     /// Another origin accepted a write of a private key or the expiry of a limiter.
     SecondOrigin "second-origin" = CONSISTENCY => "A key that is written through only one node",
@@ -124,10 +124,9 @@ excuses! {
     UndecidedHistory "undecided-history",
     /// An operation has no version for each key, so it was checked only for linearizability.
     NoVersion "no-version",
-    /// The verdicts did not show what remained of a collection or a member.
-    UnsureContents "unsure-contents",
-    /// A story changed a collection with a command that the model lacks.
-    UnmodelledCommand "unmodelled-command",
+    /// A write met one that the oracle could not interpret: one of protocol 15, one whose key expired
+    /// under a lock, or one whose result was excused.
+    UninterpretedWrite "uninterpreted-write",
     /// A client never learned whether its write of a private key or limiter took effect.
     UnknownOutcome "unknown-outcome",
     /// A reply did not show which attempt of a write took effect, so its order was not checked.

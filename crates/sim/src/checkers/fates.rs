@@ -218,10 +218,7 @@ mod tests {
         let operation = operation(number);
         let entry = LogEntry::Tentative { proposed: Timestamp(60), operation };
         AppliedEntry {
-            keys: Vec::new(),
-            has_reply: false,
-            has_short_hashes: false,
-            compacted: Timestamp::ZERO,
+..AppliedEntry::default()
             group: GroupId(2),
             index: LogIndex(index),
             offset: 0,

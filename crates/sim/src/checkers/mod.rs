@@ -5,8 +5,8 @@
 //! run. Checkers that do not depend on `node` are in the crate `checker`; the modules here feed
 //! them.
 //!
-//! * After every step: `one_leader`, `progress`, `entries`, `fates`, `replicas`, `contents` (with
-//!   the model in `collections`), `lifetimes`, `users`. They share `used_ids` and `precedence`.
+//! * After every step: `one_leader`, `progress`, `entries`, `fates`, `replicas`, `contents`,
+//!   `oracle`, `lifetimes`, `users`. They share `used_ids` and `precedence`.
 //!   At bootstrap: `one_cluster`. On every reply: `read_order`, `availability`.
 //! * After healing: `convergence`, `bookkeeping`, `durability`, `records`, and `renewals` and
 //!   `single_origin`, which read the `resolved` writes. Last of all, on slow links: `traffic`.
@@ -19,7 +19,7 @@
 
 pub(crate) mod availability;
 mod bookkeeping;
-mod collections;
+
 mod commit_times;
 mod contents;
 pub(crate) mod contract;
@@ -33,6 +33,7 @@ mod linearizability;
 mod memory_limits;
 mod one_cluster;
 mod one_leader;
+pub(crate) mod oracle;
 mod precedence;
 mod progress;
 pub(crate) mod read_order;
@@ -90,6 +91,7 @@ pub struct Checkers {
     entries: entries::Entries,
     fates: fates::Fates,
     contents: contents::Contents,
+    oracle: oracle::Oracle,
     commit_times: commit_times::CommitTimes,
     pub(crate) lifetimes: lifetimes::Lifetimes,
     pub(crate) records: records::Records,
@@ -109,7 +111,7 @@ pub struct Evidence {
     pub places: u64,
     /// Idempotent writes that took effect.
     pub numbered: u64,
-    /// Collections that were compared with the contents that follow from the log.
+    /// Streams and weak writes whose results were compared with those that follow from the log.
     pub contents: u64,
     /// Commands that changed users and were acknowledged.
     pub user_changes: u64,
@@ -134,6 +136,7 @@ impl Checkers {
             entries: entries::Entries::default(),
             fates: fates::Fates::default(),
             contents: contents::Contents::default(),
+            oracle: oracle::Oracle::default(),
             commit_times: commit_times::CommitTimes::default(),
             lifetimes: lifetimes::Lifetimes::default(),
             records: records::Records::default(),
@@ -150,6 +153,7 @@ impl Checkers {
     pub(crate) fn for_later_clients(&self) -> Checkers {
         let mut checkers = Checkers::new();
         checkers.contents.began_before = true;
+        checkers.oracle.began_before = true;
         checkers.lifetimes.is_incomplete = true;
         checkers.fates.rise_by_shard = self.fates.rise_by_shard;
         checkers
@@ -202,7 +206,7 @@ impl Checkers {
             comparisons: self.replicas.comparisons(),
             places: self.entries.places(),
             numbered: self.entries.numbered(),
-            contents: self.contents.compared(),
+            contents: self.contents.compared() + self.oracle.compared,
             user_changes: self.users.acknowledged_count(),
             watched_changes: self.watched_changes,
             replayed_shards: self.replayed_shards,
@@ -236,14 +240,15 @@ impl Checkers {
             self.changed_keys.extend(entry.keys.iter().map(|it| it.key.clone()));
             self.changed_keys.drain(..self.changed_keys.len().saturating_sub(CHANGED_KEYS));
             self.records.applied(node, &entry);
+            self.oracle.applied(&entry)?;
             self.lifetimes.applied(&mut entry, &mut self.records)?;
             self.fates.applied(node, &entry, now)?;
-            self.contents.applied(&entry)?;
+            self.contents.applied(&entry);
             self.writes.applied(&mut entry, now);
             self.commit_times.applied(&entry);
             self.entries.applied(node, entry)?;
         }
-        self.contents.look(node, core)?;
+        self.contents.look(core)?;
         for (group, view, applied) in core.views() {
             self.one_leader.look(node, group, view)?;
             let moved = self.progress.look(node, group, view, applied)?;

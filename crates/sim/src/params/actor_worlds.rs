@@ -26,6 +26,15 @@ pub(super) fn documents(params: &mut Params, random: &mut Random) {
     use_actors(params, &[Actor::Profile], 120, random);
 }
 
+pub(super) fn parts(params: &mut Params, random: &mut Random) {
+    use_actors(params, &[Actor::Tinker], 60, random);
+    params.faults.kinds.extend([Kind::Partition, Kind::CutOff, Kind::CutOff]);
+    params.shards = params.shards.min(4);
+    if random.chance(1, 6) {
+        params.protocol = Protocol::Upgraded { at_percent: random.between(20, 60) };
+    }
+}
+
 pub(super) fn applications(params: &mut Params, random: &mut Random) {
     spare_clocks(params);
     let actor = if random.chance(1, 6) { Actor::Editor } else { *random.pick(&APPLICATIONS) };

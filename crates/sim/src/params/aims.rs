@@ -145,6 +145,8 @@ aims! {
     Archives: "archives", 0, worlds::archives;
     /// Edits of JSON documents at mixed levels, through partitions and any other faults.
     Documents: "documents", 0, actor_worlds::documents;
+    /// Every kind of write on shared keys at mixed levels, for the oracle.
+    Parts: "parts", 3, actor_worlds::parts;
     /// The permanent loss of a majority or of all nodes.
     Disasters: "disasters", 2, worlds::disasters;
     /// Links with a rate, and round trips of up to 600 ms.

@@ -36,8 +36,8 @@ impl Past {
         self.0 & BORN_BITS
     }
 
-    /// Whether a tentative write created the key, and it has had no SET, expiry or strong write
-    /// since.
+    /// Whether the value was created without a write of its expiry, and has had none since. Only
+    /// tentative writes keep this flag from one version to the next.
     pub fn is_open(self) -> bool {
         self.0 & OPEN != 0
     }

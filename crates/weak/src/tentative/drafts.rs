@@ -1,17 +1,15 @@
 //! Turns a client's command into what its origin logs, by trying it on the visible value.
 //!
 //! The trial gives the estimated reply, and the details that the log needs later: the value that
-//! the write found, and its lifetime. It also decides the commands that have no rule of their own:
+//! the write found, its lifetime, and whether it has renewed that value. The log evaluates the
+//! command itself, so it is logged as it was sent, with these exceptions:
 //!
-//! * GETEX and EXPIRE NX become a plain change of the expiry, or nothing. If EXPIRE NX finds no
-//!   key, it keeps its condition, because the key may be on its way to this replica.
-//! * ZREMRANGEBYSCORE and its siblings become a ZREM of the members that the origin saw.
-//! * A write of a JSON document takes the form that `datatypes::json::tentative_form` describes.
+//! * A transaction becomes one tentative write, without its reads.
+//! * A command that the trial answers with an error is not logged.
 //! * An expiry in the past becomes a DEL.
-//! * A transaction becomes one tentative write, without its reads and without the writes that
-//!   failed.
+//! * A range of ranks that is no cap becomes a ZREM of the members that the origin saw.
 //!
-//! The same trial estimates the reply.
+//! Until the cluster uses protocol 16, `released_drafts` decides what is logged.
 
 use super::at_cut::{Scene, Views};
 use super::overlays::Viewer;
@@ -19,15 +17,17 @@ use super::weak_requests::MissingDependency;
 use bytes::Bytes;
 use datatypes::work;
 use proto::hlc::Timestamp;
-use proto::lifetime::{Details, Found, Lifetime};
+use proto::lifetime::{Details, Found, Lifetime, Renewal};
 use proto::limits::{MAX_COLLECTION_REPLY_BYTES, MAX_COMMAND_BYTES};
 use proto::log_entry::ClientRequestId;
 use proto::ops::{
-    KeyWrite, RangeQuery, Read, SortedSetRead, SortedSetWrite, Step, StringWrite, WeakSemantics, Write,
+    JsonWrite, KeyWrite, RangeQuery, Read, SortedSetRead, SortedSetWrite, Step, StringWrite, WeakSemantics,
+    Write,
 };
 use proto::reply::Reply;
 use proto::session::Session;
 use proto::tentative::Dots;
+use proto::versions::Versions;
 use shard::arbitration::{REPLY_IS_VALUE, is_there};
 use shard::query;
 use storage::state::{ItemRef, ShardState};
@@ -38,35 +38,40 @@ const MAX_TRANSACTION_BYTES: usize = MAX_COLLECTION_REPLY_BYTES;
 
 /// The writes of one key, as the origin will log them.
 #[derive(Debug)]
-pub(super) struct Draft {
-    pub(super) write: Write,
-    pub(super) details: Details,
+pub struct Draft {
+    /// The first write.
+    pub write: Write,
+    /// The others, and what the trial has shown.
+    pub details: Details,
     /// By how much the value grows beyond the size of the writes, as for SETBIT.
     pub(super) extra_bytes: usize,
     /// Whether it removes members for the scores or ranks that the origin saw. It must then not
     /// follow a write that it has not seen, which may have moved one of them out of the range.
-    pub(super) removes_range: bool,
+    pub removes_range: bool,
 }
 
 /// A trial in progress.
-pub(super) struct Trial<'a> {
-    key: &'a Bytes,
-    state: ShardState,
+#[derive(Debug)]
+pub struct Trial<'a> {
+    pub(super) key: &'a Bytes,
+    pub(super) state: ShardState,
     found: Option<Found>,
-    writes: Vec<Write>,
-    until_ms: Option<u64>,
-    removes: bool,
-    removes_range: bool,
+    pub(super) writes: Vec<Write>,
+    pub(super) until_ms: Option<u64>,
+    /// `None` until the cluster uses protocol 16.
+    renewal: Option<Renewal>,
+    pub(super) removes: bool,
+    pub(super) removes_range: bool,
     /// Whether the logged writes produce another reply than the command.
-    is_rewritten: bool,
+    pub(super) is_rewritten: bool,
     /// Whether the reply is the key's string, which the writes leave as it is.
-    returns_value: bool,
+    pub(super) returns_value: bool,
     bytes_before: u64,
 }
 
 impl<'a> Trial<'a> {
-    /// Begins on a state that has the key's visible value.
-    pub(super) fn new(key: &'a Bytes, state: ShardState) -> Trial<'a> {
+    /// Begins on a state that has the key's visible value, in a cluster that uses this protocol.
+    pub fn new(key: &'a Bytes, state: ShardState, protocol: u8) -> Trial<'a> {
         let found = state
             .get(key)
             .map(|item| Found { born_ms: item.past.born_ms(), expires_at_ms: item.expires_at_ms() });
@@ -79,6 +84,7 @@ impl<'a> Trial<'a> {
             found,
             writes: Vec::new(),
             until_ms,
+            renewal: first_renewal(protocol),
             removes: false,
             removes_range: false,
             is_rewritten: false,
@@ -87,7 +93,7 @@ impl<'a> Trial<'a> {
 
     /// Tries the commands of a transaction, and returns its reply. That is an error if the whole
     /// transaction exceeds a limit.
-    pub(super) fn transaction(&mut self, steps: Vec<Step>) -> Reply {
+    pub fn transaction(&mut self, steps: Vec<Step>) -> Reply {
         if let Some(error) = work::rejection(work::of_steps(&self.state, &steps)) {
             return error;
         }
@@ -121,71 +127,88 @@ impl<'a> Trial<'a> {
     }
 
     /// Tries a write that has absolute times, and returns its reply.
-    pub(super) fn write(&mut self, write: Write) -> Reply {
-        let is_range = matches!(write, Write::SortedSet(SortedSetWrite::RemoveRange { .. }));
-        let logged_form = match write {
-            Write::Json(write) => datatypes::json::tentative_form(&self.state, write),
-            other => self.with_named_members(other),
-        };
-        let write = match logged_form {
+    pub fn write(&mut self, write: Write) -> Reply {
+        let Some(renewal) = self.renewal else { return self.write_as_released(write) };
+        let write = match self.logged_form(write) {
             Ok(write) => write,
             Err(reply) => return reply,
         };
-        let expiry = |state: &ShardState| state.get(self.key).map(ItemRef::expires_at_ms);
-        let before = expiry(&self.state);
+        let before = self.expiry();
+        let replaces_element = self.replaces_element(&write);
         let at = self.state.last();
-        let replaces_element = match write.weak_semantics() {
-            Some(WeakSemantics::AssignsElements(names) | WeakSemantics::ImprovesElements(names)) => {
-                names.iter().any(|name| is_there(&self.state, self.key, name))
-            }
-            _ => false,
-        };
         let reply = datatypes::apply(&mut self.state, at, &write).reply;
-        let after = expiry(&self.state);
-        let keeps_condition = write.is_expire_nx() && before.is_none() && self.writes.is_empty();
-        if reply.is_error() || write.is_decided_by_origin() && before == after && !keeps_condition {
+        if reply.is_error() {
             return reply;
         }
-        let sets_expiry = write.changes_only_expiry() || write.is_decided_by_origin();
-        let own_expiry = match &write {
-            Write::Key(KeyWrite::ExpireAt { at_ms, .. }) => Some(u64::try_from(*at_ms).unwrap_or(0)),
-            _ => None,
-        };
-        let is_in_past = own_expiry.is_some_and(|at_ms| at_ms <= at.wall_ms());
-        self.removes_range |= is_range;
+        let after = self.expiry();
+        let sets_expiry = write.changes_only_expiry();
         self.is_rewritten |= sets_expiry;
         self.returns_value = after.is_some() && matches!(write, Write::String(StringWrite::GetEx { .. }));
-        let logged = match after {
-            _ if keeps_condition => write,
-            None if is_in_past || sets_expiry && before.is_some() || is_set(&write) => {
-                self.is_rewritten = true;
-                Write::Key(KeyWrite::Del { keys: vec![self.key.clone()] })
-            }
-            Some(expires_at_ms) if sets_expiry => Write::expiry(self.key.clone(), expires_at_ms),
-            _ => write,
+        if write.weak_semantics().is_none() {
+            // GETEX without an option only reads.
+            return reply;
+        }
+        let is_due = write.deadline_ms().is_some_and(|at_ms| at_ms <= at.wall_ms());
+        let is_conditional = write.is_decided_by_origin();
+        let logged = match is_due && (!is_conditional || before.is_some() && after.is_none()) {
+            true => Write::Key(KeyWrite::Del { keys: vec![self.key.clone()] }),
+            false => write,
         };
+        self.is_rewritten |= is_due;
+        self.renewal = Some(match (logged.changes_only_expiry(), logged.is_expire_nx(), before) {
+            (true, false, Some(_)) => Renewal::Unconditional,
+            (true, true, Some(None)) => renewal.max(Renewal::Conditional),
+            _ => renewal,
+        });
         let shortens = before
             .zip(after)
             .is_some_and(|(before, after)| after.unwrap_or(u64::MAX) < before.unwrap_or(u64::MAX));
-        self.removes |= replaces_element || shortens || logged.replaces_value() || logged.removes_elements();
-        // The log sets every expiry of a transaction to its final lifetime. An expiry of a value
-        // that has ended must not apply to the next one.
-        if before.is_none() || after.is_none() {
-            self.writes.retain(|earlier| !earlier.changes_only_expiry());
-        }
-        self.until_ms = match after {
-            Some(expires_at_ms) => expires_at_ms,
-            None if logged.replaces_value() => None,
-            None if sets_expiry => own_expiry,
-            None => self.until_ms,
-        };
+        self.removes |= replaces_element
+            || shortens
+            || match logged.weak_semantics() {
+                Some(WeakSemantics::RemovesRange) => reply != Reply::Int(0),
+                Some(WeakSemantics::Assigns) => !logged.changes_only_expiry(),
+                _ => logged.removes_elements(),
+            };
+        self.until_ms = after.unwrap_or(self.until_ms.filter(|_| !logged.replaces_value()));
         self.writes.push(logged);
         reply
     }
 
+    /// The key's expiry, if it exists.
+    pub(super) fn expiry(&self) -> Option<Option<u64>> {
+        self.state.get(self.key).map(ItemRef::expires_at_ms)
+    }
+
+    pub(super) fn replaces_element(&self, write: &Write) -> bool {
+        match write.weak_semantics() {
+            Some(WeakSemantics::AssignsElements(names) | WeakSemantics::ImprovesElements(names)) => {
+                names.iter().any(|name| is_there(&self.state, self.key, name))
+            }
+            _ => false,
+        }
+    }
+
+    /// `Err` has the reply if there is nothing to log.
+    fn logged_form(&mut self, write: Write) -> Result<Write, Reply> {
+        match write {
+            Write::Json(JsonWrite::Edit { key, mut edit }) => {
+                // If its path has gone, it must fail in the log, so that it is recorded as lost.
+                edit.needs_match = !edit.is_empty_start();
+                Ok(Write::Json(JsonWrite::Edit { key, edit }))
+            }
+            Write::SortedSet(SortedSetWrite::RemoveRange { .. }) if write.weak_semantics().is_none() => {
+                let removal = self.with_named_members(write)?;
+                self.removes_range = true;
+                Ok(removal)
+            }
+            other => Ok(other),
+        }
+    }
+
     /// Replaces the removal of a range by that of its members. `Err` has the reply if there is
     /// nothing to log.
-    fn with_named_members(&self, write: Write) -> Result<Write, Reply> {
+    pub(super) fn with_named_members(&self, write: Write) -> Result<Write, Reply> {
         let Write::SortedSet(SortedSetWrite::RemoveRange { key, range }) = write else { return Ok(write) };
         let query = RangeQuery { range, reverse: false, offset: 0, count: -1 };
         let members = match self.read(&Read::SortedSet(SortedSetRead::Range {
@@ -210,7 +233,7 @@ impl<'a> Trial<'a> {
 
     /// What the origin must log, if anything. With a request ID, pass the reply, which a retry
     /// receives.
-    pub(super) fn finish(mut self, reply: Option<&Reply>) -> Option<Draft> {
+    pub fn finish(mut self, reply: Option<&Reply>) -> Option<Draft> {
         let found = self.found.filter(|_| !self.writes.iter().any(Write::replaces_value));
         let growth_bytes = self.state.bytes().saturating_sub(self.bytes_before) as usize;
         let extra_bytes = growth_bytes.saturating_sub(self.writes.iter().map(Write::weight_bytes).sum());
@@ -222,6 +245,7 @@ impl<'a> Trial<'a> {
             lifetime: Lifetime { until_ms: self.until_ms, renewed_by: None },
             found,
             removes: self.removes,
+            renewal: self.renewal,
             later_writes: if self.writes.is_empty() { Vec::new() } else { self.writes },
             reply,
             ..Details::default()
@@ -232,10 +256,10 @@ impl<'a> Trial<'a> {
 
 impl Draft {
     /// The draft of a SET without options, which needs no trial.
-    pub(super) fn of_plain_set(write: Write) -> Draft {
+    pub(super) fn of_plain_set(write: Write, protocol: u8) -> Draft {
         Draft {
             write,
-            details: Details { removes: true, ..Details::default() },
+            details: Details { removes: true, renewal: first_renewal(protocol), ..Details::default() },
             extra_bytes: 0,
             removes_range: false,
         }
@@ -252,8 +276,8 @@ impl Draft {
     }
 }
 
-fn is_set(write: &Write) -> bool {
-    write.replaces_value() && matches!(write, Write::String(_))
+fn first_renewal(protocol: u8) -> Option<Renewal> {
+    (protocol >= Versions::PARTS).then_some(Renewal::None)
 }
 
 /// The result of a write on the visible value of its key.
@@ -282,6 +306,7 @@ impl Views<'_> {
         key: &Bytes,
         action: WeakAction,
         client: Option<&ClientRequestId>,
+        protocol: u8,
     ) -> Result<Estimate, MissingDependency> {
         let source = self.source;
         let committed = scene.committed(self.source);
@@ -299,7 +324,7 @@ impl Views<'_> {
         };
         let state = match action {
             WeakAction::Command(write) if write.as_plain_set().is_some() => {
-                return Ok(Estimate { draft: Some(Draft::of_plain_set(write)), ..estimate });
+                return Ok(Estimate { draft: Some(Draft::of_plain_set(write, protocol)), ..estimate });
             }
             _ if !action.reply_depends_on_state() => {
                 ShardState::sparse(Timestamp::from_wall_ms(source.now_ms))
@@ -324,7 +349,7 @@ impl Views<'_> {
                 state?
             }
         };
-        let mut trial = Trial::new(key, state);
+        let mut trial = Trial::new(key, state, protocol);
         let reply = match action {
             WeakAction::Command(write) => trial.write(write),
             WeakAction::Transaction(steps) => trial.transaction(steps),

@@ -53,6 +53,7 @@ mod overlays;
 mod own_watermark;
 mod pending_watermarks;
 mod propose;
+mod released_drafts;
 mod renewals;
 mod replicate;
 mod request_queue;
@@ -74,7 +75,9 @@ use unresolved::Unresolved;
 pub use weak_requests::{Weak, WeakRequest};
 
 pub use context::{Groups, TentativeContext};
+pub use drafts::{Draft, Trial};
 pub use lost_state::skip_released_numbers;
+pub use renewals::Renewals;
 
 use crate::tentative::seen_forwards::SeenForwards;
 use delayed_replies::DelayedReplies;

@@ -4,13 +4,16 @@
 //! expiry. So EXPIRE and PERSIST move the lifetime of the unresolved writes that they held, back to
 //! the last SET or DEL, as long as those are unexpired or of the same value.
 //!
+//! The log evaluates the condition of `EXPIRE … NX` again, so such a renewal leaves the deadlines in
+//! those writes as they are. It only keeps them from expiring.
+//!
 //! Consecutive moved writes of one key and origin share a *span*. A renewal merges the spans that
 //! it covers, so it takes constant time on average.
 //!
 //! Invariant: spans do not overlap, and each ends at an unresolved write.
 
 use bytes::Bytes;
-use proto::lifetime::Lifetime;
+use proto::lifetime::{Lifetime, Renewal};
 use proto::tentative::{Dot, Operation, Origin};
 use std::collections::BTreeMap;
 
@@ -39,7 +42,7 @@ impl Span {
 
 /// The spans of one shard, by their key and their last write.
 #[derive(Debug, Default)]
-pub(super) struct Renewals(BTreeMap<(Bytes, Dot), Span>);
+pub struct Renewals(BTreeMap<(Bytes, Dot), Span>);
 
 impl Renewals {
     fn span_of(&self, key: &Bytes, dot: Dot) -> Option<(Dot, Span)> {
@@ -51,13 +54,13 @@ impl Renewals {
     }
 
     /// The lifetime of a write, if it was moved.
-    pub(super) fn moved(&self, key: &Bytes, dot: Dot) -> Option<Lifetime> {
+    pub fn moved(&self, key: &Bytes, dot: Dot) -> Option<Lifetime> {
         self.span_of(key, dot).map(|(_, span)| span.lifetime)
     }
 
     /// Applies a renewal to the writes of one origin. `latest` returns that origin's newest write
     /// of the key up to a number. Returns whether a lifetime was moved.
-    pub(super) fn renew<'a>(
+    pub fn renew<'a>(
         &mut self,
         key: &Bytes,
         renewal: &Operation,
@@ -65,7 +68,8 @@ impl Renewals {
         latest: impl Fn(u64) -> Option<&'a Operation>,
     ) -> bool {
         let (Some(own), Some(found)) = (renewal.lifetime(), renewal.found()) else { return false };
-        let lifetime = Lifetime { renewed_by: own.renewed_by.or(Some(renewal.stamp())), ..own };
+        let stamp = own.renewed_by.or(Some(renewal.stamp()));
+        let is_conditional = renewal.renewal() == Some(Renewal::Conditional) && own.renewed_by.is_none();
         let mut up_to =
             if origin == renewal.dot.origin { renewal.predecessor } else { renewal.held.of(origin) };
         let mut merged: Option<(Dot, Span)> = None;
@@ -74,7 +78,7 @@ impl Renewals {
             // A write can arrive with this lifetime, after earlier ones have arrived without it.
             let is_moved = |span: &Span| {
                 (!span.lifetime.is_over_at(renewal.time.wall_ms()) || span.born_ms == found.born_ms)
-                    && span.lifetime.renewed_by <= lifetime.renewed_by
+                    && span.lifetime.renewed_by <= stamp
             };
             let Some(span) = known.map(|(_, span)| span).or_else(|| Span::of(write)).filter(is_moved) else {
                 break;
@@ -87,6 +91,11 @@ impl Renewals {
                     self.0.insert((key.clone(), last), rest);
                 }
                 None => {}
+            }
+            let lifetime =
+                Lifetime { renewed_by: if is_conditional { span.lifetime.renewed_by } else { stamp }, ..own };
+            if let Some((last, later)) = merged.take_if(|(_, later)| later.lifetime != lifetime) {
+                self.0.insert((key.clone(), last), later);
             }
             let last = merged.map_or(write.dot, |(last, _)| last);
             merged = Some((last, Span { lifetime, born_ms: found.born_ms, ..span }));

@@ -3,7 +3,7 @@
 //!
 //! * Writes through one node take effect in order. On a healthy cluster, a write through any node
 //!   follows all that was committed before it.
-//! * A weak write loses only to a rival that it does not follow.
+//! * A weak write loses only the parts that a rival has written, which it does not follow.
 //! * It does lose to a strong rival on the other side of a long partition.
 //!
 //! The checker searches for an order of the requests (`steps`) that keeps these `promises`, and in
@@ -46,7 +46,7 @@ pub(crate) fn violation(
     timeline: &Timeline,
     compacts: bool,
 ) -> Option<&'static str> {
-    if Excuse::NewCluster.applies(steps.first().is_some_and(|first| !timeline.has_rules(first.sent))) {
+    if Excuse::NewCluster.applies(steps.first().is_some_and(|first| !timeline.has_parts(first.sent))) {
         return None;
     }
     let is_explained = |excuses: &[Excuse], waived: &[&str]| {
@@ -117,6 +117,7 @@ impl Search<'_> {
             Action::Read(elements) if *elements != value.elements => return Vec::new(),
             _ if !step.is_weak() => return vec![applied],
             _ if self.must_lose(at, done) => return vec![value.clone()],
+            Action::Delete => return self.remainders(at, done, value),
             _ => {}
         }
         let with_days = |days: Option<u8>| Value {
@@ -124,22 +125,45 @@ impl Search<'_> {
             ..applied.clone()
         };
         let mut results: Vec<Value> = self.expiries(at, done, value).into_iter().map(with_days).collect();
-        if done.iter().any(|other| self.may_lose(at, *other)) || self.may_misread(at, value) {
+        if done.iter().any(|other| self.may_lose(at, *other)) || self.may_misread(at, done, value) {
             results.push(value.clone());
         }
         results.dedup();
         results
     }
 
-    fn may_lose(&self, at: usize, other: usize) -> bool {
-        let step = &self.steps[at];
-        let rival = &self.steps[other];
-        let follows = self.follows(at, other);
+    /// The values that a weak deletion may leave: the elements of its rivals, with their expiry.
+    fn remainders(&self, at: usize, done: &[usize], value: &Value) -> Vec<Value> {
+        let mut results = vec![value.clone()];
+        for name in value.elements.keys() {
+            let writers =
+                || done.iter().copied().filter(|it| self.steps[*it].action.scope() == Scope::Element(*name));
+            let without = |mut value: Value| {
+                value.elements.remove(name);
+                Value { days: value.days.filter(|_| !value.elements.is_empty()), ..value }
+            };
+            let removed: Vec<Value> = results.iter().cloned().map(without).collect();
+            results.retain(|_| writers().any(|other| self.may_be_rival(at, other)));
+            results.extend(
+                removed.into_iter().filter(|_| !writers().any(|other| self.is_cut_off_from(at, other))),
+            );
+        }
+        results.extend(done.iter().any(|other| self.may_lose(at, *other)).then(|| value.clone()));
+        results
+    }
+
+    fn may_be_rival(&self, at: usize, other: usize) -> bool {
         // A removal spares even an older addition that it has not observed.
-        let can_win =
-            !rival.is_weak() || !self.is_newer(at, other) || matches!(step.action, Action::Remove(_));
-        step.competes_with(rival) && !follows && can_win
-            || self.promises.may_lose_to_compacted(step, rival, follows)
+        let can_win = !self.steps[other].is_weak()
+            || !self.is_newer(at, other)
+            || matches!(self.steps[at].action, Action::Remove(_));
+        can_win && !self.follows(at, other)
+    }
+
+    fn may_lose(&self, at: usize, other: usize) -> bool {
+        let (step, rival) = (&self.steps[at], &self.steps[other]);
+        step.competes_with(rival) && self.may_be_rival(at, other)
+            || self.promises.may_lose_to_compacted(step, rival, self.follows(at, other))
     }
 
     fn must_lose(&self, at: usize, done: &[usize]) -> bool {
@@ -152,16 +176,22 @@ impl Search<'_> {
     }
 
     /// Whether a weak write may have no effect because its replica had another state.
-    fn may_misread(&self, at: usize, value: &Value) -> bool {
+    fn may_misread(&self, at: usize, done: &[usize], value: &Value) -> bool {
         let step = &self.steps[at];
         let has_expiry = |steps: &[Step]| steps.iter().any(|it| it.action.days().is_some());
-        self.promises.allows(Excuse::ReplicaState)
-            && match step.action {
-                Action::Renew(_) => step.found_nothing,
-                Action::ExpireIfPermanent(_) => step.found_nothing && has_expiry(&self.steps[..at]),
-                // It has found a permanent value, which has since got an expiry and been deleted.
-                _ => at > 0 && value.elements.is_empty() && !step.action.replaces() && has_expiry(self.steps),
+        match step.action.scope() {
+            // It has found no key, and the value may have been created after all that it follows.
+            Scope::Expiry => {
+                step.found_nothing
+                    && (done.iter().any(|other| !self.follows(at, *other))
+                        || self.promises.allows(Excuse::ReplicaState))
             }
+            _ => {
+                self.promises.allows(Excuse::ReplicaState) &&
+// It has found a permanent value, which has since got an expiry and been deleted.
+at > 0 && value.elements.is_empty() && !step.action.replaces() && has_expiry(self.steps)
+            }
+        }
     }
 
     /// The expiries that a key may have after a weak write that takes effect.
@@ -171,10 +201,14 @@ impl Search<'_> {
         let is_renewal =
             |it: &usize| self.steps[*it].is_weak() && self.steps[*it].action.scope() == Scope::Expiry;
         let mut all = vec![action.apply(value).days];
-        let renewal = done.iter().copied().filter(is_renewal).find(|it| days_of(*it) == value.days);
-        if let Some(renewal) = renewal.filter(|it| action.replaces() && !self.is_newer(at, *it)) {
-            all.retain(|_| !self.is_newer(renewal, at));
-            all.push(value.days);
+        let rivals = || done.iter().copied().filter(|it| self.steps[*it].action.scope() == Scope::Expiry);
+        if action.replaces() && !value.elements.is_empty() {
+            let has_set = |other: &usize| days_of(*other) == value.days;
+            let must_yield = |other: usize| {
+                self.is_cut_off_from(at, other) || is_renewal(&other) && self.is_newer(other, at)
+            };
+            all.retain(|_| !rivals().filter(has_set).any(must_yield));
+            all.extend(rivals().any(|other| self.may_be_rival(at, other)).then_some(value.days));
         }
         let creates = value.elements.is_empty() && !action.replaces();
         if creates || action.replaces() || action.scope() == Scope::Expiry {
@@ -183,9 +217,6 @@ impl Search<'_> {
         }
         if self.promises.allows(Excuse::ReplicaState) {
             all.extend((0..at).filter(|_| creates).map(days_of));
-            if matches!(action, Action::ExpireIfPermanent(_)) && !self.steps[at].found_nothing {
-                all.push(action.days());
-            }
         }
         all
     }

@@ -72,6 +72,10 @@ impl Action {
         matches!(self, Action::Set(..) | Action::Delete)
     }
 
+    pub(super) fn writes_expiry(&self) -> bool {
+        self.replaces() || self.scope() == Scope::Expiry
+    }
+
     /// The time to live that it gives its key.
     pub(super) fn days(&self) -> Option<u8> {
         match *self {
@@ -127,15 +131,14 @@ impl Step {
         self.level.is_weak()
     }
 
-    /// Whether this weak write can lose to another write that it does not follow.
+    /// Whether this weak write can lose whole to another write that it does not follow.
     pub(super) fn competes_with(&self, other: &Step) -> bool {
         match (self.action.scope(), other.action.scope()) {
             _ if self.action.is_effect() => false,
-            (Scope::Nothing, _) | (_, Scope::Nothing) | (Scope::Element(_), Scope::Expiry) => false,
+            (Scope::Expiry, _) => other.action.writes_expiry(),
             (Scope::Element(own), Scope::Element(theirs)) => own == theirs,
-            (Scope::Key, Scope::Expiry) => !other.is_weak(),
-            (Scope::Expiry, Scope::Key | Scope::Element(_)) => !other.is_weak() || other.action.replaces(),
-            _ => true,
+            (Scope::Key | Scope::Element(_), Scope::Key) => true,
+            _ => false,
         }
     }
 }

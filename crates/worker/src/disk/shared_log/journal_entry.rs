@@ -71,7 +71,17 @@ impl JournalEntry {
         let (_, rest) = postcard::take_from_bytes::<Head>(data).ok()?;
         let ((lifetime, found, removes, is_repeat, later_writes, reply, copy), write) =
             postcard::take_from_bytes(rest).ok()?;
-        let details = Details { lifetime, found, removes, is_repeat, later_writes, reply, copy, heard: None };
+        let details = Details {
+            lifetime,
+            found,
+            removes,
+            is_repeat,
+            later_writes,
+            reply,
+            copy,
+            renewal: None,
+            heard: None,
+        };
         let details = postcard::to_stdvec(&details).ok()?;
         postcard::from_bytes(&[&data[..data.len() - rest.len()], &details[..], write].concat()).ok()
     }

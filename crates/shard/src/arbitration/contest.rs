@@ -1,25 +1,22 @@
-//! The reasons why a tentative write, or a part of it, loses. Nothing here changes the shard.
+//! Which earlier writes of its key a tentative write follows, and whether another may have been
+//! forgotten. Both sets of rules ask these questions. Nothing here changes the shard.
 //!
-//! * An effect never loses.
-//! * An assignment loses to a strong write that it does not follow, to a newer tentative write, and
-//!   to whatever may be either of them and was forgotten.
-//! * A removal spares what was added by a write that it does not follow.
-//! * A write that follows a retry also follows the first attempt, whatever the time of that is.
+//! A write that follows a retry also follows the first attempt, whatever the time of that is.
 //!
 //! A hint of protocol 14 or earlier is *blind*: it follows nothing, and no promise has waited for
 //! it. So it loses to anything that may have been forgotten.
 
 use super::Arbitration;
-use super::elements::is_there;
 use super::key_histories::{KeyHistory, Winner};
+use super::parts::PartTimes;
+use super::resolver::Context;
 use super::retries::Retries;
-use super::rules::Context;
 use crate::origin_filters::{OriginFilters, Trace};
 use bytes::Bytes;
 use instruments::Planted;
 use instruments::marks::Mark;
 use proto::hlc::Timestamp;
-use proto::ops::{WeakSemantics, Write};
+
 use proto::tentative::{Dot, Operation, Stamp, SupersedeReason};
 use storage::state::ShardState;
 
@@ -29,7 +26,7 @@ pub(super) struct Known {
     /// The key's newest strong write.
     pub(super) strong: Timestamp,
     /// The newest tentative write in its history.
-    winner: Option<Winner>,
+    pub(super) winner: Option<Winner>,
     /// The newest one that changed the expiry.
     pub(super) expiry_winner: Option<Winner>,
     /// For an absent key without a history, its slot's newest deletion: it may have been of this
@@ -39,6 +36,8 @@ pub(super) struct Known {
     pub(super) is_partial: bool,
     /// No write of the key that was compacted is later than this.
     pub(super) forgotten: Timestamp,
+    /// The times that only the rule of parts needs.
+    pub(super) parts: PartTimes,
     /// Whether the filters must be read for this write.
     pub(super) reads_filters: bool,
 }
@@ -66,16 +65,10 @@ impl Known {
             deleted,
             is_partial,
             forgotten,
+            parts: history.parts.unwrap_or_else(|| arbitration.estimated_parts(history, state, key)),
             reads_filters: is_partial,
         }
     }
-}
-
-/// Why a write loses, and whether nothing of it remains.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Supersession {
-    pub(super) why: SupersedeReason,
-    pub(super) is_whole: bool,
 }
 
 /// One write, and the state against which it is checked.
@@ -132,11 +125,14 @@ impl Contest<'_> {
             self.place.reached(Mark::HintBelowForgottenDeletion);
             return Some(SupersedeReason::Floor(gc_floor.max(forgotten)));
         }
+        self.forgotten_whole().or_else(of_database)
+    }
+
+    /// The same for a write that is not blind, without the flushes of databases.
+    pub(super) fn forgotten_whole(&self) -> Option<SupersedeReason> {
+        let gc_floor = self.arbitration.gc_floor;
         let is_below = self.follows() < gc_floor && !self.arbitration.planted.is(Planted::FloorNotEnforced);
-        is_below
-            .then_some(SupersedeReason::Floor(gc_floor))
-            .or_else(|| self.compacted(&[Trace::Whole]))
-            .or_else(of_database)
+        is_below.then_some(SupersedeReason::Floor(gc_floor)).or_else(|| self.compacted(&[Trace::Whole]))
     }
 
     /// Whether a compacted history of the key may have had such a write of others after `seen`.
@@ -150,7 +146,7 @@ impl Contest<'_> {
 
     /// Why a write loses to such a compacted write. Blind hints have no filters, and a write that
     /// has taken effect can match only what came after it.
-    fn compacted(&self, traces: &[Trace<'_>]) -> Option<SupersedeReason> {
+    pub(super) fn compacted(&self, traces: &[Trace<'_>]) -> Option<SupersedeReason> {
         if self.is_blind_hint() || matches!(self.place, Context::Overlay { took_effect: true, .. }) {
             return None;
         }
@@ -189,7 +185,7 @@ impl Contest<'_> {
         Some(SupersedeReason::Strong(strong))
     }
 
-    fn newer(&self, winner: Option<Winner>) -> Option<SupersedeReason> {
+    pub(super) fn newer(&self, winner: Option<Winner>) -> Option<SupersedeReason> {
         self.newer_than(winner?, self.operation.stamp())
     }
 
@@ -198,113 +194,13 @@ impl Contest<'_> {
         winner.supersedes(stamp).filter(|_| !self.follows_retry_of(&winner))
     }
 
-    /// The newer write that this one beats by following its retry. It must stay on record, so that
-    /// whatever would have lost to it does not win now.
-    pub(super) fn overtaken_attempt(&self) -> Option<Winner> {
-        let winners = [self.known.winner, self.known.expiry_winner].into_iter().flatten();
-        let newer = winners.filter(|winner| winner.supersedes(self.operation.stamp()).is_some());
-        newer.filter(|winner| self.follows_retry_of(winner)).max_by_key(|winner| (winner.time, winner.dot))
-    }
-
-    fn follows_retry_of(&self, winner: &Winner) -> bool {
+    pub(super) fn follows_retry_of(&self, winner: &Winner) -> bool {
         self.retries().is_some_and(|retries| retries.is_followed_by(self.operation, winner.dot, winner.at))
     }
 
-    fn retries(&self) -> Option<&Retries> {
+    pub(super) fn retries(&self) -> Option<&Retries> {
         self.history()?.later.retries()
     }
-
-    /// Why a write of the whole key loses to a strong write.
-    pub(super) fn strong_wins(&self) -> Option<SupersedeReason> {
-        self.unrecorded()
-            .or_else(|| self.compacted(&[Trace::Part]))
-            .or_else(|| self.unseen(self.known.strong))
-    }
-
-    /// Why an assignment of the whole key loses.
-    pub(super) fn key_loses(&self) -> Option<SupersedeReason> {
-        self.strong_wins().or_else(|| self.newer(self.known.winner))
-    }
-
-    /// Why a write of an element loses. Unless it `yields_to_newer`, only a strong write can win.
-    pub(super) fn element_loses(&self, name: &[u8], yields_to_newer: bool) -> Option<SupersedeReason> {
-        let traces = [Trace::StrongElement(name), Trace::WeakElement(name)];
-        self.recorded_rival(name, yields_to_newer)
-            .or_else(|| self.compacted(&traces[..1 + usize::from(yields_to_newer)]))
-    }
-
-    fn recorded_rival(&self, name: &[u8], yields_to_newer: bool) -> Option<SupersedeReason> {
-        let Some(history) = self.history() else { return self.unseen(self.known.strong) };
-        let newer = |winner| self.newer(winner).filter(|_| yields_to_newer);
-        if self.is_blind_hint() {
-            // Marks of elements are forgotten one by one. The gc floor that makes up for that does
-            // not hold for hints, so a hint must beat the newest write of any element.
-            return self.unseen(history.strong).or_else(|| newer(history.winner));
-        }
-        let element = history.elements.get(name);
-        let strong = element.as_ref().map_or(history.whole, |element| element.strong.max(history.whole));
-        self.unseen(strong)
-            .or_else(|| newer(history.whole_winner))
-            .or_else(|| newer(element.and_then(|element| element.winner)))
-    }
-
-    /// Why a removal keeps a member: the origin had not observed a write that added it.
-    pub(super) fn add_wins(&self, name: &[u8]) -> Option<SupersedeReason> {
-        if !is_there(self.state, self.key, name) || self.arbitration.planted.is(Planted::RemovalTakesUnseen) {
-            return None;
-        }
-        let compacted =
-            || self.compacted(&[Trace::Whole, Trace::StrongElement(name), Trace::WeakElement(name)]);
-        let Some(element) = self.history().and_then(|history| history.elements.get(name)) else {
-            // No record remains of the write that added the member.
-            let horizon = self.arbitration.horizon();
-            let forgotten = || match self.is_blind_hint() {
-                true => (horizon > Timestamp::ZERO).then_some(SupersedeReason::Floor(horizon)),
-                false => self.unrecorded().or_else(compacted),
-            };
-            return self.unseen(self.history().map_or(self.known.strong, |it| it.whole)).or_else(forgotten);
-        };
-        let follows = self.follows();
-        let retries = self.retries();
-        let unobserved =
-            element.adds.iter().find(|add| !has_observed(self.operation, follows, retries, **add));
-        let newer = unobserved.map(|&(dot, at)| SupersedeReason::Newer { dot, at });
-        let of_hint = || {
-            (self.is_blind_hint() && self.known.forgotten > Timestamp::ZERO)
-                .then(|| self.unrecorded())
-                .flatten()
-        };
-        self.unseen(element.strong).or(newer).or_else(compacted).or_else(of_hint)
-    }
-
-    /// Whether a write would lose now, in whole or in part.
-    pub(super) fn supersession_of(&self, write: &Write) -> Option<Supersession> {
-        let whole = |why| Supersession { why, is_whole: true };
-        let of_elements = |names: &[&Bytes], loses: &dyn Fn(&[u8]) -> Option<SupersedeReason>| {
-            let why = names.iter().find_map(|name| loses(name))?;
-            Some(Supersession { why, is_whole: names.iter().all(|name| loses(name).is_some()) })
-        };
-        let assigned = |names: &[&Bytes], yields_to_newer| {
-            let of_each = || of_elements(names, &|name| self.element_loses(name, yields_to_newer));
-            self.unrecorded().map(whole).or_else(of_each)
-        };
-        match write.weak_semantics()? {
-            WeakSemantics::Assigns => self.key_loses().map(whole),
-            WeakSemantics::Caps => self.strong_wins().map(whole),
-            WeakSemantics::AssignsElements(names) => assigned(&names, true),
-            WeakSemantics::ImprovesElements(names) => assigned(&names, false),
-            WeakSemantics::RemovesElements(names) => {
-                of_elements(&names, &|name| self.add_wins(name).filter(is_conflict))
-            }
-            WeakSemantics::Adds | WeakSemantics::AddsElements(_) | WeakSemantics::AddsToElement(_) => None,
-        }
-    }
-}
-
-/// Whether a removal that spares a member for this reason counts as superseded. An unobserved
-/// tentative add that survives is not a conflict.
-pub(super) fn is_conflict(why: &SupersedeReason) -> bool {
-    matches!(why, SupersedeReason::Strong(_) | SupersedeReason::Floor(_))
 }
 
 /// Whether a write that `follows` the commits up to a time also follows the write with this dot,

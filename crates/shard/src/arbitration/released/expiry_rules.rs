@@ -1,5 +1,5 @@
-//! The rules for a tentative write that carries its lifetime (`docs/internals/protocol.md`, *Expiry
-//! of weak writes*), in the order in which they are tested:
+//! The rules for a tentative write of protocol 14 or 15, which carries its lifetime, in the order
+//! in which they are tested:
 //!
 //! 1. A write expires with its value. It does not count in a later value of its key.
 //! 2. A transaction is superseded whole if any part loses. Only a final change of the expiry may
@@ -11,29 +11,19 @@
 //!    copy undoes a strong write or a removal.
 //! 6. A write that creates the key or assigns its expiry sets the expiry to its lifetime.
 
-use super::conflict_rules::{Contest, Known};
-use super::key_histories::{Winner, newest};
-use super::rules::{Context, Resolution, Resolver};
-use super::{Arbitration, Verdict};
-use crate::origin_filters::{OriginFilters, Trace};
+use crate::arbitration::Verdict;
+use crate::arbitration::contest::Contest;
+use crate::arbitration::copies::{Forecast, Supply};
+use crate::arbitration::key_histories::{Winner, newest};
+use crate::arbitration::resolver::{Context, Resolution, Resolver};
 use instruments::Planted;
 use instruments::marks::Mark;
 use proto::conflict_record::Loss;
 use proto::hlc::Timestamp;
 use proto::lifetime::{Lifetime, ValueCopy};
-use proto::ops::{Write, single_key};
-use proto::tentative::{Operation, Stamp, SupersedeReason};
+use proto::ops::Write;
+use proto::tentative::{Operation, SupersedeReason};
 use storage::state::{Item, ItemRef, Past, ShardState, encode_item};
-
-/// The answer when a write needs a copy of its value.
-pub enum Supply {
-    /// No holder was asked yet.
-    Missing,
-    /// No holder has it.
-    Nothing,
-    /// The copy.
-    Value(ValueCopy<Item>),
-}
 
 /// What will happen to a write.
 enum Plan {
@@ -48,42 +38,6 @@ enum Plan {
     },
 }
 
-/// What the log would do with a write.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Forecast {
-    /// The write would change nothing.
-    NoEffect,
-    /// It needs a copy of an expired value.
-    NeedsCopy,
-    /// It can be resolved without a copy, and may take effect.
-    Other,
-}
-
-/// What the log would do with this write at this time.
-pub(super) fn forecast(
-    (state, arbitration, filters): (&ShardState, &Arbitration, &OriginFilters),
-    at: Timestamp,
-    operation: &Operation,
-    lifetime: Lifetime,
-) -> Forecast {
-    let Some(key) = single_key(&operation.write) else { return Forecast::NoEffect };
-    let known = Known::of(state, arbitration, key);
-    let contest = Contest {
-        state,
-        arbitration,
-        filters,
-        place: Context::Overlay { at, base: at, took_effect: false },
-        operation,
-        key,
-        known,
-    };
-    match contest.plan(lifetime) {
-        Plan::Unmet | Plan::Expired | Plan::Superseded(_) => Forecast::NoEffect,
-        Plan::Apply { wants_copy: true, .. } => Forecast::NeedsCopy,
-        Plan::Apply { .. } => Forecast::Other,
-    }
-}
-
 /// The writes before a final EXPIRE or PERSIST, and that write.
 fn split(operation: &Operation) -> (impl Iterator<Item = &Write> + Clone, Option<&Write>) {
     let mut body = operation.writes();
@@ -95,22 +49,21 @@ fn split(operation: &Operation) -> (impl Iterator<Item = &Write> + Clone, Option
 }
 
 impl Contest<'_> {
+    pub(in crate::arbitration) fn forecast_as_released(&self, lifetime: Lifetime) -> Forecast {
+        match self.plan(lifetime) {
+            Plan::Unmet | Plan::Expired | Plan::Superseded(_) => Forecast::NoEffect,
+            Plan::Apply { wants_copy: true, .. } => Forecast::NeedsCopy,
+            Plan::Apply { .. } => Forecast::Other,
+        }
+    }
+
     fn plan(&self, lifetime: Lifetime) -> Plan {
         let operation = self.operation;
-        let now_ms = self.place.at().wall_ms();
-        // A leader asks about a time that its state has not reached yet.
-        let item = self.state.get(self.key).filter(|item| item.expires_at_ms().is_none_or(|at| at > now_ms));
+        let item = self.item();
         if operation.write.is_expire_nx() && item.is_none_or(|item| item.expires_at_ms().is_some()) {
             return Plan::Unmet;
         }
-        let is_over = match item {
-            Some(_) if self.arbitration.planted.is(Planted::ClosedWindowCounts) => false,
-            // A birth is later than its origin's clock if that held a write from a faster clock.
-            Some(item) if operation.found().is_some_and(|it| it.born_ms == item.past.born_ms()) => false,
-            Some(item) => lifetime.is_over_at(self.began_ms(item)),
-            None => lifetime.is_over_at(now_ms),
-        };
-        if is_over && !operation.replaces_value() {
+        if self.is_over(item, lifetime) && !operation.replaces_value() {
             return Plan::Expired;
         }
         let (body, expiry) = split(operation);
@@ -137,25 +90,10 @@ impl Contest<'_> {
                 Plan::Superseded(SupersedeReason::MissedExpiry)
             }
             _ => {
-                let was_supplied = || self.history().is_some_and(|history| history.was_supplied(operation));
                 let wants_copy = operation.may_need_copy(&lifetime) && self.may_restore_after(operation.seen);
-                Plan::Apply { wants_copy: wants_copy && !was_supplied(), expiry_loses }
+                Plan::Apply { wants_copy: wants_copy && !self.was_supplied(), expiry_loses }
             }
         }
-    }
-
-    /// When the value began for clients. That of a batch is born at the outcome, after the reply.
-    fn began_ms(&self, item: ItemRef<'_>) -> u64 {
-        let born_ms = item.past.born_ms();
-        let strong = self.known.strong;
-        if born_ms == strong.wall_ms() { self.arbitration.commit_time(strong).wall_ms() } else { born_ms }
-    }
-
-    /// A change of the expiry counts as of the write that set its lifetime. That time comes from a
-    /// clock that no leader has checked yet, so it is capped.
-    fn expiry_stamp(&self, lifetime: Lifetime) -> Stamp {
-        let capped = |(time, dot): Stamp| (time.min(self.place.resolved_at()), dot);
-        lifetime.renewed_by.map(capped).into_iter().fold(self.operation.stamp(), Stamp::max)
     }
 
     fn expiry_loses(&self, lifetime: Lifetime, is_open: bool) -> Option<SupersedeReason> {
@@ -179,34 +117,6 @@ impl Contest<'_> {
     fn replaces_renewed_value(&self, lifetime: Lifetime) -> bool {
         self.renewal().is_some_and(|winner| self.newer_than(winner, self.expiry_stamp(lifetime)).is_some())
             && self.operation.replaces_value()
-    }
-
-    /// Whether the write found a permanent value, which got an expiry that its origin had not seen.
-    fn has_missed_expiry(&self, lifetime: Lifetime) -> bool {
-        let Operation { dot, seen, .. } = *self.operation;
-        self.operation.found().is_some()
-            && lifetime.until_ms.is_none()
-            && !self.operation.may_need_copy(&lifetime)
-            && !dot.origin.is_hints()
-            && !self.arbitration.planted.is(Planted::MissedExpiryIgnored)
-            && (self.history().is_some_and(|history| history.later.timed > seen)
-                || self.place.has_writes_after(seen) && self.filters.may_be_timed(dot.origin, self.key, seen))
-    }
-
-    /// Whether the key has certainly had no strong or forgotten write after this time.
-    fn may_restore_after(&self, seen: Timestamp) -> bool {
-        let arbitration = self.arbitration;
-        let known = &self.known;
-        let unattributed = self.history().map_or(Timestamp::ZERO, |history| history.unattributed());
-        let latest = known.strong.max(arbitration.gc_floor).max(arbitration.flush_of_database(self.key));
-        arbitration.planted.is(Planted::CopyOverStrongWrite)
-            || latest.max(unattributed) <= seen && !self.is_in_filter(&[Trace::Whole, Trace::Part], seen)
-    }
-
-    fn may_restore(&self, copy: &ValueCopy<Item>) -> bool {
-        self.may_restore_after(copy.as_of.min(self.operation.seen))
-            && !self.history().is_some_and(|history| history.has_removal_outside(&copy.includes))
-            && !self.arbitration.planted.is(Planted::CopyNotRestored)
     }
 }
 
@@ -243,17 +153,6 @@ impl Resolver<'_> {
             self.update_history(|history, at| history.later.timed = at);
         }
         resolution
-    }
-
-    /// The result for a write whose value has expired. If it removed something, it still outdates
-    /// the copies that lack it.
-    fn expire(&mut self) -> Resolution {
-        self.place.reached(Mark::WriteExpired);
-        let operation = self.operation;
-        if self.removes {
-            self.update_history(|history, at| history.weak_writes().note(operation.dot, at, true));
-        }
-        Resolution::without_effect(Verdict::Expired, Loss::Expired(operation.writes().cloned().collect()))
     }
 
     fn apply_all(
@@ -344,25 +243,6 @@ impl Resolver<'_> {
         let reply =
             writes().map(|write| datatypes::apply(&mut trial, at, write).reply).find(|it| it.is_error())?;
         Some(Resolution { reply, ..Resolution::superseded(writes(), SupersedeReason::Rejected) })
-    }
-
-    /// Stores a copy as the key's value. Its readers depend on what the copy depends on.
-    fn restore(&mut self, copy: ValueCopy<Item>, lifetime: Lifetime) {
-        self.place.reached(Mark::ValueRestored);
-        let ValueCopy { item, mut dots, folded, .. } = copy;
-        let mut restored = Item::new(item.value, self.place.at(), lifetime.until_ms);
-        restored.past = Past::born_at(item.past.born_ms());
-        self.state.put_with_past(self.key, restored);
-        self.report.note_restored(self.key);
-        self.state.sweep_fields_of(self.key);
-        let folded = self.arbitration.strip(&mut dots).max(folded);
-        self.arbitration.kept.join(&dots);
-        let dot = self.operation.dot;
-        self.update_history(|history, at| {
-            history.weak_writes().note(dot, at, false);
-            history.dots.join(&dots);
-            history.folded = history.folded.max(folded);
-        });
     }
 
     /// Applies an EXPIRE or PERSIST that does not lose.

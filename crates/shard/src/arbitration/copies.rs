@@ -1,0 +1,168 @@
+//! What both sets of rules know about a write whose value may have expired in the log
+//! (`docs/internals/protocol.md`, *Expiry of weak writes*):
+//!
+//! * A write expires with its value. It does not count in a later value of its key.
+//! * A write that missed its value's expiry does not create a permanent key.
+//! * If the value has expired in the log but not at the origin, the write starts from a copy. No
+//!   copy undoes a strong write or a removal.
+
+use super::contest::{Contest, Known};
+use super::resolver::{Context, Resolution, Resolver};
+use super::{Arbitration, Verdict};
+use crate::origin_filters::{OriginFilters, Trace};
+use instruments::Planted;
+use instruments::marks::Mark;
+use proto::conflict_record::Loss;
+use proto::hlc::Timestamp;
+use proto::lifetime::{Lifetime, ValueCopy};
+use proto::ops::single_key;
+use proto::tentative::{Operation, Stamp};
+use storage::state::{Item, ItemRef, Past, ShardState};
+
+/// The answer when a write needs a copy of its value.
+pub enum Supply {
+    /// No holder was asked yet.
+    Missing,
+    /// No holder has it.
+    Nothing,
+    /// The copy.
+    Value(ValueCopy<Item>),
+}
+
+/// What the log would do with a write.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Forecast {
+    /// The write would change nothing.
+    NoEffect,
+    /// It needs a copy of an expired value.
+    NeedsCopy,
+    /// It can be resolved without a copy, and may take effect.
+    Other,
+}
+
+/// What the log would do with this write at this time.
+pub(super) fn forecast(
+    (state, arbitration, filters): (&ShardState, &Arbitration, &OriginFilters),
+    at: Timestamp,
+    operation: &Operation,
+    lifetime: Lifetime,
+) -> Forecast {
+    let Some(key) = single_key(&operation.write) else { return Forecast::NoEffect };
+    let known = Known::of(state, arbitration, key);
+    let contest = Contest {
+        state,
+        arbitration,
+        filters,
+        place: Context::Overlay { at, base: at, took_effect: false },
+        operation,
+        key,
+        known,
+    };
+    match operation.has_parts() {
+        true => contest.forecast_by_parts(lifetime),
+        false => contest.forecast_as_released(lifetime),
+    }
+}
+
+impl Contest<'_> {
+    /// The key's item. A leader asks about a time that its state has not reached yet.
+    pub(super) fn item(&self) -> Option<ItemRef<'_>> {
+        self.state.get(self.key).filter(|item| item.expires_at_ms().is_none_or(|at| at > self.now_ms()))
+    }
+
+    /// The time up to which deadlines have passed. The released rules ignore a migration, which holds it.
+    pub(super) fn now_ms(&self) -> u64 {
+        let at = self.place.at();
+        if self.operation.has_parts() { self.state.expired_by_ms(at) } else { at.wall_ms() }
+    }
+
+    /// Whether the write's value has ended: before now, or before the key's present value began.
+    pub(super) fn is_over(&self, item: Option<ItemRef<'_>>, lifetime: Lifetime) -> bool {
+        match item {
+            Some(_) if self.arbitration.planted.is(Planted::ClosedWindowCounts) => false,
+            // A birth is later than its origin's clock if that held a write from a faster clock.
+            Some(item) if self.operation.found().is_some_and(|it| it.born_ms == item.past.born_ms()) => false,
+            Some(item) => lifetime.is_over_at(self.began_ms(item)),
+            None => lifetime.is_over_at(self.now_ms()),
+        }
+    }
+
+    /// Whether the write's origin had no usable copy of the same value for an earlier write.
+    pub(super) fn was_supplied(&self) -> bool {
+        self.history().is_some_and(|history| history.was_supplied(self.operation))
+    }
+
+    /// When the value began for clients. That of a batch is born at the outcome, after the reply.
+    pub(super) fn began_ms(&self, item: ItemRef<'_>) -> u64 {
+        let born_ms = item.past.born_ms();
+        let strong = self.known.strong;
+        if born_ms == strong.wall_ms() { self.arbitration.commit_time(strong).wall_ms() } else { born_ms }
+    }
+
+    /// A change of the expiry counts as of the write that set its lifetime. That time comes from a
+    /// clock that no leader has checked yet, so it is capped.
+    pub(super) fn expiry_stamp(&self, lifetime: Lifetime) -> Stamp {
+        let capped = |(time, dot): Stamp| (time.min(self.place.resolved_at()), dot);
+        lifetime.renewed_by.map(capped).into_iter().fold(self.operation.stamp(), Stamp::max)
+    }
+
+    /// Whether the write found a permanent value, which got an expiry that its origin had not seen.
+    pub(super) fn has_missed_expiry(&self, lifetime: Lifetime) -> bool {
+        let Operation { dot, seen, .. } = *self.operation;
+        self.operation.found().is_some()
+            && lifetime.until_ms.is_none()
+            && !self.operation.may_need_copy(&lifetime)
+            && !dot.origin.is_hints()
+            && !self.arbitration.planted.is(Planted::MissedExpiryIgnored)
+            && (self.history().is_some_and(|history| history.later.timed > seen)
+                || self.place.has_writes_after(seen) && self.filters.may_be_timed(dot.origin, self.key, seen))
+    }
+
+    /// Whether the key has certainly had no strong or forgotten write after this time.
+    pub(super) fn may_restore_after(&self, seen: Timestamp) -> bool {
+        let arbitration = self.arbitration;
+        let known = &self.known;
+        let unattributed = self.history().map_or(Timestamp::ZERO, |history| history.unattributed());
+        let latest = known.strong.max(arbitration.gc_floor).max(arbitration.flush_of_database(self.key));
+        arbitration.planted.is(Planted::CopyOverStrongWrite)
+            || latest.max(unattributed) <= seen && !self.is_in_filter(&[Trace::Whole, Trace::Part], seen)
+    }
+
+    pub(super) fn may_restore(&self, copy: &ValueCopy<Item>) -> bool {
+        self.may_restore_after(copy.as_of.min(self.operation.seen))
+            && !self.history().is_some_and(|history| history.has_removal_outside(&copy.includes))
+            && !self.arbitration.planted.is(Planted::CopyNotRestored)
+    }
+}
+
+impl Resolver<'_> {
+    /// The result for a write whose value has expired. If it removed something, it still outdates
+    /// the copies that lack it.
+    pub(super) fn expire(&mut self) -> Resolution {
+        self.place.reached(Mark::WriteExpired);
+        let operation = self.operation;
+        if self.removes {
+            self.update_history(|history, at| history.weak_writes().note(operation.dot, at, true));
+        }
+        Resolution::without_effect(Verdict::Expired, Loss::Expired(operation.writes().cloned().collect()))
+    }
+
+    /// Stores a copy as the key's value. Its readers depend on what the copy depends on.
+    pub(super) fn restore(&mut self, copy: ValueCopy<Item>, lifetime: Lifetime) {
+        self.place.reached(Mark::ValueRestored);
+        let ValueCopy { item, mut dots, folded, .. } = copy;
+        let mut restored = Item::new(item.value, self.place.at(), lifetime.until_ms);
+        restored.past = Past::born_at(item.past.born_ms());
+        self.state.put_with_past(self.key, restored);
+        self.report.note_restored(self.key);
+        self.state.sweep_fields_of(self.key);
+        let folded = self.arbitration.strip(&mut dots).max(folded);
+        self.arbitration.kept.join(&dots);
+        let dot = self.operation.dot;
+        self.update_history(|history, at| {
+            history.weak_writes().note(dot, at, false);
+            history.dots.join(&dots);
+            history.folded = history.folded.max(folded);
+        });
+    }
+}

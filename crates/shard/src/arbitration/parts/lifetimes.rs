@@ -1,0 +1,165 @@
+//! Rules 5 and 6: the value from which a weak write starts, and the expiry that it leaves.
+//!
+//! A write lives as long as the value that it found (`copies`), and an expiry does not end what came
+//! after it.
+
+use super::run::Run;
+use crate::arbitration::contest::Contest;
+use crate::arbitration::copies::Forecast;
+use instruments::Planted;
+use instruments::marks::Mark;
+use proto::hlc::Timestamp;
+use proto::lifetime::Lifetime;
+use proto::ops::Write;
+use proto::tentative::SupersedeReason;
+use storage::state::ItemRef;
+
+/// The value from which a write starts, or why it does not run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Start {
+    /// The key as it is. If it is absent, the write inherits nothing.
+    AsItIs,
+    /// The key is absent, and a value that the write creates ends with its lifetime.
+    Inheriting,
+    /// The same, but the value has expired in the log and can be restored from a copy.
+    Restoring,
+    /// It only sets an expiry, found no key, and the value was created later.
+    Stray,
+    /// Its value has expired.
+    Over,
+    /// It would create a permanent key in place of a value whose expiry it has missed.
+    MissedExpiry,
+}
+
+/// The key before the write.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Before {
+    pub(super) start: Start,
+    /// Whether it existed in the log. A restored value did not.
+    pub(super) existed: bool,
+    /// The expiry of the value from which the write has started.
+    pub(super) deadline: Option<u64>,
+    /// The birth of that value, if there was one.
+    pub(super) born_ms: Option<u64>,
+    /// When the value in the log began for clients.
+    pub(super) began_ms: u64,
+    pub(super) is_open: bool,
+}
+
+/// The expiry that a write leaves.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Ending {
+    pub(super) deadline: Option<u64>,
+    /// The deadline that the write has assigned in vain, and why.
+    pub(super) lost: Option<(Option<u64>, SupersedeReason)>,
+}
+
+impl Contest<'_> {
+    pub(super) fn start(&self, lifetime: Lifetime) -> Start {
+        let operation = self.operation;
+        let item = self.item();
+        if operation.replaces_value() || item.is_none() && self.is_afresh() {
+            return Start::AsItIs;
+        }
+        match item {
+            Some(item) if self.is_stray(item) => Start::Stray,
+            _ if self.is_over(item, lifetime) => Start::Over,
+            Some(_) => Start::AsItIs,
+            None if operation.writes().any(Write::may_create_key) && self.has_missed_expiry(lifetime) => {
+                self.place.reached(Mark::ExpiryMissed);
+                Start::MissedExpiry
+            }
+            None if operation.may_need_copy(&lifetime) && self.may_restore_after(operation.seen) => {
+                Start::Restoring
+            }
+            None => Start::Inheriting,
+        }
+    }
+
+    pub(in crate::arbitration) fn forecast_by_parts(&self, lifetime: Lifetime) -> Forecast {
+        match self.start(lifetime) {
+            Start::Stray | Start::Over | Start::MissedExpiry => Forecast::NoEffect,
+            Start::Restoring if !self.was_supplied() => Forecast::NeedsCopy,
+            Start::AsItIs | Start::Inheriting | Start::Restoring => Forecast::Other,
+        }
+    }
+
+    /// Whether the value that the write found was deleted by a write that it follows, as it does all
+    /// others. Its origin only lagged, and one server would have had no key.
+    fn is_afresh(&self) -> bool {
+        self.operation.found().is_some()
+            && self.known.parts.deleted > self.operation.seen
+            && self.follows_all()
+            && !self.arbitration.planted.is(Planted::DeletedLifetimeInherited)
+    }
+
+    /// A hint has seen no state, so for a hint only a value that is younger than itself counts.
+    fn is_stray(&self, item: ItemRef<'_>) -> bool {
+        let operation = self.operation;
+        let follows = if operation.dot.origin.is_hints() { operation.time } else { self.follows() };
+        operation.found().is_none()
+            && operation.writes().all(Write::changes_only_expiry)
+            && self.began_ms(item) > follows.wall_ms()
+    }
+
+    /// The expiry after a run. Call it before the write changes the key's history.
+    pub(super) fn ending(&self, run: &Run<'_>, before: Before, lifetime: Lifetime) -> Ending {
+        let inherits = before.start != Start::AsItIs;
+        if !run.exists {
+            // Only elements that were put back can remain, and they keep their expiry.
+            return Ending {
+                deadline: if inherits { lifetime.until_ms } else { before.deadline },
+                lost: None,
+            };
+        }
+        if !run.assigns_expiry() {
+            // Others may have removed the elements that kept the key at its origin.
+            let was_emptied_unforeseen = before.existed
+                && run.deadline != before.deadline
+                && lifetime.until_ms.is_some()
+                && !self.follows_all();
+            let deadline = match (inherits, was_emptied_unforeseen) {
+                (true, _) => lifetime.until_ms,
+                (false, true) => before.deadline,
+                (false, false) => run.deadline,
+            };
+            return Ending { deadline, lost: None };
+        }
+        let own = if inherits || lifetime.renewed_by.is_some() { lifetime.until_ms } else { run.deadline };
+        let rival = || {
+            self.rival_of_expiry(lifetime, before.is_open)
+                .or_else(|| self.later_value(own?, run, before.began_ms))
+        };
+        match before.existed.then(rival).flatten() {
+            Some(why) => Ending { deadline: before.deadline, lost: Some((own, why)) },
+            None => Ending { deadline: own, lost: None },
+        }
+    }
+
+    /// The millisecond from which the log could not have had a value with this deadline, if it has passed.
+    fn end_ms(&self, deadline: u64) -> Option<u64> {
+        (deadline <= self.now_ms()).then(|| deadline.max(self.operation.time.wall_ms() + 1))
+    }
+
+    /// Why a deadline that has passed loses: the value was created or strongly written after it.
+    fn later_value(&self, deadline: u64, run: &Run<'_>, began_ms: u64) -> Option<SupersedeReason> {
+        let end_ms =
+            self.end_ms(deadline).filter(|_| !self.arbitration.planted.is(Planted::LateExpiryApplies))?;
+        let strong = self.known.strong;
+        let why = match self.known.winner {
+            _ if self.arbitration.commit_time(strong).wall_ms() >= end_ms => SupersedeReason::Strong(strong),
+            _ if began_ms < end_ms || run.replaces_key() => return None,
+            Some(winner) => SupersedeReason::Newer { dot: winner.dot, at: winner.at },
+            None => SupersedeReason::Floor(Timestamp::from_wall_ms(began_ms)),
+        };
+        self.place.reached(Mark::LateExpiryLoses);
+        Some(why)
+    }
+
+    /// Whether this deadline, which has passed, removes what others have written after it.
+    pub(super) fn ends_later_writes(&self, deadline: u64) -> bool {
+        let origin = self.operation.dot.origin;
+        let written = self.history().map_or(self.known.strong, |history| history.written_by_others(origin));
+        self.end_ms(deadline).is_some_and(|end_ms| written.max(self.known.forgotten).wall_ms() >= end_ms)
+    }
+}

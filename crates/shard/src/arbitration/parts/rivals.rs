@@ -1,0 +1,108 @@
+//! Rule 2: the rivals of a weak write, part by part.
+//!
+//! A *rival* is earlier in the log, and is either a strong write that this one does not follow, or a
+//! weak write with a later stamp. Whatever may have been one and was forgotten counts too. Each
+//! function returns why the write would lose, if it would.
+
+use crate::arbitration::contest::{Contest, has_observed};
+use crate::arbitration::key_histories::ElementMark;
+use crate::origin_filters::Trace;
+use instruments::Planted;
+use proto::hlc::Timestamp;
+use proto::lifetime::Lifetime;
+use proto::tentative::SupersedeReason;
+use std::borrow::Cow;
+
+impl Contest<'_> {
+    /// The newest strong write of the whole value.
+    pub(super) fn whole(&self) -> Timestamp {
+        self.history().map_or(self.known.strong, |history| history.whole)
+    }
+
+    fn mark(&self, name: &[u8]) -> Option<Cow<'_, ElementMark>> {
+        self.history()?.elements.get(name)
+    }
+
+    /// A rival that has written the whole value.
+    pub(super) fn rival_of_whole(&self) -> Option<SupersedeReason> {
+        self.unrecorded()
+            .or_else(|| self.unseen(self.whole()))
+            .or_else(|| self.newer(self.history()?.whole_winner))
+    }
+
+    /// A rival that has written this element by itself.
+    pub(super) fn rival_of_element(&self, name: &[u8]) -> Option<SupersedeReason> {
+        self.mark(name)
+            .and_then(|mark| self.unseen(mark.strong).or_else(|| self.newer(mark.winner)))
+            .or_else(|| self.compacted_element(name))
+    }
+
+    pub(super) fn compacted_element(&self, name: &[u8]) -> Option<SupersedeReason> {
+        self.compacted(&[Trace::StrongElement(name), Trace::WeakElement(name)])
+    }
+
+    /// A compacted write that may have written any part.
+    pub(super) fn compacted_part(&self) -> Option<SupersedeReason> {
+        self.compacted(&[Trace::Part])
+    }
+
+    /// Whether a rival has overwritten this element.
+    pub(super) fn is_overwritten(&self, name: &[u8]) -> bool {
+        self.mark(name).is_some_and(|mark| {
+            let detail = mark.detail();
+            self.unseen(detail.overwritten).or_else(|| self.newer(detail.overwriter)).is_some()
+        })
+    }
+
+    /// A rival that has a claim on the expiry. A write whose deadline was replaced by a renewal competes
+    /// with the stamp of that. If the item `is_open`, no forgotten write has a claim.
+    pub(super) fn rival_of_expiry(&self, lifetime: Lifetime, is_open: bool) -> Option<SupersedeReason> {
+        let newer = || self.newer_than(self.known.expiry_winner?, self.expiry_stamp(lifetime));
+        let forgotten =
+            || (!is_open).then(|| self.forgotten_whole().or_else(|| self.compacted_part())).flatten();
+        self.unseen(self.known.parts.expiry).or_else(newer).or_else(forgotten)
+    }
+
+    /// An addition of a present member that neither this write nor an earlier one follows (rule 4).
+    pub(super) fn unfollowed_addition(&self, name: &[u8]) -> Option<SupersedeReason> {
+        if self.arbitration.planted.is(Planted::RemovalTakesUnseen) {
+            return None;
+        }
+        let named = self.history().and_then(|history| history.elements.named(name));
+        let recorded = match named {
+            Some(mark) => {
+                let follows = self.follows();
+                let weak = mark
+                    .adds
+                    .iter()
+                    .find(|add| !has_observed(self.operation, follows, self.retries(), **add));
+                self.unseen(mark.detail().added).or(weak.map(|&(dot, at)| SupersedeReason::Newer { dot, at }))
+            }
+            None => self.unseen(self.strong_addition(name)).or_else(|| self.unrecorded()),
+        };
+        recorded.or_else(|| self.compacted(&[Trace::Whole])).or_else(|| self.compacted_element(name))
+    }
+
+    /// The strong write that has added a present member, or zero.
+    pub(super) fn strong_addition(&self, name: &[u8]) -> Timestamp {
+        match self.history().and_then(|history| history.elements.named(name)) {
+            Some(mark) => mark.detail().added,
+            None => self.mark(name).map_or(Timestamp::ZERO, |mark| mark.strong).max(self.whole()),
+        }
+    }
+
+    /// Whether the write follows all earlier writes of its key.
+    pub(super) fn follows_all(&self) -> bool {
+        let origin = self.operation.dot.origin;
+        self.history().is_none_or(|history| history.written_weakly_by_others(origin) <= self.follows())
+            && self.unseen(self.known.strong).is_none()
+            && self.unrecorded().is_none()
+            && self.compacted_part().is_none()
+    }
+
+    /// Whether any part of the key may have a rival.
+    pub(super) fn may_have_rivals(&self) -> bool {
+        let mut winners = [self.known.winner, self.known.expiry_winner].into_iter().flatten();
+        !self.follows_all() || winners.any(|winner| winner.supersedes(self.operation.stamp()).is_some())
+    }
+}

@@ -1,0 +1,316 @@
+//! The oracle: after each log entry, a weak write's key must have the value, the expiry and the
+//! conflict records that a reference interpreter computes from the whole log.
+//!
+//! The interpreter shares no code with `shard::arbitration`. It runs commands with `datatypes`, and
+//! has its own `table` of what they write. It trusts what the origin has logged, so the actors and
+//! `contract` check that.
+//!
+//! The product may differ only where it has forgotten something, or under the rules of protocol 15.
+//! It must then have skipped and recorded more. The oracle counts that, and continues from its value.
+
+mod execution;
+mod interpreter;
+mod table;
+mod values;
+
+pub(crate) use execution::{picture, state_at};
+pub(crate) use interpreter::{Key, Record, Weak};
+pub(crate) use values::{Picture, element, names};
+
+use super::excuses::Excuse;
+use super::precedence::follows_compacted;
+use super::used_ids::{Attempt, UsedIds};
+use crate::runner::verdict::Failure;
+use bytes::Bytes;
+use execution::{Part, Step, alive, execute};
+use group::{AppliedEntry, Decision};
+use interpreter::Outcome;
+use proto::conflict_record::Loss;
+use proto::database::Database;
+use proto::hlc::Timestamp;
+use proto::ids::{GroupId, LogIndex};
+use proto::lifetime::Supplied;
+use proto::log_entry::{ClientRequestId, EntryAction, LogEntry};
+use proto::ops::{Write, single_key};
+use proto::tentative::{Operation, SupersedeReason};
+use proto::versions::Versions;
+use shard::arbitration::Verdict;
+use std::collections::BTreeMap;
+use storage::state::decode_logged_item;
+
+/// The name of what the oracle checks.
+pub(crate) const INVARIANT: &str = "weak writes follow the rule of parts";
+
+/// The oracle of all shards.
+#[derive(Default)]
+pub(crate) struct Oracle {
+    shards: BTreeMap<GroupId, Shard>,
+    /// The cluster had data before this checker started.
+    pub(super) began_before: bool,
+    /// How many weak writes were compared.
+    pub(crate) compared: u64,
+}
+
+#[derive(Default)]
+struct Shard {
+    place: (LogIndex, u32),
+    /// The checker has missed an entry, or a migration has held the expiries.
+    is_lost: bool,
+    /// When it got the rule of parts.
+    since: Option<Timestamp>,
+    keys: BTreeMap<Bytes, Key>,
+    /// Up to this time, the interpreter may have other writes of a key than the product.
+    unsure: BTreeMap<Bytes, Timestamp>,
+    ids: UsedIds,
+    /// When the weak write with each request ID was resolved.
+    first_attempts: BTreeMap<ClientRequestId, Timestamp>,
+    /// The writes of the part that awaits its outcome.
+    prepared: Vec<Write>,
+    /// The flushes, each with its entry's time and its commit time.
+    flushes: Vec<(Option<Database>, Timestamp, Timestamp)>,
+}
+
+impl Oracle {
+    /// Takes an entry that a replica has applied.
+    pub(crate) fn applied(&mut self, entry: &AppliedEntry) -> Result<(), Failure> {
+        let Some(data) = entry.data.as_ref().filter(|_| entry.group.shard().is_some() && !self.began_before)
+        else {
+            return Ok(());
+        };
+        let first = || Shard { place: (LogIndex(entry.index.0 - 1), 0), ..Shard::default() };
+        let shard = self.shards.entry(entry.group).or_insert_with(first);
+        if entry.place() <= shard.place || shard.is_lost {
+            return Ok(());
+        }
+        shard.is_lost = Excuse::MissedEntry.applies(entry.index.0 > shard.place.0.0 + 1);
+        shard.place = entry.place();
+        let Some(decoded) = postcard::from_bytes::<LogEntry>(data).ok().filter(|_| !shard.is_lost) else {
+            return Ok(());
+        };
+        let checked = shard.apply(entry, &decoded);
+        for after in &entry.keys {
+            shard.key(&after.key).item.clone_from(&after.value);
+        }
+        self.compared += u64::from(checked == Ok(true));
+        checked.map(drop).map_err(|why| {
+            Failure::safety(INVARIANT, format!("group {} index {}: {why}", entry.group, entry.index))
+        })
+    }
+
+    /// A key of a shard as it is at this time.
+    pub(crate) fn key_at(&self, group: GroupId, key: &[u8], at: Timestamp) -> Key {
+        let mut state =
+            self.shards.get(&group).and_then(|shard| shard.keys.get(key)).cloned().unwrap_or_default();
+        expire(key, &mut state, at);
+        state
+    }
+}
+
+pub(crate) fn expire(key: &[u8], state: &mut Key, at: Timestamp) {
+    if state.item.is_some() {
+        state.item = alive(key, state.item.take(), at);
+        if state.item.is_none() {
+            state.end();
+        }
+    }
+}
+
+fn deletion() -> Step {
+    let parts = [Part::Whole, Part::Expiry].into();
+    Step {
+        parts,
+        kind: table::Kind::Assigns,
+        started: None,
+        is_range: false,
+        adds: false,
+        before: None,
+        after: None,
+        is_change: true,
+    }
+}
+
+fn is_flushed(database: Option<Database>, key: &[u8]) -> bool {
+    database.is_none_or(|database| database == Database::of(key))
+}
+
+fn record_of(loss: &Loss) -> Record {
+    match loss {
+        Loss::Superseded(_, SupersedeReason::Rejected) => Record::Error,
+        Loss::Superseded(_, SupersedeReason::MissedExpiry) => Record::MissedExpiry,
+        Loss::Superseded(..) | Loss::NotRestored(_) => Record::Rival,
+        Loss::Expired(_) => Record::Expired,
+        Loss::Duplicate(_) => Record::Duplicate,
+        Loss::LateExpiry(_) => Record::LateExpiry,
+    }
+}
+
+impl Shard {
+    fn key(&mut self, key: &Bytes) -> &mut Key {
+        self.keys.entry(key.clone()).or_insert_with(|| {
+            let mut new = Key::default();
+            for (_, applied, committed) in
+                self.flushes.iter().filter(|(database, ..)| is_flushed(*database, key))
+            {
+                new.strong(&deletion(), *applied, *committed);
+            }
+            new
+        })
+    }
+
+    /// Returns whether it has compared a weak write.
+    fn apply(&mut self, entry: &AppliedEntry, decoded: &LogEntry) -> Result<bool, String> {
+        entry.keys.iter().for_each(|it| expire(&it.key, self.key(&it.key), entry.at));
+        match (decoded, entry.decision) {
+            (LogEntry::Write { client, action, .. }, _) if entry.fresh => {
+                client.iter().for_each(|id| _ = self.ids.strong(id));
+                match action {
+                    EntryAction::Apply(write) => self.strong(entry, [write], false),
+                    EntryAction::Atomic(transaction) if !entry.is_aborted => {
+                        self.strong(entry, transaction.writes(), false)
+                    }
+                    _ => {}
+                }
+            }
+            (LogEntry::BatchPrepare { part, .. }, _) if entry.fresh && part.chunk.is_none() => {
+                self.prepared = part.writes().cloned().collect()
+            }
+            (LogEntry::BatchCommit { .. } | LogEntry::BatchOutcome { .. }, _) if entry.fresh => {
+                let writes = std::mem::take(&mut self.prepared);
+                self.strong(entry, &writes, true);
+            }
+            (LogEntry::Evict { .. }, _) => {
+                for after in entry.keys.iter().filter(|it| it.value.is_none()) {
+                    Some(self.key(&after.key))
+                        .filter(|key| key.item.is_some())
+                        .into_iter()
+                        .for_each(Key::end);
+                }
+            }
+            (LogEntry::Quota { .. }, _) => self.ids.has_quota = true,
+            (LogEntry::Rules { version, .. }, _) if *version >= Versions::PARTS => {
+                _ = self.since.get_or_insert(entry.at)
+            }
+            (LogEntry::Migration { .. }, _) => self.is_lost = true,
+            (LogEntry::Tentative { operation, .. }, Some(Decision { verdict, .. }))
+                if matches!(verdict, Verdict::Applied | Verdict::Superseded(_) | Verdict::Expired) =>
+            {
+                return self.weak(entry, operation, verdict);
+            }
+            _ => {}
+        }
+        Ok(false)
+    }
+
+    fn strong<'a>(
+        &mut self,
+        entry: &AppliedEntry,
+        writes: impl IntoIterator<Item = &'a Write>,
+        is_batch: bool,
+    ) {
+        let mut state = state_at(entry.at);
+        for after in &entry.keys {
+            self.key(&after.key).item.iter().for_each(|item| state.put_with_past(&after.key, item.clone()));
+        }
+        for write in writes {
+            if write.is_flush() {
+                let database = write.flushed_database();
+                self.flushes.push((database, entry.at, entry.committed));
+                for (name, key) in self.keys.iter_mut().filter(|(name, _)| is_flushed(database, name)) {
+                    key.item = None;
+                    key.strong(&deletion(), entry.at, entry.committed);
+                    state.remove(name, entry.at);
+                }
+                continue;
+            }
+            for (key, step) in execute(&mut state, write, true).unwrap_or_default() {
+                self.key(&key).strong(&step, entry.at, entry.committed);
+            }
+        }
+        // A batch ran at its commit time, on keys that may have expired under its lock.
+        for after in entry.keys.iter().filter(|_| is_batch) {
+            let content =
+                |value: Option<Picture>| value.map(|it| Picture { deadline: it.deadline.map(|_| 0), ..it });
+            if content(picture(&state, &after.key)) != content(after.value.as_ref().map(Picture::of)) {
+                self.unsure.insert(after.key.clone(), entry.at);
+            }
+        }
+    }
+
+    fn weak(
+        &mut self,
+        entry: &AppliedEntry,
+        operation: &Operation,
+        verdict: Verdict,
+    ) -> Result<bool, String> {
+        let (Some(key), [after]) = (single_key(&operation.write), &entry.keys[..]) else { return Ok(false) };
+        let found = Outcome {
+            value: after.value.as_ref().map(Picture::of),
+            records: entry.losses.iter().map(record_of).collect(),
+        };
+        let before = self.key(key).item.as_ref().map(Picture::of);
+        let expected = match self.ids.tentative(operation, verdict, entry.at) {
+            Attempt::Duplicate => {
+                let first = operation.client.as_ref().and_then(|id| self.first_attempts.get(id)).copied();
+                let first = first.filter(|first| entry.has_reply && operation.seen < *first);
+                self.key(key).retries.extend(first.map(|first| (first, operation.dot)));
+                Outcome { value: before.clone(), records: [Record::Duplicate].into() }
+            }
+            Attempt::Mistaken => return Ok(false),
+            Attempt::First => {
+                self.first_attempts.extend(operation.client.clone().map(|id| (id, entry.at)));
+                let Some(lifetime) = operation.lifetime().filter(|_| operation.has_parts()) else {
+                    self.unsure.insert(key.clone(), entry.at);
+                    return Ok(false);
+                };
+                let copy = match operation.details.as_ref().and_then(|details| details.copy.as_ref()) {
+                    Some(Supplied::Value(copy)) => {
+                        decode_logged_item(&copy.item).ok().map(|item| copy.with_item(item))
+                    }
+                    Some(Supplied::Nothing) | None => None,
+                };
+                let write = Weak {
+                    operation,
+                    lifetime,
+                    copy,
+                    now: entry.at,
+                    log_time: entry.at,
+                    resolved_at: entry.at,
+                };
+                self.key(key).weak(key, &write)
+            }
+        };
+        // An origin's view matters for a write that continues a value which the log no longer has.
+        let needs_seen = operation.found().is_some() && (before.is_none() || operation.writes().count() > 1);
+        let known = if needs_seen { operation.seen } else { follows_compacted(operation, entry.at) };
+        let unsure = self.unsure.get(key).copied().max(self.since);
+        let is_excused = Excuse::UninterpretedWrite.applies(found != expected && Some(known) < unsure)
+            || Excuse::Summarized.applies(
+                found != expected && may_have_forgotten(entry, operation, known, needs_seen, &found),
+            );
+        if is_excused {
+            self.unsure.insert(key.clone(), entry.at);
+        } else if found != expected {
+            let state = &self.keys[key];
+            return Err(format!(
+                "{key:?} was {before:?}, and is {found:?} instead of {expected:?}, at {:?}, by {operation:?}, with {state:?}",
+                entry.at
+            ));
+        }
+        Ok(true)
+    }
+}
+
+/// Whether the product has skipped more of a write because it has compacted a history. It need not
+/// record a spared member, or a copy that it did not restore.
+fn may_have_forgotten(
+    entry: &AppliedEntry,
+    operation: &Operation,
+    known: Timestamp,
+    needs_seen: bool,
+    found: &Outcome,
+) -> bool {
+    let copy = operation.details.as_ref().and_then(|details| details.copy.as_ref());
+    let is_outdated = matches!(copy, Some(Supplied::Value(copy)) if copy.as_of < entry.horizon);
+    (known < entry.horizon || is_outdated)
+        && (!found.records.is_empty() || needs_seen || operation.writes().any(Write::removes_elements))
+}
