@@ -36,6 +36,10 @@ fn requests(name: &str, value: &str, times: usize) -> Vec<Request> {
         "HSET-new-keys" => (format!("HSET map:# field {value}"), times),
         "HSET-new-fields" => (format!("HSET map field:# {value}"), times),
         "MSET" => (format!("MSET key:# {value} other:# {value}"), KEYS),
+        "INCR" => ("INCR count:#".to_owned(), KEYS),
+        "GETEX" => ("GETEX key:# EX 900".to_owned(), KEYS),
+        "ZADD" => ("ZADD queue:# 1 a 2 b 3 c 4 d".to_owned(), KEYS),
+        "ZPOPMIN" => ("ZPOPMIN queue:#".to_owned(), KEYS),
         _ if name.starts_with("SET") => (format!("{name} key:# {value}"), KEYS),
         _ => (format!("{name} key:#"), KEYS),
     };
@@ -114,6 +118,9 @@ fn main() {
     let sets = requests("SET", &value, KEYS);
     cluster.is_measured = true;
     serve(&mut cluster, &sets, KEYS, 1);
+    if piece.starts_with("ZPOPMIN") {
+        serve(&mut cluster, &requests("ZADD", &value, KEYS), KEYS, 1);
+    }
     // Every piece starts just after an announcement, so that it has the same timers in each build.
     cluster.until("the next period", |cluster| cluster.now.mono.0 % 100_000_000 == 10_000_000);
     let commands = sets.iter().map(|set| &set.command).cycle().take(times);

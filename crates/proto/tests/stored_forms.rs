@@ -458,7 +458,7 @@ fn batches(proposed: Timestamp, position: ChannelPosition) -> [(&'static str, Lo
     ]
 }
 
-fn writes_with_details(proposed: Timestamp) -> [(&'static str, LogEntry); 3] {
+fn writes_with_details(proposed: Timestamp) -> [(&'static str, LogEntry); 4] {
     let copy = ValueCopy {
         item: b("item"),
         as_of: at(3),
@@ -475,16 +475,22 @@ fn writes_with_details(proposed: Timestamp) -> [(&'static str, LogEntry); 3] {
         reply: Some(Reply::Int(7)),
         copy: Some(Supplied::Value(Box::new(copy))),
         heard: None,
+        renewal: None,
     };
     let heard =
         Details { heard: Some(proto::tentative::Heard { time: at(4), is_live: true }), ..Details::default() };
     let repeat = Details { is_repeat: true, copy: Some(Supplied::Nothing), ..Details::default() };
-    [("tentative with details", full), ("tentative repeat", repeat), ("tentative that has heard", heard)].map(
-        |(name, details)| {
-            let operation = Operation { details: Some(Box::new(details)), ..operation() };
-            (name, LogEntry::Tentative { proposed, operation })
-        },
-    )
+    let parts = Details { renewal: Some(proto::lifetime::Renewal::Conditional), ..heard.clone() };
+    [
+        ("tentative with details", full),
+        ("tentative repeat", repeat),
+        ("tentative that has heard", heard),
+        ("tentative with parts", parts),
+    ]
+    .map(|(name, details)| {
+        let operation = Operation { details: Some(Box::new(details)), ..operation() };
+        (name, LogEntry::Tentative { proposed, operation })
+    })
 }
 
 fn hex(bytes: &[u8]) -> String {

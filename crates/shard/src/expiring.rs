@@ -16,7 +16,7 @@ use proto::key_events::KeyEvents;
 use proto::limits::MAX_FIELDS_EXPIRED_AT_ONCE;
 use proto::log_entry::LogEntry;
 use proto::migration::Stage;
-use storage::state::{Expired, Item, prefetch};
+use storage::state::{Expired, prefetch};
 
 /// The number of items that every entry removes while overdue items remain. No entry sets an expiry
 /// on more than one key, so overdue items do not accumulate. This number is part of the log's
@@ -134,7 +134,7 @@ impl ShardMachine {
             let is_locked = self.two_phase.prepared().is_some()
                 || self.batches.prepared().is_some_and(|prepared| prepared.locks.cover(Some([key])));
             let removed = if is_locked { None } else { self.state.remove_version(key, *version, at) };
-            let Some(Item { past, .. }) = removed else {
+            let Some(item) = removed else {
                 reached(Mark::VictimSpared);
                 continue;
             };
@@ -144,7 +144,8 @@ impl ShardMachine {
             if let Some(touched) = &mut self.touched {
                 touched.expired.push(key.clone());
             }
-            evicted.push(Expired { key: key.to_vec(), version: *version, at, past, item: None });
+            let (past, had_expiry) = (item.past, item.expires_at_ms().is_some());
+            evicted.push(Expired { key: key.to_vec(), version: *version, at, past, had_expiry, item: None });
         }
         self.tally.evicted_keys += evicted.len() as u64;
         arbitration::note_expired(&mut self.arbitration, evicted);

@@ -37,10 +37,9 @@ fn a_planted_bug_in_each_rule_is_caught() {
 
 #[test]
 fn every_write_in_the_command_table_has_a_template() {
-    // Each blocking command applies the operation of its plain form, and RESTORE and scripts those of
+    // Each blocking command applies the operation of its plain form, and WITH, RESTORE and scripts those of
     // other commands. The worlds have one database, and stories cover flushes.
-    let elsewhere =
-        "blpop brpop blmove blmpop brpoplpush bzpopmin bzpopmax bzmpop restore move flushall flushdb";
+    let elsewhere = "with bsetnx blpop brpop blmove blmpop brpoplpush bzpopmin bzpopmax bzmpop restore move flushall flushdb";
     let templates = FAMILIES
         .iter()
         .map(|(_, templates)| *templates)
@@ -51,7 +50,8 @@ fn every_write_in_the_command_table_has_a_template() {
     let has_template =
         |row: &Row| templates.split("; ").any(|it| it.starts_with(&(row.name.replace('|', " ") + " ")));
     let rows = table().iter().flat_map(|row| std::iter::once(row).chain(row.subcommands()));
-    let writes = rows.filter(|row| row.is_write() && row.subcommands().is_empty());
+    let writes = rows
+        .filter(|row| row.is_write() && row.subcommands().is_empty() && row.container() != Some("function"));
     let missing: Vec<&str> = writes
         .filter(|row| !has_template(row) && !elsewhere.split(' ').any(|name| name == row.name))
         .map(|row| row.name)

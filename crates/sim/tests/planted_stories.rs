@@ -105,6 +105,10 @@ caught! {
     HintHearsNothing by a_hint_loses_only_to_a_later_strong_write: "mixing";
     StrongOvertakesWeak by strong_requests_follow_the_weak_writes_of_their_node: "mixing";
     StrongSessionWaits by a_strong_session_forgets_the_causes_that_it_cannot_have: "mixing";
+    PopWritesAllMembers by a_pop_writes_only_the_members_that_it_removes: "parts";
+    ExpiryWritesValue by the_expiry_and_the_value_are_separate_parts: "parts";
+    DeletedLifetimeInherited by a_write_after_a_deletion_inherits_no_expiry: "parts";
+    LateExpiryApplies by a_late_expiry_does_not_end_a_later_strong_write: "parts";
     AbortsAfterProposing by a_deposed_sequencer_does_not_abort_a_proposed_commit: "batches";
     StuckLockStopsQueue by a_lock_without_an_outcome_does_not_delay_other_keys_for_long: "batches";
     LaterVersionBesideLock by a_locked_key_is_not_read_together_with_a_later_write: "batches";

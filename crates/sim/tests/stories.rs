@@ -245,13 +245,22 @@ stories! {
         a_script_without_keys_follows_weak_writes_through_a_partition
         a_strong_session_forgets_the_causes_that_it_cannot_have
         a_strong_write_follows_a_weak_one_through_a_partition_and_a_restart
-        a_strong_write_passes_weak_writes_that_are_stuck
+        a_strong_write_never_passes_the_weak_writes_of_its_node
         a_weak_write_follows_a_reply_that_its_replica_lacks
         a_weak_write_is_newer_than_what_its_node_has_heard_of
         an_assignment_that_the_cut_hides_delays_no_bystander
         strong_requests_follow_the_weak_writes_of_their_node
         the_first_and_last_writes_of_a_partition_lose_to_the_majority
         writes_follow_a_hint_of_their_key
+    }
+    parts {
+        a_late_expiry_does_not_end_a_later_strong_write
+        a_pop_of_too_many_members_writes_the_whole_value
+        a_pop_writes_only_the_members_that_it_removes
+        a_write_after_a_deletion_inherits_no_expiry
+        a_write_creates_no_permanent_key_after_a_timed_replacement
+        only_an_empty_start_is_a_weak_conditional_save
+        the_expiry_and_the_value_are_separate_parts
     }
     rebuild {
         a_damaged_node_is_rebuilt_from_its_peers

@@ -118,7 +118,8 @@ impl KeptValue {
     }
 
     fn of_item(arbitration: &Arbitration, key: &[u8], item: Item, as_of: Timestamp) -> KeptValue {
-        let implied = || arbitration.history_of_version(key, item.version, item.past);
+        let implied =
+            || arbitration.history_of_version(key, item.version, item.past, item.expires_at_ms().is_some());
         let mut history = arbitration.keys.get(key).map_or_else(implied, KeyHistory::clone);
         arbitration.join_dependencies(key, &mut history.dots, &mut history.folded);
         let flushed = arbitration.flush_of_database(key);

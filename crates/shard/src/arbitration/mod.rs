@@ -500,7 +500,9 @@ impl Arbitration {
     /// The history that a key without one counts as having.
     fn implied_history(&self, state: &ShardState, key: &[u8]) -> KeyHistory {
         let mut history = match state.stored(key) {
-            Some(item) => self.history_of_version(key, item.version, item.past),
+            Some(item) => {
+                self.history_of_version(key, item.version, item.past, item.expires_at_ms().is_some())
+            }
             None if self.compacted > self.gc_floor => {
                 KeyHistory::default().with_unknown_past(true, state.version_of(key).min(self.compacted))
             }
@@ -516,12 +518,16 @@ impl Arbitration {
 
     /// The history that an item without one counts as having. Its version is that of a strong
     /// write, unless its history was compacted.
-    fn history_of_version(&self, key: &[u8], version: Timestamp, past: Past) -> KeyHistory {
-        let history = match past.is_compacted() {
+    fn history_of_version(&self, key: &[u8], version: Timestamp, past: Past, has_expiry: bool) -> KeyHistory {
+        let mut history = match past.is_compacted() {
             true => KeyHistory::new(self.flushed).with_unknown_past(true, self.commit_time(version)),
             false => KeyHistory::new(version),
         };
-        KeyHistory { parts: self.parts_of_version(key, version, past), ..history }
+        history.parts = self.parts_of_version(key, version, past);
+        if has_expiry && history.parts.is_some_and(|parts| parts.expiry == version) {
+            history.later.timed = version;
+        }
+        history
     }
 
     /// What it knows about a key now.

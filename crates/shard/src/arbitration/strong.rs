@@ -185,7 +185,7 @@ pub(super) fn was_stored(state: &ShardState, key: &[u8], at: Timestamp, applied:
 /// Records expired keys. An expiry is no strong write, so a key's history stays. A key without one
 /// still counts as written strongly at its version.
 pub(crate) fn note_expired(arbitration: &mut Arbitration, expired: Vec<Expired>) {
-    for Expired { key, version, at, past, .. } in expired {
+    for Expired { key, version, at, past, had_expiry, .. } in expired {
         let known = arbitration.keys.take(&key);
         if known.is_none() && (version <= arbitration.gc_floor || past.is_compacted()) {
             // The gc floor or a filter already supersedes an assignment that had not seen this
@@ -193,7 +193,8 @@ pub(crate) fn note_expired(arbitration: &mut Arbitration, expired: Vec<Expired>)
             arbitration.watched.note_dropped(&key, at);
             continue;
         }
-        let mut history = known.unwrap_or_else(|| arbitration.history_of_version(&key, version, past));
+        let mut history =
+            known.unwrap_or_else(|| arbitration.history_of_version(&key, version, past, had_expiry));
         history.parts.iter_mut().for_each(|parts| parts.deleted = Timestamp::ZERO);
         history.advance(at, true);
         arbitration.keys.put(&key, history);
@@ -203,8 +204,9 @@ pub(crate) fn note_expired(arbitration: &mut Arbitration, expired: Vec<Expired>)
 /// Records that fields of a hash have expired. Its new version must not count as a strong write.
 pub(crate) fn note_expired_fields(arbitration: &mut Arbitration, hash: &Expired) {
     let known = arbitration.keys.take(&hash.key);
-    let mut history =
-        known.unwrap_or_else(|| arbitration.history_of_version(&hash.key, hash.version, hash.past));
+    let mut history = known.unwrap_or_else(|| {
+        arbitration.history_of_version(&hash.key, hash.version, hash.past, hash.had_expiry)
+    });
     history.parts.iter_mut().for_each(|parts| parts.deleted = Timestamp::ZERO);
     history.advance(hash.at, true);
     arbitration.keys.put(&hash.key, history);

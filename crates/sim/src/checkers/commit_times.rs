@@ -148,7 +148,7 @@ mod tests {
             data: Some(postcard::to_stdvec(entry).unwrap().into()),
             fresh: true,
             decision: None,
-..AppliedEntry::default()
+            ..AppliedEntry::default()
         };
         entries.iter().zip(1..).map(applied).collect()
     }

@@ -218,7 +218,6 @@ mod tests {
         let operation = operation(number);
         let entry = LogEntry::Tentative { proposed: Timestamp(60), operation };
         AppliedEntry {
-..AppliedEntry::default()
             group: GroupId(2),
             index: LogIndex(index),
             offset: 0,
@@ -226,6 +225,7 @@ mod tests {
             data: Some(postcard::to_stdvec(&entry).unwrap().into()),
             fresh: false,
             decision: Some(Decision { dot: dot(number), at: Timestamp(100 + index), verdict }),
+            ..AppliedEntry::default()
         }
     }
 

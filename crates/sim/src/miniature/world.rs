@@ -4,6 +4,7 @@
 //! network, Raft and the delivery of copies are not: each write carries its copy.
 
 use super::commands::write_of;
+use super::partition::seen_at;
 use crate::checkers::oracle::{self, Oracle, Picture, Weak, expire, picture};
 use bytes::Bytes;
 use group::AppliedEntry;
@@ -21,6 +22,7 @@ use proto::versions::Versions;
 use shard::arbitration::overlay::OverlayWrite;
 use shard::arbitration::{KeyView, Supply, attached_copy};
 use shard::{ShardMachine, StateMachine};
+use std::cell::Cell;
 use storage::state::{Item, ShardState, encode_item};
 use weak::{Renewals, Trial};
 
@@ -221,12 +223,21 @@ impl World {
             .iter()
             .map(|operation| OverlayWrite { operation, lifetime: lifetime(operation), took_effect: false })
             .collect();
-        let view = |writes| {
-            KeyView::new(shard(&node.replica).into(), &key, self.now_ms, writes, &attached_copy).scratch()
+        let copied = Cell::new(None);
+        let supply = |operation: &Operation| {
+            copied.set(Some(operation.dot));
+            attached_copy(operation)
         };
+        let view =
+            |writes| KeyView::new(shard(&node.replica).into(), &key, self.now_ms, writes, &supply).scratch();
         let mut reference = node.oracle.key_at(group(), &key, now);
         for (at, &OverlayWrite { operation, lifetime, .. }) in writes.iter().enumerate() {
-            let copy = if let Supply::Value(copy) = attached_copy(operation) { Some(copy) } else { None };
+            let state = view(&writes[..=at]);
+            // An origin that had no usable copy of a value is not asked for it again.
+            let copy = match attached_copy(operation) {
+                Supply::Value(copy) if copied.take() == Some(operation.dot) => Some(copy),
+                _ => None,
+            };
             let write = Weak {
                 operation,
                 lifetime: lifetime.unwrap_or_default(),
@@ -236,7 +247,6 @@ impl World {
                 resolved_at: Timestamp(u64::MAX),
             };
             let expected = reference.weak(&key, &write).value;
-            let state = view(&writes[..=at]);
             let found = picture(&state, &key);
             if found != expected {
                 let why = format!(
@@ -259,7 +269,7 @@ impl World {
 
     /// The committed value.
     pub(super) fn value(&self) -> Option<Picture> {
-        picture(shard(&self.leader).state(), KEY.as_bytes()).filter(|value| value.lives_at(self.now_ms))
+        seen_at(shard(&self.leader).state().get(KEY.as_bytes()).map(|item| item.to_item()), self.now_ms)
     }
 
     /// Whether a node's replica has all writes of others.

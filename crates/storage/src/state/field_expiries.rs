@@ -66,15 +66,14 @@ impl ShardState {
         let mut changed = Vec::new();
         for key in keys.iter().map(Blob::as_slice) {
             // A hash that has expired as a whole leaves the index with its item.
-            let Some(ItemRef { version, past, .. }) = self.get(key).filter(|_| limit > 0) else {
-                continue;
-            };
+            let Some(item) = self.get(key).filter(|_| limit > 0) else { continue };
+            let (version, past, had_expiry) = (item.version, item.past, item.expires_at_ms().is_some());
             self.edit(key, at, |value| {
                 let hash = Hash::of_mut(value).expect("the index has only hashes");
                 limit -= (0..limit).take_while(|_| hash.remove_due(at.wall_ms())).count();
                 ((), true)
             });
-            changed.push(Expired { key: key.to_vec(), version, at, past, item: None });
+            changed.push(Expired { key: key.to_vec(), version, at, past, had_expiry, item: None });
         }
         changed
     }

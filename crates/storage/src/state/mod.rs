@@ -146,6 +146,8 @@ pub struct Expired {
     pub at: Timestamp,
     /// The past of its value.
     pub past: Past,
+    /// Whether the key itself had an expiry.
+    pub had_expiry: bool,
     /// The item, if it has expired as a whole.
     pub item: Option<Item>,
 }

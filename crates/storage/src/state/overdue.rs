@@ -86,7 +86,14 @@ impl ShardState {
         let item = self.stored(key).filter(|item| self.is_overdue(*item))?;
         let at = item.expires_at_ms().map(Timestamp::from_wall_ms).unwrap_or_default();
         let ItemRef { version, past, .. } = item;
-        Some(Expired { key: key.to_vec(), version, at: at.max(version), past, item: Some(item.to_item()) })
+        Some(Expired {
+            key: key.to_vec(),
+            version,
+            at: at.max(version),
+            past,
+            had_expiry: true,
+            item: Some(item.to_item()),
+        })
     }
 
     /// Removes a key's item if it is overdue, before the key is written. The caller must first

@@ -29,7 +29,8 @@ fn keys_expire_exactly_at_their_expiry() {
     state.advance(at(100));
     let key = b"a".to_vec();
     let item = state.stored(b"a").map(ItemRef::to_item);
-    assert_eq!(state.sweep(9), [Expired { key, version: at(1), at: at(100), past: Past::NONE, item }]);
+    let expired = Expired { key, version: at(1), at: at(100), past: Past::NONE, had_expiry: true, item };
+    assert_eq!(state.sweep(9), [expired]);
     assert!(state.get(b"a").is_none() && state.get(b"b").is_some());
     assert_eq!(state.version_of(b"a"), at(100));
     assert_eq!(state.next_expiry_ms(), Some(200));

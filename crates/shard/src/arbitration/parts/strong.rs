@@ -143,7 +143,11 @@ impl StrongWrite<'_> {
     #[inline]
     fn prior(&mut self, key: &[u8], written: Written<'_>) -> Prior {
         if matches!(written, Written::Key) {
-            return Prior::Bare { may_be_new: false };
+            // A deletion must remember that the value had an expiry, which only the item may tell.
+            let is_needed = !self.stores_string()
+                && self.arbitration.keys.get(key).is_none()
+                && self.state.get(key).is_some_and(|item| item.expires_at_ms().is_some());
+            return if is_needed { self.implied(key) } else { Prior::Bare { may_be_new: false } };
         }
         if let Some(located) = self.arbitration.keys.locate(key) {
             if !self.arbitration.keys.has_parts(key, &located) {
@@ -162,16 +166,20 @@ impl StrongWrite<'_> {
             if !(has_claim && item.version > arbitration.gc_floor
                 || has_compacted && item.past.is_compacted())
             {
-                let replaces = matches!(
-                    self.write,
-                    Write::String(
-                        StringWrite::Set { .. } | StringWrite::Put { .. } | StringWrite::MSetEx { .. }
-                    )
-                );
-                return Prior::Bare { may_be_new: replaces || item.past.born_ms() == self.at.wall_ms() };
+                return Prior::Bare {
+                    may_be_new: self.stores_string() || item.past.born_ms() == self.at.wall_ms(),
+                };
             }
         }
         self.implied(key)
+    }
+
+    #[inline]
+    fn stores_string(&self) -> bool {
+        matches!(
+            self.write,
+            Write::String(StringWrite::Set { .. } | StringWrite::Put { .. } | StringWrite::MSetEx { .. })
+        )
     }
 
     fn implied(&self, key: &[u8]) -> Prior {
@@ -221,7 +229,7 @@ impl StrongWrite<'_> {
             self.state.note_absence(key, self.at);
         }
         match (written, removed) {
-            (Written::Key | Written::Expiry, _) => self.record_key(key, effect),
+            (Written::Key | Written::Expiry, _) => self.record_key(key, prior, effect),
             (Written::Value, _) | (Written::Removed, None) => self.record_value(key, prior, effect),
             (Written::Removed, Some(members)) => {
                 self.record_elements(key, prior, Names::Plain(members), Manner::Overwrites, effect)
@@ -232,9 +240,12 @@ impl StrongWrite<'_> {
     }
 
     /// Records a write of the whole value and the expiry, which makes all earlier ones irrelevant.
-    fn record_key(&mut self, key: &[u8], effect: Effect) {
+    fn record_key(&mut self, key: &[u8], prior: Prior, effect: Effect) {
         let at = self.at;
-        let old = self.arbitration.keys.take(key);
+        let old = match prior {
+            Prior::History(Located::New(implied)) => Some(*implied),
+            _ => self.arbitration.keys.take(key),
+        };
         let reads = || reads_keys(self.write) && !matches!(self.write, Write::Key(KeyWrite::Del { .. }));
         let has_dependencies = old.as_ref().is_some_and(|old| old.has_dependencies() && reads());
         if effect.has_version && !has_dependencies {
@@ -247,6 +258,8 @@ impl StrongWrite<'_> {
         history.advance(at, effect.is_modified);
         if !effect.is_present {
             history.later.timed = old.later.timed;
+        } else if self.state.get(key).is_some_and(|item| item.expires_at_ms().is_some()) {
+            history.later.timed = at;
         }
         if has_dependencies {
             (history.dots, history.folded) = (old.dots, old.folded);

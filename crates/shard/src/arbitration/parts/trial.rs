@@ -236,7 +236,11 @@ impl Contest<'_> {
                 })
                 .collect()
         };
-        let Some(last) = run.steps.iter().rposition(Step::assigns_whole).filter(|_| !kept.is_empty()) else {
+        // The value of a root may have members that its command does not name.
+        let sets_root = |step: &Step<'_>| {
+            step.assigns_whole() || matches!(step.written, Written::Nothing) && step.names.is_empty()
+        };
+        let Some(last) = run.steps.iter().rposition(sets_root).filter(|_| !kept.is_empty()) else {
             return without_kept(&run.steps);
         };
         let nothing = Contents::of(None);

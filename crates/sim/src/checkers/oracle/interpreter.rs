@@ -120,7 +120,7 @@ impl Key {
         }
         let has_deadline = |value: &Option<Picture>| value.as_ref().map(|it| it.deadline.is_some());
         if replaces && step.after.is_some() {
-            self.timed = Timestamp::ZERO;
+            self.timed = if has_deadline(&step.after) == Some(true) { applied } else { Timestamp::ZERO };
         } else if (has_deadline(&step.before), has_deadline(&step.after)) == (Some(false), Some(true)) {
             self.timed = applied;
         }
@@ -235,7 +235,7 @@ impl Key {
                 .run(key, write, start, inherits)
                 .unwrap_or(Outcome { records: [Record::Rival].into(), ..outcome });
         }
-        if write.lifetime.until_ms.is_some() && rows.iter().any(|it| *it != Parts::WholeAndExpiry) {
+        if write.lifetime.until_ms.is_some() {
             self.timed = write.resolved_at;
         }
         outcome.value = outcome.value.filter(|value| value.lives_at(write.now.wall_ms()));
