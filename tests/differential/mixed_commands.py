@@ -1,6 +1,7 @@
 """Generates the requests of `mixed_levels.py`: the commands of `weak_commands.py`, and those that need a strong level."""
 
 import random
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from tests.lab import Argv, words
@@ -8,12 +9,13 @@ from tests.lab import Argv, words
 from .offline import transaction
 from .weak_commands import EXPIRIES, KINDS, REMOVALS, Generator, Key, Schedule
 
+# For each kind of key.
+Templates = Mapping[str, Sequence[str]]
+
 STRONG, WEAK = ("linearizable", "sequential"), ("causal", "eventual")
 SCRIPT = "return redis.pcall(unpack(ARGV))"
 # The test waits for this expiry before its next request.
 BRIEF_MS = 1
-EXPIRY_WORDS = words("EXPIRE", "EXPIREAT", "PEXPIRE", "PEXPIREAT", "EX", "PXAT")
-MEMBER_WRITES = words("ZADD", "ZINCRBY", "GEOADD", "ZUNIONSTORE", "ZRANGESTORE", "RENAME", "RENAMENX", "COPY")
 # Without an option, these are reads. A sequential read need not see the writes of other connections.
 READS = ("GETEX KEY", "HGETEX KEY FIELDS 1 NAME")
 
@@ -51,19 +53,14 @@ class Request:
     def names(self, key: Key) -> bool:
         return any(key.name.encode() in command for command in self.commands)
 
-    def sets_expiry(self) -> bool:
-        return any(word in EXPIRY_WORDS for command in self.commands for word in command)
-
-    def writes_members(self) -> bool:
-        return any(word in MEMBER_WRITES for command in self.commands for word in command)
-
     def expires_at_once(self) -> bool:
         return self.commands[0][::2] == words("PEXPIRE", BRIEF_MS)
 
 
 class Requests:
-    def __init__(self, rng: random.Random, schedule: Schedule) -> None:
+    def __init__(self, rng: random.Random, schedule: Schedule, weak: Templates = KINDS, strong: Templates = STRONG_ONLY_BY_KIND) -> None:
         self.rng, self.arguments = rng, Generator(rng, schedule)
+        self.weak, self.strong = weak, strong
 
     def next(self, key: Key, other: Key) -> Request:
         rng = self.rng
@@ -72,10 +69,10 @@ class Requests:
             return words(*(second.name if word == "OTHER" else self.arguments.argument(word, first, 0) for word in template.split()))
 
         def weak() -> str:
-            return rng.choice(rng.choices([KINDS[key.kind][1:], EXPIRIES, REMOVALS], [72, 20, 8])[0])
+            return rng.choice(rng.choices([self.weak[key.kind][1:], EXPIRIES, REMOVALS], [72, 20, 8])[0])
 
         def strong() -> str:
-            return rng.choice(rng.choices([STRONG_ONLY_BY_KIND[key.kind], STRONG_ONLY], [2, 1])[0])
+            return rng.choice(rng.choices([self.strong[key.kind], STRONG_ONLY], [2, 1])[0])
 
         def either() -> str:
             return rng.choice((weak, strong))()

@@ -1,7 +1,7 @@
 """Sends random writes to Redis, and at random levels through a pool of connections to one node.
 
 Each write waits for the previous reply. Strong replies must be equal, and so must all keys after each
-round. `Lag` names the limits of the contract that the test leaves out. They apply only to a weak
+round. `Lag` tracks the limits of the contract that the test leaves out. They apply only to a weak
 write whose key a strong write has changed in the same round, because its replica may not show that yet.
 With stable reads, a causal write may not see the weak writes of other sessions yet either.
 """
@@ -28,8 +28,6 @@ DAY_MS = 86_400_000
 # One key in each of the four shards.
 SHARD_TAGS = "bcda"
 REPLACEMENTS = words("SET", "SETEX", "PSETEX", "MSET", "DEL", "UNLINK", "DELEX")
-EXPIRY_CHANGES = words("EXPIRE", "EXPIREAT", "PEXPIRE", "PEXPIREAT", "PERSIST")
-NEVER_CREATE = (*EXPIRY_CHANGES, *words("GETEX", "HGETEX", "HDEL", "LTRIM", "SREM", "ZREM"))
 
 
 class State(NamedTuple):
@@ -42,43 +40,15 @@ class State(NamedTuple):
 class Lag:
     """The changes of a key in this round that a weak write may not see yet."""
 
-    value: bool = False
-    # A ZADD writes its members even if it leaves their scores as they are.
-    members: bool = False
-    existence: bool = False
-    expiry: bool = False
-    creation: bool = False
-    deletion: bool = False
-    had_expiry: bool = False
+    state: bool = False
+    passed_expiry: bool = False
 
-    def note(self, request: Request, before: State, after: State, may_be_unseen: bool) -> None:
-        self.had_expiry |= before.expiry is not None or request.sets_expiry()
-        if may_be_unseen:
-            self.value |= before.value != after.value
-            self.members |= before.value != after.value or request.writes_members()
-            self.existence |= before.type != after.type
-            self.expiry |= before.expiry != after.expiry
-            self.creation |= before.type == "none" != after.type
-            self.deletion |= before.type != after.type == "none"
+    def note(self, request: Request, before: State, after: State) -> None:
+        self.state |= before != after
+        self.passed_expiry |= request.expires_at_once()
 
-    def exception(self, request: Request, state: State) -> str | None:
-        """Why this request may have another effect at a weak level."""
-        may_lack_key = self.creation
-        for number, (name, *arguments) in enumerate(request.commands, 1):
-            if name in REPLACEMENTS:
-                return None
-            if name.startswith(b"ZREMRANGEBY") and self.members:
-                return "a range removal uses the replica's members"
-            if name == b"GETEX" and (self.existence or self.expiry):
-                return "GETEX uses the replica's key"
-            if arguments[-1] == b"NX" and self.expiry:
-                return "EXPIRE NX uses the replica's expiry"
-            may_lack_key &= name in NEVER_CREATE
-            if name in EXPIRY_CHANGES and number < len(request.commands) and may_lack_key:
-                return "an expiry at the start of a transaction needs the key on the replica"
-            if self.deletion and state.type == "none" and (self.had_expiry or request.sets_expiry()):
-                return "a write inherits the expiry of a deleted value"
-        return None
+    def uses_old_lifetime(self, request: Request, state: State) -> bool:
+        return self.passed_expiry and state.type == "none" and request.commands[0][0] not in REPLACEMENTS
 
 
 class Run:
@@ -115,11 +85,11 @@ class Run:
     def send(self, connection: Connection, request: Request, keys: Sequence[Key]) -> None:
         before = self.states(self.redis, keys)
         for key, state in zip(keys, before, strict=True):
-            if request.level in WEAK and (exception := self.lags[key, request.level].exception(request, state)):
-                self.counts[f"made strong because {exception}"] += 1
+            if request.level in WEAK and self.lags[key, request.level].uses_old_lifetime(request, state):
+                self.counts["made strong because the replica may lack an expiry that has passed"] += 1
                 request = replace(request, level="linearizable")
         lags = [self.lags[key, request.level] for key in keys if request.level in WEAK]
-        is_estimate = any(lag.value or lag.expiry for lag in lags)
+        is_estimate = any(lag.state for lag in lags)
         expected = self.redis.pipeline(request.lines())[-1]
         found = connection.pipeline([words("CONSISTENCY", request.level, "DEADLINE", DEADLINE_MS), *request.lines()])[-1]
         if request.expires_at_once():
@@ -127,7 +97,8 @@ class Run:
         self.counts["strong writes" if request.level in STRONG else "weak writes"] += 1
         for key, old, new in zip(keys, before, self.states(self.redis, keys), strict=True):
             for level in WEAK:
-                self.lags[key, level].note(request, old, new, request.level in STRONG or level == "causal" and self.has_stable_reads)
+                if request.level in STRONG or level == "causal" and self.has_stable_reads:
+                    self.lags[key, level].note(request, old, new)
             self.history[key].append(f"{request.level}: {'; '.join(map(show, request.lines()))} -> {found}")
         if found.is_error and found.data.startswith(UNAVAILABLE) or not is_estimate and without_messages(expected) != without_messages(found):
             raise self.difference(keys, expected, found)

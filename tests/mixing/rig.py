@@ -1,5 +1,6 @@
 """A cluster in one of several layouts, with a background load, and the requests that the tests send to it."""
 
+import binascii
 import itertools
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -7,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from typing import NamedTuple, TypeVar
 
-from tests.lab import DEADLINE_MS, Cluster, Node, Reply, Results, repeating, start_cluster, wait_for, words
+from tests.lab import DEADLINE_MS, Cluster, Node, Reply, Results, expect, repeating, start_cluster, wait_for, words
 
 Item = TypeVar("Item")
 Result = TypeVar("Result")
@@ -28,6 +29,15 @@ class Layout(NamedTuple):
     @property
     def lacks_shards(self) -> bool:
         return len(self.regions) > 3 and not self.regions[-1]
+
+
+LAYOUTS = {
+    "three": Layout([None] * 3),
+    "three-far": Layout(["office"] * 2 + ["shop"], round_trip_ms=150),
+    "five": Layout([None] * 5),
+    "five-near": Layout(["office"] * 4 + ["shop"]),
+    "five-far": Layout(["office"] * 4 + ["shop"], round_trip_ms=150),
+}
 
 
 class Answer(NamedTuple):
@@ -62,6 +72,13 @@ class Rig:
     def each(self, work: Callable[[Item], Result], items: Iterable[Item]) -> list[Result]:
         with ThreadPoolExecutor(CLIENTS) as pool:
             return list(pool.map(work, items))
+
+    def names_with_replica(self, is_local: bool) -> Iterator[str]:
+        """New keys of which the last node has a replica, or has none."""
+        shards = [it for it in self.cluster.victim.status()["shards"] if bool(it["local"]) == is_local]
+        expect(shards, f"the last node has {'no' if is_local else 'every'} shard")
+        ranges = [range(it["first_slot"], it["last_slot"] + 1) for it in shards]
+        return filter(lambda name: any(binascii.crc_hqx(name.encode(), 0) % 16_384 in slots for slots in ranges), self.names)
 
     def set(self, setting: str, value: str) -> None:
         self.cluster.nodes[0].run(["QUARTET", "SETTINGS", setting, value])

@@ -2,6 +2,7 @@
 
 A step is `node: command`, with an optional `-> reply`. `$` is the key, and `@w` is each weak level.
 `here` is the node that makes the weak writes, and `there` is another one. Alternatives are separated by `|`.
+Commas separate the commands of a `MULTI`, and the step `pause: 2` waits for two seconds.
 """
 
 from typing import NamedTuple
@@ -16,6 +17,8 @@ class Row(NamedTuple):
     setup: str = ""
     # Whether each step continues the session of the previous one. The weak level is then `causal`.
     passes_token: bool = False
+    # Whether each step continues the session of the previous one at its node.
+    keeps_sessions: bool = False
 
     def __str__(self) -> str:
         return (f"{self.setup}; then " if self.setup else "") + self.steps + (" (with a token)" if self.passes_token else "")
@@ -57,7 +60,7 @@ HINTED = (
     Row("here: DEL@w $", "EXISTS $ -> 0", setup="SET $ a"),
     Row("here: SREM@w $ x", "SMEMBERS $ -> y", setup="SADD $ x y"),
     Row("here: EXPIRE@w $ 86400", "TTL $ -> 1d", setup="SET $ a"),
-    Row("here: MULTI@w 4 HSET $ pears 2 3 EXPIRE $ 86400", "HMGET $ apples pears; TTL $ -> 1 2 1d", setup="HSET $ apples 1"),
+    Row("here: MULTI@w HSET $ pears 2, EXPIRE $ 86400", "HMGET $ apples pears; TTL $ -> 1 2 1d", setup="HSET $ apples 1"),
     Row("there: SET {$}other a PX 1; here: SET@w $ b", "GET $ -> b"),
     Row("there: HSET $ price 2; here: HSET@w $ shelf 2", "HMGET $ price shelf -> 2 2", setup="HSET $ price 1 shelf 1"),
     Row("there: HSET $ price 2; here: HSET@w $ price 3", "HGET $ price; CONFLICTS $ -> 2 1", setup="HSET $ price 1"),

@@ -7,21 +7,15 @@ import argparse
 
 from tests.lab import Results, run_suite
 
-from . import rig, scenarios, tables
-from .rig import Layout
+from . import parts, rig, scenarios, tables
+from .rig import LAYOUTS
 
-LAYOUTS = {
-    "three": Layout([None] * 3),
-    "three-far": Layout(["office"] * 2 + ["shop"], round_trip_ms=150),
-    "five": Layout([None] * 5),
-    "five-near": Layout(["office"] * 4 + ["shop"]),
-    "five-far": Layout(["office"] * 4 + ["shop"], round_trip_ms=150),
-}
+PARTS = (parts.concurrent_parts, parts.connected_parts, parts.contention, parts.own_backlog)
 WITH_ALL_SHARDS = (
-    *(tables.partition, tables.healthy, scenarios.latency, scenarios.jobs),
+    *(tables.partition, tables.healthy, scenarios.latency, scenarios.jobs, *PARTS),
     *(scenarios.sudden_cut, scenarios.second_outage, scenarios.brief_return),
 )
-WITH_SOME_SHARDS = (tables.hints, tables.healthy, scenarios.jobs)
+WITH_SOME_SHARDS = (tables.hints, tables.healthy, scenarios.jobs, *PARTS)
 
 
 def main(results: Results) -> None:

@@ -1,6 +1,5 @@
 """Runs the tables of `rows.py`, each row with many keys at once."""
 
-import binascii
 import time
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
@@ -28,16 +27,18 @@ class Case:
 
 
 class Table:
-    def __init__(self, rig: Rig, table: Sequence[Row], levels: Sequence[str] = WEAK, names: Iterator[str] | None = None) -> None:
+    def __init__(
+        self, rig: Rig, table: Sequence[Row], levels: Sequence[str] = WEAK, names: Iterator[str] | None = None, keys: int | None = None
+    ) -> None:
         self.rig, self.cluster = rig, rig.cluster
         self.cases = [
             Case(row, level, next(names or rig.names), self.nodes(number))
             for row in table
-            for number in range(rig.keys)
+            for number in range(keys or rig.keys)
             for level in (["causal"] if row.passes_token else levels)
         ]
         with self.cluster.nodes[0].session() as connection:
-            connection.require_all([it.row.setup.replace("$", it.key) for it in self.cases if it.row.setup])
+            connection.require_all([write for it in self.cases for write in it.row.setup.replace("$", it.key).split("; ") if write])
 
     def nodes(self, number: int) -> dict[str, Node]:
         nodes, majority = self.cluster.nodes, self.cluster.majority
@@ -47,14 +48,20 @@ class Table:
         self.rig.each(lambda case: self.run_case(case, must_be_local), self.cases)
 
     def run_case(self, case: Case, must_be_local: bool) -> None:
-        token = "new"
+        tokens: dict[str, str] = {}
         for step in case.row.steps.replace("$", case.key).split("; "):
             where, _, rest = step.partition(": ")
+            if where == "pause":
+                time.sleep(float(rest))
+                continue
             command, _, expected = rest.partition(" -> ")
             level = case.level if "@w" in command else "linearizable"
-            key = next(word for word in command.split() if case.key in word)
-            answer = ask(case.nodes[where], level, key, command.replace("@w", ""), token)
-            case.reply, token = answer.text, answer.token if case.row.passes_token else "new"
+            key = next(word for word in command.split() if case.key in word).rstrip(",")
+            session = "all" if case.row.passes_token else where
+            answer = ask(case.nodes[where], level, key, counted(command.replace("@w", "")), tokens.get(session, "new"))
+            case.reply = answer.text
+            if case.row.passes_token or case.row.keeps_sessions:
+                tokens[session] = answer.token
             if answer.node is None or expected not in ("", answer.text):
                 case.failure = f"{step} returned {answer.text}"
             elif must_be_local and where == "here" and level in WEAK and answer.node != self.cluster.victim_id:
@@ -69,6 +76,12 @@ class Table:
                 failures = [f"{case.level}, {case.key}: {case.failure}" for case in cases if case.failure and case not in late]
                 remark = f", without {len(late)} writes that took over a second" if late else ""
                 self.rig.report(f"{phase}: {row}{remark}", failures, len(cases) - len(late))
+
+
+def counted(command: str) -> str:
+    """In `WITH`, each command of a `MULTI` follows its number of words."""
+    name, _, rest = command.partition(" ")
+    return " ".join([name, *(f"{len(it.split())} {it}" for it in rest.split(", "))]) if name == "MULTI" else command
 
 
 def read_results(connection: Connection, row: Row, cases: Sequence[Case]) -> None:
@@ -114,8 +127,7 @@ def partition(rig: Rig) -> None:
 
 def hints(rig: Rig) -> None:
     victim = rig.cluster.victim
-    lacking = [range(it["first_slot"], it["last_slot"] + 1) for it in victim.status()["shards"] if not it["local"]]
-    names = (name for name in rig.names if any(binascii.crc_hqx(name.encode(), 0) % 16_384 in slots for slots in lacking))
+    names = rig.names_with_replica(False)
     first, second = (Table(rig, rows.HINTED, ["eventual"], names) for _ in range(2))
     # No status shows what a node has heard of and journaled. That takes about 100 ms.
     time.sleep(5)

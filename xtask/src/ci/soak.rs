@@ -150,6 +150,8 @@ fn behaviour() -> Vec<Step> {
             tools: DIFFERENTIAL,
             commands: &[
                 "python3 -m tests.mixing.run",
+                "python3 -m tests.mixing.programs",
+                "python3 -m tests.mixing.programs --layout five-far --programs 1000",
                 "python3 -m tests.differential.mixed_levels --seeds 6",
                 "python3 -m tests.differential.mixed_levels --seeds 2 --nodes 5",
                 "python3 -m tests.differential.mixed_levels --seeds 2 --round-trip 20",
