@@ -1,4 +1,4 @@
-//! The files and functions that the protocol page and the architecture overview name must exist.
+//! The files and functions that the pages about the code name must exist.
 //!
 //! A file is a path in backticks that ends in `.rs`. It is relative to the repository, or to the
 //! `src` directory of the crate that its first segment names. Names in
@@ -8,7 +8,8 @@
 use super::{Finding, Tree, links};
 use crate::source;
 
-const PAGES: &[&str] = &["docs/internals/protocol.md", "ARCHITECTURE.md", "CONTRIBUTING.md"];
+const PAGES: &[&str] =
+    &["docs/internals/protocol.md", "docs/internals/weak-writes.md", "ARCHITECTURE.md", "CONTRIBUTING.md"];
 
 pub(super) fn check(tree: &Tree) -> Vec<Finding> {
     let mut found = Vec::new();
