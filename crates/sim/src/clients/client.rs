@@ -357,7 +357,7 @@ impl Client {
             None => (ErrorKind::Unknown, "no reply".to_owned()),
             Some(Reply::Error(error)) => (error_kind(&error), error),
             Some(reply) => {
-                let is_whole = !elements(&reply).into_iter().any(Reply::is_error);
+                let is_whole = call.may_fail() || !elements(&reply).into_iter().any(Reply::is_error);
                 self.check(is_whole, "replies are valid", || format!("{call} got {reply:?}"));
                 return Ok(reply);
             }

@@ -8,9 +8,15 @@ hold replicate-tentative propose-tentative from 3
 3.c: RPUSH other first
 3.d: WITH q "linearizable;100ms,eventual" DO RPUSH q ladder
 ---
+3: RPUSH@eventual q weak → 1 (tentative)
+3.b: RPUSH q first → RETRY
+3.c: RPUSH other first → 1
+3.d: WITH q linearizable;100ms,eventual DO RPUSH q ladder → 2 (tentative, eventual)
 
 deliver
 await resolved
 3: RPUSH q last
 1: LRANGE q 0 9
 ---
+3: RPUSH q last → 3
+1: LRANGE q 0 9 → ["weak", "ladder", "last"]

@@ -13,3 +13,8 @@ await resolved
 1: HLEN cart
 1: TTL cart
 ---
+1: HSET cart tea 1 → 1
+3: EXPIRE@eventual cart 2 → 1 (tentative)
+1: HSET cart milk 1 → 1
+1: HLEN cart → 2
+1: TTL cart → -1

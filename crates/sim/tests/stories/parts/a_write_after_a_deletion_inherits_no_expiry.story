@@ -10,3 +10,8 @@ await resolved
 1: GET n
 1: TTL n
 ---
+3: SET n 5 EX 900 → OK
+3: DEL n → 1
+3: INCR@eventual n → 6 (tentative)
+1: GET n → "1"
+1: TTL n → -1

@@ -15,3 +15,11 @@ heal
 await resolved
 1: EXISTS expired deleted
 ---
+1: SET expired 1 → OK
+1: SET deleted 1 → OK
+3: INCR@eventual expired → 2 (tentative)
+3: INCR@eventual deleted → 2 (tentative)
+1: SET expired 0 EX 1 → OK
+1: SET deleted 0 EX 900 → OK
+1: DEL deleted → 1
+1: EXISTS expired deleted → 0
