@@ -1,8 +1,8 @@
 //! The entries of released protocols keep their encoding and their effect.
 //!
 //! No node writes the entries of protocol 13 any more, so the simulator does not reach their rules.
-//! A shard follows those until its first quota. Release c26d711 computed all fixtures and hashes of
-//! this file, and they never change.
+//! A shard follows those until its first quota. Release 4c70e215 computed `logs-15`, and c26d711
+//! all other fixtures and hashes of this file. They never change.
 
 use crate::stored_tables::{Life, hex, new_shard, unhex, write};
 use bytes::{Buf, Bytes};
@@ -60,13 +60,24 @@ fn result(applied: &Applied) -> Vec<u8> {
     encoded.expect("encoding to memory cannot fail")
 }
 
-/// Each file in `fixtures/logs` has the entries of one shard of a simulated cluster under faults,
-/// each after its length as a `u32`. The cluster was upgraded from protocol 13 to 14 on the way.
+/// Their clusters were upgraded from protocol 13 to 14 on the way.
 #[test]
 fn recorded_logs_give_the_results_and_states_of_their_release() {
+    replay("logs", &["general", "offline", "watches", "cache"]);
+}
+
+/// Their weak writes keep the rules from before keys had parts.
+#[test]
+fn logs_of_protocol_15_give_the_results_and_states_of_their_release() {
+    replay("logs-15", &["collections", "documents", "mixing", "offline", "rivals", "upgrade"]);
+}
+
+/// Each file has the entries of one shard of a simulated cluster under faults, each after its length
+/// as a `u32`.
+fn replay(directory: &str, names: &[&str]) {
     let mut lines = Vec::new();
-    for name in ["general", "offline", "watches", "cache"] {
-        let mut log = Bytes::from(fixture(&format!("logs/{name}.bin")));
+    for name in names {
+        let mut log = Bytes::from(fixture(&format!("{directory}/{name}.bin")));
         let mut shard = new_shard();
         let mut results = Xxh3::new();
         let mut count = 0;
@@ -87,7 +98,7 @@ fn recorded_logs_give_the_results_and_states_of_their_release() {
             }
         }
     }
-    assert_recorded("logs/digests.txt", &lines);
+    assert_recorded(&format!("{directory}/digests.txt"), &lines);
 }
 
 /// A shard that follows the rules of this protocol, and records the changes of all keys.

@@ -45,7 +45,8 @@ type Rival = [&'static str; 3];
 const FIELD: Rival = ["HSET K price 1 old 1", "HSET@eventual K shelf 2", "HSTRLEN K shelf"];
 const NEW_HASH: Rival = ["", FIELD[1], FIELD[2]];
 const MEMBER: Rival = ["SADD K x y; SADD K:other x z; SADD b:K x z", "SREM@eventual K x", "SADD K x"];
-const SCORE: Rival = ["ZADD K 1 x 0 y", "ZADD@eventual K GT 7 x", "ZCOUNT K 7 7"];
+const SCORE: Rival = ["ZADD K 1 x 0 y", "ZADD@eventual K 7 x", "ZCOUNT K 7 7"];
+const BOUND: Rival = [SCORE[0], "ZADD@eventual K GT 7 x", SCORE[2]];
 
 /// Strong writes, and whether the weak write survives them. `b:K` is in another shard.
 const CASES: &[(Rival, &str, bool)] = &[
@@ -67,6 +68,8 @@ const CASES: &[(Rival, &str, bool)] = &[
     (MEMBER, "SMOVE K b:K y; SMOVE b:K K z", true),
     (MEMBER, "MULTI SADD K z; SUNIONSTORE K:copy K", true),
     (SCORE, "ZINCRBY K 1 y; ZREM K y; GEOADD K 1 1 z", true),
+    (SCORE, "ZADD K 3 z; ZPOPMIN K", true),
+    (BOUND, "ZADD K 2 x", true),
     (FIELD, "HSET K shelf 33; HSET K price 2", false),
     (FIELD, "HDEL K shelf", false),
     (FIELD, "DEL K; HSET K price 2", false),
@@ -78,7 +81,7 @@ const CASES: &[(Rival, &str, bool)] = &[
     (MEMBER, "SMOVE K:other K x", false),
     (MEMBER, "MULTI SADD K z; SUNIONSTORE K K K:other", false),
     (SCORE, "ZADD K 2 x", false),
-    (SCORE, "ZADD K 3 z; ZPOPMIN K", false),
+    (SCORE, "ZPOPMAX K", false),
 ];
 
 #[test]
@@ -229,7 +232,7 @@ fn a_node_that_is_cut_off_after_the_reply_of_a_batch_follows_that_batch() {
 }
 
 #[test]
-fn the_renewal_of_a_value_that_a_strong_write_has_deleted_leaves_only_routine_records() {
+fn the_renewal_of_a_value_that_a_strong_write_has_deleted_leaves_no_record() {
     let cluster = &mut Cluster::new(3, 1).upgraded();
     let keys = ["early", "late", "renewed", "popped", "pushed"];
     run(cluster, HOME, "SADD early a; SADD late a; SET renewed a; RPUSH popped a; RPUSH pushed a");
@@ -245,6 +248,6 @@ fn the_renewal_of_a_value_that_a_strong_write_has_deleted_leaves_only_routine_re
             cluster.conflicts.iter().filter(|(at, it)| *at == AWAY && it.loss.is_routine() == is_routine);
         records.map(|(_, record)| record.key.clone()).collect::<Vec<_>>()
     };
-    assert_eq!(recorded(true), keys);
+    assert!(recorded(true).is_empty());
     assert_eq!(recorded(false), ["popped", "pushed"]);
 }

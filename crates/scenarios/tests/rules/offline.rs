@@ -354,7 +354,7 @@ fn unresolved_writes_count_toward_the_memory_limit() {
 }
 
 #[test]
-fn a_transaction_is_superseded_whole_except_for_a_final_expiry() {
+fn a_transaction_is_superseded_whole_if_it_would_be_torn() {
     story(Planted::TransactionInParts, |cluster| {
         cluster.call(HOME, "HSET cart book 1");
         cut_off(cluster);
@@ -362,11 +362,11 @@ fn a_transaction_is_superseded_whole_except_for_a_final_expiry() {
             weak_transaction(cluster, AWAY, &["HINCRBY cart total 5", "HSET cart book 2", "HLEN cart"]);
         assert_eq!(replies, Reply::Array([5, 0, 2].map(Reply::Int).to_vec()));
         weak_transaction(cluster, AWAY, &["HINCRBY cart visits 1", "EXPIRE cart 60"]);
-        cluster.call(HOME, "HSET cart book 3");
+        cluster.call(HOME, "HSET cart book 3 total 100");
         heal(cluster);
         cluster.call(HOME, "HMGET cart book total visits")
-            == Reply::Array(vec![text("3"), Reply::Nil, text("1")])
-            && cluster.call(HOME, "TTL cart") == Reply::Int(-1)
+            == Reply::Array(vec![text("3"), text("100"), text("1")])
+            && matches!(cluster.call(HOME, "TTL cart"), Reply::Int(1..=60))
     });
 }
 
@@ -597,7 +597,9 @@ fn a_ladder_sees_the_writes_that_stepped_down_on_another_connection() {
     cluster.part(&[]);
     cluster.pass(2_000);
     let plain = cluster.send_by(AWAY, ConnectionId(102), request("GET session"));
-    assert_eq!(cluster.reply_to(AWAY, plain), Reply::Nil);
+    cluster.until("the reply", |cluster| cluster.answers.contains_key(&(AWAY, plain)));
+    let outcome = &cluster.answers[&(AWAY, plain)];
+    assert!(matches!(outcome, Outcome::Failed(failure) if failure.kind == ErrorKind::Retry), "{outcome:?}");
     assert_eq!(call(cluster, 103, "GET session"), text("v"));
     cluster.lost = None;
     heal(cluster);

@@ -22,8 +22,9 @@ use bytes::Bytes;
 use group::{AppliedEntry, Decision};
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex};
+use proto::lifetime::Renewal;
 use proto::log_entry::{EntryAction, LogEntry};
-use proto::ops::{HashWrite, StringWrite, WeakSemantics, Write};
+use proto::ops::{HashWrite, KeyWrite, StringWrite, WeakSemantics, Write};
 use proto::tentative::{Dot, Operation, SupersedeReason};
 use shard::arbitration::Verdict;
 use std::collections::{BTreeMap, BTreeSet};
@@ -128,9 +129,29 @@ fn replaces(write: &Write) -> bool {
     write.replaces_value() || matches!(write, Write::String(StringWrite::GetDel { .. }))
 }
 
-/// Whether it is an `EXPIRE NX` that the log evaluates, and finds no permanent value.
+/// Whether it is an `EXPIRE NX` that finds no permanent value in the log, or an expiry that found no
+/// key at its origin and has ignored a later one.
 fn is_unmet(operation: &Operation, change: &Change) -> bool {
-    operation.write.is_expire_nx() && change.before.as_ref().is_none_or(|it| it.expires_at_ms.is_some())
+    let is_stray = operation.found().is_none() && change.before == change.after;
+    let is_alone = operation.writes().all(Write::changes_only_expiry);
+    is_alone && (is_stray && operation.has_parts() || is_unmet_condition(&operation.write, change))
+}
+
+fn is_unmet_condition(write: &Write, change: &Change) -> bool {
+    write.is_expire_nx() && change.before.as_ref().is_none_or(|it| it.expires_at_ms.is_some())
+}
+
+/// The expiry that a write asks for. One that has failed at its origin is no part of its lifetime.
+fn deadline_of(operation: &Operation) -> Option<u64> {
+    let lifetime = operation.lifetime().unwrap_or_default();
+    match operation.writes().last() {
+        Some(Write::Key(KeyWrite::ExpireAt { at_ms, .. }))
+            if operation.renewal() == Some(Renewal::None) && lifetime.renewed_by.is_none() =>
+        {
+            u64::try_from(*at_ms).ok()
+        }
+        _ => lifetime.until_ms,
+    }
 }
 
 /// The elements that these writes leave in their key.
@@ -373,7 +394,6 @@ impl Lifetimes {
         let has_new_version = item.is_some_and(|item| item.version == change.at);
         let checked = match (&decoded, entry.decision) {
             (Some(LogEntry::Tentative { operation, .. }), Some(Decision { verdict, dot, .. })) => {
-                let until_ms = operation.lifetime().and_then(|lifetime| lifetime.until_ms);
                 let resolved = Resolved {
                     attempt,
                     had_short_hashes,
@@ -399,8 +419,12 @@ impl Lifetimes {
                 if attempt != Attempt::Duplicate && !is_unmet(operation, &change) {
                     self.losses
                         .extend(key.tentative(operation, verdict, &change).into_iter().map(|it| (dot, it)));
-                    let sets_expiry = writes.last().is_some_and(|write| write.changes_only_expiry());
-                    if sets_expiry && change.after.as_ref().is_some_and(|it| it.expires_at_ms != until_ms) {
+                    let sets_expiry = writes.last().is_some_and(|write| {
+                        write.changes_only_expiry() && !is_unmet_condition(write, &change)
+                    });
+                    if sets_expiry
+                        && change.after.as_ref().is_some_and(|it| it.expires_at_ms != deadline_of(operation))
+                    {
                         records.require(dot);
                     }
                 }

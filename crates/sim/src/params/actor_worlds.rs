@@ -5,7 +5,7 @@ use crate::checkers::sick_node::ADAPTATION_NS;
 use crate::faults::Kind;
 use crate::faults::sickness::Sickness;
 use crate::faults::upgrade::Protocol;
-use crate::params::Params;
+use crate::params::{BUDGET_PER_SHARD_BYTES, Params};
 use crate::world::random::Random;
 use crate::world::schedule::{MILLISECOND, SECOND};
 
@@ -30,6 +30,7 @@ pub(super) fn parts(params: &mut Params, random: &mut Random) {
     use_actors(params, &[Actor::Tinker], 60, random);
     params.faults.kinds.extend([Kind::Partition, Kind::CutOff, Kind::CutOff]);
     params.shards = params.shards.min(4);
+    params.budget_per_shard_bytes = random.chance(1, 3).then(|| *random.pick(&BUDGET_PER_SHARD_BYTES));
     if random.chance(1, 6) {
         params.protocol = Protocol::Upgraded { at_percent: random.between(20, 60) };
     }
