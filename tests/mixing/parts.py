@@ -2,10 +2,11 @@
 
 import itertools
 import time
+from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 
-from tests.lab import Command, Inconclusive, Node, Reply, expect
+from tests.lab import Command, Inconclusive, Node, wait_for
 
 from . import part_rows
 from .rig import Rig, text_of
@@ -15,8 +16,8 @@ from .tables import Table
 MAX_KEYS = 10
 ROUNDS, ROUND_S = 40, 0.1
 BACKLOG_WRITES, BACKLOG_VALUE = 6000, "x" * 1000
-RETURN_KEYS, RETURN_S, RETURN_ROUND_TRIP_MS = 40, 4, 150
-UNAVAILABLE = ("CLUSTERDOWN", "NOQUORUM", "TRYAGAIN", "UNKNOWN")
+RETURN_KEYS, RETURN_ROUND_TRIP_MS, RETRY_PAUSE_S = 40, 150, 0.3
+NOT_APPLIED = ("CLUSTERDOWN", "NOQUORUM", "TRYAGAIN")
 
 
 def concurrent_parts(rig: Rig) -> None:
@@ -104,16 +105,20 @@ def own_backlog(rig: Rig) -> None:
     cluster, victim = rig.cluster, rig.cluster.victim
     names = rig.names_with_replica(True)
     counters, carts = (list(itertools.islice(names, RETURN_KEYS)) for _ in range(2))
+    rejections = Counter[str]()
 
-    def attempt(case: tuple[int, Sequence[str]]) -> Reply:
-        number, commands = case
-        time.sleep(RETURN_S * number / RETURN_KEYS)
+    def attempt(commands: Sequence[str]) -> str:
+        """Returns the reply, or nothing for an error after which a client may retry."""
         with victim.connect() as connection:
             replies = connection.pipeline(commands)
-        return next((reply for reply in replies if reply.is_error), replies[-1])
+        text = text_of(next((reply for reply in replies if reply.is_error), replies[-1]))
+        if not text.startswith(NOT_APPLIED):
+            return text
+        rejections[text.split()[0]] += 1
+        return ""
 
-    def attempts(pool: ThreadPoolExecutor, keys: Sequence[str], commands: Callable[[str], Sequence[str]]) -> Iterator[Reply]:
-        return pool.map(attempt, enumerate(map(commands, keys)))
+    def retry(commands: Sequence[str]) -> str:
+        return wait_for(commands[0], lambda: attempt(commands), pause_s=RETRY_PAUSE_S, ignoring=())
 
     rig.catch_up()
     rig.isolate()
@@ -123,27 +128,23 @@ def own_backlog(rig: Rig) -> None:
     with victim.session("causal") as till:
         till.require_all([f"SET {key} 5" for key in counters] + [f"HSET {key} tea 1" for key in carts])
     with ThreadPoolExecutor(2 * RETURN_KEYS) as pool:
-        increments = attempts(pool, counters, lambda key: [f"INCR {key}"])
-        checkouts = attempts(pool, carts, lambda key: transaction(f"HGETALL {key}", f"DEL {key}"))
-        time.sleep(RETURN_S / 2)
+        increments = pool.map(retry, ([f"INCR {key}"] for key in counters))
+        checkouts = pool.map(retry, (transaction(f"HGETALL {key}", f"DEL {key}") for key in carts))
+        wait_for("the first rejections", lambda: rejections)
         cluster.heal()
         cluster.delay(RETURN_ROUND_TRIP_MS)
     rig.heal()
 
-    def check(what: str, keys: Sequence[str], replies: Iterator[Reply], read: str, before: str, success: tuple[str, str]) -> None:
-        failures, errors = [], 0
-        for key, reply in zip(keys, replies, strict=True):
-            with cluster.nodes[0].session() as connection:
-                text, stored = text_of(reply), text_of(connection.require(read, key))
-            if reply.is_error:
-                errors += 1
-                expect(text.startswith(UNAVAILABLE), f"{what} of {key} returned {text}")
-                is_right = stored == before or text.startswith("UNKNOWN") and stored == success[1]
-            else:
-                is_right = (text, stored) == success
-            if not is_right:
-                failures.append(f"{key}: the reply was {text!r}, and the key has {stored!r}")
-        rig.report(f"{what} follows the node's own backlog, or fails as {errors} did", failures, len(keys))
+    def check(what: str, keys: Sequence[str], replies: Iterator[str], read: str, before: str, reply: str, after: str) -> None:
+        with cluster.nodes[0].session() as connection:
+            values = [text_of(it) for it in connection.require_all([(read, key) for key in keys])]
+        failures = [
+            f"{key}: the reply was {text!r}, and the key has {value!r}"
+            for key, text, value in zip(keys, replies, values, strict=True)
+            if (text, value) != (reply, after) and not (text.startswith("UNKNOWN") and value in (before, after))
+        ]
+        rig.report(f"{what} follows the node's own backlog", failures, len(keys))
 
-    check("INCR", counters, increments, "GET", "5", ("6", "6"))
-    check("a checkout", carts, checkouts, "HGETALL", "tea 1", ("tea 1 1", ""))
+    print(f"{rig.name}: the requests were retried after", ", ".join(f"{count} {code}" for code, count in rejections.items()))
+    check("INCR", counters, increments, "GET", before="5", reply="6", after="6")
+    check("a checkout", carts, checkouts, "HGETALL", before="tea 1", reply="tea 1 1", after="")

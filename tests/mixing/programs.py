@@ -22,9 +22,9 @@ from dataclasses import dataclass, field
 from functools import partial
 
 from tests.differential import servers
-from tests.differential.mixed_commands import STRONG_ONLY_BY_KIND, WEAK, Request, Requests
+from tests.differential.mixed_commands import BRIEF_MS, STRONG_ONLY_BY_KIND, WEAK, Request, Requests
 from tests.differential.mixed_levels import DAY_MS, comparable, without_messages
-from tests.differential.offline import check_coverage, now_ms, transaction
+from tests.differential.offline import GUARD_MS, check_coverage, now_ms, transaction
 from tests.differential.weak_commands import KINDS, LONG_MS, Key, Schedule
 from tests.lab import DEADLINE_MS, LIMIT_S, Argv, Connection, Results, eventually, expect, run_suite, show, start_cluster, start_redis, words
 
@@ -102,6 +102,7 @@ class Run:
                 break
             self.send(program, request, starts_session=rng.random() < 0.7)
             if request.expires_at_once():
+                time.sleep((BRIEF_MS + GUARD_MS) / 1000)
                 self.catch_up(program)
             time.sleep(rng.choice(PAUSES_S))
         return program
