@@ -9,7 +9,7 @@ use proto::command::{Command, Request};
 use proto::error::{ErrorKind, Failure};
 use proto::level::{Ladder, LadderStep, Level, MAX_LADDER_STEPS};
 use proto::limits::MAX_DEADLINE_MS;
-use proto::ops::{BitmapWrite, JsonWrite, KeyWrite, ListWrite, SortedSetWrite, Step, Write};
+use proto::ops::{BitmapWrite, JsonChange, JsonWrite, KeyWrite, ListWrite, SortedSetWrite, Step, Write};
 use proto::time::Mono;
 use smallvec::SmallVec;
 use std::time::Duration;
@@ -216,7 +216,7 @@ pub(crate) fn unsupported_level(command: &Command, ladder: &Ladder) -> Failure {
             "all commands of a causal or eventual transaction must have the same single key"
         }
         Command::Transaction { .. } => "one of the transaction's commands needs a strong level",
-        Command::Write { write, .. } if has_weak_forms(write) => {
+        Command::Write { write, .. } if weak_forms(write).is_some() => {
             "with these arguments, its result must be determined by the shard's Raft log"
         }
         Command::Across(across) if matches!(across.step, Step::Read(_)) => {
@@ -231,22 +231,37 @@ pub(crate) fn unsupported_level(command: &Command, ladder: &Ladder) -> Failure {
         _ => "it reads only committed keys and could miss this session's own writes",
     };
     let levels: Vec<&str> = command.levels().map(Level::name).collect();
-    let message = format!("this command does not support level '{ladder}': {why}; use {}", listed(&levels));
+    let forms = match command {
+        Command::Write { write, .. } => weak_forms(write),
+        _ => None,
+    };
+    let hint = forms.map(|forms| format!(" (a weak write {forms})")).unwrap_or_default();
+    let message =
+        format!("this command does not support level '{ladder}': {why}{hint}; use {}", listed(&levels));
     Failure::new(ErrorKind::Level, message)
 }
 
-/// Whether the same command supports the weak levels with other arguments.
-fn has_weak_forms(write: &Write) -> bool {
-    matches!(
-        write,
-        Write::Bitmap(BitmapWrite::Set { .. })
-            | Write::List(ListWrite::Trim { .. })
-            | Write::SortedSet(SortedSetWrite::Add { .. })
-            | Write::Key(KeyWrite::ExpireAt { .. } | KeyWrite::ExpireAfter { .. })
-    ) || matches!(write, Write::Json(JsonWrite::Edit { edit, .. }) if edit.change.has_weak_forms())
+/// The arguments with which the same command supports the weak levels, if there are any.
+fn weak_forms(write: &Write) -> Option<&'static str> {
+    Some(match write {
+        Write::Bitmap(BitmapWrite::Set { .. }) => "can only set a bit to 1",
+        Write::List(ListWrite::Trim { .. }) => "can only keep the first or the last items",
+        Write::SortedSet(SortedSetWrite::Add { .. }) => "cannot have NX or XX, or INCR with GT or LT",
+        Write::Key(KeyWrite::ExpireAt { .. } | KeyWrite::ExpireAfter { .. }) => {
+            "can have no condition but NX"
+        }
+        Write::Json(JsonWrite::Edit { edit, .. }) if edit.change.has_weak_forms() => match edit.change {
+            JsonChange::Set(..) => {
+                "sets the root or a top-level member, without XX, and with NX only to 0, \"\", [] or an object of those"
+            }
+            JsonChange::Delete => "deletes the root or a top-level member",
+            _ => "needs a path of names",
+        },
+        _ => return None,
+    })
 }
 
-/// Formats `a, b or c`.
+/// Formats `a, b or c`./// Formats `a, b or c`.
 fn listed(words: &[&str]) -> String {
     match words {
         [] => String::new(),

@@ -128,7 +128,9 @@ pub(super) const ROWS: &[Row] = &[
         .docs("json", "8.0.0", "Stores a document, or sets the values at a path.")
         .syntax("key path value [NX | XX] [FPHA (BF16 | FP16 | FP32 | FP64)]")
         .keys(1, 1, 1, &["RW access update"])
-        .levels(Levels::AllFor("the root or a top-level member, without NX and XX")),
+        .levels(Levels::AllFor(
+            "the root or a top-level member, without XX, and with NX only for an empty value",
+        )),
     Row::new("json.strappend", -3, GROWS, Family::Data(strappend))
         .docs("json", "8.0.0", "Appends to the strings at a path.")
         .syntax("key [path] value")

@@ -16,8 +16,7 @@ use bytes::Bytes;
 use instruments::Planted;
 use instruments::marks::Mark;
 use proto::hlc::Timestamp;
-
-use proto::tentative::{Dot, Operation, Stamp, SupersedeReason};
+use proto::tentative::{Dot, Operation, Origin, Stamp, SupersedeReason};
 use storage::state::ShardState;
 
 /// What the shard knew about a key before the write.
@@ -38,12 +37,14 @@ pub(super) struct Known {
     pub(super) forgotten: Timestamp,
     /// The times that only the rule of parts needs.
     pub(super) parts: PartTimes,
+    /// The newest tentative write of another origin than this write's.
+    pub(super) by_others: Timestamp,
     /// Whether the filters must be read for this write.
     pub(super) reads_filters: bool,
 }
 
 impl Known {
-    pub(super) fn of(state: &ShardState, arbitration: &Arbitration, key: &[u8]) -> Known {
+    pub(super) fn of(state: &ShardState, arbitration: &Arbitration, key: &[u8], origin: Origin) -> Known {
         let (implied, mut deleted);
         deleted = Timestamp::ZERO;
         let history = match arbitration.keys.get(key) {
@@ -66,6 +67,7 @@ impl Known {
             is_partial,
             forgotten,
             parts: history.parts.unwrap_or_else(|| arbitration.estimated_parts(history, state, key)),
+            by_others: history.written_weakly_by_others(origin),
             reads_filters: is_partial,
         }
     }

@@ -48,7 +48,7 @@ pub(super) fn forecast(
     lifetime: Lifetime,
 ) -> Forecast {
     let Some(key) = single_key(&operation.write) else { return Forecast::NoEffect };
-    let known = Known::of(state, arbitration, key);
+    let known = Known::of(state, arbitration, key, operation.dot.origin);
     let contest = Contest {
         state,
         arbitration,

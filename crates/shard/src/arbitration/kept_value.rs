@@ -9,7 +9,6 @@
 
 use super::Arbitration;
 use super::commit_times::CommitTimes;
-use super::contest::Known;
 use super::copies::Supply;
 use super::key_histories::KeyHistory;
 use super::later_history::LaterHistory;
@@ -254,7 +253,8 @@ impl KeptValue {
     /// Returns whether that was the case.
     pub fn update_time(&mut self, shard: &ShardMachine, key: &Bytes) -> bool {
         let arbitration = &shard.arbitration;
-        let strong = Known::of(&shard.state, arbitration, key).strong;
+        let implied = || arbitration.implied_history(&shard.state, key).strong;
+        let strong = arbitration.keys.get(key).map_or_else(implied, |history| history.strong);
         let lacks_write = |history: &KeyHistory| {
             history.unattributed() > self.as_of || history.has_removal_outside(&self.includes)
         };

@@ -499,7 +499,8 @@ impl Arbitration {
 
     /// The history that a key without one counts as having.
     fn implied_history(&self, state: &ShardState, key: &[u8]) -> KeyHistory {
-        let mut history = match state.stored(key) {
+        let stored = state.stored(key);
+        let mut history = match stored {
             Some(item) => {
                 self.history_of_version(key, item.version, item.past, item.expires_at_ms().is_some())
             }
@@ -510,7 +511,7 @@ impl Arbitration {
         };
         history.strong = history.strong.max(self.flushed);
         history.whole = history.strong;
-        if self.has_parts() && state.stored(key).is_none() {
+        if self.has_parts() && stored.is_none() {
             history.parts = Some(self.parts_of_absent(key));
         }
         history

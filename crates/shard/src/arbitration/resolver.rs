@@ -115,7 +115,7 @@ pub(super) fn rule(
     if operation.has_parts() {
         arbitration.adopt_parts(state, key);
     }
-    let known = Known::of(state, arbitration, key);
+    let known = Known::of(state, arbitration, key, operation.dot.origin);
     let removes = match &operation.details {
         Some(details) => details.removes,
         None => !operation.write.is_effect(),

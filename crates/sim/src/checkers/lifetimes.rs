@@ -22,9 +22,8 @@ use bytes::Bytes;
 use group::{AppliedEntry, Decision};
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex};
-use proto::lifetime::Renewal;
 use proto::log_entry::{EntryAction, LogEntry};
-use proto::ops::{HashWrite, KeyWrite, StringWrite, WeakSemantics, Write};
+use proto::ops::{HashWrite, StringWrite, WeakSemantics, Write};
 use proto::tentative::{Dot, Operation, SupersedeReason};
 use shard::arbitration::Verdict;
 use std::collections::{BTreeMap, BTreeSet};
@@ -61,6 +60,7 @@ impl Contents {
 struct Addition {
     time: Timestamp,
     at: Timestamp,
+    is_strong: bool,
 }
 
 #[derive(Default)]
@@ -71,8 +71,12 @@ struct Key {
     /// Its newest strong write, and whether it has existed ever since.
     strong: Timestamp,
     exists_since_strong: bool,
+    /// The newest strong write that has set the expiry of its present value.
+    strong_expiry: Timestamp,
     /// Its newest strong write, even if that changed nothing.
     strong_attempt: Timestamp,
+    /// The last entry that has left it absent.
+    deleted: Timestamp,
     /// Whether any write has replaced or removed anything.
     has_removals: bool,
     /// The time and the result of each weak change of its expiry, which an older `SET` keeps.
@@ -141,17 +145,12 @@ fn is_unmet_condition(write: &Write, change: &Change) -> bool {
     write.is_expire_nx() && change.before.as_ref().is_none_or(|it| it.expires_at_ms.is_some())
 }
 
-/// The expiry that a write asks for. One that has failed at its origin is no part of its lifetime.
-fn deadline_of(operation: &Operation) -> Option<u64> {
+/// Whether a write asks for this expiry. Its lifetime differs from its own deadline if its origin has
+/// found no key, or if a later `EXPIRE NX` has moved it.
+fn asks_for(operation: &Operation, expires_at_ms: Option<u64>) -> bool {
     let lifetime = operation.lifetime().unwrap_or_default();
-    match operation.writes().last() {
-        Some(Write::Key(KeyWrite::ExpireAt { at_ms, .. }))
-            if operation.renewal() == Some(Renewal::None) && lifetime.renewed_by.is_none() =>
-        {
-            u64::try_from(*at_ms).ok()
-        }
-        _ => lifetime.until_ms,
-    }
+    let own = operation.writes().last().filter(|_| operation.has_parts() && lifetime.renewed_by.is_none());
+    expires_at_ms == lifetime.until_ms || own.is_some_and(|write| write.deadline_ms() == expires_at_ms)
 }
 
 /// The elements that these writes leave in their key.
@@ -174,6 +173,9 @@ impl Key {
         let expires_at_ms = after.as_ref().and_then(|it| it.expires_at_ms);
         self.last_present.extend(new.iter().map(|element| (*element, (at, expires_at_ms))));
         self.exists_since_strong &= before.is_some();
+        if after.is_none() {
+            self.deleted = at;
+        }
         Change { at, before, after, old, new }
     }
 
@@ -203,19 +205,25 @@ impl Key {
         }
     }
 
-    fn note_additions(&mut self, elements: &BTreeSet<Element>, time: Timestamp, at: Timestamp) {
-        elements.iter().for_each(|element| _ = self.added.entry(*element).or_insert(Addition { time, at }));
+    fn note_additions(&mut self, elements: &BTreeSet<Element>, addition: Addition) {
+        elements.iter().for_each(|element| _ = self.added.entry(*element).or_insert(addition));
     }
 
     fn strong(&mut self, writes: &[&Write], change: &Change, has_new_version: bool) {
         let at = change.at;
         self.strong_attempt = at;
         self.note_removals(writes, change, at, at);
-        self.note_additions(&added_by(writes.iter().copied()), at, at);
+        self.note_additions(&added_by(writes.iter().copied()), Addition { time: at, at, is_strong: true });
         let is_replaced = writes.iter().any(|write| replaces(write));
         if has_new_version || is_replaced || change.before.is_some() && change.after.is_none() {
             self.strong = at;
             self.exists_since_strong = has_new_version;
+        }
+        let expiry = |it: &Option<Contents>| it.as_ref().and_then(|it| it.expires_at_ms);
+        if change.after.is_some() && (is_replaced || expiry(&change.before) != expiry(&change.after)) {
+            self.strong_expiry = at;
+        } else if change.before.is_none() {
+            self.strong_expiry = Timestamp::ZERO;
         }
         if change.before.is_none() || is_replaced {
             self.began_ms = if change.before.is_none() { at.wall_ms() } else { 0 };
@@ -244,11 +252,22 @@ impl Key {
         if self.strong <= follows(operation, change.at) {
             return Ok(());
         }
-        require(!operation.replaces_value() || before == after, NO_RETURN, "it replaces a strong write")?;
         let names_elements = |write: &Write| matches!(write, Write::Hash(_)) || removes_by_name(write);
         let keeps_expiry =
             before.as_ref().zip(after.as_ref()).is_none_or(|(a, b)| a.expires_at_ms == b.expires_at_ms);
-        let is_intact = keeps_expiry && (old.is_subset(new) || operation.writes().any(names_elements));
+        let is_intact = if operation.has_parts() {
+            let followed = follows(operation, change.at);
+            let is_rivals = |element: &Element| {
+                self.added.get(element).is_some_and(|it| it.is_strong && it.at > followed)
+            };
+            let has_ended = operation.lifetime().is_some_and(|it| it.is_over_at(change.at.wall_ms()));
+            let keeps_elements =
+                !old.difference(new).any(is_rivals) || operation.writes().any(names_elements) || has_ended;
+            keeps_elements && (keeps_expiry || self.strong_expiry <= followed)
+        } else {
+            require(!operation.replaces_value() || before == after, NO_RETURN, "it replaces a strong write")?;
+            keeps_expiry && (old.is_subset(new) || operation.writes().any(names_elements))
+        };
         require(is_intact || !self.exists_since_strong, NO_RETURN, "it undoes a part of a strong write")
     }
 
@@ -262,7 +281,12 @@ impl Key {
         let can_lose = self.strong > Timestamp::ZERO || self.has_removals;
         match verdict {
             Verdict::Applied if is_unmet(operation, change) => {
-                require(before == after, LIFETIME, "it ignores its condition")
+                // A later renewal may have extended its lifetime, and it then restores the value.
+                let is_restored = operation.has_parts()
+                    && before.is_none()
+                    && lifetime.renewed_by.is_some()
+                    && after.as_ref().is_some_and(|it| it.expires_at_ms == lifetime.until_ms);
+                require(before == after || is_restored, LIFETIME, "it ignores its condition")
             }
             Verdict::Applied => {
                 require(added == 0 || added == own.len(), "a weak transaction is atomic", "a part is lost")?;
@@ -273,10 +297,21 @@ impl Key {
                     LIFETIME,
                     "it counts in a later value",
                 )?;
-                let created = after.as_ref().filter(|_| !continues);
+                let spares = operation.has_parts() && !old.is_disjoint(new);
+                let created = after.as_ref().filter(|_| !continues && !spares);
+                let follows_deletion =
+                    operation.seen < self.deleted && self.deleted <= follows(operation, *at);
                 let is_newer =
                     |(time, _): &&(Timestamp, _)| *time >= operation.time && operation.replaces_value();
-                let is_kept = |end_ms| self.renewals.iter().filter(is_newer).any(|(_, ms)| *ms == end_ms);
+                // A later EXPIRE NX extends the lifetime of a SET, and then gives the value its expiry itself.
+                let is_permanent = follows_deletion
+                    || operation.replaces_value()
+                        && lifetime.renewed_by.is_none()
+                        && operation.writes().all(|write| write.deadline_ms().is_none());
+                let is_kept = |end_ms: Option<u64>| {
+                    end_ms.is_none() && is_permanent && operation.has_parts()
+                        || self.renewals.iter().filter(is_newer).any(|(_, ms)| *ms == end_ms)
+                };
                 require(
                     created
                         .is_none_or(|it| it.expires_at_ms == lifetime.until_ms || is_kept(it.expires_at_ms)),
@@ -423,12 +458,15 @@ impl Lifetimes {
                         write.changes_only_expiry() && !is_unmet_condition(write, &change)
                     });
                     if sets_expiry
-                        && change.after.as_ref().is_some_and(|it| it.expires_at_ms != deadline_of(operation))
+                        && change.after.as_ref().is_some_and(|it| !asks_for(operation, it.expires_at_ms))
                     {
                         records.require(dot);
                     }
                 }
-                key.note_additions(&added_by(writes.iter().copied()), operation.time, change.at);
+                key.note_additions(
+                    &added_by(writes.iter().copied()),
+                    Addition { time: operation.time, at: change.at, is_strong: false },
+                );
                 checked
             }
             _ => {

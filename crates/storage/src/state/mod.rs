@@ -196,6 +196,8 @@ pub struct ShardState {
     is_sparse: bool,
     /// Whether new values get a time of birth. Logs of earlier releases produce none.
     records_births: bool,
+    /// See [`ShardState::set_next_birth`].
+    next_birth: Option<Past>,
     /// See [`ShardState::use_later_kinds`].
     uses_later_kinds: bool,
     /// See [`ShardState::hold_expiry`].
@@ -219,6 +221,7 @@ impl ShardState {
             work: 0,
             is_sparse: false,
             records_births: false,
+            next_birth: None,
             uses_later_kinds: false,
             holds_expiry: false,
         }
@@ -245,9 +248,16 @@ impl ShardState {
         self.records_births
     }
 
+    /// Gives new values this past until it is reset, which saves a [`ShardState::change_past`] after
+    /// a write. A value that is changed in the millisecond of this birth gets it too.
+    #[inline]
+    pub fn set_next_birth(&mut self, past: Option<Past>) {
+        self.next_birth = past;
+    }
+
     #[inline]
     fn birth(&self, at: Timestamp) -> Past {
-        if self.records_births { Past::born_at(at.wall_ms()) } else { Past::NONE }
+        if self.records_births { self.next_birth.unwrap_or(Past::born_at(at.wall_ms())) } else { Past::NONE }
     }
 
     /// An empty state at this time, for copies of keys of any slots. It is cheap to create, and
@@ -475,7 +485,7 @@ impl ShardState {
         let old = content.replace(key, &mut item, |old, new| {
             let kept = if old.has_expired_by(expired_by_ms) { Kept::Nothing } else { kept };
             if kept != Kept::Nothing && self.records_births {
-                new.past = old.past.after_write();
+                new.past = old.past.after_write(self.next_birth);
             }
             if kept == Kept::BirthAndExpiry {
                 *new = ItemRef::new(new.value, new.version, old.expires_at_ms(), new.past);
@@ -523,7 +533,7 @@ impl ShardState {
             self.field_expiries.moved(key, before_ms, item.view().field_expiry_ms());
             if edited != Edited::No {
                 item.version = at;
-                item.past = item.past.after_write();
+                item.past = item.past.after_write(self.next_birth);
                 lengthen(&mut item.value, self.uses_later_kinds);
             }
             if edited == Edited::Quietly {

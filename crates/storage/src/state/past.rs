@@ -69,8 +69,9 @@ impl Past {
         Past(self.0 & !COMPACTED | if is_compacted { COMPACTED } else { 0 })
     }
 
-    /// The past of the value's next version.
-    pub(super) fn after_write(self) -> Past {
-        Past(self.born_ms())
+    /// The past of the value's next version, while new values get the past `next_birth`.
+    #[inline]
+    pub(super) fn after_write(self, next_birth: Option<Past>) -> Past {
+        next_birth.filter(|past| past.born_ms() == self.born_ms()).unwrap_or(Past(self.born_ms()))
     }
 }

@@ -102,6 +102,18 @@ impl<'a> Contents<'a> {
         Write::Json(JsonWrite::Edit { key: key.clone(), edit: Box::new(edit) })
     }
 
+    /// The command that makes a member what it is in this document. `None` if no path can name it.
+    pub(super) fn member_edit(&self, key: &Bytes, name: &Bytes) -> Option<Write> {
+        let text = [b"$[\"", &name[..], b"\"]"].concat().into();
+        let path = Path::parse(&text).ok().filter(|path| path.member() == Some(name))?;
+        let change = match self.members.as_ref().and_then(|members| members.get(&name[..])) {
+            Some(value) => JsonChange::Set(Bytes::copy_from_slice(value), Presence::Any),
+            None => JsonChange::Delete,
+        };
+        let edit = JsonEdit { path, change, needs_match: false, is_resp3: false };
+        Some(Write::Json(JsonWrite::Edit { key: key.clone(), edit: Box::new(edit) }))
+    }
+
     /// Whether this is a document whose root is an object.
     pub(super) fn has_members(&self) -> bool {
         self.members.is_some()

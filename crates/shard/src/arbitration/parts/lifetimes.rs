@@ -57,11 +57,12 @@ pub(super) struct Ending {
 impl Contest<'_> {
     pub(super) fn start(&self, lifetime: Lifetime) -> Start {
         let operation = self.operation;
-        let item = self.item();
-        if operation.replaces_value() || item.is_none() && self.is_afresh() {
+        if operation.replaces_value() {
             return Start::AsItIs;
         }
+        let item = self.item();
         match item {
+            None if self.is_afresh() => Start::AsItIs,
             Some(item) if self.is_stray(item) => Start::Stray,
             _ if self.is_over(item, lifetime) => Start::Over,
             Some(_) => Start::AsItIs,

@@ -1,5 +1,5 @@
 //! The rule of parts, by which the log resolves a weak write from protocol 16 on
-//! (`docs/internals/protocol.md`, *Arbitration*):
+//! (`docs/internals/protocol.md`, *Parts*):
 //!
 //! > A key consists of parts: its expiry, and each field, member or top-level JSON member. A string
 //! > or list is one part. A weak write runs once, at its place in the log, as Redis would run it. But
@@ -142,11 +142,12 @@ impl<'a> Resolver<'a> {
             .collect();
         let is_new = before.born_ms.is_none() || run.replaces_key() && !keeps_contents;
         let replaces = run.replaces_key() && kept.is_empty() && ending.lost.is_none();
+        let mut version = None;
         if exists && (is_restored || !run.steps.is_empty()) {
             let born_ms = before.born_ms.filter(|_| !is_new).unwrap_or(operation.time.wall_ms());
             let past =
                 Past::born_at(born_ms).with_open((before.is_open || !before.existed) && !has_set_expiry);
-            self.leave_value(past, ending, &run, before, &mut losses);
+            version = self.leave_value(past, ending, &run, before, &mut losses);
         }
         if !exists && run.replaces_key() {
             // This still counts as a write of the key: it makes the key absent from now on.
@@ -165,7 +166,8 @@ impl<'a> Resolver<'a> {
             };
             self.record(outcome);
         }
-        Resolution { verdict, reply: run.reply, version: self.state.version_of(self.key), losses, replaces }
+        let version = version.unwrap_or_else(|| self.state.version_of(self.key));
+        Resolution { verdict, reply: run.reply, version, losses, replaces }
     }
 
     /// Applies what remains after a trial, or all commands if none was needed.
@@ -181,11 +183,16 @@ impl<'a> Resolver<'a> {
             trial.commands.iter().for_each(|write| drop(stage.apply(write)));
             return trial;
         }
+        // This is the usual past of a new value. `leave_value` corrects it otherwise.
+        let birth = Past::born_at(self.operation.time.wall_ms()).with_open(!self.operation.replaces_value());
+        stage.state.set_next_birth(Some(birth));
         let run = Run::of(self.operation.writes(), stage, before.born_ms.map(|_| before.deadline));
+        stage.state.set_next_birth(None);
         Trial { run, kept: Kept::new(), keeps_contents: false, commands: Vec::new(), loss: None }
     }
 
-    /// Gives the value its past and its expiry, which may end it at once.
+    /// Gives the value its past and its expiry, which may end it at once. Returns its version if
+    /// that is known without another lookup.
     fn leave_value(
         &mut self,
         past: Past,
@@ -193,9 +200,9 @@ impl<'a> Resolver<'a> {
         run: &Run<'_>,
         before: Before,
         losses: &mut Vec<Loss>,
-    ) {
+    ) -> Option<Timestamp> {
         let key = self.key;
-        let Some(item) = self.state.get(key) else { return };
+        let item = self.state.get(key)?;
         if let Some((own, why)) = ending.lost.filter(|(own, _)| *own != ending.deadline) {
             losses.push(Loss::Superseded(vec![Write::expiry(key.clone(), own)], why));
         }
@@ -208,11 +215,16 @@ impl<'a> Resolver<'a> {
         // An expiry that is set again has an event, as in Redis.
         let is_renewed =
             ending.lost.is_none() && run.steps.iter().any(|step| matches!(step.written, Written::Expiry));
-        if is_renewed || item.expires_at_ms() != ending.deadline {
+        let changes_expiry = is_renewed || item.expires_at_ms() != ending.deadline;
+        self.is_stored = true;
+        if !changes_expiry && item.past == past {
+            return Some(item.version);
+        }
+        if changes_expiry {
             self.apply(&Write::expiry(key.clone(), ending.deadline));
         }
-        self.is_stored = true;
         self.state.change_past(key, |_| past);
+        None
     }
 }
 

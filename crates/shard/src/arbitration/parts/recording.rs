@@ -45,7 +45,7 @@ impl Contest<'_> {
                 names.for_each(&mut add);
             }
         }
-        if self.item().is_some_and(|item| item.value.document().is_none()) {
+        if !kept.is_empty() && self.item().is_some_and(|item| item.value.document().is_none()) {
             kept.keys().for_each(add);
         }
         additions

@@ -93,8 +93,7 @@ impl Contest<'_> {
 
     /// Whether the write follows all earlier writes of its key.
     pub(super) fn follows_all(&self) -> bool {
-        let origin = self.operation.dot.origin;
-        self.history().is_none_or(|history| history.written_weakly_by_others(origin) <= self.follows())
+        self.known.by_others <= self.follows()
             && self.unseen(self.known.strong).is_none()
             && self.unrecorded().is_none()
             && self.compacted_part().is_none()

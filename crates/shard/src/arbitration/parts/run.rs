@@ -9,7 +9,7 @@ use bytes::Bytes;
 use datatypes::Report;
 use datatypes::footprint::{Assertion, footprint};
 use proto::hlc::Timestamp;
-use proto::ops::{JsonWrite, Write};
+use proto::ops::{JsonWrite, StringWrite, Write};
 use proto::reply::Reply;
 use smallvec::SmallVec;
 use std::borrow::Cow;
@@ -137,7 +137,8 @@ impl<'a> Run<'a> {
         if self.reply.is_error() {
             return false;
         }
-        self.exists = stage.state.get(stage.key).is_some();
+        self.exists = matches!(step.write, Write::String(StringWrite::Set { .. }))
+            || stage.state.get(stage.key).is_some();
         if !self.exists || step.assigns_expiry() {
             self.deadline = step.write.deadline_ms();
         }

@@ -19,6 +19,7 @@ use proto::ops::{KeyWrite, SetExpiry, SetWrite, StringWrite, Write, WriteScope, 
 use proto::reply::Reply;
 use proto::tentative::Dots;
 use std::collections::BTreeSet;
+use storage::state::Past;
 
 /// What was known about a key before the write.
 enum Prior {
@@ -26,7 +27,8 @@ enum Prior {
     History(Located),
     /// It needs no history, unless the write deletes it or leaves its version as it is.
     Bare {
-        /// Whether its value may have been born in the millisecond of the write.
+        /// Whether its value may have been born in the millisecond of the write, and must then be
+        /// marked as open.
         may_be_new: bool,
     },
 }
@@ -60,7 +62,11 @@ impl StrongWrite<'_> {
     fn write_key(&mut self, key: &Bytes, written: Written<'_>) -> (Applied, Dots) {
         let mut dots = Dots::NONE;
         self.join_dependencies(key, &mut dots);
-        let prior = self.prior(key, written);
+        let mut prior = self.prior(key, written);
+        if let Prior::Bare { may_be_new: true } = prior {
+            self.state.set_next_birth(Some(Past::born_at(self.at.wall_ms()).with_open(true)));
+            prior = Prior::Bare { may_be_new: false };
+        }
         let was_permanent = matches!(written, Written::Expiry)
             && self.state.get(key).is_some_and(|item| item.expires_at_ms().is_none());
         let len = self.state.len();
@@ -68,6 +74,7 @@ impl StrongWrite<'_> {
             self.report.begin_listing(MAX_MARKED_MEMBERS, false);
         }
         let applied = self.run();
+        self.state.set_next_birth(None);
         let removed =
             matches!(written, Written::Removed).then(|| self.report.end_listing().removed).flatten();
         // The groups of a stream change without an event.

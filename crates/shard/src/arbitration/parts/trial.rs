@@ -89,8 +89,10 @@ impl Contest<'_> {
         if let Some(why) = kept_content.filter(|_| !old.fits_in(&new)).or_else(|| self.tear(&run, &kept)) {
             return Err(why);
         }
-        let loss =
-            undone.values().next().map(|why| Loss::Superseded(self.lost_commands(&run, &undone), *why));
+        let loss = undone
+            .values()
+            .next()
+            .map(|why| Loss::Superseded(self.lost_commands(&run, &undone, &old, &new), *why));
         if !kept.is_empty() {
             self.place.reached(Mark::ElementsLostInPart);
         }
@@ -199,18 +201,29 @@ impl Contest<'_> {
     }
 
     /// The commands that would repeat what was undone.
-    fn lost_commands(&self, run: &Run<'_>, undone: &Kept) -> Vec<Write> {
-        match run.assigns_whole() {
-            true => self.operation.writes().cloned().collect(),
-            false => run
-                .steps
-                .iter()
-                .filter_map(|step| self.only(step, |name| undone.contains_key(name)))
-                .collect(),
+    fn lost_commands(
+        &self,
+        run: &Run<'_>,
+        undone: &Kept,
+        old: &Contents<'_>,
+        new: &Contents<'_>,
+    ) -> Vec<Write> {
+        let is_undone = |name: &[u8]| undone.contains_key(name);
+        let last = run.steps.iter().rposition(Step::assigns_whole);
+        let later =
+            run.steps[last.map_or(0, |last| last + 1)..].iter().filter_map(|step| self.only(step, is_undone));
+        if last.is_none() {
+            return later.collect();
         }
+        if old.is_document() || new.is_document() {
+            let edits: Option<_> = undone.keys().map(|name| new.member_edit(self.key, name)).collect();
+            return edits.unwrap_or_else(|| self.operation.writes().cloned().collect());
+        }
+        let removes = undone.keys().any(|name| old.has(name));
+        removes.then(|| old.removal(self.key, |name| !is_undone(name))).into_iter().chain(later).collect()
     }
 
-    /// The commands without the kept elements. `old` is given if it has one of those.
+    /// The commands without the kept elements./// The commands without the kept elements. `old` is given if it has one of those.
     fn remaining_commands(
         &self,
         run: &Run<'_>,
