@@ -16,6 +16,7 @@ from tests.lab.cluster import Cluster
 from tests.lab.machine import ROOT, memory_directory
 from tests.lab.nodes import Node
 from tests.lab.processes import output
+from tests.lab.resp import Connection
 from tests.lab.results import expect
 from tests.lab.waiting import eventually
 
@@ -136,7 +137,7 @@ class Load:
             for kind in COMMANDS:
                 stack.enter_context(repeated(self._client(stack.enter_context(node.connect()), kind)))
 
-    def _client(self, connection: Any, kind: str) -> Callable[[], None]:
+    def _client(self, connection: Connection, kind: str) -> Callable[[], None]:
         def step() -> None:
             reply = connection.call(*COMMANDS[kind](self.counts[kind]))
             if reply.is_error:

@@ -20,6 +20,7 @@ from tests.lab.cluster import Cluster
 from tests.lab.machine import raise_file_limit
 from tests.lab.nodes import Node
 from tests.lab.processes import output
+from tests.lab.resp import Connection
 from tests.lab.results import Results, expect, run_suite
 from tests.lab.waiting import eventually
 from tests.sick import cluster as sick
@@ -34,8 +35,8 @@ def check_frozen_node(nodes: int, fault: Fault, kind: str, *options: str) -> Non
         healthy.run(("ACL", "SETUSER", "former", "on", ">secret", "+@all", "~*"), *(("SET", key, "old") for key in prices))
         caches = [redis.Redis(node.host.address, node.ports[0], protocol=3, cache_config=CacheConfig()) for node in cluster.nodes]
 
-        def cached() -> set[bytes]:
-            return {cache.get(key) for cache in caches for key in prices}  # type: ignore[misc]
+        def cached() -> set[object]:
+            return {cache.get(key) for cache in caches for key in prices}
 
         expect(cached() == {b"old"}, "the first reads are wrong")
         with victim.connect() as earlier, fault(victim):
@@ -60,7 +61,7 @@ def check_frozen_node(nodes: int, fault: Fault, kind: str, *options: str) -> Non
         expect(sick.probes(victim) == READY, "the node is not ready again")
 
 
-def is_closed(connection) -> bool:
+def is_closed(connection: Connection) -> bool:
     try:
         connection.call("SET", "graffiti", 1)
     except OSError:
@@ -68,15 +69,15 @@ def is_closed(connection) -> bool:
     return False
 
 
-def test_a_full_disk_freezes_no_user_or_cache():
+def test_a_full_disk_freezes_no_user_or_cache() -> None:
     check_frozen_node(3, sick.full_disk, "disk_full")
 
 
-def test_a_hung_disk_freezes_no_user_or_cache():
+def test_a_hung_disk_freezes_no_user_or_cache() -> None:
     check_frozen_node(3, sick.hung_disk, "disk_stalled")
 
 
-def test_a_hung_disk_among_five_nodes_with_two_workers():
+def test_a_hung_disk_among_five_nodes_with_two_workers() -> None:
     check_frozen_node(5, sick.hung_disk, "disk_stalled", "--cores=2")
 
 
@@ -99,19 +100,19 @@ def leads(node: Node) -> list[tuple[int, int]]:
     return [(member["id"], member["leads"]) for member in node.status()["nodes"]]
 
 
-def test_a_slightly_slow_disk_is_named():
+def test_a_slightly_slow_disk_is_named() -> None:
     check_slow_node(lambda node: sick.slow_disk(node, 20), "disk_slow")
 
 
-def test_a_very_slow_disk_is_named_and_stays_ready():
+def test_a_very_slow_disk_is_named_and_stays_ready() -> None:
     check_slow_node(lambda node: sick.slow_disk(node, 2000), "disk_stalled")
 
 
-def test_a_disk_that_is_slow_in_bursts_is_named():
+def test_a_disk_that_is_slow_in_bursts_is_named() -> None:
     check_slow_node(sick.disk_bursts, "disk_slow")
 
 
-def test_a_starved_cpu_is_named():
+def test_a_starved_cpu_is_named() -> None:
     check_slow_node(sick.starved_cpu, "cpu_starved")
 
 
@@ -119,7 +120,7 @@ def terms(cluster: Cluster) -> list[int]:
     return [shard["local"]["term"] for shard in cluster.nodes[0].status()["shards"]]
 
 
-def test_leaders_stay_if_all_disks_are_slow():
+def test_leaders_stay_if_all_disks_are_slow() -> None:
     with sick.start(3) as cluster, ExitStack() as stack:
         sick.Load(stack, cluster.nodes)
         time.sleep(5)
@@ -134,7 +135,7 @@ def test_leaders_stay_if_all_disks_are_slow():
         sick.expect_no_findings(cluster.nodes[0])
 
 
-def test_nodes_stay_ready_if_all_disks_are_full():
+def test_nodes_stay_ready_if_all_disks_are_full() -> None:
     with sick.start(3, volume_mb=400) as cluster:
         cluster.nodes[0].run(("MSET", "kept", 1, "deleted", 1))
         with sick.full_disk(*cluster.nodes):
@@ -149,7 +150,7 @@ def test_nodes_stay_ready_if_all_disks_are_full():
             expect(terms(cluster) == before, "leaders keep moving")
 
 
-def test_a_node_that_receives_nothing_counts_as_down():
+def test_a_node_that_receives_nothing_counts_as_down() -> None:
     with sick.start(3) as cluster:
         healthy = cluster.majority[0]
         for node in cluster.majority:
@@ -169,7 +170,7 @@ def leak(stack: ExitStack, node: Node, count: int, ports: int = 1) -> None:
         time.sleep(0.002)
 
 
-def test_leaked_connections_are_named():
+def test_leaked_connections_are_named() -> None:
     with sick.start(3, "--max-clients=100") as cluster:
         healthy, victim = cluster.nodes[0], cluster.victim
         with ExitStack() as leaked:
@@ -183,7 +184,7 @@ def test_leaked_connections_are_named():
         sick.expect_no_findings(healthy)
 
 
-def test_a_lack_of_descriptors_is_named():
+def test_a_lack_of_descriptors_is_named() -> None:
     with sick.start(3) as cluster:
         healthy, pid = cluster.nodes[0], cluster.victim.process.pid
         with ExitStack() as leaked:
@@ -193,7 +194,7 @@ def test_a_lack_of_descriptors_is_named():
         sick.expect_no_findings(healthy)
 
 
-def test_clients_leave_the_log_its_descriptors():
+def test_clients_leave_the_log_its_descriptors() -> None:
     with ExitStack() as stack:
         cluster = Cluster(stack, limit_s=60)
         node = cluster.define(wrapper=("prlimit", "--nofile=200"))
@@ -206,7 +207,7 @@ def test_clients_leave_the_log_its_descriptors():
         expect(b"200 file descriptors" in first.do("QUARTET", "DOCTOR"), "the limit is not named")
 
 
-def test_a_stalled_subscriber_shows_its_backlog():
+def test_a_stalled_subscriber_shows_its_backlog() -> None:
     with sick.start(1) as cluster, cluster.nodes[0].connect() as subscriber, cluster.nodes[0].connect() as publisher:
         subscriber.require("CLIENT", "SETNAME", "sleeper")
         subscriber.require("SUBSCRIBE", "news")
@@ -223,7 +224,7 @@ def test_a_stalled_subscriber_shows_its_backlog():
         sick.expect_finding(cluster.nodes[0], "slow_reader", among="notes")
 
 
-def test_time_is_the_clock_by_which_keys_expire():
+def test_time_is_the_clock_by_which_keys_expire() -> None:
     library = next(Path("/usr/lib").glob("*/faketime/libfaketime.so.1"))
     with sick.start(3) as cluster:
         for offset_s in ("-90", "+90"):
@@ -235,7 +236,7 @@ def test_time_is_the_clock_by_which_keys_expire():
                 expect(25 <= connection.do("TTL", "lease") <= 30, connection.do("TTL", "lease"))
 
 
-def test_the_automatic_memory_limit_needs_no_meminfo():
+def test_the_automatic_memory_limit_needs_no_meminfo() -> None:
     with ExitStack() as stack:
         cluster = Cluster(stack, limit_s=60)
         hidden = ("unshare", "--mount", "sh", "-c", 'mount -t proc -o subset=pid proc /proc && test ! -e /proc/meminfo && exec "$@"', "sh")
