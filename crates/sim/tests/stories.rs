@@ -105,6 +105,7 @@ stories! {
         a_vote_is_remembered_across_a_power_loss
         a_vote_that_arrives_twice_counts_once
         failing_leadership_transfers_become_rare
+        leadership_of_an_idle_shard_returns_after_a_broken_link
         leadership_returns_to_the_preferred_node_once_the_cluster_is_stable
         the_next_leader_has_every_acknowledged_write
     }

@@ -126,8 +126,9 @@ impl Leadership {
                 continue;
             };
             // The group accepts no writes until the follower has all entries, and bulk data is
-            // slow.
-            if !at_once && !group.replica_ref().was_sent_all_entries(to) {
+            // slow. After a broken link, a follower counts as not sent any until the next entry.
+            let has_all_entries = group.replica_ref().matched(replica) == Some(view.last);
+            if !at_once && !has_all_entries && !group.replica_ref().was_sent_all_entries(to) {
                 continue;
             }
             if !at_once && !self.backoffs.entry(*id).or_insert(TransferBackoff::new(now)).admit(now) {
