@@ -65,18 +65,30 @@ fn require_none(problems: &[String]) -> Result<(), Failure> {
     if problems.is_empty() { Ok(()) } else { Err(rejected(problems.join("; "))) }
 }
 
-/// Replays every chain, and reads the newest backup.
+/// Replays every chain, and reads the newest backup. Damage in one does not hide the state of the
+/// others.
 pub(super) fn verify(location: &Path) -> Result<Exit, Failure> {
     let sources = Sources::find(store::open(location)?, Wanted::All, None)?;
-    require_none(&sources.problems())?;
+    let mut problems = sources.problems();
     let chains: Vec<&Chain> = sources.chains().collect();
     for (at, chain) in chains.iter().enumerate() {
-        verify_chain(&sources, chain, &chains[at + 1..])?;
+        if chain.problem(&**sources.store()).is_none() {
+            note_damage(verify_chain(&sources, chain, &chains[at + 1..]), &mut problems)?;
+        }
     }
-    if sources.backups().next().is_some() || sources.ranges().is_empty() {
-        verify_backup(&sources, sources.newest_backup()?)?;
+    if sources.backups().next().is_some() || sources.ranges().is_empty() && problems.is_empty() {
+        note_damage(verify_backup(&sources, sources.newest_backup()?), &mut problems)?;
     }
-    Ok(Exit::Done)
+    require_none(&problems).map(|()| Exit::Done)
+}
+
+/// Adds a rejection to the problems. Any other failure ends the command.
+fn note_damage(result: Result<(), Failure>, problems: &mut Vec<String>) -> Result<(), Failure> {
+    match result {
+        Err(Failure { exit: Exit::Rejected, message: Some(why) }) => problems.push(why),
+        other => other?,
+    }
+    Ok(())
 }
 
 fn verify_chain(sources: &Sources, chain: &Chain, later: &[&Chain]) -> Result<(), Failure> {

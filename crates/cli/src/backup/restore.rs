@@ -46,7 +46,8 @@ fn of_location(
     let restored = choice.load(progress, |mut loaded, progress| {
         Ok((loaded.restore(data, options, progress)?, loaded.origin))
     })?;
-    choice.remarks(time.is_some()).iter().for_each(|remark| progress.eprint(format_args!("{remark}")));
+    let remarks = choice.remarks(time.is_some()).into_iter().chain(choice.shrinkage(restored.0.keys));
+    remarks.for_each(|remark| progress.eprint(format_args!("{remark}")));
     Ok(restored)
 }
 

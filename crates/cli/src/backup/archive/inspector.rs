@@ -1,7 +1,8 @@
 //! Checks that the location still has what the archiver has stored, by the rule that a restore
 //! uses. Files may have been deleted by hand or by a lifecycle rule, or a volume been replaced.
 //!
-//! It lists names only, so it needs no permission to read, and finds no damage within a file.
+//! It only lists files, so it needs no permission to read, and finds no damage within a file that
+//! is not empty.
 
 use super::catalog::Catalog;
 use super::chain::ChainFiles;
