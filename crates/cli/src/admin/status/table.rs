@@ -46,7 +46,7 @@ pub(super) fn shown(lines: &[Line], colours: bool) -> String {
 pub(super) fn render(view: &Status, all: bool) -> Vec<Line> {
     let mut lines = node_summary(view);
     lines.push((Severity::Plain, String::new()));
-    let mut headers = vec!["NODE", "STATE", "RESP", "HTTP", "LEADING", "LINKS", "ROUND TRIP", "FSYNC"];
+    let mut headers = vec!["NODE", "STATE", "RESP", "HTTP", "LEADING", "LINKS", "RTT", "FSYNC"];
     if all {
         headers.insert(4, "PEER");
     }
@@ -342,16 +342,16 @@ cluster  00ff
 source   node 1 (version 0.1.0), serving
 storage  2.0 KiB of data (no limit), 4.0 MiB of WAL, 7 fsyncs
 
-NODE  STATE           RESP  HTTP  LEADING  LINKS               ROUND TRIP  FSYNC
-1     up              a:1   a:2   1        2 (silent for 5 s)  -           -
-2     silent for 5 s  b:1   b:2   0        -                   70.2 ms     -
+NODE  STATE           RESP  HTTP  LEADING  LINKS               RTT      FSYNC
+1     up              a:1   a:2   1        2 (silent for 5 s)  -        -
+2     silent for 5 s  b:1   b:2   0        -                   70.2 ms  -
 
 1 shards, each with a leader; --shards shows them";
         assert_eq!(text(false), expected);
         let expected = "
-NODE  STATE           RESP  HTTP  PEER  LEADING  LINKS               ROUND TRIP  FSYNC
-1     up              a:1   a:2   a:3   1        2 (silent for 5 s)  -           -
-2     silent for 5 s  b:1   b:2   b:3   0        -                   70.2 ms     -
+NODE  STATE           RESP  HTTP  PEER  LEADING  LINKS               RTT      FSYNC
+1     up              a:1   a:2   a:3   1        2 (silent for 5 s)  -        -
+2     silent for 5 s  b:1   b:2   b:3   0        -                   70.2 ms  -
 
 SHARD  SLOTS    LEADER  REPLICAS  TERM  COMMITTED  APPLIED  LAG  KEYS  MEMORY
 0      0-16383  1       1,2       3     9          9        0    4     0 B";
