@@ -3,7 +3,6 @@
 import os
 import re
 import shutil
-import signal
 import time
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime
@@ -65,19 +64,6 @@ def restored_cluster(rig: Rig) -> None:
     node.start()
     wait_for("the warning", lambda: rig.doctor(node).get("archive_behind") == "warning", LIMIT_S)
     assert re.search("archive +off", rig.quartet("settings", "--archive", "off")) and "archive_behind" not in rig.doctor(node)
-
-
-def lost_first_node(rig: Rig) -> None:
-    """A new base does not need the node that the archiver was started with."""
-    first, second, _ = rig.start(3)
-    archiver = rig.follow("--at", first.at)
-    first.kill()
-    shutil.rmtree(Path(str(rig.location)) / "archive")
-    rig.await_output(archiver, "the base is complete", times=2)
-    with rig.transferring(second):
-        rig.await_transfers()
-    rig.stop(archiver)
-    assert rig.transfers_in(rig.location) == set(rig.acknowledged)
 
 
 def changed_password(rig: Rig) -> None:
@@ -164,7 +150,6 @@ def empty_successor(rig: Rig) -> None:
     node.run(("SET", "first", 1))
     archiver = rig.follow("--ready-file", ready := rig.directory / "ready")
     wait_for("the ready file", ready.exists, LIMIT_S)
-    os.kill(archiver.pid, signal.SIGHUP)
     rig.stop(archiver)
 
     def restore(*options: str, code: int = 0) -> str:
@@ -268,6 +253,6 @@ def previous_release(rig: Rig) -> None:
 
 
 CASES = (
-    restored_cluster, lost_first_node, changed_password, emptied, read_only, full_location, empty_successor, clocks_set_back,
-    cleaned_tmpdir, full_cache, previous_release,
+    restored_cluster, changed_password, emptied, read_only, full_location, empty_successor, clocks_set_back, cleaned_tmpdir, full_cache,
+    previous_release,
 )

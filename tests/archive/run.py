@@ -127,14 +127,10 @@ def damage(rig: Rig) -> None:
     assert "lacks object" in rig.quartet("restore", rig.location, "--data", data, code=3) and not data.exists()
     [(_, end)] = rig.ranges(code=3)
     assert end in message and rig.transfers_in(rig.location, "--time", end) < set(rig.acknowledged)
-    victim.write_bytes(b"")
-    assert [last for _, last in rig.ranges(code=3)] == [end]
     victim.write_bytes(content)
     victim.with_name("base.json").unlink()
     for command in (("backup", rig.location, "--verify"), ("restore", rig.location, "--data", data)):
         assert "base.json is missing" in rig.quartet(*command, code=3)
-    rig.stop(rig.follow())
-    assert "is intact" in rig.quartet("backup", rig.location, "--verify", code=3)
 
 
 def backlog(rig: Rig) -> None:

@@ -2,8 +2,7 @@
 //!
 //! Without a time, that is the newest data of any cluster, because a restored cluster continues in
 //! the location of its predecessor. But a cluster that has lost its volumes also continues there,
-//! so one with far fewer keys than its predecessor must be chosen by name. The newest data need not
-//! have the latest time, if the predecessor's time was ahead of the clocks.
+//! so one with far fewer keys than its predecessor must be chosen by name.
 //!
 //! Invariant: a restore has exactly the requested time, or fails and names what is missing.
 
@@ -94,8 +93,6 @@ pub(super) struct Choice<'a> {
     backup: Option<&'a StoredBackup>,
     /// The newest intact source of any other cluster, if the choice must be compared with it.
     predecessor: Option<&'a Source>,
-    /// The source with the latest time, if that is only later because it was ahead.
-    superseded: Option<&'a Source>,
 }
 
 impl<'a> Choice<'a> {
@@ -108,29 +105,17 @@ impl<'a> Choice<'a> {
                 "the archives of {cluster} and {other} both have that time; choose one with --cluster"
             )));
         }
-        Ok(Choice { sources, cluster, at, backup: None, predecessor: None, superseded: None })
+        Ok(Choice { sources, cluster, at, backup: None, predecessor: None })
     }
 
     /// The newest state. A backup is preferred to an archive of the same time.
     pub(super) fn latest(sources: &'a Sources) -> Result<Choice<'a>, Failure> {
-        let timed = || sources.all().iter().rev().filter_map(|source| Some((source.latest()?, source)));
-        let mut newest = timed().max_by_key(|(at, _)| *at);
-        let mut superseded = None;
-        while let Some((_, source)) = newest
-            && let Some(newer) =
-                timed().filter(|(_, it)| sources.supersedes(it, source)).max_by_key(|(at, _)| *at)
-        {
-            superseded.get_or_insert(source);
-            newest = Some(newer);
-        }
-        let (at, cluster, backup) = match newest {
+        let timed = sources.all().iter().rev().filter_map(|source| Some((source.latest()?, source)));
+        let (at, cluster, backup) = match timed.max_by_key(|(at, _)| *at) {
             Some((at, Source::Chain(chain))) => (at, chain.cluster(), None),
             _ => {
-                let backup = match newest {
-                    Some((_, Source::Backup(backup))) if superseded.is_some() => backup,
-                    // A damaged manifest hides its time, so the names decide among backups.
-                    _ => sources.newest_backup()?,
-                };
+                // A damaged manifest hides its time, so the names decide among backups.
+                let backup = sources.newest_backup()?;
                 let manifest = backup.manifest.as_ref().map_err(rejected)?;
                 (Timestamp(manifest.at), &manifest.cluster[..], Some(backup))
             }
@@ -138,7 +123,7 @@ impl<'a> Choice<'a> {
         let others = sources.all().iter().filter(|source| source.cluster() != Some(cluster));
         let ended = others.filter_map(|source| Some((source.range()?.1, source)));
         let predecessor = ended.max_by_key(|(end, _)| *end).map(|(_, source)| source);
-        Ok(Choice { sources, cluster, at, backup, predecessor, superseded })
+        Ok(Choice { sources, cluster, at, backup, predecessor })
     }
 
     /// What the operator should know about the choice. `is_by_clock`: the operator has named the
@@ -164,29 +149,7 @@ impl<'a> Choice<'a> {
                 time::exact(Timestamp::from_wall_ms(at.wall_ms() + ahead_ms))
             )
         });
-        let superseded = self.superseded.and_then(|source| {
-            Some(format!(
-                "warning: cluster {} has times up to {}, but its time was ahead of the archiver's clock, so its data is older",
-                source.cluster()?,
-                time::utc(source.latest()?)
-            ))
-        });
-        [other, damage, ahead, superseded].into_iter().flatten().collect()
-    }
-
-    /// A warning if any other cluster had far more than the `count` keys that were restored. A
-    /// cluster that starts empty again and again passes the comparison with its predecessor.
-    pub(super) fn shrinkage(&self, count: u64) -> Option<String> {
-        self.predecessor?;
-        let others = self.sources.all().iter().filter(|source| source.cluster() != Some(self.cluster));
-        let described = others.filter_map(|it| Some((it.listed_keys()?, it.range()?.0, it.cluster()?)));
-        let (most, at, cluster) =
-            described.max().filter(|(most, ..)| count < most.div_ceil(MAX_SHRINKAGE))?;
-        Some(format!(
-            "warning: cluster {cluster} had {} as of {}; if the later clusters have started empty, restore it with --cluster",
-            keys(most),
-            time::utc(at)
-        ))
+        [other, damage, ahead].into_iter().flatten().collect()
     }
 
     /// Loads the state and passes it on. If a chain fails, another one with that time is tried.

@@ -65,30 +65,18 @@ fn require_none(problems: &[String]) -> Result<(), Failure> {
     if problems.is_empty() { Ok(()) } else { Err(rejected(problems.join("; "))) }
 }
 
-/// Replays every chain, and reads the newest backup. Damage in one does not hide the state of the
-/// others.
+/// Replays every chain, and reads the newest backup.
 pub(super) fn verify(location: &Path) -> Result<Exit, Failure> {
     let sources = Sources::find(store::open(location)?, Wanted::All, None)?;
-    let mut problems = sources.problems();
+    require_none(&sources.problems())?;
     let chains: Vec<&Chain> = sources.chains().collect();
     for (at, chain) in chains.iter().enumerate() {
-        if chain.problem(&**sources.store()).is_none() {
-            note_damage(verify_chain(&sources, chain, &chains[at + 1..]), &mut problems)?;
-        }
+        verify_chain(&sources, chain, &chains[at + 1..])?;
     }
-    if sources.backups().next().is_some() || sources.ranges().is_empty() && problems.is_empty() {
-        note_damage(verify_backup(&sources, sources.newest_backup()?), &mut problems)?;
+    if sources.backups().next().is_some() || sources.ranges().is_empty() {
+        verify_backup(&sources, sources.newest_backup()?)?;
     }
-    require_none(&problems).map(|()| Exit::Done)
-}
-
-/// Adds a rejection to the problems. Any other failure ends the command.
-fn note_damage(result: Result<(), Failure>, problems: &mut Vec<String>) -> Result<(), Failure> {
-    match result {
-        Err(Failure { exit: Exit::Rejected, message: Some(why) }) => problems.push(why),
-        other => other?,
-    }
-    Ok(())
+    Ok(Exit::Done)
 }
 
 fn verify_chain(sources: &Sources, chain: &Chain, later: &[&Chain]) -> Result<(), Failure> {

@@ -46,8 +46,7 @@ fn of_location(
     let restored = choice.load(progress, |mut loaded, progress| {
         Ok((loaded.restore(data, options, progress)?, loaded.origin))
     })?;
-    let remarks = choice.remarks(time.is_some()).into_iter().chain(choice.shrinkage(restored.0.keys));
-    remarks.for_each(|remark| progress.eprint(format_args!("{remark}")));
+    choice.remarks(time.is_some()).iter().for_each(|remark| progress.eprint(format_args!("{remark}")));
     Ok(restored)
 }
 

@@ -14,7 +14,7 @@ use console::terminal::exit::Failure;
 use console::terminal::{output, time};
 use proto::hlc::Timestamp;
 use server::backup::MANIFEST;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The sources that a command needs.
@@ -53,15 +53,6 @@ impl Source {
         }
     }
 
-    /// The number of keys in the backup, or in the base of the chain. It needs no download.
-    pub(super) fn listed_keys(&self) -> Option<u64> {
-        let manifest = match self {
-            Source::Backup(backup) => backup.manifest.as_ref().ok(),
-            Source::Chain(chain) => chain.base(),
-        };
-        Some(manifest?.shards.iter().map(|file| file.keys).sum())
-    }
-
     /// The latest time that it has had. A damaged chain keeps its time, so that a restore fails
     /// instead of choosing older data.
     pub(super) fn latest(&self) -> Option<Timestamp> {
@@ -80,8 +71,6 @@ pub(super) struct Sources {
     /// All clusters that were found, also those that the list leaves out.
     clusters: BTreeSet<String>,
     clock_notes: Vec<(String, ClockNote)>,
-    /// The name of each cluster's first chain, which the list may leave out.
-    first_chains: BTreeMap<String, String>,
     /// See [`StoredBackups::skipped`].
     skipped: Vec<String>,
 }
@@ -125,9 +114,7 @@ impl Sources {
             catalog.clock_notes().iter().map(|note| (catalog.cluster().to_owned(), *note)).collect()
         };
         let clock_notes = catalogs.iter().flat_map(notes).collect();
-        let first_chain = |it: &Catalog| Some((it.cluster().to_owned(), it.first_name()?.to_owned()));
-        let first_chains = catalogs.iter().filter_map(first_chain).collect();
-        Ok(Sources { store, list, clusters, clock_notes, first_chains, skipped: backups.skipped })
+        Ok(Sources { store, list, clusters, clock_notes, skipped: backups.skipped })
     }
 
     pub(super) fn store(&self) -> &Arc<dyn Store> {
@@ -157,23 +144,6 @@ impl Sources {
     /// When a cluster's time was ahead of the clock, oldest first.
     pub(super) fn clock_notes<'a>(&'a self, cluster: &'a str) -> impl Iterator<Item = ClockNote> {
         self.clock_notes.iter().filter(move |(owner, _)| owner == cluster).map(|(_, note)| *note)
-    }
-
-    /// Whether a source is newer than one of another cluster, whose time is later only because it
-    /// was ahead. A wrong clock of the archiver leaves the same notes, so the source's cluster must
-    /// also have appeared later.
-    pub(super) fn supersedes(&self, source: &Source, other: &Source) -> bool {
-        let clock_ms = |it: &Source| Some(ClockNote::clock_at(self.clock_notes(it.cluster()?), it.latest()?));
-        let first_name = |it: &Source| self.first_name(it.cluster()?);
-        clock_ms(source).zip(clock_ms(other)).is_some_and(|(own, theirs)| own.start() > theirs.end())
-            && first_name(source) > first_name(other)
-    }
-
-    /// The name of a cluster's first chain or backup. Names sort by their times.
-    fn first_name(&self, cluster: &str) -> Option<String> {
-        let manifests = self.backups().filter_map(|backup| backup.manifest.as_ref().ok());
-        let names = manifests.filter(|it| it.cluster == cluster).map(|it| time::file_name(Timestamp(it.at)));
-        names.chain(self.first_chains.get(cluster).cloned()).min()
     }
 
     /// The backup with the last name. Warns about later ones that are incomplete.
@@ -207,7 +177,7 @@ impl Sources {
     }
 
     /// The restorable times of each cluster's archive, with the ranges of overlapping chains
-    /// joined. The oldest is first.
+    /// joined.
     pub(super) fn ranges(&self) -> Vec<(&str, Timestamp, Timestamp)> {
         let mut all: Vec<_> =
             self.chains().filter_map(|it| it.range().map(|(from, to)| (it.cluster(), from, to))).collect();
@@ -217,7 +187,6 @@ impl Sources {
             kept.2 = if overlaps { kept.2.max(next.2) } else { kept.2 };
             overlaps
         });
-        all.sort_by_key(|(_, from, _)| *from);
         all
     }
 

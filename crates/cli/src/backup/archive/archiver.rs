@@ -271,8 +271,7 @@ impl<C: Cluster> Archiver<C> {
         }
         if let Some(fault) = fault.map(|fault| fault.during("cannot store entries")) {
             self.setbacks.failed(Work::Storing, &fault, now)?;
-            self.setbacks
-                .warn(&*self.host, format!("{}; they wait in TMPDIR", fault.why.trim_end_matches('.')));
+            self.setbacks.warn(&*self.host, format!("{}; they wait in TMPDIR", fault.why));
         }
         Ok(())
     }
@@ -312,7 +311,7 @@ impl<C: Cluster> Archiver<C> {
                 Change::Lost(dir) => {
                     self.setbacks.chain_failed(self.host.now());
                     let place = self.store.place(&dir);
-                    format!("warning: files of {place} have disappeared or are empty, so its latest times cannot be restored; a new base is needed")
+                    format!("warning: files of {place} have disappeared, so its latest times cannot be restored; a new base is needed")
                 }
             });
         }

@@ -37,8 +37,7 @@ type Ended<T> = (Member, T, Result<LogReply, String>);
 /// The members of a cluster, and the calls in progress.
 pub(super) struct Calls<T> {
     access: Access,
-    /// The status from which the members were last listed.
-    view: Status,
+    cluster: String,
     idle: Vec<Member>,
     busy: BTreeSet<u64>,
     ended: (SyncSender<Ended<T>>, Receiver<Ended<T>>),
@@ -97,7 +96,7 @@ impl<T: Clone + Send + 'static> Calls<T> {
             // A long deadline is for the start. Later it would hold up the uploads and a stop.
             access: Access { deadline: access.deadline.min(MEMBERS_INTERVAL), ..access.clone() },
             idle: Member::all_up(access, &view)?,
-            view,
+            cluster: view.cluster,
             busy: BTreeSet::new(),
             ended: sync_channel(0),
             listed: Instant::now(),
@@ -107,11 +106,7 @@ impl<T: Clone + Send + 'static> Calls<T> {
     }
 
     pub(super) fn cluster(&self) -> &str {
-        &self.view.cluster
-    }
-
-    pub(super) fn view(&self) -> &Status {
-        &self.view
+        &self.cluster
     }
 
     pub(super) fn access(&self) -> &Access {
@@ -191,12 +186,12 @@ impl<T: Clone + Send + 'static> Calls<T> {
         }
         let mut answering = self.idle.iter_mut().filter(|member| !self.failures.contains_key(&member.id));
         let view = answering.find_map(|member| member.view(BRIEF_TIMEOUT).ok());
-        let view = view.map_or_else(|| view_of(&self.access, &self.view.cluster), Ok);
+        let view = view.map_or_else(|| view_of(&self.access, &self.cluster), Ok);
         self.listed = Instant::now();
-        self.listing_fault = view.map(|view| self.update_members(view)).err();
+        self.listing_fault = view.map(|view| self.update_members(&view)).err();
     }
 
-    fn update_members(&mut self, view: Status) {
+    fn update_members(&mut self, view: &Status) {
         let is_member = |id: u64| view.nodes.iter().any(|node| node.id == id);
         self.failures.retain(|id, _| is_member(*id));
         self.idle.retain(|member| is_member(member.id));
@@ -204,9 +199,8 @@ impl<T: Clone + Send + 'static> Calls<T> {
             // A node that has failed may have a new address.
             self.idle.retain(|member| member.id != node.id || !self.failures.contains_key(&node.id));
             if self.idle.iter().all(|member| member.id != node.id) {
-                self.idle.extend(Member::new(&self.access, &view, node).ok());
+                self.idle.extend(Member::new(&self.access, view, node).ok());
             }
         }
-        self.view = view;
     }
 }

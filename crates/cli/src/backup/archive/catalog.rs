@@ -61,11 +61,6 @@ impl Catalog {
         &self.chains
     }
 
-    /// The name of its first chain, which begins with a time as the name of a backup does.
-    pub(in crate::backup) fn first_name(&self) -> Option<&str> {
-        self.chains.first()?.rsplit('/').nth(1)
-    }
-
     /// Those that began by this time.
     pub(super) fn begun_by(&self, at: Timestamp) -> &[String] {
         let last = names::chain(&self.cluster, at, u32::MAX);
@@ -135,7 +130,7 @@ impl Catalog {
         self.store.grandchildren(&dir, &mut |name, file| {
             if names::is_chain(name) {
                 let empty = || ChainFiles::empty(format!("{dir}{name}/"));
-                chains.entry(name.to_owned()).or_insert_with(empty).add(&*self.store, file);
+                chains.entry(name.to_owned()).or_insert_with(empty).add(file);
             }
         })?;
         Ok(chains.into_values().collect())

@@ -1,7 +1,7 @@
 //! One stored chain: which times it covers, and how to replay and remove it.
 //!
 //! The names of its files tell where it ends and whether it has gaps. Only its start needs a
-//! download. An empty file counts as missing.
+//! download.
 
 use super::names::ObjectName;
 use crate::backup::fault::Fault;
@@ -24,25 +24,20 @@ pub(in crate::backup) struct ChainFiles {
     objects: BTreeSet<ObjectName>,
     /// Those of its base, and any that are unknown.
     others: BTreeSet<String>,
-    /// Those of either kind that have lost their content.
-    emptied: BTreeSet<String>,
 }
 
 impl ChainFiles {
     pub(super) fn empty(dir: String) -> ChainFiles {
-        ChainFiles { dir, objects: BTreeSet::new(), others: BTreeSet::new(), emptied: BTreeSet::new() }
+        ChainFiles { dir, objects: BTreeSet::new(), others: BTreeSet::new() }
     }
 
     pub(super) fn list(store: &dyn Store, dir: &str) -> Result<ChainFiles, Fault> {
         let mut files = ChainFiles::empty(dir.to_owned());
-        store.children(dir)?.iter().for_each(|file| files.add(store, file));
+        store.children(dir)?.iter().for_each(|file| files.add(file));
         Ok(files)
     }
 
-    pub(super) fn add(&mut self, store: &dyn Store, file: &str) {
-        if store.is_emptied(&format!("{}{file}", self.dir)) {
-            self.emptied.insert(file.to_owned());
-        }
+    pub(super) fn add(&mut self, file: &str) {
         match ObjectName::parse(file) {
             Some(object) => self.objects.insert(object),
             None => self.others.insert(file.to_owned()),
@@ -72,14 +67,13 @@ impl ChainFiles {
     fn gap(&self) -> Option<(u64, Timestamp)> {
         let times = [Timestamp::ZERO].into_iter().chain(self.objects.iter().map(|name| name.restorable));
         let mut all = (1..).zip(times).zip(&self.objects);
-        let is_emptied = |name: &ObjectName| !self.emptied.is_empty() && self.emptied.contains(&name.file());
-        all.find(|((number, _), name)| name.number != *number || is_emptied(name)).map(|(gap, _)| gap)
+        all.find(|((number, _), name)| name.number != *number).map(|(gap, _)| gap)
     }
 
     /// A file of this base that it lacks.
     fn lost_file(&self, base: &Manifest) -> Option<String> {
         let mut needed = base.shards.iter().map(ShardFile::name).chain([BASE_MANIFEST.to_owned()]);
-        needed.find(|file| !self.others.contains(file) || self.emptied.contains(file))
+        needed.find(|file| !self.others.contains(file))
     }
 
     /// The times that it can restore, if this is its base.
@@ -112,9 +106,8 @@ impl Chain {
     /// Reads the manifest of the base.
     pub(super) fn open(store: &dyn Store, cluster: &str, files: ChainFiles) -> Result<Chain, Fault> {
         let missing = |file: &str| {
-            let state = if files.emptied.contains(file) { "empty" } else { "missing" };
             format!(
-                "{} is {state}, so its chain cannot be restored",
+                "{} is missing, so its chain cannot be restored",
                 store.place(&format!("{}{file}", files.dir))
             )
         };

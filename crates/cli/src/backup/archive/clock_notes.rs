@@ -7,7 +7,6 @@
 //! of earlier releases ignore it.
 
 use proto::hlc::Timestamp;
-use std::ops::RangeInclusive;
 use std::time::Duration;
 
 /// A smaller difference is not noted.
@@ -48,22 +47,6 @@ impl ClockNote {
             (note.clock_ms.saturating_sub(LEAD_MS)..=last_ms).contains(&at.wall_ms())
         };
         notes.filter(covers).last().map(ClockNote::ahead_ms)
-    }
-
-    /// What the clock may have shown, in milliseconds, when the cluster's time was `at`. The notes
-    /// are oldest first.
-    pub(in crate::backup) fn clock_at(
-        notes: impl Iterator<Item = ClockNote>,
-        at: Timestamp,
-    ) -> RangeInclusive<u64> {
-        let at_ms = at.wall_ms();
-        // A note can be a little later than the last restorable time.
-        let note = notes.filter(|note| note.cluster_ms <= at_ms + LEAD_MS).last();
-        note.map_or(at_ms..=at_ms, |note| {
-            // Cluster time runs at most a tenth slower than the clock.
-            let latest_ms = note.clock_ms.saturating_add(at_ms.saturating_sub(note.cluster_ms) * 10 / 9);
-            at_ms.saturating_sub(note.ahead_ms())..=latest_ms.min(at_ms)
-        })
     }
 }
 

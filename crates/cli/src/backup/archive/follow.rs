@@ -6,10 +6,10 @@ use super::host::Process;
 use super::log_reader::LogReader;
 use super::retention::MIN_KEEP_FOR;
 use crate::arguments::Backup;
-use crate::backup::{rejected, repository, store};
+use crate::backup::{failed, rejected, repository, store};
 use console::terminal::exit::{Exit, Failure};
 use console::terminal::{output, time};
-use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
+use signal_hook::consts::{SIGINT, SIGTERM};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -32,8 +32,6 @@ pub(in crate::backup) fn follow(arguments: &Backup) -> Result<Exit, Failure> {
     for signal in [SIGINT, SIGTERM] {
         signal_hook::flag::register(signal, is_stopping.clone()).map_err(rejected)?;
     }
-    // It makes a node reload its certificates, and must not kill the archiver on the same machine.
-    signal_hook::flag::register(SIGHUP, Arc::default()).map_err(rejected)?;
     let reader = LogReader::connect(access, *rate)?;
     output::eprint(format_args!("archiving cluster {} to {}", reader.id(), location.display()));
     let mut archiver =
@@ -71,9 +69,7 @@ impl ReadyFile<'_> {
         let probe = tempfile::tempfile_in(
             path.parent().filter(|dir| *dir != Path::new("")).unwrap_or(Path::new(".")),
         );
-        probe.map_err(|error| {
-            Failure::bad_input(format!("cannot create the --ready-file {}: {error}", path.display()))
-        })?;
+        probe.map_err(|error| Failure { exit: Exit::BadInput, ..failed(path, &error) })?;
         let _may_not_exist = std::fs::remove_file(path);
         Ok(ReadyFile { path, is_created: false })
     }

@@ -1,8 +1,7 @@
 //! Checks that the location still has what the archiver has stored, by the rule that a restore
 //! uses. Files may have been deleted by hand or by a lifecycle rule, or a volume been replaced.
 //!
-//! It only lists files, so it needs no permission to read, and finds no damage within a file that
-//! is not empty.
+//! It lists names only, so it needs no permission to read, and finds no damage within a file.
 
 use super::catalog::Catalog;
 use super::chain::ChainFiles;

@@ -151,7 +151,7 @@ impl Cluster for LogReader {
     fn base(&self) -> CopyBase {
         let job = BaseJob {
             access: self.calls.access().clone(),
-            view: self.calls.view().clone(),
+            cluster: self.id().to_owned(),
             indexes: self.cursors.iter().map(|cursor| cursor.position.index.0).collect(),
             rate: self.rate,
         };

@@ -79,10 +79,6 @@ impl Store for DirectoryStore {
         Ok(names)
     }
 
-    fn is_emptied(&self, name: &str) -> bool {
-        self.root.join(name).metadata().is_ok_and(|found| found.len() == 0)
-    }
-
     fn read(&self, name: &str) -> Result<Option<Vec<u8>>, Fault> {
         let path = self.root.join(name);
         found(&path, std::fs::read(&path))

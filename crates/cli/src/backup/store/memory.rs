@@ -57,10 +57,6 @@ impl Store for MemoryStore {
         Ok(names)
     }
 
-    fn is_emptied(&self, name: &str) -> bool {
-        self.state().files.get(name).is_some_and(Vec::is_empty)
-    }
-
     fn read(&self, name: &str) -> Result<Option<Vec<u8>>, Fault> {
         Ok(self.request(|_| None)?.files.get(name).cloned())
     }

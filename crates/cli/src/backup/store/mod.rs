@@ -52,12 +52,6 @@ pub(super) trait Store: Send + Sync {
         Ok(())
     }
 
-    /// Whether a listed file has lost its content, as in a crash of a file server. An object in a
-    /// bucket cannot, so that needs no request.
-    fn is_emptied(&self, _name: &str) -> bool {
-        false
-    }
-
     /// The content of a file; `None` if it is missing.
     fn read(&self, name: &str) -> Result<Option<Vec<u8>>, Fault>;
 

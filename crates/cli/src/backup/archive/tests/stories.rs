@@ -78,37 +78,6 @@ fn an_emptied_location_gets_a_new_base_and_keeps_no_useless_objects() {
     );
 }
 
-/// Empties the first file whose name has this part.
-fn empty_file(world: &World, part: &str) {
-    world.store.state().files.iter_mut().find(|(name, _)| name.contains(part)).unwrap().1.clear();
-}
-
-#[test]
-fn an_empty_file_in_the_open_chain_gets_a_new_base() {
-    for part in ["entries-00000002", "snapshot", "base.json"] {
-        let mut world = archiving(None);
-        empty_file(&world, part);
-        world.run(3 * MINUTE);
-        world.check_reported().unwrap();
-        assert_eq!((world.printed("or are empty"), chains(&world)), (1, 2), "{part}");
-    }
-}
-
-#[test]
-fn a_chain_with_an_empty_file_is_not_the_last_state_before_the_cutoff() {
-    let mut world = archiving(None);
-    let intact = pause(&mut world, HOUR);
-    world.run(2 * MINUTE);
-    pause(&mut world, 8 * DAY);
-    world.store.state().files.iter_mut().rfind(|(name, _)| name.contains("snapshot")).unwrap().1.clear();
-    world.keep_for = Some(7 * DAY);
-    world.skip(2 * HOUR);
-    assert!(world.keys_at("cluster-0", intact).is_ok());
-
-    world.skip(9 * DAY);
-    assert!(world.store.state().files.values().all(|content| !content.is_empty()));
-}
-
 #[test]
 fn a_lost_archive_is_not_reported_and_fails_the_stop() {
     let mut world = archiving(None);
@@ -247,53 +216,6 @@ fn a_successor_is_restored_unless_it_has_under_a_tenth_of_the_keys() {
     }
     world.stop().unwrap();
     assert_eq!(restored(&world, None).unwrap(), earlier.div_ceil(10));
-}
-
-/// Replaces the cluster with a new one that has this many keys, and archives that for a minute.
-fn succeed(world: &mut World, cluster: &str, keys: usize) {
-    world.stop().unwrap();
-    *world.node() = Node::new(cluster.to_owned(), world.true_ms());
-    (0..keys).for_each(|_| world.node().write());
-    world.run(MINUTE);
-}
-
-fn remarks_of_latest(world: &World) -> String {
-    Choice::latest(&world.sources(Wanted::Latest, None).unwrap()).unwrap().remarks(false).join("\n")
-}
-
-#[test]
-fn a_successor_is_newer_than_a_cluster_whose_time_was_ahead() {
-    let mut world = archiving(None);
-    world.node_ahead_ms = 3 * 3_600_000;
-    world.run(10 * SECOND);
-    world.node_ahead_ms = 0;
-    world.run(2 * MINUTE);
-    succeed(&mut world, "successor", 20);
-    let remarks = remarks_of_latest(&world);
-    assert!(remarks.contains("archive of cluster successor") && remarks.contains("was ahead"), "{remarks}");
-}
-
-#[test]
-fn an_archiver_whose_clock_is_behind_does_not_make_the_predecessor_newer() {
-    let mut world = archiving(None);
-    succeed(&mut world, "successor", 20);
-    world.host.machine().ahead_ms = -3_600_000;
-    world.run(2 * MINUTE);
-    assert_eq!(world.printed("ahead of this machine's clock"), 1);
-    assert!(remarks_of_latest(&world).contains("archive of cluster successor"));
-}
-
-#[test]
-fn a_restore_warns_about_a_cluster_that_has_started_empty_twice() {
-    let mut world = archiving(None);
-    for (cluster, keys) in [("full", 200), ("empty", 1), ("again", 1)] {
-        succeed(&mut world, cluster, keys);
-    }
-    let sources = world.sources(Wanted::Latest, None).unwrap();
-    let choice = Choice::latest(&sources).unwrap();
-    assert!(choice.shrinkage(1).unwrap().contains("cluster full had 20") && choice.shrinkage(21).is_none());
-    let listed: Vec<&str> = sources.ranges().into_iter().map(|(cluster, ..)| cluster).collect();
-    assert_eq!(listed, ["cluster-0", "full", "empty", "again"]);
 }
 
 #[test]
