@@ -87,6 +87,25 @@ def changed_password(rig: Rig) -> None:
     assert known <= rig.transfers_in(rig.location)
 
 
+def named_node_down(rig: Rig) -> None:
+    """Without the only node in --at, the other members accept a new password and serve a new base."""
+    named, *others = rig.start(3)
+    named.run(("ACL", "SETUSER", "archiver", "on", ">old", "+quartet|backup", "+quartet|status", "+cluster|myid", "+@connection"))
+    (password := rig.directory / "password").write_text("old")
+    archiver = rig.follow("--at", named.at, "--user", "archiver", "--requirepass-file", password)
+    named.run(("ACL", "SETUSER", "archiver", "resetpass", ">new"))
+    password.write_text("new")
+    for node in (named, *others):
+        node.kill()
+    for node in others:
+        node.start()
+    rig.await_output(archiver, "the base is complete", 2)
+    with rig.transferring(others[0]):
+        known = rig.await_transfers()
+    rig.stop(archiver)
+    assert known <= rig.transfers_in(rig.location)
+
+
 def emptied(rig: Rig) -> None:
     node = rig.start(1)[0]
     archiver = rig.follow()
@@ -253,6 +272,6 @@ def previous_release(rig: Rig) -> None:
 
 
 CASES = (
-    restored_cluster, changed_password, emptied, read_only, full_location, empty_successor, clocks_set_back, cleaned_tmpdir, full_cache,
-    previous_release,
+    restored_cluster, changed_password, named_node_down, emptied, read_only, full_location, empty_successor, clocks_set_back, cleaned_tmpdir,
+    full_cache, previous_release,
 )

@@ -6,6 +6,7 @@ use crate::backup::fault::{Fault, Kind};
 use crate::backup::{RateLimiter, links, source_failure, staging};
 use console::connect::access::Access;
 use console::terminal::output;
+use proto::status::Status;
 use server::backup::Manifest;
 use server::backup::source::{Place, Source, SourceError};
 use std::time::{Duration, Instant};
@@ -15,7 +16,8 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 /// A base that is to be copied.
 pub(super) struct BaseJob {
     pub(super) access: Access,
-    pub(super) cluster: String,
+    /// The members that the archiver reads from. They serve while the nodes in `--at` are down.
+    pub(super) known: Status,
     /// The chain has the entries of each shard after this index.
     pub(super) indexes: Vec<u64>,
     pub(super) rate: Option<u64>,
@@ -31,9 +33,12 @@ impl BaseJob {
     /// Decodes and stores one shard after the other, and the manifest last.
     pub(super) fn run(self, target: &BaseTarget) -> Result<Manifest, Fault> {
         let staging = staging()?;
-        let view = view_of(&self.access, &self.cluster)?;
+        let view = match view_of(&self.access, &self.known.cluster) {
+            Err(fault) if fault.kind == Kind::Outage => self.known,
+            view => view?,
+        };
         let links = links(&self.access, &view).map_err(status_fault)?;
-        let mut source = Source::begin_base(self.cluster, links, self.indexes).map_err(outage)?;
+        let mut source = Source::begin_base(view.cluster, links, self.indexes).map_err(outage)?;
         let mut limiter = RateLimiter::new(self.rate);
         let mut files = Vec::new();
         let mut shown = Instant::now();

@@ -37,7 +37,8 @@ type Ended<T> = (Member, T, Result<LogReply, String>);
 /// The members of a cluster, and the calls in progress.
 pub(super) struct Calls<T> {
     access: Access,
-    cluster: String,
+    /// The status with which the members were last listed.
+    view: Status,
     idle: Vec<Member>,
     busy: BTreeSet<u64>,
     ended: (SyncSender<Ended<T>>, Receiver<Ended<T>>),
@@ -96,7 +97,7 @@ impl<T: Clone + Send + 'static> Calls<T> {
             // A long deadline is for the start. Later it would hold up the uploads and a stop.
             access: Access { deadline: access.deadline.min(MEMBERS_INTERVAL), ..access.clone() },
             idle: Member::all_up(access, &view)?,
-            cluster: view.cluster,
+            view,
             busy: BTreeSet::new(),
             ended: sync_channel(0),
             listed: Instant::now(),
@@ -106,7 +107,12 @@ impl<T: Clone + Send + 'static> Calls<T> {
     }
 
     pub(super) fn cluster(&self) -> &str {
-        &self.cluster
+        &self.view.cluster
+    }
+
+    /// The cluster as of the last listing of its members.
+    pub(super) fn view(&self) -> &Status {
+        &self.view
     }
 
     pub(super) fn access(&self) -> &Access {
@@ -181,17 +187,23 @@ impl<T: Clone + Send + 'static> Calls<T> {
         if self.listed.elapsed() < MEMBERS_INTERVAL {
             return;
         }
-        if self.fault().is_some_and(|fault| fault.kind == Kind::Rejection) {
+        let is_rejected = self.fault().is_some_and(|fault| fault.kind == Kind::Rejection);
+        if is_rejected {
             self.access.forget_password();
         }
         let mut answering = self.idle.iter_mut().filter(|member| !self.failures.contains_key(&member.id));
         let view = answering.find_map(|member| member.view(BRIEF_TIMEOUT).ok());
-        let view = view.map_or_else(|| view_of(&self.access, &self.cluster), Ok);
+        let view = view.map_or_else(|| view_of(&self.access, self.cluster()), Ok);
         self.listed = Instant::now();
-        self.listing_fault = view.map(|view| self.update_members(&view)).err();
+        self.listing_fault = view.map(|view| self.view = view).err();
+        // The known members need the new login even while the nodes in `--at` are down.
+        if self.listing_fault.is_none() || is_rejected {
+            self.update_members();
+        }
     }
 
-    fn update_members(&mut self, view: &Status) {
+    fn update_members(&mut self) {
+        let view = &self.view;
         let is_member = |id: u64| view.nodes.iter().any(|node| node.id == id);
         self.failures.retain(|id, _| is_member(*id));
         self.idle.retain(|member| is_member(member.id));

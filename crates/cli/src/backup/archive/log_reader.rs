@@ -151,7 +151,7 @@ impl Cluster for LogReader {
     fn base(&self) -> CopyBase {
         let job = BaseJob {
             access: self.calls.access().clone(),
-            cluster: self.id().to_owned(),
+            known: self.calls.view().clone(),
             indexes: self.cursors.iter().map(|cursor| cursor.position.index.0).collect(),
             rate: self.rate,
         };
