@@ -117,12 +117,13 @@ def many_chains(rig: Rig) -> None:
     rig.stop(archiver)
     [(_, moment)] = rig.ranges()
     base = {Path(key).name: minio.request("GET", f"/{BUCKET}/{key}")[2] for key in minio.keys() if not key.endswith(".qa")}
+    entries = next(minio.request("GET", f"/{BUCKET}/{key}")[2] for key in minio.keys() if key.endswith(".qa"))
     week_ago = time.time() - 7 * mishaps.DAY_S
 
     def add_chain(number: int) -> None:
         begun = week_ago - 3_600 + 25 * number if number < 10 else week_ago + 3_600 + 24 * number
         directory = f"shop/archive/{cluster}/{datetime.fromtimestamp(begun, UTC):%Y-%m-%dT%H-%M-%S}.000Z-00000000"
-        minio.put(f"{directory}/entries-00000001-{int(begun + 24) * 1_000 << 16}.qa")
+        minio.put(f"{directory}/entries-00000001-{int(begun + 24) * 1_000 << 16}.qa", entries if number < 10 else b"")
         for name, content in base.items() if number < 10 else ():
             dated = re.sub(rb'"at": \d+', f'"at": {int(begun) * 1_000 << 16}'.encode(), content)
             minio.put(f"{directory}/{name}", re.sub(rb',\s*"checksum": "\w+"\s*}$', b"}", dated))

@@ -176,7 +176,7 @@ impl Repository for Bucket {
         // Earlier versions remove every incomplete backup that they find.
         let there = self.contents(&self.name)?;
         let is_there =
-            |file: &ShardFile| there.get(&file.name()).is_some_and(|object| object.bytes == file.bytes);
+            |file: &ShardFile| there.get(&file.name()).is_some_and(|object| object.bytes == Some(file.bytes));
         if let Some(lost) = manifest.shards.iter().find(|file| !is_there(file)) {
             return Err(not_stored(&lost.name(), "it was removed or changed while the backup was running"));
         }

@@ -6,7 +6,7 @@ use super::local::LocalRepository;
 use super::repository::{Repository, Reuse, name_of, newest_of, prune};
 use super::s3::mock::{Fault, MODIFIED_MS, Mock};
 use super::sources::{Sources, Wanted};
-use super::store::{self, BucketStore, Store};
+use super::store::{self, BucketStore, Entry, Store};
 use super::stored_backup::StoredBackups;
 use console::terminal::exit::Failure;
 use proto::hlc::Timestamp;
@@ -269,6 +269,22 @@ fn only_directories_with_files_are_subdirectories() {
         let mut found = store.subdirectories("top/").unwrap();
         found.sort();
         assert_eq!(found, ["a", "a-b", "z"]);
+    }
+}
+
+#[test]
+fn listings_have_the_sizes_of_files() {
+    for location in locations() {
+        let store = location.store();
+        store.put("top/a/empty", b"").unwrap();
+        store.put("top/a/full", b"abc").unwrap();
+        let entry = |name: &str, bytes| Entry { name: name.to_owned(), bytes };
+        let files = [entry("empty", Some(0)), entry("full", Some(3))];
+        let mut visited = Vec::new();
+        store.grandchildren("top/", &mut |_, file| visited.push(file)).unwrap();
+        assert_eq!(visited, files);
+        assert_eq!(store.entries("top/a/").unwrap(), files);
+        assert_eq!(store.entries("top/").unwrap(), [entry("a", None)]);
     }
 }
 

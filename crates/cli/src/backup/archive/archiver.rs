@@ -198,7 +198,7 @@ impl<C: Cluster> Archiver<C> {
                 return if fault.kind == Kind::Outage { Ok(()) } else { Err(fault) };
             }
         };
-        for (dir, file) in self.chains.add(&object, entry_bytes) {
+        for (dir, file) in self.chains.add(&object, content.bytes(), entry_bytes) {
             self.uploader.push(dir, file, object.restorable, &content);
         }
         self.last_object = (self.host.now(), object.restorable);
@@ -311,7 +311,7 @@ impl<C: Cluster> Archiver<C> {
                 Change::Lost(dir) => {
                     self.setbacks.chain_failed(self.host.now());
                     let place = self.store.place(&dir);
-                    format!("warning: files of {place} have disappeared, so its latest times cannot be restored; a new base is needed")
+                    format!("warning: files of {place} have disappeared or changed their size, so its latest times cannot be restored; a new base is needed")
                 }
             });
         }

@@ -115,9 +115,15 @@ impl Catalog {
     }
 
     /// The last time of the newest chain that can be restored, unless many later ones cannot.
-    pub(super) fn recent_time(&self) -> Result<Option<Timestamp>, Fault> {
+    /// `damaged` has the chains that are known to end early, with their last times.
+    pub(super) fn recent_time(
+        &self,
+        damaged: &BTreeMap<String, Timestamp>,
+    ) -> Result<Option<Timestamp>, Fault> {
         for dir in self.chains.iter().rev().take(AROUND) {
-            if let Some((_, end)) = self.chain(dir)?.range() {
+            let Some((start, end)) = self.chain(dir)?.range() else { continue };
+            let end = damaged.get(dir).map_or(end, |last| end.min(*last));
+            if start <= end {
                 return Ok(Some(end));
             }
         }

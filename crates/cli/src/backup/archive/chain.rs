@@ -1,47 +1,55 @@
 //! One stored chain: which times it covers, and how to replay and remove it.
 //!
-//! The names of its files tell where it ends and whether it has gaps. Only its start needs a
-//! download.
+//! The names and sizes of its files tell where it ends and whether it has gaps. Only its start needs
+//! a download. The manifest has the sizes of the shards, but only the archiver knows those of the
+//! objects. Other readers recognize an empty object, and find any other damage when they read it.
 
 use super::names::ObjectName;
 use crate::backup::fault::Fault;
 use crate::backup::prefetch::{self, Prefetch};
 use crate::backup::rejected;
 use crate::backup::shard_files::ShardFiles;
-use crate::backup::store::Store;
+use crate::backup::store::{Entry, Store};
 use console::terminal::exit::Failure;
 use console::terminal::progress::Progress;
 use console::terminal::time;
 use proto::hlc::Timestamp;
+use server::backup::Manifest;
 use server::backup::archive::{BASE_MANIFEST, ChainReplay, Object};
-use server::backup::{Manifest, ShardFile};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+
+/// The most objects that are read to check the start of a chain.
+const START_OBJECTS: usize = 16;
 
 /// The files in the directory of a chain.
 pub(in crate::backup) struct ChainFiles {
     dir: String,
     objects: BTreeSet<ObjectName>,
-    /// Those of its base, and any that are unknown.
-    others: BTreeSet<String>,
+    /// The sizes of the objects, by number.
+    object_bytes: BTreeMap<u64, u64>,
+    /// Those of its base, and any that are unknown, with their sizes.
+    others: BTreeMap<String, Option<u64>>,
 }
 
 impl ChainFiles {
     pub(super) fn empty(dir: String) -> ChainFiles {
-        ChainFiles { dir, objects: BTreeSet::new(), others: BTreeSet::new() }
+        ChainFiles { dir, objects: BTreeSet::new(), object_bytes: BTreeMap::new(), others: BTreeMap::new() }
     }
 
     pub(super) fn list(store: &dyn Store, dir: &str) -> Result<ChainFiles, Fault> {
         let mut files = ChainFiles::empty(dir.to_owned());
-        store.children(dir)?.iter().for_each(|file| files.add(file));
+        store.entries(dir)?.into_iter().for_each(|file| files.add(file));
         Ok(files)
     }
 
-    pub(super) fn add(&mut self, file: &str) {
-        match ObjectName::parse(file) {
-            Some(object) => self.objects.insert(object),
-            None => self.others.insert(file.to_owned()),
-        };
+    pub(super) fn add(&mut self, Entry { name, bytes }: Entry) {
+        if let Some(object) = ObjectName::parse(&name) {
+            self.objects.insert(object);
+            self.object_bytes.extend(bytes.map(|bytes| (object.number, bytes)));
+        } else {
+            self.others.insert(name, bytes);
+        }
     }
 
     pub(in crate::backup) fn dir(&self) -> &str {
@@ -55,7 +63,7 @@ impl ChainFiles {
 
     /// Whether its base was ever complete.
     pub(in crate::backup) fn has_had_base(&self) -> bool {
-        self.others.contains(BASE_MANIFEST) || self.objects.iter().any(|object| object.has_base)
+        self.others.contains_key(BASE_MANIFEST) || self.objects.iter().any(|object| object.has_base)
     }
 
     /// Whether it has no file but objects, which are useless by themselves.
@@ -63,30 +71,54 @@ impl ChainFiles {
         self.others.is_empty()
     }
 
-    /// The first object that is missing, and the restorable time of the one before it.
-    fn gap(&self) -> Option<(u64, Timestamp)> {
+    /// How many objects a time needs.
+    fn needed_for(&self, at: Timestamp) -> usize {
+        self.objects.iter().take_while(|name| name.restorable < at).count() + 1
+    }
+
+    /// The first object that is missing, is empty or has another size than was `written`, and the
+    /// restorable time of the one before it.
+    fn gap(&self, written: &[u64]) -> Option<(u64, Timestamp)> {
+        let has_wrong_size = |number: u64| {
+            let written = written.get(number as usize - 1);
+            let found = self.object_bytes.get(&number);
+            found.is_some_and(|found| *found == 0 || written.is_some_and(|written| written != found))
+        };
         let times = [Timestamp::ZERO].into_iter().chain(self.objects.iter().map(|name| name.restorable));
         let mut all = (1..).zip(times).zip(&self.objects);
-        all.find(|((number, _), name)| name.number != *number).map(|(gap, _)| gap)
+        all.find(|((number, _), name)| name.number != *number || has_wrong_size(*number)).map(|(gap, _)| gap)
     }
 
-    /// A file of this base that it lacks.
-    fn lost_file(&self, base: &Manifest) -> Option<String> {
-        let mut needed = base.shards.iter().map(ShardFile::name).chain([BASE_MANIFEST.to_owned()]);
-        needed.find(|file| !self.others.contains(file))
+    /// What is wrong with a file of the base that should have this size.
+    fn flaw(&self, file: &str, bytes: u64) -> Option<String> {
+        let Some(found) = self.others.get(file) else { return Some("is missing".to_owned()) };
+        found.filter(|found| *found != bytes).map(|found| format!("has {found} bytes instead of {bytes}"))
     }
 
-    /// The times that it can restore, if this is its base.
-    pub(super) fn range(&self, base: &Manifest) -> Option<(Timestamp, Timestamp)> {
-        let end = self.gap().map_or(self.end(), |(_, before)| before);
+    /// The file of a shard that is missing or has a wrong size, and which of the two.
+    fn lost_file(&self, base: &Manifest) -> Option<(String, String)> {
+        base.shards.iter().find_map(|file| Some((file.name(), self.flaw(&file.name(), file.bytes)?)))
+    }
+
+    /// The times that it can restore, if this is its base. `written` has the sizes of its first
+    /// objects, as far as they are known.
+    fn range(&self, base: &Manifest, written: &[u64]) -> Option<(Timestamp, Timestamp)> {
+        let end = self.gap(written).map_or(self.end(), |(_, before)| before);
         Some((Timestamp(base.at), end)).filter(|(start, end)| start <= end && self.lost_file(base).is_none())
+    }
+
+    /// The last time that it can restore, if this process has stored this base, and objects of
+    /// these sizes.
+    pub(super) fn end_as_written(&self, base: &Manifest, written: &[u64]) -> Option<Timestamp> {
+        let (_, end) = self.range(base, written)?;
+        self.flaw(BASE_MANIFEST, base.text().len() as u64).is_none().then_some(end)
     }
 
     /// Removes the files in an order in which the chain never offers a time that it cannot restore.
     pub(super) fn remove(&self, store: &dyn Store) -> Result<(), Fault> {
         let objects = self.objects.iter().rev().map(|name| name.file());
         let (manifest, rest): (Vec<_>, Vec<_>) =
-            self.others.iter().cloned().partition(|file| file == BASE_MANIFEST);
+            self.others.keys().cloned().partition(|file| file == BASE_MANIFEST);
         // Removing any file also removes a local directory that is empty.
         let last = [BASE_MANIFEST.to_owned()].into_iter().filter(|_| store.is_local());
         let mut files = objects.chain(manifest).chain(rest).chain(last);
@@ -105,22 +137,20 @@ pub(in crate::backup) struct Chain {
 impl Chain {
     /// Reads the manifest of the base.
     pub(super) fn open(store: &dyn Store, cluster: &str, files: ChainFiles) -> Result<Chain, Fault> {
-        let missing = |file: &str| {
-            format!(
-                "{} is missing, so its chain cannot be restored",
-                store.place(&format!("{}{file}", files.dir))
-            )
+        let lost = |file: &str, why: &str| {
+            let place = store.place(&format!("{}{file}", files.dir));
+            format!("{place} {why}, so its chain cannot be restored")
         };
         let name = format!("{}{BASE_MANIFEST}", files.dir);
         let checked = |bytes: Vec<u8>| {
             let manifest =
                 Manifest::parse_base(&bytes, &store.place(&name)).map_err(|why| why.to_string())?;
-            files.lost_file(&manifest).map_or(Ok(manifest), |file| Err(missing(&file)))
+            files.lost_file(&manifest).map_or(Ok(manifest), |(file, why)| Err(lost(&file, &why)))
         };
         // A base that is completed after the listing has files that the listing lacks.
-        let stored = if files.others.contains(BASE_MANIFEST) { store.read(&name)? } else { None };
+        let stored = if files.others.contains_key(BASE_MANIFEST) { store.read(&name)? } else { None };
         let is_lost = || files.objects.iter().any(|object| object.has_base);
-        let base = stored.map(checked).or_else(|| is_lost().then(|| Err(missing(BASE_MANIFEST))));
+        let base = stored.map(checked).or_else(|| is_lost().then(|| Err(lost(BASE_MANIFEST, "is missing"))));
         Ok(Chain { cluster: cluster.to_owned(), files, base })
     }
 
@@ -139,7 +169,7 @@ impl Chain {
 
     /// The times that it can restore.
     pub(in crate::backup) fn range(&self) -> Option<(Timestamp, Timestamp)> {
-        self.files.range(self.base()?)
+        self.files.range(self.base()?, &[])
     }
 
     pub(in crate::backup) fn restores(&self, at: Timestamp) -> bool {
@@ -156,15 +186,30 @@ impl Chain {
     pub(in crate::backup) fn problem(&self, store: &dyn Store) -> Option<String> {
         match self.base.as_ref()? {
             Err(why) => Some(why.clone()),
-            Ok(base) => self.files.gap().map(|(number, before)| {
+            Ok(base) => self.files.gap(&[]).map(|(number, before)| {
+                let is_empty = self.files.object_bytes.get(&number) == Some(&0);
+                let what = if is_empty { "has an empty" } else { "lacks" };
                 format!(
-                    "{} lacks object {number}, so it cannot restore the times from {} to {}",
+                    "{} {what} object {number}, so it cannot restore the times from {} to {}",
                     store.place(&self.files.dir),
                     time::exact(before.next().max(Timestamp(base.at))),
                     time::exact(self.files.end())
                 )
             }),
         }
+    }
+
+    /// Whether the objects that its first time needs match their checksums. Of many, it reads only
+    /// the first.
+    pub(super) fn has_intact_start(&self, store: &dyn Store) -> Result<bool, Fault> {
+        let Some((start, _)) = self.range() else { return Ok(false) };
+        for name in self.files.objects.iter().take(self.files.needed_for(start).min(START_OBJECTS)) {
+            let stored = store.read(&format!("{}{}", self.files.dir, name.file()))?;
+            if stored.is_none_or(|bytes| Object::decode(&bytes).is_err()) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     /// Downloads these objects, and returns each with its place.
@@ -214,7 +259,7 @@ impl Chain {
             self.base().ok_or_else(|| rejected(format!("{} has no base", store.place(&self.files.dir))))?;
         let mut replay = ChainReplay::new(base.clone(), at).map_err(rejected)?;
         let objects = &self.files.objects;
-        let needed = objects.iter().take_while(|name| name.restorable < at).count() + 1;
+        let needed = self.files.needed_for(at);
         for (number, read) in (1..).zip(self.read(store, objects.iter().take(needed).copied().collect())) {
             progress.show(format_args!("reading object {number} of {needed}"));
             let (object, place) = read?;

@@ -30,7 +30,7 @@ enum Stage {
     Open,
     /// It waits for its last objects to be stored.
     Ended,
-    /// Some of its files are missing. The others stay, because they may restore earlier times.
+    /// Some of its files are lost. The others stay, because they may restore earlier times.
     Damaged,
     /// It was never restorable, or its base is gone. It is removed.
     Useless,
@@ -43,7 +43,8 @@ struct OpenChain {
     copy: Task<Manifest>,
     is_cancelled: Arc<AtomicBool>,
     base: Option<Arc<Manifest>>,
-    objects: u64,
+    /// The size of each of its objects.
+    object_bytes: Vec<u64>,
     entry_bytes: u64,
     /// The restorable times of its last object that was queued, and of the last that was stored.
     queued: Option<Timestamp>,
@@ -84,7 +85,7 @@ impl OpenChain {
 pub(super) enum Change {
     /// It can restore the times from this one on.
     Confirmed(Timestamp),
-    /// Files are missing in this directory.
+    /// Files are missing or have a wrong size in this directory.
     Lost(String),
 }
 
@@ -160,7 +161,7 @@ impl OpenChains {
             copy: Task::start(host, move || copy(&target)),
             is_cancelled,
             base: None,
-            objects: 0,
+            object_bytes: Vec::new(),
             entry_bytes: 0,
             queued: None,
             stored: None,
@@ -168,14 +169,14 @@ impl OpenChains {
         });
     }
 
-    /// Adds an object to each open chain, and returns its directories and names.
-    pub(super) fn add(&mut self, object: &Object, entry_bytes: u64) -> Vec<(String, String)> {
+    /// Adds an object of this size to each open chain, and returns its directories and names.
+    pub(super) fn add(&mut self, object: &Object, bytes: u64, entry_bytes: u64) -> Vec<(String, String)> {
         let name_in = |chain: &mut OpenChain| {
-            chain.objects += 1;
+            chain.object_bytes.push(bytes);
             chain.entry_bytes += entry_bytes;
             chain.queued = Some(object.restorable);
             let name = ObjectName {
-                number: chain.objects,
+                number: chain.object_bytes.len() as u64,
                 has_base: chain.base.is_some(),
                 restorable: object.restorable,
                 has_flush: !object.flushes.is_empty(),
@@ -209,8 +210,14 @@ impl OpenChains {
 
     /// What an inspection should find.
     pub(super) fn claims(&self) -> Vec<Claim> {
-        let claim =
-            |it: &OpenChain| Some(Claim { dir: it.dir.clone(), base: it.base.clone()?, end: it.end()? });
+        let claim = |it: &OpenChain| {
+            Some(Claim {
+                dir: it.dir.clone(),
+                base: it.base.clone()?,
+                end: it.end()?,
+                object_bytes: it.object_bytes.clone(),
+            })
+        };
         self.list.iter().filter_map(claim).collect()
     }
 
@@ -220,7 +227,7 @@ impl OpenChains {
             let Some(at) = self.list.iter().position(|chain| chain.dir == dir) else { continue };
             let chain = &mut self.list[at];
             let Verdict::Intact(end) = verdict else {
-                let may_restore = verdict == Verdict::Damaged && chain.confirmed.is_some();
+                let may_restore = matches!(verdict, Verdict::Damaged(_)) && chain.confirmed.is_some();
                 chain.stage = if may_restore { Stage::Damaged } else { Stage::Useless };
                 self.earlier = Timestamp::ZERO;
                 changes.push(Change::Lost(dir));

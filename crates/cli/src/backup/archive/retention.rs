@@ -173,7 +173,12 @@ impl Pass {
     ) -> Result<(&'a [String], Option<Timestamp>), Fault> {
         let begun = catalog.begun_by(self.cutoff);
         for (at, dir) in begun.iter().enumerate().rev() {
-            if let Some((_, end)) = catalog.chain(dir)?.range().filter(|(start, _)| *start <= self.cutoff) {
+            let chain = catalog.chain(dir)?;
+            // A listing does not show an object that has lost only a part. That matters only if
+            // earlier chains are to be removed.
+            if let Some((_, end)) = chain.range().filter(|(start, _)| *start <= self.cutoff)
+                && (at == 0 || chain.has_intact_start(&*self.store)?)
+            {
                 return Ok((&begun[..at], Some(end)));
             }
         }

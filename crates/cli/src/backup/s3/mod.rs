@@ -51,7 +51,8 @@ pub(super) struct Store {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Object {
     pub(super) key: String,
-    pub(super) bytes: u64,
+    /// `None` if the store does not list sizes.
+    pub(super) bytes: Option<u64>,
     /// When it was written, as `2026-12-20T02:23:55.000Z`.
     pub(super) modified: Option<String>,
 }
@@ -114,21 +115,18 @@ impl Store {
     ) -> Result<(), Failure> {
         self.pages(prefix, &[], |page| {
             page.contents.into_iter().try_for_each(|object| {
-                visit(Object {
-                    key: object.key,
-                    bytes: object.size.unwrap_or(0),
-                    modified: object.last_modified,
-                })
+                visit(Object { key: object.key, bytes: object.size, modified: object.last_modified })
             })
         })
     }
 
     /// The keys that begin with this prefix, each up to the next slash, and without repetitions.
-    pub(super) fn list_level(&self, prefix: &str) -> Result<Vec<String>, Failure> {
+    /// Those of objects have their sizes.
+    pub(super) fn list_level(&self, prefix: &str) -> Result<Vec<(String, Option<u64>)>, Failure> {
         let mut keys = Vec::new();
         self.pages(prefix, &[("delimiter", "/")], |page| {
-            keys.extend(page.contents.into_iter().map(|object| object.key));
-            keys.extend(page.common_prefixes.into_iter().map(|common| common.prefix));
+            keys.extend(page.contents.into_iter().map(|object| (object.key, object.size)));
+            keys.extend(page.common_prefixes.into_iter().map(|common| (common.prefix, None)));
             ControlFlow::Continue(())
         })?;
         Ok(keys)

@@ -1,7 +1,7 @@
 //! The files below a prefix in an S3 bucket. An upload is read back unless the store has confirmed
 //! its checksum.
 
-use super::{Fetched, Store};
+use super::{Entry, Fetched, Store};
 use crate::backup::fault::{Fault, Kind};
 use crate::backup::s3::{self, Upload};
 use console::terminal::exit::Failure;
@@ -56,14 +56,17 @@ impl Store for BucketStore {
         format!("s3://{}/{}", self.bucket, self.key(name)).trim_end_matches('/').to_owned()
     }
 
-    fn children(&self, dir: &str) -> Result<Vec<String>, Fault> {
+    fn entries(&self, dir: &str) -> Result<Vec<Entry>, Fault> {
         let prefix = self.key(dir);
-        let name = |key: &String| Some(key.strip_prefix(&prefix)?.trim_end_matches('/').to_owned());
+        let entry = |(key, bytes): (String, Option<u64>)| {
+            let name = key.strip_prefix(&prefix)?.trim_end_matches('/');
+            (!name.is_empty()).then(|| Entry { name: name.to_owned(), bytes })
+        };
         let keys = self.s3.list_level(&prefix).map_err(classified)?;
-        let mut names: Vec<String> = keys.iter().filter_map(name).filter(|name| !name.is_empty()).collect();
-        names.sort_unstable();
-        names.dedup();
-        Ok(names)
+        let mut entries: Vec<Entry> = keys.into_iter().filter_map(entry).collect();
+        entries.sort_unstable();
+        entries.dedup_by(|next, kept| next.name == kept.name);
+        Ok(entries)
     }
 
     /// It asks for the first key of each. With a delimiter, some stores omit a directory that has
@@ -82,11 +85,11 @@ impl Store for BucketStore {
     }
 
     /// One listing of all keys takes far fewer requests than one for each directory.
-    fn grandchildren(&self, dir: &str, visit: &mut dyn FnMut(&str, &str)) -> Result<(), Fault> {
+    fn grandchildren(&self, dir: &str, visit: &mut dyn FnMut(&str, Entry)) -> Result<(), Fault> {
         let prefix = self.key(dir);
         let listed = self.s3.list(&prefix, |object| {
             if let Some((child, file)) = object.key.strip_prefix(&prefix).and_then(|it| it.split_once('/')) {
-                visit(child, file);
+                visit(child, Entry { name: file.to_owned(), bytes: object.bytes });
             }
             ControlFlow::Continue(())
         });

@@ -1,10 +1,10 @@
 //! The files below a local directory. Each is written under another name, and renamed once it is
 //! durable.
 
-use super::{Fetched, Store};
+use super::{Entry, Fetched, Store};
 use crate::backup::fault::Fault;
 use server::private;
-use std::fs::File;
+use std::fs::{DirEntry, File, Metadata};
 use std::io::{self, ErrorKind, Read};
 use std::path::{Path, PathBuf};
 
@@ -69,14 +69,17 @@ impl Store for DirectoryStore {
         true
     }
 
-    fn children(&self, dir: &str) -> Result<Vec<String>, Fault> {
+    fn entries(&self, dir: &str) -> Result<Vec<Entry>, Fault> {
         let path = self.root.join(dir);
         let entries = std::fs::read_dir(&path).and_then(Iterator::collect::<io::Result<Vec<_>>>);
         let entries = found(&path, entries)?.unwrap_or_default();
-        let mut names: Vec<String> =
-            entries.iter().filter_map(|it| it.file_name().into_string().ok()).collect();
-        names.sort_unstable();
-        Ok(names)
+        let entry = |it: &DirEntry| {
+            let bytes = it.path().metadata().ok().filter(Metadata::is_file).map(|file| file.len());
+            Some(Entry { name: it.file_name().into_string().ok()?, bytes })
+        };
+        let mut entries: Vec<Entry> = entries.iter().filter_map(entry).collect();
+        entries.sort_unstable();
+        Ok(entries)
     }
 
     fn read(&self, name: &str) -> Result<Option<Vec<u8>>, Fault> {

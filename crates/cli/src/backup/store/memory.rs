@@ -1,6 +1,6 @@
 //! A location in memory, for tests. It can fail, and be full.
 
-use super::{Fetched, Store};
+use super::{Entry, Fetched, Store};
 use crate::backup::fault::{Fault, Kind};
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -44,17 +44,18 @@ impl Store for MemoryStore {
         name.to_owned()
     }
 
-    fn children(&self, dir: &str) -> Result<Vec<String>, Fault> {
+    fn entries(&self, dir: &str) -> Result<Vec<Entry>, Fault> {
         let state = self.request(|state| state.list_fault)?;
-        let mut names: Vec<String> = Vec::new();
+        let mut entries = Vec::new();
         let mut from = dir.to_owned();
         while let Some(rest) = state.files.range(from..).next().and_then(|(name, _)| name.strip_prefix(dir)) {
             let child = rest.split_once('/').map_or(rest, |(child, _)| child);
             // The zero is the character after the slash.
             from = format!("{dir}{child}{}", if child == rest { '\0' } else { '0' });
-            names.push(child.to_owned());
+            let bytes = state.files.get(&format!("{dir}{child}")).map(|content| content.len() as u64);
+            entries.push(Entry { name: child.to_owned(), bytes });
         }
-        Ok(names)
+        Ok(entries)
     }
 
     fn read(&self, name: &str) -> Result<Option<Vec<u8>>, Fault> {

@@ -20,6 +20,15 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tempfile::TempDir;
 
+/// A file or directory in a listing.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Entry {
+    /// It has no slash.
+    pub(super) name: String,
+    /// The size of a file, if the listing has it.
+    pub(super) bytes: Option<u64>,
+}
+
 /// See the module documentation.
 pub(super) trait Store: Send + Sync {
     /// The path or URL of a file or directory, for messages.
@@ -30,8 +39,13 @@ pub(super) trait Store: Send + Sync {
         false
     }
 
-    /// The sorted names of the files and directories in a directory, without slashes.
-    fn children(&self, dir: &str) -> Result<Vec<String>, Fault>;
+    /// The files and directories in a directory, sorted by name.
+    fn entries(&self, dir: &str) -> Result<Vec<Entry>, Fault>;
+
+    /// Only their names.
+    fn children(&self, dir: &str) -> Result<Vec<String>, Fault> {
+        Ok(self.entries(dir)?.into_iter().map(|entry| entry.name).collect())
+    }
 
     /// The names of the directories in a directory that are not empty. There should be few.
     fn subdirectories(&self, dir: &str) -> Result<Vec<String>, Fault> {
@@ -44,10 +58,10 @@ pub(super) trait Store: Send + Sync {
         Ok(names)
     }
 
-    /// Visits each file in each subdirectory of a directory, with the names of both.
-    fn grandchildren(&self, dir: &str, visit: &mut dyn FnMut(&str, &str)) -> Result<(), Fault> {
+    /// Visits each file in each subdirectory of a directory, with the name of the subdirectory.
+    fn grandchildren(&self, dir: &str, visit: &mut dyn FnMut(&str, Entry)) -> Result<(), Fault> {
         for child in self.children(dir)? {
-            self.children(&format!("{dir}{child}/"))?.iter().for_each(|file| visit(&child, file));
+            self.entries(&format!("{dir}{child}/"))?.into_iter().for_each(|file| visit(&child, file));
         }
         Ok(())
     }

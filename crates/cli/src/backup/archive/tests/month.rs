@@ -28,6 +28,8 @@ enum Mishap {
     LocationFull,
     LocationEmptied,
     FileDeleted,
+    FileEmptied,
+    FileTruncated,
     CredentialsRejected,
     CredentialsRenewedLate,
     LoginRejected,
@@ -39,7 +41,7 @@ enum Mishap {
 
 use Mishap::*;
 
-const MISHAPS: [Mishap; 16] = [
+const MISHAPS: [Mishap; 18] = [
     StoreOutage,
     ClusterOutage,
     ListingOutage,
@@ -49,6 +51,8 @@ const MISHAPS: [Mishap; 16] = [
     LocationFull,
     LocationEmptied,
     FileDeleted,
+    FileEmptied,
+    FileTruncated,
     CredentialsRejected,
     CredentialsRenewedLate,
     LoginRejected,
@@ -140,12 +144,18 @@ impl Month {
                 store.capacity_bytes = Some(store.bytes() + pick % 2_000);
             }
             LocationEmptied => world.store.state().files.clear(),
-            FileDeleted => {
+            FileDeleted | FileEmptied | FileTruncated => {
                 let own = format!("archive/{}/2", world.node().cluster);
                 let mut store = world.store.state();
                 let names: Vec<String> =
                     store.files.keys().filter(|name| name.starts_with(&own)).cloned().collect();
-                store.files.remove(&names[names.len() - 1 - pick % names.len().min(12)]);
+                let name = &names[names.len() - 1 - pick % names.len().min(12)];
+                let content = store.files.get_mut(name).unwrap();
+                match mishap {
+                    FileEmptied => content.clear(),
+                    FileTruncated => content.truncate(content.len() / 2),
+                    _ => drop(store.files.remove(name)),
+                }
             }
             CredentialsRejected if coin => world.store.state().fault = Some(Kind::Rejection),
             CredentialsRejected => world.store.state().write_fault = Some(Kind::Rejection),
@@ -171,8 +181,13 @@ impl Month {
                 world.skip(HOUR);
             }
         }
-        if matches!(mishap, LocationEmptied | FileDeleted) {
+        if matches!(mishap, LocationEmptied | FileDeleted | FileEmptied | FileTruncated) {
             self.forget_deleted_promises();
+        }
+        // Only a replay finds an object that has lost a part.
+        if matches!(mishap, FileTruncated) {
+            let own = self.world.node().cluster.clone();
+            self.promises.retain(|it| it.cluster != own || self.world.keys_at(&own, it.at).is_ok());
         }
         // A restart must not end a warning, and a new base may be needed while the location fails.
         if matches!(mishap, ArchiverKilled | StoreOutage | LocationFull) && self.random.one_in(2) {

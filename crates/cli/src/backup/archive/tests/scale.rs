@@ -30,6 +30,8 @@ fn fill(mock: &Mock) -> Timestamp {
     let mut files = world.store.state().files.clone();
     let (_, text) = files.iter().find(|(name, _)| name.ends_with(BASE_MANIFEST)).unwrap();
     let base = Manifest::parse_base(text, BASE_MANIFEST).unwrap();
+    let content = |end: &str| files.iter().find(|(name, _)| name.ends_with(end)).unwrap().1.clone();
+    let [shard, entries] = [".qs", ".qa"].map(content);
     // A manifest without a checksum is valid, and much cheaper to vary.
     let text = serde_json::to_string(&base).unwrap();
     for number in (0..CHAINS + 6).filter(|number| !(CHAINS / 2..CHAINS / 2 + 7).contains(number)) {
@@ -38,7 +40,8 @@ fn fill(mock: &Mock) -> Timestamp {
             ObjectName { number: 1, restorable: begun(number + 1), has_flush: false, has_base: true };
         let manifest = text.replace(&base.at.to_string(), &begun(number).0.to_string());
         files.insert(format!("{dir}{BASE_MANIFEST}"), manifest.into());
-        files.extend([base.shards[0].name(), object.file()].map(|file| (format!("{dir}{file}"), Vec::new())));
+        files.insert(format!("{dir}{}", base.shards[0].name()), shard.clone());
+        files.insert(format!("{dir}{}", object.file()), entries.clone());
     }
     let mut state = mock.state();
     state.objects = files;

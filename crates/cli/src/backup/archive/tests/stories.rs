@@ -31,6 +31,16 @@ fn pause(world: &mut World, span: Duration) -> Timestamp {
     last
 }
 
+/// One of each kind of file in a chain, by a part of its name.
+const FILES: [&str; 3] = ["snapshot-", "base.json", "entries-00000001-"];
+
+/// Keeps so many halves of the newest file that has this part in its name.
+fn truncate(world: &World, part: &str, halves: usize) {
+    let mut store = world.store.state();
+    let (_, content) = store.files.iter_mut().rfind(|(name, _)| name.contains(part)).unwrap();
+    content.truncate(content.len() * halves / 2);
+}
+
 #[test]
 fn an_archiver_that_may_not_write_fails_at_its_start() {
     let mut world = World::new(1, None);
@@ -76,6 +86,48 @@ fn an_emptied_location_gets_a_new_base_and_keeps_no_useless_objects() {
         (world.printed("have disappeared"), world.printed("the base is complete"), chains(&world)),
         (1, 2, 1)
     );
+}
+
+#[test]
+fn a_truncated_file_is_not_reported_as_restorable_and_gets_a_new_base() {
+    for (file, halves) in FILES.into_iter().flat_map(|file| [(file, 0), (file, 1)]) {
+        let mut world = archiving(None);
+        truncate(&world, file, halves);
+        world.store.state().capacity_bytes = Some(0);
+        world.run(3 * MINUTE);
+        assert_eq!((world.node().reported(), world.printed("changed their size")), (None, 1), "{file}");
+        world.store.state().capacity_bytes = None;
+        world.run(6 * MINUTE);
+        world.check_reported().unwrap();
+    }
+}
+
+#[test]
+fn a_listing_finds_an_empty_file() {
+    for file in FILES {
+        let mut world = archiving(None);
+        world.stop().unwrap();
+        truncate(&world, file, 0);
+        let sources = world.sources(Wanted::All, None).unwrap();
+        assert_eq!((sources.ranges().len(), sources.problems().len()), (0, 1), "{file}");
+    }
+}
+
+#[test]
+fn a_truncated_chain_does_not_count_as_the_last_state_before_the_cutoff() {
+    for (file, halves) in FILES.into_iter().flat_map(|file| [(file, 0), (file, 1)]) {
+        let mut world = archiving(None);
+        let [older, last] = [(); 2].map(|()| {
+            let end = pause(&mut world, HOUR);
+            world.run(2 * MINUTE);
+            end
+        });
+        pause(&mut world, 2 * HOUR);
+        truncate(&world, file, halves);
+        world.keep_for = Some(HOUR);
+        world.run(2 * MINUTE);
+        assert_eq!([older, last].map(|at| world.keys_at("cluster-0", at).is_ok()), [false, true], "{file}");
+    }
 }
 
 #[test]
