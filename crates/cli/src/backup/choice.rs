@@ -6,10 +6,10 @@
 //!
 //! Invariant: a restore has exactly the requested time, or fails and names what is missing.
 
-use super::archive::{Chain, ClockNote};
+use super::archive::{Chain, ClockNote, is_in_future};
 use super::rejected;
 use super::shard_files::ShardFiles;
-use super::sources::{Source, Sources};
+use super::sources::{Newest, Source, Sources};
 use super::stored_backup::StoredBackup;
 use console::terminal::exit::Failure;
 use console::terminal::progress::{Progress, keys};
@@ -93,6 +93,10 @@ pub(super) struct Choice<'a> {
     backup: Option<&'a StoredBackup>,
     /// The newest intact source of any other cluster, if the choice must be compared with it.
     predecessor: Option<&'a Source>,
+    /// Data with a later time, which is older by the clocks.
+    outdated: Option<Newest<'a>>,
+    /// Whether the newest state is ahead of this machine's clock.
+    is_in_future: bool,
 }
 
 impl<'a> Choice<'a> {
@@ -105,25 +109,47 @@ impl<'a> Choice<'a> {
                 "the archives of {cluster} and {other} both have that time; choose one with --cluster"
             )));
         }
-        Ok(Choice { sources, cluster, at, backup: None, predecessor: None })
+        Ok(Choice {
+            sources,
+            cluster,
+            at,
+            backup: None,
+            predecessor: None,
+            outdated: None,
+            is_in_future: false,
+        })
     }
 
-    /// The newest state. A backup is preferred to an archive of the same time.
-    pub(super) fn latest(sources: &'a Sources) -> Result<Choice<'a>, Failure> {
-        let timed = sources.all().iter().rev().filter_map(|source| Some((source.latest()?, source)));
-        let (at, cluster, backup) = match timed.max_by_key(|(at, _)| *at) {
-            Some((at, Source::Chain(chain))) => (at, chain.cluster(), None),
-            _ => {
-                // A damaged manifest hides its time, so the names decide among backups.
-                let backup = sources.newest_backup()?;
-                let manifest = backup.manifest.as_ref().map_err(rejected)?;
-                (Timestamp(manifest.at), &manifest.cluster[..], Some(backup))
+    /// The newest state. `now` is the time of this machine.
+    pub(super) fn latest(sources: &'a Sources, now: Timestamp) -> Result<Choice<'a>, Failure> {
+        let all = sources.newest_of_each(Source::latest, now);
+        let outdated = all.iter().filter(|it| it.at > all[0].at).max_by_key(|it| it.at).copied();
+        let (at, cluster, backup) = match all.first() {
+            Some(&Newest { cluster, at, source: Source::Chain(_) }) => (at, cluster, None),
+            newest => {
+                // A damaged manifest hides its time, so the names decide among backups, unless the
+                // last name has a time that was ahead.
+                let last = sources.newest_backup()?;
+                let manifest = last.manifest.as_ref().map_err(rejected)?;
+                match newest {
+                    Some(&Newest { cluster, at, source: Source::Backup(backup) }) if outdated.is_some() => {
+                        (at, cluster, Some(backup))
+                    }
+                    _ => (Timestamp(manifest.at), &manifest.cluster[..], Some(last)),
+                }
             }
         };
-        let others = sources.all().iter().filter(|source| source.cluster() != Some(cluster));
-        let ended = others.filter_map(|source| Some((source.range()?.1, source)));
-        let predecessor = ended.max_by_key(|(end, _)| *end).map(|(_, source)| source);
-        Ok(Choice { sources, cluster, at, backup, predecessor })
+        let intact = sources.newest_of_each(|source| Some(source.range()?.1), now);
+        let predecessor = intact.iter().find(|it| it.cluster != cluster).map(|it| it.source);
+        Ok(Choice {
+            sources,
+            cluster,
+            at,
+            backup,
+            predecessor,
+            outdated,
+            is_in_future: is_in_future(at, now),
+        })
     }
 
     /// What the operator should know about the choice. `is_by_clock`: the operator has named the
@@ -142,14 +168,25 @@ impl<'a> Choice<'a> {
         let damage = newest_backup.and_then(|backup| backup.manifest.as_ref().err());
         let damage = damage
             .map(|why| format!("warning: using the archive, although the newest backup may be later: {why}"));
-        let ahead = ClockNote::ahead_at(sources.clock_notes(cluster), at).filter(|_| is_by_clock).map(|ahead_ms| {
+        let ahead = ClockNote::ahead_at(sources.clock_notes(cluster).iter().copied(), at).filter(|_| is_by_clock).map(|ahead_ms| {
             format!(
                 "warning: the cluster's time was about {} s ahead of the archiver's clock then, and --time means the cluster's time; if you took it from a clock, the state lacks the latest writes, and you need about --time {}",
                 ahead_ms / 1_000,
                 time::exact(Timestamp::from_wall_ms(at.wall_ms() + ahead_ms))
             )
         });
-        [other, damage, ahead].into_iter().flatten().collect()
+        let outdated = self.outdated.map(|it| {
+            format!(
+                "warning: cluster {} has data as of {}, but that is older, because its time was ahead of its archiver's clock",
+                it.cluster,
+                time::utc(it.at)
+            )
+        });
+        let future = self.is_in_future.then(|| {
+            let advice = if others.is_empty() { "" } else { ", and whether another cluster has newer data" };
+            format!("warning: the restored time is in the future by this machine's clock; check the clocks{advice}")
+        });
+        [other, outdated, future, damage, ahead].into_iter().flatten().collect()
     }
 
     /// Loads the state and passes it on. If a chain fails, another one with that time is tried.

@@ -42,7 +42,8 @@ fn of_location(
     let Restore { data, time, cluster, .. } = arguments;
     let sources =
         Sources::find(store::open(location)?, time.map_or(Wanted::Latest, Wanted::At), cluster.as_deref())?;
-    let choice = time.map_or_else(|| Choice::latest(&sources), |at| Choice::at(&sources, at))?;
+    let now = Timestamp::from_wall_ms(jiff::Timestamp::now().as_millisecond().try_into().unwrap_or(0));
+    let choice = time.map_or_else(|| Choice::latest(&sources, now), |at| Choice::at(&sources, at))?;
     let restored = choice.load(progress, |mut loaded, progress| {
         Ok((loaded.restore(data, options, progress)?, loaded.origin))
     })?;

@@ -14,7 +14,8 @@ use console::terminal::exit::Failure;
 use console::terminal::{output, time};
 use proto::hlc::Timestamp;
 use server::backup::MANIFEST;
-use std::collections::BTreeSet;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// The sources that a command needs.
@@ -63,6 +64,14 @@ impl Source {
     }
 }
 
+/// The newest data of one cluster.
+#[derive(Clone, Copy)]
+pub(super) struct Newest<'a> {
+    pub(super) cluster: &'a str,
+    pub(super) at: Timestamp,
+    pub(super) source: &'a Source,
+}
+
 /// See the module documentation.
 pub(super) struct Sources {
     store: Arc<dyn Store>,
@@ -70,7 +79,8 @@ pub(super) struct Sources {
     list: Vec<Source>,
     /// All clusters that were found, also those that the list leaves out.
     clusters: BTreeSet<String>,
-    clock_notes: Vec<(String, ClockNote)>,
+    /// The archives of the clusters in the list.
+    catalogs: Vec<Catalog>,
     /// See [`StoredBackups::skipped`].
     skipped: Vec<String>,
 }
@@ -110,11 +120,7 @@ impl Sources {
         }
         list.retain(|source| source.cluster().is_none_or(is_chosen));
         list.extend(chains(&catalogs, wanted)?.into_iter().map(Source::Chain));
-        let notes = |catalog: &Catalog| -> Vec<_> {
-            catalog.clock_notes().iter().map(|note| (catalog.cluster().to_owned(), *note)).collect()
-        };
-        let clock_notes = catalogs.iter().flat_map(notes).collect();
-        Ok(Sources { store, list, clusters, clock_notes, skipped: backups.skipped })
+        Ok(Sources { store, list, clusters, catalogs, skipped: backups.skipped })
     }
 
     pub(super) fn store(&self) -> &Arc<dyn Store> {
@@ -141,9 +147,35 @@ impl Sources {
             .filter_map(|source| if let Source::Chain(chain) = source { Some(chain) } else { None })
     }
 
+    fn catalog(&self, cluster: &str) -> Option<&Catalog> {
+        self.catalogs.iter().find(|catalog| catalog.cluster() == cluster)
+    }
+
     /// When a cluster's time was ahead of the clock, oldest first.
-    pub(super) fn clock_notes<'a>(&'a self, cluster: &'a str) -> impl Iterator<Item = ClockNote> {
-        self.clock_notes.iter().filter(move |(owner, _)| owner == cluster).map(|(_, note)| *note)
+    pub(super) fn clock_notes(&self, cluster: &str) -> &[ClockNote] {
+        self.catalog(cluster).map_or(&[], Catalog::clock_notes)
+    }
+
+    /// The source of each cluster that has its latest `time`, where a backup is preferred to a
+    /// chain. The newest is first, by the clocks: the time of a cluster may have been ahead.
+    pub(super) fn newest_of_each(
+        &self,
+        time: fn(&Source) -> Option<Timestamp>,
+        now: Timestamp,
+    ) -> Vec<Newest<'_>> {
+        let mut by_cluster: BTreeMap<&str, Newest<'_>> = BTreeMap::new();
+        for source in &self.list {
+            if let Some((cluster, at)) = source.cluster().zip(time(source))
+                && by_cluster.get(cluster).is_none_or(|known| known.at < at)
+            {
+                by_cluster.insert(cluster, Newest { cluster, at, source });
+            }
+        }
+        let mut all: Vec<Newest<'_>> = by_cluster.into_values().collect();
+        all.sort_by_cached_key(|it| {
+            Reverse(self.catalog(it.cluster).map_or(it.at, |catalog| catalog.clock_time(it.at, now)))
+        });
+        all
     }
 
     /// The backup with the last name. Warns about later ones that are incomplete.

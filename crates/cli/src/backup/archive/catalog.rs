@@ -7,7 +7,7 @@
 //! answer that must be complete comes from the names of all files.
 
 use super::chain::{Chain, ChainFiles};
-use super::clock_notes::ClockNote;
+use super::clock_notes::{ClockNote, is_in_future};
 use super::names;
 use crate::backup::fault::Fault;
 use crate::backup::prefetch::{self, Prefetch};
@@ -69,6 +69,18 @@ impl Catalog {
 
     pub(in crate::backup) fn clock_notes(&self) -> &[ClockNote] {
         &self.clock_notes
+    }
+
+    /// What a correct clock showed at this cluster time, as far as the notes tell. `now` is the time
+    /// of this machine.
+    ///
+    /// A note may also mean that the archiver's clock was behind. So it counts only if the cluster's
+    /// time is in the future, or if the cluster already had a chain at the corrected time.
+    pub(in crate::backup) fn clock_time(&self, at: Timestamp, now: Timestamp) -> Timestamp {
+        let Some(note) = ClockNote::last_by(&self.clock_notes, at) else { return at };
+        let corrected = Timestamp::from_wall_ms(at.wall_ms().saturating_sub(note.ahead_ms()));
+        let is_plausible = !note.has_expired(at) && !self.begun_by(corrected).is_empty();
+        if is_plausible || is_in_future(at, now) { corrected } else { at }
     }
 
     pub(super) fn chain(&self, dir: &str) -> Result<Chain, Fault> {

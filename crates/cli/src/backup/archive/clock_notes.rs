@@ -1,4 +1,5 @@
-//! Records when a cluster's time was ahead of the archiver's clock, so that a restore can warn.
+//! Records when a cluster's time was ahead of the archiver's clock, so that a restore can warn,
+//! and can tell which of two clusters has the newer data.
 //!
 //! Cluster time never goes back. After clocks were set back, it runs slower until they have caught
 //! up, and a time that an operator reads from a clock means an earlier state meanwhile.
@@ -16,6 +17,13 @@ const MAX_AHEAD_MS: u64 = 5_000;
 const INTERVAL_MS: u64 = 600_000;
 /// The clocks were probably wrong for some time before a note, which then also covers this much.
 const LEAD_MS: u64 = 60_000;
+/// The clock of the machine that restores may be behind by this much.
+const MAX_BEHIND_MS: u64 = 60_000;
+
+/// Whether a cluster time is so far ahead of this machine's time that one of them is wrong.
+pub(in crate::backup) fn is_in_future(at: Timestamp, now: Timestamp) -> bool {
+    at.wall_ms() > now.wall_ms() + MAX_BEHIND_MS
+}
 
 /// The two times at one moment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -40,6 +48,22 @@ impl ClockNote {
         self.cluster_ms.saturating_sub(self.clock_ms)
     }
 
+    /// How long the archiver waits before it notes the difference again.
+    fn interval_ms(self) -> u64 {
+        INTERVAL_MS.max(self.ahead_ms() / 10)
+    }
+
+    /// The last note up to this cluster time. The notes are oldest first.
+    pub(super) fn last_by(notes: &[ClockNote], at: Timestamp) -> Option<ClockNote> {
+        notes.iter().rfind(|note| note.cluster_ms <= at.wall_ms() + LEAD_MS).copied()
+    }
+
+    /// Whether a running archiver would have written another note by this cluster time, if the
+    /// difference had lasted.
+    pub(super) fn has_expired(self, at: Timestamp) -> bool {
+        at.wall_ms() > self.cluster_ms + self.interval_ms() + LEAD_MS
+    }
+
     /// How far the cluster's time was ahead when the clock showed `at`. The notes are oldest first.
     pub(in crate::backup) fn ahead_at(notes: impl Iterator<Item = ClockNote>, at: Timestamp) -> Option<u64> {
         let covers = |note: &ClockNote| {
@@ -62,7 +86,7 @@ impl ClockWatch {
     pub(super) fn compare(&mut self, cluster: Timestamp, clock_ms: u64, now: Duration) -> Option<ClockNote> {
         let note = ClockNote { cluster_ms: cluster.wall_ms(), clock_ms };
         let is_due = self.last.is_none_or(|(last, noted)| {
-            now >= noted + Duration::from_millis(INTERVAL_MS.max(last.ahead_ms() / 10))
+            now >= noted + Duration::from_millis(last.interval_ms())
                 || note.ahead_ms() > last.ahead_ms() + MAX_AHEAD_MS
         });
         if !is_due {

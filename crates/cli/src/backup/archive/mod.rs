@@ -32,5 +32,5 @@ mod uploader;
 
 pub(super) use catalog::Catalog;
 pub(super) use chain::Chain;
-pub(super) use clock_notes::ClockNote;
+pub(super) use clock_notes::{ClockNote, is_in_future};
 pub(super) use follow::follow;

@@ -5,7 +5,6 @@ use super::world::{DAY, HOUR, MINUTE, SECOND, World};
 use crate::backup::choice::Choice;
 use crate::backup::fault::Kind;
 use crate::backup::sources::Wanted;
-use console::terminal::progress::Progress;
 use metadata::archive::Expectation;
 use proto::hlc::Timestamp;
 use std::time::Duration;
@@ -39,6 +38,15 @@ fn truncate(world: &World, part: &str, halves: usize) {
     let mut store = world.store.state();
     let (_, content) = store.files.iter_mut().rfind(|(name, _)| name.contains(part)).unwrap();
     content.truncate(content.len() * halves / 2);
+}
+
+/// Archives a new cluster with so many keys for a while, and returns the keys that it has then.
+fn archive_another(world: &mut World, cluster: &str, keys: u64) -> u64 {
+    *world.node() = Node::new(cluster.to_owned(), world.true_ms());
+    (0..keys).for_each(|_| world.node().write());
+    world.run(2 * MINUTE);
+    world.stop().unwrap();
+    world.node().writes.len() as u64
 }
 
 #[test]
@@ -243,16 +251,44 @@ fn while_the_time_is_ahead_the_archiver_doctor_and_a_restore_warn() {
 }
 
 #[test]
+fn a_successor_is_newer_than_a_cluster_whose_time_was_ahead() {
+    for is_ahead_from_its_start in [false, true] {
+        let mut world = if is_ahead_from_its_start { World::new(1, None) } else { archiving(None) };
+        world.node_ahead_ms = 3 * 3_600_000;
+        world.run(MINUTE);
+        world.node_ahead_ms = 0;
+        world.run(MINUTE);
+        world.stop().unwrap();
+        assert!(world.restore_latest(None).unwrap().1.contains("is in the future"));
+
+        let keys = archive_another(&mut world, "successor", 200);
+        let (restored, remarks) = world.restore_latest(None).unwrap();
+        assert!(restored == keys && remarks.contains("cluster cluster-0 has data as of"), "{remarks}");
+        if !is_ahead_from_its_start {
+            world.is_supervised = false;
+            world.skip(DAY);
+            assert_eq!(world.restore_latest(None).unwrap().0, keys);
+        }
+    }
+}
+
+#[test]
+fn a_successor_is_the_newest_although_the_clock_of_its_archiver_was_behind() {
+    let mut world = archiving(None);
+    world.stop().unwrap();
+    world.host.machine().ahead_ms = -3 * 3_600_000;
+    let keys = archive_another(&mut world, "successor", 200);
+    assert_eq!((world.restore_latest(None).unwrap().0, world.printed("ahead of this machine's")), (keys, 1));
+}
+
+#[test]
 fn a_successor_is_restored_unless_it_has_under_a_tenth_of_the_keys() {
     let mut world = archiving(None);
     (0..200).for_each(|_| world.node().write());
     world.stop().unwrap();
     let earlier = world.node().writes.len() as u64;
     *world.node() = Node::new("successor".to_owned(), world.true_ms());
-    let restored = |world: &World, cluster| {
-        let sources = world.sources(Wanted::Latest, cluster)?;
-        Choice::latest(&sources)?.load(&mut Progress::new(false), |mut loaded, _| loaded.count_keys(u64::MAX))
-    };
+    let restored = |world: &World, cluster| world.restore_latest(cluster).map(|(keys, _)| keys);
     world.run(MINUTE);
     let why = restored(&world, None).unwrap_err().message.unwrap();
     assert!(

@@ -193,6 +193,14 @@ impl World {
         Choice::at(&sources, at)?.load(&mut Progress::new(false), |mut loaded, _| loaded.count_keys(u64::MAX))
     }
 
+    /// Does what `restore` without `--time` does. Returns the number of keys, and the remarks.
+    pub(super) fn restore_latest(&self, cluster: Option<&str>) -> Result<(u64, String), Failure> {
+        let sources = self.sources(Wanted::Latest, cluster)?;
+        let choice = Choice::latest(&sources, Timestamp::from_wall_ms(self.true_ms()))?;
+        let keys = choice.load(&mut Progress::new(false), |mut loaded, _| loaded.count_keys(u64::MAX))?;
+        Ok((keys, choice.remarks(false).join("\n")))
+    }
+
     /// Checks that the node's restorable time is recent, and restores exactly. Returns it, with its
     /// number of keys.
     pub(super) fn check_reported(&self) -> Result<(Timestamp, u64), String> {
