@@ -2,26 +2,23 @@
 //!
 //! Without a time, that is the newest data of any cluster, because a restored cluster continues in
 //! the location of its predecessor. But a cluster that has lost its volumes also continues there,
-//! so one with far fewer keys than its predecessor must be chosen by name.
+//! so one with far fewer keys than its `predecessors` must be chosen by name.
 //!
 //! Invariant: a restore has exactly the requested time, or fails and names what is missing.
 
 use super::archive::{Chain, ClockNote, is_in_future};
+use super::predecessors::Predecessor;
 use super::rejected;
 use super::shard_files::ShardFiles;
 use super::sources::{Newest, Source, Sources};
 use super::stored_backup::StoredBackup;
 use console::terminal::exit::Failure;
-use console::terminal::progress::{Progress, keys};
+use console::terminal::progress::Progress;
 use console::terminal::time;
 use proto::hlc::Timestamp;
 use server::backup::archive::ChainReplay;
 use server::backup::{self, Files, Options, Restored};
 use std::path::Path;
-
-/// The newest cluster is restored without `--cluster` unless its predecessor has more than this
-/// many times its keys.
-const MAX_SHRINKAGE: u64 = 10;
 
 /// A source that is ready to be restored.
 pub(super) struct Loaded {
@@ -33,12 +30,12 @@ pub(super) struct Loaded {
 }
 
 impl Loaded {
-    fn of_backup(sources: &Sources, backup: &StoredBackup) -> Result<Loaded, Failure> {
+    pub(super) fn of_backup(sources: &Sources, backup: &StoredBackup) -> Result<Loaded, Failure> {
         let origin = format!("{}, a backup", sources.store().place(&backup.dir));
         Ok(Loaded { files: sources.files_of(backup)?, replay: None, origin })
     }
 
-    fn of_chain(
+    pub(super) fn of_chain(
         sources: &Sources,
         chain: &Chain,
         at: Timestamp,
@@ -91,8 +88,9 @@ pub(super) struct Choice<'a> {
     at: Timestamp,
     /// `None` for an archive.
     backup: Option<&'a StoredBackup>,
-    /// The newest intact source of any other cluster, if the choice must be compared with it.
-    predecessor: Option<&'a Source>,
+    /// The last intact states of the other clusters, newest first, if the choice must be compared
+    /// with them.
+    earlier: Vec<Newest<'a>>,
     /// Data with a later time, which is older by the clocks.
     outdated: Option<Newest<'a>>,
     /// Whether the newest state is ahead of this machine's clock.
@@ -114,7 +112,7 @@ impl<'a> Choice<'a> {
             cluster,
             at,
             backup: None,
-            predecessor: None,
+            earlier: Vec::new(),
             outdated: None,
             is_in_future: false,
         })
@@ -139,17 +137,9 @@ impl<'a> Choice<'a> {
                 }
             }
         };
-        let intact = sources.newest_of_each(|source| Some(source.range()?.1), now);
-        let predecessor = intact.iter().find(|it| it.cluster != cluster).map(|it| it.source);
-        Ok(Choice {
-            sources,
-            cluster,
-            at,
-            backup,
-            predecessor,
-            outdated,
-            is_in_future: is_in_future(at, now),
-        })
+        let mut earlier = sources.newest_of_each(|source| Some(source.range()?.1), now);
+        earlier.retain(|it| it.cluster != cluster);
+        Ok(Choice { sources, cluster, at, backup, earlier, outdated, is_in_future: is_in_future(at, now) })
     }
 
     /// What the operator should know about the choice. `is_by_clock`: the operator has named the
@@ -195,9 +185,9 @@ impl<'a> Choice<'a> {
         progress: &mut Progress,
         mut then: impl FnMut(Loaded, &mut Progress) -> Result<T, Failure>,
     ) -> Result<T, Failure> {
-        let predecessor = self.predecessor.and_then(|source| Some((source, self.keys_of(source, progress)?)));
+        let predecessor = Predecessor::find(self.sources, &self.earlier, progress);
         let mut proceed = |mut loaded: Loaded, progress: &mut Progress| {
-            predecessor.map_or(Ok(()), |(source, count)| self.compare(&mut loaded, source, count))?;
+            predecessor.as_ref().map_or(Ok(()), |it| it.compare(&mut loaded, self.cluster, self.at))?;
             then(loaded, progress)
         };
         if let Some(backup) = self.backup {
@@ -215,38 +205,5 @@ impl<'a> Choice<'a> {
             }
         }
         Err(first_failure.unwrap_or_else(|| self.sources.lacks(self.at)))
-    }
-
-    /// The keys in the last state of a source. Damage in it must not prevent the restore of
-    /// another.
-    fn keys_of(&self, source: &Source, progress: &mut Progress) -> Option<u64> {
-        let loaded = match source {
-            Source::Backup(backup) => Loaded::of_backup(self.sources, backup),
-            Source::Chain(chain) => Loaded::of_chain(self.sources, chain, chain.range()?.1, progress),
-        };
-        let warn = |failure: Failure| {
-            let why = failure.message.unwrap_or_default();
-            progress.eprint(format_args!(
-                "warning: cannot compare the keys with those of the previous cluster: {why}"
-            ));
-        };
-        loaded.and_then(|mut loaded| loaded.count_keys(u64::MAX)).map_err(warn).ok()
-    }
-
-    fn compare(&self, loaded: &mut Loaded, predecessor: &Source, earlier_keys: u64) -> Result<(), Failure> {
-        let enough = earlier_keys.div_ceil(MAX_SHRINKAGE);
-        let count = loaded.count_keys(enough)?;
-        if count >= enough {
-            return Ok(());
-        }
-        Err(Failure::bad_input(format!(
-            "nothing was restored: the newest data is that of cluster {}, with {} as of {}, but cluster {} had {} as of {}; choose one with --cluster",
-            self.cluster,
-            keys(count),
-            time::utc(self.at),
-            predecessor.cluster().unwrap_or_default(),
-            keys(earlier_keys),
-            time::utc(predecessor.range().unwrap_or_default().1)
-        )))
     }
 }

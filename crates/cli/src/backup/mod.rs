@@ -4,7 +4,8 @@
 //! * `server::backup` fetches and reads the files, and a `repository` (`local` or `bucket`) writes
 //!   and removes whole backups. `archive` adds the entries between such snapshots.
 //! * `sources` lists what the `store` of a location can restore. `restore` makes a `choice` among
-//!   them, `listing` describes and verifies them, and `rdb_export` converts one for Redis.
+//!   them, and compares it with its `predecessors`. `listing` describes and verifies them, and
+//!   `rdb_export` converts one for Redis.
 
 mod archive;
 mod bucket;
@@ -13,6 +14,7 @@ mod fault;
 mod listing;
 mod local;
 mod location;
+mod predecessors;
 mod prefetch;
 pub(crate) mod rdb_export;
 mod repository;

@@ -307,6 +307,22 @@ fn a_successor_is_restored_unless_it_has_under_a_tenth_of_the_keys() {
 }
 
 #[test]
+fn a_predecessor_that_looks_empty_does_not_count() {
+    let mut world = World::new(1, None);
+    let full = archive_another(&mut world, "full", 200);
+    for cluster in ["empty-1", "empty-2", "empty-3"] {
+        archive_another(&mut world, cluster, 1);
+        let why = world.restore_latest(None).unwrap_err().message.unwrap();
+        assert!(why.contains(cluster) && why.contains(&format!("cluster full had {full} keys")), "{why}");
+    }
+    // Each of these has over a tenth of the keys of the last one that counts.
+    for (cluster, keys) in [("smaller", 40), ("smallest", 6)] {
+        let keys = archive_another(&mut world, cluster, keys);
+        assert_eq!(world.restore_latest(None).unwrap().0, keys);
+    }
+}
+
+#[test]
 fn each_reason_of_a_stall_is_printed_once_and_so_is_its_end() {
     let mut world = archiving(None);
     for kind in [Kind::Outage, Kind::Rejection] {
