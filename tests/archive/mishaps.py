@@ -3,6 +3,7 @@
 import os
 import re
 import shutil
+import signal
 import time
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime
@@ -104,6 +105,19 @@ def named_node_down(rig: Rig) -> None:
         known = rig.await_transfers()
     rig.stop(archiver)
     assert known <= rig.transfers_in(rig.location)
+
+
+def reload_signals(rig: Rig) -> None:
+    """The signals that a node ignores, or that make it reload its files, do not end an archiver."""
+    node = rig.start(1)[0]
+    archiver = rig.follow()
+    with rig.transferring(node):
+        for count, number in enumerate((signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2), 1):
+            archiver.send_signal(number)
+            rig.await_output(archiver, "ignoring a signal", count)
+        known = rig.await_transfers()
+    rig.stop(archiver)
+    assert len(rig.ranges()) == 1 and known <= rig.transfers_in(rig.location)
 
 
 def emptied(rig: Rig) -> None:
@@ -273,5 +287,5 @@ def previous_release(rig: Rig) -> None:
 
 CASES = (
     restored_cluster, changed_password, named_node_down, emptied, read_only, full_location, empty_successor, clocks_set_back, cleaned_tmpdir,
-    full_cache, previous_release,
+    reload_signals, full_cache, previous_release,
 )

@@ -9,7 +9,7 @@ use crate::arguments::Backup;
 use crate::backup::{failed, rejected, repository, store};
 use console::terminal::exit::{Exit, Failure};
 use console::terminal::{output, time};
-use signal_hook::consts::{SIGINT, SIGTERM};
+use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM, SIGUSR1, SIGUSR2};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -17,6 +17,9 @@ use std::time::Instant;
 
 /// The default of `--ready-file`. Unlike the option, earlier releases ignore it.
 const READY_FILE: &str = "QUARTET_READY_FILE";
+/// As in a node. Operators send them to reload files, and they would end the process in a way that
+/// a supervisor takes for a clean exit.
+const IGNORED_SIGNALS: [i32; 3] = [SIGHUP, SIGUSR1, SIGUSR2];
 
 pub(in crate::backup) fn follow(arguments: &Backup) -> Result<Exit, Failure> {
     let Backup { location, keep_for, ready_file, rate, access, .. } = arguments;
@@ -26,6 +29,10 @@ pub(in crate::backup) fn follow(arguments: &Backup) -> Result<Exit, Failure> {
     let ready_file =
         ready_file.clone().or(std::env::var_os(READY_FILE).filter(|it| !it.is_empty()).map(Into::into));
     let mut ready_file = ready_file.as_deref().map(ReadyFile::new).transpose()?;
+    let has_ignored = Arc::new(AtomicBool::new(false));
+    for signal in IGNORED_SIGNALS {
+        signal_hook::flag::register(signal, has_ignored.clone()).map_err(rejected)?;
+    }
     // A wrong location or address fails now, instead of being taken for an outage.
     repository::open(location)?.names()?;
     let is_stopping = Arc::new(AtomicBool::new(false));
@@ -37,6 +44,9 @@ pub(in crate::backup) fn follow(arguments: &Backup) -> Result<Exit, Failure> {
     let mut archiver =
         Archiver::new(Arc::new(Process(Instant::now())), store::open(location)?, reader, *keep_for)?;
     while !is_stopping.load(Ordering::Relaxed) {
+        if has_ignored.swap(false, Ordering::Relaxed) {
+            output::eprint(format_args!("ignoring a signal; use SIGTERM to stop the archiver"));
+        }
         match archiver.step() {
             Ok(pause) => std::thread::sleep(pause),
             Err(fault) => {
