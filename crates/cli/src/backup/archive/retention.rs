@@ -6,12 +6,13 @@
 //! Invariants:
 //! * The last state before the cutoff stays, however old it is.
 //! * The chains of other clusters stay.
+//! * A few chains that cannot be removed do not keep the others.
 
 use super::catalog::Catalog;
 use super::chain::ChainFiles;
 use super::host::{Host, Task};
 use super::names;
-use crate::backup::fault::Fault;
+use crate::backup::fault::{Fault, Kind};
 use crate::backup::store::Store;
 use console::terminal::time;
 use proto::hlc::Timestamp;
@@ -27,6 +28,8 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(300);
 const ABANDONED_AFTER: Duration = MIN_KEEP_FOR;
 /// How many of the chains after the cutoff a pass checks for that.
 const RECENT_CHAINS: usize = 16;
+/// A pass ends when it has failed for this many chains, because the cause is then probably general.
+const MAX_FAILURES: usize = 16;
 
 /// The time from which the cutoff is counted. A clock that jumps forward must not make history look
 /// old, so this is the lowest reading of a period, advanced by the monotonic clock. When a jump has
@@ -62,8 +65,7 @@ pub(super) struct Retention {
     cluster: String,
     keep_for: Duration,
     time: CautiousTime,
-    /// It returns the other clusters in the location.
-    task: Task<Vec<String>>,
+    task: Task<Outcome>,
     next_pass: Duration,
     /// The other clusters, as of the last warning.
     others: Vec<String>,
@@ -90,13 +92,19 @@ impl Retention {
     /// `own` returns the chains to which this archiver writes.
     pub(super) fn step(&mut self, host: &Arc<dyn Host>, own: impl FnOnce() -> Vec<String>) {
         let now = host.now();
-        match self.task.result() {
-            Some(Ok(others)) => self.warn_about(&**host, others),
-            Some(Err(fault)) => {
-                host.print(&format!("warning: --keep-for cannot remove old files: {}", fault.why));
-                self.next_pass = now + RETRY_INTERVAL;
+        let faults = match self.task.result() {
+            Some(Ok(Outcome { others, faults })) => {
+                self.warn_about(&**host, others);
+                faults
             }
-            None => {}
+            Some(Err(fault)) => vec![fault],
+            None => Vec::new(),
+        };
+        if let [first, further @ ..] = &faults[..] {
+            let further =
+                if further.is_empty() { String::new() } else { format!(" (and {} more)", further.len()) };
+            host.print(&format!("warning: --keep-for cannot remove old files: {}{further}", first.why));
+            self.next_pass = now + RETRY_INTERVAL;
         }
         if !self.task.is_running()
             && now >= self.next_pass
@@ -139,30 +147,48 @@ pub(super) struct Pass {
     pub(super) own: Vec<String>,
 }
 
+/// What a pass has left.
+pub(super) struct Outcome {
+    /// The other clusters that have an archive in the location.
+    others: Vec<String>,
+    /// Why some files could not be removed.
+    pub(super) faults: Vec<Fault>,
+}
+
 impl Pass {
-    /// Returns the other clusters that have an archive in the location.
-    pub(super) fn run(&self) -> Result<Vec<String>, Fault> {
+    pub(super) fn run(&self) -> Result<Outcome, Fault> {
         let catalog = Catalog::open(&self.store, &self.cluster)?;
         let (older, kept_end) = self.before_last_state(&catalog)?;
-        for dir in older.iter().filter(|dir| !self.own.contains(dir)) {
-            let files = ChainFiles::list(&*self.store, dir)?;
-            // A chain of another archiver may have begun earlier, and still end later.
-            if files.has_had_base() && files.end() < self.cutoff && Some(files.end()) <= kept_end {
-                self.remove(&files, &format!("which is not needed from {} on", time::utc(self.cutoff)))?;
-            } else {
-                self.remove_if_abandoned(&files)?;
-            }
-        }
+        let is_closed = |dir: &&String| !self.own.contains(dir);
+        let old = older.iter().filter(is_closed).map(|dir| self.remove_if_superseded(dir, kept_end));
         let later = catalog.begun_by(self.abandoned).get(older.len()..).unwrap_or_default();
-        for dir in later.iter().rev().take(RECENT_CHAINS).filter(|dir| !self.own.contains(dir)) {
-            self.remove_if_abandoned(&ChainFiles::list(&*self.store, dir)?)?;
-        }
-        for note in catalog.clock_notes().iter().filter(|note| note.cluster_ms < self.cutoff.wall_ms()) {
-            self.store.remove(&format!("{}{}", names::archive(&self.cluster), note.file()))?;
+        let later = later.iter().rev().take(RECENT_CHAINS).filter(is_closed);
+        let later = later.map(|dir| self.remove_if_abandoned(&ChainFiles::list(&*self.store, dir)?));
+        let notes = catalog.clock_notes().iter().filter(|note| note.cluster_ms < self.cutoff.wall_ms());
+        let notes =
+            notes.map(|note| self.store.remove(&format!("{}{}", names::archive(&self.cluster), note.file())));
+        let mut faults = Vec::new();
+        for fault in old.chain(later).chain(notes).filter_map(Result::err).take(MAX_FAILURES) {
+            // Each request to an unreachable bucket takes minutes.
+            if fault.kind == Kind::Outage && !self.store.is_local() {
+                return Err(fault);
+            }
+            faults.push(fault);
         }
         let mut others = Catalog::clusters(&*self.store)?;
         others.retain(|other| *other != self.cluster);
-        Ok(others)
+        Ok(Outcome { others, faults })
+    }
+
+    /// Removes a chain that began before the last state, which ends at `kept_end`.
+    fn remove_if_superseded(&self, dir: &str, kept_end: Option<Timestamp>) -> Result<(), Fault> {
+        let files = ChainFiles::list(&*self.store, dir)?;
+        // A chain of another archiver may have begun earlier, and still end later.
+        if files.has_had_base() && files.end() < self.cutoff && Some(files.end()) <= kept_end {
+            self.remove(&files, &format!("which is not needed from {} on", time::utc(self.cutoff)))
+        } else {
+            self.remove_if_abandoned(&files)
+        }
     }
 
     /// Finds the newest chain that can restore a time up to the cutoff. Returns the chains that

@@ -14,6 +14,8 @@ pub(in crate::backup) struct State {
     pub(in crate::backup) write_fault: Option<Kind>,
     pub(in crate::backup) list_fault: Option<Kind>,
     pub(in crate::backup) capacity_bytes: Option<usize>,
+    /// A file that cannot be removed.
+    pub(in crate::backup) locked: Option<String>,
 }
 
 impl State {
@@ -81,7 +83,11 @@ impl Store for MemoryStore {
     }
 
     fn remove(&self, name: &str) -> Result<(), Fault> {
-        self.request(|state| state.write_fault)?.files.remove(name);
+        let mut state = self.request(|state| state.write_fault)?;
+        if state.locked.as_deref() == Some(name) {
+            return Err(Fault::new(Kind::Rejection, format!("{name} is locked")));
+        }
+        state.files.remove(name);
         Ok(())
     }
 }

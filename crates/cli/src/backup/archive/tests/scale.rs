@@ -74,9 +74,9 @@ fn retention_and_a_restore_open_only_the_chains_that_they_concern() {
 
     let host = VirtualHost::new(0);
     let cluster = CLUSTER.to_owned();
-    Pass { store, host, cluster, cutoff: begun(10), abandoned: begun(CHAINS - 144), own: Vec::new() }
-        .run()
-        .unwrap();
+    let pass =
+        Pass { store, host, cluster, cutoff: begun(10), abandoned: begun(CHAINS - 144), own: Vec::new() };
+    assert_eq!(pass.run().unwrap().faults, []);
     let [pages, removals, others] = requests(&mock);
     assert!(
         pages <= 25 && removals == 9 * 3 && others < 40,

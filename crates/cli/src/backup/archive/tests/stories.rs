@@ -196,6 +196,21 @@ fn retention_keeps_the_history_of_the_period_and_no_more() {
 }
 
 #[test]
+fn a_chain_that_cannot_be_removed_does_not_keep_the_others() {
+    let mut world = archiving(None);
+    let first = world.store.state().files.keys().next().cloned();
+    world.store.state().locked = first;
+    for _ in 0..2 {
+        pause(&mut world, HOUR);
+        world.run(2 * MINUTE);
+    }
+    pause(&mut world, 2 * HOUR);
+    world.keep_for = Some(HOUR);
+    world.run(2 * MINUTE);
+    assert_eq!((world.printed("is locked"), world.printed("which is not needed")), (1, 1));
+}
+
+#[test]
 fn clocks_that_jump_ahead_remove_no_history() {
     let mut world = archiving(Some(7 * DAY));
     let (first, _) = world.check_reported().unwrap();
