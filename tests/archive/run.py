@@ -132,6 +132,15 @@ def damage(rig: Rig) -> None:
     for command in (("backup", rig.location, "--verify"), ("restore", rig.location, "--data", data)):
         assert "base.json is missing" in rig.quartet(*command, code=3)
 
+    # Neither a lost file nor a changed one keeps later chains from being verified.
+    for _ in range(2):
+        rig.stop(rig.follow())
+    _, changed, intact = sorted(Path(str(rig.location)).glob("archive/*/*"))
+    (victim := min(changed.glob("*.qa"))).write_bytes(content[::-1])
+    report = rig.quartet("backup", rig.location, "--verify", code=3)
+    assert re.findall(r"(\S+) is intact", report) == [str(intact)], report
+    assert all(text in report for text in ("base.json is missing", victim.name, "remove the directory")), report
+
 
 def backlog(rig: Rig) -> None:
     """An archiver that is stopped while it lags stores everything, or does not exit with 0."""

@@ -65,18 +65,31 @@ fn require_none(problems: &[String]) -> Result<(), Failure> {
     if problems.is_empty() { Ok(()) } else { Err(rejected(problems.join("; "))) }
 }
 
-/// Replays every chain, and reads the newest backup.
+/// Replays every chain, and reads the newest backup. Damage in one does not end that.
 pub(super) fn verify(location: &Path) -> Result<Exit, Failure> {
     let sources = Sources::find(store::open(location)?, Wanted::All, None)?;
-    require_none(&sources.problems())?;
+    let mut problems = sources.problems();
+    let has_broken_chain = !problems.is_empty();
     let chains: Vec<&Chain> = sources.chains().collect();
-    for (at, chain) in chains.iter().enumerate() {
-        verify_chain(&sources, chain, &chains[at + 1..])?;
+    let of_chains =
+        chains.iter().enumerate().map(|(at, chain)| verify_chain(&sources, chain, &chains[at + 1..]));
+    let needs_backup = sources.backups().next().is_some() || sources.ranges().is_empty() && !has_broken_chain;
+    let of_backup =
+        needs_backup.then_some(&sources).into_iter().map(|it| verify_backup(it, it.newest_backup()?));
+    for failure in of_chains.chain(of_backup).filter_map(Result::err) {
+        match failure {
+            Failure { exit: Exit::Rejected, message: Some(why) } => problems.push(why),
+            other if problems.is_empty() => return Err(other),
+            other => {
+                problems.extend(other.message);
+                break;
+            }
+        }
     }
-    if sources.backups().next().is_some() || sources.ranges().is_empty() {
-        verify_backup(&sources, sources.newest_backup()?)?;
+    if has_broken_chain {
+        problems.push("remove the directory of a damaged chain when you no longer need it".to_owned());
     }
-    Ok(Exit::Done)
+    require_none(&problems).map(|()| Exit::Done)
 }
 
 fn verify_chain(sources: &Sources, chain: &Chain, later: &[&Chain]) -> Result<(), Failure> {
@@ -88,8 +101,9 @@ fn verify_chain(sources: &Sources, chain: &Chain, later: &[&Chain]) -> Result<()
     replay.verify(&mut base, next, each).map_err(rejected)?;
     drop(progress);
     let place = sources.store().place(chain.files().dir());
+    let state = if chain.problem(&**sources.store()).is_some() { "is damaged, but" } else { "is intact:" };
     output::print(format_args!(
-        "{place} is intact: restorable from {} to {}",
+        "{place} {state} restorable from {} to {}",
         time::exact(from),
         time::exact(to)
     ))
