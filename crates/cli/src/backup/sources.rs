@@ -75,7 +75,7 @@ pub(super) struct Newest<'a> {
 /// See the module documentation.
 pub(super) struct Sources {
     store: Arc<dyn Store>,
-    /// The backups, oldest first. Then the chains, by cluster and oldest first.
+    /// The backups, oldest first. Then the chains by cluster, both oldest first.
     list: Vec<Source>,
     /// All clusters that were found, also those that the list leaves out.
     clusters: BTreeSet<String>,
@@ -118,6 +118,7 @@ impl Sources {
                 "there is no {kind} of cluster {cluster}, only of {others}"
             )));
         }
+        catalogs.sort_by(|one, other| one.last_name().cmp(&other.last_name()));
         list.retain(|source| source.cluster().is_none_or(is_chosen));
         list.extend(chains(&catalogs, wanted)?.into_iter().map(Source::Chain));
         Ok(Sources { store, list, clusters, catalogs, skipped: backups.skipped })
@@ -209,7 +210,7 @@ impl Sources {
     }
 
     /// The restorable times of each cluster's archive, with the ranges of overlapping chains
-    /// joined.
+    /// joined. The oldest is first.
     pub(super) fn ranges(&self) -> Vec<(&str, Timestamp, Timestamp)> {
         let mut all: Vec<_> =
             self.chains().filter_map(|it| it.range().map(|(from, to)| (it.cluster(), from, to))).collect();
@@ -219,6 +220,7 @@ impl Sources {
             kept.2 = if overlaps { kept.2.max(next.2) } else { kept.2 };
             overlaps
         });
+        all.sort_by_key(|(_, from, _)| *from);
         all
     }
 

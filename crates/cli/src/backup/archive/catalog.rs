@@ -61,6 +61,11 @@ impl Catalog {
         &self.chains
     }
 
+    /// The name of the newest chain, which begins with its time.
+    pub(in crate::backup) fn last_name(&self) -> Option<&str> {
+        self.chains.last()?.rsplit('/').nth(1)
+    }
+
     /// Those that began by this time.
     pub(super) fn begun_by(&self, at: Timestamp) -> &[String] {
         let last = names::chain(&self.cluster, at, u32::MAX);

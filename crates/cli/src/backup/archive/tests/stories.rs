@@ -338,6 +338,18 @@ fn a_predecessor_that_looks_empty_does_not_count() {
 }
 
 #[test]
+fn clusters_are_listed_by_time() {
+    let mut world = World::new(1, None);
+    let clusters = ["b", "c", "a"];
+    for cluster in clusters {
+        archive_another(&mut world, cluster, 1);
+    }
+    let sources = world.sources(Wanted::All, None).unwrap();
+    assert!(sources.ranges().iter().map(|(cluster, ..)| *cluster).eq(clusters));
+    assert!(sources.chains().map(|chain| chain.cluster()).eq(clusters));
+}
+
+#[test]
 fn each_reason_of_a_stall_is_printed_once_and_so_is_its_end() {
     let mut world = archiving(None);
     for kind in [Kind::Outage, Kind::Rejection] {
