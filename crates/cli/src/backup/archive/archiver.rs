@@ -330,8 +330,14 @@ impl<C: Cluster> Archiver<C> {
     /// Some entries are not archived.
     pub(super) fn stop(mut self) -> Result<Timestamp, Fault> {
         let began = self.host.now();
+        let earlier = self.reported;
         let wanted = self.read_last_entries(began + LAST_READ_TIMEOUT);
+        let promised = earlier.max(self.reported);
         self.finish(began + STOP_TIMEOUT)?;
+        // The last inspection has found a loss, and the nodes would keep the time that is gone.
+        if self.reported < promised && self.cluster.pause(self.reported).is_ok() {
+            self.cluster.leave();
+        }
         let why = match self.reported {
             _ if !self.has_archived => {
                 "stopped before a base was complete, so this run has archived nothing".to_owned()

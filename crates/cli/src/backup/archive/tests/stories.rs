@@ -143,6 +143,7 @@ fn a_lost_archive_is_not_reported_and_fails_the_stop() {
     let mut world = archiving(None);
     world.store.state().files.clear();
     assert!(world.stop().unwrap_err().why.contains("no time that can be restored"));
+    assert_eq!(world.node().reported(), None);
 
     let mut world = archiving(None);
     world.store.state().files.clear();
