@@ -58,6 +58,14 @@ fn with_role(bucket: &Mock, sts: &Mock, token_file: &str) -> Store {
 }
 
 #[test]
+fn a_key_without_its_secret_does_not_select_the_next_origin() {
+    let (_file, path) = secret_file("");
+    let settings = [("AWS_ACCESS_KEY_ID", "key"), ("AWS_SHARED_CREDENTIALS_FILE", &path)];
+    let why = client(&Mock::start(), &settings).err().and_then(|failure| failure.message);
+    assert!(why.is_some_and(|why| why.contains("without AWS_SECRET_ACCESS_KEY")));
+}
+
+#[test]
 fn a_credentials_file_is_read_again_for_each_request() {
     let profile = |key| {
         format!(

@@ -56,9 +56,12 @@ pub(super) struct Provider {
 impl Provider {
     /// Selects the origin. It reads no file and sends no request yet.
     pub(super) fn new(setting: &impl Fn(&str) -> Option<String>, region: &str) -> Result<Provider, Failure> {
-        let origin = if let (Some(key), Some(secret)) =
-            (setting("AWS_ACCESS_KEY_ID"), setting("AWS_SECRET_ACCESS_KEY"))
-        {
+        let origin = if let Some(key) = setting("AWS_ACCESS_KEY_ID") {
+            let secret = setting("AWS_SECRET_ACCESS_KEY").ok_or_else(|| {
+                Failure::bad_input(
+                    "AWS_ACCESS_KEY_ID is set without AWS_SECRET_ACCESS_KEY; set both, or neither",
+                )
+            })?;
             Origin::Variables(credentials(key, secret, setting("AWS_SESSION_TOKEN")))
         } else if let Some(role) = WebIdentity::new(setting, region, &Proxies::new(setting))? {
             Origin::WebIdentity(role)
