@@ -54,7 +54,7 @@ def restored_cluster(rig: Rig) -> None:
     assert "expects an archiver" in rig.quartet("restore", rig.location, "--data", node.data)
     node.start()
     rig.callback(node.kill)
-    rig.await_failure(archiver, "another cluster")
+    rig.await_failure(archiver, "cannot continue: --at now leads to another cluster")
     assert rig.doctor(node)["archiver_awaited"] == "info" and "archive_behind" not in rig.doctor(node)
 
     archiver = rig.follow("--keep-for", "1h")
@@ -64,7 +64,8 @@ def restored_cluster(rig: Rig) -> None:
     node.kill()
     node.start()
     wait_for("the warning", lambda: rig.doctor(node).get("archive_behind") == "warning", LIMIT_S)
-    assert re.search("archive +off", rig.quartet("settings", "--archive", "off")) and "archive_behind" not in rig.doctor(node)
+    retired = rig.quartet("settings", "--archive", "off")
+    assert re.search("archive +off", retired) and "still running" in retired and "archive_behind" not in rig.doctor(node)
 
 
 def changed_password(rig: Rig) -> None:
@@ -118,6 +119,19 @@ def reload_signals(rig: Rig) -> None:
         known = rig.await_transfers()
     rig.stop(archiver)
     assert len(rig.ranges()) == 1 and known <= rig.transfers_in(rig.location)
+
+
+def wrong_paths(rig: Rig) -> None:
+    node = rig.start(1)[0]
+    (empty := rig.directory / "empty").mkdir()
+    (file := rig.directory / "file").touch()
+    missing = rig.directory / "missing"
+    for location, reason in ((empty, "has no backup and no archive"), (missing, "does not exist")):
+        for command in (("backup", location, "--list"), ("backup", location, "--verify"), ("restore", location, "--data", rig.new_directory())):
+            assert reason in rig.quartet(*command, code=2)
+    assert "is not a directory" in rig.quartet("backup", file, "--follow", code=3)
+    assert "cannot create --ready-file" in rig.quartet("backup", empty, "--follow", "--ready-file", missing / "ready", code=2)
+    assert "archive" not in node.status()
 
 
 def emptied(rig: Rig) -> None:
@@ -287,5 +301,5 @@ def previous_release(rig: Rig) -> None:
 
 CASES = (
     restored_cluster, changed_password, named_node_down, emptied, read_only, full_location, empty_successor, clocks_set_back, cleaned_tmpdir,
-    reload_signals, full_cache, previous_release,
+    reload_signals, wrong_paths, full_cache, previous_release,
 )

@@ -71,6 +71,11 @@ pub(crate) fn run(arguments: &Settings) -> Result<Exit, Failure> {
                 && (archive.is_none() || *archive == now.archive);
             Ok(if is_set { Progress::Done } else { Progress::Unconfirmed })
         })?;
+        if archive.as_deref() == Some(metadata::archive::Expectation::Off.name()) {
+            output::eprint(format_args!(
+                "note: an archiver that is still running turns this setting on again"
+            ));
+        }
     }
     output::print(format_args!("{REPLICAS:<20} {}", now.replicas))?;
     output::print(format_args!("{REPLACE_AFTER:<20} {}", span(now.replace_after_ms)))?;

@@ -158,11 +158,13 @@ impl<'a> Choice<'a> {
         let damage = newest_backup.and_then(|backup| backup.manifest.as_ref().err());
         let damage = damage
             .map(|why| format!("warning: using the archive, although the newest backup may be later: {why}"));
-        let ahead = ClockNote::ahead_at(sources.clock_notes(cluster).iter().copied(), at).filter(|_| is_by_clock).map(|ahead_ms| {
+        let ahead = ClockNote::near(sources.clock_notes(cluster), at).filter(|_| is_by_clock).map(|note| {
+            let condition = if at < note.clock() { " and the difference already existed" } else { "" };
             format!(
-                "warning: the cluster's time was about {} s ahead of the archiver's clock then, and --time means the cluster's time; if you took it from a clock, the state lacks the latest writes, and you need about --time {}",
-                ahead_ms / 1_000,
-                time::exact(Timestamp::from_wall_ms(at.wall_ms() + ahead_ms))
+                "warning: the cluster's time was about {} s ahead of the archiver's clock at {}, and --time means the cluster's time; if you took it from a clock{condition}, the state lacks the latest writes, and you need about --time {}",
+                note.ahead_ms() / 1_000,
+                time::utc(note.clock()),
+                time::exact(Timestamp::from_wall_ms(at.wall_ms() + note.ahead_ms()))
             )
         });
         let outdated = self.outdated.map(|it| {

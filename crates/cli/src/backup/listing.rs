@@ -19,7 +19,7 @@ const SAME_FLUSH_MS: u64 = 1_000;
 pub(super) fn list(location: &Path) -> Result<Exit, Failure> {
     let sources = Sources::find(store::open(location)?, Wanted::All, None)?;
     if sources.all().is_empty() {
-        return Err(Failure::bad_input(format!("{} has no backup and no archive", location.display())));
+        return Err(sources.nothing_found());
     }
     for StoredBackup { dir, manifest } in sources.backups() {
         let name = dir.strip_suffix('/').map_or_else(|| location.display().to_string(), str::to_owned);

@@ -34,6 +34,9 @@ pub(super) struct LocalRepository {
 impl LocalRepository {
     /// Creates the directory if it is missing.
     pub(super) fn open(path: &Path) -> Result<LocalRepository, Failure> {
+        if path.metadata().is_ok_and(|found| !found.is_dir()) {
+            return Err(super::rejected(format!("{} is not a directory", path.display())));
+        }
         private::ensure_dir(path).map_err(|error| failed(path, &error))?;
         Ok(LocalRepository { path: path.to_owned(), name: String::new(), is_running: false, lock: None })
     }

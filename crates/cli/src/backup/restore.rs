@@ -155,7 +155,7 @@ fn report(restored: &Restored, origin: &str, data: &Path, progress: &mut Progres
     }
     if !manifest.users.contains_key(proto::acl::DEFAULT_USER) {
         progress.eprint(format_args!(
-            "{}the backup has no password for the user `default`; add --requirepass-file, or any client can connect",
+            "{}the new cluster has no password for the user `default`; add --requirepass-file, or any client can connect",
             if manifest.users.is_empty() { "" } else { "warning: " }
         ));
     }

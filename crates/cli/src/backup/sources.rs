@@ -16,6 +16,7 @@ use proto::hlc::Timestamp;
 use server::backup::MANIFEST;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 use std::sync::Arc;
 
 /// The sources that a command needs.
@@ -75,6 +76,7 @@ pub(super) struct Newest<'a> {
 /// See the module documentation.
 pub(super) struct Sources {
     store: Arc<dyn Store>,
+    wanted: Wanted,
     /// The backups, oldest first. Then the chains by cluster, both oldest first.
     list: Vec<Source>,
     /// All clusters that were found, also those that the list leaves out.
@@ -121,7 +123,7 @@ impl Sources {
         catalogs.sort_by(|one, other| one.last_name().cmp(&other.last_name()));
         list.retain(|source| source.cluster().is_none_or(is_chosen));
         list.extend(chains(&catalogs, wanted)?.into_iter().map(Source::Chain));
-        Ok(Sources { store, list, clusters, catalogs, skipped: backups.skipped })
+        Ok(Sources { store, wanted, list, clusters, catalogs, skipped: backups.skipped })
     }
 
     pub(super) fn store(&self) -> &Arc<dyn Store> {
@@ -195,14 +197,20 @@ impl Sources {
     /// The error for a location without a source.
     pub(super) fn nothing_found(&self) -> Failure {
         let place = self.store.place("");
-        Failure::bad_input(match self.store.is_local() {
-            true => format!(
-                "{place} has no backup: specify a directory created by `quartet backup`, or the data directory of each stopped node"
-            ),
-            false => {
-                format!("no backup found in {place}; specify a location that `quartet backup` has written to")
-            }
-        })
+        let is_local = self.store.is_local();
+        let what = match self.wanted {
+            _ if is_local && Path::new(&place).try_exists().is_ok_and(|exists| !exists) => "does not exist",
+            Wanted::Backups => "has no backup",
+            _ => "has no backup and no archive that can be restored",
+        };
+        let nodes = if is_local && self.wanted == Wanted::Latest {
+            ", or the data directory of each stopped node"
+        } else {
+            ""
+        };
+        Failure::bad_input(format!(
+            "{place} {what}; specify a location that `quartet backup` has written to{nodes}"
+        ))
     }
 
     pub(super) fn files_of(&self, backup: &StoredBackup) -> Result<ShardFiles, Failure> {

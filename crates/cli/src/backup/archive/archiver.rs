@@ -271,7 +271,8 @@ impl<C: Cluster> Archiver<C> {
         }
         if let Some(fault) = fault.map(|fault| fault.during("cannot store entries")) {
             self.setbacks.failed(Work::Storing, &fault, now)?;
-            self.setbacks.warn(&*self.host, format!("{}; they wait in TMPDIR", fault.why));
+            self.setbacks
+                .warn(&*self.host, format!("{}; they wait in TMPDIR", fault.why.trim_end_matches('.')));
         }
         Ok(())
     }

@@ -44,7 +44,7 @@ impl ClockNote {
         format!("clock-{}-{}", self.cluster_ms, self.clock_ms)
     }
 
-    pub(super) fn ahead_ms(self) -> u64 {
+    pub(in crate::backup) fn ahead_ms(self) -> u64 {
         self.cluster_ms.saturating_sub(self.clock_ms)
     }
 
@@ -64,13 +64,18 @@ impl ClockNote {
         at.wall_ms() > self.cluster_ms + self.interval_ms() + LEAD_MS
     }
 
-    /// How far the cluster's time was ahead when the clock showed `at`. The notes are oldest first.
-    pub(in crate::backup) fn ahead_at(notes: impl Iterator<Item = ClockNote>, at: Timestamp) -> Option<u64> {
-        let covers = |note: &ClockNote| {
+    /// The note that may apply to the moment when the clock showed `at`. The notes are oldest first.
+    pub(in crate::backup) fn near(notes: &[ClockNote], at: Timestamp) -> Option<ClockNote> {
+        let covers = |note: &&ClockNote| {
             let last_ms = note.cluster_ms.max(note.clock_ms.saturating_add(INTERVAL_MS));
             (note.clock_ms.saturating_sub(LEAD_MS)..=last_ms).contains(&at.wall_ms())
         };
-        notes.filter(covers).last().map(ClockNote::ahead_ms)
+        notes.iter().rfind(covers).copied()
+    }
+
+    /// What the archiver's clock showed.
+    pub(in crate::backup) fn clock(self) -> Timestamp {
+        Timestamp::from_wall_ms(self.clock_ms)
     }
 }
 

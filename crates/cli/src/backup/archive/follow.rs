@@ -6,7 +6,7 @@ use super::host::Process;
 use super::log_reader::LogReader;
 use super::retention::MIN_KEEP_FOR;
 use crate::arguments::Backup;
-use crate::backup::{failed, rejected, repository, store};
+use crate::backup::{rejected, repository, store};
 use console::terminal::exit::{Exit, Failure};
 use console::terminal::{output, time};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM, SIGUSR1, SIGUSR2};
@@ -79,7 +79,9 @@ impl ReadyFile<'_> {
         let probe = tempfile::tempfile_in(
             path.parent().filter(|dir| *dir != Path::new("")).unwrap_or(Path::new(".")),
         );
-        probe.map_err(|error| Failure { exit: Exit::BadInput, ..failed(path, &error) })?;
+        probe.map_err(|error| {
+            Failure::bad_input(format!("cannot create --ready-file {}: {error}", path.display()))
+        })?;
         let _may_not_exist = std::fs::remove_file(path);
         Ok(ReadyFile { path, is_created: false })
     }

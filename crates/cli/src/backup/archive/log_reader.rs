@@ -123,7 +123,11 @@ impl Cluster for LogReader {
                     return Polled::Gap(shard);
                 }
                 if !self.calls.expects_reply() {
-                    polled = Polled::Stalled(fault.clone().during(&format!("cannot read shard {shard}")));
+                    // Only an outage can be limited to some shards.
+                    polled = Polled::Stalled(match fault.kind {
+                        Kind::Outage => fault.clone().during(&format!("cannot read shard {shard}")),
+                        Kind::Rejection | Kind::Final => fault.clone(),
+                    });
                 }
                 continue;
             };

@@ -259,6 +259,8 @@ fn while_the_time_is_ahead_the_archiver_doctor_and_a_restore_warn() {
         "{:?}",
         remarks(by_clock)
     );
+    let before_jump = Timestamp::from_wall_ms(by_clock.wall_ms() - 25_000);
+    assert_eq!([before_jump, by_clock].map(|at| remarks(at)[0].contains("already existed")), [true, false]);
 
     world.kill();
     world.is_supervised = false;
