@@ -12,7 +12,7 @@ use console::connect::{self, Member, Retry};
 use console::terminal::exit::{Exit, Failure};
 use proto::archive::LogReply;
 use proto::status::Status;
-use quartet_client::Reply;
+use quartet_client::{Error, ErrorKind, Reply};
 use server::backup::archive::log_reply;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
@@ -72,7 +72,12 @@ pub(super) fn status_fault(failure: Failure) -> Fault {
 /// The error of a call is a rejection if the node does not accept the archiver's user.
 fn reply_fault(why: String) -> Fault {
     let is_denied = why.split([' ', ':']).any(|word| ["NOAUTH", "WRONGPASS", "NOPERM"].contains(&word));
-    Fault::new(if is_denied { Kind::Rejection } else { Kind::Outage }, why)
+    if !is_denied {
+        return Fault::new(Kind::Outage, why);
+    }
+    // It gets the same advice as a rejection by a node in `--at`.
+    let explained = Failure::from(Error::new(ErrorKind::Invalid, why));
+    Fault::new(Kind::Rejection, explained.message.unwrap_or_default())
 }
 
 fn call(member: &mut Member, numbers: &[u64]) -> Result<LogReply, String> {
@@ -214,5 +219,16 @@ impl<T: Clone + Send + 'static> Calls<T> {
                 self.idle.extend(Member::new(&self.access, view, node).ok());
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_member_that_rejects_the_password_gets_the_usual_advice() {
+        let fault = reply_fault("node 1: h:1: WRONGPASS invalid username-password pair".to_owned());
+        assert!(fault.kind == Kind::Rejection && fault.why.starts_with("wrong password"), "{fault:?}");
     }
 }
