@@ -41,6 +41,8 @@ pub(super) struct Calls<T> {
     view: Status,
     idle: Vec<Member>,
     busy: BTreeSet<u64>,
+    /// The members that were busy during a listing, and so may have an old address or login.
+    outdated: BTreeSet<u64>,
     ended: (SyncSender<Ended<T>>, Receiver<Ended<T>>),
     listed: Instant,
     /// By node: when its last call has failed, and why.
@@ -104,6 +106,7 @@ impl<T: Clone + Send + 'static> Calls<T> {
             idle: Member::all_up(access, &view)?,
             view,
             busy: BTreeSet::new(),
+            outdated: BTreeSet::new(),
             ended: sync_channel(0),
             listed: Instant::now(),
             failures: BTreeMap::new(),
@@ -176,6 +179,9 @@ impl<T: Clone + Send + 'static> Calls<T> {
                 }
                 Err(why) => drop(self.failures.insert(node, (Instant::now(), why))),
             }
+            if self.outdated.remove(&node) {
+                self.update_member(node);
+            }
         }
     }
 
@@ -212,12 +218,21 @@ impl<T: Clone + Send + 'static> Calls<T> {
         let is_member = |id: u64| view.nodes.iter().any(|node| node.id == id);
         self.failures.retain(|id, _| is_member(*id));
         self.idle.retain(|member| is_member(member.id));
-        for node in view.nodes.iter().filter(|node| node.state == "up" && !self.busy.contains(&node.id)) {
-            // A node that has failed may have a new address.
-            self.idle.retain(|member| member.id != node.id || !self.failures.contains_key(&node.id));
-            if self.idle.iter().all(|member| member.id != node.id) {
-                self.idle.extend(Member::new(&self.access, view, node).ok());
-            }
+        self.outdated.clone_from(&self.busy);
+        let idle: Vec<u64> =
+            view.nodes.iter().map(|node| node.id).filter(|id| !self.busy.contains(id)).collect();
+        idle.into_iter().for_each(|id| self.update_member(id));
+    }
+
+    /// Adds a member that is up and has no call in progress. One that has failed is replaced,
+    /// because its address or the login may have changed.
+    fn update_member(&mut self, id: u64) {
+        let Some(node) = self.view.nodes.iter().find(|node| node.id == id && node.state == "up") else {
+            return;
+        };
+        self.idle.retain(|member| member.id != id || !self.failures.contains_key(&id));
+        if self.idle.iter().all(|member| member.id != id) {
+            self.idle.extend(Member::new(&self.access, &self.view, node).ok());
         }
     }
 }
@@ -225,6 +240,49 @@ impl<T: Clone + Send + 'static> Calls<T> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use clap::{Args, FromArgMatches};
+    use std::net::TcpListener;
+
+    /// A cluster whose only node has this address.
+    fn view_with(address: &str) -> Status {
+        let node = serde_json::json!({
+            "id": 1, "resp": address, "http": "", "peer": "", "state": "up", "hears": [], "leads": 0,
+        });
+        Status { nodes: vec![serde_json::from_value(node).unwrap()], ..Status::default() }
+    }
+
+    #[test]
+    fn a_member_that_is_busy_during_a_listing_is_updated_when_its_call_fails() {
+        let listeners = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
+        let [old, new] = listeners.each_ref().map(|it| it.local_addr().unwrap().to_string());
+        let matches =
+            Access::augment_args(clap::Command::new("test")).get_matches_from(["test", "--at", &old]);
+        let mut calls = Calls {
+            access: Access::from_arg_matches(&matches).unwrap(),
+            view: view_with(&old),
+            idle: Vec::new(),
+            busy: BTreeSet::new(),
+            outdated: BTreeSet::new(),
+            ended: sync_channel(0),
+            listed: Instant::now(),
+            failures: [(1, (Instant::now() - PAUSE, String::new()))].into(),
+            listing_fault: None,
+        };
+        calls.update_members();
+        calls.round(&(), |_| Vec::new());
+        assert!(calls.busy.contains(&1));
+        calls.view = view_with(&new);
+        calls.update_members();
+        for listener in listeners {
+            std::thread::spawn(move || listener.incoming().for_each(drop));
+        }
+        let end = Instant::now() + Duration::from_secs(60);
+        while !calls.fault().unwrap().why.contains(&new) {
+            assert!(Instant::now() < end, "the new address is never called");
+            calls.round(&(), |_| Vec::new());
+            std::thread::sleep(Duration::from_millis(10));
+        }
+    }
 
     #[test]
     fn a_member_that_rejects_the_password_gets_the_usual_advice() {
