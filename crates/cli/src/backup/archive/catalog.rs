@@ -76,11 +76,12 @@ impl Catalog {
         &self.clock_notes
     }
 
-    /// What a correct clock showed at this cluster time, as far as the notes tell. `now` is the time
-    /// of this machine.
+    /// What a correct clock showed at this cluster time, as far as the notes tell. `now` is the
+    /// time of this machine.
     ///
-    /// A note may also mean that the archiver's clock was behind. So it counts only if the cluster's
-    /// time is in the future, or if the cluster already had a chain at the corrected time.
+    /// A note may also mean that the archiver's clock was behind. So it counts only if the
+    /// cluster's time is in the future, or if the cluster already had a chain at the corrected
+    /// time.
     pub(in crate::backup) fn clock_time(&self, at: Timestamp, now: Timestamp) -> Timestamp {
         let Some(note) = ClockNote::last_by(&self.clock_notes, at) else { return at };
         let corrected = Timestamp::from_wall_ms(at.wall_ms().saturating_sub(note.ahead_ms()));

@@ -1,8 +1,9 @@
 //! One stored chain: which times it covers, and how to replay and remove it.
 //!
-//! The names and sizes of its files tell where it ends and whether it has gaps. Only its start needs
-//! a download. The manifest has the sizes of the shards, but only the archiver knows those of the
-//! objects. Other readers recognize an empty object, and find any other damage when they read it.
+//! The names and sizes of its files tell where it ends and whether it has gaps. Only its start
+//! needs a download. The manifest has the sizes of the shards, but only the archiver knows those of
+//! the objects. Other readers recognize an empty object, and find any other damage when they read
+//! it.
 
 use super::names::ObjectName;
 use crate::backup::fault::Fault;

@@ -64,7 +64,7 @@ impl ClockNote {
         at.wall_ms() > self.cluster_ms + self.interval_ms() + LEAD_MS
     }
 
-    /// The note that may apply to the moment when the clock showed `at`. The notes are oldest first.
+    /// The note that may apply when the clock showed `at`. The notes are oldest first.
     pub(in crate::backup) fn near(notes: &[ClockNote], at: Timestamp) -> Option<ClockNote> {
         let covers = |note: &&ClockNote| {
             let last_ms = note.cluster_ms.max(note.clock_ms.saturating_add(INTERVAL_MS));
