@@ -2,26 +2,23 @@
 //!
 //! Without a time, that is the newest data of any cluster, because a restored cluster continues in
 //! the location of its predecessor. But a cluster that has lost its volumes also continues there,
-//! so one with far fewer keys than its predecessor must be chosen by name.
+//! so one with far fewer keys than its `predecessors` must be chosen by name.
 //!
 //! Invariant: a restore has exactly the requested time, or fails and names what is missing.
 
-use super::archive::{Chain, ClockNote};
+use super::archive::{Chain, ClockNote, is_in_future};
+use super::predecessors::Predecessor;
 use super::rejected;
 use super::shard_files::ShardFiles;
-use super::sources::{Source, Sources};
+use super::sources::{Newest, Source, Sources};
 use super::stored_backup::StoredBackup;
 use console::terminal::exit::Failure;
-use console::terminal::progress::{Progress, keys};
+use console::terminal::progress::Progress;
 use console::terminal::time;
 use proto::hlc::Timestamp;
 use server::backup::archive::ChainReplay;
 use server::backup::{self, Files, Options, Restored};
 use std::path::Path;
-
-/// The newest cluster is restored without `--cluster` unless its predecessor has more than this
-/// many times its keys.
-const MAX_SHRINKAGE: u64 = 10;
 
 /// A source that is ready to be restored.
 pub(super) struct Loaded {
@@ -33,12 +30,12 @@ pub(super) struct Loaded {
 }
 
 impl Loaded {
-    fn of_backup(sources: &Sources, backup: &StoredBackup) -> Result<Loaded, Failure> {
+    pub(super) fn of_backup(sources: &Sources, backup: &StoredBackup) -> Result<Loaded, Failure> {
         let origin = format!("{}, a backup", sources.store().place(&backup.dir));
         Ok(Loaded { files: sources.files_of(backup)?, replay: None, origin })
     }
 
-    fn of_chain(
+    pub(super) fn of_chain(
         sources: &Sources,
         chain: &Chain,
         at: Timestamp,
@@ -91,8 +88,13 @@ pub(super) struct Choice<'a> {
     at: Timestamp,
     /// `None` for an archive.
     backup: Option<&'a StoredBackup>,
-    /// The newest intact source of any other cluster, if the choice must be compared with it.
-    predecessor: Option<&'a Source>,
+    /// The last intact states of the other clusters, newest first, if the choice must be compared
+    /// with them.
+    earlier: Vec<Newest<'a>>,
+    /// Data with a later time, which is older by the clocks.
+    outdated: Option<Newest<'a>>,
+    /// Whether the newest state is ahead of this machine's clock.
+    is_in_future: bool,
 }
 
 impl<'a> Choice<'a> {
@@ -105,25 +107,39 @@ impl<'a> Choice<'a> {
                 "the archives of {cluster} and {other} both have that time; choose one with --cluster"
             )));
         }
-        Ok(Choice { sources, cluster, at, backup: None, predecessor: None })
+        Ok(Choice {
+            sources,
+            cluster,
+            at,
+            backup: None,
+            earlier: Vec::new(),
+            outdated: None,
+            is_in_future: false,
+        })
     }
 
-    /// The newest state. A backup is preferred to an archive of the same time.
-    pub(super) fn latest(sources: &'a Sources) -> Result<Choice<'a>, Failure> {
-        let timed = sources.all().iter().rev().filter_map(|source| Some((source.latest()?, source)));
-        let (at, cluster, backup) = match timed.max_by_key(|(at, _)| *at) {
-            Some((at, Source::Chain(chain))) => (at, chain.cluster(), None),
-            _ => {
-                // A damaged manifest hides its time, so the names decide among backups.
-                let backup = sources.newest_backup()?;
-                let manifest = backup.manifest.as_ref().map_err(rejected)?;
-                (Timestamp(manifest.at), &manifest.cluster[..], Some(backup))
+    /// The newest state. `now` is the time of this machine.
+    pub(super) fn latest(sources: &'a Sources, now: Timestamp) -> Result<Choice<'a>, Failure> {
+        let all = sources.newest_of_each(Source::latest, now);
+        let outdated = all.iter().filter(|it| it.at > all[0].at).max_by_key(|it| it.at).copied();
+        let (at, cluster, backup) = match all.first() {
+            Some(&Newest { cluster, at, source: Source::Chain(_) }) => (at, cluster, None),
+            newest => {
+                // A damaged manifest hides its time, so the names decide among backups, unless the
+                // last name has a time that was ahead.
+                let last = sources.newest_backup()?;
+                let manifest = last.manifest.as_ref().map_err(rejected)?;
+                match newest {
+                    Some(&Newest { cluster, at, source: Source::Backup(backup) }) if outdated.is_some() => {
+                        (at, cluster, Some(backup))
+                    }
+                    _ => (Timestamp(manifest.at), &manifest.cluster[..], Some(last)),
+                }
             }
         };
-        let others = sources.all().iter().filter(|source| source.cluster() != Some(cluster));
-        let ended = others.filter_map(|source| Some((source.range()?.1, source)));
-        let predecessor = ended.max_by_key(|(end, _)| *end).map(|(_, source)| source);
-        Ok(Choice { sources, cluster, at, backup, predecessor })
+        let mut earlier = sources.newest_of_each(|source| Some(source.range()?.1), now);
+        earlier.retain(|it| it.cluster != cluster);
+        Ok(Choice { sources, cluster, at, backup, earlier, outdated, is_in_future: is_in_future(at, now) })
     }
 
     /// What the operator should know about the choice. `is_by_clock`: the operator has named the
@@ -142,14 +158,27 @@ impl<'a> Choice<'a> {
         let damage = newest_backup.and_then(|backup| backup.manifest.as_ref().err());
         let damage = damage
             .map(|why| format!("warning: using the archive, although the newest backup may be later: {why}"));
-        let ahead = ClockNote::ahead_at(sources.clock_notes(cluster), at).filter(|_| is_by_clock).map(|ahead_ms| {
+        let ahead = ClockNote::near(sources.clock_notes(cluster), at).filter(|_| is_by_clock).map(|note| {
+            let condition = if at < note.clock() { " and the difference already existed" } else { "" };
             format!(
-                "warning: the cluster's time was about {} s ahead of the archiver's clock then, and --time means the cluster's time; if you took it from a clock, the state lacks the latest writes, and you need about --time {}",
-                ahead_ms / 1_000,
-                time::exact(Timestamp::from_wall_ms(at.wall_ms() + ahead_ms))
+                "warning: the cluster's time was about {} s ahead of the archiver's clock at {}, and --time means the cluster's time; if you took it from a clock{condition}, the state lacks the latest writes, and you need about --time {}",
+                note.ahead_ms() / 1_000,
+                time::utc(note.clock()),
+                time::exact(Timestamp::from_wall_ms(at.wall_ms() + note.ahead_ms()))
             )
         });
-        [other, damage, ahead].into_iter().flatten().collect()
+        let outdated = self.outdated.map(|it| {
+            format!(
+                "warning: cluster {} has data as of {}, but that is older, because its time was ahead of its archiver's clock",
+                it.cluster,
+                time::utc(it.at)
+            )
+        });
+        let future = self.is_in_future.then(|| {
+            let advice = if others.is_empty() { "" } else { ", and whether another cluster has newer data" };
+            format!("warning: the restored time is in the future by this machine's clock; check the clocks{advice}")
+        });
+        [other, outdated, future, damage, ahead].into_iter().flatten().collect()
     }
 
     /// Loads the state and passes it on. If a chain fails, another one with that time is tried.
@@ -158,9 +187,9 @@ impl<'a> Choice<'a> {
         progress: &mut Progress,
         mut then: impl FnMut(Loaded, &mut Progress) -> Result<T, Failure>,
     ) -> Result<T, Failure> {
-        let predecessor = self.predecessor.and_then(|source| Some((source, self.keys_of(source, progress)?)));
+        let predecessor = Predecessor::find(self.sources, &self.earlier, progress);
         let mut proceed = |mut loaded: Loaded, progress: &mut Progress| {
-            predecessor.map_or(Ok(()), |(source, count)| self.compare(&mut loaded, source, count))?;
+            predecessor.as_ref().map_or(Ok(()), |it| it.compare(&mut loaded, self.cluster, self.at))?;
             then(loaded, progress)
         };
         if let Some(backup) = self.backup {
@@ -178,38 +207,5 @@ impl<'a> Choice<'a> {
             }
         }
         Err(first_failure.unwrap_or_else(|| self.sources.lacks(self.at)))
-    }
-
-    /// The keys in the last state of a source. Damage in it must not prevent the restore of
-    /// another.
-    fn keys_of(&self, source: &Source, progress: &mut Progress) -> Option<u64> {
-        let loaded = match source {
-            Source::Backup(backup) => Loaded::of_backup(self.sources, backup),
-            Source::Chain(chain) => Loaded::of_chain(self.sources, chain, chain.range()?.1, progress),
-        };
-        let warn = |failure: Failure| {
-            let why = failure.message.unwrap_or_default();
-            progress.eprint(format_args!(
-                "warning: cannot compare the keys with those of the previous cluster: {why}"
-            ));
-        };
-        loaded.and_then(|mut loaded| loaded.count_keys(u64::MAX)).map_err(warn).ok()
-    }
-
-    fn compare(&self, loaded: &mut Loaded, predecessor: &Source, earlier_keys: u64) -> Result<(), Failure> {
-        let enough = earlier_keys.div_ceil(MAX_SHRINKAGE);
-        let count = loaded.count_keys(enough)?;
-        if count >= enough {
-            return Ok(());
-        }
-        Err(Failure::bad_input(format!(
-            "nothing was restored: the newest data is that of cluster {}, with {} as of {}, but cluster {} had {} as of {}; choose one with --cluster",
-            self.cluster,
-            keys(count),
-            time::utc(self.at),
-            predecessor.cluster().unwrap_or_default(),
-            keys(earlier_keys),
-            time::utc(predecessor.range().unwrap_or_default().1)
-        )))
     }
 }

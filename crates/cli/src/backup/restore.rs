@@ -42,7 +42,8 @@ fn of_location(
     let Restore { data, time, cluster, .. } = arguments;
     let sources =
         Sources::find(store::open(location)?, time.map_or(Wanted::Latest, Wanted::At), cluster.as_deref())?;
-    let choice = time.map_or_else(|| Choice::latest(&sources), |at| Choice::at(&sources, at))?;
+    let now = Timestamp::from_wall_ms(jiff::Timestamp::now().as_millisecond().try_into().unwrap_or(0));
+    let choice = time.map_or_else(|| Choice::latest(&sources, now), |at| Choice::at(&sources, at))?;
     let restored = choice.load(progress, |mut loaded, progress| {
         Ok((loaded.restore(data, options, progress)?, loaded.origin))
     })?;
@@ -154,7 +155,7 @@ fn report(restored: &Restored, origin: &str, data: &Path, progress: &mut Progres
     }
     if !manifest.users.contains_key(proto::acl::DEFAULT_USER) {
         progress.eprint(format_args!(
-            "{}the backup has no password for the user `default`; add --requirepass-file, or any client can connect",
+            "{}the new cluster has no password for the user `default`; add --requirepass-file, or any client can connect",
             if manifest.users.is_empty() { "" } else { "warning: " }
         ));
     }

@@ -198,7 +198,7 @@ impl<C: Cluster> Archiver<C> {
                 return if fault.kind == Kind::Outage { Ok(()) } else { Err(fault) };
             }
         };
-        for (dir, file) in self.chains.add(&object, entry_bytes) {
+        for (dir, file) in self.chains.add(&object, content.bytes(), entry_bytes) {
             self.uploader.push(dir, file, object.restorable, &content);
         }
         self.last_object = (self.host.now(), object.restorable);
@@ -271,7 +271,8 @@ impl<C: Cluster> Archiver<C> {
         }
         if let Some(fault) = fault.map(|fault| fault.during("cannot store entries")) {
             self.setbacks.failed(Work::Storing, &fault, now)?;
-            self.setbacks.warn(&*self.host, format!("{}; they wait in TMPDIR", fault.why));
+            self.setbacks
+                .warn(&*self.host, format!("{}; they wait in TMPDIR", fault.why.trim_end_matches('.')));
         }
         Ok(())
     }
@@ -311,7 +312,7 @@ impl<C: Cluster> Archiver<C> {
                 Change::Lost(dir) => {
                     self.setbacks.chain_failed(self.host.now());
                     let place = self.store.place(&dir);
-                    format!("warning: files of {place} have disappeared, so its latest times cannot be restored; a new base is needed")
+                    format!("warning: files of {place} have disappeared or changed their size, so its latest times cannot be restored; a new base is needed")
                 }
             });
         }
@@ -330,8 +331,14 @@ impl<C: Cluster> Archiver<C> {
     /// Some entries are not archived.
     pub(super) fn stop(mut self) -> Result<Timestamp, Fault> {
         let began = self.host.now();
+        let earlier = self.reported;
         let wanted = self.read_last_entries(began + LAST_READ_TIMEOUT);
+        let promised = earlier.max(self.reported);
         self.finish(began + STOP_TIMEOUT)?;
+        // The last inspection has found a loss, and the nodes would keep the time that is gone.
+        if self.reported < promised && self.cluster.pause(self.reported).is_ok() {
+            self.cluster.leave();
+        }
         let why = match self.reported {
             _ if !self.has_archived => {
                 "stopped before a base was complete, so this run has archived nothing".to_owned()

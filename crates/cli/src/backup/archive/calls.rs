@@ -12,7 +12,7 @@ use console::connect::{self, Member, Retry};
 use console::terminal::exit::{Exit, Failure};
 use proto::archive::LogReply;
 use proto::status::Status;
-use quartet_client::Reply;
+use quartet_client::{Error, ErrorKind, Reply};
 use server::backup::archive::log_reply;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
@@ -37,9 +37,12 @@ type Ended<T> = (Member, T, Result<LogReply, String>);
 /// The members of a cluster, and the calls in progress.
 pub(super) struct Calls<T> {
     access: Access,
-    cluster: String,
+    /// The status with which the members were last listed.
+    view: Status,
     idle: Vec<Member>,
     busy: BTreeSet<u64>,
+    /// The members that were busy during a listing, and so may have an old address or login.
+    outdated: BTreeSet<u64>,
     ended: (SyncSender<Ended<T>>, Receiver<Ended<T>>),
     listed: Instant,
     /// By node: when its last call has failed, and why.
@@ -71,7 +74,12 @@ pub(super) fn status_fault(failure: Failure) -> Fault {
 /// The error of a call is a rejection if the node does not accept the archiver's user.
 fn reply_fault(why: String) -> Fault {
     let is_denied = why.split([' ', ':']).any(|word| ["NOAUTH", "WRONGPASS", "NOPERM"].contains(&word));
-    Fault::new(if is_denied { Kind::Rejection } else { Kind::Outage }, why)
+    if !is_denied {
+        return Fault::new(Kind::Outage, why);
+    }
+    // It gets the same advice as a rejection by a node in `--at`.
+    let explained = Failure::from(Error::new(ErrorKind::Invalid, why));
+    Fault::new(Kind::Rejection, explained.message.unwrap_or_default())
 }
 
 fn call(member: &mut Member, numbers: &[u64]) -> Result<LogReply, String> {
@@ -96,8 +104,9 @@ impl<T: Clone + Send + 'static> Calls<T> {
             // A long deadline is for the start. Later it would hold up the uploads and a stop.
             access: Access { deadline: access.deadline.min(MEMBERS_INTERVAL), ..access.clone() },
             idle: Member::all_up(access, &view)?,
-            cluster: view.cluster,
+            view,
             busy: BTreeSet::new(),
+            outdated: BTreeSet::new(),
             ended: sync_channel(0),
             listed: Instant::now(),
             failures: BTreeMap::new(),
@@ -106,7 +115,12 @@ impl<T: Clone + Send + 'static> Calls<T> {
     }
 
     pub(super) fn cluster(&self) -> &str {
-        &self.cluster
+        &self.view.cluster
+    }
+
+    /// The cluster as of the last listing of its members.
+    pub(super) fn view(&self) -> &Status {
+        &self.view
     }
 
     pub(super) fn access(&self) -> &Access {
@@ -165,6 +179,9 @@ impl<T: Clone + Send + 'static> Calls<T> {
                 }
                 Err(why) => drop(self.failures.insert(node, (Instant::now(), why))),
             }
+            if self.outdated.remove(&node) {
+                self.update_member(node);
+            }
         }
     }
 
@@ -181,26 +198,95 @@ impl<T: Clone + Send + 'static> Calls<T> {
         if self.listed.elapsed() < MEMBERS_INTERVAL {
             return;
         }
-        if self.fault().is_some_and(|fault| fault.kind == Kind::Rejection) {
+        let is_rejected = self.fault().is_some_and(|fault| fault.kind == Kind::Rejection);
+        if is_rejected {
             self.access.forget_password();
         }
         let mut answering = self.idle.iter_mut().filter(|member| !self.failures.contains_key(&member.id));
         let view = answering.find_map(|member| member.view(BRIEF_TIMEOUT).ok());
-        let view = view.map_or_else(|| view_of(&self.access, &self.cluster), Ok);
+        let view = view.map_or_else(|| view_of(&self.access, self.cluster()), Ok);
         self.listed = Instant::now();
-        self.listing_fault = view.map(|view| self.update_members(&view)).err();
+        self.listing_fault = view.map(|view| self.view = view).err();
+        // The known members need the new login even while the nodes in `--at` are down.
+        if self.listing_fault.is_none() || is_rejected {
+            self.update_members();
+        }
     }
 
-    fn update_members(&mut self, view: &Status) {
+    fn update_members(&mut self) {
+        let view = &self.view;
         let is_member = |id: u64| view.nodes.iter().any(|node| node.id == id);
         self.failures.retain(|id, _| is_member(*id));
         self.idle.retain(|member| is_member(member.id));
-        for node in view.nodes.iter().filter(|node| node.state == "up" && !self.busy.contains(&node.id)) {
-            // A node that has failed may have a new address.
-            self.idle.retain(|member| member.id != node.id || !self.failures.contains_key(&node.id));
-            if self.idle.iter().all(|member| member.id != node.id) {
-                self.idle.extend(Member::new(&self.access, view, node).ok());
-            }
+        self.outdated.clone_from(&self.busy);
+        let idle: Vec<u64> =
+            view.nodes.iter().map(|node| node.id).filter(|id| !self.busy.contains(id)).collect();
+        idle.into_iter().for_each(|id| self.update_member(id));
+    }
+
+    /// Adds a member that is up and has no call in progress. One that has failed is replaced,
+    /// because its address or the login may have changed.
+    fn update_member(&mut self, id: u64) {
+        let Some(node) = self.view.nodes.iter().find(|node| node.id == id && node.state == "up") else {
+            return;
+        };
+        self.idle.retain(|member| member.id != id || !self.failures.contains_key(&id));
+        if self.idle.iter().all(|member| member.id != id) {
+            self.idle.extend(Member::new(&self.access, &self.view, node).ok());
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use clap::{Args, FromArgMatches};
+    use std::net::TcpListener;
+
+    /// A cluster whose only node has this address.
+    fn view_with(address: &str) -> Status {
+        let node = serde_json::json!({
+            "id": 1, "resp": address, "http": "", "peer": "", "state": "up", "hears": [], "leads": 0,
+        });
+        Status { nodes: vec![serde_json::from_value(node).unwrap()], ..Status::default() }
+    }
+
+    #[test]
+    fn a_member_that_is_busy_during_a_listing_is_updated_when_its_call_fails() {
+        let listeners = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
+        let [old, new] = listeners.each_ref().map(|it| it.local_addr().unwrap().to_string());
+        let matches =
+            Access::augment_args(clap::Command::new("test")).get_matches_from(["test", "--at", &old]);
+        let mut calls = Calls {
+            access: Access::from_arg_matches(&matches).unwrap(),
+            view: view_with(&old),
+            idle: Vec::new(),
+            busy: BTreeSet::new(),
+            outdated: BTreeSet::new(),
+            ended: sync_channel(0),
+            listed: Instant::now(),
+            failures: [(1, (Instant::now() - PAUSE, String::new()))].into(),
+            listing_fault: None,
+        };
+        calls.update_members();
+        calls.round(&(), |_| Vec::new());
+        assert!(calls.busy.contains(&1));
+        calls.view = view_with(&new);
+        calls.update_members();
+        for listener in listeners {
+            std::thread::spawn(move || listener.incoming().for_each(drop));
+        }
+        let end = Instant::now() + Duration::from_secs(60);
+        while !calls.fault().unwrap().why.contains(&new) {
+            assert!(Instant::now() < end, "the new address is never called");
+            calls.round(&(), |_| Vec::new());
+            std::thread::sleep(Duration::from_millis(10));
+        }
+    }
+
+    #[test]
+    fn a_member_that_rejects_the_password_gets_the_usual_advice() {
+        let fault = reply_fault("node 1: h:1: WRONGPASS invalid username-password pair".to_owned());
+        assert!(fault.kind == Kind::Rejection && fault.why.starts_with("wrong password"), "{fault:?}");
     }
 }

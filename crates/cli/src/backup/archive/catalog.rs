@@ -7,7 +7,7 @@
 //! answer that must be complete comes from the names of all files.
 
 use super::chain::{Chain, ChainFiles};
-use super::clock_notes::ClockNote;
+use super::clock_notes::{ClockNote, is_in_future};
 use super::names;
 use crate::backup::fault::Fault;
 use crate::backup::prefetch::{self, Prefetch};
@@ -61,6 +61,11 @@ impl Catalog {
         &self.chains
     }
 
+    /// The name of the newest chain, which begins with its time.
+    pub(in crate::backup) fn last_name(&self) -> Option<&str> {
+        self.chains.last()?.rsplit('/').nth(1)
+    }
+
     /// Those that began by this time.
     pub(super) fn begun_by(&self, at: Timestamp) -> &[String] {
         let last = names::chain(&self.cluster, at, u32::MAX);
@@ -69,6 +74,19 @@ impl Catalog {
 
     pub(in crate::backup) fn clock_notes(&self) -> &[ClockNote] {
         &self.clock_notes
+    }
+
+    /// What a correct clock showed at this cluster time, as far as the notes tell. `now` is the
+    /// time of this machine.
+    ///
+    /// A note may also mean that the archiver's clock was behind. So it counts only if the
+    /// cluster's time is in the future, or if the cluster already had a chain at the corrected
+    /// time.
+    pub(in crate::backup) fn clock_time(&self, at: Timestamp, now: Timestamp) -> Timestamp {
+        let Some(note) = ClockNote::last_by(&self.clock_notes, at) else { return at };
+        let corrected = Timestamp::from_wall_ms(at.wall_ms().saturating_sub(note.ahead_ms()));
+        let is_plausible = !note.has_expired(at) && !self.begun_by(corrected).is_empty();
+        if is_plausible || is_in_future(at, now) { corrected } else { at }
     }
 
     pub(super) fn chain(&self, dir: &str) -> Result<Chain, Fault> {
@@ -115,9 +133,15 @@ impl Catalog {
     }
 
     /// The last time of the newest chain that can be restored, unless many later ones cannot.
-    pub(super) fn recent_time(&self) -> Result<Option<Timestamp>, Fault> {
+    /// `damaged` has the chains that are known to end early, with their last times.
+    pub(super) fn recent_time(
+        &self,
+        damaged: &BTreeMap<String, Timestamp>,
+    ) -> Result<Option<Timestamp>, Fault> {
         for dir in self.chains.iter().rev().take(AROUND) {
-            if let Some((_, end)) = self.chain(dir)?.range() {
+            let Some((start, end)) = self.chain(dir)?.range() else { continue };
+            let end = damaged.get(dir).map_or(end, |last| end.min(*last));
+            if start <= end {
                 return Ok(Some(end));
             }
         }

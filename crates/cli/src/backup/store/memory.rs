@@ -1,6 +1,6 @@
 //! A location in memory, for tests. It can fail, and be full.
 
-use super::{Fetched, Store};
+use super::{Entry, Fetched, Store};
 use crate::backup::fault::{Fault, Kind};
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -14,6 +14,8 @@ pub(in crate::backup) struct State {
     pub(in crate::backup) write_fault: Option<Kind>,
     pub(in crate::backup) list_fault: Option<Kind>,
     pub(in crate::backup) capacity_bytes: Option<usize>,
+    /// A file that cannot be removed.
+    pub(in crate::backup) locked: Option<String>,
 }
 
 impl State {
@@ -44,17 +46,18 @@ impl Store for MemoryStore {
         name.to_owned()
     }
 
-    fn children(&self, dir: &str) -> Result<Vec<String>, Fault> {
+    fn entries(&self, dir: &str) -> Result<Vec<Entry>, Fault> {
         let state = self.request(|state| state.list_fault)?;
-        let mut names: Vec<String> = Vec::new();
+        let mut entries = Vec::new();
         let mut from = dir.to_owned();
         while let Some(rest) = state.files.range(from..).next().and_then(|(name, _)| name.strip_prefix(dir)) {
             let child = rest.split_once('/').map_or(rest, |(child, _)| child);
             // The zero is the character after the slash.
             from = format!("{dir}{child}{}", if child == rest { '\0' } else { '0' });
-            names.push(child.to_owned());
+            let bytes = state.files.get(&format!("{dir}{child}")).map(|content| content.len() as u64);
+            entries.push(Entry { name: child.to_owned(), bytes });
         }
-        Ok(names)
+        Ok(entries)
     }
 
     fn read(&self, name: &str) -> Result<Option<Vec<u8>>, Fault> {
@@ -80,7 +83,11 @@ impl Store for MemoryStore {
     }
 
     fn remove(&self, name: &str) -> Result<(), Fault> {
-        self.request(|state| state.write_fault)?.files.remove(name);
+        let mut state = self.request(|state| state.write_fault)?;
+        if state.locked.as_deref() == Some(name) {
+            return Err(Fault::new(Kind::Rejection, format!("{name} is locked")));
+        }
+        state.files.remove(name);
         Ok(())
     }
 }

@@ -5,7 +5,6 @@ use super::world::{DAY, HOUR, MINUTE, SECOND, World};
 use crate::backup::choice::Choice;
 use crate::backup::fault::Kind;
 use crate::backup::sources::Wanted;
-use console::terminal::progress::Progress;
 use metadata::archive::Expectation;
 use proto::hlc::Timestamp;
 use std::time::Duration;
@@ -29,6 +28,25 @@ fn pause(world: &mut World, span: Duration) -> Timestamp {
     world.skip(span);
     world.is_supervised = true;
     last
+}
+
+/// One of each kind of file in a chain, by a part of its name.
+const FILES: [&str; 3] = ["snapshot-", "base.json", "entries-00000001-"];
+
+/// Keeps so many halves of the newest file that has this part in its name.
+fn truncate(world: &World, part: &str, halves: usize) {
+    let mut store = world.store.state();
+    let (_, content) = store.files.iter_mut().rfind(|(name, _)| name.contains(part)).unwrap();
+    content.truncate(content.len() * halves / 2);
+}
+
+/// Archives a new cluster with so many keys for a while, and returns the keys that it has then.
+fn archive_another(world: &mut World, cluster: &str, keys: u64) -> u64 {
+    *world.node() = Node::new(cluster.to_owned(), world.true_ms());
+    (0..keys).for_each(|_| world.node().write());
+    world.run(2 * MINUTE);
+    world.stop().unwrap();
+    world.node().writes.len() as u64
 }
 
 #[test]
@@ -79,10 +97,53 @@ fn an_emptied_location_gets_a_new_base_and_keeps_no_useless_objects() {
 }
 
 #[test]
+fn a_truncated_file_is_not_reported_as_restorable_and_gets_a_new_base() {
+    for (file, halves) in FILES.into_iter().flat_map(|file| [(file, 0), (file, 1)]) {
+        let mut world = archiving(None);
+        truncate(&world, file, halves);
+        world.store.state().capacity_bytes = Some(0);
+        world.run(3 * MINUTE);
+        assert_eq!((world.node().reported(), world.printed("changed their size")), (None, 1), "{file}");
+        world.store.state().capacity_bytes = None;
+        world.run(6 * MINUTE);
+        world.check_reported().unwrap();
+    }
+}
+
+#[test]
+fn a_listing_finds_an_empty_file() {
+    for file in FILES {
+        let mut world = archiving(None);
+        world.stop().unwrap();
+        truncate(&world, file, 0);
+        let sources = world.sources(Wanted::All, None).unwrap();
+        assert_eq!((sources.ranges().len(), sources.problems().len()), (0, 1), "{file}");
+    }
+}
+
+#[test]
+fn a_truncated_chain_does_not_count_as_the_last_state_before_the_cutoff() {
+    for (file, halves) in FILES.into_iter().flat_map(|file| [(file, 0), (file, 1)]) {
+        let mut world = archiving(None);
+        let [older, last] = [(); 2].map(|()| {
+            let end = pause(&mut world, HOUR);
+            world.run(2 * MINUTE);
+            end
+        });
+        pause(&mut world, 2 * HOUR);
+        truncate(&world, file, halves);
+        world.keep_for = Some(HOUR);
+        world.run(2 * MINUTE);
+        assert_eq!([older, last].map(|at| world.keys_at("cluster-0", at).is_ok()), [false, true], "{file}");
+    }
+}
+
+#[test]
 fn a_lost_archive_is_not_reported_and_fails_the_stop() {
     let mut world = archiving(None);
     world.store.state().files.clear();
     assert!(world.stop().unwrap_err().why.contains("no time that can be restored"));
+    assert_eq!(world.node().reported(), None);
 
     let mut world = archiving(None);
     world.store.state().files.clear();
@@ -136,6 +197,21 @@ fn retention_keeps_the_history_of_the_period_and_no_more() {
 }
 
 #[test]
+fn a_chain_that_cannot_be_removed_does_not_keep_the_others() {
+    let mut world = archiving(None);
+    let first = world.store.state().files.keys().next().cloned();
+    world.store.state().locked = first;
+    for _ in 0..2 {
+        pause(&mut world, HOUR);
+        world.run(2 * MINUTE);
+    }
+    pause(&mut world, 2 * HOUR);
+    world.keep_for = Some(HOUR);
+    world.run(2 * MINUTE);
+    assert_eq!((world.printed("is locked"), world.printed("which is not needed")), (1, 1));
+}
+
+#[test]
 fn clocks_that_jump_ahead_remove_no_history() {
     let mut world = archiving(Some(7 * DAY));
     let (first, _) = world.check_reported().unwrap();
@@ -183,11 +259,44 @@ fn while_the_time_is_ahead_the_archiver_doctor_and_a_restore_warn() {
         "{:?}",
         remarks(by_clock)
     );
+    let before_jump = Timestamp::from_wall_ms(by_clock.wall_ms() - 25_000);
+    assert_eq!([before_jump, by_clock].map(|at| remarks(at)[0].contains("already existed")), [true, false]);
 
     world.kill();
     world.is_supervised = false;
     world.run(4 * MINUTE);
     assert!(world.doctor_finds("archive_behind"));
+}
+
+#[test]
+fn a_successor_is_newer_than_a_cluster_whose_time_was_ahead() {
+    for is_ahead_from_its_start in [false, true] {
+        let mut world = if is_ahead_from_its_start { World::new(1, None) } else { archiving(None) };
+        world.node_ahead_ms = 3 * 3_600_000;
+        world.run(MINUTE);
+        world.node_ahead_ms = 0;
+        world.run(MINUTE);
+        world.stop().unwrap();
+        assert!(world.restore_latest(None).unwrap().1.contains("is in the future"));
+
+        let keys = archive_another(&mut world, "successor", 200);
+        let (restored, remarks) = world.restore_latest(None).unwrap();
+        assert!(restored == keys && remarks.contains("cluster cluster-0 has data as of"), "{remarks}");
+        if !is_ahead_from_its_start {
+            world.is_supervised = false;
+            world.skip(DAY);
+            assert_eq!(world.restore_latest(None).unwrap().0, keys);
+        }
+    }
+}
+
+#[test]
+fn a_successor_is_the_newest_although_the_clock_of_its_archiver_was_behind() {
+    let mut world = archiving(None);
+    world.stop().unwrap();
+    world.host.machine().ahead_ms = -3 * 3_600_000;
+    let keys = archive_another(&mut world, "successor", 200);
+    assert_eq!((world.restore_latest(None).unwrap().0, world.printed("ahead of this machine's")), (keys, 1));
 }
 
 #[test]
@@ -197,10 +306,7 @@ fn a_successor_is_restored_unless_it_has_under_a_tenth_of_the_keys() {
     world.stop().unwrap();
     let earlier = world.node().writes.len() as u64;
     *world.node() = Node::new("successor".to_owned(), world.true_ms());
-    let restored = |world: &World, cluster| {
-        let sources = world.sources(Wanted::Latest, cluster)?;
-        Choice::latest(&sources)?.load(&mut Progress::new(false), |mut loaded, _| loaded.count_keys(u64::MAX))
-    };
+    let restored = |world: &World, cluster| world.restore_latest(cluster).map(|(keys, _)| keys);
     world.run(MINUTE);
     let why = restored(&world, None).unwrap_err().message.unwrap();
     assert!(
@@ -216,6 +322,34 @@ fn a_successor_is_restored_unless_it_has_under_a_tenth_of_the_keys() {
     }
     world.stop().unwrap();
     assert_eq!(restored(&world, None).unwrap(), earlier.div_ceil(10));
+}
+
+#[test]
+fn a_predecessor_that_looks_empty_does_not_count() {
+    let mut world = World::new(1, None);
+    let full = archive_another(&mut world, "full", 200);
+    for cluster in ["empty-1", "empty-2", "empty-3"] {
+        archive_another(&mut world, cluster, 1);
+        let why = world.restore_latest(None).unwrap_err().message.unwrap();
+        assert!(why.contains(cluster) && why.contains(&format!("cluster full had {full} keys")), "{why}");
+    }
+    // Each of these has over a tenth of the keys of the last one that counts.
+    for (cluster, keys) in [("smaller", 40), ("smallest", 6)] {
+        let keys = archive_another(&mut world, cluster, keys);
+        assert_eq!(world.restore_latest(None).unwrap().0, keys);
+    }
+}
+
+#[test]
+fn clusters_are_listed_by_time() {
+    let mut world = World::new(1, None);
+    let clusters = ["b", "c", "a"];
+    for cluster in clusters {
+        archive_another(&mut world, cluster, 1);
+    }
+    let sources = world.sources(Wanted::All, None).unwrap();
+    assert!(sources.ranges().iter().map(|(cluster, ..)| *cluster).eq(clusters));
+    assert!(sources.chains().map(|chain| chain.cluster()).eq(clusters));
 }
 
 #[test]
