@@ -154,8 +154,8 @@ impl<'a> Writer<'a> {
         result
     }
 
-    /// Reports that the write is about to remove `count` members which it does not name. `members` is
-    /// called only if the report lists them.
+    /// Reports that the write is about to remove `count` members which it does not name. `members`
+    /// is called only if the report lists them.
     pub(crate) fn note_removed(&mut self, count: usize, members: impl FnOnce(&ShardState) -> Vec<Bytes>) {
         let members = self.report.lists_members(count).then(|| members(self.state));
         self.report.note_removed(members);

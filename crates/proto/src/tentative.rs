@@ -294,8 +294,8 @@ impl Operation {
         self.renewal().is_some()
     }
 
-    /// The deadline of its last command that has one, if none has taken effect at its origin. In the
-    /// log it may.
+    /// The deadline of its last command that has one, if none has taken effect at its origin. In
+    /// the log it may.
     pub fn unforeseen_deadline_ms(&self) -> Option<u64> {
         self.writes().rev().filter(|_| self.renewal() == Some(Renewal::None)).find_map(Write::deadline_ms)
     }

@@ -47,7 +47,8 @@ impl Versions {
     /// The first version in which nodes report the state of their disks and CPUs to each other.
     pub const HEALTH_REPORTS: u8 = 16;
 
-    /// The first version in which weak writes are logged as they were sent, and compete part by part.
+    /// The first version in which weak writes are logged as they were sent, and compete part by
+    /// part.
     pub const PARTS: u8 = 16;
 
     // Every peer supports the remaining versions. Logs may have entries from before them, and those

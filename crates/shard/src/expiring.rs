@@ -144,7 +144,8 @@ impl ShardMachine {
             if let Some(touched) = &mut self.touched {
                 touched.expired.push(key.clone());
             }
-            let (past, had_expiry) = (item.past, item.expires_at_ms().is_some());
+            let past = item.past;
+            let had_expiry = item.expires_at_ms().is_some();
             evicted.push(Expired { key: key.to_vec(), version: *version, at, past, had_expiry, item: None });
         }
         self.tally.evicted_keys += evicted.len() as u64;

@@ -72,8 +72,8 @@ fn logs_of_protocol_15_give_the_results_and_states_of_their_release() {
     replay("logs-15", &["collections", "documents", "mixing", "offline", "rivals", "upgrade"]);
 }
 
-/// Each file has the entries of one shard of a simulated cluster under faults, each after its length
-/// as a `u32`.
+/// Each file has the entries of one shard of a simulated cluster under faults, each after its
+/// length as a `u32`.
 fn replay(directory: &str, names: &[&str]) {
     let mut lines = Vec::new();
     for name in names {

@@ -37,8 +37,8 @@ fn a_planted_bug_in_each_rule_is_caught() {
 
 #[test]
 fn every_write_in_the_command_table_has_a_template() {
-    // Each blocking command applies the operation of its plain form, and WITH, RESTORE and scripts those of
-    // other commands. The worlds have one database, and stories cover flushes.
+    // Each blocking command applies the operation of its plain form, and WITH, RESTORE and scripts
+    // those of other commands. The worlds have one database, and stories cover flushes.
     let elsewhere = "with bsetnx blpop brpop blmove blmpop brpoplpush bzpopmin bzpopmax bzmpop restore move flushall flushdb";
     let templates = FAMILIES
         .iter()

@@ -9,8 +9,8 @@
 //!
 //! Such a client must need only a quorum. A write that this node itself holds needs no more than
 //! that, so a request never passes one of its keys. Any other wait ends after half of the request's
-//! time. It does not begin if the origin is unreachable, or if an earlier wait for it has failed and
-//! that write is still unresolved. `events` connects all this to the coordinator.
+//! time. It does not begin if the origin is unreachable, or if an earlier wait for it has failed
+//! and that write is still unresolved. `events` connects all this to the coordinator.
 //!
 //! Invariant: without weak writes, every table here is empty.
 
@@ -174,8 +174,9 @@ impl Precedence {
         found.iter_mut().for_each(|(_, dot)| dot.number = dot.number.min(horizon.dots.of(dot.origin)));
     }
 
-    /// Returns why and until when a request still waits for the writes that were looked up, if it does.
-    /// Its ladder step ends at `until`. A request that can step down to a weak level `never_passes`.
+    /// Returns why and until when a request still waits for the writes that were looked up, if it
+    /// does. Its ladder step ends at `until`. A request that can step down to a weak level
+    /// `never_passes`.
     pub(super) fn await_writes(
         &mut self,
         wait: &mut UnaskedWait,

@@ -91,8 +91,8 @@ impl Write {
         }
     }
 
-    /// Whether an origin of protocol 15 replaces this write by its result on the value that it sees:
-    /// a plain change of the expiry, a removal of named members, or nothing.
+    /// Whether an origin of protocol 15 replaces this write by its result on the value that it
+    /// sees: a plain change of the expiry, a removal of named members, or nothing.
     pub fn is_decided_by_origin(&self) -> bool {
         self.is_expire_nx()
             || matches!(

@@ -119,8 +119,8 @@ fn after_string(mut text: &[u8]) -> &[u8] {
 }
 
 impl JsonEdit {
-    /// Whether it is `JSON.SET … NX` of the root or a top-level member, with an empty value. With any
-    /// other value, `NX` could pass for a lock.
+    /// Whether it is `JSON.SET … NX` of the root or a top-level member, with an empty value. With
+    /// any other value, `NX` could pass for a lock.
     pub fn is_empty_start(&self) -> bool {
         matches!(&self.change, JsonChange::Set(value, Presence::Absent) if is_empty_value(value))
             && (self.path.is_root() || self.path.member().is_some() && self.path.segments().len() == 1)

@@ -70,7 +70,8 @@ impl Contest<'_> {
         self.state.get(self.key).filter(|item| item.expires_at_ms().is_none_or(|at| at > self.now_ms()))
     }
 
-    /// The time up to which deadlines have passed. The released rules ignore a migration, which holds it.
+    /// The time up to which deadlines have passed. The released rules ignore a migration, which
+    /// holds it.
     pub(super) fn now_ms(&self) -> u64 {
         let at = self.place.at();
         if self.operation.has_parts() { self.state.expired_by_ms(at) } else { at.wall_ms() }

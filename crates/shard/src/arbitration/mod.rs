@@ -19,9 +19,9 @@
 //! `resolving` checks a write's order and request ID, and `retries` links the attempts of one
 //! request. `parts` has the rules, and `released` those for the writes of earlier protocols. Both
 //! build on `contest` (what a write follows), `copies` (expired values), `resolver` and `strong`.
-//! `key_view` and `overlay` apply the same rules to unresolved writes on a copy, and `kept_value` to
-//! a value that may have to be restored. `watched` remembers dropped histories for `WATCH`, outside
-//! the replicated state.
+//! `key_view` and `overlay` apply the same rules to unresolved writes on a copy, and `kept_value`
+//! to a value that may have to be restored. `watched` remembers dropped histories for `WATCH`,
+//! outside the replicated state.
 //!
 //! One approximation is conservative: a compacted write of another origin counts as newer than any
 //! other write of its key or element.

@@ -133,8 +133,8 @@ fn replaces(write: &Write) -> bool {
     write.replaces_value() || matches!(write, Write::String(StringWrite::GetDel { .. }))
 }
 
-/// Whether it is an `EXPIRE NX` that finds no permanent value in the log, or an expiry that found no
-/// key at its origin and has ignored a later one.
+/// Whether it is an `EXPIRE NX` that finds no permanent value in the log, or an expiry that found
+/// no key at its origin and has ignored a later one.
 fn is_unmet(operation: &Operation, change: &Change) -> bool {
     let is_stray = operation.found().is_none() && change.before == change.after;
     let is_alone = operation.writes().all(Write::changes_only_expiry);
@@ -145,8 +145,8 @@ fn is_unmet_condition(write: &Write, change: &Change) -> bool {
     write.is_expire_nx() && change.before.as_ref().is_none_or(|it| it.expires_at_ms.is_some())
 }
 
-/// Whether a write asks for this expiry. Its lifetime differs from its own deadline if its origin has
-/// found no key, or if a later `EXPIRE NX` has moved it.
+/// Whether a write asks for this expiry. Its lifetime differs from its own deadline if its origin
+/// has found no key, or if a later `EXPIRE NX` has moved it.
 fn asks_for(operation: &Operation, expires_at_ms: Option<u64>) -> bool {
     let lifetime = operation.lifetime().unwrap_or_default();
     let own = operation.writes().last().filter(|_| operation.has_parts() && lifetime.renewed_by.is_none());
@@ -303,7 +303,8 @@ impl Key {
                     operation.seen < self.deleted && self.deleted <= follows(operation, *at);
                 let is_newer =
                     |(time, _): &&(Timestamp, _)| *time >= operation.time && operation.replaces_value();
-                // A later EXPIRE NX extends the lifetime of a SET, and then gives the value its expiry itself.
+                // A later EXPIRE NX extends the lifetime of a SET, and then gives the value its
+                // expiry itself.
                 let is_permanent = follows_deletion
                     || operation.replaces_value()
                         && lifetime.renewed_by.is_none()

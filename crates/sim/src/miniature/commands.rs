@@ -1,8 +1,8 @@
 //! Random commands, with a template for every write in the command table.
 //!
-//! In a template, `K` is the key and `J` a second one, `@` is an element, `#` a number, `TTL` a time
-//! to live in milliseconds, and `AT` the same as a deadline. `a|b` is one of those words, or none
-//! if it is `_`.
+//! In a template, `K` is the key and `J` a second one, `@` is an element, `#` a number, `TTL` a
+//! time to live in milliseconds, and `AT` the same as a deadline. `a|b` is one of those words, or
+//! none if it is `_`.
 
 use crate::clients::call::words;
 use crate::world::random::Random;

@@ -1,5 +1,5 @@
-//! Random programs, each judged by what its user expects. The judgements use only one plain server
-//! and the schedule, so they also find a flaw that the product and the oracle share.
+//! Random programs, each checked against what its user expects. The checks use only one plain
+//! server and the schedule, so they also find a flaw that the product and the oracle share.
 
 use super::commands::{FAMILIES, NAMES};
 use super::partition::{
@@ -26,7 +26,7 @@ pub(super) const PROGRAMS: [(&str, Program); 15] = [
     ("no key ends up permanent if its creators give it an expiry", expires),
     ("a cart that two sides empty between them still expires", emptied),
     ("no renewal undoes a logout", logout),
-    ("a value that is written anew keeps its expiry", again),
+    ("a value that is written again keeps its expiry", again),
     ("a hit does not count in a later window", window),
     ("an expiry that found no key does not end a later one", miss),
     ("a value that an isolated node renews has all its additions", renewed),
@@ -96,7 +96,10 @@ fn in_turn(run: &mut Run) -> Result<(), &'static str> {
     run.family = *run.random.pick(ALL_TYPES);
     let is_one_node = run.random.chance(7, 10);
     run.lifetimes = run.random.pick(&[vec![LONG], vec![15, 40, LONG]]).clone();
-    let (mut item, mut node, mut has_lagged, mut earliest_ms) = (None, 0, false, u64::MAX);
+    let mut item = None;
+    let mut node = 0;
+    let mut has_lagged = false;
+    let mut earliest_ms = u64::MAX;
     for _ in 0..run.random.between(2, 9) {
         if is_one_node {
             run.world.is_cut_off[0] ^= run.random.chance(1, 5);
@@ -126,7 +129,8 @@ fn in_turn(run: &mut Run) -> Result<(), &'static str> {
         require(is_shown, "a read after the write differs")?;
     }
     let result = run.world.settle([0, 1, 2]);
-    // A write whose node lagged behind an expiry that has since passed uses the lifetime that it saw.
+    // A write whose node lagged behind an expiry that has since passed uses the lifetime that it
+    // saw.
     let is_excused = has_lagged && earliest_ms <= run.world.now_ms;
     require(is_excused || result == seen_at(item, run.world.now_ms), "the value differs")
 }
@@ -144,7 +148,7 @@ fn uncontested(run: &mut Run) -> Result<(), &'static str> {
     }
     let result = run.heal(20);
     if run.world.records().1 > 0 {
-        return Ok(()); // `atomic` judges a transaction that was skipped
+        return Ok(()); // `atomic` checks a transaction that was skipped
     }
     let [(theirs, they_emptied), (ours, we_emptied)] = [0, 2].map(|node| run.touched(node));
     for (node, others) in [(2, &theirs), (0, &ours)] {
@@ -295,7 +299,8 @@ fn strong_stays(run: &mut Run) -> Result<(), &'static str> {
     let may_end_later = |(node, time, lines): &(usize, u64, Vec<String>)| {
         *node == 2 && time + 11 * TICK_MS > strong_ms && lines.iter().any(is_short)
     };
-    let (before, after) = (run.base(), run.redis(&[0]));
+    let before = run.base();
+    let after = run.redis(&[0]);
     let written: BTreeSet<&[u8]> = names(&before)
         .chain(names(&after))
         .map(|name| &name[..])
@@ -344,7 +349,8 @@ fn expires(run: &mut Run) -> Result<(), &'static str> {
 
 fn emptied(run: &mut Run) -> Result<(), &'static str> {
     run.begin(&[HASH], &[Some(LONG)], false);
-    let (first, is_strong) = (run.fill("HDEL K old a"), run.random.chance(1, 2));
+    let first = run.fill("HDEL K old a");
+    let is_strong = run.random.chance(1, 2);
     run.send(0, vec![first], is_strong);
     let lines = ["HDEL K b", "HSET|HINCRBY K @ #"].map(|template| run.fill(template));
     let size = *run.random.pick(&[1, 2]);
@@ -373,7 +379,8 @@ fn logout(run: &mut Run) -> Result<(), &'static str> {
 /// Whatever others have renewed.
 fn again(run: &mut Run) -> Result<(), &'static str> {
     run.begin(&[STRING, HASH, LIST], ANY_LIFETIME, false);
-    let (renewal, is_strong) = (run.fill("PEXPIRE K TTL"), run.random.chance(1, 2));
+    let renewal = run.fill("PEXPIRE K TTL");
+    let is_strong = run.random.chance(1, 2);
     run.send(0, vec![renewal], is_strong);
     for template in ["DEL K", FAMILIES[run.family].0, "EXPIRE K 90"] {
         let line = run.fill(template);
@@ -389,8 +396,8 @@ fn window(run: &mut Run) -> Result<(), &'static str> {
     let first = ["INCRBY K 1", "PEXPIRE K 1000 NX"].map(|template| run.fill(template));
     run.send(2, first.into(), false);
     run.world.tick(20);
-    let (second, node) =
-        (["INCRBY K 100", "PEXPIRE K TTL NX"].map(|template| run.fill(template)), run.random.index(2));
+    let second = ["INCRBY K 100", "PEXPIRE K TTL NX"].map(|template| run.fill(template));
+    let node = run.random.index(2);
     run.send(node, second.into(), false);
     require(run.heal(20).and_then(|value| value.whole).as_deref() == Some("100"), "the hit has counted")
 }
@@ -401,7 +408,8 @@ fn miss(run: &mut Run) -> Result<(), &'static str> {
     run.lifetimes = vec![10, LONG];
     let expiry = run.command(false, |line| is_among(line, EXPIRIES) && !is_among(line, "PEXPIRE 0"));
     run.send(2, expiry, false);
-    let (creation, is_strong) = (run.fill(FAMILIES[run.family].0), run.random.chance(1, 2));
+    let creation = run.fill(FAMILIES[run.family].0);
+    let is_strong = run.random.chance(1, 2);
     run.send(0, vec![creation], is_strong);
     require(run.heal(20) == run.redis(&[]), "the key differs")
 }

@@ -1,7 +1,8 @@
 //! Miniature worlds: one key, three replicas and one log, without a network or disks.
 //!
-//! They try the rule for weak writes on every command, thousands of times a second. The oracle checks
-//! each entry and each overlay (`checkers::oracle`), and each program checks what its user expects.
+//! They try the rule for weak writes on every command, thousands of times a second. The oracle
+//! checks each entry and each overlay (`checkers::oracle`), and each program checks what its user
+//! expects.
 
 pub mod commands;
 mod expectations;
@@ -12,18 +13,18 @@ use crate::world::random::Random;
 use expectations::PROGRAMS;
 use instruments::Planted;
 use partition::Run;
-use world::World;
+use world::Miniature;
 
-/// Runs the world of a seed. A third of them have arbitrary commands, and the others take turns with
-/// the programs that expect more.
+/// Runs the world of a seed. A third of them have arbitrary commands, and the others take turns
+/// with the programs that expect more.
 ///
 /// # Errors
 /// What is wrong, and what had happened.
 pub fn run(seed: u64, planted: Planted) -> Result<(), String> {
     let number = if seed.is_multiple_of(3) { 0 } else { (seed / 3) as usize % PROGRAMS.len() };
     let (expectation, program) = PROGRAMS[number];
-    let mut run = Run::new(World::new(planted), Random::new(seed));
-    let judged = program(&mut run).map_err(|why| format!("{expectation}: {why}"));
-    let World { difference, story, .. } = run.world;
-    difference.map_or(judged, Err).map_err(|why| format!("seed {seed}: {why}\n  {}", story.join("\n  ")))
+    let mut run = Run::new(Miniature::new(planted), Random::new(seed));
+    let checked = program(&mut run).map_err(|why| format!("{expectation}: {why}"));
+    let Miniature { difference, story, .. } = run.world;
+    difference.map_or(checked, Err).map_err(|why| format!("seed {seed}: {why}\n  {}", story.join("\n  ")))
 }

@@ -1,8 +1,8 @@
-//! A key with a common past, and then a partition of nodes 1 and 2 from node 0, with a record of what
-//! clients sent. It also tells what one Redis server would have made of that.
+//! A key with a common past, and then a partition of nodes 1 and 2 from node 0, with a record of
+//! what clients sent. It also tells what one Redis server would have made of that.
 
 use super::commands::{Draw, FAMILIES, NAMES, is_weak, write_of};
-use super::world::{KEY, TICK_MS, World};
+use super::world::{KEY, Miniature, TICK_MS};
 use crate::checkers::oracle::{Picture, element, names, picture, state_at};
 use crate::world::random::Random;
 use bytes::Bytes;
@@ -47,7 +47,7 @@ pub(super) fn is_among(line: &str, beginnings: &str) -> bool {
 
 /// A world with its random choices.
 pub(super) struct Run {
-    pub(super) world: World,
+    pub(super) world: Miniature,
     pub(super) random: Random,
     pub(super) family: usize,
     /// The times to live of its commands, in ticks.
@@ -58,7 +58,7 @@ pub(super) struct Run {
 }
 
 impl Run {
-    pub(super) fn new(world: World, random: Random) -> Run {
+    pub(super) fn new(world: Miniature, random: Random) -> Run {
         Run { world, random, family: STRING, lifetimes: vec![LONG], base: None, sent: Vec::new() }
     }
 
@@ -133,8 +133,8 @@ impl Run {
         self.base.as_ref().map(Picture::of)
     }
 
-    /// The value on one server that gets the requests of one node after those of another, or without
-    /// nodes all in real time.
+    /// The value on one server that gets the requests of one node after those of another, or
+    /// without nodes all in real time.
     pub(super) fn redis(&self, nodes: &[usize]) -> Option<Picture> {
         let of_nodes = nodes.iter().flat_map(|node| self.sent.iter().filter(move |(at, ..)| at == node));
         let requests = of_nodes.chain(self.sent.iter().filter(|_| nodes.is_empty()));

@@ -46,7 +46,7 @@ struct Node {
 }
 
 /// One key, and whatever has happened to it.
-pub(super) struct World {
+pub(super) struct Miniature {
     pub(super) now_ms: u64,
     /// For each node, whether it is cut off.
     pub(super) is_cut_off: [bool; 3],
@@ -73,8 +73,8 @@ fn shard(machine: &StateMachine) -> &ShardMachine {
     machine.as_shard().expect("it was created as a shard")
 }
 
-impl World {
-    pub(super) fn new(planted: Planted) -> World {
+impl Miniature {
+    pub(super) fn new(planted: Planted) -> Miniature {
         let machine = || StateMachine::shard(slot_of(KEY.as_bytes()), 1).with_planted(planted);
         let node = |()| Node {
             replica: machine(),
@@ -86,7 +86,7 @@ impl World {
             numbered: 0,
             renewals: Renewals::default(),
         };
-        let mut world = World {
+        let mut world = Miniature {
             now_ms: BEGINNING_MS,
             is_cut_off: [false; 3],
             nodes: [(); 3].map(node),

@@ -18,7 +18,7 @@ impl ShardState {
         excerpt.shared_names = SharedNames::off();
         excerpt.uses_later_kinds = self.uses_later_kinds;
         excerpt.last = self.last;
-        excerpt.records_births = self.records_births;
+        excerpt.births = self.births;
         excerpt.holds_expiry = self.holds_expiry;
         for &key in keys {
             excerpt.note_deletion(key, self.newest_deletion(slot_of(key)));

@@ -67,7 +67,9 @@ impl ShardState {
         for key in keys.iter().map(Blob::as_slice) {
             // A hash that has expired as a whole leaves the index with its item.
             let Some(item) = self.get(key).filter(|_| limit > 0) else { continue };
-            let (version, past, had_expiry) = (item.version, item.past, item.expires_at_ms().is_some());
+            let version = item.version;
+            let past = item.past;
+            let had_expiry = item.expires_at_ms().is_some();
             self.edit(key, at, |value| {
                 let hash = Hash::of_mut(value).expect("the index has only hashes");
                 limit -= (0..limit).take_while(|_| hash.remove_due(at.wall_ms())).count();

@@ -129,6 +129,7 @@ use expiries::Expiries;
 use expiry_pages::due_of;
 use field_expiries::FieldExpiries;
 use item_counts::ItemCounts;
+use past::Births;
 use proto::hlc::Timestamp;
 use proto::ids::Slot;
 use proto::slots::slot_of;
@@ -194,10 +195,7 @@ pub struct ShardState {
     work: u64,
     /// Whether the only element of `slots` holds the keys of all slots.
     is_sparse: bool,
-    /// Whether new values get a time of birth. Logs of earlier releases produce none.
-    records_births: bool,
-    /// See [`ShardState::set_next_birth`].
-    next_birth: Option<Past>,
+    births: Births,
     /// See [`ShardState::use_later_kinds`].
     uses_later_kinds: bool,
     /// See [`ShardState::hold_expiry`].
@@ -220,8 +218,7 @@ impl ShardState {
             lazy_free: LazyFree::default(),
             work: 0,
             is_sparse: false,
-            records_births: false,
-            next_birth: None,
+            births: Births::default(),
             uses_later_kinds: false,
             holds_expiry: false,
         }
@@ -229,7 +226,7 @@ impl ShardState {
 
     /// Gives all values that are created from now on a time of birth.
     pub fn record_births(&mut self) {
-        self.records_births = true;
+        self.births.record();
     }
 
     /// Makes writes produce the kinds of items that logs of peer protocol 13 never do: hashes that
@@ -245,19 +242,19 @@ impl ShardState {
 
     /// Whether [`ShardState::record_births`] was called.
     pub fn records_births(&self) -> bool {
-        self.records_births
+        self.births.are_recorded()
     }
 
-    /// Gives new values this past until it is reset, which saves a [`ShardState::change_past`] after
-    /// a write. A value that is changed in the millisecond of this birth gets it too.
+    /// Gives new values this past until it is reset, which saves a [`ShardState::change_past`]
+    /// after a write. A value that is changed in the millisecond of this birth gets it too.
     #[inline]
     pub fn set_next_birth(&mut self, past: Option<Past>) {
-        self.next_birth = past;
+        self.births.set_next(past);
     }
 
     #[inline]
     fn birth(&self, at: Timestamp) -> Past {
-        if self.records_births { self.next_birth.unwrap_or(Past::born_at(at.wall_ms())) } else { Past::NONE }
+        self.births.at(at)
     }
 
     /// An empty state at this time, for copies of keys of any slots. It is cheap to create, and
@@ -484,8 +481,8 @@ impl ShardState {
         self.sizes -= content.sizes();
         let old = content.replace(key, &mut item, |old, new| {
             let kept = if old.has_expired_by(expired_by_ms) { Kept::Nothing } else { kept };
-            if kept != Kept::Nothing && self.records_births {
-                new.past = old.past.after_write(self.next_birth);
+            if kept != Kept::Nothing && self.births.are_recorded() {
+                new.past = self.births.after_write(old.past);
             }
             if kept == Kept::BirthAndExpiry {
                 *new = ItemRef::new(new.value, new.version, old.expires_at_ms(), new.past);
@@ -533,7 +530,7 @@ impl ShardState {
             self.field_expiries.moved(key, before_ms, item.view().field_expiry_ms());
             if edited != Edited::No {
                 item.version = at;
-                item.past = item.past.after_write(self.next_birth);
+                item.past = self.births.after_write(item.past);
                 lengthen(&mut item.value, self.uses_later_kinds);
             }
             if edited == Edited::Quietly {

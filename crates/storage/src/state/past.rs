@@ -3,6 +3,8 @@
 //! The flags describe the item's current version, so every write clears them. Items of a shard that
 //! does not record births have none of this.
 
+use proto::hlc::Timestamp;
+
 /// The bits that hold a time in milliseconds, as in a timestamp.
 const BORN_BITS: u64 = (1 << 48) - 1;
 const OPEN: u64 = 1 << 61;
@@ -68,10 +70,40 @@ impl Past {
     pub fn with_compacted(self, is_compacted: bool) -> Past {
         Past(self.0 & !COMPACTED | if is_compacted { COMPACTED } else { 0 })
     }
+}
 
-    /// The past of the value's next version, while new values get the past `next_birth`.
+/// Which past the writes of a shard give to values.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Births {
+    /// Logs of earlier releases produce no times of birth.
+    are_recorded: bool,
+    next: Option<Past>,
+}
+
+impl Births {
+    pub(super) fn record(&mut self) {
+        self.are_recorded = true;
+    }
+
     #[inline]
-    pub(super) fn after_write(self, next_birth: Option<Past>) -> Past {
-        next_birth.filter(|past| past.born_ms() == self.born_ms()).unwrap_or(Past(self.born_ms()))
+    pub(super) fn are_recorded(self) -> bool {
+        self.are_recorded
+    }
+
+    #[inline]
+    pub(super) fn set_next(&mut self, past: Option<Past>) {
+        self.next = past;
+    }
+
+    /// The past of a value that is created at this time.
+    #[inline]
+    pub(super) fn at(self, at: Timestamp) -> Past {
+        if self.are_recorded { self.next.unwrap_or(Past::born_at(at.wall_ms())) } else { Past::NONE }
+    }
+
+    /// The past of a value's next version.
+    #[inline]
+    pub(super) fn after_write(self, past: Past) -> Past {
+        self.next.filter(|next| next.born_ms() == past.born_ms()).unwrap_or(Past(past.born_ms()))
     }
 }

@@ -4,8 +4,8 @@
 //! expiry. So EXPIRE and PERSIST move the lifetime of the unresolved writes that they held, back to
 //! the last SET or DEL, as long as those are unexpired or of the same value.
 //!
-//! The log evaluates the condition of `EXPIRE … NX` again, so such a renewal leaves the deadlines in
-//! those writes as they are. It only keeps them from expiring.
+//! The log evaluates the condition of `EXPIRE … NX` again, so such a renewal leaves the deadlines
+//! in those writes as they are. It only keeps them from expiring.
 //!
 //! Consecutive moved writes of one key and origin share a *span*. A renewal merges the spans that
 //! it covers, so it takes constant time on average.

@@ -1,7 +1,7 @@
 //! Rules 5 and 6: the value from which a weak write starts, and the expiry that it leaves.
 //!
-//! A write lives as long as the value that it found (`copies`), and an expiry does not end what came
-//! after it.
+//! A write lives as long as the value that it found (`copies`), and an expiry does not end what
+//! came after it.
 
 use super::run::Run;
 use crate::arbitration::contest::Contest;
@@ -85,8 +85,8 @@ impl Contest<'_> {
         }
     }
 
-    /// Whether the value that the write found was deleted by a write that it follows, as it does all
-    /// others. Its origin only lagged, and one server would have had no key.
+    /// Whether the value that the write found was deleted by a write that it follows, as it does
+    /// all others. Its origin only lagged, and one server would have had no key.
     fn is_afresh(&self) -> bool {
         self.operation.found().is_some()
             && self.known.parts.deleted > self.operation.seen
@@ -137,7 +137,8 @@ impl Contest<'_> {
         }
     }
 
-    /// The millisecond from which the log could not have had a value with this deadline, if it has passed.
+    /// The millisecond from which the log could not have had a value with this deadline, if it has
+    /// passed.
     fn end_ms(&self, deadline: u64) -> Option<u64> {
         (deadline <= self.now_ms()).then(|| deadline.max(self.operation.time.wall_ms() + 1))
     }

@@ -2,8 +2,8 @@
 //! (`docs/internals/protocol.md`, *Parts*):
 //!
 //! > A key consists of parts: its expiry, and each field, member or top-level JSON member. A string
-//! > or list is one part. A weak write runs once, at its place in the log, as Redis would run it. But
-//! > a part that it assigns stays as it is if a rival has written that part.
+//! > or list is one part. A weak write runs once, at its place in the log, as Redis would run it.
+//! > But a part that it assigns stays as it is if a rival has written that part.
 //!
 //! | rule | module |
 //! |---|---|
@@ -81,7 +81,8 @@ impl<'a> Resolver<'a> {
         self.expire()
     }
 
-    /// The copy from which the write starts, if any. An error is the verdict on an entry that lacks one.
+    /// The copy from which the write starts, if any. An error is the verdict on an entry that lacks
+    /// one.
     fn usable_copy(
         &mut self,
         supply: &mut dyn FnMut() -> Supply,

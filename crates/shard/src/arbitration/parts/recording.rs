@@ -76,7 +76,8 @@ impl Contest<'_> {
 
 impl Resolver<'_> {
     pub(super) fn record(&mut self, outcome: Outcome<'_, '_>) {
-        let (stamp, gc_floor) = (self.operation.stamp(), self.arbitration.gc_floor);
+        let stamp = self.operation.stamp();
+        let gc_floor = self.arbitration.gc_floor;
         let planted = self.arbitration.planted;
         self.note_without_winning(|history, at| {
             note_key(history, &outcome, at);
@@ -121,7 +122,8 @@ fn note_key(history: &mut KeyHistory, outcome: &Outcome<'_, '_>, at: Timestamp) 
     }
     history.parts = Some(parts);
     if replaces {
-        (history.dots, history.folded) = (Dots::NONE, Timestamp::ZERO);
+        history.dots = Dots::NONE;
+        history.folded = Timestamp::ZERO;
     }
 }
 

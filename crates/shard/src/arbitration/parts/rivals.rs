@@ -1,7 +1,7 @@
 //! Rule 2: the rivals of a weak write, part by part.
 //!
-//! A *rival* is earlier in the log, and is either a strong write that this one does not follow, or a
-//! weak write with a later stamp. Whatever may have been one and was forgotten counts too. Each
+//! A *rival* is earlier in the log, and is either a strong write that this one does not follow, or
+//! a weak write with a later stamp. Whatever may have been one and was forgotten counts too. Each
 //! function returns why the write would lose, if it would.
 
 use crate::arbitration::contest::{Contest, has_observed};
@@ -54,8 +54,8 @@ impl Contest<'_> {
         })
     }
 
-    /// A rival that has a claim on the expiry. A write whose deadline was replaced by a renewal competes
-    /// with the stamp of that. If the item `is_open`, no forgotten write has a claim.
+    /// A rival that has a claim on the expiry. A write whose deadline was replaced by a renewal
+    /// competes with the stamp of that. If the item `is_open`, no forgotten write has a claim.
     pub(super) fn rival_of_expiry(&self, lifetime: Lifetime, is_open: bool) -> Option<SupersedeReason> {
         let newer = || self.newer_than(self.known.expiry_winner?, self.expiry_stamp(lifetime));
         let forgotten =

@@ -2,8 +2,8 @@
 //!
 //! A key without a history counts as written whole at its version, and its item tells whether that
 //! write included the expiry. So INCR and pushes start a history only to remember a recent write of
-//! the expiry. A write of elements or of the expiry alone always starts one, which keeps the version
-//! from before the write.
+//! the expiry. A write of elements or of the expiry alone always starts one, which keeps the
+//! version from before the write.
 
 use super::times::{PartTimes, has_written_expiry};
 use super::written::{Manner, Written, written};
@@ -269,24 +269,28 @@ impl StrongWrite<'_> {
             history.later.timed = at;
         }
         if has_dependencies {
-            (history.dots, history.folded) = (old.dots, old.folded);
+            history.dots = old.dots;
+            history.folded = old.folded;
         }
         self.arbitration.keys.put(key, history);
     }
 
-    /// Records a write of the whole value. The key keeps a history only while that has more to tell.
+    /// Records a write of the whole value. The key keeps a history only while that has more to
+    /// tell.
     #[inline]
     fn record_value(&mut self, key: &[u8], prior: Prior, effect: Effect) {
         let may_be_new = match prior {
             Prior::Bare { may_be_new } if effect.has_version => may_be_new,
             prior => {
-                let (at, gc_floor, compacted) =
-                    (self.at, self.arbitration.gc_floor, self.arbitration.compacted);
+                let at = self.at;
+                let gc_floor = self.arbitration.gc_floor;
+                let compacted = self.arbitration.compacted;
                 let mut is_needed = true;
                 self.update(key, prior, effect, |history, parts| {
                     history.whole = at;
                     history.elements.clear();
-                    (history.winner, history.whole_winner) = (None, None);
+                    history.winner = None;
+                    history.whole_winner = None;
                     let renewed = history.expiry_winner().map_or(Timestamp::ZERO, |winner| winner.at);
                     is_needed = !effect.has_version
                         || history.has_dependencies()
@@ -311,7 +315,9 @@ impl StrongWrite<'_> {
         manner: Manner,
         effect: Effect,
     ) {
-        let (at, gc_floor, seed) = (self.at, self.arbitration.gc_floor, self.arbitration.keys.seed());
+        let at = self.at;
+        let gc_floor = self.arbitration.gc_floor;
+        let seed = self.arbitration.keys.seed();
         self.update(key, prior, effect, |history, parts| {
             match manner {
                 Manner::Overwrites => {

@@ -126,7 +126,8 @@ impl Arbitration {
         PartTimes { expiry, deleted: Timestamp::ZERO, opaque: history.last_write() }
     }
 
-    /// Completes a key's history if the released rules have changed it last. Call this before a write.
+    /// Completes a key's history if the released rules have changed it last. Call this before a
+    /// write.
     #[inline]
     pub(in crate::arbitration) fn adopt_parts(&mut self, state: &ShardState, key: &[u8]) {
         let Some(history) = self.keys.get(key).filter(|history| history.parts.is_none()) else { return };

@@ -1,4 +1,5 @@
-//! Rules 3 and 4: which elements stay as they are, although a weak write has named or replaced them.
+//! Rules 3 and 4: which elements stay as they are, although a weak write has named or replaced
+//! them.
 //!
 //! Most writes have no rival in anything that they assign, and run on their key at once. Any other
 //! runs on a copy first. That *trial* shows what the write would do, and so what must be put back.
@@ -62,7 +63,8 @@ impl Contest<'_> {
         })
     }
 
-    /// Runs these commands of the write on a copy of its `start`. An error says why it is skipped whole.
+    /// Runs these commands of the write on a copy of its `start`. An error says why it is skipped
+    /// whole.
     pub(super) fn trial<'w>(
         &self,
         writes: impl Iterator<Item = &'w Write>,
@@ -70,7 +72,8 @@ impl Contest<'_> {
         lifetime: Lifetime,
     ) -> Result<Trial<'w>, SupersedeReason> {
         let (run, result) = self.run_on_copy(writes, start);
-        let (old, new) = (Contents::of(start), Contents::of(result.as_ref()));
+        let old = Contents::of(start);
+        let new = Contents::of(result.as_ref());
         if let Some(why) = run.assigns_whole().then(|| self.rival_of_replacement(&run, lifetime)).flatten() {
             return Err(why);
         }
@@ -78,7 +81,8 @@ impl Contest<'_> {
         let undone = kept.iter().filter(|(name, _)| !old.agrees_with(&new, name));
         let mut undone: Kept = undone.map(|(name, why)| (name.clone(), *why)).collect();
         for (step, name, why) in self.spared_members(&run, &old, &new) {
-            // A member that another node has added weakly is spared in every order, so nothing is lost.
+            // A member that another node has added weakly is spared in every order, so nothing is
+            // lost.
             if matches!(step.written, Written::Elements(..)) && !matches!(why, SupersedeReason::Newer { .. })
             {
                 undone.entry(name.clone()).or_insert(why);
@@ -176,8 +180,8 @@ impl Contest<'_> {
         spared
     }
 
-    /// Why a transaction is skipped whole: without these elements, its result would not be that of a
-    /// transaction which came before its rivals.
+    /// Why a transaction is skipped whole: without these elements, its result would not be that of
+    /// a transaction which came before its rivals.
     fn tear(&self, run: &Run<'_>, kept: &Kept) -> Option<SupersedeReason> {
         let why = *kept.values().next()?;
         if self.operation.writes().nth(1).is_none()
@@ -223,7 +227,8 @@ impl Contest<'_> {
         removes.then(|| old.removal(self.key, |name| !is_undone(name))).into_iter().chain(later).collect()
     }
 
-    /// The commands without the kept elements./// The commands without the kept elements. `old` is given if it has one of those.
+    /// The commands without the kept elements./// The commands without the kept elements. `old` is
+    /// given if it has one of those.
     fn remaining_commands(
         &self,
         run: &Run<'_>,

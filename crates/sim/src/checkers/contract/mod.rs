@@ -161,7 +161,8 @@ impl Search<'_> {
     }
 
     fn may_lose(&self, at: usize, other: usize) -> bool {
-        let (step, rival) = (&self.steps[at], &self.steps[other]);
+        let step = &self.steps[at];
+        let rival = &self.steps[other];
         step.competes_with(rival) && self.may_be_rival(at, other)
             || self.promises.may_lose_to_compacted(step, rival, self.follows(at, other))
     }

@@ -1,7 +1,7 @@
 //! The reference interpreter of the rule of parts: the state of one key as a function of its log.
 //!
-//! It forgets nothing, and finds a rival by reading all earlier writes. The numbers are those of the
-//! rules in `docs/internals/protocol.md`.
+//! It forgets nothing, and finds a rival by reading all earlier writes. The numbers are those of
+//! the rules in `docs/internals/protocol.md`.
 
 use super::execution::{Part, Step, alive, execute, picture, state_at};
 use super::table::{Kind, Parts, row};
@@ -148,8 +148,8 @@ impl Key {
             .any(|(first, retry)| *first == other.applied && write.operation.comes_after(*retry))
     }
 
-    /// Whether a rival is among these writes of a part. A strong one ends the claims before it, and of
-    /// the weak ones after it the newest counts.
+    /// Whether a rival is among these writes of a part. A strong one ends the claims before it, and
+    /// of the weak ones after it the newest counts.
     fn has_rival<'a>(
         &self,
         write: &Weak<'_>,
@@ -302,7 +302,8 @@ impl Key {
         Some(Outcome { value, records })
     }
 
-    /// Whether a transaction that loses these elements would differ from one that came before its rivals.
+    /// Whether a transaction that loses these elements would differ from one that came before its
+    /// rivals.
     fn would_tear(&self, write: &Weak<'_>, steps: &[Step], kept: &BTreeSet<Bytes>) -> bool {
         if write.operation.writes().count() < 2 || kept.is_empty() {
             return false;
@@ -488,8 +489,8 @@ impl Key {
                 || step.kind != Kind::Adds && elements(&step.parts).any(|name| element(start, name).is_some())
         };
         let removes = steps.iter().filter(|step| step.kind != Kind::Changes).any(replaces_element);
-        let (parts, overwrote) =
-            (written(&[Kind::Assigns, Kind::Changes, Kind::Adds]), written(&[Kind::Assigns, Kind::Adds]));
+        let parts = written(&[Kind::Assigns, Kind::Changes, Kind::Adds]);
+        let overwrote = written(&[Kind::Assigns, Kind::Adds]);
         self.trace(write, parts, overwrote, removes, is_restored || !steps.is_empty());
     }
 

@@ -6,7 +6,8 @@
 //! `contract` check that.
 //!
 //! The product may differ only where it has forgotten something, or under the rules of protocol 15.
-//! It must then have skipped and recorded more. The oracle counts that, and continues from its value.
+//! It must then have skipped and recorded more. The oracle counts that, and continues from its
+//! value.
 
 mod execution;
 mod interpreter;

@@ -48,7 +48,10 @@ impl Picture {
                     sorted.iter().map(|it| (it.name.to_bytes(), it.score.to_string())).collect()
             }
             Value::Document(document) => match members(document.view().text()) {
-                Some(members) => (picture.kind, picture.elements) = ("object", members),
+                Some(members) => {
+                    picture.kind = "object";
+                    picture.elements = members;
+                }
                 None => picture.whole = Some(text(document.view().text())),
             },
             Value::String(content) => {
