@@ -258,6 +258,7 @@ stories! {
         a_late_expiry_does_not_end_a_later_strong_write
         a_pop_of_too_many_members_writes_the_whole_value
         a_pop_writes_only_the_members_that_it_removes
+        a_record_has_only_the_elements_that_were_lost
         a_write_after_a_deletion_inherits_no_expiry
         a_write_creates_no_permanent_key_after_a_timed_replacement
         only_an_empty_start_is_a_weak_conditional_save

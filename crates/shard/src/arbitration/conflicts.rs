@@ -8,8 +8,8 @@ use bytes::Bytes;
 use instruments::impossible;
 use proto::hlc::Timestamp;
 use proto::ops::{
-    AddOptions, BitmapWrite, End, HashWrite, KeyWrite, ListWrite, SetExpiry, SetWrite, SortedSetWrite,
-    StringWrite, Write,
+    AddOptions, BitmapWrite, End, HashWrite, JsonChange, JsonWrite, KeyWrite, ListWrite, SetExpiry, SetWrite,
+    SortedSetWrite, StringWrite, Write,
 };
 use proto::reply::Reply;
 use proto::superseded::Superseded;
@@ -50,7 +50,7 @@ impl Conflict {
     ) -> Conflict {
         Conflict {
             key: Bytes::copy_from_slice(&key[..key.len().min(SHOWN_BYTES)]),
-            write: format_writes(lost.iter()),
+            write: joined(lost.iter(), operation.has_parts()),
             dot: operation.dot,
             time: operation.time,
             seen: operation.seen,
@@ -125,20 +125,24 @@ impl From<Conflicts> for Vec<Conflict> {
 }
 
 /// Formats the writes of a transaction, or a single one, like `format_write`.
-pub fn format_writes<'a>(mut writes: impl Iterator<Item = &'a Write>) -> String {
-    let mut text = writes.next().map(format_write).unwrap_or_default();
+pub fn format_writes<'a>(writes: impl Iterator<Item = &'a Write>) -> String {
+    joined(writes, true)
+}
+
+fn joined<'a>(mut writes: impl Iterator<Item = &'a Write>, shows_json: bool) -> String {
+    let mut text = writes.next().map(|write| format_write(write, shows_json)).unwrap_or_default();
     for write in writes {
         if text.len() > SHOWN_BYTES {
             return text + "; …";
         }
-        text = text + "; " + &format_write(write);
+        text = text + "; " + &format_write(write, shows_json);
     }
     text
 }
 
 /// Formats a tentative write as a truncated command without its key. The text is replicated state
-/// and must not change.
-fn format_write(write: &Write) -> String {
+/// and must not change, so the writes of documents are shown only from protocol 16 on.
+fn format_write(write: &Write, shows_json: bool) -> String {
     let quoted = |bytes: &[u8]| format!(" \"{}\"", bytes[..bytes.len().min(SHOWN_BYTES)].escape_ascii());
     let all = |name: &str, parts: &mut dyn Iterator<Item = String>| {
         let mut text = name.to_owned();
@@ -210,6 +214,17 @@ fn format_write(write: &Write) -> String {
         Write::Bitmap(BitmapWrite::HyperLogLogAdd { elements, .. }) => {
             all("PFADD", &mut elements.iter().map(|element| quoted(element)))
         }
+        Write::Json(JsonWrite::Edit { edit, .. }) if shows_json => {
+            let name = match edit.change {
+                JsonChange::Delete => "JSON.DEL",
+                JsonChange::Increment(_) => "JSON.NUMINCRBY",
+                JsonChange::Concatenate(_) => "JSON.STRAPPEND",
+                JsonChange::Append(_) => "JSON.ARRAPPEND",
+                _ => "JSON.SET",
+            };
+            all(name, &mut std::iter::once(&edit.path.text).chain(edit.change.values()).map(|it| quoted(it)))
+        }
+        Write::Json(JsonWrite::Put { value, .. }) if shows_json => format!("JSON.SET \"$\"{}", quoted(value)),
         _ => "an effect".to_owned(),
     };
     if text.len() > SHOWN_BYTES {

@@ -19,7 +19,7 @@ use proto::conflict_record::Loss;
 use proto::lifetime::Lifetime;
 use proto::ops::{SortedSetWrite, Write};
 use proto::tentative::SupersedeReason;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use storage::state::{Item, ItemRef, ShardState};
 
 /// The elements that stay as they are, each with the reason.
@@ -214,17 +214,25 @@ impl Contest<'_> {
     ) -> Vec<Write> {
         let is_undone = |name: &[u8]| undone.contains_key(name);
         let last = run.steps.iter().rposition(Step::assigns_whole);
-        let later =
-            run.steps[last.map_or(0, |last| last + 1)..].iter().filter_map(|step| self.only(step, is_undone));
+        let later = &run.steps[last.map_or(0, |last| last + 1)..];
+        let commands = later.iter().filter_map(|step| self.only(step, is_undone));
         if last.is_none() {
-            return later.collect();
+            return commands.collect();
         }
         if old.is_document() || new.is_document() {
             let edits: Option<_> = undone.keys().map(|name| new.member_edit(self.key, name)).collect();
             return edits.unwrap_or_else(|| self.operation.writes().cloned().collect());
         }
-        let removes = undone.keys().any(|name| old.has(name));
-        removes.then(|| old.removal(self.key, |name| !is_undone(name))).into_iter().chain(later).collect()
+        // A needless removal could empty the key, which would end its expiry.
+        let assigned: BTreeSet<&[u8]> = later
+            .iter()
+            .filter(|step| step.role == Role::Assigns)
+            .flat_map(|step| &step.names)
+            .map(|name| &name[..])
+            .collect();
+        let is_removed = |name: &[u8]| is_undone(name) && !assigned.contains(name);
+        let removes = undone.keys().any(|name| old.has(name) && is_removed(name));
+        removes.then(|| old.removal(self.key, |name| !is_removed(name))).into_iter().chain(commands).collect()
     }
 
     /// The commands without the kept elements./// The commands without the kept elements. `old` is
