@@ -317,6 +317,7 @@ stories! {
         a_node_with_a_hung_disk_follows_the_users_and_forwards_its_requests
         a_slow_node_leads_a_shard_that_no_other_node_can
         a_slow_node_takes_over_if_the_preferred_replica_lags
+        a_slow_node_takes_the_place_of_one_that_has_recovered
         intermittent_slowness_moves_leaders_only_at_first
         leaders_leave_a_delayed_node_and_return
         leaders_leave_a_slow_disk_and_return

@@ -3,8 +3,8 @@
 //! A report starts when a peer's slowness has become persistent (`suspicion`). It ends once the
 //! peer has not been slow for its *hold*, which doubles with each relapse.
 //!
-//! Invariant: at most a minority of the members is reported. A further slow peer waits until a
-//! report ends, so slowness that moves between nodes cannot bypass the hold.
+//! Invariant: at most a minority of the members is reported. A further slow peer takes the place of
+//! one that has recovered and is only held, and waits if there is none.
 
 use super::minority;
 use super::suspicion::{RECOVERY, Suspicion};
@@ -23,8 +23,11 @@ const RELAPSE_WINDOW: Duration = Duration::from_secs(900);
 #[derive(Debug, Default)]
 struct Peer {
     suspicion: Suspicion,
-    /// Why and when it was last slow, while it is reported.
+    /// Why and when it was last slow, while it is reported. Once it has recovered, only persistent
+    /// slowness counts here again.
     report: Option<(SlowCause, Mono)>,
+    /// Its last slow moment, from which the hold counts.
+    held_since: Mono,
     /// The hold of its current or latest report.
     hold: Duration,
     /// When its latest report ended.
@@ -36,14 +39,23 @@ impl Peer {
         self.report.is_some()
     }
 
+    fn has_recovered(&self, now: Mono) -> bool {
+        self.report.is_some_and(|(_, last_slow)| now - last_slow >= RECOVERY)
+    }
+
     /// Returns the cause for which a report is due.
     fn observe(&mut self, cause: Option<SlowCause>, now: Mono) -> Option<SlowCause> {
+        let is_persistent = self.suspicion.observe(cause.is_some(), now);
+        if cause.is_some() {
+            self.held_since = now;
+        }
         match (self.report, cause) {
-            (None, _) => return self.suspicion.observe(cause.is_some(), now).then_some(cause).flatten(),
+            (None, _) => return cause.filter(|_| is_persistent),
+            (Some(_), Some(_)) if self.has_recovered(now) && !is_persistent => {}
             // A starved CPU, for example, also shows as a long round trip now and then.
             (Some((known, last_slow)), Some(cause)) if cause > known && now - last_slow < RECOVERY / 2 => {}
             (Some(_), Some(cause)) => self.report = Some((cause, now)),
-            (Some((_, last_slow)), None) if now - last_slow >= self.hold => self.release(now),
+            (Some(_), None) if now - self.held_since >= self.hold => self.release(now),
             (Some(_), None) => {}
         }
         None
@@ -75,6 +87,9 @@ impl Detector {
             Some((*node, self.peers.entry(*node).or_default().observe(*cause, now)?))
         };
         let due: Vec<(NodeId, SlowCause)> = causes.iter().filter_map(observe).collect();
+        let lacking = (self.reported(now).count() + due.len()).saturating_sub(limit);
+        let recovered = self.peers.values_mut().filter(|peer| peer.has_recovered(now));
+        recovered.take(lacking).for_each(|peer| peer.release(now));
         let room = limit.saturating_sub(self.reported(now).count());
         for (node, cause) in due.into_iter().take(room) {
             self.peers.entry(node).or_default().report(cause, now);
@@ -92,8 +107,8 @@ impl Detector {
     /// The peers that it reports.
     pub fn reported(&self, now: Mono) -> impl Iterator<Item = SlowPeer> + '_ {
         self.peers.iter().filter_map(move |(node, peer)| {
-            let (cause, last_slow) = peer.report?;
-            Some(SlowPeer { node: *node, cause, has_recovered: now - last_slow >= RECOVERY })
+            let (cause, _) = peer.report?;
+            Some(SlowPeer { node: *node, cause, has_recovered: peer.has_recovered(now) })
         })
     }
 }
@@ -181,11 +196,23 @@ mod tests {
     }
 
     #[test]
-    fn a_further_slow_peer_waits_while_a_minority_is_reported() {
+    fn a_further_slow_peer_waits_only_until_a_reported_one_has_recovered() {
         let mut observer = Observer::default();
         observer.run(6, &[None, SLOW]);
-        assert_eq!(observer.run(19, &[SLOW, None]), [3]);
+        assert_eq!(observer.run(30, &[SLOW, SLOW]), [3]);
+        assert_eq!(observer.run(9, &[SLOW, None]), [3]);
         assert_eq!(observer.run(1, &[SLOW, None]), [2]);
+    }
+
+    #[test]
+    fn a_recovered_peer_is_blamed_again_only_for_persistent_slowness() {
+        let mut observer = Observer::default();
+        observer.run(6, &[None, SLOW]);
+        observer.run(15, &[None, None]);
+        observer.run(1, &[None, Some(SlowCause::PacketLoss)]);
+        assert_eq!(observer.first_report(), (SlowCause::Disk, true));
+        observer.run(2, &[None, Some(SlowCause::PacketLoss)]);
+        assert_eq!(observer.first_report(), (SlowCause::PacketLoss, false));
     }
 
     #[test]

@@ -8,7 +8,8 @@
 //! A member repeats its report with each announcement, and withdraws it by no longer sending it.
 //!
 //! Invariant: at most a minority of the members is marked. Reports that were made at different
-//! times can name more, and the lowest IDs are then marked.
+//! times can name more, and those with the lowest IDs that have not recovered are then marked
+//! first.
 
 use super::minority;
 use crate::event::Event;
@@ -61,12 +62,10 @@ impl Tally {
         self.reports.retain(|from, report| is_member(from) && now - report.received < REPORT_TTL);
         let mut marked = SmallMap::new();
         for members in regions {
-            let slow = members.iter().filter_map(|node| self.verdict(*node, members, |_| true));
+            let slow = self.verdicts(members, |_| true).into_iter();
             marked.extend(slow.take(minority(members.len())).map(|peer| (peer.node, peer)));
         }
-        for peer in
-            voters.iter().filter_map(|node| self.verdict(*node, voters, |it| it != SlowCause::RoundTrip))
-        {
+        for peer in self.verdicts(voters, |it| it != SlowCause::RoundTrip) {
             if marked.len() < minority(voters.len()) {
                 marked.insert(peer.node, peer);
             }
@@ -79,6 +78,14 @@ impl Tally {
             events.push(Event::SlowNode { node, is_own: node == me, cause: cause_in(&marked, node) });
         }
         self.marked = marked;
+    }
+
+    /// The verdicts of these members on each other, with the recovered nodes last.
+    fn verdicts(&self, members: &[NodeId], counts: fn(SlowCause) -> bool) -> Vec<SlowPeer> {
+        let mut slow: Vec<_> =
+            members.iter().filter_map(|node| self.verdict(*node, members, counts)).collect();
+        slow.sort_by_key(|peer| peer.has_recovered);
+        slow
     }
 
     /// What these members report about a node, if a majority of them reports a cause that counts.
