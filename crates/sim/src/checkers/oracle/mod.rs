@@ -160,7 +160,16 @@ impl Shard {
 
     /// Returns whether it has compared a weak write.
     fn apply(&mut self, entry: &AppliedEntry, decoded: &LogEntry) -> Result<bool, String> {
-        entry.keys.iter().for_each(|it| expire(&it.key, self.key(&it.key), entry.at));
+        let is_outcome = matches!(decoded, LogEntry::BatchCommit { .. } | LogEntry::BatchOutcome { .. });
+        for after in &entry.keys {
+            let key = self.key(&after.key);
+            let was_present = key.item.is_some();
+            expire(&after.key, key, entry.at);
+            // The batch may have run before this expiry.
+            if is_outcome && was_present && key.item.is_none() {
+                self.unsure.insert(after.key.clone(), entry.at);
+            }
+        }
         match (decoded, entry.decision) {
             (LogEntry::Write { client, action, .. }, _) if entry.fresh => {
                 client.iter().for_each(|id| _ = self.ids.strong(id));
