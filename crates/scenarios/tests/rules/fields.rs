@@ -134,6 +134,28 @@ fn strong_writes_of_fields_stay_within_the_budget_while_a_node_is_away() {
 }
 
 #[test]
+fn pops_renewals_and_increments_stay_within_the_budget_while_a_node_is_away() {
+    for lines in [
+        ["ZADD jobs 1 #", "ZPOPMIN jobs"],
+        ["ZADD # 1 a", "ZPOPMIN #"],
+        ["SET # v", "GETEX # EX 900"],
+        ["SET # 1 EX 900", "INCR #"],
+    ] {
+        let cluster = &mut Cluster::with_memory(3, 1, Some(LIMIT_BYTES)).upgraded();
+        cut_off(cluster);
+        for round in 0..15 {
+            let numbers = 100 * round..100 * round + 100;
+            let sent = numbers.flat_map(|it: u32| lines.map(|line| line.replace('#', &it.to_string())));
+            assert!(pipeline(cluster, HOME, sent).iter().all(|it| matches!(it, Outcome::Done { .. })));
+            assert!(shard_of(cluster, "0").bookkeeping().parts().iter().sum::<u64>() <= LIMIT_BYTES / 8);
+        }
+        assert!(shard_of(cluster, "0").origin_filter_bytes() > 0, "{lines:?} did not fill the budget");
+        heal(cluster);
+        cluster.until("all is released", |it| shard_of(it, "0").bookkeeping().parts() == [0; 3]);
+    }
+}
+
+#[test]
 fn a_compacted_write_supersedes_nothing_that_follows_it() {
     let cluster = &mut two_shards(Planted::Nothing);
     cluster.call(HOME, "SET a 1");
