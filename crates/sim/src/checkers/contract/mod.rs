@@ -187,10 +187,13 @@ impl Search<'_> {
                     && (done.iter().any(|other| !self.follows(at, *other))
                         || self.promises.allows(Excuse::ReplicaState))
             }
+            // It has found a permanent value, which has since got an expiry and been deleted.
             _ => {
-                self.promises.allows(Excuse::ReplicaState) &&
-// It has found a permanent value, which has since got an expiry and been deleted.
-at > 0 && value.elements.is_empty() && !step.action.replaces() && has_expiry(self.steps)
+                self.promises.allows(Excuse::ReplicaState)
+                    && at > 0
+                    && value.elements.is_empty()
+                    && !step.action.replaces()
+                    && has_expiry(self.steps)
             }
         }
     }
@@ -278,15 +281,23 @@ mod tests {
     }
 
     #[test]
-    fn a_strong_write_passes_a_weak_one_at_once_only_after_a_failed_wait_of_its_node() {
+    fn a_strong_write_passes_a_forwarded_weak_one_at_once_only_after_a_failed_wait_of_its_node() {
         let at = |ms| Instant(ms * MILLISECOND);
-        let cases = [(0, 7_000, None), (1, 7_000, Some(ONE_NODE)), (0, 6_500, Some(ONE_NODE))];
-        for (node, wait_ended_ms, expected) in cases {
+        let cases = [
+            (1, 0, 7_000, None),
+            (1, 1, 7_000, Some(ONE_NODE)),
+            (1, 0, 6_500, Some(ONE_NODE)),
+            // The node has stored the weak write itself.
+            (0, 0, 7_000, Some(ONE_NODE)),
+        ];
+        for (origin, waiting_node, wait_ended_ms, expected) in cases {
             let mut timeline = Timeline::with_partition(at(5_000)..at(10_000));
-            timeline.note_strong_request(node, at(6_000), at(wait_ended_ms));
-            let steps = [step(7_001, 0, Eventual, Increment), step(7_002, 0, Linearizable, Set(5, None))];
+            timeline.note_strong_request(waiting_node, at(6_000), at(wait_ended_ms));
+            let origin = Some(Origin::first_of(id_of(origin)));
+            let weak = Step { origin, ..step(7_001, 0, Eventual, Increment) };
+            let steps = [weak, step(7_002, 0, Linearizable, Set(5, None))];
             let end = Value { elements: [(0, 6)].into(), days: None };
-            assert_eq!(violation(&steps, &end, &timeline, false), expected);
+            assert_eq!(violation(&steps, &end, &timeline, false), expected, "{steps:?}");
         }
     }
 
