@@ -68,8 +68,9 @@ fn an_isolated_node_accepts_transactions_on_one_key() {
             |command: &str| state_of(socket.call(&format!("WITH {level} {level} META DO {command}")));
         let committed = Reply::bulk("committed");
         let tentative = Reply::bulk("tentative");
-        assert_eq!(state(&format!("GETEX {level} EX 1000")), (committed, false));
-        // The key may be on its way to this replica, so the log evaluates the condition.
+        assert_eq!(state(&format!("GETEX {level}")), (committed, false));
+        // The key may be on its way to this replica, so the log evaluates these two.
+        assert_eq!(state(&format!("GETEX {level} EX 1000")), (tentative.clone(), true));
         assert_eq!(state(&format!("EXPIRE {level} 1000 NX")), (tentative.clone(), true));
         assert_eq!(state(&format!("SET {level} text EX 1000")), (tentative.clone(), true));
         for unlogged in

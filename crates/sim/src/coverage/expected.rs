@@ -202,7 +202,6 @@ const UNREACHABLE: &[(Family, &str, &str)] = &[
         "a write was rejected because the outcome of a batch was overdue",
         "a write with a series is returned before that; `scenarios/tests/rules/locks.rs` has it",
     ),
-    (Family::Replies, "Level", "the workload sends no command at an unsupported level"),
     (Family::Replies, "Closed", "a node that stops lets its clients finish, and then the connection is gone"),
     (
         Family::Branches,

@@ -284,20 +284,20 @@ mod tests {
     fn a_strong_write_passes_a_forwarded_weak_one_at_once_only_after_a_failed_wait_of_its_node() {
         let at = |ms| Instant(ms * MILLISECOND);
         let cases = [
-            (1, 0, 7_000, None),
-            (1, 1, 7_000, Some(ONE_NODE)),
-            (1, 0, 6_500, Some(ONE_NODE)),
+            (1, 0, 7_000, true),
+            (1, 1, 7_000, false),
+            (1, 0, 6_500, false),
             // The node has stored the weak write itself.
-            (0, 0, 7_000, Some(ONE_NODE)),
+            (0, 0, 7_000, false),
         ];
-        for (origin, waiting_node, wait_ended_ms, expected) in cases {
+        for (origin, waiting_node, wait_ended_ms, may_pass) in cases {
             let mut timeline = Timeline::with_partition(at(5_000)..at(10_000));
             timeline.note_strong_request(waiting_node, at(6_000), at(wait_ended_ms));
             let origin = Some(Origin::first_of(id_of(origin)));
             let weak = Step { origin, ..step(7_001, 0, Eventual, Increment) };
-            let steps = [weak, step(7_002, 0, Linearizable, Set(5, None))];
-            let end = Value { elements: [(0, 6)].into(), days: None };
-            assert_eq!(violation(&steps, &end, &timeline, false), expected, "{steps:?}");
+            let strong = step(7_002, 0, Linearizable, Set(5, None));
+            let promises = Promises { timeline: &timeline, compacts: false, excuses: &[Excuse::WaitEnded] };
+            assert_eq!(!promises.follows(&strong, &weak), may_pass, "{weak:?}, {wait_ended_ms} ms");
         }
     }
 
