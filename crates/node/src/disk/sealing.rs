@@ -7,7 +7,7 @@
 //! into the next one.
 
 use crate::disk::batching::Batching;
-use crate::disk::jobs::{DiskJobs, Purpose};
+use crate::disk::jobs::Purpose;
 use crate::outputs::Outputs;
 use group::snapshots::Snapshots;
 use group::{Group, Logged, Replicas};
@@ -217,7 +217,7 @@ impl WalBatches {
         facts: &Facts,
         replicas: &Replicas,
         log: &SharedLog,
-        jobs: &DiskJobs,
+        jobs: &crate::disk::jobs::DiskJobs,
     ) {
         let mut batches = 0;
         let mut works: Vec<(GroupId, u64)> = Vec::new();
