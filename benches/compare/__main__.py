@@ -42,9 +42,11 @@ from .measuring import bench, sync_us, table
 from .memory import memory
 from .overload import overload
 from .partitions import SHAPES, partitions
+from .pipelined import pipelined
 from .profiling import profile
 from .recovery import recovery
 from .regions import regions
+from .ring import ring
 from .shapes import add_shape_arguments
 from .transactions import add_arguments, transactions
 from .watches import watches
@@ -111,17 +113,17 @@ def cores(options):
 
 
 def main():
-    questions = {question.__name__: question for question in (speed, counts, shards, encryption, cache, watches, cores, transactions, applications, levels, idle, size, disk, memory, cpu, documents, limit, background, bigset, overload, failover, recovery)}
+    questions = {question.__name__: question for question in (speed, pipelined, ring, counts, shards, encryption, cache, watches, cores, transactions, applications, levels, idle, size, disk, memory, cpu, documents, limit, background, bigset, overload, failover, recovery)}
     everyday = list(questions)
     questions |= {"profile": profile, "partitions": partitions, "regions": regions}
     parser = argparse.ArgumentParser(prog="python3 benches/compare", description=__doc__)
     parser.add_argument("questions", nargs="+", choices=[*questions, "all"], help="`all` omits `profile` (needs perf) and `partitions` and `regions` (need root)")
     parser.add_argument("--quick", action="store_true", help="one very short, small run, to test the runner; the figures mean nothing")
     parser.add_argument("--quartet", default="target/release/quartet", type=os.path.abspath, help="the binary to measure")
-    parser.add_argument("--before", default=[], action="append", type=os.path.abspath, help="another build, as one more contestant of `speed`, `counts`, `transactions`, `cpu`, `idle`, `disk`, `failover` and `profile`; may be repeated")
+    parser.add_argument("--before", default=[], action="append", type=os.path.abspath, help="another build, as one more contestant of `speed`, `pipelined`, `counts`, `transactions`, `cpu`, `idle`, `disk`, `failover` and `profile`; may be repeated")
     parser.add_argument("--cores", type=int, nargs="+", help="worker threads of a node: what `cores` compares with one (default 2), and what `transactions` uses (default 1)")
     parser.add_argument("--runs", default=5, type=int)
-    parser.add_argument("--span", default="1s", help="how long each load of `speed`, `counts`, `shards`, `encryption`, `cache` and `cores` runs")
+    parser.add_argument("--span", default="1s", help="how long each load of `speed`, `pipelined`, `ring`, `counts`, `shards`, `encryption`, `cache` and `cores` runs")
     parser.add_argument("--keys", default=10_000_000, type=int, help="the larger store of `size`")
     parser.add_argument("--shapes", default=SHAPES, choices=SHAPES, nargs="+", help="the faults of `partitions`")
     add_arguments(parser)
