@@ -102,6 +102,8 @@ marks! {
     ReadThroughSequencer: "a read of several shards went through the sequencer",
     // direct reads, and watermarks
     ReadAnsweredDirectly: "a read was served on the fast path",
+    ReadAnsweredInRun: "a read was served in a run",
+    RunWaitsForReplicas: "a run of sequential reads waited in its input buffer",
     ForwardedReadAnsweredDirectly: "a leader served a forwarded read on the fast path",
     SiblingReadSentBack: "another worker declined a read",
     RequestBehindSiblingRead: "a request waited for reads at another worker",

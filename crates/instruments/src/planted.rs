@@ -69,6 +69,10 @@ planted! {
     /// A leader checks its lease against a clock reading taken before it received the request, and
     /// never rechecks it.
     LeaseByAnEarlierClock,
+    /// A direct read ignores the lock of a cross-shard transaction on its key.
+    DirectReadIgnoresLock,
+    /// A direct read ignores the requests that its connection has in flight at the shard.
+    DirectReadPassesWrite,
     /// A leader uses its lease for seconds, although voters withhold their votes for only one
     /// election timeout.
     LeaseTooLong,

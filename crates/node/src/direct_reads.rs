@@ -1,9 +1,14 @@
 //! The fast path for reads that a local replica can serve immediately
 //! (`docs/internals/decisions/0060`).
 //!
-//! Requests are queued in order from their step until the flush. The flush reads the clock after
-//! their arrival, and nothing is applied before they are served. So if a lease holds at that
-//! reading, the replies are correct at that moment, however long the process is paused afterwards.
+//! Reads are served just before a flush, with its clock reading. That reading is later than their
+//! arrival, and nothing is applied before they are served. So if a lease holds at that reading, the
+//! replies are correct at that moment, however long the process is paused afterwards.
+//!
+//! Until then, the reads of a *run* wait in the frontend, which takes their results directly. Other
+//! requests are queued here in order, and their results are outputs of the flush. Both kinds pass
+//! through `as_direct_read`, which has the conditions on a request and its connection, and
+//! `read_directly`, which has those on the replica.
 //!
 //! Linearizable reads that other workers and nodes have forwarded take the same path, and so do the
 //! parts of `read_bundles`.
@@ -46,6 +51,7 @@ use proto::outcome::{Achieved, Certificate, Outcome, State};
 use proto::peer::{Message, ReadBundle, RejectReason, RejectedRequest};
 use proto::session::Session;
 use proto::tentative::Dots;
+use proto::timing::Execution;
 use shard::{ShardMachine, query};
 use std::collections::{BTreeMap, VecDeque};
 use weak::{StableReads, Tentative};
@@ -94,6 +100,8 @@ impl ConnectionReads {
 /// The requests that wait for the next clock reading, or for a sibling.
 #[derive(Default)]
 pub(crate) struct DirectReads {
+    /// Whether the clock was read for the next flush, so that new requests need not be queued.
+    are_open: bool,
     /// Requests since the last flush, from the first read on.
     arrived: Vec<(ConnectionId, RequestId, Request)>,
     /// The linearizable reads that other coordinators have sent since the last flush.
@@ -104,6 +112,8 @@ pub(crate) struct DirectReads {
     connections: BTreeMap<ConnectionId, ConnectionReads>,
     /// Reads from siblings, which wait for the next clock reading.
     from_siblings: Vec<(CoreId, Vec<(DirectRead, Read)>)>,
+    /// The results of reads in runs, if `Config::record_applied` is set.
+    recorded: Vec<Output>,
 }
 
 impl DirectReads {
@@ -168,27 +178,74 @@ impl DirectReads {
         }
     }
 
-    /// At the start of a flush, serves the queued requests that qualify for the fast path and
-    /// passes the rest to the coordinator.
-    pub(crate) fn serve_queued_requests(&mut self, ctx: &mut ReadContext<'_>) {
+    #[inline]
+    pub(crate) fn are_open(&self) -> bool {
+        self.are_open
+    }
+
+    /// Serves what is queued, and from now until the flush each request as it comes.
+    pub(crate) fn open(&mut self, ctx: &mut ReadContext<'_>) {
+        self.are_open = true;
         prefetch_queued(&ctx.facts.routing, ctx.groups, &self.arrived, &self.forwarded_reads);
         self.serve_forwarded_reads(ctx);
         let mut arrived = std::mem::take(&mut self.arrived);
         ctx.outputs.out.reserve(arrived.len());
         for (connection, request, body) in arrived.drain(..) {
-            match self.as_direct_read(ctx, connection, &body) {
-                Some((direct, read)) if !ctx.facts.layout.has(direct.group) => {
-                    self.ask_sibling(ctx.facts, (direct, read.clone()), (connection, request, body));
-                }
-                direct => match direct.and_then(|(direct, read)| ctx.read_directly(direct, read)) {
-                    Some(found) => ctx.answer_directly(connection, request, body.wants_token, found),
-                    None => self.take_slow_path(ctx.facts, ctx.coordinator, connection, request, body),
-                },
-            }
+            self.serve(ctx, connection, request, body);
         }
         self.arrived = arrived;
+    }
+
+    /// At the start of a flush, serves what is still queued, and exchanges reads with others.
+    pub(crate) fn serve_queued_requests(&mut self, ctx: &mut ReadContext<'_>) {
+        self.open(ctx);
+        self.are_open = false;
         self.exchange_reads(ctx);
         self.bundles.exchange(ctx);
+    }
+
+    /// Serves a request if it qualifies for the fast path, or passes it to the coordinator.
+    #[inline]
+    pub(crate) fn serve(
+        &mut self,
+        ctx: &mut ReadContext<'_>,
+        connection: ConnectionId,
+        request: RequestId,
+        body: Request,
+    ) {
+        match self.as_direct_read(ctx, connection, &body) {
+            Some((direct, read)) if !ctx.facts.layout.has(direct.group) => {
+                self.ask_sibling(ctx.facts, (direct, read.clone()), (connection, request, body));
+            }
+            direct => match direct.and_then(|(direct, read)| ctx.read_timed(direct, read)) {
+                Some(found) => ctx.answer_directly(connection, request, body.wants_token, found),
+                None => self.take_slow_path(ctx.facts, ctx.coordinator, connection, request, body),
+            },
+        }
+    }
+
+    /// Serves a read of a run, if it qualifies and its replica is on this worker.
+    #[inline]
+    pub(crate) fn read_in_run(
+        &mut self,
+        ctx: &mut ReadContext<'_>,
+        (connection, next): (ConnectionId, RequestId),
+        body: &Request,
+    ) -> Option<DirectReadResult> {
+        assert!(self.are_open, "a run needs the clock reading of the next flush");
+        let (direct, read) = self.as_direct_read(ctx, connection, body)?;
+        let found = ctx.read_directly(direct, read)?;
+        reached(Mark::ReadAnsweredInRun);
+        let time = if found.session > direct.session { found.session } else { Timestamp::ZERO };
+        ctx.coordinator.record_direct_read(connection, time, found.lookups, false);
+        if ctx.facts.config.record_applied {
+            self.recorded.push(answer(connection, next, found.clone(), None));
+        }
+        Some(found)
+    }
+
+    pub(crate) fn take_recorded(&mut self) -> Vec<Output> {
+        std::mem::take(&mut self.recorded)
     }
 
     /// Serves the forwarded reads that qualify, and passes the rest to their groups.
@@ -206,6 +263,7 @@ impl DirectReads {
     }
 
     /// Returns the read, unless the request or its connection requires the slow path.
+    #[inline]
     fn as_direct_read<'a>(
         &self,
         ReadContext { facts, groups, coordinator, outputs, .. }: &ReadContext<'_>,
@@ -229,7 +287,10 @@ impl DirectReads {
         if !is_plain || self.hold_back(connection) {
             return None;
         }
-        let session = coordinator.time_if_free(connection, group)?;
+        let session = match facts.config.planted.is(Planted::DirectReadPassesWrite) {
+            true => coordinator.session_time(connection),
+            false => coordinator.time_if_free(connection, group)?,
+        };
         let uses_cut = coordinator.uses_cut(connection, level);
         Some((DirectRead { group, level, session, uses_cut }, read))
     }
@@ -275,7 +336,7 @@ impl DirectReads {
             ctx.outputs.outbox.post(CoreId(core), WorkerMessage::Reads(std::mem::take(&mut queue.unsent)));
         }
         for (core, reads) in std::mem::take(&mut self.from_siblings) {
-            let found = reads.iter().map(|(direct, read)| ctx.read_directly(*direct, read)).collect();
+            let found = reads.iter().map(|(direct, read)| ctx.read_timed(*direct, read)).collect();
             ctx.outputs.outbox.post(core, WorkerMessage::ReadResults(found));
         }
     }
@@ -346,10 +407,19 @@ impl ReadContext<'_> {
     pub(crate) fn read_as_leader(&self, group: GroupId, read: &Read) -> Option<DirectReadResult> {
         let direct =
             DirectRead { group, level: Level::Linearizable, session: Timestamp::ZERO, uses_cut: false };
-        self.read_directly(direct, read)
+        self.read_timed(direct, read)
+    }
+
+    /// `read_directly`, with the time of the execution.
+    fn read_timed(&self, direct: DirectRead, read: &Read) -> Option<DirectReadResult> {
+        let timer = self.facts.config.execution_clock.start();
+        let mut found = self.read_directly(direct, read)?;
+        found.certificate.execution = timer.stop();
+        Some(found)
     }
 
     /// Reads from this worker's replica, if that requires no waiting.
+    #[inline]
     fn read_directly(
         &self,
         DirectRead { group: id, level, session, uses_cut }: DirectRead,
@@ -365,7 +435,9 @@ impl ReadContext<'_> {
             Level::Sequential => true,
             Level::Causal | Level::Eventual => !self.tentative.has_overlay(id, read, shard),
         };
-        if !may_answer || !self.facts.time.is_known_for_logs() || shard.is_locked(read) {
+        let is_locked =
+            shard.is_locked(read) && !self.facts.config.planted.is(Planted::DirectReadIgnoresLock);
+        if !may_answer || !self.facts.time.is_known_for_logs() || is_locked {
             return None;
         }
         let now_ms = self.clock.peek(self.facts.now.wall_ms).max(shard.last()).wall_ms();
@@ -376,10 +448,9 @@ impl ReadContext<'_> {
         {
             return None;
         }
-        let timer = self.facts.config.execution_clock.start();
         let answered = Some(query::serve_within_limit(shard, now_ms, read))
             .filter(|answered| answered.dots.is_empty())?;
-        let execution = timer.stop();
+        let execution = Execution::default();
         reached(Mark::ReadAnsweredDirectly);
         let is_capped = uses_cut && !self.facts.config.planted.is(Planted::VersionNotCapped);
         let seen = if is_capped { answered.seen.min(safe) } else { answered.seen };
@@ -421,12 +492,22 @@ impl ReadContext<'_> {
         wants_token: bool,
         found: DirectReadResult,
     ) {
-        let DirectReadResult { reply, certificate, level, session, age_ms, lookups, .. } = found;
-        let token = self.coordinator.record_direct_read(connection, session, lookups, wants_token);
-        let achieved = Achieved { level, age_ms, token, ..Achieved::default() };
-        let outcome = Outcome::Done { reply, certificate };
-        self.outputs.out.push(Output::Answer { connection, request, outcome, achieved });
+        let token =
+            self.coordinator.record_direct_read(connection, found.session, found.lookups, wants_token);
+        self.outputs.out.push(answer(connection, request, found, token));
     }
+}
+
+#[inline]
+fn answer(
+    connection: ConnectionId,
+    request: RequestId,
+    found: DirectReadResult,
+    token: Option<String>,
+) -> Output {
+    let DirectReadResult { reply, certificate, level, age_ms, .. } = found;
+    let achieved = Achieved { level, age_ms, token, ..Achieved::default() };
+    Output::Answer { connection, request, outcome: Outcome::Done { reply, certificate }, achieved }
 }
 
 /// The message with the result of `read_as_leader`.

@@ -3,20 +3,24 @@
 //! One group has too few keys at a time, so the keys of all groups are prefetched together. This
 //! affects only speed.
 
+use group::Group;
 use group::reads::PendingRead;
-use group::{Group, Replicas};
 use maps::GroupMap;
 use metadata::routing::Routing;
 use proto::command::{Command, Request};
 use proto::entry_run;
-use proto::ids::{ConnectionId, CoordinatorId, GroupId, RequestId};
+use proto::ids::{ConnectionId, CoordinatorId, GroupId, RequestId, Slot};
 use proto::level::Level;
-use proto::ops::{Read, StringRead};
+use proto::ops::{Read, ReadScope, scope_of};
 use proto::peer::ReadBundle;
-use storage::state::{ShardState, prefetch};
+use shard::ShardMachine;
+use std::cell::Cell;
+use storage::state::{KeyPlace, ShardState, prefetch};
 
 /// More keys would evict the first ones from the cache before they are used.
 const MAX_PREFETCH_KEYS: usize = 256;
+/// The keys of log entries are prefetched in batches of about this size, each before it is applied.
+const APPLIED_KEYS_AT_ONCE: usize = 32;
 /// A shard below this size stays in the cache, together with the others of its worker.
 const MIN_SHARD_BYTES: u64 = 32 * 1024;
 
@@ -29,15 +33,11 @@ pub(crate) fn prefetch_queued(
 ) {
     let keys = arrived.iter().filter_map(|(_, _, body)| {
         let Command::Read { slot, read } = &body.command else { return None };
-        let group = groups.get(&routing.shard_of(*slot).group())?;
-        if body.ladder.steps().first()?.level == Level::Linearizable && !group.view().serves {
-            return None;
-        }
-        Some((large_state(group)?, key_of(read)?))
+        Some((state_to_read(routing, groups, *slot, body.ladder.strongest())?, place_of(read)?))
     });
     let forwarded = forwarded
         .iter()
-        .filter_map(|(id, pending)| Some((large_state(groups.get(id)?)?, key_of(&pending.read)?)));
+        .filter_map(|(id, pending)| Some((large_state(groups.get(id)?)?, place_of(&pending.read)?)));
     prefetch(keys.chain(forwarded).take(MAX_PREFETCH_KEYS));
 }
 
@@ -45,18 +45,52 @@ pub(crate) fn prefetch_queued(
 pub(crate) fn prefetch_bundles(groups: &GroupMap<Group>, bundles: &[(CoordinatorId, ReadBundle)]) {
     let parts = bundles.iter().flat_map(|(_, bundle)| &bundle.parts);
     let parts = parts.filter_map(|part| Some((large_state(groups.get(&part.group)?)?, &part.keys)));
-    let keys = parts.flat_map(|(state, keys)| keys.iter().map(move |key| (state, &key[..])));
+    let keys = parts.flat_map(|(state, keys)| keys.iter().map(move |key| (state, KeyPlace::of(key))));
     prefetch(keys.take(MAX_PREFETCH_KEYS));
 }
 
-/// Prefetches the keys of the entries that the next pumps apply.
-pub(crate) fn prefetch_committed(replicas: &Replicas) {
-    let groups = replicas.dirty.clone().filter_map(|id| replicas.groups.get(&id));
-    let keys = groups.filter_map(|group| Some((large_state(group)?, group))).flat_map(|(state, group)| {
+/// Prefetches the keys of a run that this worker will serve.
+pub(crate) fn prefetch_run(routing: &Routing, groups: &GroupMap<Group>, level: Level, places: &[KeyPlace]) {
+    prefetch(
+        places.iter().filter_map(|place| Some((state_to_read(routing, groups, place.slot, level)?, *place))),
+    );
+}
+
+/// Prefetches where the local replicas record the use of these keys, for the order of eviction.
+pub(crate) fn prefetch_accesses(routing: &Routing, groups: &GroupMap<Group>, places: &[KeyPlace]) {
+    for place in places {
+        let shard = groups.get(&routing.shard_of(place.slot).group()).and_then(Group::shard);
+        if let Some(table) = shard.and_then(ShardMachine::accesses) {
+            table.prefetch(*place);
+        }
+    }
+}
+
+/// Prefetches the keys of the entries that the first of these groups apply next. Returns the number
+/// of groups that it has covered.
+pub(crate) fn prefetch_committed(groups: &GroupMap<Group>, ids: impl Iterator<Item = GroupId>) -> usize {
+    let key_count = Cell::new(0);
+    let mut group_count = 0;
+    let covered = ids.take_while(|_| key_count.get() < APPLIED_KEYS_AT_ONCE).inspect(|_| group_count += 1);
+    let covered = covered.filter_map(|id| groups.get(&id));
+    let keys = covered.filter_map(|group| Some((large_state(group)?, group))).flat_map(|(state, group)| {
         let keys = group.replica_ref().unapplied().flat_map(entry_run::likely_keys);
-        keys.map(move |key| (state, key))
+        keys.map(move |key| (state, KeyPlace::of(key)))
     });
-    prefetch(keys.take(MAX_PREFETCH_KEYS));
+    prefetch(keys.inspect(|_| key_count.update(|count| count + 1)).take(MAX_PREFETCH_KEYS));
+    group_count
+}
+
+/// The state that serves a read of this slot on this worker, if prefetching its keys pays.
+#[inline]
+fn state_to_read<'a>(
+    routing: &Routing,
+    groups: &'a GroupMap<Group>,
+    slot: Slot,
+    level: Level,
+) -> Option<&'a ShardState> {
+    let group = groups.get(&routing.shard_of(slot).group())?;
+    large_state(group).filter(|_| level != Level::Linearizable || group.view().serves)
 }
 
 /// The state of a group, if prefetching its keys pays.
@@ -64,9 +98,9 @@ fn large_state(group: &Group) -> Option<&ShardState> {
     Some(group.shard()?.state()).filter(|state| state.bytes() >= MIN_SHARD_BYTES)
 }
 
-fn key_of(read: &Read) -> Option<&[u8]> {
-    match read {
-        Read::String(StringRead::Get { key }) => Some(key),
+fn place_of(read: &Read) -> Option<KeyPlace> {
+    match scope_of(read) {
+        ReadScope::Keys([key]) => Some(KeyPlace::of(key)),
         _ => None,
     }
 }

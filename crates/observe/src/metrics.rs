@@ -119,6 +119,8 @@ pub struct Metrics {
     pub worker_turns: Counter,
     /// Commands relayed to this node that wait for its workers.
     pub relayed_commands: Gauge,
+    /// Runs of sequential reads that wait in their input buffers.
+    pub lagging_runs: Gauge,
     /// RDB files that are being written or sent.
     pub rdb_transfers: Gauge,
     /// Bytes that the state holds in memory.
@@ -209,6 +211,7 @@ impl Metrics {
             worker_pauses: Counter::default(),
             worker_turns: Counter::default(),
             relayed_commands: Gauge::default(),
+            lagging_runs: Gauge::default(),
             rdb_transfers: Gauge::default(),
             state_bytes: Gauge::default(),
             snapshot_bytes_in: Counter::default(),
@@ -300,6 +303,8 @@ impl Metrics {
         r.register("worker_turns", "Iterations of the event loops of all workers", self.worker_turns.clone());
         let help = "Commands relayed to this node that wait for its workers";
         r.register("relayed_commands", help, self.relayed_commands.clone());
+        let help = "Pipelines of sequential reads that wait for replicas to reach their sessions";
+        r.register("lagging_runs", help, self.lagging_runs.clone());
         r.register(
             "rdb_transfers",
             "RDB files that are being written or sent for SYNC",
@@ -439,7 +444,7 @@ mod tests {
         let mut http = Tally::default();
         resp.count("set", OutcomeClass::Ok, Duration::from_micros(70));
         resp.count("set", OutcomeClass::Unknown, Duration::from_secs(2));
-        http.answered(Level::Sequential);
+        http.answered(Level::Sequential, 1);
         metrics.add("resp", &resp);
         metrics.add("http", &http);
         metrics.log_synced(Duration::from_millis(1), 4096);

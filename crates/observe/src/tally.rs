@@ -57,16 +57,29 @@ pub(crate) struct Durations {
 
 impl Durations {
     #[inline]
-    fn count(&mut self, took: Duration) {
+    fn count(&mut self, took: Duration, times: u64) {
         let ns = took.as_nanos() as u64;
-        self.buckets[(ns.div_ceil(SHORTEST_NS).next_power_of_two().ilog2() as usize).min(BUCKETS - 1)] += 1;
-        self.sum_ns = self.sum_ns.saturating_add(ns);
+        self.buckets[(ns.div_ceil(SHORTEST_NS).next_power_of_two().ilog2() as usize).min(BUCKETS - 1)] +=
+            times;
+        self.sum_ns = self.sum_ns.saturating_add(ns.saturating_mul(times));
     }
 }
 
 impl Tally {
     /// Counts one request that took this long.
     pub fn count(&mut self, command: &'static str, outcome: OutcomeClass, took: Duration) {
+        self.count_several(command, outcome, took, 1);
+    }
+
+    /// Counts several requests, each of which took this long.
+    #[inline]
+    pub fn count_several(
+        &mut self,
+        command: &'static str,
+        outcome: OutcomeClass,
+        took: Duration,
+        times: u64,
+    ) {
         // Clients use few commands, so a linear search by address is fast. A name with two
         // addresses only gets two rows here.
         let known = self.commands.iter().position(|(name, _)| std::ptr::eq(*name, command));
@@ -75,14 +88,14 @@ impl Tally {
             self.commands.len() - 1
         });
         let tally = &mut self.commands[at].1;
-        tally.by_outcome[outcome as usize] += 1;
-        tally.durations.count(took);
+        tally.by_outcome[outcome as usize] += times;
+        tally.durations.count(took, times);
     }
 
-    /// Counts the duration of a request by the level that it achieved.
+    /// Counts the duration of requests by the level that they achieved.
     #[inline]
-    pub fn served(&mut self, level: Level, took: Duration) {
-        self.levels[level as usize].durations.count(took);
+    pub fn served(&mut self, level: Level, took: Duration, times: u64) {
+        self.levels[level as usize].durations.count(took, times);
     }
 
     /// Divides the time of a request into its execution and its wait.
@@ -99,9 +112,9 @@ impl Tally {
         }
     }
 
-    /// Counts a reply by the level that it achieved.
-    pub fn answered(&mut self, level: Level) {
-        self.answers[level as usize] += 1;
+    /// Counts replies by the level that they achieved.
+    pub fn answered(&mut self, level: Level, times: u64) {
+        self.answers[level as usize] += times;
     }
 }
 

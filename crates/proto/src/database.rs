@@ -11,6 +11,7 @@ use crate::ids::Slot;
 use crate::slots::slot_of;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use std::borrow::Cow;
 
 /// The length of a tag, including the braces.
 pub const TAG_BYTES: usize = 5;
@@ -63,6 +64,12 @@ impl Database {
     /// The name under which a key of this database is stored.
     pub fn stored(self, key: &Bytes) -> Bytes {
         self.tag().map_or_else(|| key.clone(), |tag| Bytes::from([&tag[..], key].concat()))
+    }
+
+    /// The same for a borrowed key.
+    #[inline]
+    pub fn stored_name(self, key: &[u8]) -> Cow<'_, [u8]> {
+        self.tag().map_or(Cow::Borrowed(key), |tag| Cow::Owned([&tag[..], key].concat()))
     }
 
     /// The database of a stored name.

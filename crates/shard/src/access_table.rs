@@ -6,7 +6,7 @@
 
 use proto::eviction::Order;
 use proto::reply::Reply;
-use storage::state::ItemRef;
+use storage::state::{ItemRef, KeyPlace, hint};
 
 const CELLS_PER_SET: usize = 8;
 /// A new table has one set for this many keys.
@@ -72,6 +72,13 @@ impl AccessTable {
 
     fn set_of(&self, hash: u32) -> usize {
         ((u64::from(hash) * self.sets.len() as u64) >> 32) as usize
+    }
+
+    /// Prefetches the cells that an access of this key will search.
+    #[inline]
+    pub fn prefetch(&self, place: KeyPlace) {
+        let [first, .., middle, _, _, _, last] = &self.sets[self.set_of(place.hash as u32)];
+        [first, middle, last].into_iter().for_each(hint);
     }
 
     /// The cell of this hash, or else the least valuable one of its set.
@@ -153,6 +160,11 @@ mod tests {
             let percent = 100 * size_of_val(table.sets.as_slice()) as u64 / AccessTable::counted_bytes(keys);
             assert!((66..=204).contains(&percent), "{percent} % for {keys} keys");
         }
+    }
+
+    #[test]
+    fn the_place_of_a_key_has_its_access_hash() {
+        assert_eq!(KeyPlace::of(b"key").hash as u32, access_hash(b"key"));
     }
 
     #[test]

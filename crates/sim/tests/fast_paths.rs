@@ -9,16 +9,17 @@ use sim::params::overrides::Overrides;
 use sim::runner::{Options, run_with};
 use sim::world::schedule::SECOND;
 
-const MARKS: [Mark; 5] = [
+const MARKS: [Mark; 6] = [
     Mark::SteadyAppend,
     Mark::SteadyAcknowledgement,
     Mark::RequestCompletesOnShortPath,
     Mark::ReadAnsweredDirectly,
+    Mark::ReadAnsweredInRun,
     Mark::ForwardedReadAnsweredDirectly,
 ];
 
 /// How often a short world with these overrides reaches each of `MARKS`.
-fn counts(overrides: &str) -> [u64; 5] {
+fn counts(overrides: &str) -> [u64; 6] {
     let mut params = Params::usual(6);
     params.nodes = 3;
     params.replicas = 3;
@@ -44,7 +45,7 @@ fn a_world_takes_every_fast_path() {
 
 #[test]
 fn a_world_passes_without_the_fast_paths() {
-    assert_eq!(counts("--no steady-replication,short-path,direct-reads"), [0; 5], "{MARKS:?}");
+    assert_eq!(counts("--no steady-replication,short-path,direct-reads"), [0; 6], "{MARKS:?}");
 }
 
 #[test]

@@ -20,9 +20,10 @@ use proto::log_entry::{ChannelPosition, EntryAction};
 use proto::ops::Read;
 use proto::outcome::{Certificate, Outcome, State};
 use proto::peer::{Message, RejectReason, RejectedRequest};
-use proto::time::Mono;
+use proto::time::{Mono, Now};
 use shard::query::{ReadResult, needs_empty_entry, serve_within_limit};
 use shard::{ShardMachine, StateMachine};
+use worker::network::Outbox;
 use worker::time::Clock;
 
 /// A read that visits at most this many elements is always served immediately.
@@ -230,10 +231,35 @@ impl Group {
         let view = self.view();
         let timeout = || ctx.outbox.round_trips().reply_timeout(view.leader.node());
         let Some(at) = self.safe_reads.time_to_ask_for(now, timeout) else { return };
+        self.ask_for_time(at, ctx.facts.now.wall_ms, ctx.clock, ctx.outbox);
+    }
+
+    /// Asks the leader to advance the safe time for reads that wait in a frontend. It asks for the
+    /// newest time that a session can carry, so that the entry serves other runs too. Returns
+    /// whether the group needs a pump.
+    pub fn ask_for_time_of_run(
+        &mut self,
+        needed: Timestamp,
+        now: Now,
+        clock: &mut Clock,
+        outbox: &mut Outbox,
+    ) -> bool {
+        let at = needed.max(clock.newest_seen());
+        let view = self.view();
+        let timeout = || outbox.round_trips().reply_timeout(view.leader.node());
+        let should_ask = self.safe_reads.should_ask(needed, at, now.mono, timeout);
+        if should_ask {
+            self.ask_for_time(at, now.wall_ms, clock, outbox);
+        }
+        should_ask && view.serves
+    }
+
+    fn ask_for_time(&mut self, at: Timestamp, wall_ms: u64, clock: &mut Clock, outbox: &mut Outbox) {
+        let view = self.view();
         if view.serves {
-            self.leader_state.want_time(ctx.clock.grant(at, ctx.facts.now.wall_ms));
+            self.leader_state.want_time(clock.grant(at, wall_ms));
         } else if view.leader.0 != 0 && !view.leads {
-            ctx.outbox.send(view.leader.node(), Message::TimeWanted { group: self.id, at });
+            outbox.send(view.leader.node(), Message::TimeWanted { group: self.id, at });
         }
     }
 

@@ -125,12 +125,22 @@ impl SafeReads {
         let wanted =
             |waiting: &WaitingRead| waiting.expiry.map_or(waiting.ask_for, |(at, _)| at.max(waiting.ask_for));
         let at = self.waiting.iter().map(wanted).max()?;
-        let asked = self.asked.is_some_and(|(asked, timer)| at <= asked && !timer.is_due(now));
-        if asked {
-            return None;
+        self.should_ask(at, at, now, timeout).then_some(at)
+    }
+
+    /// Whether to ask the leader for the time `at`, because no recent request covers `needed`.
+    pub(crate) fn should_ask(
+        &mut self,
+        needed: Timestamp,
+        at: Timestamp,
+        now: Mono,
+        timeout: impl Fn() -> Duration,
+    ) -> bool {
+        let was_asked = self.asked.is_some_and(|(asked, timer)| needed <= asked && !timer.is_due(now));
+        if !was_asked {
+            self.asked = Some((at, ResendTimer::started(now, timeout())));
         }
-        self.asked = Some((at, ResendTimer::started(now, timeout())));
-        Some(at)
+        !was_asked
     }
 
     /// Drops reads past their deadline, because their coordinator has already replied to the

@@ -14,7 +14,6 @@ use consensus::View;
 use group::AppliedEntry;
 use group::snapshots::{CapturedState, PointInTimeSnapshot, StoredFile};
 use instruments::Planted;
-#[cfg(feature = "marks")]
 use instruments::fast_paths::FastPath;
 use metadata::bootstrap::BootstrapSet;
 use metadata::moves::{Planned, Situation};
@@ -28,9 +27,11 @@ use proto::ops::{Read, keys_of_read};
 use proto::reply::Reply;
 use proto::slots::slot_of;
 use proto::time::Now;
+use proto::timing::ExecutionClock;
 use shard::ShardMachine;
 use std::sync::Arc;
 use std::time::Duration;
+use worker::io::Output;
 use worker::levels::StableReport;
 use worker::notifications::SubscriberCounts;
 use worker::siblings::Layout;
@@ -46,6 +47,11 @@ impl Core {
     /// `Config::record_applied` is set.
     pub fn take_applied(&mut self) -> Vec<AppliedEntry> {
         self.env.replicas.groups.values_mut().flat_map(|group| group.take_applied()).collect()
+    }
+
+    /// The same for the results of reads in runs. Each has the ID of its connection's next request.
+    pub fn take_reads_in_runs(&mut self) -> Vec<Output> {
+        self.reads.take_recorded()
     }
 
     /// How many unresolved tentative writes this node holds, hints included.
@@ -374,6 +380,18 @@ impl Core {
             #[cfg(debug_assertions)]
             self.check_data();
         }
+    }
+
+    /// Whether the frontend should serve reads in runs.
+    #[inline]
+    pub fn has_direct_reads(&self) -> bool {
+        self.env.facts.config.fast_paths.has(FastPath::DirectReads)
+    }
+
+    /// The clock that times the execution of commands.
+    #[inline]
+    pub fn execution_clock(&self) -> ExecutionClock {
+        self.env.facts.config.execution_clock
     }
 
     /// Turns direct reads on or off while the core runs, so that a test can read one state on both

@@ -44,7 +44,11 @@ impl Core {
     }
 
     /// Runs `body` on the direct reads with their context.
-    pub(super) fn with_reads(&mut self, body: impl FnOnce(&mut DirectReads, &mut ReadContext<'_>)) {
+    #[inline]
+    pub(super) fn with_reads<R>(
+        &mut self,
+        body: impl FnOnce(&mut DirectReads, &mut ReadContext<'_>) -> R,
+    ) -> R {
         let env = &mut self.env;
         let mut ctx = ReadContext {
             facts: &env.facts,
@@ -56,7 +60,7 @@ impl Core {
             tentative: &self.tentative,
             stable: &self.stable,
         };
-        body(&mut self.reads, &mut ctx);
+        body(&mut self.reads, &mut ctx)
     }
 
     /// Runs `body` on the snapshots of local replicas with their context.

@@ -56,6 +56,7 @@ use crate::direct_reads::DirectReads;
 use crate::disk::jobs::Purpose;
 use crate::disk::point_in_time::Backups;
 use crate::disk::sealing::WalBatches;
+use crate::lagging_runs::Lag;
 use crate::members::leaders::Leaders;
 use crate::members::planner::{Planner, request_change};
 use crate::members::readiness::Readiness;
@@ -63,7 +64,7 @@ use crate::members::replica_changes::ReplicaChanges;
 use crate::members::revocations::Revocations;
 use crate::mesh::Mesh;
 use crate::participant::Participant;
-use crate::prefetch::prefetch_committed;
+use crate::prefetch::{prefetch_accesses, prefetch_committed, prefetch_run};
 use crate::pubsub::PubSub;
 use crate::shutdown::Shutdown;
 use crate::siblings::Siblings;
@@ -88,9 +89,10 @@ use sequencer::Sequencer;
 use shard::StateMachine;
 use std::time::Duration;
 use storage::disk::Lane;
+use storage::state::KeyPlace;
 use weak::{StableReads, Tentative};
 use worker::io::{Input, Output};
-use worker::siblings::WorkerMessage;
+use worker::siblings::{DirectReadResult, WorkerMessage};
 
 /// The flush interval while deleted data remains to be freed.
 const FREE_INTERVAL: Duration = Duration::from_millis(1);
@@ -226,6 +228,60 @@ impl Core {
     /// Sets the interpreter with which this node runs scripts.
     pub fn run_scripts_with(&mut self, interpreter: Box<dyn Interpreter>) {
         self.scripts = Some(interpreter);
+    }
+
+    /// Lets the frontend serve runs of reads with [`Core::read_in_run`]. Returns false if it
+    /// cannot.
+    ///
+    /// The driver must have read `now` after those requests had arrived, and after it had stepped
+    /// the messages of other workers. The next flush follows with the same `now`. Until then, the
+    /// core may be stepped only with what those clients have sent.
+    pub fn open_reads(&mut self, now: Now) -> bool {
+        self.set_now(now);
+        if !self.shutdown.is_aborted() {
+            self.revocations.enforce_users(
+                &self.env.facts,
+                &mut self.env.outputs.outbox,
+                &mut self.coordinator,
+            );
+            self.with_reads(DirectReads::open);
+        }
+        self.reads.are_open()
+    }
+
+    /// Prefetches the keys of a run whose reads are probably at this level.
+    pub fn prefetch_run(&self, level: Level, places: &[KeyPlace]) {
+        let routing = &self.env.facts.routing;
+        let groups = &self.env.replicas.groups;
+        if self.eviction.is_on() {
+            prefetch_accesses(routing, groups, places);
+        }
+        prefetch_run(routing, groups, level, places);
+    }
+
+    /// Requests the entries for which a run of sequential reads of these keys should wait, if any.
+    pub fn ask_for_time(&mut self, connection: ConnectionId, places: &[KeyPlace]) -> Option<Lag> {
+        self.with_reads(|_, ctx| Lag::ask(ctx, connection, places))
+    }
+
+    /// Whether those entries are applied.
+    pub fn has_overcome(&self, lag: &mut Lag) -> bool {
+        lag.has_ended(&self.env.replicas.groups)
+    }
+
+    /// Serves a read from this worker's replica, if it need not wait. The caller times it.
+    /// Otherwise the caller submits it like any request, with the ID `next`.
+    #[inline]
+    pub fn read_in_run(
+        &mut self,
+        connection: ConnectionId,
+        next: RequestId,
+        body: &Request,
+    ) -> Option<DirectReadResult> {
+        self.note_level(connection, body);
+        let found = self.with_reads(|reads, ctx| reads.read_in_run(ctx, (connection, next), body))?;
+        self.record_use(body);
+        Some(found)
     }
 
     /// Processes everything that follows from the inputs since the last flush, and returns the
@@ -399,9 +455,16 @@ impl Core {
 
     /// Pumps each dirty group once, and serves the watches and weak requests that wait at it.
     fn pump_dirty(&mut self) {
-        prefetch_committed(&self.env.replicas);
         self.timers.mark_active(&self.env.replicas.dirty);
-        for id in std::mem::take(&mut self.env.replicas.dirty) {
+        let mut dirty = std::mem::take(&mut self.env.replicas.dirty);
+        // The number of further groups whose keys are prefetched.
+        let mut prefetched = 0;
+        while let Some(id) = dirty.next() {
+            if prefetched == 0 {
+                prefetched =
+                    prefetch_committed(&self.env.replicas.groups, [id].into_iter().chain(dirty.clone()));
+            }
+            prefetched -= 1;
             self.pump(id);
             if !self.watch_sources.is_empty() {
                 serve_pulls(
@@ -522,14 +585,30 @@ impl Core {
 
     /// Handles a client's request.
     fn request(&mut self, connection: ConnectionId, request: RequestId, body: Request) {
+        self.record_use(&body);
+        self.note_level(connection, &body);
+        if self.reads.are_open() {
+            self.with_reads(|reads, ctx| reads.serve(ctx, connection, request, body));
+        } else {
+            self.reads.accept(&self.env.facts, &mut self.coordinator, connection, request, body);
+        }
+    }
+
+    /// Records the use of a request's keys, for the order of eviction.
+    #[inline]
+    fn record_use(&mut self, body: &Request) {
         if self.eviction.is_on() && body.touches {
             self.with_eviction(|eviction, ctx| eviction.record_command(&body.command, ctx));
         }
+    }
+
+    /// Records that a connection uses the causal level, which changes how its reads are served.
+    #[inline]
+    fn note_level(&mut self, connection: ConnectionId, body: &Request) {
         if body.ladder.has(Level::Causal) {
             self.stable.note_request(self.env.facts.now.mono, &mut self.env.outputs.outbox);
             self.coordinator.note_causal(connection, &body.session);
         }
-        self.reads.accept(&self.env.facts, &mut self.coordinator, connection, request, body);
     }
 
     /// Ends a flush in a cluster of unequal nodes: reports the sizes that have changed much, and

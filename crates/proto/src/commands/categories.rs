@@ -68,6 +68,8 @@ const OF_FLAG: [(&str, Categories); 5] = [
 impl Categories {
     /// `@admin`
     pub const ADMIN: Categories = Categories::of(&["@admin"]);
+    /// `@read`
+    pub const READ: Categories = Categories::of(&["@read"]);
     /// `@scripting`
     pub const SCRIPTING: Categories = Categories::of(&["@scripting"]);
     /// The commands that access data.
@@ -106,6 +108,7 @@ impl Categories {
 
 impl Row {
     /// Its ACL categories.
+    #[inline]
     pub fn categories(&self) -> Categories {
         self.categories.unwrap_or_default()
     }
@@ -128,7 +131,7 @@ impl Row {
             at += 1;
         }
         if position(self.flags, "readonly").is_some() && bits & Categories::SCRIPTING.0 == 0 {
-            bits |= const { Categories::of(&["@read"]).0 };
+            bits |= Categories::READ.0;
         }
         if position(self.flags, "fast").is_none() {
             bits |= const { Categories::of(&["@slow"]).0 };
@@ -148,7 +151,7 @@ const fn default_of(group: &str) -> Option<Categories> {
     None
 }
 
-const fn position(words: &[&str], word: &str) -> Option<usize> {
+pub(super) const fn position(words: &[&str], word: &str) -> Option<usize> {
     let mut at = 0;
     while at < words.len() {
         if is_same(words[at].as_bytes(), word.as_bytes()) {

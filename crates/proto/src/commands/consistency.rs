@@ -9,7 +9,7 @@ use super::arguments::{is, syntax};
 use super::number::parse_u64;
 use super::{ConnectionCommand, Family, Row};
 use crate::command::{Command, Request};
-use crate::level::Ladder;
+use crate::level::{Ladder, Level};
 use crate::limits::{MAX_DEADLINE_MS, MAX_REPLICAS};
 use crate::reply::Reply;
 use crate::span::DurationFormat;
@@ -83,6 +83,14 @@ impl Consistency {
             return Ok(None);
         }
         Ok(Some(2))
+    }
+
+    /// The first level of a command with this name, which may have a suffix.
+    pub fn level_of(&self, name: &[u8]) -> Level {
+        match split(name) {
+            (_, Some(suffix)) => Ladder::parse(suffix).unwrap_or_default().strongest(),
+            (_, None) => self.ladder.as_ref().map_or_else(Level::default, Ladder::strongest),
+        }
     }
 
     /// Fills in the options that a request does not set itself.

@@ -16,7 +16,13 @@ use bytes::Bytes;
 impl Row {
     /// Whether the key positions depend on the arguments.
     pub fn has_movable_keys(&self) -> bool {
-        self.flags.contains(&"movablekeys")
+        self.has_movable_keys
+    }
+
+    /// Whether its first argument is its only key, whatever follows.
+    #[inline]
+    pub(super) fn has_only_first_key(&self) -> bool {
+        self.keys.first == 1 && self.keys.last == 1 && !self.has_movable_keys
     }
 
     /// The position at which the search for the STREAMS keyword starts, if the command has one.
@@ -85,4 +91,19 @@ pub(crate) fn sort_patterns(argv: &[Bytes]) -> impl Iterator<Item = (&'static st
     options(argv, 2).filter_map(|at| {
         Some((["BY", "GET"].into_iter().find(|option| is(&argv[at], option))?, argv.get(at + 1)?))
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::commands::table;
+
+    #[test]
+    fn no_option_adds_a_key_to_a_command_that_has_only_its_first() {
+        let argv = ["name", "k", "1", "1", "1", "1", "STORE", "a", "STREAMS", "b", "c"].map(Bytes::from);
+        for row in table().iter().filter(|row| row.has_only_first_key()) {
+            assert!(row.arity.abs() >= 2, "{}", row.name);
+            assert_eq!(row.key_positions(&argv), [1], "{}", row.name);
+        }
+    }
 }

@@ -116,6 +116,8 @@ pub struct Row {
     pub family: Family,
     /// Its ACL categories. `table` completes them.
     categories: Option<Categories>,
+    /// Whether it has the flag `movablekeys`.
+    has_movable_keys: bool,
 }
 
 /// The positions of the keys among the arguments, as `COMMAND` reports them.
@@ -159,6 +161,7 @@ impl Row {
             summary: "",
             family,
             categories: None,
+            has_movable_keys: categories::position(flags, "movablekeys").is_some(),
         }
     }
 
@@ -223,6 +226,16 @@ impl Row {
             || self.name.starts_with("pubsub")
     }
 
+    /// Whether a command line with this many arguments reads the key in its first argument, and
+    /// names no other key there that might be in another shard.
+    #[inline]
+    pub fn reads_first_key(&self, arguments: usize) -> bool {
+        self.categories().intersects(Categories::READ)
+            && matches!(self.family, Family::Data(_))
+            && self.keys.first == 1
+            && (self.keys.last == 1 || arguments == 2)
+    }
+
     /// Whether it may change data.
     pub fn is_write(&self) -> bool {
         self.flags.contains(&"write")
@@ -245,7 +258,7 @@ pub fn lookup(name: &[u8]) -> Option<&'static Row> {
 /// Finds the row of a command line, resolving subcommands, and checks the arity. Otherwise returns
 /// the error reply. `argv` is never empty.
 pub fn resolve(argv: &[Bytes]) -> Result<&'static Row, Reply> {
-    let Some(mut row) = lookup(&argv[0]).filter(|row| row.container().is_none()) else {
+    let Some(mut row) = lookup(&argv[0]).filter(|row| !row.name.bytes().any(|byte| byte == b'|')) else {
         return Err(unsupported::unknown(argv));
     };
     if argv.len() > 1 && !row.subcommands().is_empty() {
@@ -303,6 +316,10 @@ fn parse_arguments(row: &Row, argv: &[Bytes], database: Database) -> Result<Comm
     let Family::Data(parser) = row.family else {
         return Err(Reply::error(format!("ERR '{}' is not a data command", row.name)));
     };
+    if database == Database::MAIN && row.has_only_first_key() {
+        check_key(&argv[1], database)?;
+        return parser(row, argv);
+    }
     let positions = row.key_positions(argv);
     for &at in &positions {
         check_key(&argv[at], database)?;
@@ -356,7 +373,12 @@ pub fn parse_request(argv: &[Bytes]) -> Result<ParsedRequest, Reply> {
 
 /// Like [`parse_request`], for a client that has selected a database.
 pub fn parse_request_in(database: Database, argv: &[Bytes]) -> Result<ParsedRequest, Reply> {
-    let row = resolve(argv)?;
+    parse_resolved(resolve(argv)?, database, argv)
+}
+
+/// Like [`parse_request_in`], if `row` is the result of [`resolve`].
+#[inline]
+pub fn parse_resolved(row: &Row, database: Database, argv: &[Bytes]) -> Result<ParsedRequest, Reply> {
     if matches!(row.family, Family::Wrapper) {
         return with::parse(database, argv);
     }

@@ -4,6 +4,7 @@
 //! * `decode`: from bytes to a reply, for the client and between nodes. It reads RESP3; the replies
 //!   of RESP2 servers are a subset.
 //! * `request`: from a client's bytes to the arguments of a command, multibulk or inline.
+//! * `look_ahead`: the keys of the commands that are not decoded yet.
 //!
 //! Invariants: decoding never recurses, so nesting costs heap and not stack. Nothing is allocated
 //! for bytes that were announced and have not arrived. Every length is checked against `limits`
@@ -14,12 +15,14 @@
 
 mod decode;
 mod encode;
+mod look_ahead;
 mod request;
 
 pub use decode::{DecodeError, ReplyDecoder, decode_reply, decode_reply_exact};
 pub(crate) use encode::header_line;
 pub(crate) use encode::{MAX_LINE_BYTES, shortened_line};
 pub use encode::{encode, encode_for_peer, encode_to_bytes};
+pub use look_ahead::first_arguments;
 pub use request::{ProtocolError, RequestDecoder};
 
 /// The version of the protocol that a connection uses.

@@ -10,6 +10,7 @@
 //! A protocol violation closes the connection. A command that is only too long is read to its end,
 //! discarded and rejected, and decoding continues with the next command.
 
+use super::look_ahead::{argument, number};
 use crate::commands::number::parse_i64;
 use crate::limits::{
     MAX_ARGUMENT_BYTES, MAX_ARGUMENTS, MAX_COMMAND_BYTES, MAX_DISCARDED_COMMAND_BYTES, MAX_INLINE_BYTES,
@@ -54,6 +55,9 @@ fn reject<T>(text: impl Into<String>) -> Result<T, ProtocolError> {
 const SHORTEST_ARGUMENT_BYTES: usize = 6;
 const MIB: usize = 1024 * 1024;
 
+/// The most arguments of a short command. Each has fewer than 10,000 bytes.
+const SHORT_ARGUMENTS: usize = 6;
+
 /// Arguments that an unauthenticated client may send in one command.
 const UNAUTHENTICATED_ARGUMENTS: usize = 10;
 /// Bytes of one argument of an unauthenticated client.
@@ -96,7 +100,47 @@ impl RequestDecoder {
     }
 
     /// The next whole command, never empty. `None` means that more bytes are needed.
+    #[inline]
     pub fn decode(&mut self, buffer: &mut BytesMut) -> Result<Option<Vec<Bytes>>, ProtocolError> {
+        let is_between_commands = self.missing == 0 && self.scanned == 0;
+        if is_between_commands && self.take_short_command(buffer).is_some() {
+            return Ok(Some(std::mem::take(&mut self.arguments)));
+        }
+        self.decode_in_steps(buffer)
+    }
+
+    /// Keeps the list of a short command's arguments, so that the next one need not allocate it.
+    #[inline]
+    pub fn reuse(&mut self, mut arguments: Vec<Bytes>) {
+        if self.missing == 0 && arguments.capacity() <= SHORT_ARGUMENTS {
+            arguments.clear();
+            self.arguments = arguments;
+        }
+    }
+
+    /// Takes the arguments of a command that is complete, well-formed and too short for any limit.
+    #[inline]
+    fn take_short_command(&mut self, buffer: &mut BytesMut) -> Option<()> {
+        let (count, mut rest) = number(b'*', buffer)?;
+        let mut ranges = [const { 0..0 }; SHORT_ARGUMENTS];
+        let ranges = ranges.get_mut(..count)?;
+        for range in ranges.iter_mut() {
+            let (found, after) = argument(rest)?;
+            let end = buffer.len() - after.len() - 2;
+            *range = end - found.len()..end;
+            rest = after;
+        }
+        let (last, others) = ranges.split_last()?;
+        let mut command = buffer.split_to(last.end + 2).freeze();
+        self.arguments.reserve_exact(count);
+        self.arguments.extend(others.iter().map(|range| command.slice(range.clone())));
+        command.truncate(last.end);
+        command.advance(last.start);
+        self.arguments.push(command);
+        Some(())
+    }
+
+    fn decode_in_steps(&mut self, buffer: &mut BytesMut) -> Result<Option<Vec<Bytes>>, ProtocolError> {
         loop {
             if self.missing == 0 {
                 match buffer.first() {

@@ -4,6 +4,7 @@
 //! * `port`: the kinds of port. `accept`: admits or rejects clients. `rejected_client`: a client
 //!   that connects before the node has a frontend.
 //! * `queues`: the order in which connections are served. `parking`: commands that must wait.
+//! * `lagging`: sequential reads that wait for their replicas.
 //! * `waves`: lets pipelined writes start together.
 //! * This file: the concurrency limit and load shedding. The limits of a single connection are in
 //!   `connection::pipeline`.
@@ -42,6 +43,7 @@
 //! leaders.
 
 pub(super) mod accept;
+pub(super) mod lagging;
 pub(super) mod parking;
 pub(super) mod port;
 pub(super) mod queues;

@@ -1,7 +1,8 @@
-//! Commands that cannot start yet: after failed logins, during `CLIENT PAUSE`, or until the driver
-//! has borrowed all workers. Such a command stays at the head of its connection, which runs no
-//! other.
+//! Commands that cannot start yet: after failed logins, during `CLIENT PAUSE`, until replicas have
+//! caught up, or until the driver has borrowed all workers. Such a command stays at the head of its
+//! connection, which runs no other.
 
+use super::lagging::LaggingRuns;
 use crate::access::login::credentials;
 use crate::connection::table::Timers;
 use crate::connection::{Connection, ParsedCommand, Progress};
@@ -17,6 +18,7 @@ pub(crate) struct Parking {
     logins: Timers,
     paused: Vec<ConnectionId>,
     for_all_workers: Vec<Parked>,
+    pub lagging: LaggingRuns,
 }
 
 impl Parking {

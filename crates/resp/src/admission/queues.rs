@@ -1,7 +1,8 @@
 //! The connections that wait for a turn, and those with replies to write.
 //!
-//! Invariant: a connection with a complete command that has not started is in a lane, or will be
-//! once its own replies have made room. An entry may outlive its connection.
+//! Invariant: a connection with a complete command that has not started is in a lane or waits for
+//! its run, or will be in a lane once its own replies have made room. An entry may outlive its
+//! connection.
 
 use crate::connection::table::Connections;
 use crate::connection::{Connection, Queue};
@@ -31,6 +32,8 @@ impl Lane {
 #[derive(Debug, Default)]
 pub(crate) struct Queues {
     lanes: [VecDeque<ConnectionId>; 3],
+    /// The connections that begin a run before the next flush, each with its quota of commands.
+    runs: VecDeque<(ConnectionId, usize)>,
     /// The indexes of the connections that the next flush visits.
     unflushed: Vec<usize>,
 }
@@ -58,6 +61,30 @@ impl Queues {
 
     pub(crate) fn len(&self, lane: Lane) -> usize {
         self.lanes[lane as usize].len()
+    }
+
+    /// Lets a connection start so many commands in a run, unless it already waits for one.
+    #[inline]
+    pub(crate) fn push_run(&mut self, connection: &mut Connection, quota: usize) {
+        if connection.enter(Queue::Run) {
+            self.runs.push_back((connection.id(), quota));
+        }
+    }
+
+    pub(crate) fn has_runs(&self) -> bool {
+        !self.runs.is_empty()
+    }
+
+    /// Takes the first of those connections that is still open.
+    #[inline]
+    pub(crate) fn pop_run(&mut self, connections: &mut Connections) -> Option<(Box<Connection>, usize)> {
+        loop {
+            let (id, quota) = self.runs.pop_front()?;
+            if let Some(mut connection) = connections.take(id) {
+                connection.leave(Queue::Run);
+                return Some((connection, quota));
+            }
+        }
     }
 
     /// Lets the next flush visit a connection.

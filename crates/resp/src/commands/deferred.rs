@@ -117,12 +117,7 @@ impl DeferredExec {
 impl Connection {
     /// Puts an EXEC back, so that it continues before any other command.
     pub(crate) fn defer(&mut self, exec: Box<DeferredExec>) {
-        self.put_back(ParsedCommand {
-            argv: vec!["EXEC".into()],
-            bytes: 0,
-            arrived: exec.meta.arrived,
-            progress: None,
-        });
+        self.put_back(ParsedCommand::new(vec!["EXEC".into()], 0, exec.meta.arrived));
         self.session_mut().transaction.deferred = Some(exec);
     }
 }

@@ -3,6 +3,7 @@
 //! Invariant: `arrivals` has a time for each buffered byte.
 
 use bytes::{Bytes, BytesMut};
+use proto::commands::{Row, resolve};
 use proto::reply::Reply;
 use proto::resp::{ProtocolError, RequestDecoder};
 use proto::time::Mono;
@@ -17,6 +18,8 @@ const SAME_ARRIVAL: Duration = Duration::from_millis(5);
 pub(crate) struct ParsedCommand {
     /// Its arguments.
     pub argv: Vec<Bytes>,
+    /// Its row, unless it is unknown or has a wrong number of arguments.
+    pub row: Option<&'static Row>,
     /// Its length on the wire.
     pub bytes: usize,
     /// When its last byte arrived.
@@ -37,6 +40,11 @@ pub(crate) enum Progress {
 }
 
 impl ParsedCommand {
+    #[inline]
+    pub(crate) fn new(argv: Vec<Bytes>, bytes: usize, arrived: Mono) -> ParsedCommand {
+        ParsedCommand { row: resolve(&argv).ok(), argv, bytes, arrived, progress: None }
+    }
+
     /// Takes what was read from the stored scripts for it.
     pub(crate) fn take_script(&mut self) -> Option<Result<Bytes, Reply>> {
         match *self.progress.take()? {
@@ -94,7 +102,7 @@ impl InputBuffer {
         let bytes = std::mem::take(&mut self.partial_bytes) + used;
         let arrived = self.arrival_of(used, now);
         if let Some(argv) = decoded? {
-            self.head = Some(ParsedCommand { argv, bytes, arrived, progress: None });
+            self.head = Some(ParsedCommand::new(argv, bytes, arrived));
             return Ok(true);
         }
         // An oversized command is discarded, not buffered.
@@ -136,6 +144,17 @@ impl InputBuffer {
             true => self.decoder.authenticated(),
             false => self.decoder = RequestDecoder::unauthenticated(),
         }
+    }
+
+    #[inline]
+    pub(super) fn reuse(&mut self, argv: Vec<Bytes>) {
+        self.decoder.reuse(argv);
+    }
+
+    /// The bytes behind the next command.
+    #[inline]
+    pub(super) fn unparsed(&self) -> &[u8] {
+        &self.bytes
     }
 
     pub(super) fn unparsed_bytes(&self) -> usize {

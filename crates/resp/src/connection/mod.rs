@@ -44,6 +44,7 @@ use crate::failover::Usage;
 use crate::limits::{MAX_CONNECTION_REQUEST_BYTES, MAX_CONNECTION_UNREAD_BYTES};
 use crate::security::ClientCertificate;
 use crate::state::command_stats::ErrorCounts;
+use bytes::Bytes;
 use core::net::SocketAddr;
 use dispatch::CommandMeta;
 use input::InputBuffer;
@@ -102,6 +103,8 @@ pub(crate) enum Queue {
     Admission = 2,
     /// The connections with replies to write.
     Flush = 4,
+    /// Those whose next command begins a run.
+    Run = 8,
 }
 
 /// A connection's share of the frontend's accounts.
@@ -313,8 +316,20 @@ impl Connection {
         self.input.head.as_ref()
     }
 
+    /// The input behind that command.
+    #[inline]
+    pub(crate) fn unparsed(&self) -> &[u8] {
+        self.input.unparsed()
+    }
+
     pub(crate) fn take_head(&mut self) -> Option<ParsedCommand> {
         self.input.head.take()
+    }
+
+    /// Drops the arguments of a command that has ended. The next one may get their list.
+    #[inline]
+    pub(crate) fn drop_arguments(&mut self, argv: Vec<Bytes>) {
+        self.input.reuse(argv);
     }
 
     /// Replies to malformed or oversized input.
@@ -346,11 +361,17 @@ impl Connection {
         self.input.set_logged_in(self.session.account.is_some());
     }
 
-    /// Records the start of the command with this row. Returns its error if it relies on an earlier
-    /// command that was rejected.
-    pub(crate) fn begin_command(&mut self, row: usize, now: Mono) -> Option<Reply> {
+    /// Records the start of the command with this row.
+    #[inline]
+    pub(crate) fn note_command(&mut self, row: usize, now: Mono) {
         self.last_row = row;
         self.last_command = now;
+    }
+
+    /// The same for a command that may rely on an earlier one. Returns its error if that was
+    /// rejected.
+    pub(crate) fn begin_command(&mut self, row: usize, now: Mono) -> Option<Reply> {
+        self.note_command(row, now);
         self.session.rejections.command(&proto::commands::table()[row], self.input.taken())
     }
 
@@ -423,6 +444,13 @@ impl Connection {
         } else {
             self.pipeline.push_reply(reply, self.session.version, now);
         }
+    }
+
+    /// The same for a read in a run, which arrived at this time. Returns the length of the reply.
+    #[inline]
+    pub(crate) fn reply_in_run(&mut self, reply: Reply, arrived: Mono, now: Mono) -> usize {
+        self.progressed = now;
+        self.pipeline.push_finished(reply, self.session.version, arrived, &mut self.out)
     }
 
     /// The same for a message that other connections may get too.

@@ -8,13 +8,13 @@
 //! writes need not wait for it to grow.
 
 use super::replies::{ReplyShape, reply_to};
-use super::reply_buffer::ReplyBuffer;
+use super::reply_buffer::{BY_REFERENCE_BYTES, ReplyBuffer};
 use crate::calls::InnerCalls;
 use crate::commands::functions::Listing;
 use crate::commands::{dump_restore, node_scope};
 use crate::limits::{MAX_CONNECTION_EXPECTED_BYTES, MAX_NODE_REPLY_BYTES, MAX_PIPELINE_DEPTH};
 use crate::state::slow_log::Spent;
-use bytes::Bytes;
+use bytes::{Buf, Bytes, BytesMut};
 use observe::metrics::OutcomeClass;
 use proto::acl::Rights;
 use proto::commands::{Meta, Row};
@@ -24,10 +24,11 @@ use proto::ids::{NodeId, RequestId, Slot};
 use proto::level::Level;
 use proto::outcome::{Achieved, Outcome};
 use proto::reply::Reply;
-use proto::resp::Version;
+use proto::resp::{Version, encode};
 use proto::time::Mono;
 use proto::timing::{Execution, WaitCause};
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -64,6 +65,8 @@ pub(crate) struct Pending {
     pub inner: Option<Box<InnerCalls>>,
     answer: Option<Answer>,
     answered: Mono,
+    /// The bytes of `Pipeline::encoded` that follow its reply.
+    trailing_bytes: usize,
 }
 
 /// Converts the core's reply to the one that the client receives. Errors pass through.
@@ -188,6 +191,7 @@ impl Pending {
             inner: None,
             answer: None,
             answered: started,
+            trailing_bytes: 0,
         }
     }
 }
@@ -205,6 +209,9 @@ pub(crate) enum Popped {
 #[derive(Debug)]
 pub(crate) struct Answered {
     pub row: usize,
+    /// More than one for a series of like reads in a run. `execution` is then their sum, and the
+    /// other fields describe the first.
+    pub count: u32,
     pub words: Vec<Bytes>,
     pub database: Database,
     /// The length of the command and its reply.
@@ -249,12 +256,16 @@ pub(crate) struct Pipeline {
     pub request_bytes: usize,
     /// Bytes of completed replies that wait for an earlier one.
     pub held_reply_bytes: usize,
+    /// When its commands last waited in the input buffer for replicas to catch up.
+    pub lagged: Range<Mono>,
     /// The arrival time of the command whose reply was written last.
     last_started: Option<Mono>,
     /// The commands in `waiting` whose replies may be large, and their limit.
     in_window: usize,
     window: usize,
     usual_reply_bytes: usize,
+    /// The replies to reads in runs that wait for an earlier reply. They count as held.
+    encoded: BytesMut,
 }
 
 impl Default for Pipeline {
@@ -265,10 +276,12 @@ impl Default for Pipeline {
             in_flight: 0,
             request_bytes: 0,
             held_reply_bytes: 0,
+            lagged: Range::default(),
             last_started: None,
             in_window: 0,
             window: FIRST_WINDOW,
             usual_reply_bytes: 0,
+            encoded: BytesMut::new(),
         }
     }
 }
@@ -360,6 +373,40 @@ impl Pipeline {
         self.waiting.push_back(pending);
     }
 
+    /// Appends the reply to a command that was never in flight: to `out`, unless it must wait for
+    /// an earlier one. Returns its length, or about that for a large reply that waits.
+    #[inline]
+    pub(crate) fn push_finished(
+        &mut self,
+        mut reply: Reply,
+        version: Version,
+        started: Mono,
+        out: &mut ReplyBuffer,
+    ) -> usize {
+        let weight = limit_weight(&mut reply);
+        match self.waiting.back_mut() {
+            None => {
+                let before_bytes = out.len_bytes();
+                out.push(&reply, version);
+                self.last_started = Some(started);
+                out.len_bytes() - before_bytes
+            }
+            Some(last) if weight < BY_REFERENCE_BYTES => {
+                let before_bytes = self.encoded.len();
+                out.count_error(&reply);
+                encode(&reply, version, &mut self.encoded);
+                let bytes = self.encoded.len() - before_bytes;
+                last.trailing_bytes += bytes;
+                self.held_reply_bytes += bytes;
+                bytes
+            }
+            Some(_) => {
+                self.push_reply(reply, version, started);
+                weight
+            }
+        }
+    }
+
     /// Removes the push messages queued behind `request`, the only command in flight. Returns
     /// `None` if it is not first or has completed.
     pub(crate) fn take_behind(&mut self, request: RequestId) -> Option<Vec<Reply>> {
@@ -407,12 +454,7 @@ impl Pipeline {
             return false;
         };
         if let Outcome::Done { reply, .. } = &mut outcome {
-            let mut weight = reply.weight_bytes();
-            // Its values are still shared. Encoding would copy each one as often as it occurs.
-            if weight > MAX_NODE_REPLY_BYTES {
-                *reply = Reply::too_large(MAX_NODE_REPLY_BYTES);
-                weight = reply.weight_bytes();
-            }
+            let weight = limit_weight(reply);
             self.held_reply_bytes += weight;
             // The estimate rises at once with a large reply and decays slowly.
             self.usual_reply_bytes = weight.max(self.usual_reply_bytes - self.usual_reply_bytes / 8);
@@ -458,6 +500,7 @@ impl Pipeline {
                 });
                 Popped::Answered(Answered {
                     row: front.row,
+                    count: 1,
                     words: std::mem::take(&mut front.words),
                     database: front.database,
                     bytes: front.request_bytes + out.len_bytes() - before_bytes,
@@ -474,6 +517,14 @@ impl Pipeline {
                 })
             }
         };
+        if front.trailing_bytes > 0 {
+            out.push_encoded(&self.encoded[..front.trailing_bytes]);
+            self.held_reply_bytes -= front.trailing_bytes;
+            self.encoded.advance(front.trailing_bytes);
+            if self.encoded.is_empty() {
+                self.encoded = BytesMut::new(); // an idle connection holds no buffer
+            }
+        }
         self.request_bytes -= front.request_bytes;
         self.in_window -= usize::from(!front.has_small_reply);
         self.last_started = Some(front.started);
@@ -481,6 +532,18 @@ impl Pipeline {
         self.waiting.pop_front();
         Some(left)
     }
+}
+
+/// Replaces a reply that is too large with an error, and returns its weight. Its values are still
+/// shared, and encoding would copy each one as often as it occurs.
+#[inline]
+fn limit_weight(reply: &mut Reply) -> usize {
+    let weight = reply.weight_bytes();
+    if weight <= MAX_NODE_REPLY_BYTES {
+        return weight;
+    }
+    *reply = Reply::too_large(MAX_NODE_REPLY_BYTES);
+    reply.weight_bytes()
 }
 
 #[cfg(test)]

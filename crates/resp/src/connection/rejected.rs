@@ -63,6 +63,12 @@ impl Rejections {
         self.database = is_rejected;
     }
 
+    /// Whether none has an effect.
+    #[inline]
+    pub(crate) fn are_none(&self) -> bool {
+        *self == Rejections::default()
+    }
+
     /// Whether the last SELECT was rejected.
     pub(crate) fn rejects_database(&self) -> bool {
         self.database

@@ -10,7 +10,7 @@ use std::collections::VecDeque;
 use std::io::{self, ErrorKind, Write};
 
 /// Values of this length and more are passed by reference.
-const BY_REFERENCE_BYTES: usize = 16 * 1024;
+pub(super) const BY_REFERENCE_BYTES: usize = 16 * 1024;
 /// An empty buffer larger than this is freed.
 const KEPT_BYTES: usize = 16 * 1024;
 
@@ -45,11 +45,22 @@ impl ReplyBuffer {
         self.len_bytes() == 0
     }
 
-    /// Appends a reply.
-    pub(crate) fn push(&mut self, reply: &Reply, version: Version) {
+    /// Counts a reply if it is an error.
+    #[inline]
+    pub(super) fn count_error(&mut self, reply: &Reply) {
         if let Reply::Error(text) = reply {
             self.errors.count(text, 1);
         }
+    }
+
+    /// Appends replies that are encoded and counted.
+    pub(super) fn push_encoded(&mut self, replies: &[u8]) {
+        self.tail.extend_from_slice(replies);
+    }
+
+    /// Appends a reply.
+    pub(crate) fn push(&mut self, reply: &Reply, version: Version) {
+        self.count_error(reply);
         if let Reply::Bulk(value) = reply
             && value.len() >= BY_REFERENCE_BYTES
         {

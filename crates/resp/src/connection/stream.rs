@@ -85,7 +85,7 @@ impl Connection {
     #[cold]
     fn head_only_reads(&self) -> bool {
         let transaction = &self.session.transaction;
-        let row = self.head().and_then(|head| match resolve(&head.argv).ok()? {
+        let row = self.head().and_then(|head| match head.row? {
             row if row.name == "with" => resolve(inner_command(&head.argv)?).ok(),
             row => Some(row),
         });

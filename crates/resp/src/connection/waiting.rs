@@ -19,7 +19,8 @@ pub(super) enum Wait {
     Nothing,
     /// The reply to this request.
     Reply(RequestId, Awaited),
-    /// The frontend resumes it: with the other workers, after a pause, or when its login is due.
+    /// The frontend resumes it: with the other workers, after a pause or a lag, or when its
+    /// login is due.
     Parked,
     /// After RESET: the end of all earlier commands, so that the core can drop the session.
     NewSession,

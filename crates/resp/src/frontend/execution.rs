@@ -57,7 +57,7 @@ impl RespFrontend {
             core.step(now, Input::ConnectionClosed { connection: connection.id() });
             connection.session_dropped();
         }
-        let row = resolve(&head.argv);
+        let row = head.row.map_or_else(|| resolve(&head.argv), Ok);
         if let Ok(Row {
             family: Family::Connection(ConnectionCommand::Auth | ConnectionCommand::Hello),
             ..
@@ -280,7 +280,7 @@ impl RespFrontend {
                 dispatch
             }
             Family::Data(_) | Family::Wrapper => {
-                let dispatch = self.data_command(connection, argv, meta, core, now);
+                let dispatch = self.data_command(connection, (row, argv), meta, core, now);
                 connection.keep_arguments(head.argv, &dispatch);
                 dispatch
             }

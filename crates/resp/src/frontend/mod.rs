@@ -139,7 +139,7 @@ impl RespFrontend {
 
     /// When the frontend next needs a flush.
     pub fn next_deadline(&self) -> Option<Mono> {
-        self.corks.next_deadline()
+        [self.corks.next_deadline(), self.parking.lagging.next_deadline()].into_iter().flatten().min()
     }
 
     /// Reports the clients' disconnects to the core. This precedes its other inputs, so that no
@@ -161,10 +161,14 @@ impl RespFrontend {
         self.shared.trace.received(frame);
     }
 
-    /// Flushes the core. Each output must go to [`RespFrontend::deliver`].
+    /// Serves the runs, and flushes the core. Each output must go to [`RespFrontend::deliver`].
     #[inline]
     pub fn flush_core(&mut self, core: &mut Core, now: Now) -> Vec<Output> {
         self.follow_users(core, now);
+        if self.queues.has_runs() {
+            self.serve_runs(core, now);
+        }
+        self.admission.end_turn();
         let outputs = core.flush(now);
         // Another worker acknowledges a change of users as soon as it receives the new metadata, so
         // the change must be in force before any output is delivered.

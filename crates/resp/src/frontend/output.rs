@@ -6,13 +6,16 @@
 use crate::commands::pubsub::subscription_of;
 use crate::commands::tracking::MAX_KEYS_SETTING;
 use crate::commands::{node_scope, tracking};
+use crate::connection::dispatch::CommandMeta;
 use crate::connection::pipeline::{Answered, Popped};
 use crate::connection::{Connection, Queue};
 use crate::limits::{MAX_NODE_REPLY_BYTES, MAX_SUBSCRIBER_UNREAD_BYTES, MAX_TRACKED_KEYS};
+use crate::runs::Series;
 use crate::siblings::SiblingMessage;
 use crate::state::client_cache::{Invalidation, Readiness};
 use crate::state::slow_log::LoggedCommand;
 use crate::{INDEX_BITS, RespFrontend, access, index_of, row_number};
+use bytes::Bytes;
 use node::Core;
 use observe::metrics::OutcomeClass;
 use proto::commands::{Family, inner_command, resolve, table};
@@ -23,7 +26,9 @@ use proto::reply::Reply;
 use proto::resp::Version;
 use proto::script_calls::{Ending, ScriptCalls};
 use proto::time::{Mono, Now};
+use proto::timing::{Execution, WaitCause};
 use worker::io::Input;
+use worker::siblings::DirectReadResult;
 
 /// The channel on which RESP2 clients receive redirected invalidations.
 const CHANNEL: &str = "__redis__:invalidate";
@@ -77,6 +82,9 @@ impl RespFrontend {
             self.finish_rollbacks(core, now);
         }
         self.follow_migration(core, now);
+        if self.parking.lagging.next_deadline().is_some() {
+            self.resume_runs(core, now);
+        }
         self.flush_invalidations(core, now);
         self.delayed_messages.release(&mut self.connections, &mut self.queues, now.mono);
         self.corks.release(&mut self.connections, &mut self.queues, now.mono);
@@ -141,8 +149,63 @@ impl RespFrontend {
         true
     }
 
+    /// Buffers the reply to a read in a run, and adds the read to a series.
+    #[inline]
+    pub(super) fn reply_in_run(
+        &mut self,
+        connection: &mut Connection,
+        (words, meta): (Vec<Bytes>, CommandMeta),
+        DirectReadResult { reply, level, .. }: DirectReadResult,
+        series: &mut Series,
+        now: Now,
+    ) {
+        let class = if reply.is_error() { OutcomeClass::Error } else { OutcomeClass::Ok };
+        let reply_bytes = connection.reply_in_run(reply, meta.arrived, now.mono);
+        let may_share =
+            class == OutcomeClass::Ok && Series::may_share(&self.shared, reply_bytes, meta.arrived, now.mono);
+        if may_share && series.extend(level) {
+            return connection.drop_arguments(words);
+        }
+        let (begun, waited_for) = match &connection.pipeline().lagged {
+            lagged if meta.arrived < lagged.end => (meta.arrived.max(lagged.start), WaitCause::Session),
+            _ => (now.mono, WaitCause::Worker),
+        };
+        let first = Answered {
+            row: meta.row,
+            count: 1,
+            words,
+            database: connection.session().database,
+            bytes: meta.bytes + reply_bytes,
+            started: meta.arrived,
+            begun,
+            completed: now.mono,
+            execution: Execution::default(),
+            waited_for,
+            class,
+            level: Some(level),
+            served_by: self.me,
+            failure: None,
+            inner: None,
+        };
+        if let Some(earlier) = series.restart(first) {
+            self.record(connection, earlier, now);
+        }
+        if !may_share {
+            self.end_series(connection, series, now);
+        }
+    }
+
+    /// Records the reads of a run that are not in the statistics yet.
+    #[inline]
+    pub(super) fn end_series(&mut self, connection: &mut Connection, series: &mut Series, now: Now) {
+        if let Some(answered) = series.end() {
+            let completed = Now { mono: answered.completed, ..now };
+            self.record(connection, answered, completed);
+        }
+    }
+
     fn record(&mut self, connection: &mut Connection, answered: Answered, now: Now) {
-        let Answered { row, ref words, started, begun, class, level, failure, .. } = answered;
+        let Answered { row, count, ref words, started, begun, class, level, failure, .. } = answered;
         let is_wrapper = matches!(table()[row].family, Family::Wrapper);
         let inner = is_wrapper.then(|| resolve(inner_command(words)?).ok()).flatten();
         let counted = inner.map_or(row, row_number);
@@ -155,7 +218,7 @@ impl RespFrontend {
         };
         // These are the node's own reads of stored scripts.
         if !matches!(table()[row].name, "function" | "script") {
-            self.shared.statistics.count_timed_call(counted, ending, spent.execution);
+            self.shared.statistics.count_timed_calls(counted, ending, spent.execution, count);
         }
         self.shared.statistics.record_if_slow(
             LoggedCommand::of(connection, &table()[row], words),
@@ -164,16 +227,16 @@ impl RespFrontend {
         );
         self.shared.hot_keys.record(&answered, spent.execution, now.mono);
         let tally = self.tallies.of(connection);
-        tally.spent(spent.execution, spent.waited, spent.cause);
-        tally.count(table()[counted].name, class, took);
+        tally.spent(spent.execution, spent.waited * count, spent.cause);
+        tally.count_several(table()[counted].name, class, took, count.into());
         failure.into_iter().for_each(|(level, kind)| tally.failed(level, kind));
         if let Some(level) = level {
             if !words.is_empty() {
-                tally.served(level, took);
+                tally.served(level, took, count.into());
             }
             if is_wrapper || table()[row].takes_level() {
-                tally.answered(level);
-                self.shared.statistics.count_answer(level);
+                tally.answered(level, count.into());
+                self.shared.statistics.count_answers(level, count.into());
             }
             // Excludes queueing time, which reflects the offered load and not the command's cost.
             self.admission.record(row, level, answered.served_by, now.mono - begun);

@@ -1,6 +1,8 @@
 //! Fair scheduling: reads sockets, and starts a few commands per connection at a time.
 //!
-//! Invariant: a connection that is taken for a turn ends in `settle` or in `remove`.
+//! A visit that reaches a read stops there, and continues as a run just before the core's flush.
+//!
+//! Invariant: the visit of a connection ends in `settle` or in `remove`.
 
 use crate::admission::queues::Lane;
 use crate::admission::{
@@ -10,10 +12,14 @@ use crate::admission::{
 use crate::connection::timeouts::SWEEP_INTERVAL;
 use crate::connection::{Connection, ConnectionEnd, Queue, READ_PER_TURN_BYTES, SMALL_BYTES, Share};
 use crate::limits::MAX_NODE_REQUEST_BYTES;
+use crate::runs::{self, Observers, Series};
 use crate::{Readiness, RespFrontend, index_of};
+use instruments::marks::{Mark, reached};
 use node::Core;
+use proto::commands::Row;
 use proto::ids::ConnectionId;
 use proto::time::Now;
+use storage::state::KeyPlace;
 use worker::io::Input;
 
 /// The resources of one turn of the event loop.
@@ -23,6 +29,8 @@ struct Turn<'a> {
     scratch: &'a mut [u8],
     /// How many more commands may start in it.
     left: usize,
+    /// Whether reads may be served in runs.
+    has_runs: bool,
 }
 
 impl RespFrontend {
@@ -74,13 +82,13 @@ impl RespFrontend {
         }
         self.admission.begin_turn(self.queues.len(Lane::Admission) > 0, now.mono);
         // These connections usually send one command each, and have their own quota.
-        let mut turn = Turn { core, now, scratch, left: IDLE_COMMANDS_PER_TURN };
+        let has_runs = core.has_direct_reads();
+        let mut turn = Turn { core, now, scratch, left: IDLE_COMMANDS_PER_TURN, has_runs };
         self.serve(Lane::Idle, &mut turn);
         turn.left = COMMANDS_PER_TURN;
         self.serve(Lane::Ready, &mut turn);
         self.serve(Lane::Admission, &mut turn);
         self.fill_wave(&mut turn);
-        self.admission.end_turn();
         if !self.user_changes.is_empty() {
             for (caller, reply) in self.user_changes.poll(&self.shared.security, turn.core, now) {
                 self.reply_to(caller, reply, now.mono);
@@ -126,18 +134,115 @@ impl RespFrontend {
 
     /// A connection's turn.
     fn visit(&mut self, mut connection: Box<Connection>, turn: &mut Turn<'_>) {
-        let result = self.pump(&mut connection, turn);
+        if self.pump(&mut connection, turn).is_err() {
+            self.remove(*connection, turn.core, turn.now);
+        } else if connection.is_in(Queue::Run) {
+            self.account(connection.recount());
+            self.connections.put_back(connection);
+        } else {
+            self.end_visit(connection, turn.core, turn.now);
+        }
+    }
+
+    #[inline]
+    fn end_visit(&mut self, mut connection: Box<Connection>, core: &mut Core, now: Now) {
         connection.close_if_ended();
         if connection.has_output() {
             self.queues.flush_later(&mut connection);
         }
-        if result.is_err() {
-            return self.remove(*connection, turn.core, turn.now);
-        }
         if connection.has_commands() {
             self.queues.push(Lane::Admission, &mut connection);
         }
-        self.settle(connection, turn.core, turn.now);
+        self.settle(connection, core, now);
+    }
+
+    /// Ends the visits of the connections that have waited for this clock reading.
+    pub(super) fn serve_runs(&mut self, core: &mut Core, now: Now) {
+        let is_open = core.open_reads(now);
+        let mut places = Vec::with_capacity(COMMANDS_PER_VISIT);
+        while let Some((mut connection, quota)) = self.queues.pop_run(&mut self.connections) {
+            if is_open && (quota == 1 || self.prepare_run(&mut connection, quota, &mut places, core, now)) {
+                self.serve_run(&mut connection, quota, core, now);
+            }
+            self.end_visit(connection, core, now);
+        }
+        self.step_core_inputs(core, now);
+    }
+
+    /// Prefetches the keys of a run, or parks it if its replicas lag. Returns whether it can begin.
+    fn prepare_run(
+        &mut self,
+        connection: &mut Connection,
+        quota: usize,
+        places: &mut Vec<KeyPlace>,
+        core: &mut Core,
+        now: Now,
+    ) -> bool {
+        let level = runs::look_ahead(connection, quota, places);
+        if runs::may_wait(connection, level, places.len())
+            && self.parking.lagging.has_room(now.mono)
+            && let Some(lag) = core.ask_for_time(connection.id(), places)
+        {
+            reached(Mark::RunWaitsForReplicas);
+            connection.park();
+            self.parking.lagging.add(connection.id(), lag, now.mono);
+            self.shared.metrics.lagging_runs.inc();
+            return false;
+        }
+        core.prefetch_run(level, places);
+        true
+    }
+
+    /// Gives a turn to the connections whose runs wait no longer.
+    pub(super) fn resume_runs(&mut self, core: &mut Core, now: Now) {
+        for run in self.parking.lagging.take_ended(core, now.mono) {
+            self.shared.metrics.lagging_runs.dec();
+            if let Some(mut connection) = self.connections.take(run.connection) {
+                connection.unpark();
+                connection.pipeline_mut().lagged = run.since..now.mono;
+                self.settle(connection, core, now);
+            }
+        }
+    }
+
+    /// Starts a connection's commands on keys, up to its quota.
+    fn serve_run(&mut self, connection: &mut Connection, quota: usize, core: &mut Core, now: Now) {
+        let mut series = Series::default();
+        for _ in 0..quota {
+            match connection.may_parse().then(|| connection.parse(now.mono)) {
+                Some(Ok(true)) if self.admits_next(connection) => {}
+                Some(Err(error)) => {
+                    connection.reject_input(&error, core.planted(), now.mono);
+                    break;
+                }
+                _ => break,
+            }
+            if let Some(row) = self.row_for_run(connection, now) {
+                let head = connection.take_head().expect("just parsed");
+                self.read_in_run(connection, head, row, &mut series, core, now);
+            } else if connection.head().is_some_and(runs::continues) {
+                self.end_series(connection, &mut series, now);
+                let head = connection.take_head().expect("just parsed");
+                self.execute(connection, head, core, &mut [], now);
+            } else {
+                break;
+            }
+        }
+        self.end_series(connection, &mut series, now);
+    }
+
+    /// Whether the concurrency limit lets a connection start its next command.
+    #[inline]
+    fn admits_next(&self, connection: &Connection) -> bool {
+        self.admission.admits(connection.pipeline().in_flight, connection.accounted().in_flight)
+    }
+
+    /// The row of a connection's next command, if that is a read for a run.
+    #[inline]
+    fn row_for_run(&self, connection: &Connection, now: Now) -> Option<&'static Row> {
+        let observers =
+            Observers { has_monitors: self.monitors.is_active(), is_stopping: self.drains_until.is_some() };
+        runs::admits(connection, &self.shared, observers, now.mono)
     }
 
     /// Starts buffered commands and reads more, up to the connection's share of the turn.
@@ -150,7 +255,7 @@ impl RespFrontend {
         }
         let mut read = 0;
         let mut skipped = 0;
-        let mut quota = COMMANDS_PER_VISIT.min(turn.left);
+        let mut quota = if connection.is_in(Queue::Run) { 0 } else { COMMANDS_PER_VISIT.min(turn.left) };
         loop {
             while quota > 0 && connection.may_parse() {
                 match connection.parse(now.mono) {
@@ -163,17 +268,19 @@ impl RespFrontend {
                             turn.left -= 1;
                         }
                     }
-                    Ok(true)
-                        if self
-                            .admission
-                            .admits(connection.pipeline().in_flight, connection.accounted().in_flight) =>
-                    {
+                    Ok(true) if !self.admits_next(connection) => break,
+                    Ok(true) if turn.has_runs && self.row_for_run(connection, now).is_some() => {
+                        let quota = std::mem::take(&mut quota).min(runs::commands_of(connection));
+                        turn.left -= quota;
+                        self.queues.push_run(connection, quota);
+                    }
+                    Ok(true) => {
                         let head = connection.take_head().expect("just parsed");
                         quota -= 1;
                         turn.left -= 1;
                         self.execute(connection, head, turn.core, &mut [], now);
                     }
-                    Ok(_) => break,
+                    Ok(false) => break,
                     Err(error) => connection.reject_input(&error, turn.core.planted(), now.mono),
                 }
             }

@@ -9,16 +9,17 @@ use crate::connection::dispatch::{CommandMeta, Dispatch, Planned};
 use crate::connection::pipeline::{Pending, ReplyTransform};
 use crate::connection::replies::class_of;
 use crate::connection::{Awaited, Connection, ParsedCommand, replies};
+use crate::runs::{self, Series};
 use crate::{RespFrontend, admission, row_number};
 use bytes::Bytes;
 use node::Core;
 use observe::metrics::OutcomeClass;
 use proto::command::{Command, Request};
-use proto::commands::{Meta, ParsedRequest, lookup, parse_request_in, table};
+use proto::commands::{Meta, ParsedRequest, Row, lookup, parse_resolved, resolve, table};
 use proto::database::Database;
 use proto::ids::RequestId;
 use proto::reply::Reply;
-use proto::script_calls::Detail;
+use proto::script_calls::{Detail, Ending};
 use proto::time::Now;
 use proto::watch::WatchRequest;
 use std::time::Duration;
@@ -26,16 +27,58 @@ use worker::io::Input;
 use worker::limits::DEFAULT_DEADLINE_MS;
 
 impl RespFrontend {
-    /// Parses and submits a command on keys.
+    /// Starts a read that `runs` admits. It is submitted if the core cannot serve it at once.
+    #[inline]
+    pub(super) fn read_in_run(
+        &mut self,
+        connection: &mut Connection,
+        head: ParsedCommand,
+        row: &'static Row,
+        series: &mut Series,
+        core: &mut Core,
+        now: Now,
+    ) {
+        let meta =
+            CommandMeta { row: row_number(row), bytes: head.bytes, arrived: head.arrived, is_silent: false };
+        if series.differs_from(meta.row, meta.arrived) {
+            self.end_series(connection, series, now);
+        }
+        series.keep_timing(core.execution_clock());
+        let mut result = parse_resolved(row, connection.session().database, &head.argv);
+        let Some(parsed) = result.as_mut().ok().filter(|parsed| runs::is_plain_read(&parsed.request.command))
+        else {
+            self.end_series(connection, series, now);
+            return self.execute(connection, head, core, &mut [], now);
+        };
+        connection.note_command(meta.row, now.mono);
+        self.shared.statistics.count_command();
+        connection.fill(&mut parsed.request, now.mono);
+        prepare(&mut parsed.request, connection, row, core);
+        if let Some(found) =
+            core.read_in_run(connection.id(), connection.pipeline().next_request(), &parsed.request)
+        {
+            return self.reply_in_run(connection, (head.argv, meta), found, series, now);
+        }
+        self.end_series(connection, series, now);
+        match result.and_then(|it| self.submit(connection, it, meta, ReplyTransform::Unchanged, core, now)) {
+            Ok(_) => connection.keep_submitted(head.argv),
+            Err(rejection) => {
+                self.shared.statistics.count_timed_call(meta.row, Ending::Failed, Duration::ZERO);
+                connection.reject(rejection, true, now.mono);
+            }
+        }
+    }
+
+    /// Parses and submits a command on keys, which has this row.
     pub(super) fn data_command(
         &mut self,
         connection: &mut Connection,
-        argv: &[Bytes],
+        (row, argv): (&Row, &[Bytes]),
         meta: CommandMeta,
         core: &mut Core,
         now: Now,
     ) -> Dispatch {
-        let mut parsed = match parse_request_in(connection.session().database, argv) {
+        let mut parsed = match parse_resolved(row, connection.session().database, argv) {
             Ok(parsed) => parsed,
             Err(rejection) => {
                 self.tallies.of(connection).count(
@@ -184,7 +227,9 @@ impl RespFrontend {
                 return self.submit_planned(connection, &head.argv, planned, meta, core, now);
             }
             ScriptStep::Eval(eval) => {
-                let dispatch = self.data_command(connection, &eval, meta, core, now);
+                let dispatch = resolve(&eval).map_or_else(Dispatch::Reply, |row| {
+                    self.data_command(connection, (row, &eval), meta, core, now)
+                });
                 connection.keep_arguments(head.argv, &dispatch);
                 return dispatch;
             }
@@ -252,13 +297,7 @@ impl RespFrontend {
         if let Some(account) = &connection.session().account {
             account.sign(&mut parsed.request);
         }
-        parsed.request.command.revise(core.routing().protocol());
-        parsed.request.orders_writes = connection.peer().port.is_standalone();
-        parsed.request.touches = match table()[meta.row].name {
-            "touch" => true,
-            "exists" => false,
-            _ => !connection.session().is_no_touch,
-        };
+        prepare(&mut parsed.request, connection, &table()[meta.row], core);
         let shape = replies::ReplyShape { meta: parsed.meta, level_chosen: parsed.request.level_chosen };
         let since = match parsed.request.deadline_ms {
             None => meta.arrived.max(core.last_busy()),
@@ -295,6 +334,18 @@ impl RespFrontend {
         core.step(now, Input::Request { connection: connection.id(), request, body: parsed.request });
         Ok(request)
     }
+}
+
+/// Completes a request for the core. `row` is the client's command.
+#[inline]
+fn prepare(request: &mut Request, connection: &Connection, row: &Row, core: &Core) {
+    request.command.revise(core.routing().protocol());
+    request.orders_writes = connection.peer().port.is_standalone();
+    request.touches = match row.name {
+        "touch" => true,
+        "exists" => false,
+        _ => !connection.session().is_no_touch,
+    };
 }
 
 /// The node's own scripts maintain the stored ones.

@@ -117,15 +117,16 @@ impl CommandStats {
         }
     }
 
-    /// Counts one call with its time.
+    /// Counts calls with the sum of their times. The histogram gets their mean.
     #[inline]
-    pub(crate) fn count_timed(&mut self, row: usize, ending: Ending, took: Duration) {
-        self.count(row, ending, 1);
+    pub(crate) fn count_timed(&mut self, row: usize, ending: Ending, took: Duration, times: u32) {
+        let times = u64::from(times);
+        self.count(row, ending, times);
         if ending != Ending::Rejected {
             let calls = &mut self.calls[row];
             let us = took.as_micros() as u64;
             calls.total_us += us;
-            *slot(&mut calls.buckets, bucket_of(us)) += 1;
+            *slot(&mut calls.buckets, bucket_of(us / times)) += times;
         }
     }
 
@@ -213,8 +214,8 @@ mod tests {
         let get = table().iter().position(|row| row.name == "get").unwrap();
         let mut first = CommandStats::default();
         let mut second = CommandStats::default();
-        (0..99).for_each(|_| first.count_timed(get, Ending::Succeeded, Duration::from_micros(7)));
-        second.count_timed(get, Ending::Failed, Duration::from_micros(1_000));
+        first.count_timed(get, Ending::Succeeded, Duration::from_micros(7), 99);
+        second.count_timed(get, Ending::Failed, Duration::from_micros(1_000), 1);
         second.count(get, Ending::Rejected, 1);
         first.collect(&mut second);
         assert_eq!(

@@ -29,6 +29,8 @@ use std::time::Duration;
 const MAX_ARGUMENTS: usize = 32;
 const MAX_ARGUMENT_BYTES: usize = 128;
 const DEFAULT_GET_COUNT: i64 = 10;
+/// Far more than the execution of a small read takes.
+const BRIEF: Duration = Duration::from_millis(1);
 
 /// A command, as the logs show it.
 #[derive(Clone, Copy, Debug)]
@@ -160,6 +162,12 @@ impl SlowLog {
     /// Whether every command is logged.
     pub(crate) fn keeps_all(&self) -> bool {
         self.slower_than == Some(Duration::ZERO)
+    }
+
+    /// Whether a command that has waited this long is logged only if its execution stalls.
+    #[inline]
+    pub(crate) fn ignores_brief_command(&self, waited: Duration) -> bool {
+        self.slower_than.is_none_or(|least| waited + BRIEF <= least)
     }
 
     /// Records a completed command.

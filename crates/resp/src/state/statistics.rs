@@ -116,10 +116,10 @@ impl Statistics {
         self.counts.commands_processed += 1;
     }
 
-    /// Counts a reply that was served from the state at this level.
+    /// Counts replies that were served from the state at this level.
     #[inline]
-    pub(crate) fn count_answer(&mut self, level: Level) {
-        self.counts.answers_by_level[level as usize] += 1;
+    pub(crate) fn count_answers(&mut self, level: Level, times: u64) {
+        self.counts.answers_by_level[level as usize] += times;
     }
 
     /// Counts calls of the command with this row number, whose time is unknown.
@@ -131,7 +131,13 @@ impl Statistics {
     /// Counts one call, with its execution time.
     #[inline]
     pub(crate) fn count_timed_call(&mut self, row: usize, ending: Ending, took: Duration) {
-        self.commands.count_timed(row, ending, took);
+        self.count_timed_calls(row, ending, took, 1);
+    }
+
+    /// Counts several calls, with the sum of their execution times.
+    #[inline]
+    pub(crate) fn count_timed_calls(&mut self, row: usize, ending: Ending, took: Duration, times: u32) {
+        self.commands.count_timed(row, ending, took, times);
     }
 
     /// Counts an error within a transaction or a script.

@@ -94,6 +94,11 @@ impl Trace {
         self.now = now;
     }
 
+    #[inline]
+    pub(crate) fn is_recording(&self) -> bool {
+        self.until.is_some()
+    }
+
     /// Records a local event.
     pub(crate) fn happened(&mut self, what: impl FnOnce() -> String) {
         if self.until.is_some() {

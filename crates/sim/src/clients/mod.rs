@@ -18,3 +18,5 @@ pub mod replies;
 pub mod sockets;
 pub mod style;
 pub mod tasks;
+
+pub(crate) use outcomes::Position;

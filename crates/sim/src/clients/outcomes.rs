@@ -55,17 +55,40 @@ impl ReplySource {
     }
 }
 
+/// Where a reply stands among those of its connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Position {
+    request: RequestId,
+    /// A read in a run has no ID of its own, and precedes the request that gets the next one.
+    is_submitted: bool,
+}
+
+impl Position {
+    pub(crate) fn of(request: RequestId) -> Position {
+        Position { request, is_submitted: true }
+    }
+
+    pub(crate) fn before(request: RequestId) -> Position {
+        Position { request, is_submitted: false }
+    }
+}
+
 /// The outcomes of one connection whose replies have not arrived.
 #[derive(Default)]
 pub(super) struct Outcomes {
-    unclaimed: BTreeMap<RequestId, (Outcome, Achieved)>,
+    /// Those with the same position are in their order of arrival.
+    unclaimed: BTreeMap<(Position, u64), (Outcome, Achieved)>,
+    arrived: u64,
     /// Whether the open transaction has a command for the core.
     has_queued_data: bool,
 }
 
 impl Outcomes {
-    pub(super) fn extend(&mut self, outcomes: Vec<(RequestId, (Outcome, Achieved))>) {
-        self.unclaimed.extend(outcomes);
+    pub(super) fn extend(&mut self, outcomes: Vec<(Position, (Outcome, Achieved))>) {
+        for (position, outcome) in outcomes {
+            self.arrived += 1;
+            self.unclaimed.insert((position, self.arrived), outcome);
+        }
     }
 
     /// Drops the outcomes of the requests that the frontend has made for itself. No call may wait.
@@ -144,8 +167,10 @@ mod tests {
         let mut outcomes = Outcomes::default();
         for (at, reply) in (0..).zip(replies.iter().cloned()) {
             let certificate = Certificate { version: Timestamp(at), ..Certificate::default() };
-            outcomes
-                .extend(vec![(RequestId(at), (Outcome::Done { reply, certificate }, Achieved::default()))]);
+            outcomes.extend(vec![(
+                Position::of(RequestId(at)),
+                (Outcome::Done { reply, certificate }, Achieved::default()),
+            )]);
         }
         let position = |line| match outcomes.take(ReplySource::of(&Call::new(line)), &Reply::OK)? {
             Some((Outcome::Done { certificate, .. }, _)) => Ok(Some(certificate.version.0)),

@@ -40,6 +40,8 @@ const TARGETS: &[(Planted, Aim, u64)] = &[
     (Planted::VoteForgotten, Aim::Elections, 500),
     (Planted::ReadWithoutRound, Aim::StaleLeaders, 500),
     (Planted::LeaseByAnEarlierClock, Aim::Leases, 500),
+    (Planted::DirectReadIgnoresLock, Aim::Sequencers, 200),
+    (Planted::DirectReadPassesWrite, Aim::Pipelines, 200),
     (Planted::LeaseTooLong, Aim::Leases, 200),
     (Planted::SessionNotMerged, Aim::SkewedSessions, 200),
     (Planted::FoldAfterProposal, Aim::SkewedSessions, 500),

@@ -19,7 +19,7 @@ use node::{Core, WholeNode};
 use proto::ids::CoreId;
 use proto::reply::Reply;
 use proto::time::{Mono, Now};
-use resp::{FirstWorker, FrontendMessage, NodeSetup, Port, Sibling};
+use resp::{AdminRequest, FirstWorker, FrontendMessage, NodeSetup, Port, Sibling};
 use std::collections::BTreeSet;
 use std::mem::take;
 use std::sync::Arc;
@@ -210,7 +210,7 @@ impl Cores {
         thread.frontend.read_clients(core, read_at);
         thread.frontend.resp.serve_statistics(core, read_at, |worker| slow.contains(&worker.index()));
         let held = (self.stalls && at > 0).then(|| core.held_operations());
-        let flushed = thread.frontend.resp.flush_core(core, now);
+        let flushed = thread.frontend.flush_core(core, now);
         thread.flushes += 1;
         core.sample_invariants(thread.flushes);
         if at == 0 && thread.flushes == 1 {
@@ -275,9 +275,13 @@ impl Cores {
         // The driver schedules the second clock reading for a lease, because a pause can precede
         // it.
         let flushes_again = resp.finish_delivery(core, || now) && !core.needs_lease_recheck();
-        for (connection, request, _) in resp.outbox().admin_requests() {
-            let error = Reply::error("ERR a simulated node does not relay administrative commands");
-            resp.complete_admin(connection, request, error, now.mono);
+        for (connection, request, asked) in resp.outbox().admin_requests() {
+            let reply = match asked {
+                // It covers only this node, as if the others were out of reach.
+                AdminRequest::Everywhere { gathered, .. } => gathered.merge(),
+                _ => Reply::error("ERR a simulated node does not relay administrative commands"),
+            };
+            resp.complete_admin(connection, request, reply, now.mono);
         }
         let messages = resp.outbox().take_messages();
         if !flushes_again {

@@ -3,6 +3,7 @@
 //! A connection has unlimited buffers, so a write never blocks. Not here: the order of a turn
 //! (`cores`), and the clients' ends (`clients::sockets`).
 
+use crate::clients::Position;
 use crate::clients::sockets::SocketId;
 use bytes::{Buf, BytesMut};
 use node::Core;
@@ -19,7 +20,7 @@ use worker::io::Output;
 /// The most that one read returns.
 const READ_BYTES: usize = 16 * 1024;
 
-type Outcomes = Vec<(RequestId, (Outcome, Achieved))>;
+type Outcomes = Vec<(Position, (Outcome, Achieved))>;
 
 /// Bytes on their way to a client.
 #[derive(Debug)]
@@ -190,19 +191,31 @@ impl Frontend {
         self.resp.turn(core, now, &mut self.scratch);
     }
 
+    /// Serves the runs of reads, and flushes the core.
+    pub(super) fn flush_core(&mut self, core: &mut Core, now: Now) -> Vec<Output> {
+        let outputs = self.resp.flush_core(core, now);
+        core.take_reads_in_runs().iter().for_each(|read| self.copy_outcome(read, Position::before));
+        outputs
+    }
+
     /// Handles an output of the core, or returns it if it is for the driver.
     pub(super) fn deliver(&mut self, output: Output, core: &mut Core, now: Now) -> Option<Output> {
-        if let Output::Answer { connection, request, outcome, achieved } = &output {
+        self.copy_outcome(&output, Position::of);
+        self.resp.deliver(output, core, now.mono, || now)
+    }
+
+    /// Sends the outcome of a request along with its connection's next bytes.
+    fn copy_outcome(&self, output: &Output, position: fn(RequestId) -> Position) {
+        if let Output::Answer { connection, request, outcome, achieved } = output {
             let mut kernel = locked(&self.kernel);
             if let Some(&socket) = kernel.sockets.get(connection) {
                 let mut outcome = outcome.clone();
                 if let Outcome::Done { reply, .. } = &mut outcome {
                     ScriptCalls::detach(reply);
                 }
-                kernel.stream(socket).outcomes.push((*request, (outcome, achieved.clone())));
+                kernel.stream(socket).outcomes.push((position(*request), (outcome, achieved.clone())));
             }
         }
-        self.resp.deliver(output, core, now.mono, || now)
     }
 
     pub(super) fn has_written(&self) -> bool {

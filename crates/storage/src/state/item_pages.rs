@@ -317,12 +317,18 @@ impl ItemPages {
         self.iter_from(0)
     }
 
-    /// Loads the nodes on the way to a position, and the index of its page (`prefetch`).
+    /// Starts to load the root (`prefetch`).
+    #[inline(always)]
+    pub(super) fn hint_root(&self) {
+        self.tree.hint();
+    }
+
+    /// Loads the nodes on the way to a position, and starts to load its page (`prefetch`).
     #[inline]
-    pub(super) fn touch_page(&self, position: u64) {
-        std::hint::black_box(
-            self.tree.page_near(position).map(|page| page.record(page.len() - 1).bytes.len()),
-        );
+    pub(super) fn hint_page(&self, position: u64) {
+        if let Some(page) = self.tree.page_near(position) {
+            page.hint();
+        }
     }
 
     /// The record that is probably at this position (`prefetch`).

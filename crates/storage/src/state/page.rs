@@ -13,6 +13,7 @@
 //! Invariant: `held` has one element for each marked record, in the order of the records.
 
 use super::compaction::Effort;
+use super::prefetch::hint;
 use std::iter::repeat_n;
 use std::ops::Range;
 use triomphe::{Arc, HeaderSlice};
@@ -117,6 +118,13 @@ impl<H: Clone> Page<H> {
     #[inline(always)]
     pub(super) fn len(&self) -> usize {
         self.0.header.len as usize
+    }
+
+    /// Starts to load the head and the beginning of the index (`prefetch`).
+    #[inline(always)]
+    pub(super) fn hint(&self) {
+        hint(&self.0.header.len);
+        self.0.slice.get(SMALLEST_BLOCK_BYTES - HEAD_BYTES - 1).into_iter().for_each(hint);
     }
 
     /// The room that the records take.

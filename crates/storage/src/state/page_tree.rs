@@ -11,6 +11,7 @@ use super::compaction::Effort;
 use super::lazy_free::IncrementalFree;
 use super::page::{NewRecord, PAGE_BYTES, Page, Record};
 use super::page_nodes::{Child, Children, FAN, Node, Order, Spot, insert, merge_pages, remove};
+use super::prefetch::hint;
 use smallvec::SmallVec;
 use std::cmp::Ordering;
 use std::fmt::Debug;
@@ -94,6 +95,14 @@ impl<O: Order> PageTree<O> {
     #[inline]
     pub(super) fn page_near(&self, rank: u64) -> Option<&Page<O::Held>> {
         self.descend(|child| child.low <= rank).map(|(_, page)| page)
+    }
+
+    /// Starts to load the root, which is stored in place (`prefetch`).
+    #[inline(always)]
+    pub(super) fn hint(&self) {
+        #[cfg(target_arch = "x86_64")]
+        hint(&self.root);
+        hint(&self.len);
     }
 
     /// Where a record is or would be inserted, with the record that is there if it is the same.

@@ -7,20 +7,39 @@
 //! Prefetching has no side effects and accepts any key.
 
 use super::ShardState;
-use super::slot::{SlotState, position_of};
+use super::slot::{SlotState, position_at};
+use proto::ids::Slot;
 use proto::slots::slot_of;
 use std::hint::black_box;
 use std::sync::Arc;
+use xxhash_rust::xxh3::xxh3_64;
 
 /// About the number of cache misses that a CPU can have in flight.
 const KEYS_AT_ONCE: usize = 32;
 const CACHE_LINE_BYTES: usize = 64;
 
+/// Where a key is in any state.
+#[derive(Clone, Copy, Debug)]
+pub struct KeyPlace {
+    /// Its hash slot.
+    pub slot: Slot,
+    /// Its XXH3 hash, which gives its position in the slot.
+    pub hash: u64,
+}
+
+impl KeyPlace {
+    /// The place of a key.
+    #[inline]
+    pub fn of(key: &[u8]) -> KeyPlace {
+        KeyPlace { slot: slot_of(key), hash: xxh3_64(key) }
+    }
+}
+
 /// Prefetches each key in its shard.
-pub fn prefetch<'a>(keys: impl Iterator<Item = (&'a ShardState, &'a [u8])>) {
-    let mut places = keys.filter_map(|(state, key)| {
-        let index = usize::from(slot_of(key).0.wrapping_sub(state.first.0));
-        Some((state.slots.get(index)?, position_of(key)))
+pub fn prefetch<'a>(keys: impl Iterator<Item = (&'a ShardState, KeyPlace)>) {
+    let mut places = keys.filter_map(|(state, place)| {
+        let index = usize::from(place.slot.0.wrapping_sub(state.first.0));
+        Some((state.slots.get(index)?, position_at(place.hash)))
     });
     while let Some(first) = places.next() {
         let mut some = [first; KEYS_AT_ONCE];
@@ -38,19 +57,32 @@ pub fn prefetch<'a>(keys: impl Iterator<Item = (&'a ShardState, &'a [u8])>) {
     }
 }
 
-/// Safe Rust has no prefetch instruction, but a load that nothing depends on has the same effect.
+/// Starts to load the cache line of a value.
+#[cfg(target_arch = "x86_64")]
+#[inline(always)]
+pub fn hint<T>(value: &T) {
+    safe_arch::prefetch_t0(value);
+}
+
+/// Safe Rust has no such instruction here, but a load that nothing depends on has a similar effect.
+#[cfg(not(target_arch = "x86_64"))]
+#[inline(always)]
+pub fn hint<T: Copy>(value: &T) {
+    std::hint::black_box(*value);
+}
+
 fn touch(places: &[(&Arc<SlotState>, u64)]) {
     for (slot, _) in places {
-        black_box((Arc::strong_count(slot), slot.len(), slot.bytes()));
+        slot.hint();
     }
     for (slot, position) in places {
-        slot.pages().touch_page(*position);
+        slot.pages().hint_page(*position);
+        // A write needs the count, to learn whether a snapshot shares the slot.
+        black_box(Arc::strong_count(slot));
     }
     for (slot, position) in places {
         let record = slot.pages().bytes_near(*position);
-        for byte in record.iter().step_by(CACHE_LINE_BYTES).chain(record.last()) {
-            black_box(*byte);
-        }
+        record.iter().step_by(CACHE_LINE_BYTES).chain(record.last()).for_each(hint);
     }
 }
 
@@ -58,7 +90,6 @@ fn touch(places: &[(&Arc<SlotState>, u64)]) {
 mod tests {
     use super::*;
     use proto::hlc::Timestamp;
-    use proto::ids::Slot;
 
     #[test]
     fn prefetch_accepts_present_absent_and_foreign_keys() {
@@ -69,7 +100,7 @@ mod tests {
         }
         for count in [0, 1, 2, KEYS_AT_ONCE, keys.len()] {
             let mut named = 0;
-            prefetch(keys[..count].iter().map(|key| (&state, &key[..])).inspect(|_| named += 1));
+            prefetch(keys[..count].iter().map(|key| (&state, KeyPlace::of(key))).inspect(|_| named += 1));
             assert_eq!(named, count);
         }
     }

@@ -10,6 +10,7 @@ use super::item::{Item, ItemRef};
 use super::item_pages::{self, Held, ItemPages};
 use super::main_keys::MainKeys;
 use super::page_tree::Pages;
+use super::prefetch::hint;
 use super::value::Value;
 use super::{keys_at, weight};
 use proto::database::Database;
@@ -21,7 +22,12 @@ const MAX_PICKED_BY_INDEX: usize = 512;
 
 /// The position of a key in its slot's order: 48 bits.
 pub(super) fn position_of(key: &[u8]) -> u64 {
-    xxh3_64(key) >> 16
+    position_at(xxh3_64(key))
+}
+
+/// The position of a key with this hash.
+pub(super) fn position_at(hash: u64) -> u64 {
+    hash >> 16
 }
 
 /// The sums over the items of a slot.
@@ -73,6 +79,15 @@ pub struct SlotState {
 }
 
 impl SlotState {
+    /// Starts to load what a lookup and a write need (`prefetch`).
+    #[inline(always)]
+    pub(super) fn hint(&self) {
+        self.items.hint_root();
+        hint(&self.totals.tagged);
+        hint(&self.totals.sum);
+        hint(&self.newest_deletion);
+    }
+
     /// The number of items.
     pub fn len(&self) -> usize {
         self.items.len()

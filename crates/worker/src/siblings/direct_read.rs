@@ -21,7 +21,7 @@ pub struct DirectRead {
 }
 
 /// The result of a fast-path read.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct DirectReadResult {
     /// The reply for the client.
     pub reply: Reply,

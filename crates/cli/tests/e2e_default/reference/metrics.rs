@@ -15,7 +15,7 @@ fn scrape() -> String {
     let mut tally = Tally::default();
     let node = NodeId(1);
     tally.count("get", OutcomeClass::Ok, Duration::ZERO);
-    tally.answered(Level::Linearizable);
+    tally.answered(Level::Linearizable, 1);
     metrics.add("resp", &tally);
     metrics.group(0, 1, 0);
     metrics.security.certificate_expiry("tls-cert".to_owned(), 0);

@@ -45,10 +45,15 @@ fn cpu_ms(host: &dyn Host) -> [u64; 2] {
 }
 
 impl HotKeys {
+    #[inline]
+    pub(crate) fn is_tracking(&self, now: Mono) -> bool {
+        now < self.until
+    }
+
     /// Records a command that has taken this long.
     #[inline]
     pub(crate) fn record(&mut self, command: &Answered, took: Duration, now: Mono) {
-        if now < self.until
+        if self.is_tracking(now)
             && let Some(tracker) = &mut self.tracker
         {
             tracker.record(command, took);

@@ -486,9 +486,9 @@ impl Calls {
         tally.count(call.label.name, class, now.mono - call.started);
         match &outcome {
             Outcome::Done { .. } => {
-                tally.answered(achieved.level);
+                tally.answered(achieved.level, 1);
                 if !call.blocks {
-                    tally.served(achieved.level, now.mono - call.started);
+                    tally.served(achieved.level, now.mono - call.started, 1);
                 }
             }
             Outcome::Failed(failure) => tally.failed(call.level, failure.kind),
