@@ -123,6 +123,9 @@ caught! {
     VoteForgotten by a_vote_is_remembered_across_a_power_loss: "elections";
     ReadWithoutRound by an_isolated_leader_serves_no_linearizable_read: "levels";
     LeaseByAnEarlierClock by a_request_that_arrives_during_a_pause_does_not_use_the_old_lease: "lease";
+    LeaseByAnEarlierClock by a_run_that_arrives_during_a_pause_does_not_use_the_old_lease: "lease";
+    DirectReadPassesWrite by a_read_in_a_run_follows_the_write_before_it: "lease";
+    DirectReadIgnoresLock by a_read_in_a_run_waits_for_the_outcome_of_a_batch: "batches";
     LeaseTooLong by a_lease_expires_before_another_node_leads: "lease";
     ReadsOutOfOrder by a_retried_read_is_not_overtaken_by_the_next_one: "sessions";
     ReadBeforeApplied by a_leader_serves_no_read_before_it_has_applied_what_followers_show: "levels";

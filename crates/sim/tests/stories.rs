@@ -35,6 +35,7 @@ macro_rules! stories {
 
 stories! {
     batches {
+        a_read_in_a_run_waits_for_the_outcome_of_a_batch
         a_deposed_sequencer_does_not_abort_a_proposed_commit
         a_lock_without_an_outcome_does_not_delay_other_keys_for_long
         a_locked_key_is_not_read_together_with_a_later_write
@@ -134,6 +135,8 @@ stories! {
         only_a_change_of_the_node_waits_for_a_slow_worker
     }
     lease {
+        a_read_in_a_run_follows_the_write_before_it
+        a_run_that_arrives_during_a_pause_does_not_use_the_old_lease
         a_lease_in_use_is_renewed_before_it_ends
         a_leader_that_began_a_transfer_has_no_lease_again_in_that_term
         a_leader_with_a_lease_reads_without_a_quorum_round

@@ -3,6 +3,7 @@
 
 mod connections;
 mod exchanges;
+mod runs;
 mod statistics;
 mod workers;
 
