@@ -22,7 +22,13 @@ impl Row {
     /// Whether its first argument is its only key, whatever follows.
     #[inline]
     pub(super) fn has_only_first_key(&self) -> bool {
-        self.keys.first == 1 && self.keys.last == 1 && !self.has_movable_keys
+        self.keys.first == 1 && self.keys.last == 1 && !self.has_movable_keys && !self.has_store_option()
+    }
+
+    /// Whether an option can name a destination key.
+    #[inline]
+    fn has_store_option(&self) -> bool {
+        matches!(self.name, "sort" | "georadius" | "georadiusbymember")
     }
 
     /// The position at which the search for the STREAMS keyword starts, if the command has one.
@@ -56,7 +62,7 @@ impl Row {
             if let Some(at) = options(argv, 1).find(|at| is(&argv[*at], "STREAMS")) {
                 positions.extend(at + 1..at + 1 + (argv.len() - at - 1) / 2);
             }
-        } else if matches!(self.name, "sort" | "georadius" | "georadiusbymember") {
+        } else if self.has_store_option() {
             // The destination key. The options follow the required arguments.
             let is_store = |at: &usize| is(&argv[*at], "STORE") || is(&argv[*at], "STOREDIST");
             let stores = options(argv, self.arity.unsigned_abs() as usize).filter(is_store);
