@@ -73,9 +73,9 @@ fn an_isolated_node_accepts_transactions_on_one_key() {
         assert_eq!(state(&format!("GETEX {level} EX 1000")), (tentative.clone(), true));
         assert_eq!(state(&format!("EXPIRE {level} 1000 NX")), (tentative.clone(), true));
         assert_eq!(state(&format!("SET {level} text EX 1000")), (tentative.clone(), true));
-        for unlogged in
-            [format!("EXPIRE {level} 5 NX"), format!("INCR {level}"), format!("MULTI 2 GET {level}")]
-        {
+        // The log also evaluates a condition that is not met here.
+        assert_eq!(state(&format!("EXPIRE {level} 5 NX")), (tentative.clone(), true));
+        for unlogged in [format!("INCR {level}"), format!("MULTI 2 GET {level}")] {
             assert_eq!(state(&unlogged), (tentative.clone(), false), "{unlogged}");
         }
     }

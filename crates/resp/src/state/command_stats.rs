@@ -214,7 +214,7 @@ mod tests {
         let get = table().iter().position(|row| row.name == "get").unwrap();
         let mut first = CommandStats::default();
         let mut second = CommandStats::default();
-        first.count_timed(get, Ending::Succeeded, Duration::from_micros(7), 99);
+        first.count_timed(get, Ending::Succeeded, Duration::from_micros(7 * 99), 99);
         second.count_timed(get, Ending::Failed, Duration::from_micros(1_000), 1);
         second.count(get, Ending::Rejected, 1);
         first.collect(&mut second);

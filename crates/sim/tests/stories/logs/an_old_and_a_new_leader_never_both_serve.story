@@ -20,6 +20,6 @@ leaders
 2: SET k w → OK
 1 leads in term 1; 2 leads in term 2
 1 stops leading in term 1
-1 receives GET k → NOQUORUM
 1.b receives SET k x → UNKNOWN
+1 receives GET k → NOQUORUM
 2 leads in term 2
