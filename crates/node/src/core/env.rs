@@ -45,7 +45,7 @@ impl Env {
     #[inline]
     pub(super) fn peer_responds(&mut self, node: NodeId) {
         let Outputs { outbox, events, .. } = &mut self.outputs;
-        if self.facts.peers.frame_received(node, self.facts.now.mono, events)
+        if self.facts.peers.frame_received(node, self.facts.now.mono, self.facts.config.silence, events)
             || outbox.has_overdue() && !self.facts.peers.is_deaf(node)
         {
             outbox.set_silent(node, false);

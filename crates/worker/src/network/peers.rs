@@ -35,9 +35,20 @@ pub struct Peers {
 
 impl Peers {
     /// A frame of this peer has arrived. Returns whether the peer had been silent.
-    pub fn frame_received(&mut self, node: NodeId, now: Mono, events: &mut Vec<Event>) -> bool {
+    pub fn frame_received(
+        &mut self,
+        node: NodeId,
+        now: Mono,
+        silence: Duration,
+        events: &mut Vec<Event>,
+    ) -> bool {
         match self.peers.get_mut(&node) {
             Some(neighbour) => {
+                // No tick has noticed the silence if this node was paused. The peer has, and needs
+                // time to accept its links again.
+                if now - neighbour.heard > silence {
+                    neighbour.heard_since = now;
+                }
                 neighbour.heard = now;
                 if neighbour.is_deaf {
                     return false;
@@ -171,4 +182,31 @@ impl Peers {
 
 fn millis(span: Duration) -> u64 {
     u64::try_from(span.as_millis()).unwrap_or(u64::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SILENCE: Duration = Duration::from_secs(1);
+    const PEER: NodeId = NodeId(2);
+
+    /// Whether a peer that receives nothing counts as deaf after frames at these times.
+    fn is_deaf_after(frames_ms: &[u64]) -> bool {
+        let mut peers = Peers::default();
+        let mut now = Mono(0);
+        for ms in frames_ms {
+            now = Mono(ms * 1_000_000);
+            peers.frame_received(PEER, now, SILENCE, &mut Vec::new());
+        }
+        peers.tick(now, SILENCE, |_| true, &mut Vec::new());
+        peers.is_deaf(PEER)
+    }
+
+    #[test]
+    fn a_node_that_was_paused_gives_its_peers_time_to_receive_from_it_again() {
+        assert!(is_deaf_after(&[0, 600, 1_200]));
+        assert!(!is_deaf_after(&[0, 600, 1_200, 5_000]));
+        assert!(is_deaf_after(&[0, 600, 1_200, 5_000, 5_600, 6_200]));
+    }
 }
