@@ -5,7 +5,7 @@
 //! * No removed element returns, and a write that does not follow a strong write does not undo it.
 //! * A write expires only with its value, and counts in none that began after its own had ended.
 //! * An addition loses only if the log has a write that can win against it.
-//! * A transaction adds all its elements or none.
+//! * A transaction adds all its elements or none, except in a field that a rival has overwritten.
 //! * Each element that is not added, and each that a late expiry removes, has a record.
 //! * No limiter is permanent in the end.
 
@@ -153,6 +153,11 @@ fn asks_for(operation: &Operation, expires_at_ms: Option<u64>) -> bool {
     expires_at_ms == lifetime.until_ms || own.is_some_and(|write| write.deadline_ms() == expires_at_ms)
 }
 
+/// Whether it assigns a field that other requests assign too. Any other is named after its element.
+fn assigns_shared_field(write: &Write) -> bool {
+    matches!(write, Write::Hash(HashWrite::Set { fields, .. }) if fields.iter().any(|(name, _)| elements_in(name).is_empty()))
+}
+
 /// The elements that these writes leave in their key.
 fn added_by<'a>(writes: impl Iterator<Item = &'a Write>) -> BTreeSet<Element> {
     let mut added = BTreeSet::new();
@@ -289,7 +294,13 @@ impl Key {
                 require(before == after || is_restored, LIFETIME, "it ignores its condition")
             }
             Verdict::Applied => {
-                require(added == 0 || added == own.len(), "a weak transaction is atomic", "a part is lost")?;
+                // The rule of parts lets it lose a field that a rival has overwritten. The oracle
+                // checks that there was such a rival.
+                let shared = added_by(
+                    operation.writes().filter(|it| operation.has_parts() && assigns_shared_field(it)),
+                );
+                let is_whole = own.difference(&shared).all(|it| new.contains(it) && !old.contains(it));
+                require(added == 0 || is_whole, "a weak transaction is atomic", "a part is lost")?;
                 let is_its_value = operation.found().is_some_and(|found| found.born_ms == self.began_ms);
                 let continues = before.is_some() && !operation.replaces_value();
                 require(
@@ -327,9 +338,7 @@ impl Key {
             }
             Verdict::Superseded(SupersedeReason::Newer { .. }) => {
                 let is_named = |write: &Write| match write {
-                    Write::Hash(HashWrite::Set { fields, .. }) => {
-                        fields.iter().all(|(name, _)| !elements_in(name).is_empty())
-                    }
+                    Write::Hash(HashWrite::Set { .. }) => !assigns_shared_field(write),
                     other => other.is_effect(),
                 };
                 let only_adds = operation.writes().all(is_named);

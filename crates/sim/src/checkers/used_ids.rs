@@ -17,6 +17,12 @@ pub(super) enum Attempt {
     Mistaken,
 }
 
+/// Whether the shard could not tell the ID of a write from a used one. Only such a match has the
+/// time of the write's own entry as its reason.
+pub(super) fn is_probable_duplicate(verdict: Verdict, at: Timestamp) -> bool {
+    verdict == Verdict::Superseded(SupersedeReason::Floor(at))
+}
+
 #[derive(Clone, Debug, Default)]
 pub(super) struct UsedIds {
     used: BTreeSet<ClientRequestId>,
@@ -37,8 +43,7 @@ impl UsedIds {
             return Attempt::Duplicate;
         }
         match verdict {
-            // Only a match of the ID has the time of the write's own entry as its reason.
-            Verdict::Superseded(SupersedeReason::Floor(floor)) if floor == at => return Attempt::Mistaken,
+            _ if is_probable_duplicate(verdict, at) => return Attempt::Mistaken,
             Verdict::Applied | Verdict::Superseded(SupersedeReason::Rejected) => {}
             _ if self.has_quota => {}
             _ => return Attempt::First,

@@ -20,7 +20,7 @@ pub(crate) use values::{Picture, element, names};
 
 use super::excuses::Excuse;
 use super::precedence::follows_compacted;
-use super::used_ids::{Attempt, UsedIds};
+use super::used_ids::{Attempt, UsedIds, is_probable_duplicate};
 use crate::runner::verdict::Failure;
 use bytes::Bytes;
 use execution::{Part, Step, alive, execute};
@@ -263,7 +263,10 @@ impl Shard {
                 let first = operation.client.as_ref().and_then(|id| self.first_attempts.get(id)).copied();
                 let first = first.filter(|first| entry.has_reply && operation.seen < *first);
                 self.key(key).retries.extend(first.map(|first| (first, operation.dot)));
-                Outcome { value: before.clone(), records: [Record::Duplicate].into() }
+                // A shard that has only a filter of the IDs cannot be sure, and says so.
+                let record =
+                    if is_probable_duplicate(verdict, entry.at) { Record::Rival } else { Record::Duplicate };
+                Outcome { value: before.clone(), records: [record].into() }
             }
             Attempt::Mistaken => return Ok(false),
             Attempt::First => {
