@@ -23,7 +23,7 @@ pub(crate) enum Purpose {
 }
 
 /// The standing of a replica for this node's clients. They wait for their own node in any case, so
-/// its slowness is no reason to use another.
+/// its slowness is no reason to use another, unless that would store a write better.
 fn standing_for(purpose: Purpose, node: NodeId, outbox: &Outbox) -> Standing {
     let standings = outbox.standings();
     let is_usable = purpose == Purpose::Read || !standings.should_forward_writes();

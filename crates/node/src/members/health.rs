@@ -142,7 +142,7 @@ impl Health {
                 round_trip,
                 is_voter: geography.may_vote(node) && geography.may_vote(facts.me),
                 is_near: geography.share_region(facts.me, node),
-                is_reported: self.slow_peers.reports(node),
+                is_still_slow: self.slow_peers.finds_still_slow(node, now),
             }
         };
         let members =
@@ -157,7 +157,7 @@ impl Health {
     fn check_own_disk(&mut self, facts: &mut Facts, vitals: Vitals) {
         let fsync = vitals.fsync.map(Duration::from);
         let is_unusual = self.own_past.observe(fsync, vitals.cpu_wait.into(), facts.now.mono);
-        let is_marked = self.slow_nodes.mark(facts.me).is_some_and(|mark| mark.cause == SlowCause::Disk);
+        let is_marked = self.has_disk_mark(facts.me);
         let geography = facts.routing.geography();
         let others = self.vitals.iter().filter(|(node, _)| **node != facts.me && geography.may_vote(**node));
         let others = others.filter_map(|(_, vitals)| vitals.fsync.map(Duration::from));
@@ -180,7 +180,9 @@ impl Health {
         let applies_entries =
             |node| facts.answers(node) && conditions.get(&node).is_some_and(Condition::applies_entries);
         let has_majority = facts.routing.geography().is_majority(applies_entries);
-        let standings = Standings::new(facts.me, &conditions, has_majority, facts.disk_health.is_low());
+        let has_worse_disk =
+            facts.disk_health.is_low() || self.is_slower_than_forwarding(facts.me, &outputs.outbox);
+        let standings = Standings::new(facts.me, &conditions, has_majority, has_worse_disk);
         for node in members().filter(|node| facts.answers(*node)) {
             let is_stuck = standings.of(node) == Standing::Stuck;
             if is_stuck != (outputs.outbox.standings().of(node) == Standing::Stuck) {
@@ -188,6 +190,16 @@ impl Health {
             }
         }
         outputs.outbox.set_standings(standings);
+    }
+
+    /// Whether this node is marked for its disk, and an fsync takes longer than any round trip.
+    fn is_slower_than_forwarding(&self, me: NodeId, outbox: &Outbox) -> bool {
+        let fsync = self.vitals.get(&me).and_then(|vitals| vitals.fsync).map(Duration::from);
+        self.has_disk_mark(me) && fsync > Some(outbox.round_trips().farthest())
+    }
+
+    fn has_disk_mark(&self, node: NodeId) -> bool {
+        self.slow_nodes.mark(node).is_some_and(|mark| mark.cause == SlowCause::Disk)
     }
 
     /// What this node has noticed about itself.

@@ -7,10 +7,10 @@
 use proto::peer::SlowCause;
 use std::time::Duration;
 
-/// How many times the baseline makes a member slow, and keeps one slow that is reported. For the
-/// latter, half the margin is enough.
+/// How many times the baseline makes a member slow, and keeps one slow until it has recovered. For
+/// the latter, half the margin is enough.
 const FACTOR: u32 = 4;
-const FACTOR_IF_REPORTED: u32 = 3;
+const FACTOR_IF_STILL_SLOW: u32 = 3;
 
 /// What this node knows about one member at this moment.
 #[derive(Clone, Copy, Debug, Default)]
@@ -27,8 +27,8 @@ pub struct Measurements {
     pub is_voter: bool,
     /// Whether it is in this node's region. Between regions, a long round trip is only distance.
     pub is_near: bool,
-    /// Whether this node reports it as slow already.
-    pub is_reported: bool,
+    /// Whether this node reports it as slow already, and has not seen it recover.
+    pub is_still_slow: bool,
 }
 
 impl Measurements {
@@ -71,8 +71,8 @@ pub fn slow_causes(members: &[Measurements]) -> Vec<Option<SlowCause>> {
     let causes = [SlowCause::Cpu, SlowCause::Disk, SlowCause::PacketLoss, SlowCause::RoundTrip];
     let baselines = causes.map(|cause| (cause, baseline(members, cause)));
     let is_slow = |member: &Measurements, cause: SlowCause, baseline: Option<Duration>| {
-        member.of(cause).flatten().zip(baseline).is_some_and(|(value, baseline)| match member.is_reported {
-            true => value >= (baseline * FACTOR_IF_REPORTED).max(baseline + margin(cause) / 2),
+        member.of(cause).flatten().zip(baseline).is_some_and(|(value, baseline)| match member.is_still_slow {
+            true => value >= (baseline * FACTOR_IF_STILL_SLOW).max(baseline + margin(cause) / 2),
             false => exceeds(cause, value, baseline),
         })
     };
@@ -149,7 +149,7 @@ mod tests {
 
     #[test]
     fn a_reported_member_stays_slow_near_the_threshold() {
-        let with = |ms| Measurements { round_trip: measured(ms), is_reported: true, ..member() };
+        let with = |ms| Measurements { round_trip: measured(ms), is_still_slow: true, ..member() };
         assert_eq!(slow([0, 1, 30].into_iter().map(with)), [3]);
         assert!(slow([0, 1, 20].into_iter().map(with)).is_empty());
     }

@@ -99,9 +99,9 @@ impl Detector {
         excess.for_each(|peer| peer.release(now));
     }
 
-    /// Whether this node reports a peer as slow.
-    pub fn reports(&self, node: NodeId) -> bool {
-        self.peers.get(&node).is_some_and(Peer::is_reported)
+    /// Whether this node reports a peer as slow, and has not seen it recover.
+    pub fn finds_still_slow(&self, node: NodeId, now: Mono) -> bool {
+        self.peers.get(&node).is_some_and(|peer| peer.is_reported() && !peer.has_recovered(now))
     }
 
     /// The peers that it reports.

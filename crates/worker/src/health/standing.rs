@@ -70,18 +70,18 @@ pub struct Standings {
 
 impl Standings {
     /// The standings that follow from the members' conditions. `has_majority`: a majority applies
-    /// entries. `lacks_space`: this node rejects writes that grow the data.
+    /// entries. `has_worse_disk`: another node would store a write sooner, or this one not at all.
     pub fn new(
         me: NodeId,
         conditions: &SmallMap<NodeId, Condition>,
         has_majority: bool,
-        lacks_space: bool,
+        has_worse_disk: bool,
     ) -> Standings {
         let slow = conditions.iter().filter_map(|(node, it)| Some((*node, it.slowness?))).collect();
         // Other nodes would get its weak writes in part, and their readers would wait for the rest.
         let loses_packets =
             conditions.get(&me).is_some_and(|own| own.slowness == Some(SlowCause::PacketLoss));
-        let should_forward_writes = loses_packets || has_majority && lacks_space;
+        let should_forward_writes = loses_packets || has_majority && has_worse_disk;
         if !has_majority {
             return Standings { slow, should_forward_writes, ..Standings::default() };
         }
