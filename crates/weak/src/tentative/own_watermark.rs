@@ -118,10 +118,19 @@ impl Tentative {
 
     /// Whether there is something for [`Tentative::announce_progress`].
     pub fn has_unannounced_progress(&self) -> bool {
-        self.layout.is_first()
-            && self.progress() != self.own.told
-            && self.own.awaited.is_empty()
-            && !self.shared.shares.values().any(|share| share.awaits_time)
+        self.layout.is_first() && self.progress() != self.own.told && !self.awaits_time()
+    }
+
+    /// Whether a shard has lost the time by which it had resolved this origin's writes.
+    pub(super) fn awaits_time(&self) -> bool {
+        !self.own.awaited.is_empty() || self.shared.shares.values().any(|share| share.awaits_time)
+    }
+
+    /// The watermark of all durable writes, and the shards that have yet to resolve them.
+    pub(super) fn own_pending_watermark(&self) -> PendingWatermark {
+        let mut unresolved = self.own.unresolved();
+        unresolved.extend(self.shared.shares.values().flat_map(|share| &share.unresolved));
+        PendingWatermark { watermark: self.watermark(self.progress().0), unresolved }
     }
 
     /// Announces this origin's progress to every node. After a start it is always announced, even
@@ -130,12 +139,7 @@ impl Tentative {
         let (durable, resolved) = self.progress();
         let told = std::mem::replace(&mut self.own.told, (durable, resolved));
         if durable > told.0 {
-            let mut unresolved = self.own.unresolved();
-            unresolved.extend(self.shared.shares.values().flat_map(|share| &share.unresolved));
-            Tentative::send_pending_watermark(
-                ctx,
-                &PendingWatermark { watermark: self.watermark(durable), unresolved },
-            );
+            Tentative::send_pending_watermark(ctx, &self.own_pending_watermark());
         }
         if resolved > told.1 {
             let watermark = self.watermark(resolved);

@@ -7,6 +7,8 @@
 //! writes that they have resolved. Readers' sessions therefore need not wait for the origin to
 //! return, or to catch up.
 //!
+//! An origin whose own replicas are not current does the same for its sessions.
+//!
 //! The last watermark of a removed node is completed in the same way, once all shards have closed
 //! the node's origins.
 //!
@@ -173,6 +175,11 @@ impl Tentative {
 
     /// Completes the watermarks that are overdue, as far as possible. Called once per tick.
     pub(super) fn complete_watermarks(&mut self, ctx: &mut TentativeContext<'_>) {
+        let is_current = ctx.outbox.standings().own().is_current();
+        if !is_current && self.layout.is_first() && !self.awaits_time() {
+            let own = self.own_pending_watermark();
+            self.to_complete.pending.entry(self.origin).or_default().add(own, ctx.facts.now.mono);
+        }
         let Tentative { to_complete, watermarks, .. } = self;
         to_complete.pending.retain(|origin, all| {
             all.received.retain(|it| it.number() > watermarks.newest_of(*origin));
@@ -219,8 +226,9 @@ impl Tentative {
             reached(Mark::WatermarkCompleted);
             for node in ctx.outbox.reachable().chain([me]).collect::<Vec<_>>() {
                 // The origin has its writes, but its sessions would wait for the watermark's time.
-                let watermarks: Vec<_> =
-                    completed.iter().filter(|it| it.origin.node != node).copied().collect();
+                // Only one that does not use its own replicas gains by that.
+                let is_useful = |it: &&Watermark| it.origin.node != node || node == me && !is_current;
+                let watermarks: Vec<_> = completed.iter().filter(is_useful).copied().collect();
                 if !watermarks.is_empty() {
                     ctx.outbox.send(node, Message::Watermark { watermarks });
                 }
