@@ -83,6 +83,8 @@ struct Key {
     renewals: Vec<(Timestamp, Option<u64>)>,
     added: BTreeMap<Element, Addition>,
     removed: BTreeSet<Element>,
+    /// The fields that an `HDEL` has named, even before they were added. It is a rival for them.
+    deleted_fields: BTreeSet<Element>,
     /// The last entry after which each element was in the value, and the value's expiry then.
     last_present: BTreeMap<Element, (Timestamp, Option<u64>)>,
     /// Its tentative writes, in the order of the log.
@@ -195,6 +197,9 @@ impl Key {
     fn note_removals(&mut self, writes: &[&Write], change: &Change, time: Timestamp, seen: Timestamp) {
         let is_older = |element: &Element| self.added.get(element).is_some_and(|it| it.time < time);
         for write in writes {
+            if matches!(write, Write::Hash(HashWrite::Delete { .. })) {
+                self.deleted_fields.extend(elements_of(write));
+            }
             if replaces(write) {
                 self.removed.extend(self.added.keys().copied().filter(is_older));
             } else if removes_by_name(write) {
@@ -296,10 +301,11 @@ impl Key {
             Verdict::Applied => {
                 // The rule of parts lets it lose a field that a rival has overwritten. The oracle
                 // checks that there was such a rival.
-                let shared = added_by(
-                    operation.writes().filter(|it| operation.has_parts() && assigns_shared_field(it)),
-                );
-                let is_whole = own.difference(&shared).all(|it| new.contains(it) && !old.contains(it));
+                let shared = added_by(operation.writes().filter(|it| assigns_shared_field(it)));
+                let may_lose = |it: &Element| {
+                    operation.has_parts() && (shared.contains(it) || self.deleted_fields.contains(it))
+                };
+                let is_whole = own.iter().all(|it| new.contains(it) && !old.contains(it) || may_lose(it));
                 require(added == 0 || is_whole, "a weak transaction is atomic", "a part is lost")?;
                 let is_its_value = operation.found().is_some_and(|found| found.born_ms == self.began_ms);
                 let continues = before.is_some() && !operation.replaces_value();
@@ -320,8 +326,18 @@ impl Key {
                     || operation.replaces_value()
                         && lifetime.renewed_by.is_none()
                         && operation.writes().all(|write| write.deadline_ms().is_none());
+                // After a deletion that it follows, it inherits nothing and has its own deadline.
+                let own_ms =
+                    operation.writes().filter_map(Write::deadline_ms).last().filter(|_| follows_deletion);
+                let has_rival = self.strong_expiry > follows(operation, *at);
+                let rivals_ms = before.as_ref().filter(|_| has_rival).map(|it| it.expires_at_ms);
+                let follows_parts = |end_ms: Option<u64>| {
+                    end_ms.is_none() && is_permanent
+                        || end_ms.is_some() && end_ms == own_ms
+                        || Some(end_ms) == rivals_ms
+                };
                 let is_kept = |end_ms: Option<u64>| {
-                    end_ms.is_none() && is_permanent && operation.has_parts()
+                    operation.has_parts() && follows_parts(end_ms)
                         || self.renewals.iter().filter(is_newer).any(|(_, ms)| *ms == end_ms)
                 };
                 require(

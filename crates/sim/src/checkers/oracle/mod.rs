@@ -258,7 +258,8 @@ impl Shard {
             records: entry.losses.iter().map(record_of).collect(),
         };
         let before = self.key(key).item.as_ref().map(Picture::of);
-        let expected = match self.ids.tentative(operation, verdict, entry.at) {
+        let changed_ms = self.key(key).item.as_ref().map_or(0, |item| item.version.wall_ms());
+        let mut expected = match self.ids.tentative(operation, verdict, entry.at) {
             Attempt::Duplicate => {
                 let first = operation.client.as_ref().and_then(|id| self.first_attempts.get(id)).copied();
                 let first = first.filter(|first| entry.has_reply && operation.seen < *first);
@@ -292,6 +293,13 @@ impl Shard {
                 self.key(key).weak(key, &write)
             }
         };
+        // The later writes that a late expiry ends may all have changed nothing. A compacted
+        // history does not have those, and nothing is lost.
+        let ends_no_change =
+            operation.lifetime().and_then(|it| it.until_ms).is_some_and(|ms| changed_ms < ms);
+        if ends_no_change && operation.seen < entry.horizon && !found.records.contains(&Record::LateExpiry) {
+            expected.records.remove(&Record::LateExpiry);
+        }
         // An origin's view matters for a write that continues a value which the log no longer has.
         let needs_seen = operation.found().is_some() && (before.is_none() || operation.writes().count() > 1);
         let known = if needs_seen { operation.seen } else { follows_compacted(operation, entry.at) };
