@@ -8,6 +8,7 @@
 
 use super::Arbitration;
 use super::key_histories::{KeyHistory, Winner};
+use super::overlay::Fate;
 use super::parts::PartTimes;
 use super::resolver::Context;
 use super::retries::Retries;
@@ -149,7 +150,9 @@ impl Contest<'_> {
     /// Why a write loses to such a compacted write. Blind hints have no filters, and a write that
     /// has taken effect can match only what came after it.
     pub(super) fn compacted(&self, traces: &[Trace<'_>]) -> Option<SupersedeReason> {
-        if self.is_blind_hint() || matches!(self.place, Context::Overlay { took_effect: true, .. }) {
+        if self.is_blind_hint()
+            || matches!(self.place, Context::Overlay { fate, .. } if fate != Fate::NoEffectYet)
+        {
             return None;
         }
         // The rest of its millisecond may have had a newer weak write, which must still win.

@@ -7,6 +7,7 @@
 //!   copy undoes a strong write or a removal.
 
 use super::contest::{Contest, Known};
+use super::overlay::Fate;
 use super::resolver::{Context, Resolution, Resolver};
 use super::{Arbitration, Verdict};
 use crate::origin_filters::{OriginFilters, Trace};
@@ -53,7 +54,7 @@ pub(super) fn forecast(
         state,
         arbitration,
         filters,
-        place: Context::Overlay { at, base: at, took_effect: false },
+        place: Context::Overlay { at, base: at, fate: Fate::NoEffectYet },
         operation,
         key,
         known,
@@ -125,8 +126,11 @@ impl Contest<'_> {
         let known = &self.known;
         let unattributed = self.history().map_or(Timestamp::ZERO, |history| history.unattributed());
         let latest = known.strong.max(arbitration.gc_floor).max(arbitration.flush_of_database(self.key));
+        // Once the log has resolved a write, the filters no longer cover the time that it had seen.
+        let is_proven = matches!(self.place, Context::Overlay { fate: Fate::ContinuedItsValue, .. });
         arbitration.planted.is(Planted::CopyOverStrongWrite)
-            || latest.max(unattributed) <= seen && !self.is_in_filter(&[Trace::Whole, Trace::Part], seen)
+            || latest.max(unattributed) <= seen
+                && (is_proven || !self.is_in_filter(&[Trace::Whole, Trace::Part], seen))
     }
 
     pub(super) fn may_restore(&self, copy: &ValueCopy<Item>) -> bool {

@@ -151,8 +151,7 @@ impl KeptValue {
     pub fn before(first: &Operation) -> Option<KeptValue> {
         let mut includes = first.held.clone();
         includes.add(Dot { origin: first.dot.origin, number: first.predecessor });
-        let begins_value = first.details.as_ref().is_some_and(|it| it.found.is_none() && !it.is_repeat);
-        begins_value.then(|| KeptValue::absent(first.seen, includes))
+        begins_value(first).then(|| KeptValue::absent(first.seen, includes))
     }
 
     /// The value, unless the key is absent.
@@ -205,7 +204,7 @@ impl KeptValue {
         let filters = shard.map_or(&no_filters, |shard| &shard.filters);
         let mut ids = BTreeMap::new();
         let mut ended = Vec::new();
-        for &OverlayWrite { operation, lifetime, took_effect } in writes {
+        for &OverlayWrite { operation, lifetime, fate } in writes {
             let is_repeat = operation.details.as_ref().is_some_and(|details| details.is_repeat);
             if operation.dot.number <= self.includes.of(operation.dot.origin) {
                 continue;
@@ -231,10 +230,14 @@ impl KeptValue {
                 }
                 ended.extend(state.remove(key, STANDSTILL));
             }
+            // Its origin had no value either. The origin's promise may pass the earlier time.
+            if state.get(key).is_none() && begins_value(operation) {
+                self.as_of = self.as_of.max(operation.seen);
+            }
             let scene = (&mut state, &mut arbitration, filters);
             rule(
                 scene,
-                Context::Overlay { at: STANDSTILL, base: self.as_of, took_effect },
+                Context::Overlay { at: STANDSTILL, base: self.as_of, fate },
                 operation,
                 lifetime,
                 &mut || Supply::Nothing,
@@ -379,6 +382,11 @@ impl KeptValue {
     }
 }
 
+/// Whether a write found no value or replaces it, and is no repeat.
+fn begins_value(operation: &Operation) -> bool {
+    operation.details.as_ref().is_some_and(|it| it.found.is_none() && !it.is_repeat)
+}
+
 /// Whether this value had expired for a write's origin.
 fn has_ended(item: ItemRef<'_>, operation: &Operation) -> bool {
     item.expires_at_ms().is_some_and(|at_ms| at_ms <= operation.time.wall_ms())
@@ -388,6 +396,7 @@ fn has_ended(item: ItemRef<'_>, operation: &Operation) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::arbitration::overlay::Fate;
     use proto::ids::NodeId;
     use proto::lifetime::{Details, Lifetime};
     use proto::ops::StringWrite;
@@ -403,7 +412,7 @@ mod tests {
         );
         let mut kept = KeptValue::absent(Timestamp::ZERO, Dots::NONE);
         for _ in 0..2 {
-            let writes = [OverlayWrite { operation: &operation, lifetime: None, took_effect: false }];
+            let writes = [OverlayWrite { operation: &operation, lifetime: None, fate: Fate::NoEffectYet }];
             kept.add(b"k", None, &writes, &Dots::NONE);
             kept = KeptValue::decode(&kept.encode(b"k", &Dots::NONE)).unwrap();
         }
@@ -429,7 +438,7 @@ mod tests {
                 )
             };
             let writes =
-                [OverlayWrite { operation: &operation, lifetime: Some(lifetime), took_effect: false }];
+                [OverlayWrite { operation: &operation, lifetime: Some(lifetime), fate: Fate::NoEffectYet }];
             kept.add(b"k", None, &writes, &Dots::NONE);
         }
         let encoded = kept.encode(b"k", &Dots::NONE);

@@ -11,7 +11,7 @@
 //! the view must be built again instead.
 
 use super::copies::Supply;
-use super::overlay::OverlayWrite;
+use super::overlay::{Fate, OverlayWrite};
 use super::resolver::{Context, rule};
 use super::resolving::{Attempt, attempt_at, unseen_attempt};
 use super::retries::FirstAttempt;
@@ -214,12 +214,12 @@ impl KeyView {
     fn resolve(
         &mut self,
         shard: Committed<'_>,
-        OverlayWrite { operation, lifetime, took_effect }: OverlayWrite<'_>,
+        OverlayWrite { operation, lifetime, fate }: OverlayWrite<'_>,
         supply: Supplier<'_>,
     ) -> Verdict {
         self.newest = self.newest.max(Some(operation.stamp()));
         self.only_effects &= operation.writes().all(Write::is_effect);
-        let place = Context::Overlay { at: self.state.last(), base: shard.time, took_effect };
+        let place = Context::Overlay { at: self.state.last(), base: shard.time, fate };
         let copy = &mut || match supply(operation) {
             Supply::Missing => {
                 self.lacks_copy = true;
@@ -262,7 +262,7 @@ impl KeyView {
             KeyChange::Resolved(operation, true) => {
                 let continues =
                     self.replaced.is_none() && !operation.replaces_value() && self.item().is_some();
-                let held = OverlayWrite { took_effect: true, ..OverlayWrite::of(operation) };
+                let held = OverlayWrite { fate: Fate::Applied, ..OverlayWrite::of(operation) };
                 continues && self.resolve(shard, held, &|_| Supply::Nothing) == Verdict::Applied
             }
             KeyChange::Strong(write) => {

@@ -29,14 +29,25 @@ pub struct OverlayWrite<'a> {
     pub operation: &'a Operation,
     /// Later changes of the expiry may have moved it. Writes of protocol 13 have none.
     pub lifetime: Option<Lifetime>,
-    /// Whether the log has applied it after the time of that state.
-    pub took_effect: bool,
+    /// What the log has done with it after the time of that state.
+    pub fate: Fate,
+}
+
+/// What the log has done with a write that an overlay replays.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Fate {
+    /// It is unresolved, or had no effect.
+    NoEffectYet,
+    /// It took effect.
+    Applied,
+    /// It took effect on the value that it had found, so no rival had ended that.
+    ContinuedItsValue,
 }
 
 impl<'a> OverlayWrite<'a> {
     /// An unresolved write with the lifetime that it carries.
     pub(crate) fn of(operation: &'a Operation) -> OverlayWrite<'a> {
-        OverlayWrite { operation, lifetime: operation.lifetime(), took_effect: false }
+        OverlayWrite { operation, lifetime: operation.lifetime(), fate: Fate::NoEffectYet }
     }
 }
 

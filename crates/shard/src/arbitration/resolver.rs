@@ -7,6 +7,7 @@
 use super::contest::{Contest, Known};
 use super::copies::Supply;
 use super::key_histories::KeyHistory;
+use super::overlay::Fate;
 use super::{Arbitration, Verdict};
 use crate::origin_filters::OriginFilters;
 use bytes::Bytes;
@@ -27,8 +28,8 @@ pub(super) enum Context {
     /// In the log, at this commit timestamp.
     Log(Timestamp),
     /// On a copy of the state of time `base`, `at` a time. The real commit timestamp will be later.
-    /// `took_effect` is set if the log has applied the write since.
-    Overlay { at: Timestamp, base: Timestamp, took_effect: bool },
+    /// `fate` is what the log has done with the write since.
+    Overlay { at: Timestamp, base: Timestamp, fate: Fate },
 }
 
 impl Context {

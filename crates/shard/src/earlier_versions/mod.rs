@@ -20,7 +20,7 @@ pub use budget::VersionBudget;
 pub use past::{Committed, PastState};
 
 use crate::arbitration::SavedHistory;
-use crate::arbitration::overlay::OverlayWrite;
+use crate::arbitration::overlay::{Fate, OverlayWrite};
 use budget::Charge;
 use bytes::Bytes;
 use deletions::EarlierDeletions;
@@ -46,8 +46,8 @@ struct EarlierVersion {
     history: SavedHistory,
     /// If a batch had locked the key: from when until when. The key does not expire meanwhile.
     lock: Option<(Timestamp, Timestamp)>,
-    /// The tentative write that the entry resolved, and whether it took effect.
-    write: Option<Box<(Operation, bool)>>,
+    /// The tentative write that the entry resolved, and what became of it.
+    write: Option<Box<(Operation, Fate)>>,
     /// Whether the change is an expiry.
     is_expiry: bool,
     /// The hash of the request ID that the entry consumed.
@@ -68,8 +68,8 @@ impl EarlierVersion {
 
     /// The tentative write that the entry resolved, and the time of that.
     fn resolved(&self) -> Option<(OverlayWrite<'_>, Timestamp)> {
-        let (operation, took_effect) = self.write.as_deref()?;
-        Some((OverlayWrite { took_effect: *took_effect, ..OverlayWrite::of(operation) }, self.at))
+        let (operation, fate) = self.write.as_deref()?;
+        Some((OverlayWrite { fate: *fate, ..OverlayWrite::of(operation) }, self.at))
     }
 }
 
@@ -210,7 +210,7 @@ impl EarlierVersions {
         let of_key = self.by_key.entry(hash).or_default();
         of_key.numbers.push_back(number);
         match earlier.write.as_deref() {
-            Some((write, true)) if write.dot.origin == self.own => {
+            Some((write, Fate::Applied | Fate::ContinuedItsValue)) if write.dot.origin == self.own => {
                 of_key.own_needs.see(write.dep_hlc);
                 of_key.own_needs.dots.join(&write.dots);
                 of_key.own_needs.dots.add(write.dot);

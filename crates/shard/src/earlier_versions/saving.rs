@@ -1,6 +1,7 @@
 //! Saves the earlier versions of the keys that entries change, while stable reads are on.
 
 use super::{EarlierVersion, EarlierVersions, VersionBudget};
+use crate::arbitration::overlay::Fate;
 use crate::arbitration::{is_first_attempt, keys_of};
 use crate::batch::{BatchProgress, Batches};
 use crate::dedup::IdState;
@@ -274,7 +275,8 @@ impl ShardMachine {
             (LogEntry::Tentative { operation, .. }, Applied::Tentative { took_effect, .. })
                 if !operation.dot.origin.is_hints() =>
             {
-                let write = Box::new((Operation::clone(operation), *took_effect));
+                let fate = if *took_effect { self.fate_of_applied(operation) } else { Fate::NoEffectYet };
+                let write = Box::new((Operation::clone(operation), fate));
                 versions
                     .iter_mut()
                     .take(1)
@@ -293,6 +295,15 @@ impl ShardMachine {
             _ => {}
         }
         versions.into_iter().for_each(|earlier| self.keep_version(earlier));
+    }
+
+    /// The fate of the write that has just taken effect.
+    fn fate_of_applied(&self, operation: &Operation) -> Fate {
+        let item = single_key(&operation.write).and_then(|key| self.state.stored(key));
+        match operation.found().zip(item) {
+            Some((found, item)) if found.born_ms == item.past.born_ms() => Fate::ContinuedItsValue,
+            _ => Fate::Applied,
+        }
     }
 
     /// Dates the earlier versions of a batch's keys, whose lock ends at this time.

@@ -8,7 +8,7 @@ use proto::quota::Quota;
 use proto::tentative::{Heard, Operation};
 use proto::versions::Versions;
 use shard::arbitration::KeptValue;
-use shard::arbitration::overlay::OverlayWrite;
+use shard::arbitration::overlay::{Fate, OverlayWrite};
 
 fn with_rules(version: Option<u8>) -> Shard {
     let mut shard = Shard::new();
@@ -95,7 +95,7 @@ fn a_kept_value_resolves_the_follower_like_the_log() {
     let writes = [attempt(2, 10, "SET k retried"), follower_of_retry(4)];
     kept.exclude([dot(2, 1)].into_iter());
     for operation in &writes {
-        let write = OverlayWrite { operation, lifetime: operation.lifetime(), took_effect: false };
+        let write = OverlayWrite { operation, lifetime: operation.lifetime(), fate: Fate::NoEffectYet };
         kept.add(b"k", Some(shard.shard()), &[write], &dots([operation.dot]));
         kept = KeptValue::decode(&kept.encode(b"k", &dots([]))).unwrap();
         shard.commit(operation);

@@ -19,7 +19,7 @@ use proto::reply::Reply;
 use proto::slots::slot_of;
 use proto::tentative::{Dot, Heard, Operation, Origin};
 use proto::versions::Versions;
-use shard::arbitration::overlay::OverlayWrite;
+use shard::arbitration::overlay::{Fate, OverlayWrite};
 use shard::arbitration::{KeyView, Supply, attached_copy};
 use shard::{ShardMachine, StateMachine};
 use std::cell::Cell;
@@ -221,7 +221,11 @@ impl Miniature {
         let writes: Vec<_> = node
             .held
             .iter()
-            .map(|operation| OverlayWrite { operation, lifetime: lifetime(operation), took_effect: false })
+            .map(|operation| OverlayWrite {
+                operation,
+                lifetime: lifetime(operation),
+                fate: Fate::NoEffectYet,
+            })
             .collect();
         let copied = Cell::new(None);
         let supply = |operation: &Operation| {

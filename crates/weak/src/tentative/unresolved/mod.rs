@@ -27,7 +27,7 @@ use proto::time::Mono;
 use proto::wire::SharedOperation;
 use retries::Retries;
 use shard::Origins;
-use shard::arbitration::overlay::OverlayWrite;
+use shard::arbitration::overlay::{Fate, OverlayWrite};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeBounds;
@@ -544,7 +544,7 @@ impl Unresolved {
         let with_lifetime = |held: &'a UnresolvedWrite| OverlayWrite {
             operation: &held.operation,
             lifetime: self.lifetime_of(&held.operation),
-            took_effect: false,
+            fate: Fate::NoEffectYet,
         };
         let mut writes: Vec<OverlayWrite<'a>> = writes.map(with_lifetime).collect();
         writes.sort_unstable_by_key(|held| held.operation.stamp());
