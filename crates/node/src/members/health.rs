@@ -142,7 +142,7 @@ impl Health {
                 round_trip,
                 is_voter: geography.may_vote(node) && geography.may_vote(facts.me),
                 is_near: geography.share_region(facts.me, node),
-                is_still_slow: self.slow_peers.finds_still_slow(node, now),
+                reported_for: self.slow_peers.lasting_cause(node, now),
             }
         };
         let members =

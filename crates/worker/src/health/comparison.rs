@@ -27,8 +27,8 @@ pub struct Measurements {
     pub is_voter: bool,
     /// Whether it is in this node's region. Between regions, a long round trip is only distance.
     pub is_near: bool,
-    /// Whether this node reports it as slow already, and has not seen it recover.
-    pub is_still_slow: bool,
+    /// Why this node reports it as slow already, unless it has seen it recover.
+    pub reported_for: Option<SlowCause>,
 }
 
 impl Measurements {
@@ -71,9 +71,11 @@ pub fn slow_causes(members: &[Measurements]) -> Vec<Option<SlowCause>> {
     let causes = [SlowCause::Cpu, SlowCause::Disk, SlowCause::PacketLoss, SlowCause::RoundTrip];
     let baselines = causes.map(|cause| (cause, baseline(members, cause)));
     let is_slow = |member: &Measurements, cause: SlowCause, baseline: Option<Duration>| {
-        member.of(cause).flatten().zip(baseline).is_some_and(|(value, baseline)| match member.is_still_slow {
-            true => value >= (baseline * FACTOR_IF_STILL_SLOW).max(baseline + margin(cause) / 2),
-            false => exceeds(cause, value, baseline),
+        member.of(cause).flatten().zip(baseline).is_some_and(|(value, baseline)| {
+            match member.reported_for == Some(cause) {
+                true => value >= (baseline * FACTOR_IF_STILL_SLOW).max(baseline + margin(cause) / 2),
+                false => exceeds(cause, value, baseline),
+            }
         })
     };
     let cause_of = |member| baselines.iter().find(|(cause, baseline)| is_slow(member, *cause, *baseline));
@@ -148,8 +150,20 @@ mod tests {
     }
 
     #[test]
+    fn a_report_does_not_lower_the_threshold_of_another_cause() {
+        let reported_for = Some(SlowCause::PacketLoss);
+        let with = |ms| Measurements { fsync: measured(ms), reported_for, ..member() };
+        assert!(slow([2, 2, 8].into_iter().map(with)).is_empty());
+        assert_eq!(slow([2, 2, 12].into_iter().map(with)), [3]);
+    }
+
+    #[test]
     fn a_reported_member_stays_slow_near_the_threshold() {
-        let with = |ms| Measurements { round_trip: measured(ms), is_still_slow: true, ..member() };
+        let with = |ms| Measurements {
+            round_trip: measured(ms),
+            reported_for: Some(SlowCause::RoundTrip),
+            ..member()
+        };
         assert_eq!(slow([0, 1, 30].into_iter().map(with)), [3]);
         assert!(slow([0, 1, 20].into_iter().map(with)).is_empty());
     }

@@ -99,9 +99,10 @@ impl Detector {
         excess.for_each(|peer| peer.release(now));
     }
 
-    /// Whether this node reports a peer as slow, and has not seen it recover.
-    pub fn finds_still_slow(&self, node: NodeId, now: Mono) -> bool {
-        self.peers.get(&node).is_some_and(|peer| peer.is_reported() && !peer.has_recovered(now))
+    /// Why this node reports a peer as slow, unless it has seen it recover.
+    pub fn lasting_cause(&self, node: NodeId, now: Mono) -> Option<SlowCause> {
+        let (cause, _) = self.peers.get(&node).filter(|peer| !peer.has_recovered(now))?.report?;
+        Some(cause)
     }
 
     /// The peers that it reports.
