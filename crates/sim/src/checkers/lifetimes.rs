@@ -270,7 +270,10 @@ impl Key {
             let is_rivals = |element: &Element| {
                 self.added.get(element).is_some_and(|it| it.is_strong && it.at > followed)
             };
-            let has_ended = operation.lifetime().is_some_and(|it| it.is_over_at(change.at.wall_ms()));
+            // An expiry that found no key at its origin has a deadline, but no lifetime.
+            let now_ms = change.at.wall_ms();
+            let has_ended = operation.lifetime().is_some_and(|it| it.is_over_at(now_ms))
+                || operation.unforeseen_deadline_ms().is_some_and(|ms| ms <= now_ms);
             let keeps_elements =
                 !old.difference(new).any(is_rivals) || operation.writes().any(names_elements) || has_ended;
             keeps_elements && (keeps_expiry || self.strong_expiry <= followed)
