@@ -12,7 +12,7 @@ use super::commit_times::CommitTimes;
 use super::copies::Supply;
 use super::key_histories::KeyHistory;
 use super::later_history::LaterHistory;
-use super::overlay::OverlayWrite;
+use super::overlay::{Fate, OverlayWrite};
 use super::parts::StoredParts;
 use super::resolver::{Context, rule};
 use super::resolving::unseen_attempt;
@@ -25,7 +25,7 @@ use datatypes::json::members;
 use instruments::Planted;
 use proto::hlc::Timestamp;
 use proto::lifetime::ValueCopy;
-use proto::ops::Write;
+use proto::ops::{KeyWrite, Write};
 use proto::tentative::{Dot, Dots, Operation};
 use std::collections::{BTreeMap, BTreeSet};
 use storage::state::{Expired, Item, ItemRef, ShardState, Value, decode_item, encode_item};
@@ -234,6 +234,9 @@ impl KeptValue {
             if state.get(key).is_none() && begins_value(operation) {
                 self.as_of = self.as_of.max(operation.seen);
             }
+            // A false match in a filter must not keep a deleted value. After a true one, the log
+            // would not restore the value anyway.
+            let fate = if matches!(operation.write, Write::Key(KeyWrite::Del { .. })) { Fate::Applied } else { fate };
             let scene = (&mut state, &mut arbitration, filters);
             rule(
                 scene,
@@ -396,7 +399,6 @@ fn has_ended(item: ItemRef<'_>, operation: &Operation) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::arbitration::overlay::Fate;
     use proto::ids::NodeId;
     use proto::lifetime::{Details, Lifetime};
     use proto::ops::StringWrite;
