@@ -236,7 +236,11 @@ impl KeptValue {
             }
             // A false match in a filter must not keep a deleted value. After a true one, the log
             // would not restore the value anyway.
-            let fate = if matches!(operation.write, Write::Key(KeyWrite::Del { .. })) { Fate::Applied } else { fate };
+            let fate = if matches!(operation.write, Write::Key(KeyWrite::Del { .. })) {
+                Fate::Applied
+            } else {
+                fate
+            };
             let scene = (&mut state, &mut arbitration, filters);
             rule(
                 scene,

@@ -371,9 +371,17 @@ impl Tentative {
                 let machine = ctx.groups.shard(id);
                 let copy = match dot.origin == self.origin {
                     true => kept.copy_to_send(machine, &shard.holdings, operation)?,
-                    false => kept
-                        .copy_for(machine, &shard.holdings, operation)
-                        .filter(|copy| KeptValues::is_complete(copy, operation))?,
+                    // The origin is silent, so without a spare copy the whole value is at stake.
+                    // What the log has resolved without this holder is in the value, or is
+                    // recorded.
+                    false => {
+                        let resolved =
+                            machine.filter(|_| spare_copy(operation).is_none()).map(ShardMachine::resolved);
+                        let copy = kept.copy_for(machine, &shard.holdings, operation)?;
+                        Some(copy).filter(|it| {
+                            KeptValues::lacks_at_most(it, operation, resolved.unwrap_or(&Dots::NONE))
+                        })?
+                    }
                 };
                 Some(encoded(operation, Some(copy), MAX_COPY_BYTES))
             });

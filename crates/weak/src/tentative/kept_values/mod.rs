@@ -559,9 +559,15 @@ impl KeptValues {
 
     /// Whether a copy has everything that a write's origin saw.
     pub(super) fn is_complete(copy: &ValueCopy<Item>, operation: &Operation) -> bool {
+        KeptValues::lacks_at_most(copy, operation, &Dots::NONE)
+    }
+
+    /// The same, apart from these writes of other origins.
+    pub(super) fn lacks_at_most(copy: &ValueCopy<Item>, operation: &Operation, others: &Dots) -> bool {
+        let is_covered = |dot: Dot| dot.number <= copy.includes.of(dot.origin).max(others.of(dot.origin));
         copy.as_of >= operation.seen
             && copy.includes.of(operation.dot.origin) >= operation.predecessor
-            && operation.held.iter().all(|dot| dot.number <= copy.includes.of(dot.origin))
+            && operation.held.iter().all(is_covered)
     }
 
     /// About how much memory they occupy.
