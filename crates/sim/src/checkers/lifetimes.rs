@@ -397,6 +397,8 @@ impl Key {
             {
                 self.note_late_expiry(change, end_ms);
             }
+            // A new attempt may add an element whose first attempt had no effect.
+            self.removed.retain(|it| !own.contains(it) || !change.new.contains(it));
             self.note_removals(&writes, change, operation.time, follows(operation, change.at));
             if change.before.is_none() || operation.replaces_value() {
                 self.began_ms = if operation.found().is_none() { operation.time.wall_ms() } else { 0 };

@@ -308,7 +308,10 @@ impl Shard {
             || Excuse::Summarized.applies(
                 found != expected && may_have_forgotten(entry, operation, known, needs_seen, &found),
             );
-        if is_excused {
+        // A write that the product has skipped for that reason is no rival there, even if the
+        // interpreter's result is the same.
+        let is_skipped = matches!(verdict, Verdict::Superseded(SupersedeReason::Floor(_)));
+        if is_excused || is_skipped && found == expected {
             self.unsure.insert(key.clone(), entry.at);
         } else if found != expected {
             let state = &self.keys[key];
