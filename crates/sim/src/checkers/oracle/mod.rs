@@ -32,7 +32,7 @@ use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex};
 use proto::lifetime::Supplied;
 use proto::log_entry::{ClientRequestId, EntryAction, LogEntry};
-use proto::ops::{Write, single_key};
+use proto::ops::{HashWrite, Write, single_key};
 use proto::tentative::{Operation, SupersedeReason};
 use proto::versions::Versions;
 use shard::arbitration::Verdict;
@@ -309,8 +309,11 @@ impl Shard {
                 found != expected && may_have_forgotten(entry, operation, known, needs_seen, &found),
             );
         // A write that the product has skipped for that reason is no rival there, even if the
-        // interpreter's result is the same.
-        let is_skipped = matches!(verdict, Verdict::Superseded(SupersedeReason::Floor(_)));
+        // interpreter's result is the same. A deletion of an absent field is skipped without a
+        // sign.
+        let deletes_field = operation.writes().any(|it| matches!(it, Write::Hash(HashWrite::Delete { .. })));
+        let is_skipped = matches!(verdict, Verdict::Superseded(SupersedeReason::Floor(_)))
+            || deletes_field && known < entry.horizon && found.value == before;
         if is_excused || is_skipped && found == expected {
             self.unsure.insert(key.clone(), entry.at);
         } else if found != expected {
