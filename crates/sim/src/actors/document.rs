@@ -107,6 +107,7 @@ impl Document {
             ended: client.now(),
             is_acknowledged: reply.is_some(),
             found_nothing: matches!(reply, Some(Reply::Nil | Reply::Int(0))),
+            is_script_without_keys: matches!(&call.commands()[0][..], [name, _, keys, ..] if name == "EVAL" && keys == "0"),
             origin: client.take_metadata().origin.filter(|_| is_certain),
         });
         reply

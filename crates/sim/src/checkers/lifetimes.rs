@@ -330,8 +330,11 @@ impl Key {
                         && lifetime.renewed_by.is_none()
                         && operation.writes().all(|write| write.deadline_ms().is_none());
                 // After a deletion that it follows, it inherits nothing and has its own deadline.
-                let own_ms =
-                    operation.writes().filter_map(Write::deadline_ms).last().filter(|_| follows_deletion);
+                let own_ms = operation
+                    .writes()
+                    .filter_map(Write::deadline_ms)
+                    .next_back()
+                    .filter(|_| follows_deletion);
                 let has_rival = self.strong_expiry > follows(operation, *at);
                 let rivals_ms = before.as_ref().filter(|_| has_rival).map(|it| it.expires_at_ms);
                 let follows_parts = |end_ms: Option<u64>| {
@@ -388,7 +391,11 @@ impl Key {
             }
             if is_over && writes.iter().all(|write| write.changes_only_expiry()) {
                 let is_later = |it: &&Element| {
-                    self.added.get(*it).is_some_and(|it| lifetime.is_over_at(it.time.wall_ms()))
+                    // After a jump of the clocks, even the writes before this one are past its
+                    // deadline.
+                    let is_after =
+                        |time: Timestamp| time > operation.time && lifetime.is_over_at(time.wall_ms());
+                    self.added.get(*it).is_some_and(|it| is_after(it.time))
                 };
                 lost.extend(change.old.difference(&change.new).filter(is_later));
             }

@@ -246,6 +246,7 @@ mod tests {
             ended: Instant((at_ms + 1) * MILLISECOND),
             is_acknowledged: true,
             found_nothing: false,
+            is_script_without_keys: false,
             origin: level.is_weak().then(|| Origin::first_of(id_of(node))),
         }
     }

@@ -49,7 +49,8 @@ impl Promises<'_> {
         let may_have_waited = !later.is_weak()
             && (earlier.sent.after(WAIT_NS) <= later.ended
                 || self.timeline.has_waited_in_vain(later.node, later.ended));
-        let is_excused = !is_stored_here && self.allows(Excuse::WaitEnded) && may_have_waited
+        let has_limit = !is_stored_here || later.is_script_without_keys;
+        let is_excused = has_limit && self.allows(Excuse::WaitEnded) && may_have_waited
             || !is_stored_here && self.may_forget(later, earlier)
             || !is_stored_here && earlier.is_weak() && self.allows(Excuse::LastOriginLost);
         has_one_origin || !is_excused

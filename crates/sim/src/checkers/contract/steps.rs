@@ -122,6 +122,8 @@ pub(crate) struct Step {
     pub is_acknowledged: bool,
     /// Whether its reply was nil or 0.
     pub found_nothing: bool,
+    /// Whether it is a script that declares no key, and so waits for no key's writes for long.
+    pub is_script_without_keys: bool,
     /// The origin in the metadata of its reply.
     pub origin: Option<Origin>,
 }

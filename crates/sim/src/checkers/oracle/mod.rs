@@ -308,12 +308,11 @@ impl Shard {
             || Excuse::Summarized.applies(
                 found != expected && may_have_forgotten(entry, operation, known, needs_seen, &found),
             );
-        // A write that the product has skipped for that reason is no rival there, even if the
-        // interpreter's result is the same. A deletion of an absent field is skipped without a
+        // What the product has skipped for that reason is no rival there, even if the interpreter's
+        // result is the same. An assignment that would have changed nothing is skipped without a
         // sign.
-        let deletes_field = operation.writes().any(|it| matches!(it, Write::Hash(HashWrite::Delete { .. })));
         let is_skipped = matches!(verdict, Verdict::Superseded(SupersedeReason::Floor(_)))
-            || deletes_field && known < entry.horizon && found.value == before;
+            || known < entry.horizon && assigns_in_vain(operation, &before, &found.value);
         if is_excused || is_skipped && found == expected {
             self.unsure.insert(key.clone(), entry.at);
         } else if found != expected {
@@ -325,6 +324,13 @@ impl Shard {
         }
         Ok(true)
     }
+}
+
+/// Whether a write deletes an absent field, or assigns the expiry that the value has.
+fn assigns_in_vain(operation: &Operation, before: &Option<Picture>, after: &Option<Picture>) -> bool {
+    let deletes_field = operation.writes().any(|it| matches!(it, Write::Hash(HashWrite::Delete { .. })));
+    let keeps_deadline = before.as_ref().zip(after.as_ref()).is_some_and(|(a, b)| a.deadline == b.deadline);
+    deletes_field && before == after || operation.sets_expiry() && keeps_deadline
 }
 
 /// Whether the product has skipped more of a write because it has compacted a history. It need not
