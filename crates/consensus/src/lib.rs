@@ -18,6 +18,7 @@ mod compaction;
 mod differential;
 mod election;
 mod forced_recovery;
+mod holders;
 mod replication;
 mod startup;
 mod tail;
@@ -27,6 +28,7 @@ mod view;
 mod work;
 
 use election::Contest;
+use holders::Holders;
 use instruments::fast_paths::FastPaths;
 use instruments::impossible;
 use instruments::marks::{Mark, reached};
@@ -111,6 +113,7 @@ pub struct Replica {
     preferred: bool,
     stretch: Stretch,
     backlog: Backlog,
+    holders: Holders,
     transferring: Option<ReplicaId>,
     poisoned: Option<String>,
     /// Whether this leader has a newer commit index than its followers, and no message in flight
@@ -135,6 +138,7 @@ impl Replica {
             preferred: false,
             stretch: Stretch::default(),
             backlog: Backlog::default(),
+            holders: Holders::default(),
             transferring: None,
             poisoned: None,
             commit_unsent: false,
@@ -196,6 +200,11 @@ impl Replica {
         })
     }
 
+    /// Whether the current configuration has this replica as a voter.
+    pub fn is_voter(&self) -> bool {
+        self.raft.as_ref().is_some_and(|raft| raft.store().point().configuration.voters.contains(&self.id()))
+    }
+
     /// Whether the current configuration includes this replica.
     pub fn is_named(&self) -> bool {
         self.raft.as_ref().is_some_and(|raft| raft.store().point().configuration.has(self.id()))
@@ -245,12 +254,23 @@ impl Replica {
             return Ok(());
         };
         admit::check(raft, from, message)?;
+        if self.holders.is_empty() {
+            self.step_admitted(from, message);
+        } else {
+            self.limit_acknowledgement(from, message);
+            self.step_admitted(from, message);
+            self.release_acknowledgements();
+        }
+        Ok(())
+    }
+
+    #[inline]
+    fn step_admitted(&mut self, from: ReplicaId, message: &mut ConsensusMessage) {
         if !self.step_steadily(from, message) {
             let entries = std::mem::take(&mut message.entries);
             let context = std::mem::take(&mut message.context);
             self.step_library(from, ConsensusMessage { entries, context, ..*message });
         }
-        Ok(())
     }
 
     fn step_library(&mut self, from: ReplicaId, message: ConsensusMessage) {
@@ -465,6 +485,7 @@ impl Replica {
                 self.poisoned = Some(text.unwrap_or_else(|| "panic without a message".to_owned()));
                 self.last_view.leads = false;
                 self.last_view.serves = false;
+                self.holders.keep_if_led(None);
                 None
             }
         }
@@ -476,6 +497,7 @@ impl Replica {
         let leads = inner.state == StateRole::Leader;
         self.commit_unsent |= leads && inner.raft_log.committed > self.last_view.committed.0;
         self.last_view = View::of(inner);
+        self.holders.keep_if_led(leads.then_some(self.last_view.term));
     }
 }
 
@@ -508,6 +530,7 @@ impl Replica {
             self.frozen() || raft.store().point().index == view.applied,
             "a snapshot would have the wrong index"
         );
+        self.check_holders();
         if view.leads {
             assert!(!self.frozen(), "a leader restores a snapshot");
             for (_, progress) in raft.prs().iter() {

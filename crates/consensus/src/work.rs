@@ -287,7 +287,24 @@ impl Replica {
         self.backlog.is_paused = false;
     }
 
-    /// The entries with these indexes, which the newest work has named.
+    /// Whether the in-memory log has the entries up to `View::last`, and all were handed out for
+    /// the WAL.
+    #[inline]
+    pub fn has_logged_all(&self) -> bool {
+        self.backlog.unlogged.is_none() && self.has_all_entries()
+    }
+
+    /// Whether `entries` can return all that follow the applied state, up to `View::last`.
+    #[inline]
+    pub fn has_all_entries(&self) -> bool {
+        let is_complete = |node: &RawNode<Tail>| {
+            let unstable = &node.raft.raft_log.unstable;
+            unstable.entries.is_empty() && unstable.snapshot.is_none()
+        };
+        !self.frozen() && self.poisoned.is_none() && self.raft.as_ref().is_some_and(is_complete)
+    }
+
+    /// The entries with these indexes, which the newest work has named or which are not applied.
     pub fn entries(&self, indexes: Range<u64>) -> impl ExactSizeIterator<Item = &ConsensusEntry> + Clone {
         self.raft.as_ref().expect("a replica with work is running").store().range(indexes)
     }

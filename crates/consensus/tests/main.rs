@@ -2,5 +2,7 @@
 //! file.
 
 mod elections;
+mod group;
+mod holders;
 mod promises;
 mod removed_leader;

@@ -26,7 +26,7 @@ use crate::{ClientReply, Coordinator, Shortcut};
 use instruments::fast_paths::FastPath;
 use instruments::marks::{Mark, reached};
 use instruments::{Planted, impossible};
-use maps::GroupMap;
+use maps::{GroupMap, GroupSet};
 use metadata::routing::Routing;
 use proto::command::{Command, Request};
 use proto::hlc::Timestamp;
@@ -253,17 +253,31 @@ impl Coordinator {
         self.requests.bundled.has_unsent()
     }
 
-    /// Hands over the bundles of those reads, each with the worker that is to get it.
-    pub fn take_bundles(&mut self, routing: &Routing, outbox: &Outbox) -> Vec<(CoordinatorId, ReadBundle)> {
+    /// Hands over the bundles of those reads, each with the worker that is to get it. The parts of
+    /// the `leased` shards stay on this node.
+    pub fn take_bundles(
+        &mut self,
+        routing: &Routing,
+        leased: &GroupSet,
+        outbox: &Outbox,
+    ) -> Vec<(CoordinatorId, ReadBundle)> {
         let sender = (self.incarnation, self.clock);
         let mut bundles = Vec::new();
-        for id in self.requests.bundled.bundle_unsent(sender, routing, outbox, &mut bundles) {
+        for id in self.requests.bundled.bundle_unsent(sender, routing, leased, outbox, &mut bundles) {
             self.unbundle(id);
         }
         bundles
     }
 
-    /// Handles a leader's reply to a bundle.
+    /// Sends the parts that a holder on this node has declined to their leaders.
+    pub fn send_parts_to_leaders(&mut self, part_ids: &[u64]) {
+        for id in part_ids {
+            self.unbundle(*id);
+            self.reads.redirect(self.me.node(), *id);
+        }
+    }
+
+    /// Handles the reply to a bundle.
     pub fn handle_bundle_reply(&mut self, from: NodeId, reply: BundleReply) {
         let incarnation = self.incarnation;
         let first = reply.parts.first().filter(|_| reply.incarnation == incarnation);

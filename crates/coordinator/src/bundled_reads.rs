@@ -16,6 +16,7 @@ use crate::life_cycle::{Record, RecordId};
 use crate::plan::Gather;
 use crate::reads::{PendingReads, ReadReply};
 use bytes::Bytes;
+use maps::GroupSet;
 use metadata::routing::Routing;
 use proto::command::{Command, Request};
 use proto::hlc::Timestamp;
@@ -210,11 +211,13 @@ impl BundledRead {
         (record, replies)
     }
 
-    /// Adds a bundle for each worker that leads a part. Returns whether all leaders are reachable.
+    /// Adds a bundle for each worker that leads a part, or that is on this node and has a lease for
+    /// it. Returns whether all of them are reachable.
     fn bundle(
         &mut self,
         (incarnation, clock): (Incarnation, Clock),
         routing: &Routing,
+        leased: &GroupSet,
         outbox: &Outbox,
         bundles: &mut Vec<(CoordinatorId, ReadBundle)>,
     ) -> bool {
@@ -228,21 +231,22 @@ impl BundledRead {
         for part in 0..count {
             let group = self.split.parts[part].group;
             let Some((_, leader)) = routing.group_leader(group) else { continue };
-            let worker = outbox.any_worker_at(leader, group);
+            let node = if leased.contains(group) { outbox.me() } else { leader };
+            let worker = outbox.any_worker_at(node, group);
             let nth = match bundles[first..].iter().position(|(to, _)| *to == worker) {
                 Some(nth) => nth,
-                None if !outbox.reaches(leader) => continue,
+                None if !outbox.reaches(node) => continue,
                 None => {
                     bundles
                         .push((worker, ReadBundle { incarnation, kind, at, deadline_ms, parts: Vec::new() }));
-                    resends.push(clock.now + outbox.round_trips().request_timeout(leader));
+                    resends.push(clock.now + outbox.round_trips().request_timeout(node));
                     resends.len() - 1
                 }
             };
             let id = self.first_id + part as u64;
             let keys = keys_at(&self.started.body, &self.split, part);
             bundles[first + nth].1.parts.push(BundlePart { id, group, keys });
-            self.split.parts[part].sent = Some((leader, resends[nth]));
+            self.split.parts[part].sent = Some((node, resends[nth]));
         }
         self.split.parts.iter().all(|part| part.sent.is_some())
     }
@@ -364,13 +368,14 @@ impl BundledReads {
         &mut self,
         sender: (Incarnation, Clock),
         routing: &Routing,
+        leased: &GroupSet,
         outbox: &Outbox,
         bundles: &mut Vec<(CoordinatorId, ReadBundle)>,
     ) -> Vec<u64> {
         let Some(first) = self.first_unsent.take() else { return Vec::new() };
         let unsent = self.reads.range_mut(first..);
         unsent
-            .filter_map(|(id, read)| (!read.bundle(sender, routing, outbox, bundles)).then_some(*id))
+            .filter_map(|(id, read)| (!read.bundle(sender, routing, leased, outbox, bundles)).then_some(*id))
             .collect()
     }
 

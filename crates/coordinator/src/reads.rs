@@ -281,6 +281,15 @@ impl PendingReads {
         read.rejections.add(from, read.group, routing, outbox).then_some(read.part)
     }
 
+    /// Sends a read again at once, unless it has already gone elsewhere than to this node.
+    pub(crate) fn redirect(&mut self, from: NodeId, id: u64) {
+        if let Some(read) = self.reads.get_mut(&id).filter(|read| read.target == Some(from)) {
+            read.target = None;
+            read.timer = ResendTimer::default();
+            self.unsent.push(id);
+        }
+    }
+
     /// Handles a node's rejection of a read.
     pub(crate) fn rejected(&mut self, from: NodeId, id: u64, now: Mono) {
         if let Some(read) = self.reads.get_mut(&id).filter(|read| read.target == Some(from)) {

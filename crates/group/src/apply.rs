@@ -33,6 +33,10 @@ const WORK_PER_FLUSH: u64 = 1_000_000_000;
 /// The work of building values from one byte of an entry. It only frees deleted data, because the
 /// other limits count these bytes directly.
 const WORK_PER_ENTRY_BYTE: u64 = 8;
+/// In the simulator, a leader checks for one in this many entries that it changes only the keys that
+/// it names.
+#[cfg(debug_assertions)]
+const CHECKED_ENTRIES: u64 = 32;
 
 /// Where an entry is in the log.
 #[derive(Clone, Copy)]
@@ -157,10 +161,22 @@ impl Group {
             (AppliedEntry::encode(entry.as_deref()), self.machine.keys_changed_by(entry.as_deref()))
         });
         let may_flush = ctx.archive.is_on() && self.machine.is_flushed_by(entry.as_deref());
+        if let Some(entry) = entry.as_deref() {
+            self.replica_reads.lease.count_writes(entry);
+        }
+        #[cfg(debug_assertions)]
+        let unnamed = entry
+            .as_deref()
+            .filter(|_| {
+                self.recorded.is_some() && self.led.is_some() && place.index.0.is_multiple_of(CHECKED_ENTRIES)
+            })
+            .and_then(|entry| shard::named_keys::UnnamedKeys::before(&self.machine, entry));
         // Followers rarely reply. One that does has lost its leader's reply, which had the time.
         let timer = ctx.facts.config.execution_clock.only_if(self.led.is_some()).start();
         let applied = self.machine.apply_decoded(entry.as_deref_mut());
         let execution = timer.stop();
+        #[cfg(debug_assertions)]
+        unnamed.into_iter().for_each(|keys| keys.check(&self.machine));
         if is_watched {
             self.report_touched(&applied, is_followed, ctx);
         }

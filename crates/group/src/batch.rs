@@ -204,7 +204,7 @@ impl Group {
         self.leader_state.proposals_wait()
             || self.leader_state.has_deferred()
             || !self.leader_state.reads.is_empty()
-            || !self.safe_reads.is_empty()
+            || !self.replica_reads.safe.is_empty()
             || !self.waiting_pops.is_empty()
     }
 

@@ -7,14 +7,16 @@ use instruments::marks::{Mark, reached};
 use proto::ids::{GroupId, NodeId};
 
 /// Whether the follower on `node` may get new entries without room in its send window. A quorum
-/// that commits without it does not need it, so a long queue on its link should not grow.
+/// that commits without it does not need it, so a long queue on its link should not grow. Every
+/// commit needs the holder of a read lease.
 pub(super) fn may_stream(
     (id, leader_state): (GroupId, &LeaderState),
     node: NodeId,
     is_in_quorum: bool,
     ctx: &GroupContext<'_>,
 ) -> bool {
-    (is_in_quorum || !ctx.outbox.is_congested(node)) && !would_overtake(id, leader_state, node, ctx)
+    let is_needed = is_in_quorum || leader_state.grants.has(node);
+    (is_needed || !ctx.outbox.is_congested(node)) && !would_overtake(id, leader_state, node, ctx)
 }
 
 /// Whether the log has a tentative write of this origin that was not sent to `node` yet. An append

@@ -25,6 +25,7 @@ pub mod limits;
 mod membership;
 mod persist;
 pub mod quotas;
+pub mod read_leases;
 pub mod reads;
 pub mod rebuild;
 mod replicas;
@@ -45,8 +46,8 @@ use crate::batch::BatchLeader;
 use crate::leader::leader_state::LeaderState;
 use crate::leader::waiting_pops::WaitingPops;
 use crate::persist::Unpersisted;
+use crate::reads::ReplicaReads;
 use crate::reads::leader_reads::{LeaseTerms, RENEWAL_FROM_ROUND_TRIP};
-use crate::reads::replica_reads::SafeReads;
 use crate::snapshot_transfer::{CompleteSnapshot, WantedSnapshot};
 use consensus::{Inadmissible, Replica, View, Work};
 use instruments::Planted;
@@ -107,8 +108,8 @@ pub struct Group {
     machine: StateMachine,
     /// The volatile state of a leader.
     leader_state: LeaderState,
-    /// Sequential reads that wait here. Any replica may serve them.
-    safe_reads: SafeReads,
+    /// The state for the reads that need no leader.
+    replica_reads: ReplicaReads,
     /// A received snapshot that was offered to the library.
     received: Option<CompleteSnapshot>,
     /// A received snapshot whose log entry is durable. The core installs its content.
@@ -163,7 +164,7 @@ impl Group {
             id,
             machine,
             leader_state: LeaderState::default(),
-            safe_reads: SafeReads::default(),
+            replica_reads: ReplicaReads::default(),
             received: None,
             restored: None,
             recorded: None,
@@ -279,7 +280,11 @@ impl Group {
         if ctx.memory.nodes().declines_data(self.id) && message.kind == ConsensusKind::Append {
             return false;
         }
-        let Err(why) = self.replica.step_in_place(from, message) else { return false };
+        let stepped = self.replica.step_in_place(from, message);
+        if !self.leader_state.grants.is_empty() {
+            self.leader_state.grants.measure_delays(&self.replica, ctx.refusals, ctx.facts.now.mono);
+        }
+        let Err(why) = stepped else { return false };
         let sentence = format!("a Raft message for group {}: {why}", self.id);
         ctx.events.push(Event::PeerRejected { node: from.node(), why: sentence });
         why == Inadmissible::Forgotten
@@ -310,7 +315,7 @@ impl Group {
             let heartbeat = span(config.pace.heartbeat_ticks);
             reads.keep_lease(now, lease.span.saturating_sub(round_trip + 2 * heartbeat).max(heartbeat));
         }
-        self.safe_reads.drop_overdue(now);
+        self.replica_reads.safe.drop_overdue(now);
         // Sessions never read the cluster metadata.
         if self.view().serves && self.id != GroupId::METADATA {
             self.leader_state.keep_up(
@@ -446,6 +451,7 @@ impl Group {
         if self.unpersisted.is_empty() {
             let (index, term) = self.applied;
             self.replica.rebuild(self.durable_hard_state, self.durable_last, index, term);
+            self.replica_reads.lease.forget();
             self.leader_state.begin_leadership();
             self.batch_leader = BatchLeader::default();
         }
@@ -469,7 +475,8 @@ impl Group {
         replica.check_invariants();
         self.check_durability();
         self.leader_state.check_invariants();
-        self.safe_reads.check_invariants();
+        self.leader_state.grants.check_invariants();
+        self.replica_reads.safe.check_invariants();
         self.waiting_pops.check_invariants();
         self.check_locks();
         self.growing.check_invariants(self.applied.0);
@@ -500,7 +507,9 @@ impl Group {
             && reads.is_empty()
             && !(reads.is_lease_in_use(now.mono)
                 && outbox.round_trips().farthest() >= RENEWAL_FROM_ROUND_TRIP)
-            && self.safe_reads.is_empty()
+            && self.replica_reads.safe.is_empty()
+            && self.leader_state.grants.is_empty()
+            && !self.has_read_lease(now.mono)
             && self.waiting_pops.is_empty()
             && self.point_in_time_snapshots.is_empty()
             && self.machine.as_shard().is_none_or(|shard| {

@@ -52,3 +52,7 @@ pub const MAX_ARCHIVE_BUFFER_BYTES: u64 = 64 * 1024 * 1024;
 pub const ARCHIVE_LEASE: std::time::Duration = std::time::Duration::from_secs(600);
 /// The archivers for which a node keeps entries.
 pub const MAX_ARCHIVERS: usize = 8;
+
+/// The cells of a holder's table of the keys that its unapplied entries name. A read of a key that
+/// shares a cell with such a key goes to the leader.
+pub(crate) const NAMED_KEY_CELLS: usize = 1_024;

@@ -5,7 +5,8 @@
 //! a crash could lose, and any later leader can continue it:
 //!
 //! 1. New replicas are added as learners. Their nodes request a snapshot (`rebuild`).
-//! 2. When they have caught up, one joint change promotes them and removes others.
+//! 2. When they have caught up and all read leases have ended, one joint change promotes them and
+//!    removes others.
 //! 3. The leader leaves the joint configuration, even if another leader entered it. If the leader
 //!    itself is being removed, it transfers leadership first.
 //! 4. The leader reports the new configuration to the metadata group.
@@ -87,6 +88,7 @@ impl Group {
                 self.replica().reconfigure(&[step], false);
                 None
             }
+            Step::Voters(_) if !self.leader_state.grants.drain(ctx.facts.now.mono) => None,
             Step::Voters(steps) => {
                 reached(Mark::VotersChange);
                 self.leader_state.began_change = Some(view.term);

@@ -163,5 +163,7 @@ kinds! {
         Memory "memory" = Message::Memory(_),
         ReadBundle "read-bundle" = Message::ReadBundle(_),
         BundleReply "bundle-reply" = Message::BundleReply(_),
+        LeasesWanted "leases-wanted" = Message::LeasesWanted(_),
+        LeasesGranted "leases-granted" = Message::LeasesGranted(_),
     }
 }

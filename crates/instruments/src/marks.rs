@@ -103,6 +103,13 @@ marks! {
     // direct reads, and watermarks
     ReadAnsweredDirectly: "a read was served on the fast path",
     ReadAnsweredInRun: "a read was served in a run",
+    ReadAnsweredByHolder: "a follower served a linearizable read under its lease",
+    HolderDeclinesNamedKey: "a holder declined a read of a key that an unapplied entry names",
+    HolderDeclinesExpiry: "a holder declined a read of a key that may have expired",
+    HolderDeclinesPart: "a holder passed a part of a read of several shards to the leader",
+    AcknowledgementHeldBack: "an acknowledgement waited for a holder",
+    CommitOutwaitsLease: "a commit waited until a read lease had ended",
+    ChangeAwaitsHolders: "a transfer or a change of voters waited for read leases to end",
     RunWaitsForReplicas: "a run of sequential reads waited in its input buffer",
     ForwardedReadAnsweredDirectly: "a leader served a forwarded read on the fast path",
     SiblingReadSentBack: "another worker declined a read",

@@ -76,6 +76,44 @@ planted! {
     /// A leader uses its lease for seconds, although voters withhold their votes for only one
     /// election timeout.
     LeaseTooLong,
+    /// A follower asks for a read lease although its last entry is of an earlier term.
+    ReceiptOfAnyTerm,
+    /// A leader grants a read lease to a follower that has only the committed entries.
+    GrantByCommitIndex,
+    /// A leader grants a read lease to a follower that lacks entries whose acknowledgements wait.
+    GrantByPassedAcknowledgements,
+    /// A read lease has its full span, even if the leader's own lease ends sooner.
+    GrantOutlastsLeaderLease,
+    /// A leader counts a read lease from a clock reading taken before it received the request.
+    GrantByAnEarlierClock,
+    /// A holder counts its lease from the arrival of the grant.
+    LeaseCountsFromArrival,
+    /// A holder's lease does not allow for the drift of clocks.
+    NoDriftMargin,
+    /// A holder accepts a grant that was meant for its previous incarnation.
+    GrantSurvivesRestart,
+    /// A leader forgets the leases of a node when its link to that node breaks.
+    LeaseEndsWithLink,
+    /// A leader commits entries that a holder lacks.
+    CommitIgnoresHolders,
+    /// A leader counts the receipts of a holder's previous incarnation.
+    ReceiptSurvivesRestart,
+    /// A leader transfers its leadership while followers hold leases.
+    TransferIgnoresHolders,
+    /// A leader that has stepped down votes while followers hold its leases.
+    FormerLeaderVotes,
+    /// A holder checks its lease against a clock reading taken before it received the read.
+    HolderByAnEarlierClock,
+    /// A holder looks for a key only in the entries that it knows to be committed.
+    HolderIgnoresUncommitted,
+    /// A holder ignores the keys that an unapplied part of a batch will lock.
+    PrepareNamesNoKeys,
+    /// A holder keeps its table of named keys when the term changes.
+    ScanSurvivesTerm,
+    /// A holder ignores the time of its unapplied entries when it checks for an expiry.
+    ExpiryIgnoresEntries,
+    /// A holder ignores the leader's clock when it checks for an expiry.
+    ExpiryIgnoresLeader,
     /// The coordinator accepts replies to pipelined reads in arrival order.
     ReadsOutOfOrder,
     /// A leader serves a read before it has applied the read index.

@@ -1,6 +1,6 @@
 //! The cluster settings that operators change at run time: the number of replicas, the time until a
 //! silent node counts as lost, stable reads, the size of the history of changes, the voter
-//! regions, and whether an archiver is expected.
+//! regions, whether an archiver is expected, and local reads.
 //!
 //! All travel as `Change::Setting`. The number of replicas is stored in the shard map, where it
 //! has always been, so that there is one place to read it.
@@ -29,6 +29,33 @@ pub const WATCH_HISTORY: &str = "watch-history";
 pub const VOTER_REGIONS: &str = "voter-regions";
 /// Whether the cluster expects an archiver (`archive`).
 pub const ARCHIVE: &str = "archive";
+/// Whether followers may serve linearizable reads under a lease.
+pub const LOCAL_READS: &str = "local-reads";
+
+/// A value of [`LOCAL_READS`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum LocalReadsMode {
+    /// Nearby voters get leases for the shards that their clients mostly read.
+    #[default]
+    Auto,
+    /// Only leaders serve linearizable reads.
+    Off,
+}
+
+impl LocalReadsMode {
+    /// The value as an operator writes it.
+    pub fn name(self) -> &'static str {
+        match self {
+            LocalReadsMode::Auto => "auto",
+            LocalReadsMode::Off => "off",
+        }
+    }
+
+    fn parse(value: &str) -> Option<LocalReadsMode> {
+        let all = [LocalReadsMode::Auto, LocalReadsMode::Off];
+        all.into_iter().find(|mode| mode.name().eq_ignore_ascii_case(value))
+    }
+}
 
 /// A value of [`STABLE_READS`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -86,13 +113,17 @@ pub fn change(name: &str, value: &str) -> Result<Change, String> {
             Some(mode) => mode.name().to_owned(),
             None => return Err(format!("{STABLE_READS} must be auto, on or off")),
         },
+        LOCAL_READS => match LocalReadsMode::parse(value) {
+            Some(mode) => mode.name().to_owned(),
+            None => return Err(format!("{LOCAL_READS} must be auto or off")),
+        },
         WATCH_HISTORY => watch_history(value)?.to_string(),
         VOTER_REGIONS if value == regions::AUTO => String::new(),
         VOTER_REGIONS => regions::parse_list(value)?.join(","),
         ARCHIVE => Expectation::parse(value).ok_or(format!("{ARCHIVE} must be expected or off"))?.value(),
         _ => {
             return Err(format!(
-                "unknown setting; the settings are {REPLICAS}, {REPLACE_AFTER}, {STABLE_READS}, {WATCH_HISTORY}, {VOTER_REGIONS} and {ARCHIVE}"
+                "unknown setting; the settings are {REPLICAS}, {REPLACE_AFTER}, {STABLE_READS}, {WATCH_HISTORY}, {VOTER_REGIONS}, {ARCHIVE} and {LOCAL_READS}"
             ));
         }
     };
@@ -149,6 +180,11 @@ impl MetadataState {
     /// The setting for stable reads.
     pub fn stable_reads(&self) -> StableReadsMode {
         self.settings.get(STABLE_READS).and_then(|value| StableReadsMode::parse(value)).unwrap_or_default()
+    }
+
+    /// The setting for local reads.
+    pub fn local_reads(&self) -> LocalReadsMode {
+        self.settings.get(LOCAL_READS).and_then(|value| LocalReadsMode::parse(value)).unwrap_or_default()
     }
 
     /// The size of each shard's history of changes, if an operator has set it.

@@ -11,7 +11,8 @@
 //! `read_directly`, which has those on the replica.
 //!
 //! Linearizable reads that other workers and nodes have forwarded take the same path, and so do the
-//! parts of `read_bundles`.
+//! parts of `read_bundles`. Only a leader serves the forwarded ones. The first attempt of this
+//! node's own clients may also be served by a follower with a read lease (`local_reads`).
 //!
 //! Invariant: a read takes the fast path only if the slow path would not make it wait. Anything
 //! doubtful takes the slow path: dots, tentative writes to its keys, an expiry, a locked key, a
@@ -30,6 +31,7 @@
 //! connection's later reads are repeated too. Otherwise they could return an older state than that
 //! one.
 
+use crate::local_reads::LocalReads;
 use crate::outputs::Outputs;
 use crate::prefetch::prefetch_queued;
 use crate::read_bundles::ReadBundles;
@@ -37,6 +39,7 @@ use bytes::Bytes;
 use coordinator::{Coordinator, Shortcut, clear_timeout};
 use datatypes::effort::effort;
 use group::Group;
+use group::read_leases::{Holding, Uncovered};
 use group::reads::{PendingRead, SMALL_EFFORT};
 use instruments::Planted;
 use instruments::fast_paths::FastPath;
@@ -71,6 +74,7 @@ pub(crate) struct ReadContext<'a> {
     pub(crate) coordinator: &'a mut Coordinator,
     pub(crate) tentative: &'a Tentative,
     pub(crate) stable: &'a StableReads,
+    pub(crate) leases: &'a mut LocalReads,
 }
 
 /// The reads for one sibling, which replies in order.
@@ -186,7 +190,13 @@ impl DirectReads {
     /// Serves what is queued, and from now until the flush each request as it comes.
     pub(crate) fn open(&mut self, ctx: &mut ReadContext<'_>) {
         self.are_open = true;
-        prefetch_queued(&ctx.facts.routing, ctx.groups, &self.arrived, &self.forwarded_reads);
+        prefetch_queued(
+            &ctx.facts.routing,
+            ctx.groups,
+            ctx.leases.leased(),
+            &self.arrived,
+            &self.forwarded_reads,
+        );
         self.serve_forwarded_reads(ctx);
         let mut arrived = std::mem::take(&mut self.arrived);
         ctx.outputs.out.reserve(arrived.len());
@@ -217,10 +227,14 @@ impl DirectReads {
             Some((direct, read)) if !ctx.facts.layout.has(direct.group) => {
                 self.ask_sibling(ctx.facts, (direct, read.clone()), (connection, request, body));
             }
-            direct => match direct.and_then(|(direct, read)| ctx.read_timed(direct, read)) {
+            Some((direct, read)) => match ctx.read_timed(direct, read) {
                 Some(found) => ctx.answer_directly(connection, request, body.wants_token, found),
                 None => self.take_slow_path(ctx.facts, ctx.coordinator, connection, request, body),
             },
+            None => {
+                ctx.note_indirect(&body);
+                self.take_slow_path(ctx.facts, ctx.coordinator, connection, request, body);
+            }
         }
     }
 
@@ -234,7 +248,7 @@ impl DirectReads {
     ) -> Option<DirectReadResult> {
         assert!(self.are_open, "a run needs the clock reading of the next flush");
         let (direct, read) = self.as_direct_read(ctx, connection, body)?;
-        let found = ctx.read_directly(direct, read)?;
+        let found = ctx.read_directly(direct, read).ok()?;
         reached(Mark::ReadAnsweredInRun);
         let time = if found.session > direct.session { found.session } else { Timestamp::ZERO };
         ctx.coordinator.record_direct_read(connection, time, found.lookups, false);
@@ -266,7 +280,7 @@ impl DirectReads {
     #[inline]
     fn as_direct_read<'a>(
         &self,
-        ReadContext { facts, groups, coordinator, outputs, .. }: &ReadContext<'_>,
+        ReadContext { facts, groups, coordinator, outputs, leases, .. }: &ReadContext<'_>,
         connection: ConnectionId,
         body: &'a Request,
     ) -> Option<(DirectRead, &'a Read)> {
@@ -274,6 +288,7 @@ impl DirectReads {
         let group = facts.routing.shard_of(*slot).group();
         let level = Shortcut::DirectRead.level_for(body, &facts.routing)?;
         let is_here = match (level, facts.layout.has(group)) {
+            (Level::Linearizable, _) if leases.leased().contains(group) => true,
             (Level::Linearizable, true) => groups.get(&group)?.view().serves,
             (Level::Linearizable, false) => facts.routing.group_leader(group)?.1 == facts.me,
             _ if !outputs.outbox.standings().own().is_current() => false,
@@ -292,7 +307,7 @@ impl DirectReads {
             false => coordinator.time_if_free(connection, group)?,
         };
         let uses_cut = coordinator.uses_cut(connection, level);
-        Some((DirectRead { group, level, session, uses_cut }, read))
+        Some((DirectRead { group, level, session, uses_cut, may_use_lease: true }, read))
     }
 
     /// Passes a request to the coordinator, as soon as it cannot overtake a read at a sibling.
@@ -391,7 +406,7 @@ impl DirectReads {
 }
 
 impl ReadContext<'_> {
-    fn read_for_peer(&self, group: GroupId, read: &PendingRead) -> Option<DirectReadResult> {
+    fn read_for_peer(&mut self, group: GroupId, read: &PendingRead) -> Option<DirectReadResult> {
         let shard = self.groups.get(&group)?.shard()?;
         // The leader keeps track of the keys of a WATCH.
         let is_plain = self.facts.config.fast_paths.has(FastPath::DirectReads)
@@ -400,35 +415,70 @@ impl ReadContext<'_> {
             && !matches!(read.read, Read::Key(KeyRead::Versions { .. }))
             && (read.after_write == 0
                 || shard.dedup().mark(read.coordinator, read.incarnation) >= read.after_write);
-        is_plain.then(|| self.read_as_leader(group, &read.read))?
+        is_plain.then(|| self.read_linearizably(group, &read.read, false))?
     }
 
     /// Serves a linearizable read outside any session, if that requires no waiting.
-    pub(crate) fn read_as_leader(&self, group: GroupId, read: &Read) -> Option<DirectReadResult> {
-        let direct =
-            DirectRead { group, level: Level::Linearizable, session: Timestamp::ZERO, uses_cut: false };
-        self.read_timed(direct, read)
+    pub(crate) fn read_linearizably(
+        &mut self,
+        group: GroupId,
+        read: &Read,
+        may_use_lease: bool,
+    ) -> Option<DirectReadResult> {
+        let level = Level::Linearizable;
+        self.read_timed(
+            DirectRead { group, level, session: Timestamp::ZERO, uses_cut: false, may_use_lease },
+            read,
+        )
     }
 
-    /// `read_directly`, with the time of the execution.
-    fn read_timed(&self, direct: DirectRead, read: &Read) -> Option<DirectReadResult> {
+    /// `read_directly`, with the time of the execution. A read that it declines goes to its leader.
+    fn read_timed(&mut self, direct: DirectRead, read: &Read) -> Option<DirectReadResult> {
         let timer = self.facts.config.execution_clock.start();
-        let mut found = self.read_directly(direct, read)?;
-        found.certificate.execution = timer.stop();
-        Some(found)
+        match self.read_directly(direct, read) {
+            Ok(mut found) => {
+                found.certificate.execution = timer.stop();
+                return Some(found);
+            }
+            Err(why) if direct.may_use_lease && direct.level == Level::Linearizable => {
+                self.leases.note_declined(self.facts, direct.group, why);
+            }
+            Err(_) => {}
+        }
+        None
+    }
+
+    /// Counts a request that cannot be a direct read, if it is one that a read lease is meant for.
+    #[inline]
+    fn note_indirect(&mut self, body: &Request) {
+        if let Command::Read { slot, read } = &body.command
+            && Shortcut::DirectRead.level_for(body, &self.facts.routing) == Some(Level::Linearizable)
+            && !read.is_keyspace_read()
+        {
+            let group = self.facts.routing.shard_of(*slot).group();
+            let why =
+                if self.leases.leased().contains(group) { Uncovered::Other } else { Uncovered::NoLease };
+            self.leases.note_declined(self.facts, group, why);
+        }
     }
 
     /// Reads from this worker's replica, if that requires no waiting.
     #[inline]
     fn read_directly(
-        &self,
-        DirectRead { group: id, level, session, uses_cut }: DirectRead,
+        &mut self,
+        DirectRead { group: id, level, session, uses_cut, may_use_lease }: DirectRead,
         read: &Read,
-    ) -> Option<DirectReadResult> {
-        let group = self.groups.get(&id)?;
-        let shard = group.shard()?;
+    ) -> Result<DirectReadResult, Uncovered> {
+        let group = self.groups.get_mut(&id).ok_or(Uncovered::NoLease)?;
+        let is_holder = level == Level::Linearizable && may_use_lease && !group.view().leads;
+        if is_holder {
+            Holding(group).check(read, self.facts)?;
+        }
+        let group = &self.groups[&id];
+        let shard = group.shard().ok_or(Uncovered::Other)?;
         let is_stale = self.facts.config.planted.is(Planted::LeaseByAnEarlierClock);
         let may_answer = match level {
+            Level::Linearizable if is_holder => true,
             Level::Linearizable => {
                 group.is_newest_at(if is_stale { self.facts.stepped_at } else { self.facts.now.mono })
             }
@@ -438,18 +488,29 @@ impl ReadContext<'_> {
         let is_locked =
             shard.is_locked(read) && !self.facts.config.planted.is(Planted::DirectReadIgnoresLock);
         if !may_answer || !self.facts.time.is_known_for_logs() || is_locked {
-            return None;
+            return Err(Uncovered::Other);
         }
         let now_ms = self.clock.peek(self.facts.now.wall_ms).max(shard.last()).wall_ms();
-        let safe = if uses_cut { self.time_at_cut((id, shard), session, read)? } else { shard.last() };
+        let safe = match uses_cut {
+            true => self.time_at_cut((id, shard), session, read).ok_or(Uncovered::Other)?,
+            false => shard.last(),
+        };
+        if query::needs_empty_entry(shard.state(), now_ms, read) {
+            return Err(Uncovered::Expiry);
+        }
         if matches!(level, Level::Sequential | Level::Causal) && safe < session
-            || query::needs_empty_entry(shard.state(), now_ms, read)
             || effort(shard.state(), read) > SMALL_EFFORT
         {
-            return None;
+            return Err(Uncovered::Other);
         }
-        let answered = Some(query::serve_within_limit(shard, now_ms, read))
-            .filter(|answered| answered.dots.is_empty())?;
+        let answered = query::serve_within_limit(shard, now_ms, read);
+        if !answered.dots.is_empty() {
+            return Err(Uncovered::Other);
+        }
+        if is_holder {
+            reached(Mark::ReadAnsweredByHolder);
+            self.leases.note_served(id);
+        }
         let execution = Execution::default();
         reached(Mark::ReadAnsweredDirectly);
         let is_capped = uses_cut && !self.facts.config.planted.is(Planted::VersionNotCapped);
@@ -465,7 +526,7 @@ impl ReadContext<'_> {
             Certificate { version: answered.version, as_of, served_by: self.facts.me, execution };
         let reply = answered.reply;
         let lookups = answered.lookups;
-        Some(DirectReadResult { reply, certificate, level, session, safe, age_ms, lookups })
+        Ok(DirectReadResult { reply, certificate, level, session, safe, age_ms, lookups })
     }
 
     /// The time at which a session reads from the node's cut, if the keys have not changed since.
@@ -510,7 +571,7 @@ fn answer(
     Output::Answer { connection, request, outcome: Outcome::Done { reply, certificate }, achieved }
 }
 
-/// The message with the result of `read_as_leader`.
+/// The message with the result of `read_linearizably`.
 pub(crate) fn read_reply(incarnation: Incarnation, id: u64, found: DirectReadResult) -> Message {
     let DirectReadResult { reply, certificate, session: seen, age_ms, lookups, .. } = found;
     let outcome = Outcome::Done { reply, certificate };

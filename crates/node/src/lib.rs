@@ -29,6 +29,7 @@ mod inspect;
 mod key_ownership;
 mod lagging_runs;
 pub mod limits;
+mod local_reads;
 mod log_retention;
 mod members;
 mod mesh;

@@ -5,7 +5,7 @@
 
 use group::Group;
 use group::reads::PendingRead;
-use maps::GroupMap;
+use maps::{GroupMap, GroupSet};
 use metadata::routing::Routing;
 use proto::command::{Command, Request};
 use proto::entry_run;
@@ -28,12 +28,13 @@ const MIN_SHARD_BYTES: u64 = 32 * 1024;
 pub(crate) fn prefetch_queued(
     routing: &Routing,
     groups: &GroupMap<Group>,
+    leased: &GroupSet,
     arrived: &[(ConnectionId, RequestId, Request)],
     forwarded: &[(GroupId, PendingRead)],
 ) {
     let keys = arrived.iter().filter_map(|(_, _, body)| {
         let Command::Read { slot, read } = &body.command else { return None };
-        Some((state_to_read(routing, groups, *slot, body.ladder.strongest())?, place_of(read)?))
+        Some((state_to_read(routing, groups, leased, *slot, body.ladder.strongest())?, place_of(read)?))
     });
     let forwarded = forwarded
         .iter()
@@ -50,9 +51,17 @@ pub(crate) fn prefetch_bundles(groups: &GroupMap<Group>, bundles: &[(Coordinator
 }
 
 /// Prefetches the keys of a run that this worker will serve.
-pub(crate) fn prefetch_run(routing: &Routing, groups: &GroupMap<Group>, level: Level, places: &[KeyPlace]) {
+pub(crate) fn prefetch_run(
+    routing: &Routing,
+    groups: &GroupMap<Group>,
+    leased: &GroupSet,
+    level: Level,
+    places: &[KeyPlace],
+) {
     prefetch(
-        places.iter().filter_map(|place| Some((state_to_read(routing, groups, place.slot, level)?, *place))),
+        places
+            .iter()
+            .filter_map(|place| Some((state_to_read(routing, groups, leased, place.slot, level)?, *place))),
     );
 }
 
@@ -86,11 +95,13 @@ pub(crate) fn prefetch_committed(groups: &GroupMap<Group>, ids: impl Iterator<It
 fn state_to_read<'a>(
     routing: &Routing,
     groups: &'a GroupMap<Group>,
+    leased: &GroupSet,
     slot: Slot,
     level: Level,
 ) -> Option<&'a ShardState> {
     let group = groups.get(&routing.shard_of(slot).group())?;
-    large_state(group).filter(|_| level != Level::Linearizable || group.view().serves)
+    large_state(group)
+        .filter(|_| level != Level::Linearizable || group.view().serves || leased.contains(group.id()))
 }
 
 /// The state of a group, if prefetching its keys pays.

@@ -1,13 +1,16 @@
-//! Serves the bundles of MGET and EXISTS at a leader (`docs/internals/decisions/0085`).
+//! Serves the bundles of MGET and EXISTS (`docs/internals/decisions/0085`).
 //!
 //! Each part is a direct read, under the rules of `direct_reads`. A part that must wait joins its
-//! group's reads as if it had come alone, so a bundle never costs a further round trip.
+//! group's reads as if it had come alone, so a bundle never costs a further round trip. A
+//! coordinator sends a part to its own node if that has a read lease. If the holder declines it,
+//! the coordinator sends it to the leader at once.
 //!
 //! Invariant: a bundle is served at the start of a flush, whose clock reading is later than the
 //! start of its request.
 
 use crate::direct_reads::{ReadContext, forwarded_read, read_reply};
 use crate::prefetch::prefetch_bundles;
+use group::read_leases::Uncovered;
 use group::reads::PendingRead;
 use instruments::fast_paths::FastPath;
 use instruments::marks::{Mark, reached};
@@ -43,7 +46,12 @@ impl ReadBundles {
 
     #[inline(never)]
     fn send_and_serve(&mut self, ctx: &mut ReadContext<'_>) {
-        for (to, bundle) in ctx.coordinator.take_bundles(&ctx.facts.routing, &ctx.outputs.outbox) {
+        let bundles =
+            ctx.coordinator.take_bundles(&ctx.facts.routing, ctx.leases.leased(), &ctx.outputs.outbox);
+        for (to, bundle) in bundles {
+            for part in bundle.parts.iter().filter(|_| to.node() != ctx.facts.me) {
+                ctx.leases.note_declined(ctx.facts, part.group, Uncovered::NoLease);
+            }
             match to == ctx.outputs.outbox.coordinator() {
                 true => self.queue(to, bundle),
                 false => ctx.outputs.outbox.send(to.node(), Message::ReadBundle(bundle)),
@@ -64,12 +72,18 @@ fn serve(ctx: &mut ReadContext<'_>, from: CoordinatorId, bundle: ReadBundle) {
     let mut reply =
         BundleReply { incarnation, kind, parts: Vec::with_capacity(parts.len()), values: Vec::new() };
     let mut room_bytes = MAX_BUNDLE_BYTES;
+    let mut declined = Vec::new();
     for BundlePart { id, group, keys } in parts {
         let read = kind.read(keys);
-        if may_be_direct && let Some(found) = ctx.read_as_leader(group, &read) {
+        let is_for_holder =
+            from.node() == ctx.facts.me && ctx.groups.get(&group).is_some_and(|it| !it.view().leads);
+        if may_be_direct && let Some(found) = ctx.read_linearizably(group, &read, is_for_holder) {
             if let Some(found) = add(&mut reply, &mut room_bytes, id, found) {
                 ctx.outputs.outbox.answer(from, read_reply(incarnation, id, found));
             }
+        } else if is_for_holder {
+            reached(Mark::HolderDeclinesPart);
+            declined.push(id);
         } else if ctx.facts.layout.has(group) {
             reached(Mark::BundlePartWaits);
             let deadline = now.mono + Duration::from_millis(deadline_ms.min(MAX_DEADLINE_MS));
@@ -90,6 +104,11 @@ fn serve(ctx: &mut ReadContext<'_>, from: CoordinatorId, bundle: ReadBundle) {
     }
     if !reply.parts.is_empty() {
         ctx.outputs.outbox.answer(from, Message::BundleReply(reply));
+    }
+    if from.core() == ctx.facts.layout.me {
+        ctx.coordinator.send_parts_to_leaders(&declined);
+    } else if !declined.is_empty() {
+        ctx.outputs.outbox.post(from.core(), WorkerMessage::PartsDeclined(declined));
     }
 }
 

@@ -9,6 +9,7 @@ pub mod client_addresses;
 pub mod conflict_metrics;
 pub mod event_text;
 pub mod level_metrics;
+mod local_read_metrics;
 pub mod logging;
 pub mod metrics;
 pub mod node_metrics;

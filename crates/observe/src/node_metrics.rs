@@ -2,6 +2,7 @@
 
 use crate::archive_reports::{ArchiveReport, ArchiveReports};
 use crate::batch_metrics::BatchMetrics;
+use crate::local_read_metrics::LocalReadMetrics;
 use node::InfoStats;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
@@ -318,6 +319,7 @@ pub struct NodeMetrics {
     peer_gauges: [Family<PeerLabels, Gauge<f64, AtomicU64>>; PEER_GAUGES.len()],
     regions: Family<RegionLabels, Gauge>,
     batches: BatchMetrics,
+    local_reads: LocalReadMetrics,
     disk_state: Family<DiskLabels, Gauge>,
     bookkeeping_bytes: Family<PartLabels, Gauge>,
     quota_bytes: Family<PartLabels, Gauge>,
@@ -360,6 +362,7 @@ impl NodeMetrics {
         let help = "For each member `peer` that has a `region`: 1 if that region votes, and otherwise 0";
         r.register("peer_region_votes", help, self.regions.clone());
         self.batches.register(r);
+        self.local_reads.register(r);
         let help = "1 for the current `state` of the data directory's disk: ok, low, out or stalled";
         r.register("disk_state", help, self.disk_state.clone());
         self.set_disk_state("ok");
@@ -462,8 +465,14 @@ impl NodeMetrics {
             node.region.iter().for_each(|region| self.update_region(node.id, region, node.may_vote));
         }
         self.batches.update(&stats.batches);
+        self.local_reads.update(&status.local_reads);
         self.set_disk_state(&status.disk);
         self.set_bookkeeping(&status.bookkeeping);
+    }
+
+    /// Takes the values of a peer that has asked for read leases.
+    pub fn update_holder(&self, holder: &proto::status::HolderStatus) {
+        self.local_reads.update_holder(holder);
     }
 
     /// Takes the values of the link to a peer.

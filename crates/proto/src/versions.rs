@@ -46,7 +46,8 @@ impl Versions {
     pub const SHARED_LIMITS: u8 = 16;
     /// The first version in which nodes report the state of their disks and CPUs to each other.
     pub const HEALTH_REPORTS: u8 = 16;
-
+    /// The first version in which leaders grant read leases to followers.
+    pub const READ_LEASES: u8 = 16;
     /// The first version in which weak writes are logged as they were sent, and compete part by
     /// part.
     pub const PARTS: u8 = 16;

@@ -37,6 +37,7 @@ mod key_events;
 mod key_ownership;
 mod legacy;
 pub mod limits;
+pub mod named_keys;
 mod origin_filters;
 mod origins;
 pub mod query;

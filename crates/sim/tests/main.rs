@@ -6,6 +6,7 @@ mod endurance;
 mod excuses;
 mod fast_paths;
 mod frontend;
+mod local_reads;
 mod miniature;
 mod partitions;
 mod planted_stories;

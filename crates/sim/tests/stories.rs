@@ -134,6 +134,29 @@ stories! {
         a_script_runs_once_across_a_failover
         only_a_change_of_the_node_waits_for_a_slow_worker
     }
+    holders {
+        a_broken_link_does_not_end_a_lease
+        a_follower_serves_reads_under_its_lease
+        a_follower_that_lacks_an_acknowledged_entry_gets_no_lease
+        a_follower_with_entries_of_an_earlier_term_gets_no_lease
+        a_holder_forgets_the_entries_that_a_new_leader_has_replaced
+        a_holder_forwards_a_key_of_a_batch_that_it_has_not_applied
+        a_holder_forwards_a_key_that_an_unapplied_entry_names
+        a_holder_forwards_a_key_that_an_unapplied_entry_will_expire
+        a_holder_forwards_a_key_that_has_expired_by_the_clock_of_its_leader
+        a_holder_on_another_worker_serves_reads_and_parts
+        a_holder_that_gets_no_entries_loses_its_lease
+        a_holder_that_was_paused_does_not_use_its_old_lease
+        a_holder_with_a_slow_clock_ends_its_lease_in_time
+        a_late_grant_gives_no_lease
+        a_leader_hands_over_when_its_leases_have_ended
+        a_leader_that_has_stepped_down_withholds_its_vote
+        a_leader_that_was_paused_counts_a_lease_from_its_next_clock_reading
+        a_lease_ends_with_that_of_its_leader
+        a_restarted_holder_ignores_the_grants_of_its_last_process
+        a_write_waits_until_the_lease_of_an_isolated_holder_has_ended
+        the_receipts_of_a_holder_end_with_its_process
+    }
     lease {
         a_read_in_a_run_follows_the_write_before_it
         a_run_that_arrives_during_a_pause_does_not_use_the_old_lease

@@ -54,6 +54,8 @@ pub struct Config {
     /// Whether linearizable reads may use a lease (`docs/internals/consensus.md`, rule 8). The
     /// simulator and the stories turn it off to exercise quorum rounds.
     pub lease: bool,
+    /// Whether every voter asks for read leases and gets them, whatever they cost. For tests.
+    pub forces_read_leases: bool,
     /// A read round without a response is restarted after this long, and a late response is
     /// ignored. So this must exceed any round trip with which a leader can be elected.
     pub read_round_timeout: Duration,
@@ -166,6 +168,7 @@ impl Config {
             settle: Duration::from_secs(3),
             region_settle: Duration::from_secs(30),
             lease: true,
+            forces_read_leases: false,
             read_round_timeout: Duration::from_millis(600),
             safe_time_interval: Duration::from_millis(100),
             expects_causal: false,

@@ -1,6 +1,6 @@
 //! `settings`: shows or changes the replication factor, the time after which an unreachable node's
-//! replicas are replaced, stable reads, the history of watches, the voter regions, and whether an
-//! archiver is expected. Also shows the eviction settings, which CONFIG SET changes.
+//! replicas are replaced, stable and local reads, the history of watches, the voter regions, and
+//! whether an archiver is expected. Also shows the eviction settings, which CONFIG SET changes.
 
 use crate::admin::request::{self, AdminRequest, Progress};
 use crate::arguments::Settings;
@@ -8,7 +8,9 @@ use console::connect::access::Access;
 use console::connect::reply::json_of;
 use console::terminal::exit::{Exit, Failure};
 use console::terminal::output;
-use metadata::settings::{ARCHIVE, REPLACE_AFTER, REPLICAS, STABLE_READS, VOTER_REGIONS, WATCH_HISTORY};
+use metadata::settings::{
+    ARCHIVE, LOCAL_READS, REPLACE_AFTER, REPLICAS, STABLE_READS, VOTER_REGIONS, WATCH_HISTORY,
+};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 
@@ -21,8 +23,9 @@ struct Current {
     stable_reads: Option<String>,
     watch_history_bytes: Option<u64>,
     voter_regions: Option<Vec<String>>,
-    /// A node of release 0.3.0 does not have this.
+    /// A node of release 0.3.0 does not have this and the next one.
     archive: Option<String>,
+    local_reads: Option<String>,
     #[serde(default)]
     eviction: BTreeMap<String, String>,
 }
@@ -43,6 +46,7 @@ pub(crate) fn run(arguments: &Settings) -> Result<Exit, Failure> {
         watch_history,
         voter_regions,
         archive,
+        local_reads,
         checks,
         access,
     } = arguments;
@@ -55,6 +59,7 @@ pub(crate) fn run(arguments: &Settings) -> Result<Exit, Failure> {
     words.extend(watch_history.iter().flat_map(|bytes| [WATCH_HISTORY.to_owned(), bytes.to_string()]));
     words.extend(voter_regions.iter().flat_map(|list| [VOTER_REGIONS.to_owned(), list.clone()]));
     words.extend(archive.iter().flat_map(|mode| [ARCHIVE.to_owned(), mode.clone()]));
+    words.extend(local_reads.iter().flat_map(|mode| [LOCAL_READS.to_owned(), mode.clone()]));
     if words.len() > 1 {
         let mut change = AdminRequest::new(&words);
         change.check(access, *checks)?;
@@ -68,7 +73,8 @@ pub(crate) fn run(arguments: &Settings) -> Result<Exit, Failure> {
                 && (stable_reads.is_none() || *stable_reads == now.stable_reads)
                 && (watch_history.is_none() || *watch_history == now.watch_history_bytes)
                 && (voter_regions.is_none() || *voter_regions == now.voter_regions())
-                && (archive.is_none() || *archive == now.archive);
+                && (archive.is_none() || *archive == now.archive)
+                && (local_reads.is_none() || *local_reads == now.local_reads);
             Ok(if is_set { Progress::Done } else { Progress::Unconfirmed })
         })?;
         if archive.as_deref() == Some(metadata::archive::Expectation::Off.name()) {
@@ -94,6 +100,9 @@ pub(crate) fn run(arguments: &Settings) -> Result<Exit, Failure> {
     }
     if let Some(mode) = &now.archive {
         output::print(format_args!("{ARCHIVE:<20} {}", proto::printable::escape(mode)))?;
+    }
+    if let Some(mode) = &now.local_reads {
+        output::print(format_args!("{LOCAL_READS:<20} {}", proto::printable::escape(mode)))?;
     }
     Ok(Exit::Done)
 }

@@ -71,6 +71,10 @@ pub(crate) struct Settings {
     /// `off`
     #[arg(long, value_name = "MODE", value_parser = ["expected", "off"])]
     pub(crate) archive: Option<String>,
+    /// Set whether nearby followers serve linearizable reads; with `off`, no write waits for more
+    /// than a majority
+    #[arg(long, value_name = "MODE", value_parser = ["auto", "off"])]
+    pub(crate) local_reads: Option<String>,
     #[command(flatten)]
     pub(crate) checks: SafetyChecks,
     #[command(flatten)]

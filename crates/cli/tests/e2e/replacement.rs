@@ -130,7 +130,9 @@ fn a_node_leaves_through_its_own_port_and_settings_change() {
     let shown = stdout(&changed).split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(shown.starts_with("replicas 3 replace-after 90s maxmemory 0 "), "{shown}");
     assert!(
-        shown.ends_with(" stable-reads auto watch-history 4mb voter-regions auto archive off"),
+        shown.ends_with(
+            " stable-reads auto watch-history 4mb voter-regions auto archive off local-reads auto"
+        ),
         "{shown}"
     );
     // A failover may lose the request, so it is repeated.

@@ -17,6 +17,7 @@
 
 use crate::Group;
 use crate::balancing::transfer_backoff::TransferBackoff;
+use instruments::Planted;
 use maps::{GroupMap, SmallMap};
 use metadata::map::ShardMap;
 use metadata::planner;
@@ -24,7 +25,7 @@ use metadata::routing::Routing;
 use proto::ids::{GroupId, NodeId, ReplicaId};
 use proto::time::Mono;
 use std::collections::BTreeSet;
-use std::time::Duration;
+use worker::facts::Facts;
 
 /// A follower more entries behind than this does not get leadership.
 const CAUGHT_UP_ENTRIES: u64 = 1_000;
@@ -98,14 +99,14 @@ impl Leadership {
     /// Begins the transfers that are due, and returns them.
     pub fn hand_over(
         &mut self,
-        me: NodeId,
+        facts: &Facts,
         at_once: bool,
-        settle: Duration,
-        now: Mono,
         groups: &mut GroupMap<Group>,
         may_move: impl Fn(GroupId, NodeId) -> bool,
     ) -> Vec<(GroupId, NodeId)> {
-        if !at_once && now - self.since < settle {
+        let me = facts.me;
+        let now = facts.now.mono;
+        if !at_once && now - self.since < facts.config.settle {
             return Vec::new();
         }
         self.backoffs.retain(|id, backoff| {
@@ -129,6 +130,10 @@ impl Leadership {
             // slow. After a broken link, a follower counts as not sent any until the next entry.
             let has_all_entries = group.replica_ref().matched(replica) == Some(view.last);
             if !at_once && !has_all_entries && !group.replica_ref().was_sent_all_entries(to) {
+                continue;
+            }
+            // The successor's election does not wait for the votes that protect read leases.
+            if !group.leader_state.grants.drain(now) && !facts.planted().is(Planted::TransferIgnoresHolders) {
                 continue;
             }
             if !at_once && !self.backoffs.entry(*id).or_insert(TransferBackoff::new(now)).admit(now) {

@@ -12,6 +12,7 @@ use crate::leader::proposal::{Proposal, push_entry, weight};
 use crate::leader::tentative_window::TentativeWindow;
 use crate::limits::MAX_QUEUED_EVICTIONS;
 use crate::membership::Leaving;
+use crate::read_leases::Grants;
 use crate::reads::leader_reads::Reads;
 use crate::two_phase::TwoPhaseLeader;
 use bytes::Bytes;
@@ -106,6 +107,8 @@ pub struct LeaderState {
     pub(crate) two_phase: TwoPhaseLeader,
     /// Linearizable reads.
     pub(crate) reads: Reads,
+    /// The read leases of followers.
+    pub(crate) grants: Grants,
 }
 
 impl LeaderState {
@@ -125,6 +128,7 @@ impl LeaderState {
         self.closed.clear();
         self.left.clear();
         self.leaving.clear();
+        self.grants = Grants::default();
         self.two_phase = TwoPhaseLeader::default();
     }
 

@@ -177,7 +177,17 @@ impl Reads {
 
     /// Asks for a round if the shard was read recently and none has begun for an `interval`.
     pub(crate) fn keep_lease(&mut self, now: Mono, interval: Duration) {
-        self.must_renew = self.is_lease_in_use(now) && now - self.last_round >= interval;
+        self.must_renew |= self.is_lease_in_use(now) && now - self.last_round >= interval;
+    }
+
+    /// The end of the lease, which limits those of followers. Asks for a round if none has begun
+    /// for an `interval`.
+    pub(crate) fn lease_for_holders(&mut self, now: Mono, term: Term, interval: Duration) -> Option<Mono> {
+        if self.no_lease_in == Some(term) {
+            return None;
+        }
+        self.must_renew |= now - self.last_round >= interval;
+        self.lease.filter(|(of, until)| *of == term && now < *until).map(|(_, until)| until)
     }
 
     pub(crate) fn is_lease_in_use(&self, now: Mono) -> bool {

@@ -8,3 +8,12 @@ pub(crate) mod replica_reads;
 pub use allowance::ReadAllowance;
 pub use leader_reads::{LeaseTerms, PendingRead};
 pub use reading::SMALL_EFFORT;
+
+/// What any replica of a group has for reads.
+#[derive(Debug, Default)]
+pub(crate) struct ReplicaReads {
+    /// The sequential reads that wait here.
+    pub(crate) safe: replica_reads::SafeReads,
+    /// A follower's read lease.
+    pub(crate) lease: crate::read_leases::HeldLease,
+}

@@ -79,6 +79,17 @@ impl Group {
             && self.leader_state.reads.has_lease(now, view.term)
     }
 
+    /// Whether this follower holds a read lease at this moment.
+    #[inline]
+    pub fn has_read_lease(&self, now: Mono) -> bool {
+        self.replica_reads.lease.holds(self.view().term, now)
+    }
+
+    /// The end of this follower's newest read lease in the current term.
+    pub fn read_lease_end(&self) -> Option<Mono> {
+        self.replica_reads.lease.end(self.view().term)
+    }
+
     /// Whether a read may outlast a lease.
     pub(crate) fn is_slow(&self, read: &Read) -> bool {
         self.machine.as_shard().is_some_and(|shard| effort(shard.state(), read) > SLOW_EFFORT)
@@ -184,7 +195,7 @@ impl Group {
     /// leader to advance the safe time.
     #[inline]
     pub(crate) fn answer_safe_reads(&mut self, ctx: &mut GroupContext<'_>) {
-        if !self.safe_reads.is_empty() && ctx.facts.knows_time() {
+        if !self.replica_reads.safe.is_empty() && ctx.facts.knows_time() {
             self.answer_waiting_safe_reads(ctx);
         }
     }
@@ -198,7 +209,7 @@ impl Group {
         let is_ready = |read: &PendingRead| {
             ctx.tentative.is_settled(self.id, &read.dots, shard) && !shard.shows_later_version(&read.read)
         };
-        for mut waiting in self.safe_reads.take_answerable(safe_time, now, is_ready) {
+        for mut waiting in self.replica_reads.safe.take_answerable(safe_time, now, is_ready) {
             let safe = safe_time(&waiting.read.read);
             let wall_ms = ctx.clock.peek(ctx.facts.now.wall_ms).wall_ms();
             if waiting.expiry.is_none()
@@ -206,12 +217,12 @@ impl Group {
                 && needs_empty_entry(shard.state(), wall_ms, &waiting.read.read)
             {
                 waiting.await_expiry(Timestamp::from_wall_ms(wall_ms), now);
-                self.safe_reads.put_back(waiting);
+                self.replica_reads.safe.put_back(waiting);
                 continue;
             }
             if !ctx.reads.may_answer(shard, &waiting.read.read) {
                 self.postponed = true;
-                self.safe_reads.put_back(waiting);
+                self.replica_reads.safe.put_back(waiting);
                 continue;
             }
             let (answered, certificate) =
@@ -230,7 +241,7 @@ impl Group {
         }
         let view = self.view();
         let timeout = || ctx.outbox.round_trips().reply_timeout(view.leader.node());
-        let Some(at) = self.safe_reads.time_to_ask_for(now, timeout) else { return };
+        let Some(at) = self.replica_reads.safe.time_to_ask_for(now, timeout) else { return };
         self.ask_for_time(at, ctx.facts.now.wall_ms, ctx.clock, ctx.outbox);
     }
 
@@ -247,7 +258,7 @@ impl Group {
         let at = needed.max(clock.newest_seen());
         let view = self.view();
         let timeout = || outbox.round_trips().reply_timeout(view.leader.node());
-        let should_ask = self.safe_reads.should_ask(needed, at, now.mono, timeout);
+        let should_ask = self.replica_reads.safe.should_ask(needed, at, now.mono, timeout);
         if should_ask {
             self.ask_for_time(at, now.wall_ms, clock, outbox);
         }
@@ -274,7 +285,7 @@ impl Group {
     /// entry of the time `ask_for`. Returns false if too many reads wait.
     pub fn add_replica_read(&mut self, read: PendingRead, at: Timestamp, ask_for: Timestamp) -> bool {
         let safe = self.shard().map_or(Timestamp::ZERO, |shard| shard.safe_time_for_read(&read.read));
-        self.safe_reads.add(read, at, ask_for, safe)
+        self.replica_reads.safe.add(read, at, ask_for, safe)
     }
 
     /// The linearizable reads that wait.
@@ -285,7 +296,7 @@ impl Group {
 
     /// Whether reads wait for the writes that their sessions' dots cover.
     pub fn has_reads_with_dots(&self) -> bool {
-        self.safe_reads.has_dots() || self.leader_state.reads.has_dots()
+        self.replica_reads.safe.has_dots() || self.leader_state.reads.has_dots()
     }
 }
 

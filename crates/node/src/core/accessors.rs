@@ -225,6 +225,11 @@ impl Core {
         live.map(|(id, group)| (*id, group.view(), group.applied()))
     }
 
+    /// Every follower that has had a read lease in its term, with the end of that lease.
+    pub fn read_leases(&self) -> impl Iterator<Item = (&group::Group, proto::time::Mono)> {
+        self.env.replicas.groups.values().filter_map(|group| Some((group, group.read_lease_end()?)))
+    }
+
     /// Reads one key from the local replica's committed state. `None` if the key's shard has no
     /// replica here.
     pub fn look(&self, read: &Read) -> Option<Reply> {

@@ -32,6 +32,7 @@ impl Core {
             log: &mut env.log,
             memory: &mut env.memory,
             reads: self.agenda.read_allowance(),
+            refusals: env.local_reads.refusals(),
             scripts: &mut self.scripts,
             outbox: &mut env.outputs.outbox,
             events: &mut env.outputs.events,
@@ -59,6 +60,7 @@ impl Core {
             coordinator: &mut self.coordinator,
             tentative: &self.tentative,
             stable: &self.stable,
+            leases: &mut env.local_reads,
         };
         body(&mut self.reads, &mut ctx)
     }

@@ -4,6 +4,7 @@
 //! State that only one or two components need does not belong here.
 
 use crate::inspect::info_stats::WorkCounts;
+use crate::local_reads::LocalReads;
 use crate::members::health::Health;
 use crate::outputs::Outputs;
 use group::archive_buffer::ArchiveBuffer;
@@ -32,6 +33,8 @@ pub(super) struct Env {
 
     /// The source of the standings in the outbox.
     pub(super) health: Health,
+    /// The read leases, which groups grant and direct reads use.
+    pub(super) local_reads: LocalReads,
 
     // What leaves the worker, and the counts for its statistics.
     pub(super) outputs: Outputs,

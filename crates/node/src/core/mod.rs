@@ -17,13 +17,13 @@
 //!
 //! 1. `recheck_lease`: each leader checks the replies that it read under its lease against the new
 //!    clock reading. Then `serve_queued_requests` serves the reads that need not wait
-//!    (`direct_reads`).
+//!    (`direct_reads`), and `grant_leases` replies to followers (`local_reads`).
 //! 2. `run_timers`: request deadlines, ticks and announcements that are due.
 //! 3. `settle`: rounds until there is no more progress. In each, the coordinator sends request
 //!    parts, and the core handles loopback messages, pumps the dirty groups and collects replies.
 //!    Bulk data comes last (`bulk`). Then the node's cut advances (`stable`).
 //! 4. `broadcast_commit`: leaders send the commit index to their followers, if nothing in flight
-//!    would carry it.
+//!    would carry it. Followers then ask for their read leases.
 //! 5. `seal`: the core closes one WAL batch for all groups, if none is in flight and the group
 //!    commit delay is over (`batching`). During the fsync, the core steps the next inputs.
 //! 6. `Outbox::flush`: the outbox builds one frame for each peer, or several if it is large.
@@ -256,7 +256,7 @@ impl Core {
         if self.eviction.is_on() {
             prefetch_accesses(routing, groups, places);
         }
-        prefetch_run(routing, groups, level, places);
+        prefetch_run(routing, groups, self.env.local_reads.leased(), level, places);
     }
 
     /// Requests the entries for which a run of sequential reads of these keys should wait, if any.
@@ -304,6 +304,7 @@ impl Core {
             );
             self.pubsub.report_subscribers(&self.env.facts, &mut self.env.outputs.outbox);
             self.with_reads(DirectReads::serve_queued_requests);
+            self.grant_leases();
             self.run_timers();
             self.settle();
             if self.eviction.is_on() && self.with_eviction(Eviction::advance) {
@@ -318,6 +319,7 @@ impl Core {
             if self.agenda.has_commit_unsent() && self.is_idle() {
                 self.broadcast_commit();
             }
+            self.env.local_reads.ask(&self.env.facts, &mut self.env.replicas, &mut self.env.outputs.outbox);
             self.tracking.report_changes(&self.env.facts, &mut self.env.outputs);
             if self.wal.seal(
                 &self.env.facts,
@@ -364,6 +366,7 @@ impl Core {
             self.sequencer.next_deadline(),
             self.participant.next_deadline(),
             self.eviction.next_deadline(),
+            env.local_reads.next_deadline(env.facts.now.mono),
             self.wal.next_deadline(&env.facts, &env.log, &self.tentative),
         ];
         others.into_iter().flatten().fold(next, Mono::min)
@@ -523,6 +526,9 @@ impl Core {
         let Some(logged) = self.with_group(id, Group::pump) else { return };
         self.env.work.pumps += 1;
         self.wal.note_logged(id, logged);
+        if logged.has_records {
+            self.env.local_reads.note_logged(id, self.env.facts.now.mono);
+        }
         self.env.replicas.dirty.extend(self.env.memory.next_turn());
         let group = self.env.replicas.groups.get_mut(&id).expect("just pumped");
         if let StateMachine::Shard(shard) = group.machine_mut() {

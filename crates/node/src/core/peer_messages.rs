@@ -175,6 +175,10 @@ impl Core {
                 let read = PendingRead::new(sender, incarnation, id, self.until(deadline_ms), read);
                 self.read_arrived(group, read, demand);
             }
+            Message::LeasesWanted(requests) => env.local_reads.queue_requests(sender, requests),
+            Message::LeasesGranted(grants) => {
+                env.local_reads.accept(&env.facts, &mut env.replicas, from, &grants)
+            }
             Message::ReadBundle(bundle) => self.reads.queue_bundle(sender, bundle),
             Message::BundleReply(reply) => self.coordinator.handle_bundle_reply(from, reply),
             reply @ Message::ReadReply { id: FIRST_READ_ID.., .. } => {
@@ -325,6 +329,20 @@ impl Core {
                 }
             }
         }
+    }
+
+    /// Replies to the followers that have asked for read leases since the last flush.
+    #[inline]
+    pub(super) fn grant_leases(&mut self) {
+        let env = &mut self.env;
+        let is_stopping = self.shutdown.is_stopping();
+        env.local_reads.grant(
+            &env.facts,
+            &mut env.replicas,
+            &env.clock,
+            &mut env.outputs.outbox,
+            is_stopping,
+        );
     }
 
     fn consensus_message(

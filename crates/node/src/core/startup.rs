@@ -112,6 +112,7 @@ impl Core {
             remains: LazyFree::default(),
             outputs: Outputs { outbox, jobs: DiskJobs::new(layout), events, out: Vec::new() },
             health: Default::default(),
+            local_reads: Default::default(),
             leader_counts: Default::default(),
             batch_stats: Default::default(),
             work: Default::default(),

@@ -14,8 +14,8 @@ use proto::database::Database;
 use proto::ids::{GroupId, NodeId, ReplicaId};
 use proto::memory_parts::MemoryParts;
 use proto::status::{
-    BookkeepingStatus, GroupStatus, LargeSlot, LogStatus, MetadataPlacement, NodeStatus, RequestIdStatus,
-    RoundTripStatus, ShardStatus, Status, TransferStatus,
+    BookkeepingStatus, GroupStatus, LargeSlot, LocalReadsStatus, LogStatus, MetadataPlacement, NodeStatus,
+    RequestIdStatus, RoundTripStatus, ShardStatus, Status, TransferStatus,
 };
 use proto::time::Now;
 use std::time::Duration;
@@ -52,6 +52,7 @@ struct Addition {
     unresolved: usize,
     hints: usize,
     bookkeeping: BookkeepingStatus,
+    local_reads: LocalReadsStatus,
     transfers: Vec<TransferStatus>,
     shards: Vec<ShardStatus>,
     /// The size of the send window to each member, and the bytes in flight.
@@ -94,6 +95,7 @@ impl Addition {
         all.unresolved += self.unresolved;
         all.hints += self.hints;
         all.bookkeeping = all.bookkeeping.join(self.bookkeeping);
+        all.local_reads.add(&self.local_reads);
         all.transfers.extend_from_slice(&self.transfers);
         for (id, (window_bytes, in_flight_bytes)) in &self.windows {
             let at = all.nodes.binary_search_by_key(&id.0, |node| node.id).ok();
@@ -133,6 +135,7 @@ impl Core {
                 unresolved: self.held_operations(),
                 hints: self.held_hints(),
                 bookkeeping: self.bookkeeping(),
+                local_reads: env.local_reads.status(&env.replicas, now.mono),
                 transfers: self.transfers.streams().in_progress(now.mono),
                 shards: own.map(|placement| self.shard_status(placement)).collect(),
                 windows: members.map(|node| (*node, env.outputs.outbox.window_usage(*node))).collect(),
@@ -244,6 +247,7 @@ impl Core {
             bookkeeping_budget_bytes: budget_bytes(&env.facts.config, env.memory.limit_bytes()),
             bookkeeping: self.bookkeeping(),
             stable_reads: self.stable_reads().into(),
+            local_reads: env.local_reads.status(&env.replicas, now.mono),
             migration: env.facts.metadata.stage(),
             archive: self.archive_status(),
             time_ahead_ms: env.facts.time.ahead_of_clock_ms(),

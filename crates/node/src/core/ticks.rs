@@ -80,6 +80,10 @@ impl Core {
         self.coordinator.timers(&self.env.facts.routing);
         self.with_transfers(Transfers::tick);
         let env = &mut self.env;
+        if env.local_reads.tick(&env.facts, &mut env.replicas, &mut env.outputs, self.shutdown.is_stopping())
+        {
+            self.timers.announce_soon();
+        }
         if !env.replicas.rebuilding.is_empty()
             || self.sequencer.is_active()
             || !self.coordinator.is_idle()

@@ -29,6 +29,9 @@ impl Core {
                 WorkerMessage::ReadResults(found) => {
                     self.with_reads(|reads, ctx| reads.found_at_sibling(ctx, from, found))
                 }
+                WorkerMessage::ReadDemand(counts) => env.local_reads.add_demand(&mut env.replicas, counts),
+                WorkerMessage::Leases(leased) => env.local_reads.leased_at_sibling(&env.facts, from, &leased),
+                WorkerMessage::PartsDeclined(ids) => self.coordinator.send_parts_to_leaders(&ids),
                 WorkerMessage::KeySource(message) => {
                     self.participant.key_source_message(&mut self.sequencer, from, message)
                 }

@@ -73,20 +73,12 @@ impl Leaders {
         urgency: Urgency,
         is_busy: impl Fn(NodeId) -> bool,
     ) {
-        let now = facts.now.mono;
         let at_once = urgency == Urgency::AtOnce;
         let may_wait = urgency == Urgency::MayWait;
         // A new leader would begin the snapshot again.
         let stays = |group| may_wait && transfers.streams().is_fetched(group);
         let may_take = |group, node| outputs.outbox.reaches(node) && !is_busy(node) && !stays(group);
-        let begun = self.leadership.hand_over(
-            facts.me,
-            at_once,
-            facts.config.settle,
-            now,
-            &mut replicas.groups,
-            may_take,
-        );
+        let begun = self.leadership.hand_over(facts, at_once, &mut replicas.groups, may_take);
         for (group, to) in begun {
             replicas.dirty.insert(group);
             outputs.events.push(Event::TransferBegun { group, to });

@@ -138,7 +138,7 @@ pub(super) const ROWS: &[Row] = &[
     .docs("quartet", "quartet", "Returns the cluster settings as JSON, or changes them.")
     .syntax(
         "[REPLICAS count] [REPLACE-AFTER time] [STABLE-READS mode] [WATCH-HISTORY size] \
-         [VOTER-REGIONS list] [ARCHIVE mode] [UNSAFE] [DRYRUN]",
+         [VOTER-REGIONS list] [ARCHIVE mode] [LOCAL-READS mode] [UNSAFE] [DRYRUN]",
     ),
     Row::new("quartet|status", 2, &["loading", "stale"], Family::Server(ServerCommand::QuartetStatus))
         .docs("quartet", "quartet", "Returns nodes, links, shards, leaders and lag as JSON.")

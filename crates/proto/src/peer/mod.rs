@@ -15,6 +15,7 @@ mod executions;
 mod forward;
 mod group_bits;
 mod health;
+mod lease;
 mod memory;
 mod region;
 mod snapshot;
@@ -25,6 +26,7 @@ pub use consensus::{Configuration, ConsensusEntry, ConsensusKind, ConsensusMessa
 pub use forward::{ForwardedWrite, ReadRequirement, RejectReason, RejectedRequest};
 pub use group_bits::GroupBits;
 pub use health::{HealthReport, LogProgress, Micros, SlowCause, SlowPeer, Vitals};
+pub use lease::{LeaseGrant, LeaseGrants, LeaseRequest, LeaseRequests};
 pub use memory::{MemoryReport, NodeLimit};
 pub use region::{NodeReport, RegionMessage};
 pub use snapshot::{SnapshotPoint, SnapshotStep};
@@ -615,4 +617,8 @@ pub enum Message {
     BundleReply(BundleReply),
     /// Takes the place of `SlowPeers`, from `Versions::HEALTH_REPORTS` on.
     Health(HealthReport),
+    /// Followers ask their leader for read leases, from `Versions::READ_LEASES` on.
+    LeasesWanted(LeaseRequests),
+    /// The reply to `LeasesWanted`.
+    LeasesGranted(LeaseGrants),
 }

@@ -11,6 +11,7 @@
 
 mod driver;
 mod groups;
+mod local_reads;
 mod members;
 
 pub use driver::{
@@ -21,6 +22,7 @@ pub use groups::{
     BookkeepingStatus, GroupStatus, LargeSlot, MetadataPlacement, RequestIdStatus, ShardStatus,
     TransferStatus,
 };
+pub use local_reads::{ForwardedReads, HolderStatus, LocalReadsStatus};
 pub use members::{NodeStatus, RoundTripStatus, SlownessStatus};
 
 use crate::archive::ArchiveStatus;
@@ -101,6 +103,9 @@ pub struct Status {
     /// Whether it serves causal requests from a cut.
     #[serde(default)]
     pub stable_reads: StableReadsStatus,
+    /// Its read leases.
+    #[serde(default)]
+    pub local_reads: LocalReadsStatus,
     /// The cluster's stage of migration.
     #[serde(default)]
     pub migration: Stage,

@@ -53,6 +53,7 @@ pub fn settings(core: &Core) -> serde_json::Value {
         "watch_history_bytes": core.metadata().watch_history_bytes().unwrap_or(worker::limits::DEFAULT_WATCH_HISTORY_BYTES),
         "voter_regions": core.metadata().listed_voter_regions().collect::<Vec<_>>(),
         "archive": core.metadata().archive().name(),
+        "local_reads": core.metadata().local_reads().name(),
         "eviction": super::cluster_settings::of_eviction(core),
     })
 }

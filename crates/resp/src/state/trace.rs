@@ -206,6 +206,8 @@ fn is_regular(kind: MessageKind) -> bool {
             | MessageKind::CausalUse
             | MessageKind::SlowPeers
             | MessageKind::Health
+            | MessageKind::LeasesWanted
+            | MessageKind::LeasesGranted
             | MessageKind::ShardWeights
             | MessageKind::Memory
             | MessageKind::Region

@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 
 const MEMBER: &str = "use QUARTET MEMBER DRAIN node, KEEP node, REMOVE node [FORCE] or ZONE node name; UNSAFE or DRYRUN may follow DRAIN and REMOVE";
 const PLAN: &str = "use QUARTET PLAN, QUARTET PLAN PAUSE or QUARTET PLAN RESUME";
-const SETTINGS: &str = "use QUARTET SETTINGS [REPLICAS count] [REPLACE-AFTER time] [STABLE-READS mode] [WATCH-HISTORY size] [VOTER-REGIONS list] [ARCHIVE mode] [UNSAFE] [DRYRUN]";
+const SETTINGS: &str = "use QUARTET SETTINGS [REPLICAS count] [REPLACE-AFTER time] [STABLE-READS mode] [WATCH-HISTORY size] [VOTER-REGIONS list] [ARCHIVE mode] [LOCAL-READS mode] [UNSAFE] [DRYRUN]";
 
 /// A request that passed the checks.
 #[derive(Debug, PartialEq, Eq)]

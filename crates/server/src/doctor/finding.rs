@@ -143,6 +143,7 @@ kinds! {
     UpgradeHeld "upgrade_held" Info,
     UpgradeNotHeld "upgrade_not_held" Info,
     CausalUnprotected "causal_unprotected" Info,
+    LeasesRefused "leases_refused" Info,
     Migrating "migrating" Info,
     LeadersSpread "leaders_spread" Info,
     WorkersUnused "workers_unused" Info,

@@ -5,8 +5,8 @@
 //! does not reach all others, so both give the same findings.
 //!
 //! * `status`: the fields of a status that the checks read. `survey`: the statuses of all members.
-//! * `nodes`, `groups`, `capacity`, `request_ids`, `weak_writes`, `stable_reads`, `security`,
-//!   `slowness`, `connections`, `incidents`, `delays`, `versions`: the checks.
+//! * `nodes`, `groups`, `capacity`, `request_ids`, `weak_writes`, `stable_reads`, `local_reads`,
+//!   `security`, `slowness`, `connections`, `incidents`, `delays`, `versions`: the checks.
 //! * `finding`: their results.
 //!
 //! Invariant: there are no findings only if every member was inspected, and every group keeps its
@@ -20,6 +20,7 @@ mod finding;
 mod group_id;
 mod groups;
 mod incidents;
+mod local_reads;
 mod migration;
 mod nodes;
 mod regions;
@@ -62,6 +63,7 @@ impl Survey {
             .chain(incidents::notes(self))
             .chain(delays::notes(self))
             .chain(stable_reads::check(self))
+            .chain(local_reads::check(self))
             .chain(regions::spread_leaders(self))
             .chain(capacity::unused_workers(self))
             .chain(capacity::unlimited_memory(self))

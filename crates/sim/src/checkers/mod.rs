@@ -5,8 +5,8 @@
 //! run. Checkers that do not depend on `node` are in the crate `checker`; the modules here feed
 //! them.
 //!
-//! * After every step: `one_leader`, `progress`, `entries`, `fates`, `replicas`, `contents`,
-//!   `oracle`, `lifetimes`, `users`. They share `used_ids` and `precedence`.
+//! * After every step: `one_leader`, `holders`, `progress`, `entries`, `fates`, `replicas`,
+//!   `contents`, `oracle`, `lifetimes`, `users`. They share `used_ids` and `precedence`.
 //!   At bootstrap: `one_cluster`. On every reply: `read_order`, `availability`.
 //! * After healing: `convergence`, `bookkeeping`, `durability`, `records`, and `renewals` and
 //!   `single_origin`, which read the `resolved` writes. Last of all, on slow links: `traffic`.
@@ -28,6 +28,7 @@ mod durability;
 mod entries;
 pub mod excuses;
 mod fates;
+mod holders;
 pub(crate) mod lifetimes;
 mod linearizability;
 mod memory_limits;
@@ -86,6 +87,7 @@ pub struct Checkers {
     changed_keys: Vec<bytes::Bytes>,
     one_cluster: one_cluster::OneCluster,
     one_leader: one_leader::OneLeader,
+    holders: holders::Holders,
     progress: progress::Progress,
     replicas: replicas::Replicas,
     entries: entries::Entries,
@@ -131,6 +133,7 @@ impl Checkers {
             changed_keys: Vec::new(),
             one_cluster: one_cluster::OneCluster::default(),
             one_leader: one_leader::OneLeader::default(),
+            holders: holders::Holders::default(),
             progress: progress::Progress::default(),
             replicas: replicas::Replicas::default(),
             entries: entries::Entries::default(),
@@ -188,6 +191,11 @@ impl Checkers {
         for (group, _, applied) in core.views() {
             self.entries.restored(node, group, applied);
         }
+    }
+
+    /// Records that a node's process has ended, and its read leases with it.
+    pub(crate) fn ended(&mut self, node: usize) {
+        self.holders.set_leases(node, []);
     }
 
     /// Records that a node is about to get a new replica of a group, which it may have had before.
@@ -251,6 +259,7 @@ impl Checkers {
         self.contents.look(core)?;
         for (group, view, applied) in core.views() {
             self.one_leader.look(node, group, view)?;
+            self.holders.look(group, view);
             let moved = self.progress.look(node, group, view, applied)?;
             if moved && applied.0.is_multiple_of(DIGEST_EVERY) {
                 let digest = core.digest(group).unwrap_or_default();
@@ -271,6 +280,11 @@ impl World {
         let mut seen =
             core.take_applied().try_for_each(|(core, applied)| self.checkers.look(node, core, applied, now));
         seen = seen.and_then(|()| self.checkers.users.look(node, &core.node));
+        let leases = core.node.cores().flat_map(Core::read_leases);
+        let leases =
+            leases.map(|(group, end)| holders::Lease::of(node, group, machine.clocks.instant_of(end)));
+        self.checkers.holders.set_leases(node, leases);
+        seen = seen.and_then(|()| self.checkers.holders.check(now));
         if machine.disk.bytes() > MAX_DISK_BYTES {
             seen = Err(Failure::safety(
                 "disks stay bounded",

@@ -153,6 +153,31 @@ impl World {
                 let length_ns = SECOND + fault.length_ns;
                 self.machines[victim].stalled_until = now.after(length_ns);
             }
+            Kind::LateAppends => self.link_faults.delay_appends(victim, now.after(2 * fault.length_ns)),
+            Kind::LateGrants => {
+                self.link_faults.delay_grants(now.after(fault.length_ns));
+                if fault.detail.is_multiple_of(2) {
+                    self.schedule.after(fault.length_ns, Event::FaultEnds(Ending::PowerFlickers(victim)));
+                }
+            }
+            Kind::NapsCutOff => {
+                let pause_ns = 150 * MILLISECOND + fault.length_ns / 2;
+                self.pause(victim, pause_ns, fault.detail);
+                let partition = self.network.partition(Shape::Isolate, victim);
+                self.heal_after(partition, pause_ns + 20 * MILLISECOND);
+            }
+            Kind::ReceiptsLost => {
+                let delay_ns = 10 * MILLISECOND + fault.detail % (50 * MILLISECOND);
+                for node in 0..self.nodes() {
+                    let length_ns = if node == victim {
+                        delay_ns
+                    } else {
+                        delay_ns + self.random.span(150 * MILLISECOND)
+                    };
+                    self.machines[node].stalled_until = now.after(length_ns + 1);
+                }
+                self.schedule.after(delay_ns, Event::FaultEnds(Ending::PowerFlickers(victim)));
+            }
             Kind::CutOff => {
                 self.coverage.shape(Shape::Isolate);
                 let partition = self.network.partition(Shape::Isolate, victim);
@@ -226,6 +251,7 @@ impl World {
             Ending::LossEnds => self.network.storm_loss_ppm = 0,
             Ending::SlownessEnds => self.network.storm_slowness = 1,
             Ending::PowerFails(node) => self.crash_for(node, true, SECOND / 4),
+            Ending::PowerFlickers(node) => self.crash_for(node, true, MILLISECOND),
             Ending::SpaceReturns(node) => self.machines[node].disk.capacity_bytes = None,
             Ending::ClockCorrected(node) => self.machines[node].clocks.correct_wall(50),
             Ending::DiskRecovers(node) => self.machines[node].disk_slowness = 1,
@@ -311,6 +337,7 @@ impl World {
     pub(crate) fn end_process(&mut self, node: usize, power_lost: bool) {
         let stopping = self.machines[node].process.as_ref().is_some_and(|process| process.stopping);
         self.machines[node].end_process(power_lost);
+        self.checkers.ended(node);
         if stopping {
             let length_ns = self.machines[node].restart_after_stop_ns;
             self.start_after(node, length_ns);

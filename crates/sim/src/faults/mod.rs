@@ -106,6 +106,15 @@ pub enum Kind {
     SecondFault,
     /// A node's links have a low rate, also while it returns from an outage.
     SlowLink,
+    /// All disks stall briefly. Meanwhile a node loses power, with the entries for which it has sent
+    /// receipts, and is back at once.
+    ReceiptsLost,
+    /// The appends to one node are delayed, and other frames pass them.
+    LateAppends,
+    /// Grants of read leases are delayed, also across a restart of their holder.
+    LateGrants,
+    /// A node is paused for a little longer than a read lease, and is isolated when it resumes.
+    NapsCutOff,
 }
 
 impl Kind {

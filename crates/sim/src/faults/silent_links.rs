@@ -1,5 +1,5 @@
 //! Link faults that neither end is notified of: frames that are delayed and arrive in a burst,
-//! frames that are dropped while the link is up, lost packets, and late vote requests.
+//! frames that are dropped while the link is up, lost packets, and late messages of one kind.
 //!
 //! Unlike the partitions in `world::network`, these appear to a node only as silence or a flood.
 //! Real causes are a full queue in a switch, a half-open connection, or a slow reader.
@@ -17,6 +17,9 @@ use bytes::Bytes;
 /// A request for a vote is late by up to this, in nanoseconds: about as long as the longest
 /// election timeout.
 const MAX_VOTE_DELAY_NS: u64 = 600 * MILLISECOND;
+
+/// An append or a grant is late by up to this, in nanoseconds: two read leases.
+const MAX_LEASE_DELAY_NS: u64 = 200 * MILLISECOND;
 
 /// TCP's shortest wait before it sends a lost packet again. Each further loss doubles it.
 const RETRANSMISSION_NS: u64 = 200 * MILLISECOND;
@@ -58,6 +61,10 @@ pub struct SilentLinkFaults {
     lossy: Vec<PacketLoss>,
     /// Until when requests for votes come late.
     late_votes: Instant,
+    /// Until when appends to one node come late, and that node.
+    late_appends: (Instant, usize),
+    /// Until when grants of read leases come late.
+    late_grants: Instant,
     /// Whether a delayed frame still takes its link's whole latency once the clog ends.
     pub keeps_latency: bool,
     random: Random,
@@ -74,6 +81,8 @@ impl SilentLinkFaults {
             swallowed: none,
             lossy: vec![PacketLoss::default(); nodes * nodes],
             late_votes: Instant(0),
+            late_appends: (Instant(0), 0),
+            late_grants: Instant(0),
             keeps_latency: false,
             random,
         }
@@ -113,11 +122,22 @@ impl SilentLinkFaults {
         self.late_votes = until;
     }
 
+    /// Delays the appends to a node until the given time.
+    pub fn delay_appends(&mut self, to: usize, until: Instant) {
+        self.late_appends = (until, to);
+    }
+
+    /// Delays grants of read leases until the given time.
+    pub fn delay_grants(&mut self, until: Instant) {
+        self.late_grants = until;
+    }
+
     /// Whether frames from or to a node are being delayed or dropped.
     pub fn affects(&self, node: usize, now: Instant) -> bool {
         let mut directions =
             (0..self.nodes).flat_map(|peer| [node * self.nodes + peer, peer * self.nodes + node]);
-        now < self.late_votes || directions.any(|at| now < self.clogged[at].max(self.swallowed[at]))
+        now < self.late_votes.max(self.late_appends.0).max(self.late_grants)
+            || directions.any(|at| now < self.clogged[at].max(self.swallowed[at]))
     }
 
     /// Ends all these faults.
@@ -126,6 +146,8 @@ impl SilentLinkFaults {
         self.swallowed.fill(Instant(0));
         self.lossy.iter_mut().for_each(|loss| loss.percent = 0);
         self.late_votes = Instant(0);
+        self.late_appends.0 = Instant(0);
+        self.late_grants = Instant(0);
     }
 
     fn some_directions(&mut self, node: usize) -> Vec<usize> {
@@ -156,6 +178,13 @@ impl SilentLinkFaults {
         if now < self.late_votes && describe::asks_for_votes(bytes) {
             for delay_ns in deliveries.iter_mut() {
                 *delay_ns += self.random.below(MAX_VOTE_DELAY_NS);
+            }
+        }
+        if now < self.late_appends.0 && to == self.late_appends.1 && describe::has_append(bytes)
+            || now < self.late_grants && describe::grants_leases(bytes)
+        {
+            for delay_ns in deliveries.iter_mut() {
+                *delay_ns += self.random.below(MAX_LEASE_DELAY_NS);
             }
         }
         let loss = &mut self.lossy[direction];

@@ -10,7 +10,7 @@
 //! Invariant: the aim is drawn from a separate random stream, so a seed has the same world whether
 //! it draws its aim or is given that aim.
 
-use crate::params::{Params, actor_worlds, offline_worlds, uneven_worlds, worlds};
+use crate::params::{Params, actor_worlds, holder_worlds, offline_worlds, uneven_worlds, worlds};
 use crate::world::random::Random;
 use std::fmt;
 
@@ -85,6 +85,12 @@ aims! {
     StaleLeaders: "stale-leaders", 3, worlds::stale_leaders;
     /// The same with leases and drifting clocks.
     Leases: "leases", 4, worlds::leases;
+    /// Followers with read leases, under faults that are about as short as a lease.
+    Holders: "holders", 4, holder_worlds::holders;
+    /// Followers with read leases, while their leaders are deposed or hand over.
+    Successions: "successions", 2, holder_worlds::successions;
+    /// One of many other kinds, with read leases forced on.
+    Leased: "leased", 8, holder_worlds::leased;
     /// Links that are broken in part, so that frames are relayed.
     PartialCuts: "partial-cuts", 2, worlds::partial_cuts;
     /// Sessions that go from a node whose clock is ahead to one whose clock is behind.

@@ -11,6 +11,7 @@
 
 mod actor_worlds;
 pub mod aims;
+mod holder_worlds;
 mod offline_worlds;
 pub mod overrides;
 pub(crate) mod scripted;
@@ -168,6 +169,8 @@ pub struct Params {
     pub snapshot_log_bytes: u64,
     /// Whether linearizable reads may use a leader's lease.
     pub lease: bool,
+    /// Whether one read then gets a follower a read lease, however distant or slow it is.
+    pub forces_read_leases: bool,
     /// The fast paths that the nodes may take.
     pub fast_paths: FastPaths,
     /// The memory limit in bytes, if the run has one.
@@ -283,6 +286,7 @@ impl Params {
             segment_bytes: *draw.pick(&[64, 128, 256, 1_024]) * 1_024,
             snapshot_log_bytes: *draw.pick(&[4, 16, 64, 256]) * 1_024,
             lease: draw.chance(1, 3),
+            forces_read_leases: false,
             fast_paths: draw_fast_paths(&mut draw),
             memory_limit_bytes: None,
             has_unequal_limits: false,
@@ -452,7 +456,8 @@ impl fmt::Display for Params {
             write!(f, ", {} administrators", self.administrators)?;
         }
         write!(f, "{}{}{}{}", self.protocol, self.moves, self.members, self.disasters)?;
-        writeln!(f, "{}", if self.lease { ", leases" } else { "" })?;
+        write!(f, "{}", if self.lease { ", leases" } else { "" })?;
+        writeln!(f, "{}", if self.forces_read_leases { ", read leases forced" } else { "" })?;
         let kinds: Vec<&str> = self.faults.kinds.iter().map(|kind| kind.name()).collect();
         writeln!(
             f,

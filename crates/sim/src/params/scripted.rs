@@ -52,6 +52,7 @@ impl Params {
             segment_bytes: SegmentSizes::default().first_bytes,
             snapshot_log_bytes: 1024 * 1024,
             lease: true,
+            forces_read_leases: false,
             fast_paths: FastPaths::default(),
             memory_limit_bytes: None,
             has_unequal_limits: false,

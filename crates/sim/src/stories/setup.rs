@@ -51,7 +51,10 @@ impl Cluster {
                 "port" if value == "main" => port = Port::default(),
                 "port" if value == "standalone" => port = standalone_port(),
                 "port" => return Err(format!("unknown port '{value}'; use main or standalone")),
-                "lease" => params.lease = value == "on",
+                "lease" => {
+                    params.lease = value != "off";
+                    params.forces_read_leases = value == "forced";
+                }
                 "moves" => params.moves.is_on = value == "on",
                 "settle" => settle = Duration::from_nanos(syntax::span_ns(value)?),
                 "idle" => idle_ticks = Some(number()?),

@@ -37,6 +37,17 @@ pub(crate) fn gives_a_vote(bytes: &Bytes) -> bool {
     has(bytes, ConsensusKind::RequestVoteResponse)
 }
 
+/// Whether a frame has an append that is no commit notice.
+pub(crate) fn has_append(bytes: &Bytes) -> bool {
+    has(bytes, ConsensusKind::Append)
+}
+
+/// Whether a frame grants read leases.
+pub(crate) fn grants_leases(bytes: &Bytes) -> bool {
+    Frame::decode(bytes)
+        .is_ok_and(|frame| frame.messages.iter().any(|it| matches!(it, Message::LeasesGranted(_))))
+}
+
 fn has(bytes: &Bytes, kind: ConsensusKind) -> bool {
     let is_it = |inner: &Message| matches!(inner, Message::Consensus { message, .. } if message.kind == kind && !message.reject);
     Frame::decode(bytes).is_ok_and(|frame| frame.messages.iter().any(is_it))
@@ -132,6 +143,8 @@ fn message(message: &Message) -> String {
         | Message::CausalUse { .. }
         | Message::SlowPeers { .. }
         | Message::Health(_)
+        | Message::LeasesWanted(_)
+        | Message::LeasesGranted(_)
         | Message::ShardWeights { .. }
         | Message::Region(_)
         | Message::Idle { .. }

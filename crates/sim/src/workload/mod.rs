@@ -134,6 +134,8 @@ pub struct Workload {
     settling: bool,
     /// Whether every shard remembers a request ID after its reply is gone.
     pub(crate) ids_outlive_replies: bool,
+    /// Whether followers may hold read leases.
+    pub(crate) has_leases: bool,
     /// At most this many operations begin before healing.
     max_operations: u64,
     /// Counts of the operations that were executed.
@@ -185,6 +187,7 @@ impl Workload {
             closing: false,
             settling: false,
             ids_outlive_replies: false,
+            has_leases: false,
             max_operations: u64::MAX,
             coverage: Coverage::default(),
             stats: WorkloadStats::default(),

@@ -4,6 +4,7 @@ use super::operations::{ClientReply, ReplyMeaning};
 use super::{Operation, Workload, weakest};
 use crate::checkers::excuses::Excuse;
 use crate::checkers::read_order;
+use crate::world::id_of;
 use crate::world::schedule::Instant;
 use bytes::Bytes;
 use checker::{Record, Status};
@@ -43,10 +44,14 @@ impl Workload {
                 }
                 let is_first =
                     !Excuse::UnknownAttempt.applies(operation.attempts != 1 && operation.asked.is_write());
-                if let Some((slot, access)) =
-                    read_order::access(&operation.asked.command, &operation.ladder, is_first)
+                let client = &mut self.clients[client_index];
+                let may_be_leased = self.has_leases
+                    && client.connection.is_some_and(|it| id_of(it.node) == certificate.served_by);
+                let Operation { asked, ladder, .. } = &operation;
+                if let Some((slot, place)) =
+                    read_order::place_of(&asked.command, ladder, is_first, &certificate, may_be_leased)
                 {
-                    self.clients[client_index].read_order.record(request, slot, certificate.as_of, access)?;
+                    client.read_order.record(request, slot, place)?;
                 }
                 let records: Vec<&mut Record> = {
                     let first = operation.records.first().copied().unwrap_or(0);

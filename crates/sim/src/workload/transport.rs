@@ -55,6 +55,7 @@ impl World {
         self.client_plans[client] = false;
         let now = self.now();
         self.workload.ids_outlive_replies = self.has_all_quotas();
+        self.workload.has_leases = self.params.lease;
         let asked = self.workload.ask(client, now);
         // A pipelining client sends its next request before the reply is there.
         self.schedule_client(client);

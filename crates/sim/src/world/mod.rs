@@ -171,6 +171,8 @@ pub(crate) enum Ending {
     DiskRecovers(usize),
     /// This machine loses power, so that a misplaced batch of its log shows.
     PowerFails(usize),
+    /// This machine loses power, and is back at once.
+    PowerFlickers(usize),
     /// This machine's disk has space again.
     SpaceReturns(usize),
 }

@@ -38,6 +38,7 @@ impl World {
         let region = params.network.regions.map(|layout| layout.region_of(node).to_owned());
         config.region = options.region.clone().or(region);
         config.lease = params.lease;
+        config.forces_read_leases = params.forces_read_leases;
         config.speaks = self.supported_protocol();
         config.moves_replicas = params.moves.is_on;
         config.replace_after = Duration::from_nanos(params.moves.replace_after_ns);

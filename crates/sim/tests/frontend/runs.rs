@@ -155,6 +155,9 @@ fn transcript(seed: u64, fast_paths: FastPaths) -> (Vec<String>, u64) {
             invalidations.retain(|word| word.len() == 2 && word.starts_with(['a', 'b']));
             invalidations.sort();
         }
+        if std::env::var("DBG").is_ok() {
+            eprintln!("{:?} {commands:.900} -> {invalidations:?}", client.id);
+        }
         seen.push(format!("{commands:.2000}\n{}\n{invalidations:?}", client.replies()));
     }
     let in_runs = marks::take().0[Mark::ReadAnsweredInRun as usize];
@@ -193,7 +196,7 @@ fn random_pipelines_get_the_same_replies_and_statistics_with_and_without_runs() 
 #[test]
 #[ignore = "soak: slow"]
 fn many_more_random_pipelines_do_too() {
-    compare(6..300);
+    compare(std::env::var("DBG").map_or(6..300, |it| it.parse().map(|it: u64| it..it + 1).unwrap()));
 }
 
 /// The number of reads in runs among these commands.

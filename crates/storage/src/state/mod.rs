@@ -603,6 +603,11 @@ impl ShardState {
         self.slots().zip(self.slots.iter().cloned()).collect()
     }
 
+    /// Every stored key with its item, including those that have expired. It visits every slot.
+    pub fn all_items(&self) -> impl Iterator<Item = (&[u8], ItemRef<'_>)> {
+        self.slots.iter().filter(|content| !content.is_empty()).flat_map(|content| content.iter())
+    }
+
     /// The slot that has more than half of the shard's memory, if there is one.
     pub fn dominant_slot(&self) -> Option<(Slot, &SlotState)> {
         let mut slots = self.slots().zip(self.slots.iter().map(|content| &**content));

@@ -1,10 +1,12 @@
 //! This node's copy of the cluster metadata: members, shard map, settings and users. The core keeps
 //! it up to date (`node/members/local_metadata.rs`).
 
+use metadata::settings::LocalReadsMode;
 use metadata::state::MetadataState;
 use proto::ids::LogIndex;
 use proto::key_events::{self, KeyEvents};
 use proto::migration::Stage;
+use proto::versions::Versions;
 
 /// The copy, with the settings that every request needs in parsed form.
 pub struct LocalMetadata {
@@ -12,6 +14,7 @@ pub struct LocalMetadata {
     index: LogIndex,
     key_events: KeyEvents,
     migration: Stage,
+    has_read_leases: bool,
 }
 
 impl LocalMetadata {
@@ -19,7 +22,9 @@ impl LocalMetadata {
     pub fn new(index: LogIndex, state: MetadataState) -> LocalMetadata {
         let letters = state.settings.get(key_events::SETTING);
         let key_events = letters.and_then(|letters| KeyEvents::parse(letters.as_bytes())).unwrap_or_default();
-        LocalMetadata { index, key_events, migration: state.migration(), state }
+        let has_read_leases =
+            state.local_reads() == LocalReadsMode::Auto && state.protocol() >= Versions::READ_LEASES;
+        LocalMetadata { index, key_events, migration: state.migration(), has_read_leases, state }
     }
 
     /// The position in the metadata group's log to which the copy corresponds.
@@ -35,6 +40,12 @@ impl LocalMetadata {
     /// The cluster's keyspace notification setting.
     pub fn key_events(&self) -> KeyEvents {
         self.key_events
+    }
+
+    /// Whether the cluster's setting and protocol version allow read leases.
+    #[inline]
+    pub fn has_read_leases(&self) -> bool {
+        self.has_read_leases
     }
 
     /// The cluster's stage of migration.

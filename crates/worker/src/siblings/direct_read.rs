@@ -18,6 +18,8 @@ pub struct DirectRead {
     pub session: Timestamp,
     /// Whether it is served from the node's cut.
     pub uses_cut: bool,
+    /// Whether a follower with a read lease may serve it. Only a first attempt allows that.
+    pub may_use_lease: bool,
 }
 
 /// The result of a fast-path read.

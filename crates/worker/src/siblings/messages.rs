@@ -24,7 +24,7 @@ use proto::frame::{Frame, FrameCores, HEADER_BYTES};
 use proto::hlc::Timestamp;
 use proto::ids::{ConnectionId, CoordinatorId, CoreId, GroupId, LogIndex, NodeId, Term};
 use proto::ops::Read;
-use proto::peer::Message;
+use proto::peer::{GroupBits, Message};
 use proto::reply::Reply;
 use proto::subscribers::{Publication, Subscription, ToSubscribers};
 use proto::tentative::{Dot, Watermark};
@@ -114,6 +114,13 @@ pub enum WorkerMessage {
     Reads(Vec<(DirectRead, Read)>),
     /// The result of each such read, or `None` if it was declined.
     ReadResults(Vec<Option<DirectReadResult>>),
+    /// The sender's clients have made this many linearizable reads of these shards, which this node
+    /// follows.
+    ReadDemand(Vec<(GroupId, u32)>),
+    /// The shards for which the sender holds read leases.
+    Leases(GroupBits),
+    /// The sender's lease does not cover the bundle's parts with these IDs.
+    PartsDeclined(Vec<u64>),
     /// Between the sequencer and a worker whose replica it needs.
     KeySource(KeySourceMessage),
     /// An input for the receiver.

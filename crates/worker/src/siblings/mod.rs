@@ -97,6 +97,8 @@ impl Layout {
             | Message::Resolved { .. }
             | Message::Pulled { .. }
             | Message::Idle { .. }
+            | Message::LeasesWanted(_)
+            | Message::LeasesGranted(_)
             | Message::Ping { .. }
             | Message::Pong { .. }
             | Message::TwoPhase { step: TwoPhaseStep::Answered { .. }, .. }

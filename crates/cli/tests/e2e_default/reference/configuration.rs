@@ -69,7 +69,9 @@ fn cluster_settings_are_documented() {
          | `voter-regions` | `auto` | regions, separated by commas | The [regions](../operations/regions.md) \
          that get votes, in the order in which leaders prefer them |\n\
          | `archive` | `off` | `expected`, `off` | Whether `doctor` expects an \
-         [archiver](../operations/archive.md#monitoring-the-archive). A running one sets `expected` |\n"
+         [archiver](../operations/archive.md#monitoring-the-archive). A running one sets `expected` |\n\
+         | `local-reads` | `auto` | `auto`, `off` | Whether nearby followers serve linearizable reads \
+         [under a lease](../concepts/local-reads.md) |\n"
     );
     assert_generated(PAGE, "settings", &table);
 }

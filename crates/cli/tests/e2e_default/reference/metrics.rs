@@ -21,6 +21,7 @@ fn scrape() -> String {
     metrics.security.certificate_expiry("tls-cert".to_owned(), 0);
     metrics.node.started("0", 0);
     metrics.node.update_peer(node.0, &Default::default());
+    metrics.node.update_holder(&Default::default());
     metrics.node.update_region(node.0, "eu", true);
     metrics.finding("no_leader", false);
     metrics.observe(&Event::PeerHeard { node });

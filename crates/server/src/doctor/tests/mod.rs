@@ -548,6 +548,18 @@ fn false_matches_and_missing_conflict_records_are_reported() {
 }
 
 #[test]
+fn a_node_that_is_refused_read_leases_gets_a_note_and_no_finding() {
+    let notes = |refused_ms: u64| {
+        let local_reads = json!({ "holders": [{ "node": 3, "waited_us": 9, "refused_ms": refused_ms }] });
+        let cluster = Cluster::of(3).at(2, |status| status["local_reads"] = local_reads);
+        cluster.finds(&[]);
+        cluster.survey().report().notes.iter().map(Finding::to_string).collect::<String>()
+    };
+    assert_eq!(notes(0), "");
+    assert_contains(&notes(500), "node 3 gets no read leases from node 2");
+}
+
+#[test]
 fn causal_requests_without_stable_reads_get_a_note_and_no_finding() {
     let notes = |status: &str, is_used: bool| {
         let stable_reads = json!({ "status": status, "is_used": is_used });

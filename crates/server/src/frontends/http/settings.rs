@@ -8,7 +8,9 @@ use axum::Extension;
 use axum::body::Body;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
-use metadata::settings::{ARCHIVE, REPLACE_AFTER, REPLICAS, STABLE_READS, VOTER_REGIONS, WATCH_HISTORY};
+use metadata::settings::{
+    ARCHIVE, LOCAL_READS, REPLACE_AFTER, REPLICAS, STABLE_READS, VOTER_REGIONS, WATCH_HISTORY,
+};
 use serde::Deserialize;
 use utoipa::ToSchema;
 
@@ -35,6 +37,9 @@ pub(super) struct NewSettings {
     /// Whether the cluster expects an archiver: `expected` or `off`.
     #[serde(default)]
     archive: Option<String>,
+    /// Whether nearby followers serve linearizable reads under a lease: `auto` or `off`.
+    #[serde(default)]
+    local_reads: Option<String>,
     /// Make the change even if it would lose a quorum.
     #[serde(default)]
     allow_unsafe: bool,
@@ -45,7 +50,7 @@ pub(super) struct NewSettings {
 
 /// Returns the cluster settings.
 #[utoipa::path(get, path = "/admin/settings", tag = "admin", responses(
-    (status = 200, description = "`replicas`, `replace_after_ms`, `stable_reads`, `watch_history_bytes`, `voter_regions`, `archive` and `eviction`", body = serde_json::Value, content_type = "application/json"),
+    (status = 200, description = "`replicas`, `replace_after_ms`, `stable_reads`, `watch_history_bytes`, `voter_regions`, `archive`, `local_reads` and `eviction`", body = serde_json::Value, content_type = "application/json"),
     (status = 503, description = "The node is starting or stopping; code `not_ready`", body = Problem, content_type = "application/problem+json"),
 ))]
 pub(super) async fn settings(Extension(caller): Extension<Caller>) -> Result<Response, Problem> {
@@ -75,6 +80,7 @@ pub(super) async fn change_settings(
         watch_history_bytes,
         voter_regions,
         archive,
+        local_reads,
         allow_unsafe,
         dry_run,
     } = parse(&body, "{\"replicas\":5}")?;
@@ -90,10 +96,11 @@ pub(super) async fn change_settings(
         words.extend([VOTER_REGIONS.to_owned(), list]);
     }
     words.extend(archive.into_iter().flat_map(|mode| [ARCHIVE.to_owned(), mode]));
+    words.extend(local_reads.into_iter().flat_map(|mode| [LOCAL_READS.to_owned(), mode]));
     if words.len() == 1 {
         return Err(Problem::bad_request(
             "bad_order",
-            "set `replicas`, `replace_after_ms`, `stable_reads`, `watch_history_bytes`, `voter_regions` or `archive`",
+            "set `replicas`, `replace_after_ms`, `stable_reads`, `watch_history_bytes`, `voter_regions`, `archive` or `local_reads`",
         ));
     }
     order(&caller, words, allow_unsafe, dry_run).await

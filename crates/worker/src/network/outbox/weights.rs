@@ -60,6 +60,8 @@ pub(crate) fn weight_bytes(message: &Message) -> usize {
             Message::QuotaReport { shards, .. } => shards.len() * 40,
             Message::SlowPeers { nodes } => nodes.len() * 2,
             Message::Health(report) => report.slow_peers.len() * 4 + report.outdated.len() * 2,
+            Message::LeasesWanted(wanted) => wanted.requests.len() * 24,
+            Message::LeasesGranted(granted) => granted.grants.len() * 16,
             Message::ShardWeights { weights } => weights.len() * 12,
             Message::Idle { leads, follows } => leads.len_bytes() + follows.len_bytes(),
             Message::Region(message) => message.weight_bytes(),

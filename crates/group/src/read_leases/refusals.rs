@@ -1,0 +1,140 @@
+//! Decides which nodes get no read leases from a worker, because they have delayed its writes.
+//!
+//! Safety does not depend on this. One stall of a node delays many shards, so overlapping delays
+//! count once.
+
+use maps::SmallMap;
+use proto::ids::NodeId;
+use proto::status::HolderStatus;
+use proto::time::Mono;
+use std::time::Duration;
+
+/// A node is refused after `STALLS` delays of more than this within `PERIOD`.
+const STALL: Duration = Duration::from_millis(10);
+const STALLS: usize = 3;
+const PERIOD: Duration = Duration::from_secs(1);
+/// The first refusal lasts this long. Each further one lasts twice as long as the one before.
+const SHORTEST_REFUSAL: Duration = Duration::from_secs(1);
+/// The longest refusal. After this much time without one, the next is the shortest again.
+const LONGEST_REFUSAL: Duration = Duration::from_secs(60);
+
+/// How the holders of a worker's leases have behaved. It has at most one item for each member.
+#[derive(Debug, Default)]
+pub struct Refusals(SmallMap<NodeId, Conduct>);
+
+#[derive(Debug, Default)]
+struct Conduct {
+    /// The sum of its delays.
+    waited: Duration,
+    /// When its last stalls ended, the newest first.
+    stalls: [Option<Mono>; STALLS],
+    /// The end and the length of its last refusal.
+    refusal: Option<(Mono, Duration)>,
+}
+
+impl Conduct {
+    fn refused_for(&self, now: Mono) -> Duration {
+        self.refusal.map_or(Duration::ZERO, |(until, _)| until.max(now) - now)
+    }
+
+    fn refuse(&mut self, now: Mono) {
+        let length = match self.refusal {
+            Some((until, _)) if now < until => return,
+            Some((until, length)) if now - until < LONGEST_REFUSAL => (2 * length).min(LONGEST_REFUSAL),
+            _ => SHORTEST_REFUSAL,
+        };
+        self.refusal = Some((now + length, length));
+        self.stalls = [None; STALLS];
+    }
+}
+
+impl Refusals {
+    /// Whether this node, which asks for a lease, may get one.
+    pub fn admits(&mut self, node: NodeId, now: Mono) -> bool {
+        self.0.entry(node).or_default().refused_for(now).is_zero()
+    }
+
+    /// Records that an acknowledgement has waited for a node from `since` until `now`.
+    pub(super) fn delayed(&mut self, node: NodeId, since: Mono, now: Mono) {
+        let conduct = self.0.entry(node).or_default();
+        conduct.waited += now - since;
+        if now - since <= STALL || conduct.stalls[0].is_some_and(|end| since < end) {
+            return;
+        }
+        conduct.stalls.rotate_right(1);
+        conduct.stalls[0] = Some(now);
+        if conduct.stalls[STALLS - 1].is_some_and(|oldest| now - oldest < PERIOD) {
+            conduct.refuse(now);
+        }
+    }
+
+    /// Like `delayed`, if only the end of the node's lease has ended the wait.
+    pub(super) fn outwaited(&mut self, node: NodeId, since: Mono, now: Mono) {
+        self.delayed(node, since, now);
+        // The lease of a node that has stopped asking may end just after an entry was sent.
+        if now - since > STALL {
+            self.0.entry(node).or_default().refuse(now);
+        }
+    }
+
+    /// Forgets the nodes that are no longer members.
+    pub fn retain(&mut self, is_member: impl Fn(NodeId) -> bool) {
+        self.0.retain(|node, _| is_member(*node));
+    }
+
+    /// The figures of each node, in the order of their IDs.
+    pub fn status(&self, now: Mono) -> Vec<HolderStatus> {
+        let status = |(node, conduct): (&NodeId, &Conduct)| HolderStatus {
+            node: node.0,
+            waited_us: conduct.waited.as_micros() as u64,
+            refused_ms: conduct.refused_for(now).as_micros().div_ceil(1_000) as u64,
+        };
+        self.0.iter().map(status).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NODE: NodeId = NodeId(2);
+
+    fn at(ms: u64) -> Mono {
+        Mono(ms * 1_000_000)
+    }
+
+    fn refused_ms(refusals: &Refusals, now_ms: u64) -> u64 {
+        refusals.status(at(now_ms))[0].refused_ms
+    }
+
+    #[test]
+    fn three_separate_stalls_within_a_second_are_refused() {
+        for (delays, expected_ms) in [
+            (&[(0, 20), (100, 120), (200, 220)][..], 1_000),
+            (&[(0, 20), (1, 20), (2, 21), (200, 220)], 0),
+            (&[(0, 20), (600, 620), (1_200, 1_220)], 0),
+            (&[(0, 10), (100, 110), (200, 210), (300, 310)], 0),
+        ] {
+            let mut refusals = Refusals::default();
+            delays.iter().for_each(|(since, until)| refusals.delayed(NODE, at(*since), at(*until)));
+            assert_eq!(refused_ms(&refusals, delays.last().unwrap().1), expected_ms, "{delays:?}");
+        }
+    }
+
+    #[test]
+    fn refusals_double_up_to_a_minute_and_start_over_after_a_quiet_one() {
+        let mut refusals = Refusals::default();
+        let mut now_ms = 0;
+        let mut lengths_s = Vec::new();
+        for pause_ms in [200, 200, 200, 200, 200, 200, 200, 200, 61_000] {
+            now_ms += pause_ms;
+            assert!(refusals.admits(NODE, at(now_ms)));
+            // Two shards report the same stall.
+            (0..2).for_each(|_| refusals.outwaited(NODE, at(now_ms - 100), at(now_ms)));
+            assert!(!refusals.admits(NODE, at(now_ms)));
+            lengths_s.push(refused_ms(&refusals, now_ms) / 1_000);
+            now_ms += refused_ms(&refusals, now_ms);
+        }
+        assert_eq!(lengths_s, [1, 2, 4, 8, 16, 32, 60, 60, 1]);
+    }
+}

@@ -1,0 +1,77 @@
+//! The worlds in which followers hold read leases, whatever they cost. `aims` describes them.
+
+use crate::faults::Kind;
+use crate::params::worlds::Shaping;
+use crate::params::{Params, actor_worlds, worlds};
+use crate::workload::operations::KeyFamily;
+use crate::world::random::Random;
+use crate::world::schedule::{MILLISECOND, SECOND};
+use instruments::fast_paths::FastPaths;
+
+pub(super) fn holders(params: &mut Params, random: &mut Random) {
+    force_leases(params, random);
+    (params.nodes, params.replicas) = *random.pick(&[(3, 3), (3, 3), (3, 3), (5, 5)]);
+    params.shards = 1;
+    params.fast_paths = FastPaths::default();
+    params.network.latency_ns = *random.pick(&[100, 100, 2_000, 10_000]) * 1_000;
+    params.network.loss_ppm = params.network.loss_ppm.min(10_000);
+    let usual = [Kind::Pause, Kind::Partition, Kind::Kill, Kind::Clog, Kind::HalfDead, Kind::LinkFlap];
+    let aimed = [Kind::ReceiptsLost, Kind::LateAppends, Kind::LateGrants, Kind::NapsCutOff];
+    params.faults.kinds =
+        vec![*random.pick(&aimed), *random.pick(&[&usual[..], &[Kind::LateReplica]].concat())];
+    params.faults.calm_ns = 300 * MILLISECOND;
+    params.faults.length_ns = 150 * MILLISECOND;
+    let work = &mut params.workload;
+    work.clients = 8;
+    work.think_ns = 20 * MILLISECOND;
+    work.moves_one_in = *random.pick(&[2, 10]);
+    work.focus = Some(*random.pick(&[KeyFamily::Counters, KeyFamily::Counters, KeyFamily::Expiring]));
+    work.hot_keys = random.between(1, 2);
+    work.reads_percent = 75;
+    work.sequential_percent = 0;
+    work.deadline_ms = 1_000;
+}
+
+pub(super) fn successions(params: &mut Params, random: &mut Random) {
+    holders(params, random);
+    (params.nodes, params.replicas) = *random.pick(&[(3, 3), (5, 5)]);
+    let cuts = [Kind::PartialPartition, Kind::HalfDead, Kind::Clog, Kind::LateAppends];
+    params.faults.kinds = vec![*random.pick(&[Kind::GracefulStop, Kind::Partition]), *random.pick(&cuts)];
+    params.faults.calm_ns = 500 * MILLISECOND;
+    params.faults.length_ns = 500 * MILLISECOND;
+    params.workload.think_ns = 60 * MILLISECOND;
+    params.inject_faults_for(4 * SECOND);
+}
+
+pub(super) fn leased(params: &mut Params, random: &mut Random) {
+    let kinds: &[Shaping] = &[
+        actor_worlds::applications,
+        actor_worlds::mixing,
+        actor_worlds::slow_commands,
+        worlds::cache,
+        worlds::cores,
+        worlds::crashes,
+        worlds::disks,
+        worlds::lagging,
+        worlds::members,
+        worlds::partial_cuts,
+        worlds::pipelines,
+        worlds::sequencers,
+        worlds::snapshots,
+        worlds::transactions,
+        worlds::upgrade,
+        worlds::weak,
+        worlds::wrong_clocks,
+    ];
+    random.pick(kinds)(params, random);
+    force_leases(params, random);
+}
+
+fn force_leases(params: &mut Params, random: &mut Random) {
+    params.lease = true;
+    params.forces_read_leases = true;
+    params.drift_ppm = *random.pick(&[200, 5_000, 20_000, 20_000]);
+    if random.chance(1, 4) {
+        params.max_cores = params.max_cores.max(2);
+    }
+}
