@@ -566,8 +566,9 @@ fn answer(
     found: DirectReadResult,
     token: Option<String>,
 ) -> Output {
-    let DirectReadResult { reply, certificate, level, age_ms, .. } = found;
-    let achieved = Achieved { level, age_ms, token, ..Achieved::default() };
+    let DirectReadResult { reply, certificate, level, age_ms, safe, .. } = found;
+    let safe = if level == Level::Sequential { safe } else { Timestamp::ZERO };
+    let achieved = Achieved { level, age_ms, safe, token, ..Achieved::default() };
     Output::Answer { connection, request, outcome: Outcome::Done { reply, certificate }, achieved }
 }
 

@@ -18,10 +18,10 @@ pub struct Certificate {
     /// The commit timestamp of the value that was read or written. For an absent key, its slot's
     /// newest deletion; for a command of several keys, zero.
     pub version: Timestamp,
-    /// For a linearizable read, the commit timestamp of the last entry that the leader had applied.
-    /// For a sequential read, its place in the one order of the cluster, which is its session's
-    /// time after it. For a strong write, its own commit timestamp. Below sequential, the replica's
-    /// safe time.
+    /// For a linearizable read, the commit timestamp of the last entry that the serving replica had
+    /// applied. For a sequential read, its place in the one order of the cluster, which is its
+    /// session's time after it. For a strong write, its own commit timestamp. Below sequential, the
+    /// replica's safe time.
     pub as_of: Timestamp,
     /// The node whose state served the request.
     pub served_by: NodeId,
@@ -88,6 +88,9 @@ pub struct Achieved {
     /// The maximum age of the state that served the request, in milliseconds, within the accuracy
     /// of the nodes' clocks. 0 for writes and linearizable reads.
     pub age_ms: u64,
+    /// For a sequential read of one slot, the safe time of the state that served it. The reply
+    /// holds from its `as_of`, which may be much earlier, up to this time.
+    pub safe: Timestamp,
     /// The token of the session after the request, if the client asked for it.
     pub token: Option<String>,
     /// The shards that committed a part of a strong write, each with its commit timestamp. Empty
@@ -97,7 +100,7 @@ pub struct Achieved {
     /// `commits`, together with the requests of other clients.
     pub is_batched: bool,
     /// The keys that it wrote in that batch, if `commits` is not empty. Some may be missing.
-    pub batched_keys: Box<[WrittenKey]>,
+    pub batched_keys: Option<Box<WrittenKeys>>,
     /// For a request with scripts and `Request::lists_reads`; `None` if the list is not available.
     pub script_reads: Option<Box<ScriptReads>>,
     /// What it has mostly waited for.
@@ -107,6 +110,10 @@ pub struct Achieved {
 /// The stored names of the keys that a request with scripts has read.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ScriptReads(pub Vec<Bytes>);
+
+/// The keys that a request has written in a batch.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct WrittenKeys(pub Vec<WrittenKey>);
 
 /// A key that a request has written in a batch.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

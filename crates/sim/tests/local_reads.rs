@@ -17,7 +17,7 @@ impl Cluster {
 
     fn try_run(&mut self, line: &str) -> Result<String, String> {
         let (who, command) = line.split_once(": ").map_or((None, line), |(who, rest)| (Some(who), rest));
-        let words: Vec<String> = command.split(' ').map(str::to_owned).collect();
+        let words: Vec<String> = command.split_whitespace().map(str::to_owned).collect();
         let tags: &[&str] = if words[0] == "GET" { &["who"] } else { &[] };
         self.0.execute(Line { who, words: &words, tags })
     }
@@ -30,7 +30,7 @@ impl Cluster {
     fn read(&mut self, node: u32) -> bool {
         let reply = self.run(&format!("{node}: GET k"));
         assert!(reply.contains("\"v\""), "{reply}");
-        reply.contains(&format!("by {node}"))
+        reply.contains(&format!("(from {node})"))
     }
 
     /// Reads at node 2 for a third of a second. Returns whether it served the last read.
@@ -53,9 +53,10 @@ impl Cluster {
 fn a_nearby_follower_gets_a_lease_unless_something_speaks_against_it() {
     assert!(Cluster::start("").warm_up());
     assert!(!Cluster::start("protocol=15").warm_up());
-    for obstacle in ["setting local-reads off", "link 2 rtt=6ms", "link all rtt=70ms"] {
+    for obstacle in ["setting local-reads off", "link 2 rtt=6ms; crash 2 kill; start 2", "link all rtt=70ms"]
+    {
         let mut cluster = Cluster::start("");
-        cluster.run(obstacle);
+        obstacle.split("; ").for_each(|line| drop(cluster.run(line)));
         cluster.run("run 15s");
         assert!(!cluster.warm_up(), "{obstacle}");
     }

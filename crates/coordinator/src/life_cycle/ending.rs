@@ -23,9 +23,10 @@ use instruments::impossible;
 use instruments::marks::{Mark, reached};
 use metadata::routing::Routing;
 use proto::error::{ErrorKind, Failure};
+use proto::hlc::Timestamp;
 use proto::level::Level;
 use proto::log_entry::EntryAction;
-use proto::outcome::{Achieved, Outcome};
+use proto::outcome::{Achieved, Outcome, WrittenKeys};
 use proto::reply::Reply;
 use proto::returned::ReturnReason;
 use proto::sequencer::SEQUENCER_CHANNEL;
@@ -280,6 +281,7 @@ impl Coordinator {
         let outcomes = parts.into_iter().map(|part| part.outcome.expect("all parts are done")).collect();
         let mut outcome = plan::gather(std::mem::take(&mut record.plan.gather), writes, outcomes);
         let script_reads = lists_reads.then(|| Box::new(read_lists::take(&record.body, &mut outcome)));
+        let mut safe = Timestamp::ZERO;
         match &mut outcome {
             Outcome::Failed(failure) => {
                 if is_batched
@@ -299,6 +301,7 @@ impl Coordinator {
                 // The position of a sequential read depends on what it observed, not on watermarks
                 // that arrived in the meantime.
                 if !writes && level == Level::Sequential {
+                    safe = certificate.as_of;
                     certificate.as_of = record.session.hlc.max(observed.session.hlc);
                 }
                 if returns_old_value && !reply.is_error() {
@@ -315,13 +318,15 @@ impl Coordinator {
             dots.add(Dot { number: record.session.dots.of(dot.origin), ..dot });
         }
         let token = record.body.wants_token.then(|| self.key.seal(session));
-        let batched_keys = observed.batched_keys.into();
+        let batched_keys = Some(observed.batched_keys).filter(|keys| !keys.is_empty());
+        let batched_keys = batched_keys.map(|keys| Box::new(WrittenKeys(keys)));
         let achieved = Achieved {
             level,
             state,
             dot,
             dots,
             age_ms,
+            safe,
             token,
             commits: commits.into(),
             is_batched,

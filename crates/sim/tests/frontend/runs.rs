@@ -3,6 +3,7 @@
 use super::{Client, Node, locked};
 use instruments::fast_paths::{FastPath, FastPaths};
 use instruments::marks::{self, Mark};
+use resp::limits::MAX_LAGGING_RUNS;
 use sim::params::Params;
 use sim::world::World;
 use sim::world::random::Random;
@@ -155,9 +156,6 @@ fn transcript(seed: u64, fast_paths: FastPaths) -> (Vec<String>, u64) {
             invalidations.retain(|word| word.len() == 2 && word.starts_with(['a', 'b']));
             invalidations.sort();
         }
-        if std::env::var("DBG").is_ok() {
-            eprintln!("{:?} {commands:.900} -> {invalidations:?}", client.id);
-        }
         seen.push(format!("{commands:.2000}\n{}\n{invalidations:?}", client.replies()));
     }
     let in_runs = marks::take().0[Mark::ReadAnsweredInRun as usize];
@@ -196,7 +194,21 @@ fn random_pipelines_get_the_same_replies_and_statistics_with_and_without_runs() 
 #[test]
 #[ignore = "soak: slow"]
 fn many_more_random_pipelines_do_too() {
-    compare(std::env::var("DBG").map_or(6..300, |it| it.parse().map(|it: u64| it..it + 1).unwrap()));
+    compare(6..300);
+}
+
+/// The `as_of` of such a read is its session's time, which is older than the start of the tracking.
+#[test]
+fn a_sequential_read_of_an_old_key_at_another_worker_stays_cached() {
+    for fast_paths in [FastPaths::default(), FastPaths::default().without(FastPath::DirectReads)] {
+        let mut node = start(1, 2, fast_paths);
+        let [writer, reader] = [(); 2].map(|()| node.connect());
+        (0..16).for_each(|number| assert_eq!(node.call(&writer, &format!("SET k{number} v")), "+OK"));
+        node.call(&reader, "HELLO 3; CONSISTENCY sequential; CLIENT TRACKING ON");
+        (0..16).for_each(|number| assert_eq!(node.call(&reader, &format!("GET k{number}")), "$1 v"));
+        node.call(&writer, "SET k0 w");
+        assert_eq!(reader.replies(), ">2 $10 invalidate *1 $2 k0");
+    }
 }
 
 /// The number of reads in runs among these commands.
@@ -242,6 +254,31 @@ fn a_run_passes_the_reads_at_another_worker() {
     let own: u64 = reads.iter().map(|read| reads_in_runs(&mut node, &client, read)).sum();
     assert!((10..=30).contains(&own), "{own} of the keys are on this worker");
     assert_eq!(reads_in_runs(&mut node, &client, &reads.join("; ")), own);
+}
+
+#[test]
+fn runs_beyond_the_limit_of_waiting_ones_are_served_too() {
+    let mut node = start(3, 1, FastPaths::default());
+    let writer = node.connect();
+    let readers: Vec<Client> = (0..MAX_LAGGING_RUNS + 8).map(|_| node.connect()).collect();
+    node.send(&writer, "SET k v");
+    while writer.replies().is_empty() {
+        node.pass(1);
+    }
+    // Reading the key moves a session past the other shards.
+    readers.iter().for_each(|reader| node.send(reader, "CONSISTENCY sequential; GET k"));
+    while readers.iter().any(|reader| !locked(&reader.wire).received.ends_with(b"v\r\n")) {
+        node.pass(1);
+    }
+    marks::take();
+    let reads: Vec<String> = (0..8).map(|number| format!("GET key{number}")).collect();
+    readers
+        .iter()
+        .for_each(|reader| node.signal(reader, |wire| wire.sent.extend(encoded(&reads.join("; ")))));
+    node.pass(50);
+    assert_eq!(marks::take().0[Mark::RunWaitsForReplicas as usize], MAX_LAGGING_RUNS as u64);
+    assert!(readers.iter().all(|reader| reader.replies().matches("$-1").count() == 8));
+    node.assert_nothing_is_held();
 }
 
 #[test]

@@ -153,7 +153,9 @@ impl Client {
     pub(super) fn completed(&mut self, request: RequestId, outcome: &Outcome, achieved: &Achieved) {
         let Some(request) = self.requests.get_mut(&request) else { return };
         let (as_of, may_have_written) = match outcome {
-            Outcome::Done { certificate, .. } => (Some(certificate.as_of), achieved.level.is_weak()),
+            Outcome::Done { certificate, .. } => {
+                (Some(certificate.as_of.max(achieved.safe)), achieved.level.is_weak())
+            }
             Outcome::Failed(failure) => (None, failure.kind == ErrorKind::Unknown),
         };
         let level = achieved.level;

@@ -29,7 +29,7 @@ impl OwnWrites {
             return;
         }
         let Some(&(_, committed)) = achieved.commits.first() else { return };
-        for WrittenKey { key, writers } in &achieved.batched_keys {
+        for WrittenKey { key, writers } in achieved.batched_keys.iter().flat_map(|keys| &keys.0) {
             // The key may be a slice of a peer's frame.
             let others = self.batched.entry((committed, Bytes::copy_from_slice(key))).or_insert(*writers);
             *others = others.saturating_sub(1);

@@ -5,7 +5,7 @@ use proto::changed_keys::Cause;
 use proto::commands::parse;
 use proto::error::{ErrorKind, Failure};
 use proto::level::Level;
-use proto::outcome::{Certificate, ScriptReads, WrittenKey};
+use proto::outcome::{Certificate, ScriptReads, WrittenKey, WrittenKeys};
 use proto::reply::Reply;
 
 const ALICE: ConnectionId = ConnectionId(1);
@@ -347,7 +347,7 @@ fn noloop_hides_a_change_of_a_batch_only_if_no_other_client_has_written_the_key(
         let achieved = Achieved {
             commits: commits.into(),
             is_batched: true,
-            batched_keys: Vec::into_boxed_slice(batched_keys),
+            batched_keys: Some(Box::new(WrittenKeys(batched_keys))),
             ..Achieved::default()
         };
         let outcome = Outcome::Done { reply: Reply::OK, certificate: Certificate::default() };
@@ -376,7 +376,7 @@ fn a_key_that_is_read_in_the_batch_of_an_own_write_stays_tracked() {
     let achieved = Achieved {
         commits: commits.into(),
         is_batched: true,
-        batched_keys: Vec::into_boxed_slice(batched_keys),
+        batched_keys: Some(Box::new(WrittenKeys(batched_keys))),
         ..Achieved::default()
     };
     let outcome = Outcome::Done { reply: Reply::OK, certificate: Certificate::default() };

@@ -21,11 +21,12 @@ run 4ms
 run 4ms
 2: GET k [who]
 crash 1 kill
-run 1500ms
+run 450ms
 heal
-run 1s
+run 100ms
 2: GET k
 run 100ms
+2: GET k [who]
 disk 2 slow 200ms
 3: SET k new
 2: GET k
@@ -42,5 +43,6 @@ disk 2 slow 200ms
 1.f receives SET f 1 → the connection is lost
 3 leads in term 2
 2: GET k → "old"
+2: GET k → "old" (from 2)
 3: SET k new → OK
 2: GET k → "new"

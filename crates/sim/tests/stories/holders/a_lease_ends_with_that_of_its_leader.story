@@ -1,26 +1,27 @@
 # The leader still reaches the holder, but no longer a majority. The others elect a successor as soon
 # as they can.
-# Failure: node 2 has a lease when another node leads.
+# Failure: node 3 has a lease when another node leads.
 nodes 5 replicas=5 lease=forced
-1: SET k old
-2: GET k
-run 100ms
-2: GET k [who]
-hold heartbeat-response to 1
-run 150ms
-2: GET k
-overtake
-split 1 2 from 3 4 5
-deliver
+elect 4
+elect 2
+run 500ms
+2: SET k old
+3: GET k
+run 120ms
+3: GET k [who]
+split 2 3 from 1 4 5
 run 1s
-3: SET k new
-2: WITH k linearizable DEADLINE 50 DO GET k
+1: SET k new
+3: WITH k linearizable DEADLINE 50 DO GET k
 ---
-1: SET k old → OK
-2: GET k → "old"
-2: GET k → "old" (from 2)
-2: GET k → "old"
-3 leads in term 2
 1 stops leading in term 1
-3: SET k new → OK
-2: WITH k linearizable DEADLINE 50 DO GET k → NOQUORUM
+4 leads in term 2
+4 stops leading in term 2
+2 leads in term 3
+2: SET k old → OK
+3: GET k → "old"
+3: GET k → "old" (from 3)
+1 leads in term 4
+2 stops leading in term 3
+1: SET k new → OK
+3: WITH k linearizable DEADLINE 50 DO GET k → NOQUORUM
