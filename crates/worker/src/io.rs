@@ -13,7 +13,7 @@
 //!    after stepping the batch, and after the previous flush has ended. The reason is that a
 //!    process may be paused at any moment, and its sockets may then hold messages that are newer
 //!    than an earlier clock reading. The core holds replies that were read under a lease until the
-//!    next flush, unless it has applied nothing since that reading (`node/direct_reads.rs`). While
+//!    next flush, unless it has applied nothing since that reading (`node/direct_reads/`). While
 //!    `Core::needs_lease_recheck()` is true, the driver flushes again immediately.
 //! 5. `Core::next_deadline()` is the next moment at which the core needs an `Input::Tick`,
 //!    regardless of other inputs.

@@ -172,6 +172,8 @@ impl Granting<'_> {
             None => records.push(new),
         }
         leader_state.grants.measure_delays(replica, refusals, facts.now.mono);
+        #[cfg(debug_assertions)]
+        leader_state.grants.check_invariants();
     }
 
     /// Ends the records whose time is over. Called once per tick.

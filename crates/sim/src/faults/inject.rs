@@ -161,7 +161,7 @@ impl World {
                 }
             }
             Kind::NapsCutOff => {
-                let pause_ns = 150 * MILLISECOND + fault.length_ns / 2;
+                let pause_ns = 300 * MILLISECOND + fault.length_ns;
                 self.pause(victim, pause_ns, fault.detail);
                 let partition = self.network.partition(Shape::Isolate, victim);
                 self.heal_after(partition, pause_ns + 20 * MILLISECOND);
@@ -251,7 +251,10 @@ impl World {
             Ending::LossEnds => self.network.storm_loss_ppm = 0,
             Ending::SlownessEnds => self.network.storm_slowness = 1,
             Ending::PowerFails(node) => self.crash_for(node, true, SECOND / 4),
-            Ending::PowerFlickers(node) => self.crash_for(node, true, MILLISECOND),
+            Ending::PowerFlickers(node) => {
+                self.crash_for(node, true, MILLISECOND);
+                self.link_faults.delay_appends(node, self.now().after(200 * MILLISECOND));
+            }
             Ending::SpaceReturns(node) => self.machines[node].disk.capacity_bytes = None,
             Ending::ClockCorrected(node) => self.machines[node].clocks.correct_wall(50),
             Ending::DiskRecovers(node) => self.machines[node].disk_slowness = 1,

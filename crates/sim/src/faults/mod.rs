@@ -113,7 +113,7 @@ pub enum Kind {
     LateAppends,
     /// Grants of read leases are delayed, also across a restart of their holder.
     LateGrants,
-    /// A node is paused for a little longer than a read lease, and is isolated when it resumes.
+    /// A node is paused for a few read leases, and is isolated when it resumes.
     NapsCutOff,
 }
 

@@ -171,7 +171,7 @@ pub(crate) enum Ending {
     DiskRecovers(usize),
     /// This machine loses power, so that a misplaced batch of its log shows.
     PowerFails(usize),
-    /// This machine loses power, and is back at once.
+    /// This machine loses power and is back at once, but gets its next entries late.
     PowerFlickers(usize),
     /// This machine's disk has space again.
     SpaceReturns(usize),
