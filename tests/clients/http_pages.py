@@ -65,7 +65,7 @@ def test_openapi_describes_every_path(cluster):
     document = json.loads(answer.body)
     same(document["openapi"], "3.1.0")
     admin = [f"/admin/{name}" for name in ("activity", "conflicts", "doctor", "faults", "members", "nodes", "playground", "replicas/{key}", "settings", "slowlog", "status")]
-    commands = sorted(f"/redis{database}{shape}" for database in ("", "/db/{db}") for shape in ("", "/multi-exec", "/pipeline"))
+    commands = sorted(f"/redis{database}{shape}" for database in ("", "/db/{db}") for shape in ("", "/dry-run", "/multi-exec", "/pipeline"))
     same(sorted(document["paths"]), [*admin, "/conflicts/{key}", "/healthz", "/kvs/", "/kvs/{key}", "/metrics", "/openapi.json", "/readyz", *commands, "/watch", "/whoami"])
     same(sorted(document["paths"]["/kvs/{key}"]), ["delete", "get", "put"])
 

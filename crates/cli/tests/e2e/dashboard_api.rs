@@ -66,6 +66,56 @@ fn keys_are_listed_by_prefix_in_pages() {
 
 #[test]
 #[ignore = "ci: starts processes"]
+fn a_listing_selects_by_pattern_and_type_and_counts_by_delimiter() {
+    let cluster = TestCluster::start(1);
+    let mut redis = Socket::connect(&cluster.node(1).resp);
+    let http = &cluster.node(1).http;
+    let pairs: String = (0..3_000).map(|number| format!(" user:{number} v")).collect();
+    redis.ok(&format!("MSET{pairs} user:7:name Ada user: v top v"));
+    redis.call("HSET cart:7 tea 1");
+    let keys = |query| list(http, query, &[]).0.into_iter().collect::<Vec<_>>();
+    assert_eq!(keys("prefix=&match=*:7"), ["cart:7", "user:7"]);
+    assert_eq!(keys("prefix=user:&match=*:7"), ["user:7"]);
+    assert_eq!(keys("prefix=&type=hash"), ["cart:7"]);
+    assert_eq!(keys("prefix=user:&delimiter=:").len(), 3_001);
+    let counts = |query: &str, headers: &[(&str, &str)]| {
+        let page = web::request(http, "GET", &format!("/kvs/?{query}"), headers, b"").json();
+        assert!(page["cursor"].is_null() && page["examined"].as_u64() > Some(3_000), "{page}");
+        let count = |entry: &Value| json!([entry["prefix"]["text"], entry["keys"]]);
+        page["prefixes"].as_array().expect("prefixes").iter().map(count).collect::<Value>()
+    };
+    assert_eq!(counts("prefix=&delimiter=:", &[]), json!([["cart:", 1], ["user:", 3_002]]));
+    assert_eq!(counts("prefix=user:&delimiter=:&match=*e", &[]), json!([["user:7:", 1]]));
+    assert_eq!(counts("prefix=&delimiter=:n&match=*e", &[]), json!([["user:7:n", 1]]));
+    redis.ok("ACL SETUSER ann on >sesame ~user:29* +@read");
+    let login = web::basic("ann:sesame");
+    assert_eq!(counts("prefix=&delimiter=:", &[("Authorization", &login)]), json!([["user:", 111]]));
+    for query in ["delimiter=".to_owned(), format!("match={}", "x".repeat(1_025))] {
+        assert_eq!(web::get(http, &format!("/kvs/?prefix=&{query}")).json()["code"], "bad_parameter");
+    }
+}
+
+#[test]
+#[ignore = "ci: starts processes"]
+fn a_dry_run_reports_denials_without_running_or_recording_anything() {
+    let cluster = TestCluster::start(1);
+    let mut redis = Socket::connect(&cluster.node(1).resp);
+    redis.ok("ACL SETUSER ann on >sesame ~cart:* db=0 +set");
+    let errors = |path| {
+        let headers = [("Authorization", &*web::basic("ann:sesame")), ("Content-Type", "application/json")];
+        let body = br#"[["SET","cart:1","v"],["SET","other","v"],["DEL","cart:1"],["SET"]]"#;
+        let results = web::request(&cluster.node(1).http, "POST", path, &headers, body).json();
+        let code = |result: &Value| json!(result["error"].as_str().and_then(|error| error.split(' ').next()));
+        results.as_array().expect("results").iter().map(code).collect::<Value>()
+    };
+    assert_eq!(errors("/redis/dry-run"), json!([null, "NOPERM", "NOPERM", "ERR"]));
+    assert_eq!(errors("/redis/db/1/dry-run"), json!(["NOPERM", "NOPERM", "NOPERM", "ERR"]));
+    assert_eq!(redis.call("DBSIZE"), Reply::Int(0));
+    assert_eq!(redis.call("ACL LOG"), Reply::Array(Vec::new()));
+}
+
+#[test]
+#[ignore = "ci: starts processes"]
 fn a_listing_has_only_the_details_that_the_user_may_read() {
     let cluster = TestCluster::start(1);
     let mut redis = Socket::connect(&cluster.node(1).resp);

@@ -134,7 +134,7 @@ fn every_route_needs_a_login_and_a_permission() {
             }
             // Here, the permission depends on the body.
             if path.starts_with("/redis") {
-                let is_single = !path.ends_with("pipeline") && !path.ends_with("multi-exec");
+                let is_single = !["pipeline", "multi-exec", "dry-run"].iter().any(|end| path.ends_with(end));
                 let body: &[u8] = if is_single { br#"["DEL","k"]"# } else { br#"[["DEL","k"]]"# };
                 let path = path
                     .split('/')

@@ -1,4 +1,7 @@
 //! `GET /kvs/?prefix=`: lists keys in pages, in the order of SCAN.
+//!
+//! With a delimiter, a page counts the keys of each longer prefix instead of listing them. A client
+//! can then draw one level of a tree without receiving the name of every key.
 
 use super::access::Caller;
 use super::key_details::{self, KeyDetails};
@@ -16,14 +19,16 @@ use proto::commands::{parse_in, resolve};
 use proto::database::Database;
 use proto::glob::pattern_of_prefix;
 use proto::level::Level;
-use proto::limits::MAX_KEY_BYTES;
+use proto::limits::{MAX_KEY_BYTES, MAX_PATTERN_BYTES};
 use proto::reply::Reply;
 use resp::limits::MAX_SHOWN_VALUE_BYTES;
 use resp::support::Text;
 use serde::Serialize;
+use std::collections::BTreeMap;
 use utoipa::ToSchema;
 
-pub(super) const PARAMETERS: [&str; 6] = ["prefix", "limit", "cursor", "values", "details", "db"];
+pub(super) const PARAMETERS: [&str; 9] =
+    ["prefix", "match", "type", "delimiter", "limit", "cursor", "values", "details", "db"];
 const DEFAULT_LIMIT: usize = 100;
 /// The SCAN calls of one page. They bound its time if few keys match.
 const MAX_CALLS: usize = 12;
@@ -32,6 +37,11 @@ const MAX_CALLS: usize = 12;
 #[derive(Serialize, ToSchema)]
 pub(super) struct Page {
     keys: Vec<Entry>,
+    /// With `delimiter`: the prefixes of the other keys. One prefix can occur on several pages.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    prefixes: Option<Vec<Prefix>>,
+    /// The most keys that the node examined for this page, whether or not they match.
+    examined: usize,
     /// Pass this as `cursor` to get the next page. Null on the last page.
     cursor: Option<String>,
     /// Present if the user's key patterns do not cover the prefix, so that keys may be hidden. It
@@ -50,6 +60,67 @@ struct Entry {
     details: KeyDetails,
 }
 
+/// The keys of a page that are equal up to the first delimiter after the listing's prefix.
+#[derive(Serialize, ToSchema)]
+struct Prefix {
+    /// It ends with the delimiter.
+    prefix: Text,
+    keys: usize,
+}
+
+/// Which keys a listing returns, and how it groups them.
+struct Selection {
+    prefix: Bytes,
+    pattern: Bytes,
+    kind: Option<Bytes>,
+    delimiter: Option<Bytes>,
+}
+
+impl Selection {
+    fn read(uri: &Uri) -> Result<Selection, Problem> {
+        let prefix = query::bytes(uri, "prefix")?.unwrap_or_default();
+        let pattern = query::bytes(uri, "match")?;
+        if pattern.as_ref().is_some_and(|pattern| pattern.len() > MAX_PATTERN_BYTES) {
+            return Err(query::invalid("match", &format!("a pattern of at most {MAX_PATTERN_BYTES} bytes")));
+        }
+        let delimiter = query::bytes(uri, "delimiter")?;
+        if delimiter.as_ref().is_some_and(Bytes::is_empty) {
+            return Err(query::invalid("delimiter", "at least one byte"));
+        }
+        let pattern = pattern.unwrap_or_else(|| pattern_of_prefix(&prefix));
+        Ok(Selection { prefix, pattern, kind: query::bytes(uri, "type")?, delimiter })
+    }
+
+    /// The longer prefix under which a key is counted, if any.
+    fn prefix_of(&self, key: &Bytes) -> Option<Bytes> {
+        let delimiter = self.delimiter.as_ref()?;
+        let at = key[self.prefix.len()..].windows(delimiter.len()).position(|part| part == delimiter)?;
+        Some(key.slice(..self.prefix.len() + at + delimiter.len()))
+    }
+}
+
+/// What the SCAN calls of one page have returned.
+#[derive(Default)]
+struct Found {
+    keys: Vec<Bytes>,
+    prefixes: BTreeMap<Bytes, usize>,
+}
+
+impl Found {
+    fn add(&mut self, keys: Vec<Bytes>, selection: &Selection) {
+        for key in keys.into_iter().filter(|key| key.starts_with(&selection.prefix)) {
+            match selection.prefix_of(&key) {
+                Some(prefix) => *self.prefixes.entry(prefix).or_default() += 1,
+                None => self.keys.push(key),
+            }
+        }
+    }
+
+    fn len(&self) -> usize {
+        self.keys.len() + self.prefixes.len()
+    }
+}
+
 /// Whether a request asks for a listing instead of one key.
 pub(super) fn is_listing(method: &Method, uri: &Uri) -> bool {
     method.is_safe() && has_prefix(uri)
@@ -63,7 +134,10 @@ pub(super) fn has_prefix(uri: &Uri) -> bool {
 #[utoipa::path(get, path = "/kvs/", operation_id = "list_keys", tag = "kvs",
     params(
         ("prefix" = String, Query, description = "The beginning of the keys; may be empty"),
-        ("limit" = Option<u32>, Query, minimum = 1, maximum = 1000, description = "The approximate number of keys; 100 by default"),
+        ("match" = Option<String>, Query, max_length = 1024, description = "A pattern as in SCAN, which the whole key must match too"),
+        ("type" = Option<String>, Query, description = "Only the keys of this type, named as by TYPE"),
+        ("delimiter" = Option<String>, Query, min_length = 1, description = "Count the keys that contain it after the prefix in `prefixes`, instead of listing them"),
+        ("limit" = Option<u32>, Query, minimum = 1, maximum = 1000, description = "The approximate number of keys and prefixes; 100 by default"),
         ("cursor" = Option<String>, Query, description = "From the previous page"),
         ("values" = Option<bool>, Query, description = "Also return the values of strings"),
         ("details" = Option<bool>, Query, description = "Also return the type, size and time to live of each key, where the user may read them"),
@@ -93,18 +167,21 @@ pub(super) async fn list(caller: &Caller, headers: &HeaderMap, uri: &Uri) -> Res
     let has_values = query::parsed(uri, "values", "true or false")?.unwrap_or(false);
     let has_details = query::parsed(uri, "details", "true or false")?.unwrap_or(false);
     let mut cursor: u64 = query::parsed(uri, "cursor", "the cursor of the previous page")?.unwrap_or(0);
-    let prefix = query::bytes(uri, "prefix")?.unwrap_or_default();
-    let pattern = pattern_of_prefix(&prefix);
+    let selection = Selection::read(uri)?;
     let reader = Reader { caller, options, database: query::database(uri)? };
-    let mut found = Vec::new();
+    let mut found = Found::default();
     let mut count = limit;
+    let mut examined = 0;
     let mut level = Level::Linearizable;
     for _ in 0..MAX_CALLS {
-        let (next, keys, achieved) = reader.scan(cursor, &pattern, count).await?;
+        let (next, keys, achieved) = reader.scan(cursor, &selection, count).await?;
+        let before = found.len();
+        found.add(keys, &selection);
+        examined += count;
         // Expect the same density in the next call.
-        let missing = limit.saturating_sub(found.len() + keys.len());
-        count = (count * missing / keys.len().max(1)).min(4 * count).min(10 * MAX_LISTED_KEYS);
-        found.extend(keys);
+        let missing = limit.saturating_sub(found.len());
+        count =
+            (count * missing / (found.len() - before).max(1)).clamp(1, 4 * count).min(10 * MAX_LISTED_KEYS);
         cursor = next;
         level = achieved;
         if cursor == 0 || missing == 0 {
@@ -112,16 +189,20 @@ pub(super) async fn list(caller: &Caller, headers: &HeaderMap, uri: &Uri) -> Res
         }
     }
     let details = match has_details {
-        true => key_details::read(caller, &reader.options, reader.database, level, &found).await,
-        false => vec![KeyDetails::default(); found.len()],
+        true => key_details::read(caller, &reader.options, reader.database, level, &found.keys).await,
+        false => vec![KeyDetails::default(); found.keys.len()],
     };
     let mut keys = Vec::new();
-    for (key, details) in found.into_iter().zip(details) {
+    for (key, details) in found.keys.into_iter().zip(details) {
         let value = if has_values { reader.value(&key).await? } else { None };
         keys.push(Entry { key: Text::new(&key, MAX_KEY_BYTES), value, details });
     }
-    let restricted = (!caller.account.user.rights.may_read_prefix(reader.database, &prefix)).then_some(true);
-    Ok(Json(Page { keys, cursor: (cursor != 0).then(|| cursor.to_string()), restricted }).into_response())
+    let counted = |(prefix, keys): (Bytes, usize)| Prefix { prefix: Text::new(&prefix, MAX_KEY_BYTES), keys };
+    let prefixes = selection.delimiter.map(|_| found.prefixes.into_iter().map(counted).collect());
+    let rights = &caller.account.user.rights;
+    let restricted = (!rights.may_read_prefix(reader.database, &selection.prefix)).then_some(true);
+    let cursor = (cursor != 0).then(|| cursor.to_string());
+    Ok(Json(Page { keys, prefixes, examined, cursor, restricted }).into_response())
 }
 
 struct Reader<'a> {
@@ -145,14 +226,15 @@ impl Reader<'_> {
     async fn scan(
         &self,
         cursor: u64,
-        pattern: &Bytes,
+        selection: &Selection,
         count: usize,
     ) -> Result<(u64, Vec<Bytes>, Level), Problem> {
         let cursor = cursor.to_string().into();
-        let count = count.max(1).to_string().into();
-        let (reply, level) = self
-            .run(&["SCAN".into(), cursor, "MATCH".into(), pattern.clone(), "COUNT".into(), count])
-            .await?;
+        let count = count.to_string().into();
+        let mut argv =
+            vec!["SCAN".into(), cursor, "MATCH".into(), selection.pattern.clone(), "COUNT".into(), count];
+        argv.extend(selection.kind.iter().flat_map(|kind| ["TYPE".into(), kind.clone()]));
+        let (reply, level) = self.run(&argv).await?;
         if let Reply::Array(parts) = &reply
             && let [Reply::Bulk(next), Reply::Array(keys)] = &parts[..]
             && let Ok(next) = String::from_utf8_lossy(next).parse()

@@ -6,6 +6,7 @@
 use super::Shape;
 use crate::frontends::http::problem::Problem;
 use axum::http::StatusCode;
+use base64::Engine;
 use bytes::{Bytes, BytesMut};
 use proto::command::Command;
 use proto::commands::{ConnectionCommand, Family, Row, ServerCommand, StoredCall, parse_in, resolve};
@@ -13,6 +14,7 @@ use proto::database::Database;
 use proto::limits::{MAX_ARGUMENT_BYTES, MAX_COMMAND_BYTES, MAX_TRANSACTION_COMMANDS};
 use proto::reply::Reply;
 use proto::resp::{Version, encode};
+use serde::Deserialize;
 use serde::de::{Deserializer, Error, SeqAccess, Visitor};
 use serde_json::value::RawValue;
 
@@ -101,10 +103,15 @@ impl Commands {
         self.lines.iter().map(|line| line.as_ref().err().map(String::as_str))
     }
 
+    /// The commands that have no error.
+    pub(super) fn valid(&self) -> impl Iterator<Item = &[Bytes]> {
+        self.lines.iter().flatten().map(Vec::as_slice)
+    }
+
     /// Whether they become one request that `WITH … ID` would accept.
     pub(super) fn take_request_id(&self, shape: Shape, database: Database) -> bool {
         shape != Shape::Pipeline
-            && self.lines.iter().flatten().all(|argv| match (shape, resolve(argv)) {
+            && self.valid().all(|argv| match (shape, resolve(argv)) {
                 // It fails without effect.
                 (_, Err(_)) => true,
                 (Shape::Single, Ok(row)) if !matches!(row.family, Family::Data(_)) => {
@@ -128,7 +135,7 @@ impl Commands {
         let mut out = BytesMut::with_capacity(self.bytes);
         let (first, last) = if shape == Shape::Transaction { ("MULTI\r\n", "EXEC\r\n") } else { ("", "") };
         out.extend_from_slice(first.as_bytes());
-        for argv in self.lines.iter().flatten() {
+        for argv in self.valid() {
             encode(&Reply::Array(argv.iter().cloned().map(Reply::Bulk).collect()), Version::Resp2, &mut out);
         }
         out.extend_from_slice(last.as_bytes());
@@ -146,9 +153,24 @@ fn argument(value: &str, body: &Bytes) -> Result<Bytes, &'static str> {
         [b'[', ..] => Err(
             "is an array, but must be a string, a number or a boolean; send several commands to /redis/pipeline",
         ),
-        [b'{' | b'n', ..] => Err("must be a string, a number or a boolean"),
+        [b'{', ..] => binary_argument(value),
+        [b'n', ..] => Err("must be a string, a number or a boolean"),
         text => Ok(body.slice_ref(text)),
     }
+}
+
+/// The bytes of `{"base64":"…"}`, the form of an argument that is not UTF-8.
+fn binary_argument(object: &str) -> Result<Bytes, &'static str> {
+    #[derive(Deserialize)]
+    #[serde(deny_unknown_fields)]
+    struct Binary {
+        base64: String,
+    }
+
+    let Binary { base64 } = serde_json::from_str(object)
+        .map_err(|_| r#"must be a string, a number or a boolean, or {"base64":"…"} for other bytes"#)?;
+    let bytes = base64::engine::general_purpose::STANDARD.decode(base64);
+    bytes.map(Bytes::from).map_err(|_| "is not valid base64 with padding")
 }
 
 fn needs_connection(row: &Row) -> bool {
@@ -237,6 +259,12 @@ mod tests {
     }
 
     #[test]
+    fn an_argument_in_base64_can_have_any_bytes() {
+        let commands = parse(r#"["SET",{"base64":"/wA="},{"base64":""}]"#, Shape::Single).unwrap();
+        assert_eq!(commands.valid().next().unwrap(), [&b"SET"[..], b"\xff\0", b""]);
+    }
+
+    #[test]
     fn an_invalid_argument_in_a_pipeline_fails_only_its_command() {
         let long = "x".repeat(MAX_ARGUMENT_BYTES + 1);
         let body = format!(r#"[["GET",null],["GET","a"],["GET","\ud800"],["SET","b","{long}"],["GET","c"]]"#);
@@ -263,6 +291,8 @@ mod tests {
             (r#"[["PING"],[]]"#, "command 2 is empty"),
             (r#"[["GET",null]]"#, "element 2 of command 1"),
             (r#"[["GET","\ud800"]]"#, "surrogate"),
+            (r#"[["GET",{"base64":"/w"}]]"#, "not valid base64"),
+            (r#"[["GET",{"base64":"/w==","text":"k"}]]"#, "for other bytes"),
             (r#"[["PING"]] x"#, "trailing characters"),
             (r#"[["PING"],["GET""#, "EOF"),
             (r#"[["select",1]]"#, "/redis/db/N"),

@@ -1,4 +1,4 @@
-//! The six routes in the OpenAPI document. They share one handler, so they are not derived from it.
+//! The eight routes in the OpenAPI document. They share one handler, so they are not derived from it.
 
 use crate::frontends::http::parameters::HeaderOptions;
 use serde_json::{Value, json};
@@ -20,7 +20,11 @@ const ERRORS: [(&str, &str); 10] = [
 
 pub(in crate::frontends::http) fn describe(document: &mut Value) {
     let many = |items: &Value| json!({ "type": "array", "minItems": 1, "items": items });
-    let command = many(&json!({ "type": ["string", "number", "boolean"] }));
+    let binary = json!({
+        "type": "object", "required": ["base64"], "additionalProperties": false,
+        "properties": { "base64": { "type": "string", "format": "byte" } },
+    });
+    let command = many(&json!({ "anyOf": [{ "type": ["string", "number", "boolean"] }, binary] }));
     let result = json!({ "type": "object", "properties": { "result": {}, "error": { "type": "string" } } });
     let problem =
         json!({ "application/problem+json": { "schema": { "$ref": "#/components/schemas/Problem" } } });
@@ -35,6 +39,7 @@ pub(in crate::frontends::http) fn describe(document: &mut Value) {
         ("", "command", "Runs one command.", command.clone(), result.clone()),
         ("/pipeline", "pipeline", "Runs commands in order.", many(&command), many(&result)),
         ("/multi-exec", "transaction", "Runs commands atomically.", many(&command), many(&result)),
+        ("/dry-run", "dry_run", "Checks whether the user may run commands.", many(&command), many(&result)),
     ] {
         let mut responses = json!({ "200": { "description": "The results, in the shapes of RESP2", "content": { "application/json": { "schema": results } } } });
         for (status, description) in ERRORS {

@@ -1,10 +1,12 @@
 //! `/redis`: any command as JSON, in the protocol of Upstash's clients.
 //!
 //! This module only translates: `body` parses the commands, `resp::exchange` runs them as a
-//! connection would, and `results` converts the replies. `document` describes the routes.
+//! connection would, and `results` converts the replies. `dry_run` only checks their permissions.
+//! `document` describes the routes.
 
 mod body;
 pub(super) mod document;
+mod dry_run;
 mod results;
 
 use super::access::Caller;
@@ -37,6 +39,8 @@ enum Shape {
     Single,
     Pipeline,
     Transaction,
+    /// Commands that are checked, and not run.
+    DryRun,
 }
 
 /// Whether a path is one of this module's.
@@ -61,6 +65,7 @@ fn route(path: &str) -> Result<(Database, Shape), Problem> {
         (None, _) => Ok((database, Shape::Single)),
         (Some("pipeline"), None) => Ok((database, Shape::Pipeline)),
         (Some("multi-exec"), None) => Ok((database, Shape::Transaction)),
+        (Some("dry-run"), None) => Ok((database, Shape::DryRun)),
         _ => {
             let why =
                 "unknown path; send commands in the body, to /redis, /redis/pipeline or /redis/multi-exec";
@@ -93,10 +98,10 @@ async fn respond(
 ) -> Result<Response, Problem> {
     let (database, shape) = route(uri.path())?;
     let encoding = encoding(headers)?;
-    if (shape, encoding) == (Shape::Transaction, Encoding::Resp2) {
+    if encoding == Encoding::Resp2 && matches!(shape, Shape::Transaction | Shape::DryRun) {
         return Err(Problem::bad_request(
             "bad_header",
-            "/redis/multi-exec returns only JSON; nothing was run",
+            "/redis/multi-exec and /redis/dry-run return only JSON; nothing was run",
         ));
     }
     let options = Options::read(headers, uri)?;
@@ -104,6 +109,10 @@ async fn respond(
     let too_large = || body::too_large("a body", MAX_COMMAND_BYTES, "bytes");
     let (body, _held) = caller.app.bodies.read(headers, body, MAX_COMMAND_BYTES, too_large).await?;
     let commands = Commands::parse(&body, shape)?;
+    if shape == Shape::DryRun {
+        let body = hold(caller, dry_run::body(&caller.account.user, &commands, database))?;
+        return Ok(([(header::CONTENT_TYPE, encoding.media_type())], body).into_response());
+    }
     if options.client.is_some() && !commands.take_request_id(shape, database) {
         let why = "Idempotency-Key requires one write whose keys are in one slot, a script, or a transaction of commands with keys; nothing was run";
         return Err(Problem::bad_request("bad_idempotency_key", why));

@@ -58,7 +58,7 @@ pub(super) fn body<'a>(
             out = encoded.into();
         }
         Shape::Single => put_result(&next(), encoding, &mut out).map_err(problem)?,
-        Shape::Pipeline => {
+        Shape::Pipeline | Shape::DryRun => {
             put_all(errors.map(|error| error.map_or_else(&mut next, Reply::error)), encoding, &mut out)
         }
         Shape::Transaction => {
