@@ -2,7 +2,7 @@
 const js = require('@eslint/js');
 const globals = require('globals');
 
-const dashboard = 'crates/server/dashboard/*.js';
+const dashboard = 'crates/server/dashboard/**/*.js';
 
 module.exports = [
   js.configs.recommended,

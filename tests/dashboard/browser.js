@@ -56,9 +56,9 @@ async function see(page, selector, text) {
 }
 
 /** Waits until the table in `selector` has a row whose cells, joined by `|`, match `pattern`. */
-async function seeRow(page, selector, pattern) {
-  const read = () => page.locator(`${selector} tbody tr`)
-    .evaluateAll((rows) => rows.map((row) => [...row.cells].map((cell) => cell.textContent).join('|')));
+async function seeRow(page, selector, pattern, rowSelector = 'tbody tr') {
+  const read = () => page.locator(`${selector} ${rowSelector}`).evaluateAll((rows) =>
+    rows.map((row) => [...row.querySelectorAll(':scope > :not(.indent)')].map((cell) => cell.textContent).join('|')));
   const deadline = Date.now() + TIMEOUT_MS;
   for (let rows; !(rows = await read()).some((row) => pattern.test(row)); await page.waitForTimeout(100)) {
     assert(Date.now() < deadline, `no row matches ${pattern}:\n${rows.join('\n')}`);

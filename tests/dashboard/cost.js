@@ -8,7 +8,7 @@ const { openPage, see, withBrowser } = require('./browser.js');
 const { Cluster } = require('./cluster.js');
 
 const MEASURE_MS = Number(process.env.MEASURE_S ?? 60) * 1000;
-const VIEWS = { cluster: '#links li', 'keys?key=k': '#key .value', playground: '#play-replicas .value' };
+const VIEWS = { cluster: '#links li', 'keys?key=k': '#key-verdict .badge', playground: '#play-replicas .value' };
 
 /** The time that all threads of a process have run, in nanoseconds. */
 const cpuNs = (pid) => fs.readdirSync(`/proc/${pid}/task`)

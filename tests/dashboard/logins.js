@@ -2,6 +2,7 @@
 'use strict';
 const assert = require('node:assert');
 const { audit, open, openPage, press, see, seeRow } = require('./browser.js');
+const { item, seeKey } = require('./keys/steps.js');
 const { test } = require('./report.js');
 
 async function applicationUsers(redis, as) {
@@ -9,12 +10,13 @@ async function applicationUsers(redis, as) {
 
   await test("an application's user lands on its keys, and causes no denial", async () => {
     await see(page, '#key-list [role=status]', /^1 key$/);
-    await seeRow(page, '#key-list', /^shop:1\|string\|\d+ B\|never$/);
+    await item(page, 'shop:').click();
+    await seeKey(page, /^1\|\d+ B\|string$/);
     await see(page, '#key-list', 'Keys that this user may not read are not listed');
     await see(page, '#user', 'shop');
     assert.deepStrictEqual(await page.getByRole('navigation').getByRole('link').allTextContents(), ['Keys', 'Console']);
-    await open(page, 'shop:1');
-    await see(page, '#key .value', 'tea');
+    await item(page, '1').last().click();
+    await see(page, '#key .viewer', 'tea');
     await audit(page, 'application');
     await page.evaluate('location.hash = "#/cluster"');
     await see(page, '#withheld', 'This user may not monitor the cluster');
@@ -30,19 +32,20 @@ async function applicationUsers(redis, as) {
       await see(page, '#key-list', /No .*keys/);
       return page.locator('#key-list').textContent();
     };
-    assert.match(await search('shop:none'), /No key in this database has this prefix/);
+    assert.match(await search('shop:none'), /No key in this database matches/);
     const absent = await search('absent');
     assert.match(absent, /may read only some keys/);
     assert.strictEqual(await search('secret'), absent);
     await audit(page, 'hidden-keys');
     await press(page, 'Open as exact key');
-    await see(page, '#key', 'No permission');
+    await see(page, '#key-state', 'No permission');
   });
 
   await test('the key list omits what the commands of the user do not return', async () => {
     await redis.acl('SETUSER', 'shop', '-memory|usage', '-pttl');
     await open(page, 'Keys');
-    await seeRow(page, '#key-list', /^shop:1\|string\|–\|–$/);
+    await item(page, 'shop:').click();
+    await seeKey(page, /^1\|string$/);
     await redis.acl('SETUSER', 'shop', '-scan');
     await see(page, '#key-list', 'This user may not list keys');
     await page.context().close();
@@ -52,7 +55,7 @@ async function applicationUsers(redis, as) {
     await redis.copy('shop:1', 'third', 'DB', 3);
     await redis.acl('SETUSER', 'third', 'on', '>sesame', 'allkeys', 'db=3', '+@read');
     const other = await as('third', 'sesame');
-    await seeRow(other, '#key-list', /^third\|string\|/);
+    await seeKey(other, /^third\|.*\|string$/);
     await other.context().close();
   });
 }

@@ -5,6 +5,7 @@ const { X509Certificate } = require('node:crypto');
 const fs = require('node:fs');
 const path = require('node:path');
 const { audit, editResponses, open, openPage, see, seeRow } = require('./browser.js');
+const { seeKey } = require('./keys/steps.js');
 const { test } = require('./report.js');
 
 const SIZE = '[\\d.,]+ \\w*B';
@@ -77,14 +78,16 @@ async function fiveNodes(cluster, browser) {
 
   await test('the page works if a load balancer sends its requests to an earlier version', async () => {
     await redis.set('k', 'v');
-    await page.route(/whoami|admin\/nodes/, (route) => route.fulfill({ status: 404, json: { detail: 'unknown path' } }));
+    await page.route(/whoami|admin\/nodes|dry-run/, (route) => route.fulfill({ status: 404, json: { detail: 'unknown path' } }));
     await page.route(/details=true/, (route) => route.fulfill({ status: 400, json: { detail: 'unknown parameter' } }));
     await page.reload();
     await seeRow(page, '#nodes', nodeRow(1, 'up', '–', '–', '–', '–', '–'));
     await see(page, '.figures div', 'Last backup–');
     await see(page, '#cluster-name', /^Cluster \w{8}$/);
     await open(page, 'Keys');
-    await seeRow(page, '#key-list', /^k\|–\|–\|–$/);
+    await seeKey(page, /^k$/);
+    await page.getByRole('treeitem').click();
+    await see(page, '#key .viewer', /^v$/);
     assert.deepStrictEqual(page.problems, []);
   });
 }
@@ -121,7 +124,7 @@ async function mixedVersions(cluster, browser) {
     await see(page, '#cluster-name', 'upgrading');
     await audit(page, 'mixed-versions');
     await open(page, 'Keys');
-    await seeRow(page, '#key-list', /^k\|string\|\d+ B\|in \d+ min$/);
+    await seeKey(page, /^k\|in \d+ min\|\d+ B\|string$/);
   });
 }
 

@@ -6,16 +6,23 @@ const http = require('node:http');
 const path = require('node:path');
 const { audit, editResponses, openPage, press, see, seeRow, withBrowser } = require('./browser.js');
 const { Cluster } = require('./cluster.js');
+const { concurrency } = require('./keys/concurrency.js');
+const { editing, exactBytes } = require('./keys/editing.js');
+const { finding } = require('./keys/finding.js');
+const { partition } = require('./keys/partition.js');
+const { permissions } = require('./keys/permissions.js');
+const { collections, values } = require('./keys/reading.js');
+const { MARKUP } = require('./keys/steps.js');
 const { main, test } = require('./report.js');
 
 const SOURCE = path.join(__dirname, '../../crates/server/dashboard');
 /** Catches an accident, such as a stray file. It is no reason to leave information out. */
 const MAX_BYTES = 500_000;
-const MARKUP = '<img src=x onerror=alert(1)><script>alert(2)</script>';
 
 async function clusterView(page, redis) {
   await test('the files have a plausible size, and come with the content security policy', async () => {
-    const bytes = fs.readdirSync(SOURCE).reduce((sum, name) => sum + fs.statSync(path.join(SOURCE, name)).size, 0);
+    const bytes = fs.readdirSync(SOURCE, { recursive: true })
+      .reduce((sum, name) => sum + fs.statSync(path.join(SOURCE, name)).size, 0);
     assert(bytes < MAX_BYTES, `the dashboard has ${bytes} bytes`);
     assert.match(page.response.headers()['content-security-policy'], /default-src 'none'.*require-trusted-types/);
   });
@@ -79,21 +86,9 @@ async function memoryAndWaits(page, redis) {
   });
 }
 
-async function keysView(page) {
-  await test('keys and values are text, whatever their bytes', async () => {
-    await page.getByRole('link', { name: 'Keys' }).click();
-    await page.getByLabel('Prefix').fill('odd:');
-    await page.keyboard.press('Enter');
-    await see(page, '#key-list [role=status]', /^2 keys$/);
-    await seeRow(page, '#key-list', /\|hash\|\d+ B\|never$/);
-    await page.locator('#key-list a', { hasText: 'odd:\\xff\\x00%+&' }).click();
-    await see(page, '#key .value', 'a\\u{202e}b\\n');
-    await page.getByRole('link', { name: `odd:${MARKUP}` }).click();
-    await page.locator('#key .value', { hasText: `<b>field</b>${MARKUP}` }).nth(2).waitFor();
-    await see(page, '#key .verdict', '3 replicas agree');
-    assert.strictEqual(await page.locator('main :is(img, script, .data b)').count(), 0);
-    await audit(page, 'keys');
-  });
+async function keysView(page, redis) {
+  await redis.flushall();
+  for (const part of [finding, values, collections, editing, exactBytes, concurrency]) await part(page, redis);
 }
 
 async function consoleView(page, redis) {
@@ -107,10 +102,13 @@ async function consoleView(page, redis) {
     await type(`HGETALL "odd:${MARKUP}"`, `<b>field</b>${MARKUP}`);
     await type('KEYS odd:*', 'odd:\\xff\\x00%+&');
     await type('INCRBY large 9007199254740993', '(integer) 9007199254740993');
+    await type('INFO server', 'redis_version');
+    assert.match(await page.locator('#replies .reply .data').first().innerText(), /^# Server\nredis_version:[\d.]+\n/);
+    await type('ECHO "a\\rb\\nc"', 'a\\rb c');
     await type('LLEN large', 'WRONGTYPE');
     await type('SET "open 1', 'a quote must be closed');
     await page.locator('#level').selectOption('causal');
-    await type('HINCRBY cart:7 apples 2', 'causal(integer) 2');
+    await type('HINCRBY cart:8 apples 2', 'causal(integer) 2');
     assert.strictEqual(await page.locator('main :is(img, script, .data b)').count(), 0);
   });
 
@@ -184,7 +182,6 @@ async function playgroundView(page) {
 
 main(() => Cluster.with({ options: ['--shards', '8'] }, (cluster) => withBrowser(async (browser) => {
   const redis = cluster.redis(1);
-  await redis.set(Buffer.from('odd:\xff\x00%+&', 'latin1'), 'a\u202eb\n');
   await redis.set('user:1', 'Ada');
   await redis.config('SET', 'slowlog-log-slower-than', '0');
   await redis.hset(`odd:${MARKUP}`, '<b>field</b>', MARKUP);
@@ -192,8 +189,11 @@ main(() => Cluster.with({ options: ['--shards', '8'] }, (cluster) => withBrowser
   const page = await openPage(browser, cluster.url(1));
   await clusterView(page, redis);
   await memoryAndWaits(page, redis);
-  await keysView(page);
+  await keysView(page, redis);
   await consoleView(page, cluster.redis(2));
   await otherOrigin(browser, new URL('redis', cluster.url(1)).href, redis);
   await playgroundView(page);
+  await page.context().close();
+  await permissions(cluster, browser);
+  await partition(cluster, browser);
 })));

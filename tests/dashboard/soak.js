@@ -1,4 +1,5 @@
-// The dashboard's long tests: logins, dead nodes, a watch, a proxy, themes, a narrow window and a large cluster.
+// The dashboard's long tests: logins, dead nodes, a watch, a proxy, themes, a narrow window, a large
+// cluster and a million keys.
 //
 // Arguments select suites by name. QUARTET_RELEASED_BIN names the previous release's binary, which is
 // otherwise built.
@@ -9,6 +10,9 @@ const { once } = require('node:events');
 const http = require('node:http');
 const { audit, open, openPage, press, see, seeRow, withBrowser } = require('./browser.js');
 const { Cluster } = require('./cluster.js');
+const { keyLooks } = require('./keys/looks.js');
+const { million } = require('./keys/million.js');
+const { item, search, seeKey, seeNames } = require('./keys/steps.js');
 const { logins } = require('./logins.js');
 const { certificates, fiveNodes, mixedVersions } = require('./operations.js');
 const { main, test } = require('./report.js');
@@ -28,16 +32,17 @@ async function deadNodes(cluster, browser) {
     await see(survivor, '#activity', 'Incomplete');
     await audit(survivor, 'dead-node');
     await survivor.goto(`${cluster.url(1)}#/keys?key=k`);
-    await see(survivor, '#key .verdict', '1 did not answer');
+    await see(survivor, '#key-verdict', '1 did not answer');
   });
 
   await test('keys can be found without a quorum', async () => {
     cluster.kill(2);
-    await see(survivor, '#key .verdict', '2 did not answer');
-    await see(survivor, '#key .replica', 'unconfirmed');
+    await see(survivor, '#key-verdict', '2 did not answer');
+    await see(survivor, '#key-verdict', 'unconfirmed');
+    await see(survivor, '#key-level', 'Read at eventual');
     await press(survivor, 'Search');
     await see(survivor, '#key-list [role=status]', /^1 key$/);
-    await seeRow(survivor, '#key-list', /^k\|string\|\d+ B\|never$/);
+    await seeKey(survivor, /^k\|\d+ B\|string$/);
     await audit(survivor, 'dead-replicas');
     await open(survivor, 'Cluster');
     await see(survivor, '#findings li', 'shard_quorum_lost');
@@ -144,8 +149,8 @@ async function keysAndClients(cluster, browser) {
 
   await test('a partial list is not sorted, and is marked as incomplete', async () => {
     await see(page, '#key-list', 'The list is incomplete and in no order');
-    const shown = await page.locator('#key-list a').allTextContents();
-    const { keys } = await (await fetch(`${cluster.url(2)}kvs/?prefix=many:&limit=50`)).json();
+    const shown = await page.locator('#key-list .name').allTextContents();
+    const { keys } = await (await fetch(`${cluster.url(2)}kvs/?prefix=many:&limit=100`)).json();
     assert.deepStrictEqual(shown.slice(0, keys.length), keys.map(({ key }) => key.text));
     await audit(page, 'partial-list');
   });
@@ -154,52 +159,42 @@ async function keysAndClients(cluster, browser) {
     const total = page.locator('#key-list [role=status]');
     while ((await total.textContent()).endsWith('so far')) {
       await press(page, 'Load more');
-      await page.getByRole('button', { name: 'Searching…' }).waitFor({ state: 'detached' });
+      await page.getByRole('button', { name: 'Stop' }).waitFor({ state: 'detached' });
     }
     assert.strictEqual(await total.textContent(), '300 keys');
     const sorted = Array.from({ length: 300 }, (_, index) => `many:${index}`);
-    assert.deepStrictEqual(await page.locator('#key-list a').allTextContents(), sorted);
-    assert.doesNotMatch(await page.locator('#key-list').textContent(), /incomplete|may not read|–/);
+    await seeNames(page, sorted);
+    assert.doesNotMatch(await page.locator('#key-list').textContent(), /incomplete|may not read/);
   });
 
   await test('the list has the type, size and expiry of each key', async () => {
     await redis.select(0);
-    await redis.set('type:brief', 'v', 'EX', 10);
-    await page.getByLabel('Prefix').fill('type:');
-    await press(page, 'Search');
+    await search(page, 'type:');
     const kibibytes = Math.round((await redis.memory('USAGE', 'type:long')) / 1024);
-    await seeRow(page, '#key-list', new RegExp(`^type:long\\|string\\|${kibibytes} KiB\\|in 5\\d min$`));
-    for (const type of ['list', 'set', 'zset', 'stream']) {
-      await seeRow(page, '#key-list', new RegExp(`^type:${type}\\|${type}\\|[\\d.]+ \\w+\\|never$`));
+    await seeKey(page, new RegExp(`^type:long\\|in 5\\d min\\|${kibibytes} KiB\\|string$`));
+    for (const [key, type] of Object.entries({ list: 'list', set: 'set', zset: 'sorted set', stream: 'stream' })) {
+      await seeKey(page, new RegExp(`^type:${key}\\|[\\d.]+ \\w+\\|${type}$`));
     }
-    await seeRow(page, '#key-list', /^type:brief\|.*\|expired$/);
   });
 
-  await test('every type and database can be shown', async () => {
-    const shown = {
-      set: 'green',
-      zset: 'ada1.5',
-      stream: '1-1event = login',
-      long: 'KiB in all',
-      list: 'The first 100 of 150',
-    };
-    for (const [type, text] of Object.entries(shown)) {
-      await open(page, `type:${type}`);
-      await see(page, '#key .value', text);
-    }
-    await audit(page, 'list');
+  await test('a short list follows the keys that other clients create and delete', async () => {
+    await redis.del('type:list', 'type:set', 'type:zset');
+    await redis.set('type:new', 'v');
+    await seeNames(page, ['type:long', 'type:new', 'type:stream']);
+  });
+
+  await test('every database can be shown', async () => {
     await page.getByLabel('Database').selectOption('3');
     await see(page, '#key-list', 'No keys');
-    await page.getByLabel('Prefix').fill('');
-    await press(page, 'Search');
-    await open(page, 'third');
+    await search(page, '');
+    await item(page, 'third').click();
     await page.reload();
-    await see(page, '#key .value', 'in database 3');
+    await see(page, '#key .viewer', 'in database 3');
   });
 
   await test('a token carries a dependency to another client, and counters merge', async () => {
     await open(page, 'Playground');
-    await page.getByLabel('Type').selectOption('counter');
+    await page.locator('#playground').getByLabel('Type').selectOption('counter');
     await press(page, 'Isolate node 3');
     await see(page, '#network li', '2 links cut');
     const [alice, bob] = ['Alice', 'Bob'].map((name) => page.getByRole('group', { name }));
@@ -239,7 +234,7 @@ async function looks(cluster, browser) {
         await redis.call('HSET@eventual', 'user:1', 'plan', `${colorScheme} ${width}`);
         await page.goto(`${cluster.url(1)}#/keys?key=user%3A1`);
         await page.getByLabel('Reach behind injected cuts').check();
-        await see(page, '#key .replica.bad mark', 'plan');
+        await see(page, '#key-replicas .replica.bad mark', 'plan');
         await audit(page, `keys-${colorScheme}-${width}`);
         await open(page, 'Playground');
         await press(page, 'Heal all');
@@ -314,6 +309,8 @@ const SUITES = [
   [behindProxy, {}],
   [keysAndClients, {}],
   [looks, {}],
+  [keyLooks, { options: ['--shards', '4'] }],
+  [million, { options: ['--nodes', '1'] }],
   [large, { options: ['--nodes', '10', '--shards', '1024'] }],
   [manyNodes, { options: ['--nodes', '10'] }],
 ];

@@ -147,6 +147,8 @@ interface ListedKey {
 
 interface KeyPage {
   keys: ListedKey[];
+  prefixes?: { prefix: ApiText; keys: number }[];
+  examined?: number;
   cursor: string | null;
   restricted?: boolean;
 }
@@ -185,6 +187,11 @@ interface Conflict {
   superseded_by: { what: string; operation: string | null };
 }
 
+interface ConflictPage {
+  records: { operation: string; reason: string; commands: ApiText[][] }[];
+  cursor: string | null;
+}
+
 interface Outcome {
   node: number;
   reply?: unknown;
@@ -216,22 +223,6 @@ interface View {
   /** Called when the URL's fragment or the user's permissions change, with the part after `?`. */
   open(query: string): void;
   status?: StatusListener;
-}
-
-/** The parameters of the Keys view, percent-encoded. */
-interface KeyQuery {
-  prefix: string;
-  db: string;
-  key?: string;
-}
-
-type FoundKey = ListedKey & { readAt: number };
-
-interface FoundKeys {
-  keys: FoundKey[];
-  /** What follows the keys: '' at the start, null at the end. */
-  cursor: string | null;
-  isRestricted: boolean;
 }
 
 interface DiagramControls {

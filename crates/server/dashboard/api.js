@@ -27,7 +27,7 @@ function report(state) {
 }
 
 /** @param {number} status @param {string} message @returns {Failure} */
-const failure = (status, message) => Object.assign(new Error(message), { status });
+export const failure = (status, message) => Object.assign(new Error(message), { status });
 
 /** @param {unknown} error @returns {Failure} */
 export const asFailure = (error) =>

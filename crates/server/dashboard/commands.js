@@ -19,17 +19,6 @@ export function words(line) {
   return found.map(([, double, single, bare]) => double?.replace(/\\(.)/g, unescaped) ?? single ?? bare);
 }
 
-/** A string of a reply. @param {string} base64 @returns {ApiText} */
-export function decoded(base64) {
-  try {
-    const raw = Uint8Array.from(atob(base64), (byte) => byte.charCodeAt(0));
-    return { text: new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(raw) };
-  } catch (error) {
-    // A nested error is not encoded.
-    return error instanceof TypeError ? { text: '?', base64 } : { text: base64 };
-  }
-}
-
 /** @param {string[]} command @param {string} [database] @param {Record<string, string>} [headers] */
 export const run = (command, database = '0', headers = {}) =>
   exchange(`redis/db/${database}`, 'POST', command, { 'Upstash-Encoding': 'base64', ...headers });

@@ -1,15 +1,16 @@
 // The Console view: runs any command at a chosen level, in one session.
 
 import { asFailure } from './api.js';
-import { decoded, run, words } from './commands.js';
+import { fromText } from './bytes.js';
+import { run, words } from './commands.js';
 import { byId, field, h, render } from './dom.js';
 import { hotKeysPoll, openHotKeys } from './hot-keys.js';
-import { text } from './text.js';
+import { HIDDEN_IN_LINES, beginning, shown, text } from './text.js';
 import { LEVELS, badge, levelName } from './widgets.js';
 
 const MAX_ENTRIES = 50;
 const MAX_ELEMENTS = 1000;
-const MAX_CHARACTERS = 10_000;
+const MAX_STRING_BYTES = 32 * 1024;
 
 const [line, level, database] = [field('line'), field('level'), field('console-database')];
 /** Newest first. @type {string[]} */
@@ -19,12 +20,26 @@ let session = '';
 /** Commands run in turn, because each needs the session of the one before. */
 let queue = Promise.resolve();
 
+/** A nested error is not encoded. @param {string} encoded @returns {Bytes} */
+function decoded(encoded) {
+  try {
+    return /\s/.test(encoded) ? fromText(encoded) : atob(encoded);
+  } catch {
+    return fromText(encoded);
+  }
+}
+
+/** Keeps line breaks. Those of `INFO` are CRLF; any other CR is shown as an escape. @param {string} encoded */
+function string(encoded) {
+  const data = decoded(encoded);
+  const start = beginning(data, MAX_STRING_BYTES);
+  const size = start === data ? undefined : data.length;
+  return shown(start.replaceAll('\r\n', '\n'), { size, hidden: HIDDEN_IN_LINES });
+}
+
 /** @param {unknown} value @param {{ elements: number }} budget @returns {Child} */
 function reply(value, budget) {
-  if (typeof value === 'string') {
-    const size = { truncated: value.length > MAX_CHARACTERS, bytes: value.length * 0.75 };
-    return text({ ...decoded(value.slice(0, MAX_CHARACTERS)), ...size });
-  }
+  if (typeof value === 'string') return string(value);
   if (!Array.isArray(value)) return h('code', value === null ? '(nil)' : `(integer) ${value}`);
   if (value.length === 0) return h('code', '(empty array)');
   const items = [];

@@ -1,18 +1,18 @@
 // The busiest keys of the cluster, from `HOTKEYS`.
 
 import { asFailure } from './api.js';
-import { decoded, run } from './commands.js';
+import { run } from './commands.js';
 import { bytes, duration } from './format.js';
 import { mayViewCluster } from './identity.js';
 import { Poll } from './poll.js';
-import { text } from './text.js';
+import { shown } from './text.js';
 import { Panel, button, state, table } from './widgets.js';
 
 const START = 'START METRICS 2 CPU NET COUNT 10 DURATION 60';
 const panel = new Panel('hot-keys');
 
-/** @param {any[]} flat @returns {[ApiText, any][]} */
-const pairs = (flat) => flat.flatMap((name, index) => (index % 2 ? [] : [[decoded(name), flat[index + 1]]]));
+/** @param {any[]} flat @returns {[Bytes, any][]} */
+const pairs = (flat) => flat.flatMap((name, index) => (index % 2 ? [] : [[atob(name), flat[index + 1]]]));
 
 /** @param {string} label @param {string} subcommand */
 const control = (label, subcommand) => button(label, () => run(['HOTKEYS', ...subcommand.split(' ')])
@@ -20,12 +20,12 @@ const control = (label, subcommand) => button(label, () => run(['HOTKEYS', ...su
 
 /** @param {string} unit @param {any[] | undefined} keys @param {(sum: number) => string} format */
 const ranking = (unit, keys, format) => keys?.length
-  ? table(`Keys by ${unit.toLowerCase()}`, ['Key', unit], pairs(keys).map(([key, sum]) => [text(key), format(sum)]))
+  ? table(`Keys by ${unit.toLowerCase()}`, ['Key', unit], pairs(keys).map(([key, sum]) => [shown(key), format(sum)]))
   : null;
 
 /** @param {any[][] | null} report */
 function show(report) {
-  const fields = Object.fromEntries(pairs(report?.[0] ?? []).map(([name, value]) => [name.text, value]));
+  const fields = Object.fromEntries(pairs(report?.[0] ?? []));
   const rankings = [
     ranking('Time', fields['by-cpu-time-us'], (sum) => duration(sum / 1e6)),
     ranking('Traffic', fields['by-net-bytes'], bytes),

@@ -7,7 +7,7 @@ import { commandConsole } from './console.js';
 import { byId } from './dom.js';
 import { showHeader, startHeader } from './header.js';
 import { identity, identityListeners, identityPoll, mayRead, mayViewCluster } from './identity.js';
-import { keys } from './keys.js';
+import { keys } from './keys/view.js';
 import { playground } from './playground.js';
 import { listeners, statusPoll } from './status.js';
 

@@ -1,12 +1,13 @@
 // The playground's network: injects and heals faults, and shows the key's replicas as they change.
 
 import { asFailure, byOutcome, request } from './api.js';
+import { fromText, toUrl } from './bytes.js';
 import { diagram, isCut as isDropped } from './diagram.js';
 import { byId, field, h, render } from './dom.js';
 import { Poll } from './poll.js';
 import { newestOf, replicaComparison, standing } from './replicas.js';
 import { members, slowdown, status, statusPoll } from './status.js';
-import { encodeKey, text } from './text.js';
+import { text } from './text.js';
 import { Panel, failureState } from './widgets.js';
 
 const CAPTION_CHARACTERS = 14;
@@ -18,7 +19,7 @@ let latest = null;
 
 /** @returns {Promise<KeyReplicas>} */
 export const loadReplicas = () =>
-  request(`admin/replicas/?key=${encodeKey({ text: keyField.value })}&across_faults=true`);
+  request(`admin/replicas/?key=${toUrl(fromText(keyField.value))}&across_faults=true`);
 
 export const replicasPoll = new Poll(loadReplicas, (found) => {
   latest = found;

@@ -15,6 +15,7 @@ export class Poll {
   #timer = 0;
   #isBusy = false;
   #isOutdated = false;
+  #isRepeated = false;
 
   /**
    * @param {() => Promise<T>} load
@@ -47,12 +48,19 @@ export class Poll {
     this.wake();
   }
 
+  /** Loads now, or after the request in flight. Frequent calls therefore discard no response. */
+  repeat() {
+    this.#isRepeated = true;
+    this.wake();
+  }
+
   /** Loads now, unless a request is in flight. */
   async wake() {
     clearTimeout(this.#timer);
     if (this.#isBusy || document.hidden || isClosed() || !started.has(this)) return;
     this.#isBusy = true;
     this.#isOutdated = false;
+    this.#isRepeated = false;
     const isWanted = () => !this.#isOutdated && started.has(this);
     let status = 200;
     try {
@@ -65,7 +73,7 @@ export class Poll {
     }
     this.#isBusy = false;
     const delay = { 401: this.loginRetryMs, 403: FORBIDDEN_RETRY_MS }[status] ?? this.intervalMs();
-    if (this.#isOutdated) this.wake();
+    if (this.#isOutdated || this.#isRepeated) this.wake();
     else if (delay < Infinity) this.#timer = setTimeout(() => this.wake(), delay);
   }
 }

@@ -7,7 +7,7 @@ import { byOutcome } from './api.js';
 import { h } from './dom.js';
 import { bytes, count, integer, time } from './format.js';
 import { text } from './text.js';
-import { badge, facts, scroller, table } from './widgets.js';
+import { badge, facts, scroller, table, unseen } from './widgets.js';
 
 /** @type {Record<string, string>} */
 const REASONS = {
@@ -88,38 +88,54 @@ function replicaCard(replica, newest, leader) {
     ]));
 }
 
-/** @param {Replica[]} answers */
-function conflictLog(answers) {
-  const all = new Map(answers.flatMap((replica) => replica.conflicts).map((entry) => [entry.operation, entry]));
-  const rows = [...all.values()].sort((a, b) => b.decided_ms - a.decided_ms).map((entry) => [
-    text(entry.write),
-    [REASONS[entry.superseded_by.what] ?? entry.superseded_by.what, ' ', h('code', entry.superseded_by.operation)],
-    h('code', entry.operation),
+/** The conflict records of all replicas, newest first. @param {KeyReplicas} found */
+export function conflictsOf({ replicas }) {
+  const all = byOutcome(replicas)[0].flatMap((replica) => replica.conflicts);
+  return [...new Map(all.map((entry) => [entry.operation, entry])).values()].sort((a, b) => b.decided_ms - a.decided_ms);
+}
+
+/** @param {Conflict[]} conflicts @param {(conflict: Conflict) => Child} [action] */
+export function conflictLog(conflicts, action) {
+  const rows = conflicts.map((entry) => [
+    [text(entry.write), h('code.below', entry.operation)],
+    [REASONS[entry.superseded_by.what] ?? entry.superseded_by.what, h('code.below', entry.superseded_by.operation)],
     time(entry.taken_ms),
     time(entry.decided_ms),
+    ...(action ? [action(entry)] : []),
   ]);
-  return rows.length > 0 && h('div.conflicts', h('h3', 'Conflict records'),
-    table('Conflict records', ['Superseded write', 'Lost to', 'Write ID', 'Accepted', 'Resolved'], rows));
+  const columns = ['Superseded write', 'Lost to', 'Accepted', 'Resolved', ...(action ? [unseen('Actions')] : [])];
+  return rows.length > 0 && h('div.conflicts', h('h3', 'Conflict records'), table('Conflict records', columns, rows));
+}
+
+/** The leader, if it has answered. @param {KeyReplicas} found */
+export const leaderOf = ({ replicas, leader }) => byOutcome(replicas)[0].find(({ node }) => node === leader)?.node ?? null;
+
+/** Whether the replicas that answered have the same committed value. @param {KeyReplicas} found */
+export const answersAgree = (found) => hasConverged({ ...found, replicas: byOutcome(found.replicas)[0] });
+
+/** @param {KeyReplicas} found */
+export function verdict(found) {
+  const [answers, missing] = byOutcome(found.replicas);
+  return [
+    answers.length > 1 && (answersAgree(found)
+      ? badge('good', `${answers.length} replicas agree`)
+      : badge('warn', 'The replicas differ')),
+    missing.length > 0 && badge('bad', `${missing.length} did not answer`),
+  ];
 }
 
 /** @param {KeyReplicas} found */
-export function replicaComparison(found) {
-  const [answers, missing] = byOutcome(found.replicas);
-  const newest = newestOf(answers);
-  const leader = answers.find(({ node }) => node === found.leader)?.node ?? null;
-  const agree = hasConverged({ ...found, replicas: answers });
-  return [
-    h('p.verdict',
-      h('span', { role: 'status' },
-        answers.length > 1 && (agree
-          ? badge('good', `${answers.length} replicas agree`)
-          : badge('warn', 'The replicas differ')),
-        missing.length > 0 && badge('bad', `${missing.length} did not answer`)),
-      `Slot ${found.slot} in shard ${found.shard}`),
-    h('ul.replicas', found.replicas.map((replica) => 'error' in replica
-      ? h('li.replica.plain', h('header', h('h3', `Node ${replica.node}`), badge('bad', 'no answer')),
-        h('p.note', replica.error))
-      : replicaCard(replica, newest, leader))),
-    conflictLog(answers),
-  ];
+export function replicaCards(found) {
+  const newest = newestOf(byOutcome(found.replicas)[0]);
+  return h('ul.replicas', found.replicas.map((replica) => 'error' in replica
+    ? h('li.replica.plain', h('header', h('h3', `Node ${replica.node}`), badge('bad', 'no answer')),
+      h('p.note', replica.error))
+    : replicaCard(replica, newest, leaderOf(found))));
 }
+
+/** @param {KeyReplicas} found */
+export const replicaComparison = (found) => [
+  h('p.verdict', h('span', { role: 'status' }, verdict(found)), `Slot ${found.slot} in shard ${found.shard}`),
+  replicaCards(found),
+  conflictLog(conflictsOf(found)),
+];

@@ -13,6 +13,9 @@ export const levelName = (level) => h(`span.level.${level}`, level);
 /** @param {Child} label @param {() => void} onclick @param {Attributes} [more] */
 export const button = (label, onclick, more) => h('button', { type: 'button', onclick, ...more }, label);
 
+/** Text only for screen readers. @param {string} label */
+export const unseen = (label) => h('span.unseen', label);
+
 /** Messages quote commands in backticks. @param {string} message */
 export const sentence = (message) =>
   message.replace(/^./, (first) => first.toUpperCase()).split('`')
@@ -26,7 +29,7 @@ export const state = (title, detail, tone = 'plain') =>
 export const scroller = (label, content) =>
   h('div.scroll', { tabindex: 0, role: 'group', 'aria-label': label }, content);
 
-/** @param {string} label @param {string[]} columns @param {Child[][]} rows */
+/** @param {string} label @param {Child[]} columns @param {Child[][]} rows */
 export const table = (label, columns, rows) =>
   scroller(label, h('table',
     h('thead', h('tr', columns.map((name) => h('th', { scope: 'col' }, name)))),

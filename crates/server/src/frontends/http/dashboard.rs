@@ -17,11 +17,18 @@ macro_rules! files {
 }
 
 const FILES: &[(&str, &str)] = files![
-    "activity.js" "api.js" "base.css" "chart.js" "clients.js" "cluster.js" "commands.js" "console.js"
-    "diagram.js" "dom.js" "favicon.svg" "figures.js" "findings.js" "format.js" "header.js" "hot-keys.js"
-    "identity.js" "index.html" "key-list.js" "keys.js" "lessons.js" "logout.js" "main.js" "memory.js" "network.js"
-    "nodes.js" "playground.js" "poll.js" "replicas.js" "samples.js" "shard.js" "shards.js" "slowlog.js"
-    "status.js" "text.js" "theme.js" "tour.js" "views.css" "widgets.js"
+    "activity.js" "api.js" "base.css" "bytes.js" "chart.js" "clients.js" "cluster.js" "commands.js"
+    "console.js" "diagram.js" "dom.js" "favicon.svg" "figures.js" "findings.js" "format.js" "header.js"
+    "hot-keys.js" "identity.js" "index.html" "keys/address.js" "keys/cells.js" "keys/changes.js"
+    "keys/collection.js" "keys/collections.js" "keys/creation.js" "keys/detail.js" "keys/dialog.js"
+    "keys/document.js" "keys/edits.js" "keys/element-search.js" "keys/element-table.js" "keys/entry.js"
+    "keys/finder.js" "keys/groups.js" "keys/inputs.js" "keys/json.js" "keys/key-actions.js" "keys/keys.css"
+    "keys/limits.js" "keys/listing.js" "keys/lost-writes.js" "keys/notations.js" "keys/pages.js"
+    "keys/pattern.js" "keys/redis.js" "keys/replication.js" "keys/rights.js" "keys/search.js"
+    "keys/stream.js" "keys/string.js" "keys/tree-focus.js" "keys/tree-rows.js" "keys/tree.js"
+    "keys/types.js" "keys/view.js" "keys/viewer.js" "keys/watch.js" "lessons.js" "logout.js" "main.js"
+    "memory.js" "network.js" "nodes.js" "playground.js" "poll.js" "replicas.js" "samples.js" "shard.js"
+    "shards.js" "slowlog.js" "status.js" "text.js" "theme.js" "tour.js" "views.css" "widgets.js"
 ];
 
 /// Whether the dashboard serves this path.
@@ -54,11 +61,21 @@ pub(super) async fn file(uri: Uri) -> Response {
 mod tests {
     use super::*;
 
+    fn names_below(directory: &std::path::Path) -> Vec<String> {
+        let mut names = Vec::new();
+        for entry in std::fs::read_dir(directory).unwrap().map(Result::unwrap) {
+            let name = entry.file_name().into_string().unwrap();
+            match entry.path().is_dir() {
+                true => names.extend(names_below(&entry.path()).iter().map(|file| format!("{name}/{file}"))),
+                false => names.push(name),
+            }
+        }
+        names
+    }
+
     #[test]
     fn every_file_of_the_directory_is_served() {
-        let files = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/dashboard")).unwrap();
-        let mut names: Vec<String> =
-            files.map(|file| file.unwrap().file_name().into_string().unwrap()).collect();
+        let mut names = names_below(concat!(env!("CARGO_MANIFEST_DIR"), "/dashboard").as_ref());
         names.retain(|name| [".html", ".css", ".js", ".svg"].iter().any(|ending| name.ends_with(ending)));
         names.sort();
         assert_eq!(FILES.iter().map(|(name, _)| *name).collect::<Vec<_>>(), names);

@@ -152,7 +152,7 @@ fn router(handoff: Handoff, settings: Settings, is_local: bool, streams: Arc<Eve
         .route("/whoami", get(whoami::whoami))
         .merge(same_site)
         .route("/", get(dashboard::file))
-        .route("/dashboard/{file}", get(dashboard::file))
+        .route("/dashboard/{*file}", get(dashboard::file))
         .route("/metrics", get(admin::metrics))
         .route_layer(from_fn_with_state(app.clone(), access::authorize));
     Router::new()

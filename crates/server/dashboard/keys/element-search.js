@@ -1,0 +1,38 @@
+// The source of a search within one hash, set or sorted set.
+
+import { MAX_SCAN_COUNT, PAGE_ROWS } from './limits.js';
+import { parsePattern } from './pattern.js';
+import { Reader } from './redis.js';
+
+/** How much more a request may examine than the one before. */
+const GROWTH = 4;
+
+/** @implements {SearchSource<Row>} */
+export class ElementSearch {
+  /** Elements examined for each match, as far as the previous request has shown. */
+  #rarity = 1;
+  /** The most that the next request examines. */
+  #limit = MAX_SCAN_COUNT;
+
+  /** @param {Subject} subject @param {Scan} scan @param {Bytes} pattern */
+  constructor(subject, scan, pattern) {
+    this.subject = subject;
+    this.scan = scan;
+    this.pattern = pattern;
+  }
+
+  /** @param {string} cursor @param {number} missing @returns {Promise<SearchStep<Row>>} */
+  async step(cursor, missing) {
+    const { db, key } = this.subject;
+    const count = Math.min(this.#limit, Math.max(PAGE_ROWS, Math.ceil(missing * this.#rarity)));
+    const command = [this.scan.command, key, cursor, 'MATCH', parsePattern(this.pattern).glob, 'COUNT', count];
+    const [[next, flat]] = await new Reader(db).read(command);
+    const rows = this.scan.rowsOf(flat);
+    this.#rarity = count / Math.max(1, rows.length);
+    this.#limit = Math.min(MAX_SCAN_COUNT, GROWTH * count);
+    return { found: rows.map((row) => [row.id, row]), cursor: next, examined: count };
+  }
+
+  /** @param {Row} row */
+  bytesOf = ({ id, value }) => id.length + value.length;
+}

@@ -1,0 +1,95 @@
+// The left part of the Keys view: the search form and its results.
+
+import { toLossless } from '../bytes.js';
+import { byId, field, h, render } from '../dom.js';
+import { identity } from '../identity.js';
+import { Poll } from '../poll.js';
+import { state } from '../widgets.js';
+import { addressOf, addressWith, isTree } from './address.js';
+import { TYPE_NAMES } from './cells.js';
+import { literalOf, patternIn } from './pattern.js';
+import { Tree } from './tree.js';
+import { TreeFocus } from './tree-focus.js';
+import { treeRows } from './tree-rows.js';
+
+const DATABASES = 16;
+const RENEWAL_MS = 5000;
+/** The pause between renewals is at least this many times as long as one takes. */
+const RENEWAL_PAUSE_FACTOR = 20;
+
+const [pattern, type, database, asTree] = ['pattern', 'type', 'database', 'as-tree'].map(field);
+const list = new TreeFocus(byId('key-list'));
+/** @type {KeyQuery} */
+let query;
+/** @type {Tree | null} */
+let tree = null;
+let renewalMs = 0;
+
+/** @param {KeyQuery} some */
+const searchOf = (some) => addressOf({ ...some, key: undefined });
+
+function show() {
+  list.show(tree
+    ? treeRows(tree, query)
+    : state('This user may not list keys', 'Enter the name of a key, and open it as an exact key.'));
+}
+
+/** It also counts the expiries down. */
+const renewalPoll = new Poll(async () => {
+  const started = performance.now();
+  await tree?.renew();
+  renewalMs = performance.now() - started;
+}, () => tree?.update(), { fail: show }, () => Math.max(RENEWAL_MS, RENEWAL_PAUSE_FACTOR * renewalMs));
+
+/** @param {Set<Bytes>} opened */
+function search(opened) {
+  tree?.stop();
+  tree = identity?.databases.length === 0 ? null : new Tree(query, opened, show);
+  if (query.key !== undefined) tree?.reveal(query.key);
+  tree?.start();
+  show();
+}
+
+/** Runs the same search from its beginning. Open branches stay open. */
+export const searchAgain = () => search(tree?.opened ?? new Set());
+
+/** Updates the row of a key, or removes it. @param {Subject} subject @param {Entry | null} entry */
+export const updateRow = ({ db, key }, entry) => db === query.db && tree?.replace(key, entry);
+
+/** @param {KeyQuery} next */
+export function openFinder(next) {
+  query = next;
+  const mayList = identity?.databases.length !== 0;
+  if (tree && mayList && searchOf(tree.query) === searchOf(query)) return show();
+  pattern.value = toLossless(query.match);
+  type.value = query.type;
+  database.value = query.db;
+  asTree.checked = isTree(query);
+  search(new Set());
+  renewalPoll.start();
+}
+
+export function closeFinder() {
+  renewalPoll.stop();
+  tree?.stop();
+  tree = null;
+}
+
+/** @param {Event} event */
+function submit(event) {
+  event.preventDefault();
+  const view = event.target === asTree ? (asTree.checked ? 'tree' : 'list') : query.view;
+  const key = database.value === query.db ? query.key : undefined;
+  const next = { db: database.value, match: patternIn(pattern), type: type.value, view, key };
+  if (searchOf(next) === searchOf(query)) searchAgain();
+  else location.hash = addressOf(next);
+}
+
+render(type, h('option', { value: '' }, 'All types'),
+  Object.entries(TYPE_NAMES).map(([value, name]) => h('option', { value }, name)));
+render(database, Array.from({ length: DATABASES }, (_, index) => h('option', { value: index }, `Database ${index}`)));
+byId('search').addEventListener('submit', submit);
+for (const control of [type, database, asTree]) control.addEventListener('change', submit);
+byId('exact').addEventListener('click', () => {
+  location.hash = addressWith({ key: literalOf(patternIn(pattern)) });
+});

@@ -1,0 +1,92 @@
+// @ts-check
+// A suite of soak.js: every part of the Keys view, in both themes and widths, and in a partition.
+'use strict';
+const { audit, openPage, press, see } = require('../browser.js');
+const { test } = require('../report.js');
+const { fail, fill, finish, item, raw, showKey, times, writeSurely } = require('./steps.js');
+
+/** @import { Browser, Cluster, Page, Redis } from './steps.js' */
+
+const KEYS = ['user:7', 'cache:page:home', 'cache:avatar:7', 'queue:mail', 'tags', 'leaderboard', 'orders', 'cart:7'];
+
+/** A small shop. @param {Redis} redis */
+async function fillShop(redis) {
+  await Promise.all(times(12, (index) => redis.hset(`user:${index + 1}`, {
+    name: 'Ada Lovelace', email: 'ada@example.com', plan: 'pro', visits: 128 + index,
+    settings: '{"theme":"dark","languages":["en","fr"],"newsletter":false}', address: '12 St James\'s Square\nLondon',
+  })));
+  await Promise.all(times(240, (index) => redis.set(`session:${(index * 2654435761).toString(16)}`, 'x', 'EX', 3600)));
+  await redis.set('cache:page:home', JSON.stringify({ title: 'Tea House', items: [{ id: 1, price: 9.5, sale: null }] }), 'EX', 7000);
+  await redis.set('cache:avatar:7', Buffer.concat([raw('\x89PNG\r\n\x1a\n'), Buffer.from(times(200, (index) => index * 37))]));
+  await redis.rpush('queue:mail', ...times(130, (index) => `{"to":"user${index}@example.com","template":"welcome"}`));
+  await redis.sadd('tags', 'green', 'black', 'oolong', 'white');
+  await redis.zadd('leaderboard', 1520.5, 'ada', 1200, 'grace', 980, 'alan');
+  await Promise.all(times(4, (index) => redis.xadd('orders', '*', 'user', index + 1, 'item', 'green tea', 'total', 9.5)));
+  await redis.xgroup('CREATE', 'orders', 'billing', '0');
+  await redis.xgroup('CREATE', 'orders', 'shipping', '0');
+  await redis.xreadgroup('GROUP', 'billing', 'worker-1', 'COUNT', 2, 'STREAMS', 'orders', '>');
+  await redis.call('JSON.SET', 'cart:7', '$', '{"note":"","total":11,"items":[{"name":"apple","price":2},{"name":"tea","price":9}]}');
+}
+
+/** @param {Page} page @param {Redis} redis @param {string} look */
+async function connected(page, redis, look) {
+  await item(page, 'user:').click();
+  for (const key of KEYS) {
+    await showKey(page, key);
+    await see(page, '#key-verdict', '3 replicas agree');
+    await audit(page, `keys-${key.replaceAll(':', '-')}-${look}`);
+  }
+  await press(page, 'Edit');
+  await redis.call('JSON.NUMINCRBY', 'cart:7', '$.total', 1);
+  await fail(page, 'Save', 'Another client has changed it');
+  await audit(page, `keys-changed-${look}`);
+  await finish(page, 'Cancel');
+  await press(page, 'New key');
+  await page.getByRole('dialog').getByLabel('Type').selectOption('stream');
+  await audit(page, `keys-new-${look}`);
+  await finish(page, 'Cancel');
+  await press(page, 'Delete key');
+  await audit(page, `keys-delete-${look}`);
+  await finish(page, 'Cancel');
+}
+
+/** The page is that of node 3. @param {Page} page @param {Redis} majority @param {Redis} isolated @param {string} look */
+async function partitioned(page, majority, isolated, look) {
+  await showKey(page, 'user:7');
+  await majority.call('QUARTET', 'FAULT', 'ISOLATE', 3);
+  await isolated.call('HSET@eventual', 'user:7', 'plan', 'team');
+  await writeSurely(majority, 'HSET', 'user:7', 'plan', 'free');
+  await see(page, '#key-verdict', '2 did not answer');
+  await press(page, 'Edit field name');
+  await fill(page, { Value: 'Ada King' });
+  await fail(page, 'Save', /quorum|may have been applied/);
+  await audit(page, `keys-no-quorum-${look}`);
+  await finish(page, 'Cancel');
+  await page.getByLabel('Reach behind injected cuts').check();
+  await see(page, '#key-replicas .replica .value', 'free');
+  await audit(page, `keys-partition-${look}`);
+  await majority.call('QUARTET', 'FAULT', 'HEAL');
+  await see(page, '#key-verdict', /3 replicas agree\d lost write/);
+  await audit(page, `keys-lost-write-${look}`);
+  await page.getByRole('button', { name: 'Repeat' }).first().click();
+  await see(page, 'dialog .commands', 'HSET user:7 plan team');
+  await audit(page, `keys-repeat-${look}`);
+}
+
+/** @param {Cluster} cluster @param {Browser} browser */
+async function keyLooks(cluster, browser) {
+  const [majority, isolated] = [cluster.redis(1), cluster.redis(3)];
+  await fillShop(majority);
+  for (const colorScheme of ['light', 'dark']) {
+    for (const width of [1280, 400]) {
+      await test(`the Keys view in the ${colorScheme} theme, ${width} pixels wide`, async () => {
+        const page = await openPage(browser, `${cluster.url(3)}#/keys`, { colorScheme, viewport: { width, height: 900 } });
+        await connected(page, majority, `${colorScheme}-${width}`);
+        await partitioned(page, majority, isolated, `${colorScheme}-${width}`);
+        await page.context().close();
+      });
+    }
+  }
+}
+
+module.exports = { fillShop, keyLooks };
