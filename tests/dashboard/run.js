@@ -11,7 +11,6 @@ const { editing, exactBytes } = require('./keys/editing.js');
 const { finding } = require('./keys/finding.js');
 const { partition } = require('./keys/partition.js');
 const { permissions } = require('./keys/permissions.js');
-const { collections, values } = require('./keys/reading.js');
 const { MARKUP } = require('./keys/steps.js');
 const { main, test } = require('./report.js');
 
@@ -88,7 +87,7 @@ async function memoryAndWaits(page, redis) {
 
 async function keysView(page, redis) {
   await redis.flushall();
-  for (const part of [finding, values, collections, editing, exactBytes, concurrency]) await part(page, redis);
+  for (const part of [finding, editing, exactBytes, concurrency]) await part(page, redis);
 }
 
 async function consoleView(page, redis) {

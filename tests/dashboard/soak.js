@@ -12,6 +12,7 @@ const { audit, open, openPage, press, see, seeRow, withBrowser } = require('./br
 const { Cluster } = require('./cluster.js');
 const { keyLooks } = require('./keys/looks.js');
 const { million } = require('./keys/million.js');
+const { keyPages } = require('./keys/reading.js');
 const { item, search, seeKey, seeNames } = require('./keys/steps.js');
 const { logins } = require('./logins.js');
 const { certificates, fiveNodes, mixedVersions } = require('./operations.js');
@@ -308,6 +309,7 @@ const SUITES = [
   [eventSource, { options: ['--shards', '4'] }],
   [behindProxy, {}],
   [keysAndClients, {}],
+  [keyPages, { options: ['--shards', '4'] }],
   [looks, {}],
   [keyLooks, { options: ['--shards', '4'] }],
   [million, { options: ['--nodes', '1'] }],

@@ -2,9 +2,9 @@
 // Changes by other clients, and responses that get lost.
 'use strict';
 const assert = require('node:assert');
-const { press, see, seeRow } = require('../browser.js');
+const { see, seeRow } = require('../browser.js');
 const { test } = require('../report.js');
-const { fail, fieldOf, fill, finish, showKey, visit } = require('./steps.js');
+const { fail, fieldOf, fill, finish, press, showKey, visit } = require('./steps.js');
 
 /** @import { Page, Redis } from './steps.js' */
 

@@ -2,9 +2,9 @@
 // Creating, editing and deleting. Each result is read back with a Redis client.
 'use strict';
 const assert = require('node:assert');
-const { audit, press, see, seeRow } = require('../browser.js');
+const { audit, see, seeRow } = require('../browser.js');
 const { test } = require('../report.js');
-const { MARKUP, edit, fail, fieldOf, fill, finish, raw, seeKey, showKey, times, visit } = require('./steps.js');
+const { MARKUP, edit, fail, fieldOf, fill, finish, press, raw, seeKey, showKey, times, visit } = require('./steps.js');
 
 /** @import { Page, Redis } from './steps.js' */
 
@@ -58,6 +58,7 @@ async function editing(page, redis) {
     await finish(page, 'Add');
     assert.deepStrictEqual(await redis.hgetall('new:hash'), { a: '2', b: '3' });
     assert(Number(await redis.call('HTTL', 'new:hash', 'FIELDS', 1, 'a')) > 0);
+    await seeRow(page, '.elements', /^b\|3\|/);
     await edit(page, 'Delete field a', {}, 'Delete');
     assert.deepStrictEqual(await redis.hgetall('new:hash'), { b: '3' });
   });
@@ -76,7 +77,11 @@ async function editing(page, redis) {
   await test('the elements of a list, a set and a sorted set are edited', async () => {
     await create(page, 'list', { Value: 'same' });
     await redis.rpush('new:list', 'other', 'same');
-    await edit(page, 'Delete element 2', {}, 'Delete');
+    await see(page, '#key .pager', '3 elements');
+    await page.getByRole('button', { name: 'Add element' }).focus();
+    // The stops are the table, and then Edit and Delete of its first row.
+    for (const key of ['Tab', 'Tab', 'Tab', 'ArrowDown', 'ArrowDown', 'Enter']) await page.keyboard.press(key);
+    await finish(page, 'Delete');
     await edit(page, 'Edit element 1', { Value: 'edited' }, 'Save');
     await press(page, 'Add element');
     await page.getByLabel('Position').selectOption('At the head');
@@ -88,6 +93,7 @@ async function editing(page, redis) {
     assert.deepStrictEqual(await redis.smembers('new:set'), ['green']);
     assert(await redis.ttl('new:set') > 0);
     await edit(page, 'Add member', { Member: 'blue' }, 'Add');
+    await see(page, '#key .pager', '2 members');
     await edit(page, 'Delete member green', {}, 'Delete');
     assert.deepStrictEqual(await redis.smembers('new:set'), ['blue']);
 
@@ -104,6 +110,7 @@ async function editing(page, redis) {
     await press(page, 'Add a field');
     await fill(page, { 'Field 1': 'b', 'Value 1': '2', 'Field 2': 'c', 'Value 2': '3' });
     await finish(page, 'Add');
+    await see(page, '#key .pager', '2 entries');
     await edit(page, 'Delete entry 1-1', {}, 'Delete');
     assert.deepStrictEqual((await redis.xrange('new:stream', '-', '+')).map(([, fields]) => fields), [['b', '2', 'c', '3']]);
 

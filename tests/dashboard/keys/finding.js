@@ -2,9 +2,9 @@
 // Finding keys: patterns, types, the tree, addresses and the keyboard.
 'use strict';
 const assert = require('node:assert');
-const { audit, press, see } = require('../browser.js');
+const { audit, see } = require('../browser.js');
 const { test } = require('../report.js');
-const { MARKUP, item, raw, search, seeKey, seeNames, visit } = require('./steps.js');
+const { MARKUP, item, press, raw, search, seeKey, seeNames, visit } = require('./steps.js');
 
 /** @import { Page, Redis } from './steps.js' */
 

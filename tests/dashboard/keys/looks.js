@@ -89,4 +89,4 @@ async function keyLooks(cluster, browser) {
   }
 }
 
-module.exports = { fillShop, keyLooks };
+module.exports = { keyLooks };

@@ -2,9 +2,10 @@
 // A suite of soak.js: a million keys, a hash of a million fields, and values of megabytes.
 'use strict';
 const assert = require('node:assert');
-const { audit, openPage, press, see, seeRow } = require('../browser.js');
+const { EventEmitter, once } = require('node:events');
+const { audit, openPage, see, seeRow } = require('../browser.js');
 const { test } = require('../report.js');
-const { edit, finish, item, search, seeKey, seeNames, showKey, times } = require('./steps.js');
+const { edit, finish, item, press, search, seeKey, seeNames, showKey, times } = require('./steps.js');
 
 /** @import { Browser, Cluster, Page, Redis } from './steps.js' */
 
@@ -42,27 +43,23 @@ const bounded = (page, name, body) => test(name, async () => {
  * @param {() => Promise<void>} start
  */
 async function stopAndResume(page, scope, step, start) {
-  /** @type {PromiseWithResolvers<void>[]} */
-  const [held, released] = times(2, () => {
-    const signal = /** @type {PromiseWithResolvers<void>} */ ({});
-    signal.promise = new Promise((resolve) => { signal.resolve = resolve; });
-    return signal;
-  });
+  const signals = new EventEmitter();
+  const held = once(signals, 'held');
   let requests = 0;
   await page.route(/kvs|pipeline/, async (route) => {
     if (step.test(route.request().url() + route.request().postData()) && ++requests === 3) {
-      held.resolve();
-      await released.promise;
+      signals.emit('held');
+      await once(signals, 'released');
     }
     await route.fallback();
   });
   await start();
-  await held.promise;
+  await held;
   await see(page, `${scope} .progress:has(progress)`, /\d+% examined/);
   await audit(page, `keys-searching-${scope.slice(1)}`);
   await press(page.locator(scope), 'Stop');
   const answered = page.waitForResponse((response) => step.test(response.url() + response.request().postData()));
-  released.resolve();
+  signals.emit('released');
   await answered;
   // A search that went on would send its next request long before these polls.
   for (let polls = 0; polls < 2; polls++) await page.waitForResponse(/admin\/replicas/);

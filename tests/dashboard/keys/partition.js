@@ -2,9 +2,9 @@
 // A key during a partition, and the write that it loses.
 'use strict';
 const assert = require('node:assert');
-const { audit, openPage, press, see, seeRow } = require('../browser.js');
+const { audit, editResponses, openPage, see, seeRow } = require('../browser.js');
 const { test } = require('../report.js');
-const { fail, finish, raw, writeSurely } = require('./steps.js');
+const { fail, finish, press, raw, writeSurely } = require('./steps.js');
 
 /** @import { Browser, Cluster } from './steps.js' */
 
@@ -43,6 +43,22 @@ async function partition(cluster, browser) {
     await finish(page, 'Repeat');
     assert.deepStrictEqual(await majority.hgetBuffer('order', 'note'), LOST);
     await see(page, '#key-replicas .conflicts', 'repeated');
+  });
+
+  await test('a lost write is not offered if the node lacks it, or if it would delete the key', async () => {
+    await Promise.all([page.waitForResponse('**/admin/status'), page.reload()]);
+    /** @type {[string, (found: { records: { commands: unknown[] }[] }) => void][]} */
+    const cases = [
+      ['Open the key on node 1', (found) => (found.records = [])],
+      ['would delete the key', ({ records }) => records[0].commands.push(['PEXPIREAT', 'order', '1'].map((text) => ({ text })))],
+    ];
+    for (const [message, change] of cases) {
+      await editResponses(page, '**/admin/conflicts?*', change);
+      await press(page, 'Repeat');
+      await see(page, 'dialog', message);
+      assert.deepStrictEqual(await page.getByRole('dialog').getByRole('button').allTextContents(), ['Close']);
+      await finish(page, 'Close');
+    }
     assert.deepStrictEqual(page.problems, []);
     await page.context().close();
   });

@@ -2,9 +2,9 @@
 // What users with restricted rights are offered.
 'use strict';
 const assert = require('node:assert');
-const { openPage, press, see } = require('../browser.js');
+const { openPage, see } = require('../browser.js');
 const { test } = require('../report.js');
-const { edit, fail, fill, seeNames, showKey, visit } = require('./steps.js');
+const { edit, fail, fill, press, seeNames, showKey, visit } = require('./steps.js');
 
 /** @import { Browser, Cluster } from './steps.js' */
 

@@ -1,12 +1,13 @@
 // @ts-check
-// Reading a key of each type, page by page.
+// A suite of soak.js: reading a key of each type, page by page.
+/* global document */
 'use strict';
 const assert = require('node:assert');
-const { audit, press, see, seeRow } = require('../browser.js');
+const { audit, openPage, see, seeRow } = require('../browser.js');
 const { test } = require('../report.js');
-const { finish, raw, showKey, times } = require('./steps.js');
+const { finish, press, raw, showKey, times } = require('./steps.js');
 
-/** @import { Page, Redis } from './steps.js' */
+/** @import { Browser, Cluster, Page, Redis } from './steps.js' */
 
 /** @param {Page} page @param {number} column */
 const cells = (page, column) => page.locator(`.elements td:nth-child(${column})`).allTextContents();
@@ -115,4 +116,11 @@ async function collections(page, redis) {
   });
 }
 
-module.exports = { collections, values };
+/** @param {Cluster} cluster @param {Browser} browser */
+async function keyPages(cluster, browser) {
+  const page = await openPage(browser, `${cluster.url(1)}#/keys`);
+  await values(page, cluster.redis(1));
+  await collections(page, cluster.redis(1));
+}
+
+module.exports = { keyPages };

@@ -1,8 +1,9 @@
 // @ts-check
 // The steps that the tests of the Keys view share.
+/* global addEventListener, document, location */
 'use strict';
 const assert = require('node:assert');
-const { press, see, seeRow } = require('../browser.js');
+const { see, seeRow } = require('../browser.js');
 
 /** @typedef {import('playwright-core').Page} Page */
 /** @typedef {import('playwright-core').Browser} Browser */
@@ -16,6 +17,9 @@ const raw = (latin1) => Buffer.from(latin1, 'latin1');
 
 /** @template T @param {number} length @param {(index: number) => T} make */
 const times = (length, make) => Array.from({ length }, (_, index) => make(index));
+
+/** Presses a button with the keyboard. @param {Page | import('playwright-core').Locator} scope @param {string} name */
+const press = (scope, name) => scope.getByRole('button', { name, exact: true }).press('Enter');
 
 /** @param {Page} page @param {string} parameters */
 const visit = (page, parameters) => page.evaluate((hash) => new Promise((resolve) => {
@@ -85,4 +89,4 @@ async function edit(page, opener, values, label) {
 const writeSurely = (redis, name, key, ...rest) =>
   redis.call('WITH', key, 'linearizable', 'DEADLINE', 60_000, 'DO', name, key, ...rest);
 
-module.exports = { MARKUP, edit, fail, fieldOf, fill, finish, item, raw, search, seeKey, seeNames, showKey, times, visit, writeSurely };
+module.exports = { MARKUP, edit, fail, fieldOf, fill, finish, item, press, raw, search, seeKey, seeNames, showKey, times, visit, writeSurely };

@@ -7,7 +7,7 @@ import { h } from '../dom.js';
 import { bytes } from '../format.js';
 import { cell } from './cells.js';
 import { Dialog, Notice } from './dialog.js';
-import { Changed, apply } from './edits.js';
+import { Attempts, Changed } from './edits.js';
 import { readAll } from './inputs.js';
 import { MAX_EDITED_BYTES } from './limits.js';
 import { Viewer } from './viewer.js';
@@ -27,13 +27,15 @@ export const showTooLarge = (title) => new Dialog(title,
   h('p', `Values above ${bytes(MAX_EDITED_BYTES)} cannot be edited here. Use a Redis client.`));
 
 /**
+ * The action of a dialog whose edit replaces `seen`.
  * @param {Subject} subject @param {Bytes} seen @param {(old: Bytes) => Edit} editOf
  * @param {string} again what the user can do after a change
  */
-function attempts(subject, seen, editOf, again) {
+function replacing(subject, seen, editOf, again) {
+  const attempts = new Attempts();
   return async () => {
     try {
-      await apply(subject, editOf(seen));
+      await attempts.apply(subject, editOf(seen));
     } catch (error) {
       if (!(error instanceof Changed)) throw error;
       if (error.current === null) throw new Error('it no longer exists, so nothing was written.');
@@ -51,31 +53,26 @@ export function replaceValue(subject, title, seen, inputOf, editOf) {
   if (seen.length > MAX_EDITED_BYTES) return showTooLarge(title);
   const input = inputOf(seen);
   const dialog = new Dialog(title, input.element);
-  dialog.offer('Save', attempts(subject, seen, (old) => editOf(old, input.read()[0]), 'Save again to replace'));
+  dialog.offer('Save', replacing(subject, seen, (old) => editOf(old, input.read()[0]), 'Save again to replace'));
   return dialog;
 }
 
 /** @param {Subject} subject @param {Collection} collection @param {Row} row */
 export function deleteElement(subject, { noun, remove }, row) {
   const dialog = new Dialog(`Delete this ${noun}?`,
-    h('p.quoted', cell(row.id), row.value !== row.id && [h('br'), row.fields ? null : cell(row.value)]),
+    h('p.quoted', cell(row.id), row.value !== row.id && [h('br'), cell(row.value)]),
     h('p', 'This cannot be undone.'));
-  /** The same edit for each attempt, so that a retry is recognized. @type {Map<Bytes, Edit>} */
-  const edits = new Map();
   /** @param {Bytes} value */
-  const editOf = (value) => {
-    const edit = edits.get(value) ?? remove.edit(subject.key, { ...row, value });
-    edits.set(value, edit);
-    return edit;
-  };
-  dialog.offer('Delete', attempts(subject, row.value, editOf, 'Delete again to remove'), 'danger');
+  const editOf = (value) => remove.edit(subject.key, { ...row, value });
+  dialog.offer('Delete', replacing(subject, row.value, editOf, 'Delete again to remove'), 'danger');
 }
 
 /** @param {Subject} subject @param {Collection} collection @param {() => void} onAdded */
 export function addElement(subject, { noun, add }, onAdded) {
   const inputs = add.inputs();
+  const attempts = new Attempts();
   new Dialog(['Add to ', cell(subject.key)], inputs.map(({ element }) => element)).offer('Add', async () => {
-    await apply(subject, add.edit(subject.key, readAll(inputs))).catch((error) => {
+    await attempts.apply(subject, add.edit(subject.key, readAll(inputs))).catch((error) => {
       throw error instanceof Changed ? new Error(`this ${noun} exists already, so nothing was written.`) : error;
     });
     onAdded();

@@ -11,6 +11,7 @@ import { control } from './inputs.js';
 import { PAGE_BYTES, PAGE_ROWS } from './limits.js';
 import { Pages } from './pages.js';
 import { patternIn } from './pattern.js';
+import { RowFocus } from './row-focus.js';
 import { Search, progress, searchAction } from './search.js';
 
 const { compare } = new Intl.Collator('en', { numeric: true });
@@ -27,6 +28,7 @@ export class CollectionView {
   /** What identifies the page that is shown. */
   #shownPage = '';
   #table = h('div.elements');
+  #focus = new RowFocus(this.#table);
   #footer = h('div');
 
   /** @param {Subject} subject @param {Collection} collection */
@@ -91,7 +93,9 @@ export class CollectionView {
     return () => {
       this.#showRows(rows, `${position} ${isReversed}`, state(position === '' ? `No ${this.#nouns(0)}` : 'Nothing is on this page'));
       const part = rows.length < length ? `${integer(rows.length)} of ` : '';
-      render(this.#footer, this.#pages.footer(`${part}${integer(length)} ${this.#nouns(length)}`, next));
+      // The rows of a collection with a field for the start show their positions themselves.
+      const number = part && !this.collection.start ? `Page ${this.#pages.number}: ` : '';
+      render(this.#footer, this.#pages.footer(`${number}${part}${integer(length)} ${this.#nouns(length)}`, next));
     };
   }
 
@@ -141,7 +145,7 @@ export class CollectionView {
 
   /** @param {Row[]} rows @param {string} page @param {Child} otherwise */
   #showRows(rows, page, otherwise) {
-    render(this.#table, rows.length > 0 ? elementTable(this.subject, this.collection, rows) : otherwise);
+    this.#focus.show(rows.length > 0 ? elementTable(this.subject, this.collection, rows) : otherwise);
     if (page !== this.#shownPage) this.#table.firstElementChild?.scrollTo(0, 0);
     this.#shownPage = page;
   }

@@ -8,9 +8,11 @@ import { choiceInput, nameInput, valueInput, wordInput } from './inputs.js';
 import { pairsOf } from './redis.js';
 
 const SCORE = /^[+-]?((\d+\.?\d*|\.\d+)(e[+-]?\d+)?|inf)$/i;
+/** No list has this element, except within the script that deletes one. */
+const PLACEHOLDER = randomId();
 
 /** @param {Bytes} score */
-const scoreInput = (score) => wordInput('Score', score, SCORE, 'a number such as 1.5, or inf or -inf');
+const scoreInput = (score) => wordInput('Score', score, SCORE, 'the score must be a number such as 1.5, or inf or -inf');
 
 /** @param {Bytes[]} flat @returns {Row[]} */
 const pairRows = (flat) => pairsOf(flat).map(([id, value]) => ({ id, value }));
@@ -68,7 +70,7 @@ export const LIST = {
   noun: 'element',
   lengthCommand: 'LLEN',
   async page(reader, key, { position, size, isReversed }, length) {
-    const from = Number(position || (isReversed ? length - 1 : 0));
+    const from = Number(position || (isReversed ? Math.max(0, length - 1) : 0));
     const first = isReversed ? Math.max(0, from - size + 1) : from;
     /** @type {Bytes[][]} */
     const [values] = await reader.read(['LRANGE', key, first, isReversed ? from : from + size - 1]);
@@ -93,10 +95,8 @@ export const LIST = {
   remove: {
     needs: ['EVAL', 'LSET', 'LREM'],
     // No command removes by index, and the value may occur elsewhere too.
-    edit(key, row) {
-      const placeholder = randomId();
-      return { guard: sameElement(key, row), writes: [['LSET', key, row.id, placeholder], ['LREM', key, 1, placeholder]] };
-    },
+    edit: (key, row) =>
+      ({ guard: sameElement(key, row), writes: [['LSET', key, row.id, PLACEHOLDER], ['LREM', key, 1, PLACEHOLDER]] }),
   },
 };
 

@@ -3,7 +3,7 @@
 import { h } from '../dom.js';
 import { TYPE_NAMES } from './cells.js';
 import { Dialog } from './dialog.js';
-import { Changed, apply, conditional } from './edits.js';
+import { Attempts, Changed, conditional } from './edits.js';
 import { choiceInput, expiryInput, nameInput, readAll } from './inputs.js';
 import { TYPES } from './types.js';
 
@@ -19,6 +19,7 @@ export function createKey(db, onCreated) {
   const name = nameInput('Name');
   const type = choiceInput('Type', TYPE_NAMES);
   const expiry = expiryInput();
+  const attempts = new Attempts();
   // Each type keeps what was typed for it.
   const forms = new Map(Object.entries(TYPES).map(([id, { add }]) => [id, { add, inputs: add.inputs() }]));
   const chosen = () => /** @type {{ add: Addition, inputs: Input[] }} */ (forms.get(type.read()[0]));
@@ -31,7 +32,7 @@ export function createKey(db, onCreated) {
     if (key === '') throw new Error('the key needs a name');
     const { add, inputs } = chosen();
     const [first] = add.edit(key, readAll(inputs)).writes;
-    await apply({ db, key, refresh() {} }, creation(key, first, expiry.read()[0])).catch((error) => {
+    await attempts.apply({ db, key, refresh() {} }, creation(key, first, expiry.read()[0])).catch((error) => {
       throw error instanceof Changed ? new Error('a key with this name exists already, so nothing was written.') : error;
     });
     onCreated(key);

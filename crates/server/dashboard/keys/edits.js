@@ -58,39 +58,41 @@ export const conditional = (command) => ({
   },
 });
 
-/** The last request whose outcome is unknown. Its retry gets the same ID, so it applies once. */
-let unresolved = { request: '', id: '' };
+/** @param {Guard} guard @param {Bytes} key @param {Command[]} writes @returns {Command} */
+const guarded = ({ read, expected }, key, writes) =>
+  ['EVAL', SCRIPT, 1, key, expected, ...[read, ...writes].flatMap((command) => [command.length, ...command])];
 
-/** @param {string} db @param {Command} command */
-async function sendOnce(db, command) {
-  const request = JSON.stringify([db, command]);
-  const id = request === unresolved.request ? unresolved.id : randomId();
-  try {
-    const reply = await send(db, command, { consistency: 'linearizable', 'idempotency-key': `"${id}"` });
-    unresolved = { request: '', id: '' };
-    return reply;
-  } catch (error) {
-    const { status, message } = asFailure(error);
-    if (!UNKNOWN_STATUSES.includes(status)) throw error;
-    unresolved = { request, id };
-    throw new Error(`${message}. The edit may have been applied; trying it again does not apply it twice.`);
-  }
-}
+/** The attempts of one dialog. One that repeats an attempt with an unknown outcome applies once. */
+export class Attempts {
+  /** @type {{ request: string, id: string } | null} */
+  #unresolved = null;
 
-/** Rejects with `Changed` if the edit no longer fits. @param {Pick<Subject, 'db' | 'key' | 'refresh'>} subject @param {Edit} edit */
-export async function apply(subject, { guard, writes, check }) {
-  try {
-    if (!guard) {
-      const reply = await sendOnce(subject.db, writes[0]);
-      check?.(reply);
-      return;
-    }
-    const counted = [guard.read, ...writes].flatMap((command) => [command.length, ...command]);
-    const found = await sendOnce(subject.db, ['EVAL', SCRIPT, 1, subject.key, guard.expected, ...counted]);
-    if (!found) return;
-    const [current] = found;
+  /**
+   * Rejects with `Changed` if the edit no longer fits.
+   * @param {Pick<Subject, 'db' | 'key' | 'refresh'>} subject @param {Edit} edit
+   */
+  async apply(subject, { guard, writes, check }) {
+    const command = guard ? guarded(guard, subject.key, writes) : writes[0];
+    const reply = await this.#send(subject.db, command).finally(() => subject.refresh());
+    check?.(reply);
+    if (!guard || !reply) return;
+    const [current] = reply;
     throw new Changed(current !== null && guard.currentOf ? guard.currentOf(current) : current);
-  } finally {
-    subject.refresh();
+  }
+
+  /** @param {string} db @param {Command} command */
+  async #send(db, command) {
+    const request = JSON.stringify(command);
+    const id = request === this.#unresolved?.request ? this.#unresolved.id : randomId();
+    try {
+      const reply = await send(db, command, { consistency: 'linearizable', 'idempotency-key': `"${id}"` });
+      this.#unresolved = null;
+      return reply;
+    } catch (error) {
+      const { status, message } = asFailure(error);
+      if (!UNKNOWN_STATUSES.includes(status)) throw error;
+      this.#unresolved = { request, id };
+      throw new Error(`${message}. The edit may have been applied; trying it again here does not apply it twice.`);
+    }
   }
 }

@@ -58,9 +58,13 @@ export const updateRow = ({ db, key }, entry) => db === query.db && tree?.replac
 
 /** @param {KeyQuery} next */
 export function openFinder(next) {
+  const isNewKey = next.key !== query?.key;
   query = next;
-  const mayList = identity?.databases.length !== 0;
-  if (tree && mayList && searchOf(tree.query) === searchOf(query)) return show();
+  if (tree && identity?.databases.length !== 0 && searchOf(tree.query) === searchOf(query)) {
+    if (isNewKey && query.key !== undefined) tree.reveal(query.key);
+    tree.update();
+    return;
+  }
   pattern.value = toLossless(query.match);
   type.value = query.type;
   database.value = query.db;

@@ -2,10 +2,9 @@
 
 import { fromText, toText } from '../bytes.js';
 import { h, render } from '../dom.js';
-import { bytes } from '../format.js';
 import { button, sentence } from '../widgets.js';
 import { compact, indented, isJson, jsonError } from './json.js';
-import { MAX_EDITED_BYTES, MAX_NEW_FIELDS } from './limits.js';
+import { MAX_NEW_FIELDS } from './limits.js';
 import { NOTATIONS, isBinary } from './notations.js';
 
 const UNITS_MS = { seconds: 1000, minutes: 60_000, hours: 3_600_000, days: 86_400_000 };
@@ -25,9 +24,8 @@ class BytesInput {
 
   /** @param {string} label @param {Bytes} data @param {boolean} isLine */
   constructor(label, data, isLine) {
-    this.label = label;
     this.isLine = isLine;
-    this.box = isLine ? control('input.mono', {}) : control('textarea.mono', { rows: data.length > 200 ? 16 : 6 });
+    this.box = isLine ? control('input.mono', {}) : control('textarea.mono', {});
     this.choice = control('select', { 'aria-label': `Notation of the ${label.toLowerCase()}` }, optionsOf(Object.keys(NOTATIONS)));
     this.notation = isBinary(data) ? 'Hex' : 'Text';
     if (!this.#show(this.notation, data)) this.#show('Escaped', data);
@@ -37,9 +35,7 @@ class BytesInput {
   }
 
   read() {
-    const data = NOTATIONS[this.notation].read(this.box.value);
-    if (data.length > MAX_EDITED_BYTES) throw new Error(`the ${this.label.toLowerCase()} is larger than ${bytes(MAX_EDITED_BYTES)}`);
-    return [data];
+    return [NOTATIONS[this.notation].read(this.box.value)];
   }
 
   /** Returns false if the notation cannot show the data. @param {string} notation @param {Bytes} data */
@@ -47,6 +43,7 @@ class BytesInput {
     const written = NOTATIONS[notation].write(data, this.isLine);
     if (written === null) return false;
     this.box.value = written;
+    this.box.setSelectionRange(0, 0);
     this.notation = this.choice.value = notation;
     this.#showTools();
     return true;
@@ -90,13 +87,13 @@ export function jsonInput(json) {
   };
 }
 
-/** @param {string} label @param {string} initial @param {RegExp} valid @param {string} expected @returns {Input} */
-export function wordInput(label, initial, valid, expected) {
+/** @param {string} label @param {string} initial @param {RegExp} valid @param {string} problem @returns {Input} */
+export function wordInput(label, initial, valid, problem) {
   const box = control('input.mono', { value: initial });
   return {
     element: h('label', label, box),
     read() {
-      if (!valid.test(box.value.trim())) throw new Error(`the ${label.replace(/^\w(?=[a-z])/, (first) => first.toLowerCase())} must be ${expected}`);
+      if (!valid.test(box.value.trim())) throw new Error(problem);
       return [box.value.trim()];
     },
   };

@@ -4,7 +4,7 @@ import { h } from '../dom.js';
 import { button } from '../widgets.js';
 import { TYPE_NAMES, cell, remaining } from './cells.js';
 import { Dialog } from './dialog.js';
-import { Changed, apply, nullFor, unchangedSince } from './edits.js';
+import { Attempts, Changed, nullFor, unchangedSince } from './edits.js';
 import { expiryInput } from './inputs.js';
 
 /** The reply to PEXPIRETIME for an absent key. */
@@ -14,11 +14,12 @@ const ABSENT = '-2';
 function changeExpiry(subject, expiresAt) {
   const { key } = subject;
   const input = expiryInput(expiresAt < 0 ? undefined : Math.max(1, Math.ceil((expiresAt - Date.now()) / 1000)));
+  const attempts = new Attempts();
   let expected = BigInt(expiresAt).toString();
   new Dialog(['Expiry of ', cell(key)], input.element, h('p.note', 'Leave it empty to keep the key.')).offer('Save', async () => {
     const [ms] = input.read();
     const guard = { read: ['PEXPIRETIME', key], expected, currentOf: nullFor(ABSENT) };
-    await apply(subject, { guard, writes: [ms ? ['PEXPIRE', key, ms] : ['PERSIST', key]] }).catch((error) => {
+    await attempts.apply(subject, { guard, writes: [ms ? ['PEXPIRE', key, ms] : ['PERSIST', key]] }).catch((error) => {
       if (!(error instanceof Changed)) throw error;
       if (error.current === null) throw new Error('the key no longer exists.');
       expected = error.current;
@@ -31,14 +32,15 @@ function changeExpiry(subject, expiresAt) {
 /** A busy key never stays unchanged, so the second question is without a condition. @param {Subject} subject @param {Head} head */
 function deleteKey(subject, { type, version }) {
   const { key } = subject;
+  const attempts = new Attempts();
   const writes = [['DEL', key]];
   const dialog = new Dialog('Delete this key?',
     h('p.quoted', cell(key)),
     h('p', `This deletes the whole ${TYPE_NAMES[type] ?? type} from database ${subject.db}. It cannot be undone.`));
-  dialog.offer('Delete', () => apply(subject, { guard: unchangedSince(key, version), writes }).catch((error) => {
+  dialog.offer('Delete', () => attempts.apply(subject, { guard: unchangedSince(key, version), writes }).catch((error) => {
     if (!(error instanceof Changed)) throw error;
     if (error.current === null) return;
-    dialog.offer('Delete anyway', () => apply(subject, { writes }), 'danger');
+    dialog.offer('Delete anyway', () => attempts.apply(subject, { writes }), 'danger');
     throw new Error('another client has changed the key, so it was not deleted.');
   }), 'danger');
 }

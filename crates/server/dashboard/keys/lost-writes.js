@@ -12,7 +12,7 @@ import { members } from '../status.js';
 import { addressWith } from './address.js';
 import { cell } from './cells.js';
 import { Dialog } from './dialog.js';
-import { Changed, apply, unchangedSince } from './edits.js';
+import { Attempts, Changed, unchangedSince } from './edits.js';
 import { MAX_REPEATED_WORDS, PAGE_ROWS } from './limits.js';
 
 /**
@@ -65,6 +65,7 @@ const listed = (commands) => h('ul.commands', { tabindex: 0, 'aria-label': 'Comm
 /** @param {Subject} subject @param {Conflict} conflict @param {KeyReplicas} found @param {() => void} onRepeated */
 export function repeatWrite(subject, conflict, found, onRepeated) {
   let version = subject.head?.version ?? '0';
+  const attempts = new Attempts();
   const content = h('div.stack');
   const dialog = new Dialog('Repeat the lost write', content);
   dialog.prepare(async () => {
@@ -81,7 +82,7 @@ export function repeatWrite(subject, conflict, found, onRepeated) {
     if (why) return;
     dialog.offer('Repeat', async () => {
       try {
-        await apply(subject, { guard: unchangedSince(subject.key, version), writes: commands });
+        await attempts.apply(subject, { guard: unchangedSince(subject.key, version), writes: commands });
         onRepeated();
       } catch (error) {
         if (!(error instanceof Changed)) throw error;

@@ -16,14 +16,13 @@ export class Pages {
     return this.#starts[this.#starts.length - 1];
   }
 
+  get number() {
+    return this.#starts.length;
+  }
+
   /** @param {string} [position] */
   reset(position = '') {
     this.#starts = position === '' ? [''] : ['', position];
-  }
-
-  /** Returns false on the first page. */
-  back() {
-    return this.#starts.length > 1 && this.#starts.pop() !== undefined;
   }
 
   /** @param {Child} label @param {string | null} next where the next page begins, if there is one */
@@ -38,7 +37,7 @@ export class Pages {
     }, { class: 'small', 'aria-disabled': String(!isPossible) });
     return h('div.row.pager', h('span.grow', label), (position !== '' || next !== null) && [
       step('First', position !== '', () => this.reset()),
-      step('Previous', position !== '', () => this.back()),
+      step('Previous', position !== '', () => this.#starts.pop()),
       step('Next', next !== null, () => this.#starts.push(next ?? '')),
     ]);
   }

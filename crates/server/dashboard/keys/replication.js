@@ -80,7 +80,8 @@ export class Replication {
       leaderOf(found) === null && badge('info', 'unconfirmed'),
       conflicts.length > 0 && badge('warn', count(conflicts.length, 'lost write')));
     render(byId('key-replicas'),
-      h('div', differ ? h('div.part', h('h3', 'Replicas'), replicaCards(found)) : missingNodes(missing)),
+      h('div', differ && h('div.part', h('h3', 'Replicas'), replicaCards({ ...found, replicas: answers }))),
+      h('div', missingNodes(missing)),
       conflictLog(conflicts, mayRepeat ? (conflict) => this.#repeatButton(conflict, found) : undefined));
     render(byId('key-place'), `Slot ${found.slot} in shard ${found.shard}, on node${found.replicas.length > 1 ? 's' : ''} `,
       found.replicas.map(({ node }) => (node === found.leader ? `${node} (leader)` : node)).join(', '));

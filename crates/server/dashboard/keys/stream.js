@@ -43,7 +43,7 @@ export const STREAM = {
   show: showEntry,
   add: {
     needs: ['XADD'],
-    inputs: () => [pairsInput(), wordInput('ID', '*', /^(\*|\d+(-(\d+|\*))?)$/, '* for the next one, or like 1700000000000-0')],
+    inputs: () => [pairsInput(), wordInput('ID', '*', /^(\*|\d+(-(\d+|\*))?)$/, 'the ID must be * for the next one, or like 1700000000000-0')],
     edit: (key, words) => ({ writes: [['XADD', key, words[words.length - 1], ...words.slice(0, -1)]] }),
   },
   remove: { needs: ['XDEL'], edit: (key, { id }) => conditional(['XDEL', key, id]) },

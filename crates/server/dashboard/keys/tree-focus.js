@@ -8,9 +8,18 @@ const PAGE_STEP = 10;
 /** @param {Element} row */
 const levelOf = (row) => Number(row.getAttribute('aria-level'));
 
+/** Unlike `scrollIntoView`, it does not scroll the page. @param {HTMLElement} row */
+function scrollToRow({ parentElement: list, offsetTop, offsetHeight }) {
+  if (list && (offsetTop < list.scrollTop || offsetTop + offsetHeight > list.scrollTop + list.clientHeight)) {
+    list.scrollTop = offsetTop - list.clientHeight / 2;
+  }
+}
+
 export class TreeFocus {
   /** The row that had the focus last. @type {string | undefined} */
   #id;
+  /** The selected row that was last scrolled to. @type {string | undefined} */
+  #selectedId;
 
   /** @param {HTMLElement} element */
   constructor(element) {
@@ -32,6 +41,8 @@ export class TreeFocus {
     const same = rows.find((row) => row.dataset.id === this.#id);
     const selected = rows.find((row) => row.getAttribute('aria-selected') === 'true');
     const row = index < 0 ? selected ?? same ?? rows[0] : same ?? rows[Math.min(index, rows.length - 1)];
+    if (selected && selected.dataset.id !== this.#selectedId) scrollToRow(selected);
+    this.#selectedId = selected?.dataset.id ?? this.#selectedId;
     if (!row) return;
     row.tabIndex = 0;
     const hasLostFocus = hadFocus && !this.element.contains(document.activeElement);

@@ -58,7 +58,7 @@ export class Viewer {
       button(name, () => this.#choose(name), { 'aria-pressed': String(name === format) })));
     // Pages without TLS have no clipboard.
     const copied = isWhole && navigator.clipboard ? toText(data) : null;
-    render(this.#copy, copied !== null && button('Copy', () => navigator.clipboard.writeText(copied), { class: 'small' }));
+    render(this.#copy, copied !== null && button('Copy', () => this.#copyText(copied), { class: 'small' }));
     if (format === 'JSON') return this.#drawJson(data);
     const start = beginning(data, STRING_PAGE_BYTES);
     render(this.#box, format === 'Hex' && data
@@ -76,6 +76,12 @@ export class Viewer {
     render(this.#box, h('pre.json', { dir: 'ltr' }, colored(lines.slice(first, end).join('\n'))));
     render(this.#footer, lines.length > JSON_PAGE_LINES &&
       this.#lines.footer(`Lines ${integer(first + 1)}–${integer(end)} of ${integer(lines.length)}`, end < lines.length ? String(end) : null));
+  }
+
+  /** @param {string} text */
+  async #copyText(text) {
+    const label = await navigator.clipboard.writeText(text).then(() => 'Copied', () => 'Copying failed');
+    this.#copy.firstElementChild?.replaceChildren(label);
   }
 
   /** @param {string} format */

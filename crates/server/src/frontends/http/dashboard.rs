@@ -24,11 +24,11 @@ const FILES: &[(&str, &str)] = files![
     "keys/document.js" "keys/edits.js" "keys/element-search.js" "keys/element-table.js" "keys/entry.js"
     "keys/finder.js" "keys/groups.js" "keys/inputs.js" "keys/json.js" "keys/key-actions.js" "keys/keys.css"
     "keys/limits.js" "keys/listing.js" "keys/lost-writes.js" "keys/notations.js" "keys/pages.js"
-    "keys/pattern.js" "keys/redis.js" "keys/replication.js" "keys/rights.js" "keys/search.js"
-    "keys/stream.js" "keys/string.js" "keys/tree-focus.js" "keys/tree-rows.js" "keys/tree.js"
-    "keys/types.js" "keys/view.js" "keys/viewer.js" "keys/watch.js" "lessons.js" "logout.js" "main.js"
-    "memory.js" "network.js" "nodes.js" "playground.js" "poll.js" "replicas.js" "samples.js" "shard.js"
-    "shards.js" "slowlog.js" "status.js" "text.js" "theme.js" "tour.js" "views.css" "widgets.js"
+    "keys/pattern.js" "keys/redis.js" "keys/replication.js" "keys/rights.js" "keys/row-focus.js"
+    "keys/search.js" "keys/stream.js" "keys/string.js" "keys/tree-focus.js" "keys/tree-rows.js"
+    "keys/tree.js" "keys/types.js" "keys/view.js" "keys/viewer.js" "keys/watch.js" "lessons.js" "logout.js"
+    "main.js" "memory.js" "network.js" "nodes.js" "playground.js" "poll.js" "replicas.js" "samples.js"
+    "shard.js" "shards.js" "slowlog.js" "status.js" "text.js" "theme.js" "tour.js" "views.css" "widgets.js"
 ];
 
 /// Whether the dashboard serves this path.
