@@ -43,6 +43,7 @@ async function editing(page, redis) {
     assert.strictEqual(await redis.get('new:string'), `${MARKUP}\né`);
     await edit(page, 'Delete key', {}, 'Delete');
     await see(page, '#key-state', 'No such key');
+    await see(page, '#key-name:focus', 'new:string');
     assert.strictEqual(await redis.exists('new:string'), 0);
   });
 

@@ -108,11 +108,14 @@ class SelectedKey {
       throw error;
     });
     return () => {
+      const hadFocus = byId('key-card').contains(document.activeElement);
       this.head = head;
       this.#hasFailed = false;
       this.#mount(head.type, view);
       showValue?.();
       this.#showHead(head);
+      // The control that had the focus may be gone.
+      if (hadFocus && document.activeElement === document.body) byId('key-name').focus({ preventScroll: true });
     };
   }
 
