@@ -9,10 +9,12 @@ const { seeKey } = require('./keys/steps.js');
 const { test } = require('./report.js');
 
 const SIZE = '[\\d.,]+ \\w*B';
+/** The free space, and the time of an fsync. */
+const DISK = `${SIZE}fsync [\\d.,]+ ms`;
 
 /** A row of the node table: node, state, and then version, memory, process size, disk and clients. */
 const nodeRow = (id, state, ...cells) => new RegExp([`^Node ${id}[^|]*`, `${state}[^|]*`, ...cells, ''].join('\\|'));
-const complete = (id, clients = '\\d+') => nodeRow(id, 'up', '\\d[^|]+', SIZE, SIZE, SIZE, clients);
+const complete = (id, clients = '\\d+') => nodeRow(id, 'up', '\\d[^|]+', SIZE, SIZE, DISK, clients);
 
 async function auditThemes(page, name) {
   for (const colorScheme of ['dark', 'light']) {

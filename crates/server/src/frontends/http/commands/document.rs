@@ -1,4 +1,4 @@
-//! The eight routes in the OpenAPI document. They share one handler, so they are not derived from it.
+//! The routes in the OpenAPI document. They share one handler, so they are not derived from it.
 
 use crate::frontends::http::parameters::HeaderOptions;
 use serde_json::{Value, json};
