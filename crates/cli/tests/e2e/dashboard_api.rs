@@ -129,9 +129,12 @@ fn a_listing_has_only_the_details_that_the_user_may_read() {
         |path| web::request(http, "GET", path, &[("Authorization", &web::basic("ann:sesame"))], b"").json();
     assert_eq!(
         get("/kvs/?prefix=cart:&details=true"),
-        json!({ "keys": [{ "key": { "text": "cart:1" }, "type": "string" }], "cursor": null })
+        json!({ "keys": [{ "key": { "text": "cart:1" }, "type": "string" }], "examined": 100, "cursor": null })
     );
-    assert_eq!(get("/kvs/?prefix=absent"), json!({ "keys": [], "cursor": null, "restricted": true }));
+    assert_eq!(
+        get("/kvs/?prefix=absent"),
+        json!({ "keys": [], "examined": 100, "cursor": null, "restricted": true })
+    );
     assert_eq!(redis.call("ACL LOG"), Reply::Array(Vec::new()));
 }
 
