@@ -141,6 +141,8 @@ interface Collection {
   ): Promise<{ rows: Row[]; next: string | null }>;
   /** A collection has either a search, or a field for the position at which to start. */
   search?: Scan;
+  /** The first of `orders`, for the results of a search. By default, they are sorted by name. */
+  compare?(a: Row, b: Row): number;
   start?: { label: string; pattern: string };
   orders?: [string, string];
   isUnordered?: boolean;

@@ -14,6 +14,7 @@ const { keyLooks } = require('./keys/looks.js');
 const { million } = require('./keys/million.js');
 const { keyPages } = require('./keys/reading.js');
 const { item, search, seeKey, seeNames } = require('./keys/steps.js');
+const { keySurprises } = require('./keys/surprises.js');
 const { logins } = require('./logins.js');
 const { certificates, fiveNodes, mixedVersions } = require('./operations.js');
 const { main, test } = require('./report.js');
@@ -310,6 +311,7 @@ const SUITES = [
   [behindProxy, {}],
   [keysAndClients, {}],
   [keyPages, { options: ['--shards', '4'] }],
+  [keySurprises, { options: ['--shards', '4'] }],
   [looks, {}],
   [keyLooks, { options: ['--shards', '4'] }],
   [million, { options: ['--nodes', '1'] }],

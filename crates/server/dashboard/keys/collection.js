@@ -87,7 +87,7 @@ export class CollectionView {
     const { page, isUnordered } = this.collection;
     const { position } = this.#pages;
     const size = Math.max(1, Math.min(PAGE_ROWS, Math.floor((PAGE_BYTES * length) / Math.max(1, bytes))));
-    const isReversed = this.order !== undefined && this.order.value === this.collection.orders?.[1];
+    const isReversed = this.#isReversed();
     const { rows: found, next } = await page(reader, this.subject.key, { position, size, isReversed }, length);
     const rows = await this.#annotated(reader, isUnordered && position === '' && next === null ? sorted(found) : found);
     return () => {
@@ -133,7 +133,7 @@ export class CollectionView {
     const rows = [...search.results.values()];
     const isComplete = search.state === 'complete';
     const action = searchAction(search, this.#onProgress);
-    this.#showRows(isComplete ? sorted(rows) : rows, pattern, isComplete && state(`No ${this.collection.noun} matches`));
+    this.#showRows(this.#ordered(rows, isComplete), pattern, isComplete && state(`No ${this.collection.noun} matches`));
     render(this.#footer,
       h('div.row.pager',
         h('span', { role: 'status' }, `${integer(rows.length)} of ${integer(this.#length)} ${this.#nouns(this.#length)}`, !isComplete && ' so far'),
@@ -141,6 +141,17 @@ export class CollectionView {
         action && button(...action, { class: 'small' })),
       search.state === 'full' && h('p.note', 'The table can hold no more. Narrow the search.'),
       search.failure && failureState(search.failure));
+  }
+
+  #isReversed() {
+    return this.order !== undefined && this.order.value === this.collection.orders?.[1];
+  }
+
+  /** @param {Row[]} results @param {boolean} isComplete */
+  #ordered(results, isComplete) {
+    if (!isComplete) return results;
+    const rows = this.collection.compare ? results.toSorted(this.collection.compare) : sorted(results);
+    return this.#isReversed() ? rows.reverse() : rows;
   }
 
   /** @param {Row[]} rows @param {string} page @param {Child} otherwise */

@@ -3,7 +3,7 @@
 import { h } from '../dom.js';
 import { integer, time } from '../format.js';
 import { cell, remaining } from './cells.js';
-import { conditional, nullFor, randomId } from './edits.js';
+import { conditional, randomId } from './edits.js';
 import { choiceInput, nameInput, valueInput, wordInput } from './inputs.js';
 import { pairsOf } from './redis.js';
 
@@ -100,6 +100,16 @@ export const LIST = {
   },
 };
 
+/** The old member exists, and the new one would not merge with another. @param {Bytes} key @param {Bytes} old @param {Bytes} member @returns {Guard} */
+const replaceable = (key, old, member) => ({
+  read: ['SMISMEMBER', key, old, member],
+  expected: member === old ? '1 1' : '1 0',
+  currentOf(flags) {
+    if (flags === '1 1') throw new Error('this member exists already, so nothing was written.');
+    return null;
+  },
+});
+
 /** @type {Collection} */
 export const SET = {
   noun: 'member',
@@ -122,7 +132,7 @@ export const SET = {
     input: (member) => valueInput('Member', member),
     // Adding comes first, because a set that becomes empty loses its expiry.
     edit: (key, { id }, member) => ({
-      guard: { read: ['SISMEMBER', key, id], expected: '1', currentOf: nullFor('0') },
+      guard: replaceable(key, id, member),
       writes: member === id ? [] : [['SADD', key, member], ['SREM', key, id]],
     }),
   },
@@ -131,6 +141,9 @@ export const SET = {
 
 /** @param {Bytes} key @param {Row} row @returns {Guard} */
 const sameScore = (key, { id, value }) => ({ read: ['ZSCORE', key, id], expected: value });
+
+/** @param {Row} row */
+const scoreOf = ({ value }) => Number(value.replace('inf', 'Infinity'));
 
 /** @type {Collection} */
 export const SORTED_SET = {
@@ -143,6 +156,8 @@ export const SORTED_SET = {
   },
   search: { command: 'ZSCAN', rowsOf: pairRows, recheck: rechecked('ZMSCORE') },
   orders: ['Lowest first', 'Highest first'],
+  // Equal infinities differ by NaN.
+  compare: (a, b) => scoreOf(a) - scoreOf(b) || (a.id < b.id ? -1 : 1),
   columns: ['Score', 'Member'],
   cells: ({ id, value }) => [h('span.number', value), cell(id)],
   contentOf: ({ id }) => id,

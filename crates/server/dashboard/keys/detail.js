@@ -92,7 +92,9 @@ class SelectedKey {
     const optional = [['PEXPIRETIME', key], ['MEMORY', 'USAGE', key]].filter(([name]) => may(name));
     const [type, ...rest] = await reader.read(['TYPE', key], ...optional);
     const replies = Object.fromEntries(optional.map(([name], index) => [name, Number(rest[index])]));
-    const { version, isTentative, level } = reader;
+    const { isTentative, level } = reader;
+    // A read of a deleted key can report a version, but a guard sees none.
+    const version = type === 'none' ? '0' : reader.version;
     return { type, version, isTentative, isConfirmed: level !== 'eventual', expiresAt: replies.PEXPIRETIME, size: replies.MEMORY };
   }
 

@@ -22,6 +22,7 @@ export class Dialog {
   #cancel = button('Close', () => this.close());
   #submit = h('button.primary', { hidden: '' });
   #element = document.createElement('dialog');
+  #listeners = new AbortController();
 
   /** Opens it, without an action so far. @param {Child} title @param {Child[]} content */
   constructor(title, ...content) {
@@ -31,9 +32,11 @@ export class Dialog {
     form.addEventListener('submit', (event) => this.#run(event));
     this.#element.addEventListener('keydown', (event) => {
       if (event.key === 'Enter' && (event.ctrlKey || event.metaKey)) this.#run(event);
-      if (event.key === 'Escape' && this.#action && (this.#isDirty || this.#isBusy)) this.#keepOpen(event);
+      if (event.key === 'Escape' && this.#mustStay()) this.#keepOpen(event);
     });
     this.#element.addEventListener('cancel', () => this.close());
+    // After Back, it would seem to belong to the key that is then shown.
+    addEventListener('hashchange', () => this.#mustStay() || this.close(), { signal: this.#listeners.signal });
     this.#element.setAttribute('aria-labelledby', 'dialog-title');
     this.#element.append(form);
     document.querySelector('main')?.append(this.#element);
@@ -45,6 +48,7 @@ export class Dialog {
   }
 
   close() {
+    this.#listeners.abort();
     this.#element.close();
     this.#element.remove();
     // The button that opened it may be gone.
@@ -75,6 +79,11 @@ export class Dialog {
       h('p', status === 403 && h('strong', 'No permission. '), sentence(message)),
       error instanceof Notice && error.detail));
     this.#alert.scrollIntoView({ block: 'nearest' });
+  }
+
+  /** Whether closing would lose what was typed, or the outcome of a write. */
+  #mustStay() {
+    return this.#action !== null && (this.#isDirty || this.#isBusy);
   }
 
   /** @param {Event} event */

@@ -3,7 +3,7 @@
 // Where Redis has a conditional command, an edit is that command. Any other edit has a guard: a
 // read and its expected reply. A script compares them and makes the writes, in one atomic step.
 
-import { asFailure } from '../api.js';
+import { asFailure, failure } from '../api.js';
 import { hex } from '../bytes.js';
 import { send } from './redis.js';
 
@@ -26,9 +26,12 @@ for _, command in ipairs(commands) do
 end
 local current = redis.call(unpack(commands[1]))
 if commands[1][1] == 'DESCRIBE' then current = current[1] and current[1][4] or '0' end
+if type(current) == 'table' then current = table.concat(current, ' ') end
 if type(current) == 'number' then current = string.format('%.0f', current) end
 if current ~= ARGV[1] then return {current} end
 for index = 2, #commands do redis.call(unpack(commands[index])) end`;
+/** What the node appends to the error of a command in a script. */
+const SCRIPT_POSITION = / script: [\da-f]{40}, on @user_script:\d+\.$/;
 /** No response, and the node's own "unknown". */
 const UNKNOWN_STATUSES = [0, 504];
 
@@ -90,7 +93,7 @@ export class Attempts {
       return reply;
     } catch (error) {
       const { status, message } = asFailure(error);
-      if (!UNKNOWN_STATUSES.includes(status)) throw error;
+      if (!UNKNOWN_STATUSES.includes(status)) throw failure(status, message.replace(SCRIPT_POSITION, ''));
       this.#unresolved = { request, id };
       throw new Error(`${message}. The edit may have been applied; trying it again here does not apply it twice.`);
     }

@@ -27,7 +27,7 @@ export function elementTable(subject, collection, rows) {
   function actions(row) {
     const name = NOTATIONS.Escaped.write(beginning(row.id, LABEL_BYTES), true);
     /** @param {string} verb */
-    const title = (verb) => [`${verb} ${noun} `, cell(row.id)];
+    const title = (verb) => [`${verb} ${noun} `, cell(row.id), ' of ', cell(key)];
     /** @param {string} verb @param {() => void} act */
     const action = (verb, act) => button(verb, act, { class: 'link', 'aria-label': `${verb} ${noun} ${name}` });
     return h('span.actions',

@@ -13,10 +13,15 @@ const ABSENT = '-2';
 /** @param {Subject} subject @param {number} expiresAt */
 function changeExpiry(subject, expiresAt) {
   const { key } = subject;
-  const input = expiryInput(expiresAt < 0 ? undefined : Math.max(1, Math.ceil((expiresAt - Date.now()) / 1000)));
+  const seconds = expiresAt < 0 ? undefined : Math.max(1, Math.ceil((expiresAt - Date.now()) / 1000));
+  const input = expiryInput(seconds);
+  let isEdited = false;
+  input.element.addEventListener('input', () => (isEdited = true));
   const attempts = new Attempts();
   let expected = BigInt(expiresAt).toString();
   new Dialog(['Expiry of ', cell(key)], input.element, h('p.note', 'Leave it empty to keep the key.')).offer('Save', async () => {
+    // The field does not count down, so its first value would postpone the expiry.
+    if (seconds !== undefined && !isEdited) return;
     const [ms] = input.read();
     const guard = { read: ['PEXPIRETIME', key], expected, currentOf: nullFor(ABSENT) };
     await attempts.apply(subject, { guard, writes: [ms ? ['PEXPIRE', key, ms] : ['PERSIST', key]] }).catch((error) => {

@@ -13,11 +13,13 @@ import { pairsOf } from './redis.js';
 
 /** An ID below this, in the year 2001, was chosen by a client and is no time. */
 const EARLIEST_TIME_MS = 1e12;
+/** The same holds above this, in the year 2286. */
+const LATEST_TIME_MS = 1e13;
 
 /** @param {string} id */
 function idCell(id) {
   const ms = Number.parseInt(id);
-  return [h('span.number', id), ms >= EARLIEST_TIME_MS && h('span.below', time(ms))];
+  return [h('span.number', id), ms >= EARLIEST_TIME_MS && ms < LATEST_TIME_MS && h('span.below', time(ms))];
 }
 
 /** @type {Collection} */

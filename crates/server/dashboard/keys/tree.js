@@ -80,7 +80,7 @@ export class Tree {
     const id = entryId(false, key);
     const results = this.#holderOf(id)?.results;
     if (entry) results?.set(id, entry);
-    else results?.delete(id);
+    else if (results?.delete(id)) this.#uncount(key);
     if (results) this.onChange();
   }
 
@@ -92,6 +92,20 @@ export class Tree {
       const next = new Search(new Listing(this.query, prefix));
       await next.run();
       if (next.state !== 'failed' && this.#branches.get(prefix) === branch) this.#branches.set(prefix, next);
+    }
+  }
+
+  /** Takes a deleted key off the counts of its prefixes, the longest first. @param {Bytes} key */
+  #uncount(key) {
+    const above = [...this.#branches].filter(([prefix]) => key.startsWith(prefix));
+    for (const [prefix, branch] of above.sort(([a], [b]) => b.length - a.length)) {
+      const id = entryId(true, prefix);
+      const holder = this.#holderOf(id);
+      const keys = holder?.results.get(id)?.keys;
+      // An incomplete search may not have counted the key.
+      if (!keys || holder?.state !== 'complete') continue;
+      if (keys > 1) holder.results.set(id, { name: prefix, keys: keys - 1 });
+      else if (branch.results.size === 0) holder.results.delete(id);
     }
   }
 
