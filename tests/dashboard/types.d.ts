@@ -150,6 +150,7 @@ interface KeyPage {
   prefixes?: { prefix: ApiText; keys: number }[];
   examined?: number;
   cursor: string | null;
+  level?: string;
   restricted?: boolean;
 }
 

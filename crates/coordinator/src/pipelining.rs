@@ -149,7 +149,9 @@ pub(super) fn may_start(
         let must_wait = (follows_all || announces(&planned.operations))
             && connection.has_writes_elsewhere(&planned.operations, follows_all);
         connection.sequenced.has_waited |= must_wait;
-        return !must_wait;
+        // A read behind each write would otherwise keep the connection from ever being quiet.
+        let waits_to_join = may_join && keeps_waiting && can_join(record);
+        return !must_wait && !waits_to_join;
     }
     connection.sequenced.has_waited = false;
     if may_join && keeps_waiting {
@@ -179,8 +181,8 @@ fn join_behind_others(connection: &mut Connection, record: &mut Record) -> bool 
     true
 }
 
-/// Changes a plan so that the request goes to the sequencer, if it can. Returns whether it does.
-fn join(Record { body, retry, plan: planned, .. }: &mut Record) -> bool {
+/// Whether a batch can run this request.
+fn can_join(Record { body, retry, plan: planned, .. }: &Record) -> bool {
     let names_its_keys = |(_, operation): &(GroupId, Operation)| match operation {
         // A batch runs on copies, which have neither final versions nor a conflict log.
         Operation::Read(Read::Key(
@@ -197,15 +199,20 @@ fn join(Record { body, retry, plan: planned, .. }: &mut Record) -> bool {
     // A batch does not report the version of a key, and has no table of request IDs.
     let wants_version = body.wants_token && !body.ignores_version;
     let is_plain = !wants_version && body.client.is_none() && body.session == InSession::Connection;
-    let can_join = is_plain
+    is_plain
         && !retry.is_overtaken
         && matches!(planned.ordering, OrderingClass::Strong | OrderingClass::Read)
         && !matches!(body.command, Command::Blocking(_) | Command::Across(_))
         && !planned.operations.is_empty()
-        && planned.operations.iter().all(names_its_keys);
-    if !can_join {
+        && planned.operations.iter().all(names_its_keys)
+}
+
+/// Changes a plan so that the request goes to the sequencer, if it can. Returns whether it does.
+fn join(record: &mut Record) -> bool {
+    if !can_join(record) {
         return false;
     }
+    let Record { body, plan: planned, .. } = record;
     let direct = (std::mem::take(&mut planned.gather), std::mem::take(&mut planned.operations));
     let plan = cross_shard::of_plan(&body.command, direct).expect("the operations name their keys");
     planned.send_to_sequencer(plan);
@@ -222,7 +229,7 @@ pub(super) fn keeps_waiting(connection: &Connection, requests: &Requests) -> boo
         _ => queued.body.orders_writes,
     };
     let next = connection.queue.iter().skip(1).take(LOOKAHEAD).filter_map(|id| requests.peek(*id));
-    connection.sequenced.has_waited && connection.is_quiet() && next.filter(follows_others).count() >= 2
+    connection.sequenced.has_waited && next.filter(follows_others).count() >= 2
 }
 
 /// Whether a plan contains a write that announces data.

@@ -33,8 +33,8 @@ const WORK_PER_FLUSH: u64 = 1_000_000_000;
 /// The work of building values from one byte of an entry. It only frees deleted data, because the
 /// other limits count these bytes directly.
 const WORK_PER_ENTRY_BYTE: u64 = 8;
-/// In the simulator, a leader checks for one in this many entries that it changes only the keys that
-/// it names.
+/// In the simulator, a leader checks for one in this many entries that it changes only the keys
+/// that it names.
 #[cfg(debug_assertions)]
 const CHECKED_ENTRIES: u64 = 32;
 

@@ -3,7 +3,7 @@
 
 use crate::UnresolvedWrites;
 use crate::archive_buffer::ArchiveBuffer;
-use crate::read_leases::Refusals;
+use crate::read_leases::Penalties;
 use crate::reads::ReadAllowance;
 use proto::conflict_record::ConflictRecord;
 use proto::script::Interpreter;
@@ -34,7 +34,7 @@ pub struct GroupContext<'a> {
     /// The terms of leases, and the effort that this flush has left for large reads.
     pub reads: &'a mut ReadAllowance,
     /// How the holders of read leases have delayed writes.
-    pub refusals: &'a mut Refusals,
+    pub penalties: &'a mut Penalties,
     /// Runs scripts; `None` if this node runs none.
     pub scripts: &'a mut Option<Box<dyn Interpreter>>,
 

@@ -282,7 +282,7 @@ impl Group {
         }
         let stepped = self.replica.step_in_place(from, message);
         if !self.leader_state.grants.is_empty() {
-            self.leader_state.grants.measure_delays(&self.replica, ctx.refusals, ctx.facts.now.mono);
+            self.leader_state.grants.measure_delays(&self.replica, ctx.penalties, ctx.facts.now.mono);
         }
         let Err(why) = stepped else { return false };
         let sentence = format!("a Raft message for group {}: {why}", self.id);

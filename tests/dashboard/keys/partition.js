@@ -28,6 +28,7 @@ async function partition(cluster, browser) {
     await see(page, '#key-replicas .replica .value', 'ring twice');
     await see(page, '#key-level', /Read at eventual.*tentative/);
     await seeRow(page, '.elements', /^note\|leave at the door/);
+    await see(page, 'p.note', 'Listed at eventual');
     await audit(page, 'keys-partition');
   });
 

@@ -4,7 +4,7 @@
 //! Invariant: a record ends only with time, with the leadership, or when a later incarnation of its
 //! holder gets a grant.
 
-use super::{LEASE_SPAN, Refusals};
+use super::{LEASE_SPAN, Penalties};
 use crate::Group;
 use consensus::Replica;
 use instruments::Planted;
@@ -62,12 +62,12 @@ impl Grants {
 
     /// Measures how long acknowledgements wait for each holder. Called when one or a receipt has
     /// arrived.
-    pub(crate) fn measure_delays(&mut self, replica: &Replica, refusals: &mut Refusals, now: Mono) {
+    pub(crate) fn measure_delays(&mut self, replica: &Replica, penalties: &mut Penalties, now: Mono) {
         let awaited = replica.holds_back_acknowledgements().then(|| replica.highest_acknowledgement());
         for record in self.records.iter_mut().filter(|record| awaited.is_some() || record.delayed.is_some()) {
             let has = record.receipt.max(replica.acknowledged_by(record.holder));
             if let Some((_, since)) = record.delayed.take_if(|(index, _)| *index <= has) {
-                refusals.delayed(record.holder.node(), since, now);
+                penalties.delayed(record.holder.node(), since, now);
             }
             if record.delayed.is_none() {
                 record.delayed = awaited.filter(|index| *index > has).map(|index| (index, now));
@@ -88,14 +88,14 @@ impl Granting<'_> {
         request: LeaseRequest,
         may_grant: bool,
         facts: &Facts,
-        refusals: &mut Refusals,
+        penalties: &mut Penalties,
     ) -> Option<LeaseGrant> {
         let view = self.0.view();
         let is_valid = self.0.still_leads()
             && request.term == view.term
             && request.last <= view.last
             && request.replica != self.0.replica.id();
-        let receipt = is_valid.then(|| self.take_receipt(incarnation, request, facts, refusals))??;
+        let receipt = is_valid.then(|| self.take_receipt(incarnation, request, facts, penalties))??;
         let planted = facts.planted();
         let now = if planted.is(Planted::GrantByAnEarlierClock) { facts.stepped_at } else { facts.now.mono };
         let Group { replica, leader_state, .. } = &mut *self.0;
@@ -121,7 +121,7 @@ impl Granting<'_> {
         self.record(
             Record { holder: request.replica, incarnation, receipt, until: now + span, delayed: None },
             facts,
-            refusals,
+            penalties,
         );
         Some(LeaseGrant { group: request.group, term: view.term, span: span.into() })
     }
@@ -132,7 +132,7 @@ impl Granting<'_> {
         incarnation: Incarnation,
         request: LeaseRequest,
         facts: &Facts,
-        refusals: &mut Refusals,
+        penalties: &mut Penalties,
     ) -> Option<LogIndex> {
         let Group { replica, leader_state, .. } = &mut *self.0;
         let grants = &mut leader_state.grants;
@@ -147,11 +147,11 @@ impl Granting<'_> {
         if !facts.planted().is(Planted::CommitIgnoresHolders) {
             replica.set_holder(request.replica, receipt);
         }
-        grants.measure_delays(replica, refusals, facts.now.mono);
+        grants.measure_delays(replica, penalties, facts.now.mono);
         Some(receipt)
     }
 
-    fn record(&mut self, mut new: Record, facts: &Facts, refusals: &mut Refusals) {
+    fn record(&mut self, mut new: Record, facts: &Facts, penalties: &mut Penalties) {
         let Group { replica, leader_state, .. } = &mut *self.0;
         let planted = facts.planted();
         if !planted.is(Planted::CommitIgnoresHolders) {
@@ -171,13 +171,13 @@ impl Granting<'_> {
             }
             None => records.push(new),
         }
-        leader_state.grants.measure_delays(replica, refusals, facts.now.mono);
+        leader_state.grants.measure_delays(replica, penalties, facts.now.mono);
         #[cfg(debug_assertions)]
         leader_state.grants.check_invariants();
     }
 
     /// Ends the records whose time is over. Called once per tick.
-    pub fn end_expired(&mut self, facts: &Facts, outbox: &Outbox, refusals: &mut Refusals) {
+    pub fn end_expired(&mut self, facts: &Facts, outbox: &Outbox, penalties: &mut Penalties) {
         let now = facts.now.mono;
         let Group { replica, leader_state, .. } = &mut *self.0;
         let is_cut_off = |record: &Record| {
@@ -189,7 +189,7 @@ impl Granting<'_> {
             }
             if let Some((_, since)) = record.delayed {
                 reached(Mark::CommitOutwaitsLease);
-                refusals.outwaited(record.holder.node(), since, now);
+                penalties.outwaited(record.holder.node(), since, now);
             }
             replica.remove_holder(record.holder);
             false

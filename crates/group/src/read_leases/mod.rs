@@ -4,7 +4,7 @@
 //! * `granting`: a leader's records of its holders.
 //! * `holding`: a follower's lease, and whether it covers a read. `unapplied` has the keys that it
 //!   must not serve.
-//! * `refusals`: which nodes get no leases, because they have delayed writes.
+//! * `penalties`: which nodes get no leases, because they have delayed writes.
 //!
 //! The core decides which leases to ask for, and exchanges the messages (`node::local_reads`).
 //!
@@ -13,14 +13,14 @@
 
 mod granting;
 mod holding;
-mod refusals;
+mod penalties;
 mod unapplied;
 
 pub use granting::Granting;
 pub(crate) use granting::Grants;
 pub(crate) use holding::HeldLease;
 pub use holding::{Holding, Uncovered};
-pub use refusals::Refusals;
+pub use penalties::Penalties;
 
 use std::time::Duration;
 

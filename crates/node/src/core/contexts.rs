@@ -32,7 +32,7 @@ impl Core {
             log: &mut env.log,
             memory: &mut env.memory,
             reads: self.agenda.read_allowance(),
-            refusals: env.local_reads.refusals(),
+            penalties: env.local_reads.penalties(),
             scripts: &mut self.scripts,
             outbox: &mut env.outputs.outbox,
             events: &mut env.outputs.events,

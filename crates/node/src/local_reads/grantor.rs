@@ -4,7 +4,7 @@
 //! arrival.
 
 use group::Replicas;
-use group::read_leases::{Granting, Refusals};
+use group::read_leases::{Granting, Penalties};
 use maps::GroupSet;
 use proto::ids::{CoordinatorId, GroupId};
 use proto::peer::{LeaseGrants, LeaseRequests, Message};
@@ -20,7 +20,7 @@ pub(super) struct Grantor {
     queued: Vec<(CoordinatorId, LeaseRequests)>,
     /// The groups that may have holders.
     granting: GroupSet,
-    refusals: Refusals,
+    penalties: Penalties,
 }
 
 impl Grantor {
@@ -47,7 +47,7 @@ impl Grantor {
             facts.metadata.has_read_leases() && facts.knows_time() && facts.may_lead() && !is_stopping;
         for (from, LeaseRequests { incarnation, stamp_ns, requests }) in self.queued.drain(..) {
             let node = from.node();
-            let is_prompt = self.refusals.admits(node, facts.now.mono)
+            let is_prompt = self.penalties.admits(node, facts.now.mono)
                 && outbox.standings().of(node) == Standing::Healthy;
             let may_grant = is_open && (is_prompt || facts.config.forces_read_leases);
             let mut grants = Vec::new();
@@ -61,7 +61,7 @@ impl Grantor {
                     request,
                     may_grant,
                     facts,
-                    &mut self.refusals,
+                    &mut self.penalties,
                 ));
                 replicas.dirty.insert(request.group);
             }
@@ -81,23 +81,23 @@ impl Grantor {
         let mut has_drained = false;
         for id in std::mem::take(&mut self.granting) {
             let Some(mut group) = replicas.groups.get_mut(&id).map(Granting) else { continue };
-            group.end_expired(facts, outbox, &mut self.refusals);
+            group.end_expired(facts, outbox, &mut self.penalties);
             replicas.dirty.insert(id);
             match group.has_holders() {
                 true => self.granting.insert(id),
                 false => has_drained |= group.is_draining(facts.now.mono),
             }
         }
-        self.refusals.retain(|node| facts.metadata.members.contains_key(&node));
+        self.penalties.retain(|node| facts.metadata.members.contains_key(&node));
         has_drained
     }
 
-    pub(super) fn refusals(&self) -> &Refusals {
-        &self.refusals
+    pub(super) fn penalties(&self) -> &Penalties {
+        &self.penalties
     }
 
     #[inline]
-    pub(super) fn refusals_mut(&mut self) -> &mut Refusals {
-        &mut self.refusals
+    pub(super) fn penalties_mut(&mut self) -> &mut Penalties {
+        &mut self.penalties
     }
 }

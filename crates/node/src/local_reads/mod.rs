@@ -17,7 +17,7 @@ use crate::outputs::Outputs;
 use asking::Asking;
 use grantor::Grantor;
 use group::Replicas;
-use group::read_leases::{Refusals, Uncovered};
+use group::read_leases::{Penalties, Uncovered};
 use maps::{GroupMap, GroupSet};
 use proto::ids::{CoordinatorId, CoreId, GroupId, NodeId};
 use proto::peer::{GroupBits, LeaseGrants, LeaseRequests};
@@ -175,8 +175,8 @@ impl LocalReads {
 
     /// Where the local leaders record how their holders delay them.
     #[inline]
-    pub(crate) fn refusals(&mut self) -> &mut Refusals {
-        self.grantor.refusals_mut()
+    pub(crate) fn penalties(&mut self) -> &mut Penalties {
+        self.grantor.penalties_mut()
     }
 
     /// This worker's figures.
@@ -185,7 +185,7 @@ impl LocalReads {
             leases: replicas.groups.values().filter(|group| group.has_read_lease(now)).count() as u64,
             served: self.served,
             forwarded: self.forwarded,
-            holders: self.grantor.refusals().status(now),
+            holders: self.grantor.penalties().status(now),
         }
     }
 }

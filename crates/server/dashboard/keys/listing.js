@@ -18,6 +18,8 @@ export const entryId = (isPrefix, name) => (isPrefix ? 'p' : 'k') + name;
 export class Listing {
   /** Whether the user's key patterns may hide keys. */
   isRestricted = false;
+  /** Whether a page was read without a quorum. */
+  mayBeOutdated = false;
   /** @type {Set<Bytes>} */
   #prefixes = new Set();
 
@@ -39,6 +41,7 @@ export class Listing {
     const page = await request(path + this.extras)
       .catch((error) => (asFailure(error).status === 400 ? request(path) : Promise.reject(error)));
     this.isRestricted ||= page.restricted === true;
+    this.mayBeOutdated ||= page.level === 'eventual';
     const prefixes = (page.prefixes ?? []).map(({ prefix, keys }) => ({ name: fromApi(prefix), keys }));
     prefixes.forEach(({ name }) => this.#prefixes.add(name));
     const keys = page.keys.map(({ key, type, memory_bytes: size, ttl_ms: ttl = -1 }) =>

@@ -81,7 +81,9 @@ export function treeRows(tree, query) {
   const { root } = tree;
   const isRestricted = root.source instanceof Listing && root.source.isRestricted;
   const isComplete = root.state === 'complete';
-  if (isComplete && root.results.size === 0) return nothingFound(isRestricted, query);
+  const outdated = root.source instanceof Listing && root.source.mayBeOutdated &&
+    h('p.note', 'Listed at eventual: may be outdated.');
+  if (isComplete && root.results.size === 0) return [nothingFound(isRestricted, query), outdated];
   const keys = [...root.results.values()].reduce((sum, entry) => sum + (entry.keys ?? 1), 0);
   const action = searchAction(root, tree.update);
   return [
@@ -94,6 +96,7 @@ export function treeRows(tree, query) {
     root.failure && failureState(root.failure),
     root.state === 'paused' && h('p.note', 'The list is incomplete and in no order.'),
     root.state === 'full' && h('p.note', 'The list is incomplete, and can hold no more. Narrow the search.'),
+    outdated,
     isRestricted && h('p.note', 'Keys that this user may not read are not listed.'),
   ];
 }

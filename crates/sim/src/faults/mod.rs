@@ -106,8 +106,8 @@ pub enum Kind {
     SecondFault,
     /// A node's links have a low rate, also while it returns from an outage.
     SlowLink,
-    /// All disks stall briefly. Meanwhile a node loses power, with the entries for which it has sent
-    /// receipts, and is back at once.
+    /// All disks stall briefly. Meanwhile a node loses power, with the entries for which it has
+    /// sent receipts, and is back at once.
     ReceiptsLost,
     /// The appends to one node are delayed, and other frames pass them.
     LateAppends,

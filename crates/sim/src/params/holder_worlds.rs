@@ -32,8 +32,11 @@ pub(super) fn holders(params: &mut Params, random: &mut Random) {
     work.deadline_ms = 1_000;
     if params.faults.kinds[0] == Kind::NapsCutOff {
         // Some clients must still be free to reach the paused node after a write.
-        (work.clients, work.think_ns, work.moves_one_in) = (24, 120 * MILLISECOND, 2);
-        (work.focus, work.hot_keys) = (Some(KeyFamily::Counters), 1);
+        work.clients = 24;
+        work.think_ns = 120 * MILLISECOND;
+        work.moves_one_in = 2;
+        work.focus = Some(KeyFamily::Counters);
+        work.hot_keys = 1;
         params.faults.calm_ns = 700 * MILLISECOND;
     }
 }

@@ -42,6 +42,10 @@ pub(super) struct Page {
     prefixes: Option<Vec<Prefix>>,
     /// The most keys that the node examined for this page, whether or not they match.
     examined: usize,
+    /// The weakest consistency level at which the node read the keys of this page. Absent if that
+    /// is `linearizable`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    level: Option<&'static str>,
     /// Pass this as `cursor` to get the next page. Null on the last page.
     cursor: Option<String>,
     /// Present if the user's key patterns do not cover the prefix, so that keys may be hidden. It
@@ -183,7 +187,7 @@ pub(super) async fn list(caller: &Caller, headers: &HeaderMap, uri: &Uri) -> Res
         count =
             (count * missing / (found.len() - before).max(1)).clamp(1, 4 * count).min(10 * MAX_LISTED_KEYS);
         cursor = next;
-        level = achieved;
+        level = level.min(achieved);
         if cursor == 0 || missing == 0 {
             break;
         }
@@ -202,7 +206,8 @@ pub(super) async fn list(caller: &Caller, headers: &HeaderMap, uri: &Uri) -> Res
     let rights = &caller.account.user.rights;
     let restricted = (!rights.may_read_prefix(reader.database, &selection.prefix)).then_some(true);
     let cursor = (cursor != 0).then(|| cursor.to_string());
-    Ok(Json(Page { keys, prefixes, examined, cursor, restricted }).into_response())
+    let level = (level != Level::Linearizable).then(|| level.name());
+    Ok(Json(Page { keys, prefixes, examined, level, cursor, restricted }).into_response())
 }
 
 struct Reader<'a> {

@@ -1,4 +1,4 @@
-# Node 3 has a higher term from an election that nobody heard of. Its reply deposes the leader, and
+# Node 3 has a higher term from an election that no other node heard of. Its reply deposes the leader, and
 # its request for a vote follows at once. The holder hears nothing of this.
 # Failure: node 3 leads while node 2 has a lease.
 nodes 3 lease=forced

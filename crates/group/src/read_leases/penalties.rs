@@ -13,14 +13,14 @@ use std::time::Duration;
 const STALL: Duration = Duration::from_millis(10);
 const STALLS: usize = 3;
 const PERIOD: Duration = Duration::from_secs(1);
-/// The first refusal lasts this long. Each further one lasts twice as long as the one before.
-const SHORTEST_REFUSAL: Duration = Duration::from_secs(1);
-/// The longest refusal. After this much time without one, the next is the shortest again.
-const LONGEST_REFUSAL: Duration = Duration::from_secs(60);
+/// The first penalty lasts this long. Each further one lasts twice as long as the one before.
+const SHORTEST_PENALTY: Duration = Duration::from_secs(1);
+/// The longest penalty. After this much time without one, the next is the shortest again.
+const LONGEST_PENALTY: Duration = Duration::from_secs(60);
 
 /// How the holders of a worker's leases have behaved. It has at most one item for each member.
 #[derive(Debug, Default)]
-pub struct Refusals(SmallMap<NodeId, Conduct>);
+pub struct Penalties(SmallMap<NodeId, Conduct>);
 
 #[derive(Debug, Default)]
 struct Conduct {
@@ -28,27 +28,27 @@ struct Conduct {
     waited: Duration,
     /// When its last stalls ended, the newest first.
     stalls: [Option<Mono>; STALLS],
-    /// The end and the length of its last refusal.
-    refusal: Option<(Mono, Duration)>,
+    /// The end and the length of its last penalty.
+    penalty: Option<(Mono, Duration)>,
 }
 
 impl Conduct {
     fn refused_for(&self, now: Mono) -> Duration {
-        self.refusal.map_or(Duration::ZERO, |(until, _)| until.max(now) - now)
+        self.penalty.map_or(Duration::ZERO, |(until, _)| until.max(now) - now)
     }
 
     fn refuse(&mut self, now: Mono) {
-        let length = match self.refusal {
+        let length = match self.penalty {
             Some((until, _)) if now < until => return,
-            Some((until, length)) if now - until < LONGEST_REFUSAL => (2 * length).min(LONGEST_REFUSAL),
-            _ => SHORTEST_REFUSAL,
+            Some((until, length)) if now - until < LONGEST_PENALTY => (2 * length).min(LONGEST_PENALTY),
+            _ => SHORTEST_PENALTY,
         };
-        self.refusal = Some((now + length, length));
+        self.penalty = Some((now + length, length));
         self.stalls = [None; STALLS];
     }
 }
 
-impl Refusals {
+impl Penalties {
     /// Whether this node, which asks for a lease, may get one.
     pub fn admits(&mut self, node: NodeId, now: Mono) -> bool {
         self.0.entry(node).or_default().refused_for(now).is_zero()
@@ -103,8 +103,8 @@ mod tests {
         Mono(ms * 1_000_000)
     }
 
-    fn refused_ms(refusals: &Refusals, now_ms: u64) -> u64 {
-        refusals.status(at(now_ms))[0].refused_ms
+    fn refused_ms(penalties: &Penalties, now_ms: u64) -> u64 {
+        penalties.status(at(now_ms))[0].refused_ms
     }
 
     #[test]
@@ -115,25 +115,25 @@ mod tests {
             (&[(0, 20), (600, 620), (1_200, 1_220)], 0),
             (&[(0, 10), (100, 110), (200, 210), (300, 310)], 0),
         ] {
-            let mut refusals = Refusals::default();
-            delays.iter().for_each(|(since, until)| refusals.delayed(NODE, at(*since), at(*until)));
-            assert_eq!(refused_ms(&refusals, delays.last().unwrap().1), expected_ms, "{delays:?}");
+            let mut penalties = Penalties::default();
+            delays.iter().for_each(|(since, until)| penalties.delayed(NODE, at(*since), at(*until)));
+            assert_eq!(refused_ms(&penalties, delays.last().unwrap().1), expected_ms, "{delays:?}");
         }
     }
 
     #[test]
-    fn refusals_double_up_to_a_minute_and_start_over_after_a_quiet_one() {
-        let mut refusals = Refusals::default();
+    fn penalties_double_up_to_a_minute_and_start_over_after_a_quiet_one() {
+        let mut penalties = Penalties::default();
         let mut now_ms = 0;
         let mut lengths_s = Vec::new();
         for pause_ms in [200, 200, 200, 200, 200, 200, 200, 200, 61_000] {
             now_ms += pause_ms;
-            assert!(refusals.admits(NODE, at(now_ms)));
+            assert!(penalties.admits(NODE, at(now_ms)));
             // Two shards report the same stall.
-            (0..2).for_each(|_| refusals.outwaited(NODE, at(now_ms - 100), at(now_ms)));
-            assert!(!refusals.admits(NODE, at(now_ms)));
-            lengths_s.push(refused_ms(&refusals, now_ms) / 1_000);
-            now_ms += refused_ms(&refusals, now_ms);
+            (0..2).for_each(|_| penalties.outwaited(NODE, at(now_ms - 100), at(now_ms)));
+            assert!(!penalties.admits(NODE, at(now_ms)));
+            lengths_s.push(refused_ms(&penalties, now_ms) / 1_000);
+            now_ms += refused_ms(&penalties, now_ms);
         }
         assert_eq!(lengths_s, [1, 2, 4, 8, 16, 32, 60, 60, 1]);
     }
