@@ -173,11 +173,7 @@ impl Holding<'_> {
         if shard.state().next_expiry_ms().is_none() {
             return Ok(());
         }
-        let entries_ms =
-            if planted.is(Planted::ExpiryIgnoresEntries) { 0 } else { unapplied.time().wall_ms() };
-        let leader_ms =
-            if planted.is(Planted::ExpiryIgnoresLeader) { 0 } else { lease.leader_ms_at(now, facts) };
-        if needs_empty_entry(shard.state(), entries_ms.max(leader_ms), read) {
+        if needs_empty_entry(shard.state(), lease.expiry_time_ms(unapplied, now, facts), read) {
             reached(Mark::HolderDeclinesExpiry);
             return Err(Uncovered::Expiry);
         }
@@ -185,7 +181,27 @@ impl Holding<'_> {
     }
 }
 
+/// The time by which a holder would decline a key at this moment, apart from its own clock. `None`
+/// if it would decline all. This is for checkers, so it changes nothing.
+pub fn expiry_time_ms(group: &Group, now: Mono, facts: &Facts) -> Option<u64> {
+    let is_usable = group.has_read_lease(now) && group.received.is_none() && group.replica.has_all_entries();
+    let lease = group.replica_reads.lease.lease.filter(|_| is_usable)?;
+    let mut unapplied = Unapplied::default();
+    unapplied.scan(&group.replica, group.machine.last(), Planted::Nothing);
+    Some(lease.expiry_time_ms(&unapplied, now, facts))
+}
+
 impl Lease {
+    /// The latest time by which a key may have expired elsewhere.
+    fn expiry_time_ms(&self, unapplied: &Unapplied, now: Mono, facts: &Facts) -> u64 {
+        let planted = facts.planted();
+        let entries_ms =
+            if planted.is(Planted::ExpiryIgnoresEntries) { 0 } else { unapplied.time().wall_ms() };
+        let leader_ms =
+            if planted.is(Planted::ExpiryIgnoresLeader) { 0 } else { self.leader_ms_at(now, facts) };
+        entries_ms.max(leader_ms)
+    }
+
     /// The most that the leader's clock can show by now. Both terms are rounded up.
     fn leader_ms_at(&self, now: Mono, facts: &Facts) -> u64 {
         let elapsed = now - self.stamp;

@@ -19,7 +19,7 @@ mod unapplied;
 pub use granting::Granting;
 pub(crate) use granting::Grants;
 pub(crate) use holding::HeldLease;
-pub use holding::{Holding, Uncovered};
+pub use holding::{Holding, Uncovered, expiry_time_ms};
 pub use penalties::Penalties;
 
 use std::time::Duration;

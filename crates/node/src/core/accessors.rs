@@ -225,9 +225,18 @@ impl Core {
         live.map(|(id, group)| (*id, group.view(), group.applied()))
     }
 
-    /// Every follower that has had a read lease in its term, with the end of that lease.
-    pub fn read_leases(&self) -> impl Iterator<Item = (&group::Group, proto::time::Mono)> {
-        self.env.replicas.groups.values().filter_map(|group| Some((group, group.read_lease_end()?)))
+    /// Every follower whose read lease holds now, with the end of that lease, and the time by which
+    /// it would decline an expiring key if it can serve reads.
+    pub fn read_leases(
+        &self,
+        now: Now,
+    ) -> impl Iterator<Item = (&group::Group, proto::time::Mono, Option<u64>)> {
+        let own_ms = self.env.clock.peek(now.wall_ms).wall_ms();
+        self.env.replicas.groups.values().filter_map(move |group| {
+            let end = group.read_lease_end().filter(|end| now.mono < *end)?;
+            let time_ms = group::read_leases::expiry_time_ms(group, now.mono, &self.env.facts);
+            Some((group, end, time_ms.map(|time_ms| time_ms.max(own_ms))))
+        })
     }
 
     /// Reads one key from the local replica's committed state. `None` if the key's shard has no

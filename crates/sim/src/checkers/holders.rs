@@ -1,5 +1,6 @@
 //! While a follower's read lease holds by its own clock, the follower has every committed entry,
-//! and no replica leads in a later term.
+//! and no replica leads in a later term. It also declines every key that may have expired at the
+//! leader.
 //!
 //! A client's history shows a breach only if a read meets it within milliseconds. This checker sees
 //! every one.
@@ -9,6 +10,7 @@ use crate::world::id_of;
 use crate::world::schedule::Instant;
 use consensus::View;
 use group::Group;
+use node::Core;
 use proto::ids::{GroupId, LogIndex, Term};
 use std::collections::BTreeMap;
 
@@ -18,6 +20,8 @@ pub(super) struct Holders {
     leases: Vec<Lease>,
     /// The highest term in which each group had a leader, and that leader's commit index.
     leaders: BTreeMap<GroupId, (Term, LogIndex)>,
+    /// The time of the last entry that a leader has applied, in Unix milliseconds.
+    applied_ms: BTreeMap<GroupId, u64>,
 }
 
 /// A lease, as of its holder's last step.
@@ -44,11 +48,35 @@ impl Lease {
 }
 
 impl Holders {
-    pub(super) fn look(&mut self, group: GroupId, view: View) {
+    pub(super) fn look(&mut self, core: &Core, group: GroupId, view: View) {
         if view.leads {
             let newest = self.leaders.entry(group).or_default();
             *newest = (view.term, view.committed).max(*newest);
+            if let Some(shard) = core.shard_machine(group).filter(|_| newest.0 == view.term) {
+                self.applied_ms.insert(group, shard.state().last().wall_ms());
+            }
         }
+    }
+
+    /// Checks the time by which a holder declines keys against its leader's log and wall clock.
+    pub(super) fn check_time(
+        &self,
+        node: usize,
+        group: GroupId,
+        time_ms: u64,
+        leader_ms: Option<u64>,
+    ) -> Result<(), Failure> {
+        let applied_ms = self.applied_ms.get(&group).copied();
+        if Some(time_ms) >= applied_ms.max(leader_ms) {
+            return Ok(());
+        }
+        Err(Failure::safety(
+            "the holder of a read lease serves no key that has expired at its leader",
+            format!(
+                "node {} is at {time_ms} in group {group}; the leader has applied {applied_ms:?}, and its clock shows {leader_ms:?}",
+                id_of(node)
+            ),
+        ))
     }
 
     /// Replaces the leases of a node.

@@ -55,10 +55,11 @@ mod weak;
 
 use crate::checkers::excuses::Excuse;
 use crate::coverage::Family;
+use crate::params::aims::Aim;
 use crate::runner::verdict::Failure;
 use crate::world::cores::Node;
 use crate::world::schedule::Instant;
-use crate::world::{World, id_of};
+use crate::world::{World, id_of, number_of};
 use checker::{Fate, History, OpName, Record, Status};
 use group::AppliedEntry;
 use instruments::marks::Mark;
@@ -259,7 +260,7 @@ impl Checkers {
         self.contents.look(core)?;
         for (group, view, applied) in core.views() {
             self.one_leader.look(node, group, view)?;
-            self.holders.look(group, view);
+            self.holders.look(core, group, view);
             let moved = self.progress.look(node, group, view, applied)?;
             if moved && applied.0.is_multiple_of(DIGEST_EVERY) {
                 let digest = core.digest(group).unwrap_or_default();
@@ -280,11 +281,6 @@ impl World {
         let mut seen =
             core.take_applied().try_for_each(|(core, applied)| self.checkers.look(node, core, applied, now));
         seen = seen.and_then(|()| self.checkers.users.look(node, &core.node));
-        let leases = core.node.cores().flat_map(Core::read_leases);
-        let leases =
-            leases.map(|(group, end)| holders::Lease::of(node, group, machine.clocks.instant_of(end)));
-        self.checkers.holders.set_leases(node, leases);
-        seen = seen.and_then(|()| self.checkers.holders.check(now));
         if machine.disk.bytes() > MAX_DISK_BYTES {
             seen = Err(Failure::safety(
                 "disks stay bounded",
@@ -297,9 +293,29 @@ impl World {
                 format!("{} events are pending", self.schedule.waiting()),
             ));
         }
-        if let Err(failure) = seen {
+        if let Err(failure) = seen.and_then(|()| self.check_holders(node)) {
             self.fail(failure);
         }
+    }
+
+    fn check_holders(&mut self, node: usize) -> Result<(), Failure> {
+        let now = self.now();
+        let machine = &self.machines[node];
+        // In other worlds, and after healing, wall clocks are stepped.
+        let has_steady_clocks =
+            matches!(self.params.aim, Aim::Holders | Aim::Successions) && now.0 < self.params.safety_ns;
+        let holders = &mut self.checkers.holders;
+        let mut leases = Vec::new();
+        for core in machine.core().into_iter().flat_map(Node::cores) {
+            for (group, end, time_ms) in core.read_leases(machine.clocks.now(now)) {
+                let leader = Some(group.view().leader).filter(|leader| leader.0 != 0 && has_steady_clocks);
+                let leader_ms = leader.map(|it| self.machines[number_of(it.node())].clocks.now(now).wall_ms);
+                time_ms.map_or(Ok(()), |time_ms| holders.check_time(node, group.id(), time_ms, leader_ms))?;
+                leases.push(holders::Lease::of(node, group, machine.clocks.instant_of(end)));
+            }
+        }
+        holders.set_leases(node, leases);
+        holders.check(now)
     }
 
     /// Whether every shard has a quota, and with it the current rules.

@@ -55,6 +55,8 @@ kinds! {
         LateAppends "late-appends" = faults::Kind::LateAppends,
         LateGrants "late-grants" = faults::Kind::LateGrants,
         NapsCutOff "naps-cut-off" = faults::Kind::NapsCutOff,
+        MutedLeader "muted-leader" = faults::Kind::MutedLeader,
+        UnheardCandidate "unheard-candidate" = faults::Kind::UnheardCandidate,
         ReplicaMoves "replica-moves" = faults::Kind::ReplicaMoves,
         Outage "outage" = faults::Kind::Outage,
         SecondFault "second-fault" = faults::Kind::SecondFault,

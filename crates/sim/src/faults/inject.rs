@@ -153,12 +153,29 @@ impl World {
                 let length_ns = SECOND + fault.length_ns;
                 self.machines[victim].stalled_until = now.after(length_ns);
             }
-            Kind::LateAppends => self.link_faults.delay_appends(victim, now.after(2 * fault.length_ns)),
+            Kind::LateAppends => self.link_faults.delay_appends(victim, now.after(2 * fault.length_ns), 0),
             Kind::LateGrants => {
                 self.link_faults.delay_grants(now.after(fault.length_ns));
                 if fault.detail.is_multiple_of(2) {
                     self.schedule.after(fault.length_ns, Event::FaultEnds(Ending::PowerFlickers(victim)));
                 }
+            }
+            Kind::MutedLeader => {
+                let leader = self.victim(Victim::Leader);
+                let until = now.after(EARLY_NS + 100 * MILLISECOND + fault.detail % (200 * MILLISECOND));
+                // With five replicas, one follower can get the entries without committing them.
+                for to in (0..self.nodes()).filter(|to| *to != victim || self.params.replicas < 5) {
+                    self.link_faults.swallow_direction(leader, to, until);
+                }
+                self.link_faults.delay_appends(leader, until.after(EARLY_NS), EARLY_NS);
+            }
+            Kind::UnheardCandidate => {
+                let leader = self.victim(Victim::Leader);
+                let pause_ns = EARLY_NS + 50 * MILLISECOND + fault.detail % (150 * MILLISECOND);
+                self.pause(leader, pause_ns, fault.detail);
+                self.link_faults.delay_votes(now.after(pause_ns + EARLY_NS));
+                let candidate = (leader + 1 + victim % 2) % self.nodes();
+                self.link_faults.clog_direction(candidate, leader, now.after(pause_ns + 100 * MILLISECOND));
             }
             Kind::NapsCutOff => {
                 let pause_ns = 300 * MILLISECOND + fault.length_ns;
@@ -253,7 +270,7 @@ impl World {
             Ending::PowerFails(node) => self.crash_for(node, true, SECOND / 4),
             Ending::PowerFlickers(node) => {
                 self.crash_for(node, true, MILLISECOND);
-                self.link_faults.delay_appends(node, self.now().after(200 * MILLISECOND));
+                self.link_faults.delay_appends(node, self.now().after(200 * MILLISECOND), 0);
             }
             Ending::SpaceReturns(node) => self.machines[node].disk.capacity_bytes = None,
             Ending::ClockCorrected(node) => self.machines[node].clocks.correct_wall(50),

@@ -115,6 +115,11 @@ pub enum Kind {
     LateGrants,
     /// A node is paused for a few read leases, and is isolated when it resumes.
     NapsCutOff,
+    /// A leader's frames are dropped for about an election, while it still receives writes. Its
+    /// successor's entries reach it late.
+    MutedLeader,
+    /// A leader is paused until a follower has begun an election, of which it hears only later.
+    UnheardCandidate,
 }
 
 impl Kind {

@@ -61,8 +61,9 @@ pub struct SilentLinkFaults {
     lossy: Vec<PacketLoss>,
     /// Until when requests for votes come late.
     late_votes: Instant,
-    /// Until when appends to one node come late, and that node.
-    late_appends: (Instant, usize),
+    /// Until when appends to one node come late, that node, and their least delay in
+    /// nanoseconds.
+    late_appends: (Instant, usize, u64),
     /// Until when grants of read leases come late.
     late_grants: Instant,
     /// Whether a delayed frame still takes its link's whole latency once the clog ends.
@@ -81,7 +82,7 @@ impl SilentLinkFaults {
             swallowed: none,
             lossy: vec![PacketLoss::default(); nodes * nodes],
             late_votes: Instant(0),
-            late_appends: (Instant(0), 0),
+            late_appends: (Instant(0), 0, 0),
             late_grants: Instant(0),
             keeps_latency: false,
             random,
@@ -99,6 +100,12 @@ impl SilentLinkFaults {
     pub fn swallow(&mut self, node: usize, until: Instant) {
         let directions = self.some_directions(node);
         directions.into_iter().for_each(|at| self.swallowed[at] = until);
+    }
+
+    /// Delays the frames of one direction until the given time.
+    pub fn clog_direction(&mut self, from: usize, to: usize, until: Instant) {
+        self.clogged[from * self.nodes + to] = until;
+        self.unclogged_at = self.unclogged_at.max(until);
     }
 
     /// Drops the frames of one direction until the given time.
@@ -122,9 +129,9 @@ impl SilentLinkFaults {
         self.late_votes = until;
     }
 
-    /// Delays the appends to a node until the given time.
-    pub fn delay_appends(&mut self, to: usize, until: Instant) {
-        self.late_appends = (until, to);
+    /// Delays the appends to a node until the given time, by at least `least_ns`.
+    pub fn delay_appends(&mut self, to: usize, until: Instant, least_ns: u64) {
+        self.late_appends = (until, to, least_ns);
     }
 
     /// Delays grants of read leases until the given time.
@@ -180,11 +187,12 @@ impl SilentLinkFaults {
                 *delay_ns += self.random.below(MAX_VOTE_DELAY_NS);
             }
         }
-        if now < self.late_appends.0 && to == self.late_appends.1 && describe::has_append(bytes)
-            || now < self.late_grants && describe::grants_leases(bytes)
-        {
+        let (appends_until, late_node, least_ns) = self.late_appends;
+        let is_late_append = now < appends_until && to == late_node && describe::has_append(bytes);
+        if is_late_append || now < self.late_grants && describe::grants_leases(bytes) {
             for delay_ns in deliveries.iter_mut() {
-                *delay_ns += self.random.below(MAX_LEASE_DELAY_NS);
+                *delay_ns +=
+                    self.random.below(MAX_LEASE_DELAY_NS) + if is_late_append { least_ns } else { 0 };
             }
         }
         let loss = &mut self.lossy[direction];

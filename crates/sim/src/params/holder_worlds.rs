@@ -50,6 +50,27 @@ pub(super) fn successions(params: &mut Params, random: &mut Random) {
     params.faults.length_ns = 500 * MILLISECOND;
     params.workload.think_ns = 60 * MILLISECOND;
     params.inject_faults_for(4 * SECOND);
+    let work = &mut params.workload;
+    match random.below(4) {
+        0 => {
+            // The deposed leader has more uncommitted entries than its successor writes at once.
+            params.faults.kinds = vec![Kind::MutedLeader];
+            params.faults.calm_ns = SECOND;
+            work.clients = 16;
+            work.think_ns = 120 * MILLISECOND;
+            work.moves_one_in = 2;
+            work.reads_percent = 60;
+        }
+        1 => {
+            // A candidate can win only if no entry was written since it began.
+            params.faults.kinds = vec![Kind::UnheardCandidate];
+            params.faults.calm_ns = SECOND;
+            params.nodes = 3;
+            params.replicas = 3;
+            work.reads_percent = 99;
+        }
+        _ => {}
+    }
 }
 
 pub(super) fn leased(params: &mut Params, random: &mut Random) {
