@@ -38,6 +38,7 @@ from .failover import failover
 from .levels import levels
 from .limit import limit
 from .loads import LOADS
+from .local_reads import PARTS, local_reads
 from .measuring import bench, sync_us, table
 from .memory import memory
 from .overload import overload
@@ -115,17 +116,18 @@ def cores(options):
 def main():
     questions = {question.__name__: question for question in (speed, pipelined, ring, counts, shards, encryption, cache, watches, cores, transactions, applications, levels, idle, size, disk, memory, cpu, documents, limit, background, bigset, overload, failover, recovery)}
     everyday = list(questions)
-    questions |= {"profile": profile, "partitions": partitions, "regions": regions}
+    questions |= {"profile": profile, "partitions": partitions, "regions": regions, "local-reads": local_reads}
     parser = argparse.ArgumentParser(prog="python3 benches/compare", description=__doc__)
-    parser.add_argument("questions", nargs="+", choices=[*questions, "all"], help="`all` omits `profile` (needs perf) and `partitions` and `regions` (need root)")
+    parser.add_argument("questions", nargs="+", choices=[*questions, "all"], help="`all` omits `profile` (needs perf) and `partitions`, `regions` and `local-reads` (need root)")
     parser.add_argument("--quick", action="store_true", help="one very short, small run, to test the runner; the figures mean nothing")
     parser.add_argument("--quartet", default="target/release/quartet", type=os.path.abspath, help="the binary to measure")
     parser.add_argument("--before", default=[], action="append", type=os.path.abspath, help="another build, as one more contestant of `speed`, `pipelined`, `counts`, `transactions`, `cpu`, `idle`, `disk`, `failover` and `profile`; may be repeated")
     parser.add_argument("--cores", type=int, nargs="+", help="worker threads of a node: what `cores` compares with one (default 2), and what `transactions` uses (default 1)")
     parser.add_argument("--runs", default=5, type=int)
-    parser.add_argument("--span", default="1s", help="how long each load of `speed`, `pipelined`, `ring`, `counts`, `shards`, `encryption`, `cache` and `cores` runs")
+    parser.add_argument("--span", default="1s", help="how long each load of `speed`, `pipelined`, `ring`, `counts`, `shards`, `encryption`, `cache`, `cores` and `local-reads` runs")
     parser.add_argument("--keys", default=10_000_000, type=int, help="the larger store of `size`")
     parser.add_argument("--shapes", default=SHAPES, choices=SHAPES, nargs="+", help="the faults of `partitions`")
+    parser.add_argument("--parts", default=list(PARTS), choices=PARTS, nargs="+", help="the tables of `local-reads`")
     add_arguments(parser)
     add_shape_arguments(parser)
     options = parser.parse_args()

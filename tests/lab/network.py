@@ -77,19 +77,23 @@ def round_trip_ms(one: int, other: int) -> int:
     return 0 if one == other else ROUND_TRIPS_MS.get((min(one, other), max(one, other)), OTHER_ROUND_TRIP_MS)
 
 
-def route(source: Namespace, target: Namespace, is_far: bool) -> relay.Route:
-    delay_s = round_trip_ms(source.region, target.region) / 2000 if is_far else 0
-    return relay.Route(source.number, target.number, source.device, target.device, delay_s, FAR_BITS_PER_S if delay_s else None)
+def route(source: Namespace, target: Namespace, is_far: bool, near_ms: float) -> relay.Route:
+    far_ms = round_trip_ms(source.region, target.region) if is_far else 0
+    delay_s = (far_ms or near_ms) / 2000
+    return relay.Route(source.number, target.number, source.device, target.device, delay_s, FAR_BITS_PER_S if far_ms else None)
 
 
 class Network:
-    """Hosts are numbered from 1. `regions` has the name of each one's region, if they have names."""
+    """Hosts are numbered from 1. `regions` has the name of each one's region, if they have names.
 
-    def __init__(self, stack: ExitStack, hosts: int, is_far: bool, regions: Sequence[str] = ()) -> None:
+    `near_ms` is the round trip of the links that are not far.
+    """
+
+    def __init__(self, stack: ExitStack, hosts: int, is_far: bool, regions: Sequence[str] = (), near_ms: float = 0) -> None:
         numbers = [list(dict.fromkeys(regions)).index(name) for name in regions] or [index % 3 for index in range(hosts)]
         self.hosts = [Namespace(stack, number, region) for number, region in enumerate(numbers, 1)]
-        self.blocked: list[tuple[int, int]] = []
-        routes = [asdict(route(source, target, is_far)) for source, target in itertools.permutations(self.hosts, 2)]
+        self.losses: list[tuple[int, int, float]] = []
+        routes = [asdict(route(source, target, is_far, near_ms)) for source, target in itertools.permutations(self.hosts, 2)]
         self.relay = stack.enter_context(
             subprocess.Popen(
                 [sys.executable, relay.__file__, json.dumps(routes)],
@@ -100,15 +104,14 @@ class Network:
             )
         )
 
-    def block(self, directions: Iterable[tuple[int, int]]) -> None:
-        """Silently drops the packets from each first host to each second one, and no others."""
-        self.blocked = list(directions)
+    def block(self, directions: Iterable[tuple[int, int]], share: float = 1) -> None:
+        """Silently drops this share of the packets from each first host to each second one, and no others."""
+        self.losses = [(source, target, share) for source, target in directions]
         self.exchange()
 
-    def isolate(self, *hosts: Host) -> None:
+    def isolate(self, *hosts: Host, share: float = 1) -> None:
         """Blocks the links between these hosts and the rest. Without hosts, it heals all."""
-        self.block((a.number, b.number) for a, b in itertools.permutations(self.hosts, 2) if (a in hosts) != (b in hosts))
-
+        self.block(((a.number, b.number) for a, b in itertools.permutations(self.hosts, 2) if (a in hosts) != (b in hosts)), share)
 
     def carried_bytes(self) -> int:
         """Includes the headers of TCP and IP."""
@@ -120,5 +123,5 @@ class Network:
 
     def exchange(self) -> list[int]:
         assert self.relay.stdin and self.relay.stdout
-        print(json.dumps(self.blocked), file=self.relay.stdin, flush=True)
+        print(json.dumps(self.losses), file=self.relay.stdin, flush=True)
         return [int(count) for count in self.relay.stdout.readline().split()]

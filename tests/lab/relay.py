@@ -2,14 +2,15 @@
 
 It runs as a process of its own, so that the test's threads do not delay packets. Its argument is a
 JSON list with one route per direction. Each line on stdin is a JSON list of the directions that
-drop packets from now on. Its reply is the number of bytes carried so far, in all and on far links.
-It exits with its stdin.
+drop packets from now on, each with the share that it drops. Its reply is the number of bytes
+carried so far, in all and on delayed links. It exits with its stdin.
 """
 
 import heapq
 import itertools
 import json
 import os
+import random
 import select
 import sys
 import time
@@ -18,6 +19,8 @@ from dataclasses import dataclass
 
 # A router drops a packet that would wait longer than this.
 LONGEST_WAIT_S = 0.1
+# Packets that are due within this time are delivered together, unless a route is faster.
+BATCH_S = 0.001
 PACKETS_PER_TURN = 100
 MTU = 1500
 
@@ -38,7 +41,8 @@ class Route:
 class Relay:
     def __init__(self, routes: list[Route]) -> None:
         self.routes = {(route.source_device, route.target): route for route in routes}
-        self.blocked: set[tuple[int, int]] = set()
+        self.losses: dict[tuple[int, int], float] = {}
+        self.batch_s = 0 if any(0 < route.delay_s < BATCH_S for route in routes) else BATCH_S
         self.carried_bytes = self.far_bytes = 0
         # The arrival time, a number that keeps the order, the device and the packet.
         self.in_flight: list[tuple[float, int, int, bytes]] = []
@@ -48,7 +52,9 @@ class Relay:
         is_ipv4 = packet[0] >> 4 == 4
         route = self.routes.get((device, packet[19])) if is_ipv4 else None
         now = time.monotonic()
-        if route is None or (route.source, route.target) in self.blocked or route.busy_until > now + LONGEST_WAIT_S:
+        if route is None or route.busy_until > now + LONGEST_WAIT_S:
+            return
+        if random.random() < self.losses.get((route.source, route.target), 0):
             return
         route.busy_until = max(now, route.busy_until) + (8 * len(packet) / route.bits_per_s if route.bits_per_s else 0)
         self.carried_bytes += len(packet)
@@ -58,14 +64,14 @@ class Relay:
     def run(self) -> None:
         devices = sorted({device for device, _ in self.routes})
         while True:
-            timeout_s = max(0.001, self.in_flight[0][0] - time.monotonic()) if self.in_flight else None
+            timeout_s = max(self.batch_s, self.in_flight[0][0] - time.monotonic()) if self.in_flight else None
             for ready in select.select([sys.stdin.fileno(), *devices], [], [], timeout_s)[0]:
                 if ready in devices:
                     with suppress(BlockingIOError):
                         for _ in range(PACKETS_PER_TURN):
                             self.accept(ready, os.read(ready, MTU))
                 elif line := sys.stdin.readline():
-                    self.blocked = {(source, target) for source, target in json.loads(line)}
+                    self.losses = {(source, target): share for source, target, share in json.loads(line)}
                     print(self.carried_bytes, self.far_bytes, flush=True)
                 else:
                     return

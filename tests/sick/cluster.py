@@ -34,7 +34,7 @@ COMMANDS: dict[str, Callable[[int], Sequence[object]]] = {
 
 
 @contextmanager
-def start(nodes: int, *options: str, volume_mb: int = 0) -> Iterator[Cluster]:
+def start(nodes: int, *options: str, volume_mb: int = 0, **settings: Any) -> Iterator[Cluster]:
     """Starts nodes whose fsyncs can be delayed. With `volume_mb`, each has a small volume of its own."""
     with ExitStack() as stack:
         cluster = Cluster(stack, memory_directory(), limit_s=120)
@@ -47,7 +47,7 @@ def start(nodes: int, *options: str, volume_mb: int = 0) -> Iterator[Cluster]:
                 output("mount", "-t", "tmpfs", "-o", f"size={volume_mb}m,mode=700", "tmpfs", data)
                 stack.callback(output, "umount", "--lazy", data)
             environment = {"LD_PRELOAD": str(library), "SLOW_SYNC_BY": f"{data}.delay", "SLOW_SYNC_WHILE": f"{data}.hang"}
-            cluster.define("--allow-faults", *options, environment=environment)
+            cluster.define("--allow-faults", *options, environment=environment, **settings)
         cluster.bootstrap()
         cluster.wait_for_newest_protocol()
         cluster.wait_for_all("balanced leaders", lambda status: min(node["leads"] for node in status["nodes"]) >= 32 // nodes - 1)

@@ -81,6 +81,12 @@ fn behaviour() -> Vec<Step> {
             ..OPTIMISED
         },
         Step {
+            name: "holders",
+            tools: &[PYTHON, Tool::Program("git")],
+            commands: &["python3 -m tests.holders.run"],
+            ..OPTIMISED
+        },
+        Step {
             name: "monitoring",
             tools: &[PYTHON, Tool::Root, Tool::Directory("prometheus"), Tool::Program("prlimit")],
             commands: &["python3 -m tests.monitoring.run"],
