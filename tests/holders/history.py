@@ -17,7 +17,9 @@ from tests.lab import Connection, Node, Reply, attempt, quartet_binary, repeatin
 from tests.lab.processes import Completed
 
 KEYS = [f"key:{number}" for number in range(8)]
-READ_INTERVAL_S, WRITE_INTERVAL_S = 0.004, 0.05
+INTERVAL_S = 0.005
+# Writers keep to this ratio, so that the reads justify leases however slow the machine is.
+READS_PER_WRITE = 40
 # A reader at a node that is cut off soon tries another key, for which it may still have a lease.
 READ_DEADLINE_MS = 100
 
@@ -85,17 +87,19 @@ class History:
                 self._read(connection)
                 yield
 
-    def _writer(self, node: Node) -> Iterator[None]:
+    def _writer(self, node: Node, writers: int) -> Iterator[None]:
         with node.connect() as connection:
             while True:
+                due = len(self) + writers * READS_PER_WRITE
+                while len(self) < due:
+                    yield
                 self.write(connection, random.choice(KEYS))
-                yield
 
     def readers(self, nodes: Sequence[Node]) -> AbstractContextManager[None]:
-        return repeating([partial(self._reader, node) for node in nodes], READ_INTERVAL_S, (OSError,))
+        return repeating([partial(self._reader, node) for node in nodes], INTERVAL_S, (OSError,))
 
     def writers(self, nodes: Sequence[Node]) -> AbstractContextManager[None]:
-        return repeating([partial(self._writer, node) for node in nodes], WRITE_INTERVAL_S, (OSError,))
+        return repeating([partial(self._writer, node, len(nodes)) for node in nodes], INTERVAL_S, (OSError,))
 
     def check(self, file: Path) -> Completed:
         file.write_text("".join(json.dumps(operation) + "\n" for operation in self._operations))

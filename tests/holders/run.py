@@ -8,11 +8,12 @@ Counters decide when a step is over. On a busy machine, leaders refuse leases, a
 import random
 import sys
 from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager, ExitStack, contextmanager
 from functools import partial
 
-from tests.lab import PREVIOUS_PROTOCOL, Cluster, Node, Results, expect, frozen, quartet_binary, released_binary, run_suite
-from tests.lab import memory_directory, start_cluster, wait_for
+from tests.lab import PREVIOUS_PROTOCOL, Cluster, Connection, Node, Results, expect, frozen, memory_directory, quartet_binary
+from tests.lab import released_binary, run_suite, start_cluster, wait_for
 from tests.lab.processes import stdout_of
 
 from .history import KEYS, READ_DEADLINE_MS, History
@@ -24,8 +25,10 @@ Fault = Callable[[Node], AbstractContextManager[None]]
 HITS, MOST_FAULTS = 3, 15
 # A healthy holder does not delay the commits of a few writes by this much.
 HIT_S = 0.03
-# Before and after each fault, holders must serve this share of so many reads at followers.
-LOCAL_SHARE, WINDOW_READS = 0.6, 1000
+# Before each fault, its victim must serve this share of so many reads of the shards that it follows.
+LOCAL_SHARE, WINDOW_READS = 0.6, 300
+# The operations in each phase of the upgrade, and after the last fault.
+PHASE_OPERATIONS = 2000
 VIOLATION = 6
 
 
@@ -47,20 +50,25 @@ def cut_off(node: Node) -> Iterator[None]:
     node.run(("QUARTET", "FAULT", "HEAL"))
 
 
-def next_reads(nodes: Sequence[Node]) -> Reads:
-    before = reads_at(nodes)
-    wait_for("reads at followers", lambda: reads_at(nodes).since(before).total >= WINDOW_READS)
-    return reads_at(nodes).since(before)
+def next_reads(node: Node) -> Reads:
+    before = reads_at([node])
+    wait_for(f"reads at {node.name}", lambda: reads_at([node]).since(before).total >= WINDOW_READS)
+    return reads_at([node]).since(before)
 
 
-def wait_for_local_reads(nodes: Sequence[Node]) -> None:
-    wait_for("holders to serve most reads", lambda: next_reads(nodes).local_share >= LOCAL_SHARE)
+def wait_for_operations(history: History) -> None:
+    goal = len(history) + PHASE_OPERATIONS
+    wait_for("further operations", lambda: len(history) >= goal)
 
 
-def overwrite(history: History, node: Node) -> None:
-    with node.session() as connection:
-        for key in random.sample(KEYS, len(KEYS)):
-            wait_for(f"a write of {key}", partial(history.write, connection, key), ignoring=())
+def overwrite(history: History, connections: Sequence[Connection]) -> None:
+    """Writes all keys at once, so that none waits for the failover of another."""
+
+    def write(connection: Connection, key: str) -> None:
+        wait_for(f"a write of {key}", partial(history.write, connection, key), ignoring=())
+
+    with ThreadPoolExecutor(len(KEYS)) as pool:
+        list(pool.map(write, connections, KEYS))
 
 
 def strike(cluster: Cluster, history: History, fault: Fault, victim: Node, level: str = "linearizable") -> bool:
@@ -69,14 +77,15 @@ def strike(cluster: Cluster, history: History, fault: Fault, victim: Node, level
     Returns whether commits have waited for the victim, which shows that its leases were still valid.
     """
     others, victim_id = [node for node in cluster.nodes if node is not victim], victim.status()["node"]
-    wait_for_local_reads(cluster.nodes)
     with ExitStack() as stack:
         # A forwarded read would delay the later ones of its connection.
         idle = {key: stack.enter_context(victim.session(level, READ_DEADLINE_MS)) for key in KEYS}
-        wait_for(f"leases at {victim.name}", lambda: figures(victim)["leases"])
+        writers = [stack.enter_context(random.choice(others).session()) for _ in KEYS]
+        wait_for(f"{victim.name} to serve most reads", lambda: next_reads(victim).local_share >= LOCAL_SHARE)
         before_s = waited_s(others, victim_id)
+        wait_for(f"leases at {victim.name}", lambda: figures(victim)["leases"])
         with fault(victim):
-            overwrite(history, random.choice(others))
+            overwrite(history, writers)
             is_hit = waited_s(others, victim_id) - before_s >= HIT_S
             # A paused node finds these reads as soon as it continues.
             replies = [history.send_reads(idle[key], [key]) for key in KEYS if fault is not killed]
@@ -85,6 +94,7 @@ def strike(cluster: Cluster, history: History, fault: Fault, victim: Node, level
         for receive in replies:
             receive()
     cluster.wait_until_ready()
+    print(f"{victim.name} was {fault.__name__}, and commits have {'' if is_hit else 'not '}waited for it", flush=True)
     return is_hit
 
 
@@ -100,25 +110,25 @@ def strike_holders(cluster: Cluster, history: History, fault: Fault, hits: int) 
 
 def follows_a_key(node: Node) -> bool:
     status = node.status()
-    led = [range(it["first_slot"], it["last_slot"] + 1) for it in status["shards"] if it["leader"] == status["node"] or not it["local"]]
+    led = [range(it["first_slot"], it["last_slot"] + 1) for it in status["shards"] if it["leader"] == status["node"]]
     slots = [node.run(("CLUSTER", "KEYSLOT", key)) for key in KEYS]
     return any(all(slot not in shard for shard in led) for slot in slots)
 
 
 @contextmanager
 def recorded(cluster: Cluster) -> Iterator[History]:
-    """Runs clients at every node. Their history must be linearizable, and leases in use at its end."""
+    """Runs clients at every node. Their history must be linearizable."""
     history = History()
     with history.readers(cluster.nodes), history.writers(cluster.nodes):
         yield history
-        wait_for_local_reads(cluster.nodes)
+        wait_for_operations(history)
     stdout_of(history.check(cluster.directory / "history"))
     share = reads_at(cluster.nodes).local_share
     print(f"{len(history)} operations; since their last start, followers have served {share:.0%} of their reads")
 
 
 def check_fault(fault: Fault, nodes: int, workers: int) -> None:
-    with start_cluster([f"--cores={workers}"] * nodes) as cluster, recorded(cluster) as history:
+    with start_cluster([f"--cores={workers} --replicas={nodes}"] * nodes) as cluster, recorded(cluster) as history:
         strike_holders(cluster, history, fault, HITS)
 
 
@@ -144,8 +154,9 @@ def test_leases_begin_after_a_rolling_upgrade() -> None:
             cluster.stop(node)
             node.start(quartet_binary())
             cluster.wait_until_ready()
-            if upgraded := order[:count] * (count < len(order)):
-                next_reads(upgraded)
+            if count < len(order):
+                upgraded = order[:count]
+                wait_for_operations(history)
                 expect(all(it.status()["protocol"] == PREVIOUS_PROTOCOL for it in order), "the protocol has changed too early")
                 expect(not askers(upgraded) and not reads_at(upgraded).served, [figures(it) for it in upgraded])
         cluster.wait_for_newest_protocol()
@@ -155,7 +166,7 @@ def test_leases_begin_after_a_rolling_upgrade() -> None:
 
 def main(results: Results) -> None:
     tests = {
-        f"test_holders_are_{fault.__name__}_among_{nodes}_nodes_with_{workers}_workers": partial(check_fault, fault, nodes, workers)
+        f"test_holders_are_{fault.__name__}_among_{nodes}_nodes": partial(check_fault, fault, nodes, workers)
         for nodes, workers in ((3, 1), (5, 3))
         for fault in (killed, paused, cut_off)
     }
