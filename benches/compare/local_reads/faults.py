@@ -88,7 +88,7 @@ def pause_cells(found: dict[str, list[Pauses]]) -> list[str]:
 
 def failures(options: Namespace) -> None:
     def measure(failure: Failure, mode: str) -> Pauses:
-        with on_loopback(options, "--allow-faults --script-budget 100000000000") as store:
+        with on_loopback(options, "--allow-faults --script-budget 40000000000") as store:
             assert store.cluster
             switch(store.cluster, mode)
             return pauses(store.cluster, store.cluster.victim, mode, failure(store.cluster))

@@ -63,10 +63,13 @@ def probed(cluster: Cluster, victim: Node, mode: str) -> Iterator[Writers]:
     writers = Writers([Writer(node, led_tags(node)) for node in others], Writer(others[0], led_tags(victim)))
     followed = sum(len(led_tags(node)) for node in others)
     with ExitStack() as stack:
+        readers = []
         for node in cluster.nodes:
-            command = client_at(node, f"--load get --no-fill --rate {READS_PER_S} --for 3600s")
-            stack.enter_context(node.host.inside(partial(Process, command, cluster.directory / "readers.log")))
+            command = client_at(node, f"--load get --no-fill --rate {READS_PER_S} --for 600s")
+            readers.append(stack.enter_context(node.host.inside(partial(Process, command, cluster.directory / "readers.log"))))
         stack.enter_context(repeating([it.steps for it in (*writers.others, writers.victim)], WRITE_INTERVAL_S))
         time.sleep(0.7)
+        for reader in readers:
+            reader.running()
         wait_for("the victim's leases", lambda: figures(victim)["leases"] == (followed if mode == "auto" else 0))
         yield writers
