@@ -38,6 +38,10 @@ def askers(leaders: Iterable[Node]) -> set[int]:
     return {holder["node"] for node in leaders for holder in figures(node)["holders"]}
 
 
+def is_refused(leaders: Iterable[Node], holder_id: int) -> bool:
+    return any(it["refused_ms"] for node in leaders for it in figures(node)["holders"] if it["node"] == holder_id)
+
+
 def waited_s(leaders: Iterable[Node], holder_id: int) -> float:
     """For how long the commits of these nodes have waited for a holder, summed over the shards."""
     return float(sum(it["waited_us"] for node in leaders for it in figures(node)["holders"] if it["node"] == holder_id) / 1e6)

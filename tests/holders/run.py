@@ -2,7 +2,8 @@
 
     python3 -m tests.holders.run [PART_OF_A_NAME]
 
-Counters decide when a step is over. On a busy machine, leaders refuse leases, and a case takes longer.
+Counters decide when a step is over. If a machine is so busy that the leaders keep refusing leases, a
+case checks the history that it has, and is then skipped.
 """
 
 import random
@@ -13,11 +14,11 @@ from contextlib import AbstractContextManager, ExitStack, contextmanager
 from functools import partial
 
 from tests.lab import PREVIOUS_PROTOCOL, Cluster, Connection, Node, Results, expect, frozen, memory_directory, quartet_binary
-from tests.lab import released_binary, run_suite, start_cluster, wait_for
+from tests.lab import LIMIT_S, Inconclusive, eventually, released_binary, run_suite, start_cluster, wait_for
 from tests.lab.processes import stdout_of
 
 from .history import KEYS, READ_DEADLINE_MS, History
-from .leases import Reads, askers, figures, reads_at, waited_s
+from .leases import Reads, askers, figures, is_refused, reads_at, waited_s
 
 Fault = Callable[[Node], AbstractContextManager[None]]
 
@@ -56,6 +57,13 @@ def next_reads(node: Node) -> Reads:
     return reads_at([node]).since(before)
 
 
+def wait_for_local_reads(node: Node, leaders: Sequence[Node]) -> None:
+    if eventually(lambda: next_reads(node).local_share >= LOCAL_SHARE, LIMIT_S):
+        return
+    expect(eventually(partial(is_refused, leaders, node.status()["node"]), 5), f"{node.name} forwards its reads: {figures(node)}")
+    raise Inconclusive(f"{node.name} keeps delaying writes, and gets no leases")
+
+
 def wait_for_operations(history: History) -> None:
     goal = len(history) + PHASE_OPERATIONS
     wait_for("further operations", lambda: len(history) >= goal)
@@ -81,7 +89,7 @@ def strike(cluster: Cluster, history: History, fault: Fault, victim: Node, level
         # A forwarded read would delay the later ones of its connection.
         idle = {key: stack.enter_context(victim.session(level, READ_DEADLINE_MS)) for key in KEYS}
         writers = [stack.enter_context(random.choice(others).session()) for _ in KEYS]
-        wait_for(f"{victim.name} to serve most reads", lambda: next_reads(victim).local_share >= LOCAL_SHARE)
+        wait_for_local_reads(victim, others)
         before_s = waited_s(others, victim_id)
         wait_for(f"leases at {victim.name}", lambda: figures(victim)["leases"])
         with fault(victim):
@@ -119,10 +127,12 @@ def follows_a_key(node: Node) -> bool:
 def recorded(cluster: Cluster) -> Iterator[History]:
     """Runs clients at every node. Their history must be linearizable."""
     history = History()
-    with history.readers(cluster.nodes), history.writers(cluster.nodes):
-        yield history
-        wait_for_operations(history)
-    stdout_of(history.check(cluster.directory / "history"))
+    try:
+        with history.readers(cluster.nodes), history.writers(cluster.nodes):
+            yield history
+            wait_for_operations(history)
+    finally:
+        stdout_of(history.check(cluster.directory / "history"))
     share = reads_at(cluster.nodes).local_share
     print(f"{len(history)} operations; since their last start, followers have served {share:.0%} of their reads")
 

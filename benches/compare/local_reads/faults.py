@@ -63,10 +63,10 @@ def pause(node: Node, span_s: float) -> None:
 
 def slow_command(cluster: Cluster) -> Callable[[], object]:
     """A script that only reads runs at its shard's leader alone."""
-    command, iterations = ("EVAL_RO", LOOP, 1, led_tags(cluster.victim)[0]), 5_000_000
-    began_s = time.monotonic()
+    command, iterations = ("EVAL_RO", LOOP, 1, led_tags(cluster.victim)[0]), 20_000_000
+    before_s = cluster.victim.process.cpu_s()
     cluster.victim.run((*command, iterations))
-    return partial(cluster.victim.run, (*command, round(iterations * FAULT_S / (time.monotonic() - began_s))))
+    return partial(cluster.victim.run, (*command, round(iterations * FAULT_S / (cluster.victim.process.cpu_s() - before_s))))
 
 
 FAILURES: dict[str, Failure] = {
@@ -137,11 +137,13 @@ def unsteady(options: Namespace) -> None:
 
     def rows() -> Iterator[list[object]]:
         for name, is_lossy in (("pauses for 50 ms each second", False), ("loses 5 % of its packets", True)):
-            with on_network(options, SHARDS) as (cluster, network), probed(cluster, cluster.victim, "auto") as writers, ExitStack() as fault:
+            with on_network(options, SHARDS) as (cluster, network), ExitStack() as stack:
+                # Reads that other nodes forward to the victim would only load the relay.
+                writers = stack.enter_context(probed(cluster, cluster.victim, "auto", is_only_holder=True))
                 if is_lossy:
                     network.isolate(cluster.victim.host, share=0.05)
                 else:
-                    fault.enter_context(repeating([partial(pause, cluster.victim, 0.05)], 1))
+                    stack.enter_context(repeating([partial(pause, cluster.victim, 0.05)], 1))
                 yield [name, *(cell for period_s in (settling_s, span_s) for cell in held_back(cluster, writers, period_s))]
 
     columns = ["waited", f"in writes over {HELD_MS} ms", "local at it"]

@@ -14,7 +14,7 @@ from tests.lab import Cluster, Node, Process, repeating, wait_for
 from .clusters import client_at
 
 # Each shard then has about four reads at each node for one write.
-READS_PER_S, WRITE_INTERVAL_S = 3200, 0.004
+READS_PER_S, WRITE_INTERVAL_S = 1600, 0.008
 
 
 class Write(NamedTuple):
@@ -57,14 +57,14 @@ def led_tags(node: Node) -> list[str]:
 
 
 @contextmanager
-def probed(cluster: Cluster, victim: Node, mode: str) -> Iterator[Writers]:
+def probed(cluster: Cluster, victim: Node, mode: str, is_only_holder: bool = False) -> Iterator[Writers]:
     """With `auto`, the block begins when the victim holds a lease for every shard that it follows."""
     others = [node for node in cluster.nodes if node is not victim]
     writers = Writers([Writer(node, led_tags(node)) for node in others], Writer(others[0], led_tags(victim)))
     followed = sum(len(led_tags(node)) for node in others)
     with ExitStack() as stack:
         readers = []
-        for node in cluster.nodes:
+        for node in [victim] if is_only_holder else cluster.nodes:
             command = client_at(node, f"--load get --no-fill --rate {READS_PER_S} --for 600s")
             readers.append(stack.enter_context(node.host.inside(partial(Process, command, cluster.directory / "readers.log"))))
         stack.enter_context(repeating([it.steps for it in (*writers.others, writers.victim)], WRITE_INTERVAL_S))
