@@ -121,6 +121,7 @@ def slow_disk(options: Namespace) -> None:
 
     def row(mode: str) -> list[object]:
         with sick.start(NODES, "--cores=1", binary=Path(options.quartet)) as cluster:
+            wait_for_balance(cluster)
             switch(cluster, mode)
             with probed(cluster, cluster.victim, mode) as writers, sick.slow_disk(cluster.victim, 200):
                 before, first_s = reads_at([cluster.victim]), time.monotonic()
