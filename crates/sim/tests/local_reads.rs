@@ -112,13 +112,16 @@ fn no_write_waits_for_a_holder_that_stops_or_whose_disk_is_slow() {
 fn a_holder_that_keeps_stalling_is_refused_and_later_forgiven() {
     let mut cluster = Cluster::start("");
     let mut stall = || {
-        cluster.warm_up();
+        // One stall in a little more than a second.
+        for _ in 0..3 {
+            cluster.warm_up();
+        }
         cluster.run("pause 2 50ms");
         !cluster.writes_within("10ms")
     };
-    let delayed: Vec<bool> = (0..60).map(|_| stall()).collect();
+    let delayed: Vec<bool> = (0..46).map(|_| stall()).collect();
     let count = |stalls: &[bool]| stalls.iter().filter(|is_delayed| **is_delayed).count();
-    assert!(count(&delayed[..3]) == 3 && count(&delayed[30..]) <= 4, "{delayed:?}");
-    cluster.run("run 20s");
+    assert!(count(&delayed[..3]) == 3 && count(&delayed[26..]) <= 3, "{delayed:?}");
+    cluster.run("run 35s");
     assert!(cluster.warm_up());
 }

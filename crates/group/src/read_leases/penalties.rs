@@ -9,10 +9,11 @@ use proto::status::HolderStatus;
 use proto::time::Mono;
 use std::time::Duration;
 
-/// A node is refused after `STALLS` delays of more than this within `PERIOD`.
+/// A delay of more than this is a *stall*.
 const STALL: Duration = Duration::from_millis(10);
+/// A node is refused if this many stalls in a row take more than this share of the time.
 const STALLS: usize = 3;
-const PERIOD: Duration = Duration::from_secs(1);
+const MAX_STALLED_PERCENT: u32 = 3;
 /// The first penalty lasts this long. Each further one lasts twice as long as the one before.
 const SHORTEST_PENALTY: Duration = Duration::from_secs(1);
 /// The longest penalty. After this much time without one, the next is the shortest again.
@@ -26,8 +27,8 @@ pub struct Penalties(SmallMap<NodeId, Conduct>);
 struct Conduct {
     /// The sum of its delays.
     waited: Duration,
-    /// When its last stalls ended, the newest first.
-    stalls: [Option<Mono>; STALLS],
+    /// When its last stalls began and ended, the newest first.
+    stalls: [Option<(Mono, Mono)>; STALLS],
     /// The end and the length of its last penalty.
     penalty: Option<(Mono, Duration)>,
 }
@@ -58,12 +59,14 @@ impl Penalties {
     pub(super) fn delayed(&mut self, node: NodeId, since: Mono, now: Mono) {
         let conduct = self.0.entry(node).or_default();
         conduct.waited += now - since;
-        if now - since <= STALL || conduct.stalls[0].is_some_and(|end| since < end) {
+        if now - since <= STALL || conduct.stalls[0].is_some_and(|(_, end)| since < end) {
             return;
         }
         conduct.stalls.rotate_right(1);
-        conduct.stalls[0] = Some(now);
-        if conduct.stalls[STALLS - 1].is_some_and(|oldest| now - oldest < PERIOD) {
+        conduct.stalls[0] = Some((since, now));
+        let stalled: Duration = conduct.stalls.iter().flatten().map(|(begin, end)| *end - *begin).sum();
+        let is_too_much = |(first, _): (Mono, Mono)| 100 * stalled > MAX_STALLED_PERCENT * (now - first);
+        if conduct.stalls[STALLS - 1].is_some_and(is_too_much) {
             conduct.refuse(now);
         }
     }
@@ -108,11 +111,13 @@ mod tests {
     }
 
     #[test]
-    fn three_separate_stalls_within_a_second_are_refused() {
+    fn a_node_is_refused_if_three_separate_stalls_take_much_of_the_time() {
         for (delays, expected_ms) in [
             (&[(0, 20), (100, 120), (200, 220)][..], 1_000),
             (&[(0, 20), (1, 20), (2, 21), (200, 220)], 0),
-            (&[(0, 20), (600, 620), (1_200, 1_220)], 0),
+            (&[(0, 12), (600, 612), (1_200, 1_212)], 0),
+            (&[(0, 50), (1_050, 1_100), (2_100, 2_150)], 1_000),
+            (&[(0, 50), (3_000, 3_050), (6_000, 6_050)], 0),
             (&[(0, 10), (100, 110), (200, 210), (300, 310)], 0),
         ] {
             let mut penalties = Penalties::default();
