@@ -55,6 +55,7 @@ impl Unapplied {
         if self.term != view.term && !planted.is(Planted::ScanSurvivesTerm) {
             *self = Unapplied { term: view.term, ..Unapplied::default() };
         }
+        debug_assert!(self.scanned <= view.last, "the table has entries that the log has lost");
         self.applied = view.applied;
         if self.scanned <= view.applied {
             self.scanned = view.applied;

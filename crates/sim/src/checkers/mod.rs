@@ -55,6 +55,7 @@ mod weak;
 
 use crate::checkers::excuses::Excuse;
 use crate::coverage::Family;
+use crate::faults::Kind;
 use crate::params::aims::Aim;
 use crate::runner::verdict::Failure;
 use crate::world::cores::Node;
@@ -302,8 +303,9 @@ impl World {
         let now = self.now();
         let machine = &self.machines[node];
         // In other worlds, and after healing, wall clocks are stepped.
-        let has_steady_clocks =
-            matches!(self.params.aim, Aim::Holders | Aim::Successions) && now.0 < self.params.safety_ns;
+        let has_steady_clocks = matches!(self.params.aim, Aim::Holders | Aim::Successions)
+            && !self.params.faults.kinds.contains(&Kind::ClockLeap)
+            && self.plan.is_some();
         let holders = &mut self.checkers.holders;
         let mut leases = Vec::new();
         for core in machine.core().into_iter().flat_map(Node::cores) {

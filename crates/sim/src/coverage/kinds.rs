@@ -57,6 +57,7 @@ kinds! {
         NapsCutOff "naps-cut-off" = faults::Kind::NapsCutOff,
         MutedLeader "muted-leader" = faults::Kind::MutedLeader,
         UnheardCandidate "unheard-candidate" = faults::Kind::UnheardCandidate,
+        ClockLeap "clock-leap" = faults::Kind::ClockLeap,
         ReplicaMoves "replica-moves" = faults::Kind::ReplicaMoves,
         Outage "outage" = faults::Kind::Outage,
         SecondFault "second-fault" = faults::Kind::SecondFault,

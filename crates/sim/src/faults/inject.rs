@@ -160,6 +160,10 @@ impl World {
                     self.schedule.after(fault.length_ns, Event::FaultEnds(Ending::PowerFlickers(victim)));
                 }
             }
+            Kind::ClockLeap => {
+                let clocks = &mut self.machines[victim].clocks;
+                clocks.jump_wall((fault.detail % 400) as i64 - 200 - clocks.wall_offset_ms());
+            }
             Kind::MutedLeader => {
                 let leader = self.victim(Victim::Leader);
                 let until = now.after(EARLY_NS + 100 * MILLISECOND + fault.detail % (200 * MILLISECOND));
@@ -171,8 +175,8 @@ impl World {
             }
             Kind::UnheardCandidate => {
                 let leader = self.victim(Victim::Leader);
-                let pause_ns = EARLY_NS + 50 * MILLISECOND + fault.detail % (150 * MILLISECOND);
-                self.pause(leader, pause_ns, fault.detail);
+                let pause_ns = EARLY_NS + 150 * MILLISECOND + fault.detail % (150 * MILLISECOND);
+                self.machines[leader].paused_until = now.after(pause_ns);
                 self.link_faults.delay_votes(now.after(pause_ns + EARLY_NS));
                 let candidate = (leader + 1 + victim % 2) % self.nodes();
                 self.link_faults.clog_direction(candidate, leader, now.after(pause_ns + 100 * MILLISECOND));

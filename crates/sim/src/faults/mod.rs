@@ -120,6 +120,8 @@ pub enum Kind {
     MutedLeader,
     /// A leader is paused until a follower has begun an election, of which it hears only later.
     UnheardCandidate,
+    /// A node's wall clock is set to another value within 200 ms of the true time.
+    ClockLeap,
 }
 
 impl Kind {

@@ -16,7 +16,7 @@ pub(super) fn holders(params: &mut Params, random: &mut Random) {
     params.network.latency_ns = *random.pick(&[100, 100, 2_000, 10_000]) * 1_000;
     params.network.loss_ppm = params.network.loss_ppm.min(10_000);
     let usual = [Kind::Pause, Kind::Partition, Kind::Kill, Kind::Clog, Kind::HalfDead, Kind::LinkFlap];
-    let aimed = [Kind::ReceiptsLost, Kind::LateAppends, Kind::LateGrants, Kind::NapsCutOff];
+    let aimed = [Kind::ReceiptsLost, Kind::LateAppends, Kind::LateGrants, Kind::NapsCutOff, Kind::ClockLeap];
     params.faults.kinds =
         vec![*random.pick(&aimed), *random.pick(&[&usual[..], &[Kind::LateReplica]].concat())];
     params.faults.calm_ns = 300 * MILLISECOND;
