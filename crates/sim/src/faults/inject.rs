@@ -175,11 +175,8 @@ impl World {
             }
             Kind::UnheardCandidate => {
                 let leader = self.victim(Victim::Leader);
-                let pause_ns = EARLY_NS + 150 * MILLISECOND + fault.detail % (150 * MILLISECOND);
-                self.machines[leader].paused_until = now.after(pause_ns);
-                self.link_faults.delay_votes(now.after(pause_ns + EARLY_NS));
-                let candidate = (leader + 1 + victim % 2) % self.nodes();
-                self.link_faults.clog_direction(candidate, leader, now.after(pause_ns + 100 * MILLISECOND));
+                self.machines[leader].paused_until = now.after(2 * EARLY_NS);
+                self.link_faults.await_candidate(leader, now.after(2 * EARLY_NS));
             }
             Kind::NapsCutOff => {
                 let pause_ns = 300 * MILLISECOND + fault.length_ns;
@@ -307,6 +304,19 @@ impl World {
         self.link_faults.mute(candidate, self.schedule.now().after(MUTED_NS));
         let length_ns = self.random.between(1, 50) * MILLISECOND;
         self.crash_for(node, true, length_ns);
+    }
+
+    /// A candidate is about to ask for votes while the plan has paused its leader. The leader
+    /// resumes now, and hears from the candidate only after it has granted leases again.
+    pub(crate) fn hide_candidate(&mut self, candidate: usize, leader: usize) {
+        let now = self.now();
+        self.machines[leader].paused_until = now;
+        self.wake(leader);
+        for other in (0..self.nodes()).filter(|other| *other != leader) {
+            self.link_faults.swallow_direction(candidate, other, now.after(EARLY_NS));
+        }
+        self.link_faults.delay_votes(now.after(MILLISECOND));
+        self.link_faults.clog_direction(candidate, leader, now.after(120 * MILLISECOND));
     }
 
     pub(crate) fn crash_for(&mut self, node: usize, power_lost: bool, length_ns: u64) {

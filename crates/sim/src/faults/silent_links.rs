@@ -66,6 +66,8 @@ pub struct SilentLinkFaults {
     late_appends: (Instant, usize, u64),
     /// Until when grants of read leases come late.
     late_grants: Instant,
+    /// A leader that is paused until the next request for a vote, and at most until then.
+    paused_leader: Option<(usize, Instant)>,
     /// Whether a delayed frame still takes its link's whole latency once the clog ends.
     pub keeps_latency: bool,
     random: Random,
@@ -84,6 +86,7 @@ impl SilentLinkFaults {
             late_votes: Instant(0),
             late_appends: (Instant(0), 0, 0),
             late_grants: Instant(0),
+            paused_leader: None,
             keeps_latency: false,
             random,
         }
@@ -134,6 +137,18 @@ impl SilentLinkFaults {
         self.late_appends = (until, to, least_ns);
     }
 
+    /// Watches for a request for a vote in a shard until the given time.
+    pub fn await_candidate(&mut self, leader: usize, until: Instant) {
+        self.paused_leader = Some((leader, until));
+    }
+
+    /// The paused leader, if this frame is the first such request.
+    pub fn take_paused_leader(&mut self, frame: &Bytes, now: Instant) -> Option<usize> {
+        let is_awaited =
+            |(_, until): &mut (usize, Instant)| now < *until && describe::asks_for_shard_votes(frame);
+        self.paused_leader.take_if(is_awaited).map(|(leader, _)| leader)
+    }
+
     /// Delays grants of read leases until the given time.
     pub fn delay_grants(&mut self, until: Instant) {
         self.late_grants = until;
@@ -155,6 +170,7 @@ impl SilentLinkFaults {
         self.late_votes = Instant(0);
         self.late_appends.0 = Instant(0);
         self.late_grants = Instant(0);
+        self.paused_leader = None;
     }
 
     fn some_directions(&mut self, node: usize) -> Vec<usize> {

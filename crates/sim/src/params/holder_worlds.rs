@@ -67,7 +67,12 @@ pub(super) fn successions(params: &mut Params, random: &mut Random) {
             params.faults.calm_ns = SECOND;
             params.nodes = 3;
             params.replicas = 3;
-            work.reads_percent = 99;
+            work.reads_percent = 100;
+            work.focus = Some(KeyFamily::Counters);
+            work.pipeline = 1;
+            work.think_ns = SECOND;
+            params.wall_offset_ms = 0;
+            params.inject_faults_for(10 * SECOND);
         }
         _ => {}
     }

@@ -32,6 +32,17 @@ pub(crate) fn asks_for_votes(bytes: &Bytes) -> bool {
     has(bytes, ConsensusKind::RequestVote)
 }
 
+/// The same in a shard's group.
+pub(crate) fn asks_for_shard_votes(bytes: &Bytes) -> bool {
+    let is_it = |inner: &Message| match inner {
+        Message::Consensus { group, message, .. } => {
+            group.shard().is_some() && message.kind == ConsensusKind::RequestVote
+        }
+        _ => false,
+    };
+    Frame::decode(bytes).is_ok_and(|frame| frame.messages.iter().any(is_it))
+}
+
 /// Whether a frame grants a vote. A pre-vote does not count.
 pub(crate) fn gives_a_vote(bytes: &Bytes) -> bool {
     has(bytes, ConsensusKind::RequestVoteResponse)

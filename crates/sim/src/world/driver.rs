@@ -318,6 +318,9 @@ impl World {
     }
 
     fn send_frame(&mut self, from: usize, to: usize, frame: Bytes, is_relayed: bool) {
+        if let Some(leader) = self.link_faults.take_paused_leader(&frame, self.now()) {
+            self.hide_candidate(from, leader);
+        }
         // No rule may hold a message that a cut drops.
         let passed =
             if self.network.is_cut(from, to) { Some(frame) } else { self.rules.apply(from, to, frame) };
