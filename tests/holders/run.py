@@ -2,8 +2,7 @@
 
     python3 -m tests.holders.run [PART_OF_A_NAME]
 
-Counters decide when a step is over. If a machine is so busy that the leaders keep refusing leases, a
-case checks the history that it has, and is then skipped.
+Counters decide when a step is over. A case fails if the leaders keep refusing leases to a node.
 """
 
 import random
@@ -14,7 +13,7 @@ from contextlib import AbstractContextManager, ExitStack, contextmanager
 from functools import partial
 
 from tests.lab import PREVIOUS_PROTOCOL, Cluster, Connection, Node, Results, expect, frozen, memory_directory, quartet_binary
-from tests.lab import LIMIT_S, Inconclusive, eventually, released_binary, run_suite, start_cluster, wait_for
+from tests.lab import LIMIT_S, eventually, released_binary, run_suite, start_cluster, wait_for
 from tests.lab.processes import stdout_of
 
 from .history import KEYS, READ_DEADLINE_MS, History
@@ -61,7 +60,7 @@ def wait_for_local_reads(node: Node, leaders: Sequence[Node]) -> None:
     if eventually(lambda: next_reads(node).local_share >= LOCAL_SHARE, LIMIT_S):
         return
     expect(eventually(partial(is_refused, leaders, node.status()["node"]), 5), f"{node.name} forwards its reads: {figures(node)}")
-    raise Inconclusive(f"{node.name} keeps delaying writes, and gets no leases")
+    raise AssertionError(f"{node.name} keeps delaying writes, and gets no leases")
 
 
 def wait_for_operations(history: History) -> None:
