@@ -254,6 +254,31 @@ fn a_node_that_is_cut_off_after_the_reply_of_a_batch_follows_that_batch() {
 }
 
 #[test]
+fn an_expiry_that_follows_the_batch_which_created_its_key_is_applied_or_recorded() {
+    for is_compacted in [false, true] {
+        let cluster = &mut Cluster::with(3, 2, Some(LIMIT_BYTES), Planted::Nothing).upgraded();
+        cluster.lost = Some(Box::new(is_outcome));
+        run(cluster, AWAY, "MULTI MSET a 1 b 1; HSET {a}h f 1; HSET {a}changed f 1");
+        cluster.part(&[AWAY]);
+        cluster.lost = None;
+        cluster.pass(1_500);
+        let keys = ["a", "{a}h", "{a}changed"];
+        keys.iter().for_each(|key| run(cluster, AWAY, &format!("EXPIRE@eventual {key} 950")));
+        cluster.pass(10);
+        run(cluster, HOME, "HSET@eventual {a}changed g 1");
+        assert!(!is_compacted || delete_many(cluster));
+        heal(cluster);
+        for key in keys {
+            let has_expiry = matches!(cluster.call(HOME, &format!("TTL {key}")), Reply::Int(1..));
+            let is_recorded = cluster.conflicts.iter().any(|(_, record)| record.key == key);
+            // The hashes of a compacted history cannot tell which write created the key.
+            let is_unsure = is_compacted && key == "{a}changed";
+            assert_eq!((has_expiry, is_recorded), (!is_unsure, is_unsure), "{key}, {is_compacted}");
+        }
+    }
+}
+
+#[test]
 fn the_renewal_of_a_value_that_a_strong_write_has_deleted_leaves_no_record() {
     let cluster = &mut Cluster::new(3, 1).upgraded();
     let keys = ["early", "late", "renewed", "popped", "pushed"];

@@ -35,6 +35,12 @@ impl CommitTimes {
         self.by_outcome.get(&outcome).copied()
     }
 
+    /// The earliest commit time among the parts that were applied in this millisecond.
+    pub(super) fn earliest_applied_in(&self, wall_ms: u64) -> Option<Timestamp> {
+        let outcomes = Timestamp::from_wall_ms(wall_ms)..Timestamp::from_wall_ms(wall_ms + 1);
+        self.by_outcome.range(outcomes).map(|(_, committed)| *committed).min()
+    }
+
     pub(super) fn bytes(&self) -> usize {
         ROW_BYTES * self.by_outcome.len()
     }

@@ -97,8 +97,11 @@ impl Contest<'_> {
     /// When the value began for clients. That of a batch is born at the outcome, after the reply.
     pub(super) fn began_ms(&self, item: ItemRef<'_>) -> u64 {
         let born_ms = item.past.born_ms();
-        let strong = self.known.strong;
-        if born_ms == strong.wall_ms() { self.arbitration.commit_time(strong).wall_ms() } else { born_ms }
+        // A compacted history has no strong time, but the version is that of its last write. The
+        // released rules ignore that.
+        let uses_version = item.past.is_compacted() && self.operation.has_parts();
+        let written = if uses_version { item.version } else { self.known.strong };
+        if born_ms == written.wall_ms() { self.arbitration.commit_time(written).wall_ms() } else { born_ms }
     }
 
     /// A change of the expiry counts as of the write that set its lifetime. That time comes from a

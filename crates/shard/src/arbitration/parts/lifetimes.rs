@@ -103,6 +103,16 @@ impl Contest<'_> {
             && self.began_ms(item) > follows.wall_ms()
     }
 
+    /// Why a stray write is recorded: a batch that it follows may have created the value, and the
+    /// write that did was compacted.
+    pub(super) fn doubt_about_birth(&self) -> Option<SupersedeReason> {
+        let born_ms = self.item()?.past.born_ms();
+        let committed = self.arbitration.commit_times.earliest_applied_in(born_ms)?;
+        let may_be_creator = self.known.is_partial && self.known.forgotten >= committed;
+        (may_be_creator && committed <= self.follows())
+            .then(|| SupersedeReason::Floor(self.arbitration.horizon()))
+    }
+
     /// The expiry after a run. Call it before the write changes the key's history.
     pub(super) fn ending(&self, run: &Run<'_>, before: Before, lifetime: Lifetime) -> Ending {
         let inherits = before.start != Start::AsItIs;

@@ -56,7 +56,11 @@ impl<'a> Resolver<'a> {
     ) -> Resolution {
         let operation = self.operation;
         let resolution = match self.contest().start(lifetime) {
-            Start::Stray => return Resolution::nothing(),
+            Start::Stray => {
+                let doubt = self.contest().doubt_about_birth();
+                return doubt
+                    .map_or_else(Resolution::nothing, |why| Resolution::superseded(operation.writes(), why));
+            }
             Start::Over => self.end_with_value(),
             Start::MissedExpiry => Resolution::superseded(operation.writes(), SupersedeReason::MissedExpiry),
             Start::Restoring => match self.usable_copy(supply) {
