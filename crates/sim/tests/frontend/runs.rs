@@ -106,8 +106,9 @@ fn filled(template: &str, random: &mut Random, expiry_ms: u64) -> String {
     template.split(' ').map(word).collect::<Vec<_>>().join(" ")
 }
 
-/// Sends bytes in random fragments, and lets exactly one round pass.
-fn send_round(node: &mut Node, client: &Client, mut bytes: &[u8], random: &mut Random) {
+/// Sends bytes in random fragments after a delay, and lets exactly one round pass.
+fn send_round(node: &mut Node, client: &Client, delay_ms: u64, mut bytes: &[u8], random: &mut Random) {
+    node.pass(delay_ms);
     let fragments = random.below(5);
     for _ in 0..fragments {
         let fragment;
@@ -116,7 +117,7 @@ fn send_round(node: &mut Node, client: &Client, mut bytes: &[u8], random: &mut R
         node.pass(1);
     }
     node.signal(client, |wire| wire.sent.extend(bytes));
-    node.pass(ROUND_MS - fragments);
+    node.pass(ROUND_MS - delay_ms - fragments);
 }
 
 /// What the clients of one node see of a random program, and the reads that were served in runs.
@@ -148,7 +149,10 @@ fn transcript(seed: u64, fast_paths: FastPaths) -> (Vec<String>, u64) {
             filled(templates[random.index(templates.len())], &mut random, expiry_ms)
         };
         let commands = (0..[1, 3, 20, 60, 100][seen.len() % 5]).map(command).collect::<Vec<_>>().join("; ");
-        send_round(&mut node, client, &encoded(&commands), &mut random);
+        // An expiry is reported when its log entry is applied. Without the delay, its place among
+        // the replies would depend on how fast they are.
+        let delay_ms = if client.id == tracking.id { ROUND_MS / 2 } else { 0 };
+        send_round(&mut node, client, delay_ms, &encoded(&commands), &mut random);
         let mut invalidations = Vec::new();
         if client.id != tracking.id {
             // Shards report their changes in any order.
@@ -174,6 +178,11 @@ fn transcript(seed: u64, fast_paths: FastPaths) -> (Vec<String>, u64) {
     (seen, in_runs)
 }
 
+/// The text with its long values cut short.
+fn brief(text: &str) -> String {
+    text.split(' ').map(|word| format!("{word:.20}")).collect::<Vec<_>>().join(" ")
+}
+
 fn compare(seeds: std::ops::Range<u64>) {
     for seed in seeds {
         let (with, in_runs) = transcript(seed, FastPaths::default());
@@ -181,7 +190,7 @@ fn compare(seeds: std::ops::Range<u64>) {
         assert!(in_runs > 0 && none == 0, "seed {seed}: {in_runs} and {none} reads in runs");
         assert_eq!(with.len(), without.len(), "seed {seed}");
         for (with, without) in with.iter().zip(&without) {
-            assert!(with == without, "seed {seed}\nwith runs: {with:.4000}\nwithout: {without:.4000}");
+            assert!(with == without, "seed {seed}\nwith runs: {}\nwithout: {}", brief(with), brief(without));
         }
     }
 }
