@@ -28,6 +28,7 @@
 //!
 //! Invariant: queued requests start in arrival order.
 
+use crate::by_group::ByGroup;
 use crate::life_cycle::RecordId;
 use crate::life_cycle::attempt::PartId;
 use crate::life_cycle::returns::Backoff;
@@ -89,7 +90,7 @@ pub(crate) struct Connection {
     pub(crate) sequenced: SequencedActivity,
     pub(crate) backoff: Option<Box<Backoff>>,
     pub(crate) scripts: ScriptsInFlight,
-    busy: Vec<GroupActivity>,
+    busy: ByGroup<GroupActivity>,
 }
 
 /// The operations of a connection in flight at one group.
@@ -211,7 +212,7 @@ impl Connection {
 
     /// Empties a group's queue of linearizable reads. They still count as in flight.
     pub(crate) fn take_queued_reads(&mut self, group: GroupId) -> Vec<PartId> {
-        let Some(busy) = self.busy.iter_mut().find(|busy| busy.group == group) else { return Vec::new() };
+        let Some(busy) = self.busy.get_mut(group) else { return Vec::new() };
         busy.early.clear();
         busy.read_queue.drain(..).collect()
     }
@@ -241,14 +242,14 @@ impl Connection {
 
     /// Drops the record of buffered replies at a group. Returns the reads of its queue.
     pub(crate) fn discard_early_replies(&mut self, group: GroupId) -> Vec<PartId> {
-        let Some(busy) = self.busy.iter_mut().find(|busy| busy.group == group) else { return Vec::new() };
+        let Some(busy) = self.busy.get_mut(group) else { return Vec::new() };
         busy.early.clear();
         busy.read_queue.iter().copied().collect()
     }
 
     /// Whether no request is queued and none is in flight at this group.
     pub(crate) fn is_free_at(&self, group: GroupId) -> bool {
-        self.is_plain() && self.sequenced.is_empty() && self.busy.iter().all(|busy| busy.group != group)
+        self.is_plain() && self.sequenced.is_empty() && self.busy.get(group).is_none()
     }
 
     /// Whether these operations may run concurrently with those in flight.
@@ -263,12 +264,12 @@ impl Connection {
     /// The same for a linearizable read of several groups.
     pub(crate) fn may_read_together(&self, mut groups: impl Iterator<Item = GroupId>) -> bool {
         let allows = |busy: &GroupActivity| busy.allows(OrderingClass::Read) && busy.writes == 0;
-        groups.all(|group| self.busy.iter().find(|busy| busy.group == group).is_none_or(allows))
+        groups.all(|group| self.busy.get(group).is_none_or(allows))
     }
 
     /// The same for an operation at one group.
     pub(crate) fn allows(&self, group: GroupId, ordering: OrderingClass) -> bool {
-        self.busy.iter().find(|busy| busy.group == group).is_none_or(|busy| busy.allows(ordering))
+        self.busy.get(group).is_none_or(|busy| busy.allows(ordering))
     }
 
     /// Records the start of the strong write with this number: `begin`, `wrote` and, if
@@ -324,7 +325,7 @@ impl Connection {
 
     /// Like `reply_order`, but it records nothing.
     pub(crate) fn order_of_reply(&self, group: GroupId, read: PartId, as_of: Timestamp) -> ReplyOrder {
-        match self.busy.iter().find(|busy| busy.group == group) {
+        match self.busy.get(group) {
             Some(busy) if as_of < busy.shown => ReplyOrder::Old,
             Some(busy)
                 if (busy.writes > 0 || busy.read_queue.first() != Some(&read))
@@ -343,7 +344,7 @@ impl Connection {
         read: PartId,
         as_of: Option<Timestamp>,
     ) -> ReadQueueUpdate {
-        let Some(busy) = self.busy.iter_mut().find(|busy| busy.group == group) else {
+        let Some(busy) = self.busy.get_mut(group) else {
             return ReadQueueUpdate::default();
         };
         busy.shown = busy.shown.max(as_of.unwrap_or_default());
@@ -362,7 +363,7 @@ impl Connection {
     /// The linearizable reads that block a strong write to this group. Empty unless they are
     /// themselves waiting for earlier writes and nothing else blocks the write.
     pub(crate) fn reads_between_writes(&self, group: GroupId) -> Vec<PartId> {
-        let busy = self.busy.iter().find(|busy| busy.group == group);
+        let busy = self.busy.get(group);
         let busy = busy.filter(|busy| busy.writes > 0 && busy.ordered == 0 && busy.weak == 0);
         busy.map_or_else(Vec::new, |busy| busy.read_queue.iter().copied().collect())
     }
@@ -393,7 +394,7 @@ impl Connection {
 
     /// Records the start of the weak write with this number.
     pub(crate) fn record_weak_write(&mut self, group: GroupId, number: u64) {
-        if let Some(busy) = self.busy.iter_mut().find(|busy| busy.group == group) {
+        if let Some(busy) = self.busy.get_mut(group) {
             busy.last_weak = number;
         }
     }
@@ -402,7 +403,7 @@ impl Connection {
     /// whether other writes of this connection were sent with it. If not, none starts until this
     /// one completes.
     pub(crate) fn is_overtaken(&mut self, group: GroupId, number: u64, again: u64) -> bool {
-        let Some(busy) = self.busy.iter_mut().find(|busy| busy.group == group) else { return false };
+        let Some(busy) = self.busy.get_mut(group) else { return false };
         if busy.weak > 1 || busy.last_weak != number {
             return true;
         }
@@ -413,7 +414,7 @@ impl Connection {
 
     /// The number of the strong write that a read of this group must see. 0 if there is none.
     pub(crate) fn write_before(&self, group: GroupId) -> u64 {
-        let busy = self.busy.iter().find(|busy| busy.group == group && busy.writes > 0);
+        let busy = self.busy.get(group).filter(|busy| busy.writes > 0);
         busy.map_or(0, |busy| busy.last_write)
     }
 
@@ -421,8 +422,7 @@ impl Connection {
     /// be accepted.
     pub(crate) fn end(&mut self, group: GroupId, ordering: OrderingClass) -> Option<PartId> {
         let mut next = None;
-        if let Some(at) = self.busy.iter().position(|busy| busy.group == group) {
-            let busy = &mut self.busy[at];
+        if let Some(busy) = self.busy.get_mut(group) {
             match ordering {
                 OrderingClass::Read => busy.reads -= 1,
                 OrderingClass::OrderedRead => {
@@ -442,21 +442,14 @@ impl Connection {
                 self.scripts.end(group);
             }
             if busy.reads + busy.writes + busy.weak == 0 {
-                self.busy.swap_remove(at);
+                self.busy.remove(group);
             }
         }
         next
     }
 
     fn activity_at(&mut self, group: GroupId) -> &mut GroupActivity {
-        let at = match self.busy.iter().position(|busy| busy.group == group) {
-            Some(at) => at,
-            None => {
-                self.busy.push(GroupActivity { group, ..GroupActivity::default() });
-                self.busy.len() - 1
-            }
-        };
-        &mut self.busy[at]
+        self.busy.get_or_insert_with(group, || GroupActivity { group, ..GroupActivity::default() })
     }
 }
 
@@ -474,7 +467,7 @@ impl Connection {
             );
         }
         let counts = |of: &GroupActivity| (of.group, of.reads, of.ordered, of.writes, of.weak);
-        for busy in &self.busy {
+        for busy in self.busy.iter() {
             assert!(
                 recount.busy.iter().any(|counted| counts(counted) == counts(busy)),
                 "a connection has miscounted its operations at group {}",

@@ -22,6 +22,7 @@
 
 mod atomic_reads;
 mod bundled_reads;
+mod by_group;
 mod conditions;
 mod connections;
 #[cfg(debug_assertions)]

@@ -15,7 +15,7 @@ use proto::ops::{Read, ReadScope, scope_of};
 use proto::peer::ReadBundle;
 use shard::ShardMachine;
 use std::cell::Cell;
-use storage::state::{KeyPlace, ShardState, prefetch};
+use storage::state::{Access, KeyPlace, ShardState, prefetch};
 
 /// More keys would evict the first ones from the cache before they are used.
 const MAX_PREFETCH_KEYS: usize = 256;
@@ -39,7 +39,7 @@ pub(crate) fn prefetch_queued(
     let forwarded = forwarded
         .iter()
         .filter_map(|(id, pending)| Some((large_state(groups.get(id)?)?, place_of(&pending.read)?)));
-    prefetch(keys.chain(forwarded).take(MAX_PREFETCH_KEYS));
+    prefetch(Access::Read, keys.chain(forwarded).take(MAX_PREFETCH_KEYS));
 }
 
 /// Prefetches the keys of the bundles that this worker will serve.
@@ -47,7 +47,7 @@ pub(crate) fn prefetch_bundles(groups: &GroupMap<Group>, bundles: &[(Coordinator
     let parts = bundles.iter().flat_map(|(_, bundle)| &bundle.parts);
     let parts = parts.filter_map(|part| Some((large_state(groups.get(&part.group)?)?, &part.keys)));
     let keys = parts.flat_map(|(state, keys)| keys.iter().map(move |key| (state, KeyPlace::of(key))));
-    prefetch(keys.take(MAX_PREFETCH_KEYS));
+    prefetch(Access::Read, keys.take(MAX_PREFETCH_KEYS));
 }
 
 /// Prefetches the keys of a run that this worker will serve.
@@ -59,6 +59,7 @@ pub(crate) fn prefetch_run(
     places: &[KeyPlace],
 ) {
     prefetch(
+        Access::Read,
         places
             .iter()
             .filter_map(|place| Some((state_to_read(routing, groups, leased, place.slot, level)?, *place))),
@@ -86,7 +87,7 @@ pub(crate) fn prefetch_committed(groups: &GroupMap<Group>, ids: impl Iterator<It
         let keys = group.replica_ref().unapplied().flat_map(entry_run::likely_keys);
         keys.map(move |key| (state, KeyPlace::of(key)))
     });
-    prefetch(keys.inspect(|_| key_count.update(|count| count + 1)).take(MAX_PREFETCH_KEYS));
+    prefetch(Access::Write, keys.inspect(|_| key_count.update(|count| count + 1)).take(MAX_PREFETCH_KEYS));
     group_count
 }
 

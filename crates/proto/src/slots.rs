@@ -41,8 +41,9 @@ fn tag_of(key: &[u8]) -> &[u8] {
     }
 }
 
-/// The checksum of each byte with 0 to 3 zeros after it, so that one step takes four bytes.
-static TABLES: [[u16; 256]; 4] = [table(0), table(1), table(2), table(3)];
+/// The checksum of each byte with 0 to 7 zeros after it, so that one step takes eight bytes.
+static TABLES: [[u16; 256]; 8] =
+    [table(0), table(1), table(2), table(3), table(4), table(5), table(6), table(7)];
 
 const fn table(zeros: usize) -> [u16; 256] {
     let mut table = [0; 256];
@@ -62,8 +63,14 @@ const fn table(zeros: usize) -> [u16; 256] {
 
 fn crc16(bytes: &[u8]) -> u16 {
     let of = |byte: u8, zeros: usize| TABLES[zeros][usize::from(byte)];
-    let (fours, rest) = bytes.as_chunks();
-    let crc = fours.iter().fold(0, |crc: u16, &[a, b, c, d]| {
+    let (eights, rest) = bytes.as_chunks();
+    // Only two lookups of a step wait for the step before it.
+    let crc = eights.iter().fold(0, |crc: u16, &[a, b, c, d, e, f, g, h]| {
+        let later = of(c, 5) ^ of(d, 4) ^ of(e, 3) ^ of(f, 2) ^ of(g, 1) ^ of(h, 0);
+        of((crc >> 8) as u8 ^ a, 7) ^ of(crc as u8 ^ b, 6) ^ later
+    });
+    let (fours, rest) = rest.as_chunks();
+    let crc = fours.iter().fold(crc, |crc: u16, &[a, b, c, d]| {
         of((crc >> 8) as u8 ^ a, 3) ^ of(crc as u8 ^ b, 2) ^ of(c, 1) ^ of(d, 0)
     });
     rest.iter().fold(crc, |crc, &byte| (crc << 8) ^ of((crc >> 8) as u8 ^ byte, 0))

@@ -16,7 +16,7 @@ use proto::key_events::KeyEvents;
 use proto::limits::MAX_FIELDS_EXPIRED_AT_ONCE;
 use proto::log_entry::LogEntry;
 use proto::migration::Stage;
-use storage::state::{Expired, KeyPlace, prefetch};
+use storage::state::{Access, Expired, KeyPlace, prefetch};
 
 /// The number of items that every entry removes while overdue items remain. No entry sets an expiry
 /// on more than one key, so overdue items do not accumulate. This number is part of the log's
@@ -129,7 +129,7 @@ impl ShardMachine {
     /// Removes the victims that are neither changed nor locked.
     pub(super) fn evict(&mut self, at: Timestamp, victims: &Victims) {
         let mut evicted = Vec::with_capacity(victims.keys.len());
-        prefetch(victims.keys.iter().map(|(key, _)| (&self.state, KeyPlace::of(key))));
+        prefetch(Access::Write, victims.keys.iter().map(|(key, _)| (&self.state, KeyPlace::of(key))));
         for (key, version) in &victims.keys {
             let is_locked = self.two_phase.prepared().is_some()
                 || self.batches.prepared().is_some_and(|prepared| prepared.locks.cover(Some([key])));

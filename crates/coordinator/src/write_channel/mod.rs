@@ -503,11 +503,11 @@ impl WriteChannel {
     /// Removes the write from an entry. Returns the part that waited for it.
     fn empty(&mut self, at: usize) -> Option<PartId> {
         let pending = &mut self.pending[at];
-        let action = std::mem::replace(&mut pending.action, EntryAction::Nothing);
-        if action != EntryAction::Nothing {
-            self.pending_bytes -= action.weight_bytes();
+        if !matches!(pending.action, EntryAction::Nothing) {
+            self.pending_bytes -= pending.action.weight_bytes();
         }
-        self.withdrawals.forget(pending.number, &action);
+        self.withdrawals.forget(pending.number, &pending.action);
+        pending.action = EntryAction::Nothing;
         pending.waiter.take()
     }
 

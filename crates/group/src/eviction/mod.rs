@@ -28,7 +28,7 @@ use sampling::Sampler;
 use shard::StateMachine;
 use std::sync::Arc;
 use std::time::Duration;
-use storage::state::{KeyPlace, prefetch};
+use storage::state::{Access, KeyPlace, prefetch};
 use threshold::Threshold;
 use worker::memory::Memory;
 use worker::network::{Outbox, ResendTimer};
@@ -278,7 +278,7 @@ impl Eviction {
     pub fn propose(&self, group: &mut Group, mut victims: Victims) {
         let Some(shard) = group.shard().filter(|_| group.view().serves) else { return };
         victims.keys.truncate(MAX_VICTIMS);
-        prefetch(victims.keys.iter().map(|(key, _)| (shard.state(), KeyPlace::of(key))));
+        prefetch(Access::Write, victims.keys.iter().map(|(key, _)| (shard.state(), KeyPlace::of(key))));
         victims.keys.retain(|(key, version)| {
             let item = shard.state().get(key).filter(|item| item.version == *version);
             item.is_some_and(|item| self.settings.allows(key, item.expires_at_ms().is_some()))

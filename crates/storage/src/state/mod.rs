@@ -111,7 +111,7 @@ pub use loading::ShardLoader;
 pub use logged_items::{decode_logged_chunk, decode_logged_item, for_log};
 pub use past::Past;
 pub use piece::Piece;
-pub use prefetch::{KeyPlace, hint, prefetch};
+pub use prefetch::{Access, KeyPlace, hint, prefetch};
 pub use sequence::{Iter, Sequence};
 pub use set::Set;
 pub use slot::SlotState;

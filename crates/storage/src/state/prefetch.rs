@@ -35,8 +35,17 @@ impl KeyPlace {
     }
 }
 
+/// What is about to happen to the keys.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Access {
+    /// They are only read.
+    Read,
+    /// They may change.
+    Write,
+}
+
 /// Prefetches each key in its shard.
-pub fn prefetch<'a>(keys: impl Iterator<Item = (&'a ShardState, KeyPlace)>) {
+pub fn prefetch<'a>(access: Access, keys: impl Iterator<Item = (&'a ShardState, KeyPlace)>) {
     let mut places = keys.filter_map(|(state, place)| {
         let index = usize::from(place.slot.0.wrapping_sub(state.first.0));
         Some((state.slots.get(index)?, position_at(place.hash)))
@@ -49,7 +58,7 @@ pub fn prefetch<'a>(keys: impl Iterator<Item = (&'a ShardState, KeyPlace)>) {
             len += 1;
         }
         if len > 1 {
-            touch(&some[..len]);
+            touch(access, &some[..len]);
         }
         if len < KEYS_AT_ONCE {
             return;
@@ -71,14 +80,16 @@ pub fn hint<T: Copy>(value: &T) {
     std::hint::black_box(*value);
 }
 
-fn touch(places: &[(&Arc<SlotState>, u64)]) {
+fn touch(access: Access, places: &[(&Arc<SlotState>, u64)]) {
     for (slot, _) in places {
         slot.hint();
     }
     for (slot, position) in places {
         slot.pages().hint_page(*position);
         // A write needs the count, to learn whether a snapshot shares the slot.
-        black_box(Arc::strong_count(slot));
+        if access == Access::Write {
+            black_box(Arc::strong_count(slot));
+        }
     }
     for (slot, position) in places {
         let record = slot.pages().bytes_near(*position);
@@ -100,7 +111,7 @@ mod tests {
         }
         for count in [0, 1, 2, KEYS_AT_ONCE, keys.len()] {
             let mut named = 0;
-            prefetch(keys[..count].iter().map(|key| (&state, KeyPlace::of(key))).inspect(|_| named += 1));
+            prefetch(Access::Write, keys[..count].iter().map(|key| (&state, KeyPlace::of(key))).inspect(|_| named += 1));
             assert_eq!(named, count);
         }
     }
