@@ -16,8 +16,9 @@ from ..measuring import median_and_range, pick, table
 from .clusters import MODES, SHARDS, alternate, client_at, on_network, percent, ratios, switch
 
 KEYS = 100_000
-# What each node's client sends. At a fixed rate, both modes have the same writes.
-YCSB_B = {"16 connections": "--load b -c 16", "3,000 a second": "--load b -c 16 --rate 3000"}
+# What each node's client sends. Sixteen connections at each node saturate two CPUs, and two do not.
+# At a fixed rate, both modes have the same writes.
+YCSB_B = {"2 connections": "--load b -c 2", "16 connections": "--load b -c 16", "3,000 a second": "--load b -c 16 --rate 3000"}
 
 
 class Burst(NamedTuple):

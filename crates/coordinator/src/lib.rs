@@ -82,6 +82,7 @@ use proto::returned::ReturnReason;
 use proto::session::TokenKey;
 use proto::subscribers::ToSubscribers;
 use proto::time::{Mono, Now};
+use proto::upload::Chunking;
 use std::collections::VecDeque;
 use worker::levels::{HeardTimes, Watermarks};
 use worker::network::Outbox;
@@ -111,6 +112,8 @@ pub struct Options {
     pub has_siblings: bool,
     /// The number of shards.
     pub shards: u32,
+    /// Which values it uploads.
+    pub chunking: Chunking,
     /// The fast paths that it takes.
     pub fast_paths: FastPaths,
     /// A bug that is planted to test a checker.
@@ -189,7 +192,7 @@ impl Coordinator {
             requests: Requests::default(),
             connections: IdMap::default(),
             wakeups: VecDeque::new(),
-            channels: WriteChannels::default(),
+            channels: WriteChannels::new(options.chunking),
             reads: PendingReads::default(),
             tentative: PendingWeakWrites::default(),
             registrations: Registrations::default(),

@@ -40,3 +40,6 @@ pub(crate) const MAX_WATCH_START_MS: u64 = 30_000;
 /// The changes that one worker buffers for its watchers. Beyond that it drops the buffers that no
 /// request is reading, and new watches get `TRYAGAIN`.
 pub(crate) const MAX_WATCH_BUFFER_BYTES: usize = 128 * 1024 * 1024;
+
+/// The chunks of one request's large values that are in flight. Further ones wait.
+pub(crate) const MAX_UPLOAD_WINDOW_CHUNKS: usize = 128;

@@ -122,9 +122,16 @@ impl PendingReads {
     }
 
     /// The part that waits for a pending read.
-    #[cfg(debug_assertions)]
     pub(crate) fn part_of(&self, id: u64) -> Option<PartId> {
         self.reads.get(&id).map(|read| read.part)
+    }
+
+    /// Keeps a read from being repeated for now, because its reply is on its way.
+    pub(crate) fn postpone(&mut self, id: u64, deadline: Deadline, now: Mono) {
+        if let Some(read) = self.reads.get_mut(&id) {
+            read.deadline = deadline;
+            read.timer.start(now, MIN_REQUEST_TIMEOUT);
+        }
     }
 
     /// Removes a completed or abandoned read. Returns its part.

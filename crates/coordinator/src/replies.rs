@@ -10,6 +10,7 @@ use crate::life_cycle::attempt::{Attempt, PartId, PartOperation, as_of};
 use crate::precedence::PROBE;
 use crate::reads::ReadReply;
 use crate::tentative::{WeakWrite, overtaken};
+use crate::write_channel::uploads::UPLOAD;
 use crate::write_channel::{Rejection, script_withdrawn};
 use crate::{Coordinator, placed_reads};
 use instruments::marks::{Mark, reached};
@@ -22,11 +23,12 @@ use proto::level::{Ladder, Level};
 use proto::ops::{Read, keys_of_read};
 use proto::outcome;
 use proto::outcome::{Certificate, Lookups, Outcome, WrittenKey};
-use proto::peer::{RejectReason, RejectedRequest};
+use proto::peer::{Awaited, RejectReason, RejectedRequest};
 use proto::returned::ReturnReason;
 use proto::sequencer::{HOME, SEQUENCER_CHANNEL, SequencerReply};
 use proto::session::Session;
 use proto::tentative::{Dot, Dots, NOTHING_LOGGED};
+use std::collections::BTreeSet;
 
 /// The shards and keys that the sequencer's reply names as written.
 type Written = (Vec<GroupId>, Vec<WrittenKey>);
@@ -89,10 +91,21 @@ impl Coordinator {
             return;
         }
         let Some(channel) = self.channels.get_mut(group) else { return };
+        if matches!(outcome, Outcome::Failed(Failure { kind: ErrorKind::Unknown, .. }))
+            && channel.expects_reply(number, self.clock.now)
+        {
+            return;
+        }
         if matches!(outcome, Outcome::Failed(_)) && channel.is_withdrawn(number) {
             outcome = Outcome::Failed(script_withdrawn());
         }
         let Some(waiter) = channel.answered(number, self.clock.now) else { return };
+        if waiter == UPLOAD {
+            return self.chunk_replied(group, number, outcome);
+        }
+        if outcome.weight_bytes() > self.channels.uploads.whole_bytes() {
+            self.channels.open(group).acknowledge(self.clock.now);
+        }
         let Some(mut outcome) = self.finish_short_write(waiter.record, outcome, dots) else { return };
         let Some(record) = self.requests.get_mut(waiter.record) else { return impossible() };
         let is_read = record.attempt.parts[waiter.part].is_read();
@@ -125,6 +138,69 @@ impl Coordinator {
             None => {}
         }
         self.part_done(waiter, outcome);
+    }
+
+    /// Handles the reply to an entry of an upload. The requests behind its own count their time
+    /// from this moment too.
+    fn chunk_replied(&mut self, group: GroupId, number: u64, outcome: Outcome) {
+        let id = self.channels.uploads.replied(group, number, outcome, self.clock.now);
+        let Some(record) = id.and_then(|id| self.requests.get_mut(id)) else { return };
+        record.schedule.allow_for_transfer(self.clock);
+        if let Some(connection) = self.connections.get_mut(&record.connection) {
+            connection.served = self.clock;
+            self.wakeups.push_back(Wakeup::Queue(record.connection));
+        }
+    }
+
+    fn waiter_of(&self, request: Awaited) -> Option<PartId> {
+        match request {
+            Awaited::Read(id) => self.reads.part_of(id),
+            Awaited::Write(group, number) => self.channels.get(group)?.waiter_of(number),
+            Awaited::Tentative(id) => self.tentative.waiter_of(id),
+        }
+    }
+
+    /// Whether a request still waits for this reply.
+    pub fn awaits(&self, request: Awaited) -> bool {
+        self.waiter_of(request).is_some()
+    }
+
+    /// The same when a node offers a large reply.
+    pub fn accept_offer(&mut self, request: Awaited) -> bool {
+        if let Awaited::Read(id) = request {
+            self.unbundle(id);
+        }
+        self.wait_for_replies(&[request]);
+        self.awaits(request)
+    }
+
+    /// Gives the requests whose large replies are on their way more time, along with the other
+    /// requests of their connections.
+    pub fn wait_for_replies(&mut self, requests: &[Awaited]) {
+        let mut connections = BTreeSet::new();
+        for request in requests {
+            let Some(record) = self.waiter_of(*request).and_then(|part| self.requests.get_mut(part.record))
+            else {
+                continue;
+            };
+            record.schedule.allow_for_transfer(self.clock);
+            connections.insert(record.connection);
+            let now = self.clock.now;
+            match *request {
+                Awaited::Read(id) => self.reads.postpone(id, record.schedule.step_deadline(), now),
+                Awaited::Write(group, number) => self.channels.open(group).expect_reply(number, now),
+                Awaited::Tentative(_) => {}
+            }
+        }
+        if connections.is_empty() {
+            return;
+        }
+        let clock = self.clock;
+        let others = self
+            .requests
+            .expanded_mut()
+            .filter(|it| it.task.is_none() && connections.contains(&it.connection));
+        others.for_each(|record| record.schedule.allow_for_transfer(clock));
     }
 
     /// Handles a reply to a read, from a leader or another replica.
@@ -172,7 +248,7 @@ impl Coordinator {
         if let Some(read) = atomic_read {
             read.shown(id.part, answered.observed.hlc);
         }
-        observed.lookups.join(answered.lookups);
+        part.lookups = answered.lookups;
         observed.session.join(&answered.observed);
         observed.age_ms = observed.age_ms.max(answered.age_ms);
         if answered.state == outcome::State::Tentative {

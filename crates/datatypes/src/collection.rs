@@ -104,7 +104,8 @@ pub(crate) fn too_large(max_bytes: usize) -> Reply {
     ))
 }
 
-fn within<T>(
+/// Collects the answers, unless they weigh more than this together.
+pub(crate) fn within<T>(
     answers: impl Iterator<Item = T>,
     weight_bytes: impl Fn(&T) -> usize,
     max_bytes: usize,
@@ -122,7 +123,7 @@ fn within<T>(
     Ok(all)
 }
 
-fn weight_of_pair((first, second): &(Reply, Reply)) -> usize {
+pub(crate) fn weight_of_pair((first, second): &(Reply, Reply)) -> usize {
     first.weight_bytes() + second.weight_bytes()
 }
 
@@ -190,6 +191,7 @@ pub(crate) enum Small {
 /// instead, if there is one.
 pub(crate) fn scan<'a, E>(
     scan: &ElementScan,
+    max_reply_bytes: usize,
     whole: impl FnOnce() -> Option<Vec<E>>,
     step: impl FnOnce(u64, usize, usize) -> Option<(Vec<E>, Option<u64>)>,
     name: impl Fn(&E) -> Piece<'a>,
@@ -203,7 +205,7 @@ pub(crate) fn scan<'a, E>(
     let matching = found
         .into_iter()
         .filter(|element| pattern.as_ref().is_none_or(|pattern| pattern.matches(name(element).as_slice())));
-    let shown = bounded(matching.flat_map(show))?;
+    let shown = within(matching.flat_map(show), Reply::weight_bytes, max_reply_bytes)?;
     Ok(Reply::Array(vec![Reply::bulk(next.unwrap_or(0).to_string()), Reply::Array(shown)]))
 }
 

@@ -127,10 +127,19 @@ impl AppliedEntry {
         }
     }
 
-    /// The bytes of an entry, as if it were not in a run.
-    pub(crate) fn encode(entry: Option<&LogEntry>) -> Bytes {
+    /// The bytes of the next entry of a machine, as if it were not in a run and had its large
+    /// values.
+    pub(crate) fn encode(machine: &StateMachine, entry: Option<&LogEntry>) -> Bytes {
         let mut data = Vec::new();
-        entry.inspect(|entry| entry.put(&mut data));
+        match (entry, machine.as_shard().filter(|shard| !shard.uploads().is_empty())) {
+            (Some(entry), Some(shard)) => {
+                let mut whole = entry.clone();
+                shard.uploads().complete(machine.time_of(Some(entry)), &mut whole);
+                whole.put(&mut data);
+            }
+            (Some(entry), None) => entry.put(&mut data),
+            (None, _) => {}
+        }
         data.into()
     }
 

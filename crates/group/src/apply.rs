@@ -158,7 +158,10 @@ impl Group {
             self.machine.note_touched(Some(Touched::default()));
         }
         let data = self.recorded.is_some().then(|| {
-            (AppliedEntry::encode(entry.as_deref()), self.machine.keys_changed_by(entry.as_deref()))
+            (
+                AppliedEntry::encode(&self.machine, entry.as_deref()),
+                self.machine.keys_changed_by(entry.as_deref()),
+            )
         });
         let may_flush = ctx.archive.is_on() && self.machine.is_flushed_by(entry.as_deref());
         if let Some(entry) = entry.as_deref() {

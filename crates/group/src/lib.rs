@@ -517,6 +517,7 @@ impl Group {
                     && shard.change_history().is_none()
                     && shard.two_phase().is_empty()
                     && shard.batches().prepared().is_none()
+                    && shard.uploads().is_empty()
                     && !shard.state().next_expiry_ms().is_some_and(is_near)
                     && !shard.state().next_field_expiry_ms().is_some_and(is_near)
             })

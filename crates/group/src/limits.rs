@@ -56,3 +56,6 @@ pub const MAX_ARCHIVERS: usize = 8;
 /// The cells of a holder's table of the keys that its unapplied entries name. A read of a key that
 /// shares a cell with such a key goes to the leader.
 pub(crate) const NAMED_KEY_CELLS: usize = 1_024;
+
+/// The log beyond a shard's size up to which its snapshot waits for uploads to end.
+pub(crate) const MAX_LOG_BYTES_FOR_UPLOADS: u64 = 256 * 1024 * 1024;

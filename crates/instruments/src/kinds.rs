@@ -105,7 +105,7 @@ kinds! {
         SnapshotDeclined "snapshot-declined" = Message::Snapshot { step: SnapshotStep::Declined { .. }, .. },
         SnapshotWant "snapshot-want" = Message::Snapshot { step: SnapshotStep::Want { .. }, .. },
         SnapshotTables "snapshot-tables" = Message::Snapshot { step: SnapshotStep::Tables { .. }, .. },
-        SnapshotPiece "snapshot-piece" = Message::Snapshot { step: SnapshotStep::Piece { .. }, .. },
+        SnapshotPiece "snapshot-piece" = Message::Snapshot { step: SnapshotStep::Piece { .. } | SnapshotStep::Fragment { .. }, .. },
         SnapshotReceived "snapshot-received" = Message::Snapshot { step: SnapshotStep::Received { .. }, .. },
         SnapshotFinished "snapshot-finished" = Message::Snapshot { step: SnapshotStep::Finished { .. }, .. },
         ProposeMetadata "propose-directory" = Message::ProposeMetadata { .. },
@@ -165,5 +165,6 @@ kinds! {
         BundleReply "bundle-reply" = Message::BundleReply(_),
         LeasesWanted "leases-wanted" = Message::LeasesWanted(_),
         LeasesGranted "leases-granted" = Message::LeasesGranted(_),
+        Parcel "parcel" = Message::Parcel(..),
     }
 }

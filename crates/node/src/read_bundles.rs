@@ -71,7 +71,7 @@ fn serve(ctx: &mut ReadContext<'_>, from: CoordinatorId, bundle: ReadBundle) {
         ctx.clock.merge_session(at, now.wall_ms) && ctx.facts.config.fast_paths.has(FastPath::DirectReads);
     let mut reply =
         BundleReply { incarnation, kind, parts: Vec::with_capacity(parts.len()), values: Vec::new() };
-    let mut room_bytes = MAX_BUNDLE_BYTES;
+    let mut room_bytes = MAX_BUNDLE_BYTES.min(ctx.facts.config.chunking.whole_bytes);
     let mut declined = Vec::new();
     for BundlePart { id, group, keys } in parts {
         let read = kind.read(keys);

@@ -69,7 +69,7 @@ impl Transfers {
         step: SnapshotStep,
     ) {
         let now = ctx.facts.now.mono;
-        if let SnapshotStep::Piece { data, .. } = &step {
+        if let SnapshotStep::Piece { data, .. } | SnapshotStep::Fragment { data, .. } = &step {
             self.received_bytes += data.len() as u64;
         }
         match step {
@@ -78,7 +78,9 @@ impl Transfers {
                 self.snapshot_offered(ctx, id, offer);
             }
             // This side has given the transfer up. The leader would otherwise wait for its timeout.
-            SnapshotStep::Tables { transfer, .. } | SnapshotStep::Piece { transfer, .. }
+            SnapshotStep::Tables { transfer, .. }
+            | SnapshotStep::Piece { transfer, .. }
+            | SnapshotStep::Fragment { transfer, .. }
                 if !self.streams.receives(id) =>
             {
                 send_finished(&mut ctx.outputs.outbox, from, id, transfer, false);
@@ -94,14 +96,11 @@ impl Transfers {
                 }
             }
             SnapshotStep::Piece { transfer, slot, number, last, data } => {
+                self.piece_arrived(ctx, id, Piece { from, transfer, slot, number, last, data }, None);
+            }
+            SnapshotStep::Fragment { transfer, slot, number, last, offset, rest_bytes, data } => {
                 let piece = Piece { from, transfer, slot, number, last, data };
-                match self.streams.piece(id, piece, now, &mut ctx.outputs.outbox) {
-                    // A link has lost a piece, which is not the sender's fault.
-                    Ok(()) | Err(AssembleError::OutOfOrder) => {}
-                    Err(error) => {
-                        reject_snapshot(ctx.outputs, from, id, transfer, &format!("{error} in slot {slot}"))
-                    }
-                }
+                self.piece_arrived(ctx, id, piece, Some((offset, rest_bytes)));
             }
             SnapshotStep::Finished { transfer, installed } => {
                 if let Some(replica) = self.streams.follower_finished(id, from, transfer) {
@@ -112,6 +111,23 @@ impl Transfers {
             | SnapshotStep::Received { .. }
             | SnapshotStep::Declined { .. }) => {
                 self.streams.follower_progress(id, from, &step, now, ctx.outputs.outbox.excused());
+            }
+        }
+    }
+
+    fn piece_arrived(
+        &mut self,
+        ctx: &mut TransferContext<'_>,
+        id: GroupId,
+        piece: Piece,
+        fragment: Option<(u32, u32)>,
+    ) {
+        let Piece { from, transfer, slot, .. } = piece;
+        match self.streams.piece(id, piece, fragment, ctx.facts.now.mono, &mut ctx.outputs.outbox) {
+            // A link has lost a piece, which is not the sender's fault.
+            Ok(()) | Err(AssembleError::OutOfOrder) => {}
+            Err(error) => {
+                reject_snapshot(ctx.outputs, from, id, transfer, &format!("{error} in slot {slot}"))
             }
         }
     }

@@ -17,7 +17,7 @@ use worker::levels::StableStatus;
 /// A name, its description, and how to read its value.
 type Reading = (&'static str, &'static str, fn(&Status, &InfoStats) -> u64);
 
-const GAUGES: [Reading; 36] = [
+const GAUGES: [Reading; 38] = [
     ("ready", "1 if this node can serve every shard, as `/readyz` reports, else 0", |status, _| {
         u64::from(status.ready && !status.stopping)
     }),
@@ -56,6 +56,16 @@ const GAUGES: [Reading; 36] = [
         |status, _| status.weight_bytes,
     ),
     ("lazy_free_bytes", "Memory of deleted data that is not yet freed", |_, stats| stats.lazy_free_bytes),
+    (
+        "upload_bytes",
+        "Chunks of large values that this node's replicas have received and no write has used yet; part of `quartet_state_bytes`",
+        |_, stats| stats.upload_bytes,
+    ),
+    (
+        "large_reply_bytes",
+        "Replies above 8 MiB that other nodes have yet to fetch from this node",
+        |_, stats| stats.parcel_bytes,
+    ),
     (
         "replay_work_seconds",
         "Estimated time that a restart would spend on slow commands that no snapshot contains yet",

@@ -11,6 +11,7 @@ use crate::blocking::Blocking;
 use crate::database::Database;
 use crate::ids::Slot;
 use crate::level::{Ladder, Level};
+use crate::limits::MAX_VALUE_BYTES;
 use crate::log_entry::ClientRequestId;
 use crate::ops::{
     ItemPart, KeyRead, KeySpaceRead, KeyWrite, Read, ReadScope, Step, StreamWrite, StringRead, StringWrite,
@@ -195,11 +196,26 @@ impl Command {
         }
     }
 
+    /// The total length of the large values that it stores.
+    #[inline]
+    pub fn large_value_bytes(&self) -> usize {
+        let large = |value: &Bytes| if value.len() > MAX_VALUE_BYTES { value.len() } else { 0 };
+        let of_write = |write: &Write| write.values().into_iter().map(large).sum();
+        match self {
+            Command::Write { write, .. } => of_write(write),
+            Command::Across(across) => across.step.as_write().map_or(0, of_write),
+            Command::MSet { pairs } => pairs.iter().map(|(_, value)| large(value)).sum(),
+            Command::Transaction { commands, .. } => commands.iter().map(Command::large_value_bytes).sum(),
+            _ => 0,
+        }
+    }
+
     /// Whether the command supports this level. A write whose reply is a decision (a condition, a
     /// pop) requires at least sequential. Commands that list or count keys see only committed
     /// state, so at causal a session could miss its own tentative writes.
     pub fn has(&self, level: Level) -> bool {
         match self {
+            _ if level.is_weak() && self.large_value_bytes() > 0 => false,
             Command::Write { write, .. } => !level.is_weak() || write.supports_weak_levels(),
             Command::Across(across) if across.is_divisible() && matches!(across.step, Step::Read(_)) => true,
             Command::Transaction { commands, watches, .. } => {

@@ -59,6 +59,7 @@ pub mod tentative;
 pub mod time;
 pub mod timing;
 pub mod two_phase;
+pub mod upload;
 pub mod versions;
 pub mod watch;
 pub mod wire;

@@ -9,20 +9,24 @@ pub const SLOT_COUNT: u16 = 16_384;
 
 /// The longest key.
 pub const MAX_KEY_BYTES: usize = 64 * 1024;
-/// The longest string that one command writes, and the longest element, member, field, or value of
-/// a field in a collection.
+/// The longest argument, element, member or field, and the longest value of a weak write. A longer
+/// string or value of a field is a *large value* (`upload`).
 pub const MAX_VALUE_BYTES: usize = 8 * 1024 * 1024;
+/// The longest string that one command writes or reads, and the longest value of a hash field.
+pub const MAX_LARGE_VALUE_BYTES: usize = 64 * 1024 * 1024;
 /// The longest string that edits can build, as in Redis. The number is part of the semantics of
 /// entries and cannot be changed.
 pub const MAX_STRING_BYTES: usize = 512 * 1024 * 1024;
-/// The longest single argument that a frontend accepts: as long as the longest value.
+/// The longest single argument that a frontend accepts, unless it is a large value.
 pub const MAX_ARGUMENT_BYTES: usize = MAX_VALUE_BYTES;
 /// The longest inline command line.
 pub const MAX_INLINE_BYTES: usize = 64 * 1024;
 /// Arguments of one command.
 pub const MAX_ARGUMENTS: usize = 1024 * 1024;
-/// All bytes of one command.
+/// All bytes of one command or transaction, without its large values.
 pub const MAX_COMMAND_BYTES: usize = 32 * 1024 * 1024;
+/// The same with its large values. This also limits a reply from a hash, and the value of DUMP.
+pub const MAX_LARGE_COMMAND_BYTES: usize = MAX_COMMAND_BYTES + MAX_LARGE_VALUE_BYTES;
 /// The largest oversized command, by announced length, that a node still reads and discards. The
 /// client gets an error and can continue. A larger command closes the connection.
 pub const MAX_DISCARDED_COMMAND_BYTES: usize = 512 * 1024 * 1024;
@@ -42,10 +46,11 @@ pub const MAX_REPLY_ELEMENTS: usize = 16 * 1024 * 1024;
 /// Bytes of one reply from a collection. Clients read larger collections in parts, with a range, a
 /// scan or a count.
 pub const MAX_COLLECTION_REPLY_BYTES: usize = 64 * 1024 * 1024;
-/// Bytes of a string that one read returns. Clients read longer strings in ranges.
+/// Bytes of a string that one read returns in a shard without large values, and of the text of a
+/// JSON reply.
 pub const MAX_STRING_REPLY_BYTES: usize = MAX_COMMAND_BYTES;
-/// Bytes that one command pops from a collection, or of a string that a write returns. Replies to
-/// writes are replicated state. The largest element fits.
+/// Bytes that one command pops from a collection. Replies to writes are replicated state. The
+/// largest element fits.
 pub const MAX_POPPED_BYTES: usize = MAX_VALUE_BYTES + 1024 * 1024;
 /// The estimated work of one command or transaction in one shard, in nanoseconds of CPU time. It is
 /// well below `MAX_BUSY_MS`.

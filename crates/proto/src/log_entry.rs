@@ -18,6 +18,7 @@ use crate::script::Program;
 use crate::sequencer::CrossShardRequest;
 use crate::tentative::{Operation, Origin, Watermark};
 use crate::two_phase::{Commit, Prepare, TransactionId};
+use crate::upload::UploadStep;
 use crate::watch::Scope;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -104,6 +105,8 @@ pub enum EntryAction {
     },
     /// Returns the request to its coordinator. It consumes no request ID.
     Return(Return),
+    /// Continues or drops the upload of a large value.
+    Upload(UploadStep),
 }
 
 impl EntryAction {
@@ -134,6 +137,16 @@ impl EntryAction {
         }
     }
 
+    /// Whether one of its writes refers to an upload.
+    #[inline]
+    pub fn refers_to_upload(&self) -> bool {
+        match self {
+            EntryAction::Apply(write) => write.as_uploaded().is_some(),
+            EntryAction::Atomic(transaction) => transaction.writes().any(|it| it.as_uploaded().is_some()),
+            _ => false,
+        }
+    }
+
     /// The approximate size in bytes.
     pub fn weight_bytes(&self) -> usize {
         match self {
@@ -144,6 +157,7 @@ impl EntryAction {
             EntryAction::Prepare(part) => 64 + part.transaction.weight_bytes(),
             EntryAction::Commit(part) => 64 + 8 * part.participants.len() + part.transaction.weight_bytes(),
             EntryAction::Sequence { request, .. } => request.weight_bytes(),
+            EntryAction::Upload(step) => 64 + step.added_bytes(),
             EntryAction::Nothing
             | EntryAction::RejectOutOfMemory
             | EntryAction::RejectDiskFull

@@ -20,6 +20,11 @@ pub const TRANSACTION_TOO_LATE: &str =
     "this transaction over several shards came too late; nothing of it was applied";
 /// The shard has prepared a part of another cross-shard transaction.
 pub const TRANSACTION_IN_PROGRESS: &str = "another transaction is under way";
+/// A write refers to an upload that its shard lacks, or a chunk does not continue one.
+pub const UPLOAD_LOST: &str = "the transfer of a large value was interrupted; nothing was applied; retry it";
+/// A shard has as many uploads as it may.
+pub const TOO_MANY_UPLOADS: &str =
+    "the shard is receiving too many large values; nothing was applied; retry in a moment";
 /// A key of the write is locked by a batch whose outcome is overdue.
 pub const KEY_LOCKED: &str = "a key is locked by a cross-shard transaction whose outcome is not known, because shard 0 has no quorum or is unreachable; nothing was applied: retry, or check the nodes with `quartet status`";
 

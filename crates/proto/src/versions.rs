@@ -48,6 +48,8 @@ impl Versions {
     pub const HEALTH_REPORTS: u8 = 16;
     /// The first version in which leaders grant read leases to followers.
     pub const READ_LEASES: u8 = 16;
+    /// The first version with strings and values of fields above 8 MiB (`upload`).
+    pub const LARGE_VALUES: u8 = 16;
     /// The first version in which weak writes are logged as they were sent, and compete part by
     /// part.
     pub const PARTS: u8 = 16;

@@ -27,6 +27,7 @@ use proto::session::{Session, TokenKey};
 use proto::subscribers::Publication;
 use proto::tentative::{Dot, Dots, Operation, Origin, Watermark};
 use proto::two_phase::{Commit, Prepare, TransactionId};
+use proto::upload::{UploadId, UploadStep};
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
@@ -403,6 +404,17 @@ fn samples() -> Vec<(String, LogEntry)> {
 /// Rejections, returns, and the reads that protocol 14 has revised.
 fn later_actions() -> Vec<(String, EntryAction)> {
     let mut all = vec![("rejected for a lock".to_owned(), EntryAction::RejectLocked)];
+    let chunk = UploadStep::Chunk { number: 7, total_bytes: 900, offset: 300, bytes: b("chunk") };
+    all.push(("a chunk of an upload".to_owned(), EntryAction::Upload(chunk)));
+    all.push(("a discarded upload".to_owned(), EntryAction::Upload(UploadStep::Discard(7))));
+    let mut uploaded =
+        Write::String(StringWrite::MSet { pairs: vec![(b("a"), b("v")), (b("b"), b("large"))] });
+    uploaded.refer_to_uploads(1, || UploadId {
+        coordinator: CoordinatorId(2),
+        incarnation: Incarnation(3),
+        number: 7,
+    });
+    all.push(("a write with an upload".to_owned(), EntryAction::Apply(uploaded)));
     for (reason, name) in ReturnReason::ALL {
         all.push((format!("returned {name}"), EntryAction::Return(Return { reason, series: Series(999) })));
     }

@@ -34,6 +34,7 @@ pub use stream::{Consumer, Counters, Group, Pending};
 use bytes::Bytes;
 use packed::{Encoding, Packed};
 use proto::commands::number::parse_u64;
+use proto::limits::MAX_LARGE_VALUE_BYTES;
 use proto::limits::{MAX_IMPORT_PACKED_BYTES, MAX_VALUE_BYTES};
 use proto::stream_id::StreamId;
 use std::io::BufRead;
@@ -159,7 +160,7 @@ fn elements<R: BufRead, E: Elements>(input: &mut Input<R>, to: &mut E) -> Result
 fn pairs<R: BufRead, E: Elements>(input: &mut Input<R>, to: &mut E) -> Result<(), E::Error> {
     for _ in 0..input.number()? {
         let field = input.string(MAX_VALUE_BYTES)?;
-        let value = input.string(MAX_VALUE_BYTES)?;
+        let value = input.string(MAX_LARGE_VALUE_BYTES)?;
         to.add(field, Some(value))?;
     }
     Ok(())
@@ -174,7 +175,7 @@ fn expiring_pairs<R: BufRead, E: Elements>(
         // 0 is no expiry, and 1 is `first_ms`.
         let later_ms = input.number()?.checked_sub(1);
         let field = input.string(MAX_VALUE_BYTES)?;
-        let value = input.string(MAX_VALUE_BYTES)?;
+        let value = input.string(MAX_LARGE_VALUE_BYTES)?;
         if let (Some(later_ms), Text::Whole(field)) = (later_ms, &field) {
             to.expiry(field.clone(), first_ms.saturating_add(later_ms));
         }
@@ -187,7 +188,7 @@ fn expiring_pairs<R: BufRead, E: Elements>(
 fn valkey_expiring_pairs<R: BufRead, E: Elements>(input: &mut Input<R>, to: &mut E) -> Result<(), E::Error> {
     for _ in 0..input.number()? {
         let field = input.string(MAX_VALUE_BYTES)?;
-        let value = input.string(MAX_VALUE_BYTES)?;
+        let value = input.string(MAX_LARGE_VALUE_BYTES)?;
         let at_ms = u64::try_from(i64::from_le_bytes(input.array()?));
         if let (Ok(at_ms), Text::Whole(field)) = (at_ms, &field) {
             to.expiry(field.clone(), at_ms);

@@ -62,6 +62,7 @@ mod three_nodes;
 mod transactions;
 mod unequal_limits;
 mod unreachable_origins;
+mod uploads;
 mod versions;
 mod waits;
 mod watched_keys;

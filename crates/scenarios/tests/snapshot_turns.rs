@@ -28,6 +28,7 @@ impl Seen {
     /// Returns whether the message is lost.
     fn note(&mut self, group: GroupId, step: &SnapshotStep) -> bool {
         match step {
+            SnapshotStep::Fragment { .. } => {}
             SnapshotStep::Offer { .. } => self.offers += 1,
             SnapshotStep::Declined { .. } => self.declines += 1,
             SnapshotStep::Want { .. } => {

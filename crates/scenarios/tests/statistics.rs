@@ -46,6 +46,17 @@ fn a_lookup_counts_at_the_clients_node() {
 }
 
 #[test]
+fn a_read_of_several_shards_counts_its_keys_once_even_if_it_is_repeated() {
+    use instruments::marks::{self, Mark};
+    let mut cluster = Cluster::new(3, 8).upgraded();
+    cluster.call(0, "MSET a 1 b 2");
+    marks::take();
+    cluster.call(1, "MGET a b nothing");
+    assert!(marks::take().0[Mark::ReadLooksAgain as usize] > 0);
+    assert_eq!(figures(&cluster, 1).lookups, Lookups { hits: 2, misses: 1 });
+}
+
+#[test]
 fn an_expired_key_counts_once_in_the_cluster() {
     let mut cluster = Cluster::new(3, 8);
     cluster.ready();

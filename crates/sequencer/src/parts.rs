@@ -81,6 +81,11 @@ impl Participant {
         self.vote().is_some_and(|vote| vote.needs_chunks)
     }
 
+    /// Whether it waits for a value that is not among those that the sequencer still has to send.
+    pub(crate) fn lacks_upload(&self) -> bool {
+        self.needs_chunks() && self.upload.is_finished()
+    }
+
     /// Records a reply. Returns whether it was missing.
     pub(crate) fn voted(&mut self, attempt: u32, reply: Result<Box<Vote>, PartRejection>) -> bool {
         let fits = |vote: &Vote| {

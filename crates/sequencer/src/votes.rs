@@ -74,6 +74,7 @@ impl Batch {
         let is_truncated = self.participants.values().any(Participant::is_truncated);
         let is_shared = self.requests.iter().filter(|queued| queued.is_live()).count() > 1;
         let stands = stands.iter().all(|holds| *holds) && !has_larger_shares && !(is_truncated && is_shared);
+        let stands = stands && !self.fail_lost_uploads();
         if stands && self.participants.values().any(Participant::needs_chunks) {
             return if self.send_chunks(ctx) { Progress::Moved } else { Progress::Aborts(self.id) };
         }
@@ -250,6 +251,24 @@ impl Batch {
             self.requests.iter_mut().for_each(|queued| queued.fail(failure.clone()));
         }
         growers.into_iter().for_each(|index| self.requests[index].fail(failure.clone()));
+    }
+
+    /// Fails the requests with an upload in a shard that lacks one. Returns whether there were any.
+    fn fail_lost_uploads(&mut self) -> bool {
+        let lacks_upload =
+            |group: &GroupId| self.participants.get(group).is_some_and(Participant::lacks_upload);
+        let is_lost = |(group, step): &(GroupId, Step)| {
+            step.as_write().is_some_and(|write| write.as_uploaded().is_some()) && lacks_upload(group)
+        };
+        let mut is_any = false;
+        for queued in self.requests.iter_mut().filter(|queued| queued.is_live()) {
+            if matches!(&queued.request, CrossShardRequest::Steps { steps, .. } if steps.iter().any(is_lost))
+            {
+                queued.fail(shard::uploads::lost());
+                is_any = true;
+            }
+        }
+        is_any
     }
 
     fn reply_to_all(&mut self, error: &Reply) {

@@ -86,6 +86,9 @@ impl ShardMachine {
     pub(super) fn set_rules(&mut self, version: u8) {
         if self.quota.is_some() {
             self.arbitration.set_rules(version, self.filters.seed(), self.state.last());
+            if version >= proto::versions::Versions::LARGE_VALUES {
+                self.state.allow_large_values();
+            }
         }
     }
 

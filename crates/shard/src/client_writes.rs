@@ -5,14 +5,14 @@
 //! (`arbitration::strong`), as if it were alone.
 
 use crate::dedup::ChannelOrder;
-use crate::{Applied, ShardMachine, arbitration, query};
+use crate::{Applied, ShardMachine, arbitration, query, uploads};
 use bytes::Bytes;
 use datatypes::replay_cost;
+use datatypes::reply_limits::ReplyLimits;
 use instruments::Planted;
 use instruments::marks::{Mark, reached};
 use proto::error::{ErrorKind, Failure};
 use proto::hlc::Timestamp;
-use proto::limits::MAX_COLLECTION_REPLY_BYTES;
 use proto::log_entry::{ChannelPosition, ClientRequestId, EntryAction};
 use proto::ops::{ScriptResult, Step, Transaction, Watch, Write};
 use proto::outcome::{Certificate, Outcome};
@@ -91,6 +91,12 @@ impl ShardMachine {
             (None, EntryAction::Return(record)) => Outcome::returned(*record),
             (None, EntryAction::RejectOutOfMemory) => Outcome::Failed(Failure::out_of_memory()),
             (None, EntryAction::RejectDiskFull) => Outcome::Failed(Failure::disk_full()),
+            (None, EntryAction::Upload(step)) if self.state.allows_large_values() => {
+                let result = self.uploads.step(at, &position, step);
+                result.map_or_else(Outcome::Failed, |()| done(Reply::OK, Timestamp::ZERO, at))
+            }
+            (None, EntryAction::Upload(_)) => Outcome::Failed(uploads::lost()),
+            (None, action) if action.refers_to_upload() => Outcome::Failed(uploads::lost()),
             (None, EntryAction::Apply(write)) => {
                 let applied = self.apply_write(at, write, &mut dots);
                 done(applied.reply, applied.version, at)
@@ -146,6 +152,7 @@ impl ShardMachine {
             return done(script.reply.clone(), version, at);
         }
         let mut replies = Vec::with_capacity(transaction.steps.len());
+        let max_bytes = ReplyLimits::of(&self.state).hash;
         let mut bytes = 0;
         for step in &transaction.steps {
             let reply = match step {
@@ -155,8 +162,8 @@ impl ShardMachine {
                     applied.reply
                 }
                 Step::Publish(_) => Reply::Int(0),
-                Step::Read(_) if bytes >= MAX_COLLECTION_REPLY_BYTES => Reply::error(format!(
-                    "ERR the answers of this transaction have more than {MAX_COLLECTION_REPLY_BYTES} bytes already; read this on its own"
+                Step::Read(_) if bytes >= max_bytes => Reply::error(format!(
+                    "ERR the answers of this transaction have more than {max_bytes} bytes already; read this on its own"
                 )),
                 Step::Read(read) => {
                     let answered = query::answer(&*self, at.wall_ms(), read);

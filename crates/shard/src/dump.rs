@@ -4,7 +4,7 @@ use bytes::Bytes;
 use proto::command::Command;
 use proto::commands::check_key;
 use proto::database::Database;
-use proto::limits::{MAX_COPIED_BYTES, MAX_STRING_REPLY_BYTES};
+use proto::limits::{MAX_LARGE_COMMAND_BYTES, MAX_LARGE_VALUE_BYTES};
 use proto::ops::{ItemPart, KeyRead, Read};
 use proto::reply::Reply;
 use proto::slots::slot_of;
@@ -32,7 +32,7 @@ pub fn read(database: Database, key: &Bytes) -> Result<Command, Reply> {
 
 fn too_large() -> Reply {
     Reply::error(format!(
-        "ERR the value is larger than {MAX_COPIED_BYTES} bytes, the limit of DUMP; copy it with `quartet export`"
+        "ERR the value is larger than {MAX_LARGE_COMMAND_BYTES} bytes, the limit of DUMP; copy it with `quartet export`"
     ))
 }
 
@@ -60,8 +60,8 @@ pub fn dumped(reply: Reply) -> Reply {
 
 /// `None` for a string that is too long.
 fn payload(value: &Value) -> Option<Vec<u8>> {
-    // The payload must fit into a reply, with its type, length and checksum.
-    if matches!(value, Value::String(content) if content.view().len() > MAX_STRING_REPLY_BYTES - 32) {
+    // RESTORE would not accept it.
+    if matches!(value, Value::String(content) if content.view().len() > MAX_LARGE_VALUE_BYTES) {
         return None;
     }
     let kind = type_of(value, Dialect::Redis);

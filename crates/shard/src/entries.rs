@@ -50,7 +50,8 @@ impl StateMachine {
     pub fn apply_decoded(&mut self, entry: Option<&mut LogEntry>) -> Applied {
         let at = self.time_of(entry.as_deref());
         match self {
-            StateMachine::Shard(shard) => shard.apply(at, entry),
+            StateMachine::Shard(shard) if shard.uploads.is_empty() => shard.apply(at, entry),
+            StateMachine::Shard(shard) => shard.apply_with_uploads(at, entry),
             StateMachine::Metadata(metadata) => metadata.apply(at, entry.as_deref()),
         }
     }
@@ -100,6 +101,18 @@ impl MetadataMachine {
 }
 
 impl ShardMachine {
+    /// The uploads of a batch's part stay, because a later attempt needs them again.
+    #[cold]
+    fn apply_with_uploads(&mut self, at: Timestamp, mut entry: Option<&mut LogEntry>) -> Applied {
+        self.uploads.expire(at);
+        let used = entry.as_deref_mut().map(|entry| self.uploads.complete(at, entry)).unwrap_or_default();
+        let applied = self.apply(at, entry);
+        if matches!(applied, Applied::Write { .. }) {
+            self.uploads.remove(&used);
+        }
+        applied
+    }
+
     #[inline]
     fn apply(&mut self, at: Timestamp, mut entry: Option<&mut LogEntry>) -> Applied {
         if let Some((replica, rebuild, base)) = entry.as_deref().and_then(admitted_by) {

@@ -16,6 +16,7 @@ use crate::legacy::two_phase::TwoPhase;
 use crate::origin_filters::{OriginFilters, Rows};
 use crate::origins::Origins;
 use crate::rebuilds::Rebuilds;
+use crate::uploads::Uploads;
 use crate::{MetadataMachine, ShardMachine, StateMachine};
 use bytes::Bytes;
 use instruments::{Planted, impossible};
@@ -24,6 +25,7 @@ use proto::hlc::Timestamp;
 use proto::ids::Slot;
 use proto::migration::Stage;
 use proto::slots::slot_of;
+use proto::versions::Versions;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -39,8 +41,8 @@ const MAX_COUNTED_BYTES: u64 = 1 << 44;
 /// The snapshot encoding of a shard's state outside its slots. It is followed by the list of
 /// origins, the transactions without a sequencer, the batches, the history of changes, the staged
 /// values, what the shard has gained with its quota, its filters, its stage of migration, the
-/// version of its rules, the filters for hints, and what arbitration has gained with the rules of
-/// protocols 15 and 16.
+/// version of its rules, the filters for hints, what arbitration has gained with the rules of
+/// protocols 15 and 16, and its uploads.
 /// Trailing parts that a shard does not use are omitted, so earlier tables end before them.
 #[derive(Deserialize)]
 struct ShardTables {
@@ -55,7 +57,7 @@ impl ShardTables {
     fn restore_later_parts(
         &mut self,
         bytes: &[u8],
-    ) -> Option<(Option<AppliedQuota>, OriginFilters, Vec<Account>, Stage)> {
+    ) -> Option<(Option<AppliedQuota>, OriginFilters, Vec<Account>, Stage, Uploads)> {
         type Stored =
             (Option<AppliedQuota>, Option<StoredQuotaState>, LaterParts, Option<(OriginFilters, Filter)>);
         if bytes.is_empty() {
@@ -69,13 +71,15 @@ impl ShardTables {
         let (accounts, rest) = optional::<Vec<Account>>(rest)?;
         let (migration, rest) = optional::<Stage>(rest)?;
         let ((rules, of_hints, mixed), rest) = optional::<(u8, Option<Rows>, MixedParts<'_>)>(rest)?;
-        let (parts, _) = optional::<(Timestamp, Vec<StoredParts>)>(rest)?;
+        let (parts, rest) = optional::<(Timestamp, Vec<StoredParts>)>(rest)?;
+        let (uploads, _) = optional::<Uploads>(rest)?;
         (self.dedup.ids.restore(Some((ids, of_clients)))
             && self.arbitration.restore(later)
             && self.arbitration.restore_mixed(rules, filters.seed(), mixed)
             && self.arbitration.restore_parts(parts)
+            && uploads.are_valid()
             && filters.restore(of_hints.unwrap_or_default()))
-        .then_some((quota, filters, accounts, migration))
+        .then_some((quota, filters, accounts, migration, uploads))
     }
 }
 
@@ -158,17 +162,28 @@ impl StateMachine {
         self.freeze_with(
             self.change_history(),
             &prepared.map_or_else(Vec::new, |prepared| prepared.staged.encode()),
+            self.as_shard().map(ShardMachine::uploads),
         )
     }
 
-    /// The same for a backup. A restored cluster has no use for the history or staged values.
+    /// The same for a backup. A restored cluster has no use for the history, staged values or
+    /// uploads.
     pub fn freeze_for_backup(&self) -> Frozen {
-        self.freeze_with(None, &[])
+        self.freeze_with(None, &[], None)
     }
 
-    fn freeze_with(&self, history: Option<&ChangeHistory>, staged: &[Bytes]) -> Frozen {
+    fn freeze_with(
+        &self,
+        history: Option<&ChangeHistory>,
+        staged: &[Bytes],
+        uploads: Option<&Uploads>,
+    ) -> Frozen {
         let slots = self.as_shard().map(|shard| shard.state.freeze()).unwrap_or_default();
-        Frozen { slots, tables: self.tables(history, staged, true), rebuilds: encode(self.rebuilds()) }
+        Frozen {
+            slots,
+            tables: self.tables(history, staged, uploads, true),
+            rebuilds: encode(self.rebuilds()),
+        }
     }
 
     /// The history of changes, if any key is watched.
@@ -182,7 +197,13 @@ impl StateMachine {
     }
 
     /// Everything that is not in slots, encoded. The filters can be large, so digests omit them.
-    fn tables(&self, history: Option<&ChangeHistory>, staged: &[Bytes], with_filters: bool) -> Bytes {
+    fn tables(
+        &self,
+        history: Option<&ChangeHistory>,
+        staged: &[Bytes],
+        uploads: Option<&Uploads>,
+        with_filters: bool,
+    ) -> Bytes {
         let shard = match self {
             StateMachine::Shard(shard) => shard,
             StateMachine::Metadata(it) => return encode(&(it.last, it.state.encode(), &it.rebuilds)),
@@ -208,6 +229,7 @@ impl StateMachine {
             }
             if arbitration.has_parts() {
                 parts.push(&arbitration.stored_parts(), true);
+                uploads.iter().for_each(|uploads| parts.push(uploads, !uploads.is_empty()));
             }
         }
         Bytes::from(parts.bytes).slice(..parts.needed)
@@ -230,7 +252,7 @@ impl StateMachine {
         if !slots.keys().all(|slot| shard.state.covers(*slot)) {
             return false;
         }
-        let mut state = ShardState::new(shard.first, shard.count);
+        let mut state = ShardState::new(shard.state.first_slot(), shard.state.slot_count());
         slots.into_iter().for_each(|(slot, content)| state.replace_slot(slot, content));
         self.restore_loaded(Some(state), tables)
     }
@@ -257,7 +279,7 @@ impl StateMachine {
         let (mut batches, rest) = optional::<Batches>(rest)?;
         let (history, rest) = optional::<Option<StoredChangeHistory>>(rest)?;
         let (staged, rest) = optional::<Vec<Bytes>>(rest)?;
-        let (quota, filters, accounts, migration) = decoded.restore_later_parts(rest)?;
+        let (quota, filters, accounts, migration, uploads) = decoded.restore_later_parts(rest)?;
         let history = match history {
             Some(stored) => Some(Box::new(stored.restore(quota.map(|_| accounts))?)),
             None => None,
@@ -274,6 +296,9 @@ impl StateMachine {
             state.record_births();
             state.use_later_kinds();
         }
+        if decoded.arbitration.rules() >= Versions::LARGE_VALUES {
+            state.allow_large_values();
+        }
         state.advance(decoded.last);
         let old = std::mem::replace(&mut shard.state, state);
         shard.state.lazy_free().absorb(&mut old.into_lazy_free());
@@ -287,6 +312,7 @@ impl StateMachine {
         shard.followed.since = None;
         shard.two_phase = two_phase;
         shard.batches = batches;
+        shard.uploads = uploads;
         shard.change_history = history;
         let planted = shard.arbitration.planted;
         shard.arbitration = decoded.arbitration;
@@ -300,7 +326,8 @@ impl StateMachine {
     /// channels, replicas and origins are omitted.
     pub fn take_over(&mut self, other: &StateMachine) {
         let (StateMachine::Shard(shard), StateMachine::Shard(other)) = (self, other) else { return };
-        let own = shard.first..Slot(shard.first.0 + shard.count);
+        let first = shard.state.first_slot();
+        let own = first..Slot(first.0 + shard.state.slot_count());
         let last = shard.state.last().max(other.state.last());
         let slots = other.state.freeze();
         for (slot, content) in slots.into_iter().filter(|(slot, _)| own.contains(slot)) {
@@ -319,7 +346,7 @@ impl StateMachine {
     /// expensive to do for every entry.
     pub fn digest(&self) -> u128 {
         let mut hash = xxhash_rust::xxh3::Xxh3::new();
-        hash.update(&self.tables(None, &[], false));
+        hash.update(&self.tables(None, &[], None, false));
         if let Some(history) = self.change_history() {
             hash.update(&history.summary());
         }
@@ -329,6 +356,9 @@ impl StateMachine {
                 shard.filters.summarize(&mut summary);
                 shard.dedup.ids.filter().summarize(&mut summary);
                 hash.update(&encode(&summary));
+            }
+            if !shard.uploads.is_empty() {
+                hash.update(&encode(&shard.uploads.summary()));
             }
             for (slot, digest) in shard.state.touched_slot_digests() {
                 hash.update(&slot.0.to_le_bytes());
@@ -341,7 +371,7 @@ impl StateMachine {
     /// Reloads a shard. The error names the part that a snapshot does not preserve.
     pub fn reload(&mut self) -> Result<(), String> {
         let Some(shard) = self.as_shard() else { return Ok(()) };
-        let mut copy = StateMachine::shard(shard.first, shard.count);
+        let mut copy = StateMachine::shard(shard.state.first_slot(), shard.state.slot_count());
         let frozen = self.freeze();
         let slots = frozen.slots.into_iter().map(|(slot, content)| Ok((slot, recoded(slot, content)?)));
         let slots = slots.collect::<Result<BTreeMap<_, _>, String>>()?;

@@ -98,7 +98,8 @@ impl StateMachine {
             | EntryAction::RejectOutOfMemory
             | EntryAction::RejectDiskFull
             | EntryAction::RejectLocked
-            | EntryAction::Return(_) => true,
+            | EntryAction::Return(_)
+            | EntryAction::Upload(_) => true,
         }
     }
 

@@ -47,6 +47,7 @@ pub mod restore;
 mod safe_time;
 mod sizes;
 pub mod split;
+pub mod uploads;
 
 pub use access_table::{AccessTable, access_hash};
 pub use batch::locks::KeyLocks;
@@ -83,6 +84,7 @@ use proto::tentative::{Dot, Dots, Origin};
 use proto::two_phase::TransactionId;
 use std::mem::take;
 use storage::state::{LazyFree, Place, ShardState, Targets};
+use uploads::Uploads;
 
 /// The result of applying an entry.
 #[derive(Clone, Debug, PartialEq)]
@@ -165,8 +167,6 @@ pub struct Tally {
 /// A shard's replicated state. Other crates can read it, but change it only through the log.
 #[derive(Debug)]
 pub struct ShardMachine {
-    first: Slot,
-    count: u16,
     state: ShardState,
     dedup: DedupTable,
     arbitration: Arbitration,
@@ -179,6 +179,7 @@ pub struct ShardMachine {
     filters: OriginFilters,
     two_phase: TwoPhase,
     batches: Batches,
+    uploads: Uploads,
     /// The recent changes, if any key is watched.
     change_history: Option<Box<ChangeHistory>>,
     /// Which replies of the dedup table had no dots. Not replicated.
@@ -219,8 +220,6 @@ impl StateMachine {
     pub fn shard(first: Slot, count: u16) -> StateMachine {
         let state = ShardState::new(first, count);
         StateMachine::Shard(Box::new(ShardMachine {
-            first,
-            count,
             state,
             dedup: DedupTable::default(),
             arbitration: Arbitration::default(),
@@ -235,6 +234,7 @@ impl StateMachine {
             earlier_versions: None,
             two_phase: TwoPhase::default(),
             batches: Batches::default(),
+            uploads: Uploads::default(),
             change_history: None,
             initial_members: Vec::new(),
             independent_replies: IndependentReplies::default(),
@@ -397,6 +397,12 @@ impl ShardMachine {
     /// Cross-shard transactions without a sequencer.
     pub fn two_phase(&self) -> &TwoPhase {
         &self.two_phase
+    }
+
+    /// The large values that wait for their writes.
+    #[inline]
+    pub fn uploads(&self) -> &Uploads {
+        &self.uploads
     }
 
     /// Batches of cross-shard requests.

@@ -64,3 +64,10 @@ pub const WATCH_BACKLOG_MS: u64 = 10_000;
 
 /// A stream that RESTORE has unpacked from its payload. It is one log entry, so it fits a frame.
 pub(crate) const MAX_RESTORED_STREAM_BYTES: usize = 96 * 1024 * 1024;
+
+/// The large values that one shard receives at a time. Further ones get `TRYAGAIN`. This is part of
+/// the log's semantics.
+pub(crate) const MAX_UPLOADS: usize = 1_024;
+/// How long a shard keeps an upload after its last chunk, in milliseconds of commit time. This is
+/// part of the log's semantics.
+pub const UPLOAD_RETENTION_MS: u64 = 30_000;

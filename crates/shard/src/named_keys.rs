@@ -28,6 +28,7 @@ pub fn name_keys(entry: &LogEntry, mut report: impl FnMut(&Bytes)) -> Named {
             EntryAction::Nothing
             | EntryAction::Read(_)
             | EntryAction::Return(_)
+            | EntryAction::Upload(_)
             | EntryAction::RejectOutOfMemory
             | EntryAction::RejectDiskFull
             | EntryAction::RejectLocked => Named::OnlyThese,

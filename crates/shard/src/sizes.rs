@@ -50,7 +50,8 @@ impl Extras {
         Extras {
             histories: shard.arbitration.bytes() + shard.filters.bytes() + changes,
             request_ids: shard.quota.map_or(0, |_| shard.dedup.ids.bytes()),
-            staged: shard.batches.prepared().map_or(0, |prepared| prepared.staged.bytes()),
+            staged: shard.batches.prepared().map_or(0, |prepared| prepared.staged.bytes())
+                + shard.uploads.bytes(),
             accesses: shard.accesses.as_ref().map_or(0, |_| AccessTable::counted_bytes(shard.state.len())),
         }
     }

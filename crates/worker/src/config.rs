@@ -9,6 +9,7 @@ use metadata::state::Member;
 use proto::ids::NodeId;
 use proto::limits::VALUE_CHUNK_BYTES;
 use proto::timing::ExecutionClock;
+use proto::upload::Chunking;
 use proto::versions::Versions;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -93,6 +94,8 @@ pub struct Config {
     pub bookkeeping_bytes: Option<u64>,
     /// The sequencer transfers values of this size or more in chunks of about this size.
     pub value_chunk_bytes: usize,
+    /// Which values and replies travel in chunks between a coordinator and a shard.
+    pub chunking: Chunking,
     /// The sequencer copies a value of another node up to this size. With 0, it ships all calls
     /// that it can, whatever they cost.
     pub small_value_bytes: usize,
@@ -184,6 +187,7 @@ impl Config {
             expired_at_once: 64,
             bookkeeping_bytes: None,
             value_chunk_bytes: VALUE_CHUNK_BYTES,
+            chunking: Chunking::default(),
             small_value_bytes: crate::limits::MAX_SMALL_VALUE_BYTES,
             watch_history_bytes: crate::limits::DEFAULT_WATCH_HISTORY_BYTES,
             watch_backlog_bytes: proto::limits::MAX_WATCH_BACKLOG_BYTES,

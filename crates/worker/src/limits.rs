@@ -59,3 +59,9 @@ pub const BACKUP_LEASE_MS: u64 = 60_000;
 pub const DEFAULT_WATCH_HISTORY_BYTES: u64 = 4 * 1024 * 1024;
 /// The changes after which a leader ends its reply to a worker, even within a commit.
 pub(crate) const MAX_WATCH_PAGE_BYTES: usize = 1024 * 1024;
+
+/// The large replies that one worker keeps until their coordinators have fetched them. They share
+/// the memory of the values that they contain. Further reads get `TRYAGAIN`.
+pub const MAX_PARCEL_BYTES: usize = 1024 * 1024 * 1024;
+/// The same by number, also for those that one worker waits for.
+pub(crate) const MAX_PARCELS: usize = 1_024;

@@ -49,6 +49,8 @@ pub(crate) struct Part {
     pub(crate) outcome: Option<Outcome>,
     /// A reply that arrived before those of earlier reads.
     pub(crate) early: Option<Box<ReadReply>>,
+    /// The keys that its read has looked up. A read that is repeated counts once.
+    pub(crate) lookups: Lookups,
 }
 
 /// The operation of a part.
@@ -68,7 +70,7 @@ pub(crate) enum PartOperation {
 
 impl Part {
     pub(crate) fn new(group: GroupId, what: PartOperation) -> Part {
-        Part { group, what, outcome: None, early: None }
+        Part { group, what, outcome: None, early: None, lookups: Lookups::default() }
     }
 
     /// The ordering class of this part, given that of its request. A placed read counts as a write.

@@ -264,8 +264,11 @@ impl Coordinator {
 
     /// Builds the reply from the outcomes of all parts, and stores the resulting session.
     fn finish(&mut self, id: RecordId, session: &Session) {
-        let Attempt { parts, mut observed, lists_reads, returns_old_value, .. } = self.take_attempt(id);
+        let Attempt { parts, later, mut observed, lists_reads, returns_old_value, .. } =
+            self.take_attempt(id);
+        parts.iter().chain(&later).for_each(|part| observed.lookups.join(part.lookups));
         let Some(mut record) = self.requests.remove(id) else { return impossible() };
+        self.channels.end_uploads(id);
         if let Some(connection) =
             self.connections.get_mut(&record.connection).filter(|_| record.shares_session())
         {
@@ -369,6 +372,7 @@ impl Coordinator {
     /// Removes a request that is not in flight, and everything that refers to it.
     pub(crate) fn end(&mut self, id: RecordId) -> Option<Box<Record>> {
         let record = self.requests.remove(id)?;
+        self.channels.end_uploads(id);
         if let Some(connection) = self.connections.get_mut(&record.connection) {
             connection.queue.pop_front_if(|first| *first == id);
             connection.blocked_by.take_if(|it| *it == id);

@@ -76,6 +76,8 @@ pub(crate) enum Reason {
     Order,
     /// The end of its connection's backoff (`returns`).
     Returned,
+    /// The commit of the chunks of its large values (`write_channel::uploads`).
+    Upload,
     /// The resolution of the tentative writes on which its session depends.
     Dependencies,
     /// The same, because its session could get more dots than fit in a token.
@@ -118,6 +120,10 @@ impl Reason {
             Reason::Dependencies => Failure::new(
                 ErrorKind::NoQuorum,
                 "this session depends on tentative writes that were not resolved before the deadline, its own or those that it has read; nothing was applied: retry when their nodes are reachable and have caught up, or write in a new session",
+            ),
+            Reason::Upload => Failure::new(
+                ErrorKind::NoQuorum,
+                "the large value did not reach a quorum of its shard before the deadline; nothing was applied: retry, with a longer deadline or none if the links are slow",
             ),
             Reason::FullSession => behind(),
             Reason::SessionRoom if record.plan.is_read => read_timed_out(record.schedule.level()),

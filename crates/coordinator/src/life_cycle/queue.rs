@@ -11,6 +11,7 @@ use crate::life_cycle::ending::{Ending, Obstacle};
 use crate::life_cycle::plan::RequestPlan;
 use crate::life_cycle::short_path::ShortRecord;
 use crate::life_cycle::{Reason, Record, RecordId, State};
+use crate::write_channel::uploads::Progress;
 use crate::{Coordinator, pipelining};
 use bytes::Bytes;
 use instruments::impossible;
@@ -19,6 +20,7 @@ use proto::command::{Command, Request};
 use proto::ids::{ConnectionId, GroupId, RequestId};
 use proto::outcome::Achieved;
 use proto::reply::Reply;
+use proto::versions::Versions;
 use smallvec::SmallVec;
 use std::ops::RangeInclusive;
 use worker::outcomes::plain;
@@ -140,7 +142,22 @@ impl Coordinator {
             false if is_ordered => self.check_order(id),
             false => None,
         };
-        reason.map(|reason| Obstacle::Waits(reason, due)).or_else(|| self.check_weak_writes(id, routing))
+        let obstacle = reason.map(|reason| Obstacle::Waits(reason, due));
+        obstacle.or_else(|| self.check_weak_writes(id, routing)).or_else(|| self.check_uploads(id, routing))
+    }
+
+    /// Uploads the large values of a request that could otherwise start. A request that may become
+    /// a weak write has only values that can travel whole.
+    fn check_uploads(&mut self, id: RecordId, routing: &Routing) -> Option<Obstacle> {
+        let record = self.requests.get_mut(id).or_else(impossible)?;
+        if record.plan.is_read || record.schedule.ends_weak() || routing.protocol() < Versions::LARGE_VALUES {
+            return None;
+        }
+        match self.channels.uploads.prepare(id, &mut record.plan.operations, (self.me, self.incarnation)) {
+            Progress::Complete => None,
+            Progress::Running => Some(Obstacle::Waits(Reason::Upload, record.schedule.due(self.clock))),
+            Progress::Failed(failure) => Some(Obstacle::Rejected(failure)),
+        }
     }
 
     /// Chooses the path of a request. Returns why other requests keep it from starting, if they do.

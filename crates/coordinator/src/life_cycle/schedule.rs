@@ -8,7 +8,7 @@ use crate::write_channel::WriteChannel;
 use proto::command::{Command, Request};
 use proto::error::{ErrorKind, Failure};
 use proto::level::{Ladder, LadderStep, Level, MAX_LADDER_STEPS};
-use proto::limits::MAX_DEADLINE_MS;
+use proto::limits::{MAX_DEADLINE_MS, MAX_VALUE_BYTES};
 use proto::ops::{BitmapWrite, JsonChange, JsonWrite, KeyWrite, ListWrite, SortedSetWrite, Step, Write};
 use proto::time::Mono;
 use smallvec::SmallVec;
@@ -77,6 +77,14 @@ impl Schedule {
             self.counts_from = served.now;
             self.deadline =
                 Deadline::of_request(!self.deadline.is_fixed(), served.now + self.timeout, served.excused);
+        }
+    }
+
+    /// Counts a default deadline from now, because a large value of its connection has advanced.
+    pub(crate) fn allow_for_transfer(&mut self, clock: Clock) {
+        let is_young = clock.now + self.timeout - self.arrived < Duration::from_millis(MAX_DEADLINE_MS);
+        if !self.deadline.is_fixed() && is_young {
+            self.deadline = Deadline::of_request(true, clock.now + self.timeout, clock.excused);
         }
     }
 
@@ -208,6 +216,13 @@ impl Schedule {
 
 /// The error when the command supports no level of the ladder.
 pub(crate) fn unsupported_level(command: &Command, ladder: &Ladder) -> Failure {
+    if command.large_value_bytes() > 0 {
+        let message = format!(
+            "this command does not support level '{ladder}': a value of a causal or eventual write has at most {} MiB; use linearizable or sequential",
+            MAX_VALUE_BYTES >> 20
+        );
+        return Failure::new(ErrorKind::Level, message);
+    }
     let why = match command {
         Command::Transaction { watches, .. } if !watches.is_empty() => {
             "a causal or eventual transaction cannot use WATCH"

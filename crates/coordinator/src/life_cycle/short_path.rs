@@ -147,6 +147,7 @@ impl Coordinator {
         let (number, after_write) = match &body.command {
             Command::Write { write, .. } if !level.is_weak() => {
                 let is_announcement = write.announces();
+                let is_large = write.has_value_above(self.channels.uploads.whole_bytes());
                 let channel = self.channels.open(group);
                 if (body.orders_writes || is_announcement)
                     && connection.is_writing_beside(group, body.orders_writes)
@@ -154,6 +155,7 @@ impl Coordinator {
                     || self.precedence.may_delay(group, || keys_of_write(write))
                     || self.conditions.has_no_room()
                     || channel.pushes_back()
+                    || is_large
                 {
                     return None;
                 }

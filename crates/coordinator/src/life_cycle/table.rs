@@ -132,6 +132,13 @@ impl Requests {
         if let Form::Full(record) = form { Some(record) } else { None }
     }
 
+    /// The records of all requests that are not on the short path.
+    pub(crate) fn expanded_mut(&mut self) -> impl Iterator<Item = &mut Record> {
+        self.records
+            .values_mut()
+            .filter_map(|form| if let Form::Full(it) = form { Some(&mut **it) } else { None })
+    }
+
     /// Changes the state of a request. One that is parked for the same reason again keeps its turn.
     pub(crate) fn set_state(&mut self, id: RecordId, state: State) {
         let Some(Form::Full(record)) = self.records.get_mut(&id) else { return impossible() };

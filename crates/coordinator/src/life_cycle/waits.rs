@@ -76,7 +76,9 @@ impl Waits {
         let spent = now - std::mem::replace(&mut self.since, now);
         let cause = match state {
             State::Queued | State::Parked(Reason::Order) => Some(WaitCause::Connection),
-            State::Parked(Reason::ChannelRoom(_) | Reason::Protocol) => Some(WaitCause::Quorum),
+            State::Parked(Reason::ChannelRoom(_) | Reason::Protocol | Reason::Upload) => {
+                Some(WaitCause::Quorum)
+            }
             State::Parked(
                 Reason::Dependencies
                 | Reason::FullSession

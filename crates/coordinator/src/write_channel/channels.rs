@@ -2,10 +2,12 @@
 
 use crate::life_cycle::attempt::PartId;
 use crate::write_channel::WriteChannel;
+use crate::write_channel::uploads::Uploads;
 use maps::{GroupMap, GroupSet};
 use metadata::routing::Routing;
 use proto::ids::{GroupId, Incarnation};
 use proto::time::Mono;
+use proto::upload::Chunking;
 use worker::network::Outbox;
 
 /// The channels by group, including `SEQUENCER_CHANNEL`.
@@ -15,9 +17,14 @@ pub(crate) struct WriteChannels {
     /// The groups whose channels may have unsent entries.
     unsent: GroupSet,
     checks_all: bool,
+    pub(crate) uploads: Uploads,
 }
 
 impl WriteChannels {
+    pub(crate) fn new(chunking: Chunking) -> WriteChannels {
+        WriteChannels { uploads: Uploads::new(chunking), ..WriteChannels::default() }
+    }
+
     #[inline]
     pub(crate) fn get(&self, group: GroupId) -> Option<&WriteChannel> {
         self.channels.get(&group)
@@ -60,6 +67,9 @@ impl WriteChannels {
         routing: &Routing,
         outbox: &mut Outbox,
     ) {
+        if !self.uploads.is_empty() {
+            self.queue_uploads(now, routing, outbox);
+        }
         let all = std::mem::take(&mut self.checks_all);
         if all {
             self.unsent.extend(self.channels.keys().copied());

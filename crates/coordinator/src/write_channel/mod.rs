@@ -20,6 +20,8 @@
 mod channels;
 mod merging;
 mod open_returns;
+mod pace;
+pub(crate) mod uploads;
 mod withdrawals;
 
 pub(crate) use channels::WriteChannels;
@@ -78,6 +80,8 @@ struct Pending {
     series: Series,
     /// Whether its write is sent with that of the next entry, and its number is skipped.
     is_merged_into_next: bool,
+    /// Until when its large reply counts as on its way.
+    expects_reply_until: Mono,
     /// The nodes to which it was sent. Only a rejection by the local node removes one.
     sent_to: SmallVec<[NodeId; 2]>,
 }
@@ -216,9 +220,21 @@ impl WriteChannel {
             deadline,
             series: Series::NONE,
             is_merged_into_next: false,
+            expects_reply_until: Mono(0),
             sent_to: SmallVec::new(),
         });
         Ok(number)
+    }
+
+    /// Queues an entry that only acknowledges the replies so far. The replicas keep a reply until
+    /// then, which matters for a large one.
+    pub(crate) fn acknowledge(&mut self, now: Mono) {
+        let nothing = EntryAction::Nothing;
+        let bytes = nothing.weight_bytes();
+        if self.add(uploads::UPLOAD, nothing, None, Timestamp::ZERO, Deadline::fixed(now)).is_ok() {
+            // An entry without an action does not count.
+            self.pending_bytes -= bytes;
+        }
     }
 
     /// Sends the leader all entries that it has not been sent yet.
@@ -306,7 +322,8 @@ impl WriteChannel {
         self.probe.back_off_late(now, self.timeout);
         let group = self.destination();
         let acknowledged = self.acknowledgement();
-        for pending in self.pending.iter_mut().take(self.sent).filter(|pending| !pending.is_answered()) {
+        let is_open = |pending: &&mut Pending| !pending.is_answered() && now >= pending.expects_reply_until;
+        for pending in self.pending.iter_mut().take(self.sent).filter(is_open) {
             // The probe's rejection must not pass for that of the write.
             pending.sent_to.push(target);
             if pending.is_merged_into_next {
@@ -330,6 +347,19 @@ impl WriteChannel {
             };
             outbox.send(target, Message::ForwardWrite { group, forward });
         }
+    }
+
+    /// Records that the large reply to a number is on its way. The dedup table may already have
+    /// dropped it, so a probe could only end the write as unknown.
+    pub(crate) fn expect_reply(&mut self, number: u64, now: Mono) {
+        if let Some(at) = self.at(number) {
+            self.pending[at].expects_reply_until = now + self.timeout;
+        }
+    }
+
+    /// Whether that was recorded recently.
+    pub(crate) fn expects_reply(&self, number: u64, now: Mono) -> bool {
+        self.at(number).is_some_and(|at| now < self.pending[at].expects_reply_until)
     }
 
     /// Sends everything again if this node is the target.
@@ -547,7 +577,7 @@ impl WriteChannel {
                 "writes are out of order"
             );
             previous = pending.number;
-            waiters += usize::from(pending.waiter.is_some());
+            waiters += usize::from(pending.waiter.is_some_and(|waiter| waiter != uploads::UPLOAD));
             if !matches!(pending.action, EntryAction::Nothing) {
                 assert!(pending.waiter.is_some(), "a write can be resent although its client has a reply");
                 bytes += pending.action.weight_bytes();

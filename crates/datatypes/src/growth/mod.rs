@@ -96,7 +96,7 @@ pub enum Growth<'a> {
 }
 
 #[inline]
-fn addition(write: &Write) -> Addition<'_> {
+pub(crate) fn addition(write: &Write) -> Addition<'_> {
     for_type!(Write, write, datatype, write => datatype::cost::addition(write))
 }
 

@@ -4,8 +4,9 @@
 //! `shard::expiring` removes fields when they are due.
 
 use super::{DELETE, SET};
-use crate::collection::{bounded_pops, bulk, look};
+use crate::collection::{bulk, look, within};
 use crate::keys::expiry::is_met;
+use crate::reply_limits::ReplyLimits;
 use crate::report::Event;
 use crate::writer::Writer;
 use bytes::Bytes;
@@ -146,7 +147,8 @@ pub(super) fn get(
     let time = Time::of(state);
     let old = look::<Hash>(state, key)?;
     let value = |field: &Bytes| old.as_ref().and_then(|hash| hash.get(field)).map_or(Reply::Nil, bulk);
-    let mut values = bounded_pops(fields.iter().map(value))?;
+    let mut values =
+        within(fields.iter().map(value), Reply::weight_bytes, ReplyLimits::of(state).old_fields)?;
     Ok(state.edit(key, &[event_of(time, expiry)], |hash: &mut Hash| {
         let mut is_changed = false;
         for (field, value) in fields.iter().zip(&mut values) {

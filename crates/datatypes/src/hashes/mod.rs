@@ -4,10 +4,11 @@ pub(crate) mod cost;
 mod field_expiry;
 pub(crate) mod footprint;
 
-use crate::collection::{Small, bounded, bounded_pairs, bulk, count, either, look, scan};
+use crate::collection::{Small, bulk, count, either, look, scan, weight_of_pair, within};
 use crate::compact;
 use crate::long_double::LongDouble;
 use crate::random::SeededRandom;
+use crate::reply_limits::ReplyLimits;
 use crate::report::Event;
 use crate::writer::Writer;
 use bytes::Bytes;
@@ -53,22 +54,24 @@ fn answer(state: &ShardState, now_ms: u64, read: &HashRead) -> Result<Reply, Rep
     let absent = Hash::default();
     let all = || hash.unwrap_or(&absent).iter();
     let one = |field: &Bytes| hash.and_then(|hash| hash.get(field));
+    let max_bytes = ReplyLimits::of(state).hash;
+    let bounded = |replies: &mut dyn Iterator<Item = Reply>| within(replies, Reply::weight_bytes, max_bytes);
     match read {
         HashRead::Get { field, .. } => Ok(one(field).map_or(Reply::Nil, bulk)),
         HashRead::MGet { fields, .. } => {
-            bounded(fields.iter().map(|field| one(field).map_or(Reply::Nil, bulk))).map(Reply::Array)
+            bounded(&mut fields.iter().map(|field| one(field).map_or(Reply::Nil, bulk))).map(Reply::Array)
         }
-        HashRead::GetAll { .. } => bounded_pairs(all().map(shown)).map(Reply::Map),
-        HashRead::Keys { .. } => bounded(all().map(|field| bulk(field.name))).map(Reply::Array),
-        HashRead::Values { .. } => bounded(all().map(|field| bulk(field.value))).map(Reply::Array),
+        HashRead::GetAll { .. } => within(all().map(shown), weight_of_pair, max_bytes).map(Reply::Map),
+        HashRead::Keys { .. } => bounded(&mut all().map(|field| bulk(field.name))).map(Reply::Array),
+        HashRead::Values { .. } => bounded(&mut all().map(|field| bulk(field.value))).map(Reply::Array),
         HashRead::Len { .. } => Ok(count(hash.map_or(0, Hash::len))),
         HashRead::Exists { field, .. } => Ok(Reply::Int(i64::from(one(field).is_some()))),
         HashRead::StrLen { field, .. } => Ok(count(one(field).map_or(0, |value| value.as_slice().len()))),
         HashRead::Ttl { fields, unit, .. } => Ok(field_expiry::time_to_live(hash, now_ms, fields, *unit)),
-        HashRead::ScanNames { scan: step, .. } => scan_fields(hash, step, false, Small::InSteps),
-        HashRead::Scan { scan: step, .. } => scan_fields(hash, step, true, Small::InSteps),
+        HashRead::ScanNames { scan: step, .. } => scan_fields(hash, step, max_bytes, false, Small::InSteps),
+        HashRead::Scan { scan: step, .. } => scan_fields(hash, step, max_bytes, true, Small::InSteps),
         HashRead::WholeScan { scan: step, with_values, .. } => {
-            scan_fields(hash, step, *with_values, Small::Whole)
+            scan_fields(hash, step, max_bytes, *with_values, Small::Whole)
         }
         HashRead::RandomField { count: None, seed, .. } => {
             let drawn = hash.and_then(|hash| hash.at(SeededRandom::new(*seed).below(hash.len())));
@@ -79,9 +82,9 @@ fn answer(state: &ShardState, now_ms: u64, read: &HashRead) -> Result<Reply, Rep
             let drawn =
                 SeededRandom::new(*seed).indices(*count, hash.len()).filter_map(|index| hash.at(index));
             if *with_values {
-                bounded_pairs(drawn.map(shown)).map(Reply::Pairs)
+                within(drawn.map(shown), weight_of_pair, max_bytes).map(Reply::Pairs)
             } else {
-                bounded(drawn.map(|field| bulk(field.name))).map(Reply::Array)
+                bounded(&mut drawn.map(|field| bulk(field.name))).map(Reply::Array)
             }
         }
     }
@@ -94,6 +97,7 @@ fn shown(field: Pair<'_>) -> (Reply, Reply) {
 fn scan_fields(
     hash: Option<&Hash>,
     step: &ElementScan,
+    max_reply_bytes: usize,
     with_values: bool,
     small: Small,
 ) -> Result<Reply, Reply> {
@@ -105,7 +109,7 @@ fn scan_fields(
     let show = |field: Pair<'_>| {
         if with_values { vec![bulk(field.name), bulk(field.value)] } else { vec![bulk(field.name)] }
     };
-    scan(step, whole, fields, |field| field.name, show)
+    scan(step, max_reply_bytes, whole, fields, |field| field.name, show)
 }
 
 fn set(

@@ -64,6 +64,7 @@ pub(crate) fn read_task(read: &KeyRead) -> Task<'_> {
 pub(crate) fn write_task(write: &KeyWrite) -> Task<'_> {
     match write {
         KeyWrite::Copy { from, .. } => Task::Copies(from),
+        KeyWrite::Uploaded(uploaded) => crate::work::write_task(&uploaded.write),
         KeyWrite::Flush | KeyWrite::FlushDatabase { .. } | KeyWrite::RevisedFlushDatabase { .. } => {
             Task::Flushes
         }
@@ -82,6 +83,8 @@ pub(crate) fn addition(write: &KeyWrite) -> Addition<'_> {
     match write {
         KeyWrite::Copy { from, to, .. } => Addition::Made { size: Size::Largest, from: from_ref(from), to },
         KeyWrite::Restore { .. } => Addition::Elements(1),
+        // The uploads are already counted, and the values take their place.
+        KeyWrite::Uploaded(uploaded) => crate::growth::addition(&uploaded.write),
         KeyWrite::Rename { to, .. } | KeyWrite::Move { to, .. } => Addition::Moved { to },
         KeyWrite::Del { .. }
         | KeyWrite::Delete { .. }

@@ -17,6 +17,7 @@ pub(crate) fn footprint(write: &KeyWrite) -> Footprint<'_> {
             Footprint::of(Part::Unnamed).asserting(Assertion::DeletionFrom(*at_ms)).timed()
         }
         KeyWrite::Persist { .. } => Footprint::of(Part::Unnamed).asserting(Assertion::Permanence),
+        KeyWrite::Uploaded(uploaded) => crate::footprint::footprint(&uploaded.write),
         KeyWrite::Restore { .. } => Footprint::of(Part::Replaced).timed(),
         KeyWrite::Rename { .. }
         | KeyWrite::Copy { .. }

@@ -8,6 +8,7 @@ mod scan;
 
 use crate::collection::bounded;
 use crate::limits::MAX_WATCH_VALUE_BYTES;
+use crate::reply_limits::ReplyLimits;
 use crate::report::{Event, Transfer};
 use crate::strings::{content, holds, integer_in};
 use crate::writer::Writer;
@@ -68,6 +69,8 @@ pub(crate) fn apply(state: &mut Writer<'_>, write: &KeyWrite) -> Reply {
             state.put_again(to, copy, &COPY);
             Reply::Int(1)
         }
+        // A shard completes such a write, or rejects it whole.
+        KeyWrite::Uploaded(_) => Reply::error(format!("TRYAGAIN {}", proto::stored_errors::UPLOAD_LOST)),
         KeyWrite::Move { to, .. } if state.get(to).is_some() => Reply::Int(0),
         KeyWrite::Move { from, to } => {
             let Some(item) = state.remove(from, MOVE.removed) else { return Reply::Int(0) };
@@ -103,6 +106,7 @@ pub(crate) fn transfer(write: &KeyWrite) -> Option<Transfer> {
         | KeyWrite::Flush
         | KeyWrite::FlushDatabase { .. }
         | KeyWrite::RevisedFlushDatabase { .. }
+        | KeyWrite::Uploaded(_)
         | KeyWrite::Restore { .. } => None,
     }
 }
@@ -170,7 +174,8 @@ pub fn too_large(limit_bytes: usize) -> Reply {
 /// The versions of some keys, and a part of their values.
 fn items(state: &ShardState, keys: &[Bytes], part: &ItemPart) -> Reply {
     let as_of = Reply::Int(state.last().0 as i64);
-    let mut left = MAX_COPIED_BYTES;
+    let max_bytes = if keys.len() == 1 { ReplyLimits::of(state).dump } else { MAX_COPIED_BYTES };
+    let mut left = max_bytes;
     let mut all = Vec::with_capacity(keys.len());
     for key in keys {
         let item = state.get(key);
@@ -181,7 +186,7 @@ fn items(state: &ShardState, keys: &[Bytes], part: &ItemPart) -> Reply {
                 let held =
                     if *part == ItemPart::Whole { state.bytes_of(key).unwrap_or(0) as usize } else { 0 };
                 let Some(rest) = left.checked_sub(held) else {
-                    return too_large(MAX_COPIED_BYTES);
+                    return too_large(max_bytes);
                 };
                 left = rest;
                 Reply::Bulk(encode_item(key, &part_of(item, part)))

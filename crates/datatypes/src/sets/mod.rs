@@ -12,6 +12,7 @@ use crate::random::SeededRandom;
 use crate::report::{Event, Transfer};
 use crate::writer::Writer;
 use bytes::Bytes;
+use proto::limits::MAX_COLLECTION_REPLY_BYTES;
 use proto::ops::{ElementScan, SetOperation, SetRead, SetWrite};
 use proto::reply::Reply;
 use storage::state::{Piece, Set, ShardState};
@@ -119,7 +120,7 @@ fn scan_members(set: Option<&Set>, step: &ElementScan, small: Small) -> Result<R
         compact::intset(set).or_else(|| compact::fits_set(set).then(|| set.iter().collect()))
     };
     let members = |position, count, max_bytes| Some(set?.scan(position, count, max_bytes));
-    scan(step, whole, members, |member| *member, |member| vec![bulk(member)])
+    scan(step, MAX_COLLECTION_REPLY_BYTES, whole, members, |member| *member, |member| vec![bulk(member)])
 }
 
 fn add(state: &mut Writer<'_>, key: &[u8], members: &[Bytes]) -> Result<Reply, Reply> {

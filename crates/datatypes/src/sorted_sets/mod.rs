@@ -15,6 +15,7 @@ use crate::report::{Event, Transfer};
 use crate::writer::Writer;
 use bytes::Bytes;
 use proto::database::plain;
+use proto::limits::MAX_COLLECTION_REPLY_BYTES;
 use proto::ops::{
     AddOptions, ElementScan, NameBound, Range, RangeQuery, ScoreEnd, SetOperation, SortedSetRead,
     SortedSetWrite,
@@ -161,6 +162,7 @@ fn scan_members(
     let members = |position, count, max_bytes| Some(sorted?.scan(position, count, max_bytes));
     scan(
         step,
+        MAX_COLLECTION_REPLY_BYTES,
         whole,
         members,
         |member| member.name,

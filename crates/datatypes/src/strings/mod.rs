@@ -8,10 +8,11 @@ mod lcs;
 
 use crate::collection::{either, too_large};
 use crate::keys::expiry;
+use crate::reply_limits::ReplyLimits;
 use crate::report::Event;
 use crate::writer::Writer;
 use bytes::Bytes;
-use proto::limits::{MAX_COLLECTION_REPLY_BYTES, MAX_POPPED_BYTES, MAX_STRING_REPLY_BYTES};
+use proto::limits::MAX_COLLECTION_REPLY_BYTES;
 use proto::ops::{Condition, SetExpiry, StringRead, StringWrite};
 use proto::reply::Reply;
 use std::ops::Range;
@@ -23,10 +24,11 @@ pub(crate) const SET: Event = Event::string("set");
 const DIGEST_DIGITS: usize = 16;
 
 pub(crate) fn apply(state: &mut Writer<'_>, write: &StringWrite) -> Reply {
+    let old_bytes = ReplyLimits::of(state).old_string;
     if let Some(old) = reads_a_string(write).and_then(|key| state.get(key)) {
         let Some(text) = old.value.text() else { return Reply::wrong_type() };
-        if text.len() > MAX_POPPED_BYTES && returns_string(write) {
-            return too_large(MAX_POPPED_BYTES);
+        if text.len() > old_bytes && returns_string(write) {
+            return too_large(old_bytes);
         }
     }
     match write {
@@ -53,7 +55,7 @@ pub(crate) fn apply(state: &mut Writer<'_>, write: &StringWrite) -> Reply {
         }
         StringWrite::Set { key, value, expiry, condition, get, integer_reply } => {
             let old = state.get(key);
-            let old_reply = if *get { bulk_or_nil(old) } else { Reply::Nil };
+            let old_reply = if *get { bulk_or_nil(old, old_bytes) } else { Reply::Nil };
             let holds = holds(condition, old);
             if holds {
                 set(state, key, value, *expiry);
@@ -76,13 +78,13 @@ pub(crate) fn apply(state: &mut Writer<'_>, write: &StringWrite) -> Reply {
         }
         StringWrite::GetEx { key, expiry } => {
             let Some(item) = state.get(key) else { return Reply::Nil };
-            let reply = bulk(item);
+            let reply = bulk(item, old_bytes);
             let due = expiry::resolve(*expiry, item, state);
             expiry::replace(state, key, due);
             reply
         }
         StringWrite::GetDel { key } => {
-            let reply = bulk_or_nil(state.get(key));
+            let reply = bulk_or_nil(state.get(key), old_bytes);
             state.remove(key, Event::DEL);
             reply
         }
@@ -158,6 +160,7 @@ fn holds_string_or_nothing(state: &ShardState, key: &[u8]) -> bool {
 }
 
 pub(crate) fn read(state: &ShardState, read: &StringRead) -> Reply {
+    let max_bytes = ReplyLimits::of(state).string;
     match read {
         StringRead::Get { key }
         | StringRead::StrLen { key }
@@ -172,14 +175,14 @@ pub(crate) fn read(state: &ShardState, read: &StringRead) -> Reply {
         {
             Reply::error("ERR The specified keys must contain string values")
         }
-        StringRead::Get { key } => bulk_or_nil(state.get(key)),
+        StringRead::Get { key } => bulk_or_nil(state.get(key), max_bytes),
         StringRead::Digest { key } => state.get(key).map_or(Reply::Nil, |item| Reply::bulk(digest_of(item))),
         StringRead::StrLen { key } => Reply::Int(content_of(state, key).len() as i64),
         StringRead::GetRange { key, start, end } => {
             let content = content_of(state, key);
             let range = range(content.len(), *start, *end);
-            if range.len() > MAX_STRING_REPLY_BYTES {
-                return too_large(MAX_STRING_REPLY_BYTES);
+            if range.len() > max_bytes {
+                return too_large(max_bytes);
             }
             Reply::Bulk(content.slice(range).into_owned().into())
         }
@@ -200,18 +203,19 @@ pub(crate) fn read(state: &ShardState, read: &StringRead) -> Reply {
 /// MGET. Replies share strings that are in one piece, so only the others count against the limit.
 fn values(state: &ShardState, keys: &[Bytes]) -> Result<Reply, Reply> {
     let mut replies = Vec::with_capacity(keys.len());
+    let max_bytes = ReplyLimits::of(state).string;
     let mut copied_bytes = 0;
     for item in keys.iter().map(|key| state.get(key)) {
         let chunked_bytes =
             item.map(content).filter(|text| text.as_slice().is_none()).map_or(0, TextRef::len);
-        if chunked_bytes > MAX_STRING_REPLY_BYTES {
-            return Err(too_large(MAX_STRING_REPLY_BYTES));
+        if chunked_bytes > max_bytes {
+            return Err(too_large(max_bytes));
         }
         copied_bytes += chunked_bytes;
         if copied_bytes > MAX_COLLECTION_REPLY_BYTES {
             return Err(too_large(MAX_COLLECTION_REPLY_BYTES));
         }
-        replies.push(bulk_or_nil(item));
+        replies.push(bulk_or_nil(item, max_bytes));
     }
     Ok(Reply::Array(replies))
 }
@@ -263,13 +267,13 @@ pub(crate) fn integer_in(text: TextRef<'_>) -> Option<i64> {
 }
 
 /// The bytes of a string; nil for another type, as in MGET.
-fn bulk(item: ItemRef<'_>) -> Reply {
+fn bulk(item: ItemRef<'_>, max_bytes: usize) -> Reply {
     let Some(text) = item.value.text() else { return Reply::Nil };
-    text.to_bytes(MAX_STRING_REPLY_BYTES).map_or_else(|| too_large(MAX_STRING_REPLY_BYTES), Reply::Bulk)
+    text.to_bytes(max_bytes).map_or_else(|| too_large(max_bytes), Reply::Bulk)
 }
 
-fn bulk_or_nil(item: Option<ItemRef<'_>>) -> Reply {
-    item.map_or(Reply::Nil, bulk)
+fn bulk_or_nil(item: Option<ItemRef<'_>>, max_bytes: usize) -> Reply {
+    item.map_or(Reply::Nil, |item| bulk(item, max_bytes))
 }
 
 /// Like `store`, with the events of SET.

@@ -242,6 +242,10 @@ impl Admitter<'_> {
             (None, EntryAction::Atomic(transaction)) => self.room_for(transaction.writes()),
             (None, EntryAction::Prepare(part)) => self.room_for(part.transaction.writes()),
             (None, EntryAction::Commit(part)) => self.room_for(part.transaction.writes()),
+            (None, EntryAction::Upload(step)) => {
+                let bytes = step.added_bytes() as u64;
+                self.growing.room_with_staged(self.group, self.shard.state(), [], bytes, self.memory)
+            }
             (None, _) => Room::Available,
         };
         match room {
@@ -259,9 +263,11 @@ impl Admitter<'_> {
             copy.follow(self.shard.state(), &forward.action);
         }
         // A duplicate changes nothing, and neither does a write whose watched key has changed. If
-        // either is possible, no later script runs until the write is applied.
+        // either is possible, or the sandbox lacks the write's values, no later script runs until
+        // the write is applied.
         self.sandbox = copy.filter(|_| {
-            !forward.action.may_do_nothing() && forward.client.as_ref().is_none_or(|id| self.claim(id))
+            !(forward.action.may_do_nothing() || forward.action.refers_to_upload())
+                && forward.client.as_ref().is_none_or(|id| self.claim(id))
         });
         let mut replacement = replacement.map(|done| Box::new(EntryAction::Atomic(Box::new(done))));
         revise_flushes(replacement.as_deref_mut().unwrap_or(&mut forward.action));
@@ -391,6 +397,7 @@ fn accesses_locked_key(action: &EntryAction, locks: &KeyLocks) -> bool {
         | EntryAction::RejectDiskFull
         | EntryAction::RejectLocked
         | EntryAction::Return(_)
+        | EntryAction::Upload(_)
         | EntryAction::Sequence { .. } => false,
     }
 }

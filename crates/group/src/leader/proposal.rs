@@ -147,6 +147,7 @@ pub(crate) fn push_entry(
                     action @ (EntryAction::Apply(_)
                     | EntryAction::Read(_)
                     | EntryAction::Atomic(_)
+                    | EntryAction::Upload(_)
                     | EntryAction::Prepare(_)
                     | EntryAction::Commit(_)),
                 ) if !is_void => action,

@@ -40,9 +40,7 @@ impl Sandbox {
     pub fn for_keys_of(shard: &ShardState, at: Timestamp, protocol: u8) -> Sandbox {
         let mut state = ShardState::sparse(shard.last());
         state.hold_expiry(shard.holds_expiry());
-        if shard.uses_later_kinds() {
-            state.use_later_kinds();
-        }
+        state.use_kinds_of(shard);
         let loaded = Some(LoadedKeys::default());
         Sandbox { at: at.max(shard.last().next()), loaded, ..Sandbox::on(state, protocol) }
     }

@@ -137,6 +137,9 @@ impl Sandbox {
     pub fn empty(at: Timestamp, protocol: u8) -> Sandbox {
         let mut state = ShardState::sparse(at);
         state.use_later_kinds();
+        if protocol >= proto::versions::Versions::LARGE_VALUES {
+            state.allow_large_values();
+        }
         Sandbox::on(state, protocol)
     }
 

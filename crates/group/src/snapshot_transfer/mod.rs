@@ -13,6 +13,7 @@
 //! rule 11), after a reply, a broken link or a timeout.
 
 mod claims;
+mod fragments;
 mod partial_files;
 mod receiving;
 mod turns;
@@ -22,6 +23,7 @@ pub use turns::Turns;
 
 use bytes::{Bytes, BytesMut};
 use consensus::Follower;
+use fragments::{Fragments, Joined};
 use instruments::marks::{Mark, reached};
 use maps::SmallMap;
 use partial_files::PartialFiles;
@@ -107,6 +109,7 @@ struct Outgoing {
     tables_sent: usize,
     wanted: VecDeque<Slot>,
     current: Option<(Slot, SlotPieces)>,
+    large_piece: Option<Fragments>,
     sent_bytes: u64,
     /// About how many bytes there are to send.
     wanted_bytes: u64,
@@ -148,6 +151,7 @@ struct Incoming {
     lacking: BTreeSet<Slot>,
     fetched: usize,
     assembler: Option<(Slot, SlotAssembler)>,
+    large_piece: Joined,
     received_bytes: u64,
     acknowledged_bytes: u64,
     begun: Mono,
@@ -316,6 +320,7 @@ impl SnapshotTransfers {
             content: content.slots.into_iter().collect(),
             tables: content.tables,
             tables_sent: 0,
+            large_piece: None,
             wanted: VecDeque::new(),
             current: None,
             sent_bytes: 0,
@@ -450,6 +455,13 @@ impl SnapshotTransfers {
                     outbox.send_bulk(to.node(), Message::Snapshot { group: *group, step });
                     continue;
                 }
+                if let Some(fragments) = &mut outgoing.large_piece {
+                    let (step, bytes) = fragments.next(transfer);
+                    outgoing.large_piece.take_if(|fragments| fragments.is_sent());
+                    outgoing.sent_bytes += bytes as u64 + 1;
+                    outbox.send_bulk(to.node(), Message::Snapshot { group: *group, step });
+                    continue;
+                }
                 if outgoing.current.is_none() {
                     let Some(slot) = outgoing.wanted.pop_front() else { break };
                     // The follower may have listed the slot twice.
@@ -462,6 +474,10 @@ impl SnapshotTransfers {
                     self.remains.take_slot(pieces.into_slot());
                     continue;
                 };
+                if let Some(chunk_bytes) = outbox.chunk_bytes_for(piece.data.len()) {
+                    outgoing.large_piece = Some(Fragments::of(*slot, piece, chunk_bytes));
+                    continue;
+                }
                 outgoing.sent_bytes += piece.data.len() as u64 + 1;
                 let step = SnapshotStep::Piece {
                     transfer,

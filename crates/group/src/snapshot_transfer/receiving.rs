@@ -88,6 +88,7 @@ impl SnapshotTransfers {
             lacking,
             fetched: 0,
             assembler: None,
+            large_piece: Default::default(),
             received_bytes: 0,
             acknowledged_bytes: 0,
             begun: now,
@@ -127,6 +128,7 @@ impl SnapshotTransfers {
     }
 
     /// Handles a piece of a slot.
+    /// If it is only a `fragment` of one, that has its offset and the bytes after it.
     ///
     /// # Errors
     /// The piece is invalid, or an earlier one was lost. The transfer is then abandoned.
@@ -134,6 +136,7 @@ impl SnapshotTransfers {
         &mut self,
         group: GroupId,
         piece: Piece,
+        fragment: Option<(u32, u32)>,
         now: Mono,
         outbox: &mut Outbox,
     ) -> Result<(), AssembleError> {
@@ -142,6 +145,16 @@ impl SnapshotTransfers {
         if incoming.transfer != transfer || incoming.from != from || !incoming.lacking.contains(&slot) {
             return Ok(());
         }
+        incoming.acknowledge(group, data.len(), now, outbox);
+        let data = match fragment.map(|place| incoming.large_piece.add((slot, number), place, &data)) {
+            None => data,
+            Some(Ok(Some(whole))) => whole,
+            Some(Ok(None)) => return Ok(()),
+            Some(Err(error)) => {
+                self.abandon_incoming(group);
+                return Err(error);
+            }
+        };
         if incoming.assembler.as_ref().is_none_or(|(of, _)| *of != slot) {
             let digest = incoming.digests[&slot];
             incoming.assembler = Some((slot, SlotAssembler::new(slot, digest, MAX_SLOT_BYTES)));
@@ -154,7 +167,6 @@ impl SnapshotTransfers {
                 return Err(error);
             }
         };
-        incoming.acknowledge(group, data.len(), now, outbox);
         if let Some(state) = assembled {
             incoming.assembler = None;
             incoming.lacking.remove(&slot);

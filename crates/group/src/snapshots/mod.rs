@@ -24,12 +24,14 @@ pub use point_in_time::{CapturedState, PointInTimeSnapshot, StoredFile};
 pub use snapshot_pace::{LogPressure, is_bloated, reused_log_bytes, spare_bytes};
 
 use crate::Group;
+use crate::limits::MAX_LOG_BYTES_FOR_UPLOADS;
 use crate::snapshots::replay_work::ReplayWork;
 use crate::snapshots::snapshot_pace::PIECES_PER_TICK;
 use instruments::marks::{Mark, reached};
 use maps::{GroupMap, SmallMap};
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex};
+use proto::limits::VALUE_CHUNK_BYTES;
 use proto::peer::SnapshotPoint;
 use proto::time::Mono;
 use std::collections::BTreeMap;
@@ -195,7 +197,12 @@ impl Snapshots {
             let group = groups.get(&id)?;
             let durable = self.stored.get(&id).map_or(LogIndex(0), |stored| stored.index);
             let may = !group.replica_ref().frozen() && !occupied(id) && group.applied() > durable;
-            let is_staging = group.shard().is_some_and(|shard| shard.is_staging());
+            // A snapshot would have to encode large values on their way in one step.
+            let may_await_uploads =
+                log.bytes_since_snapshot(id) < group.machine.bytes() + MAX_LOG_BYTES_FOR_UPLOADS;
+            let is_staging = group.shard().is_some_and(|shard| {
+                shard.is_staging() || may_await_uploads && shard.uploads().bytes() >= VALUE_CHUNK_BYTES as u64
+            });
             (may && !is_staging).then_some((id, group))
         });
         let Some((id, group)) = due else { return false };

@@ -100,6 +100,11 @@ impl Core {
         self.env.facts.me
     }
 
+    /// The number of this start of the node.
+    pub fn incarnation(&self) -> proto::ids::Incarnation {
+        self.env.facts.config.identity.incarnation
+    }
+
     /// The bug that is planted in this node.
     pub fn planted(&self) -> Planted {
         self.env.facts.config.planted

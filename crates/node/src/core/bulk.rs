@@ -2,15 +2,18 @@
 //! data.
 //!
 //! This runs at the end of each flush, after everything urgent is queued. Tentative writes, entries
-//! for lagging followers and snapshots take turns at going first, and so do the groups of one
-//! follower. None of them can therefore starve another. A group at which the follower's requests
-//! wait gets every second turn, so that they need not wait for all groups to catch up.
+//! for lagging followers, snapshots and large replies take turns at going first, and so do the
+//! groups of one follower. None of them can therefore starve another. A group at which the
+//! follower's requests wait gets every second turn, so that they need not wait for all groups to
+//! catch up.
 
 use crate::core::Core;
 use maps::SmallMap;
-use proto::ids::{GroupId, NodeId};
+use proto::ids::{CoordinatorId, GroupId, NodeId};
+use proto::peer::{ParcelId, ParcelStep};
 use std::collections::BTreeSet;
 use std::ops::Bound;
+use worker::network::parcels::Arriving;
 
 /// The groups in which one peer lacks entries that were not sent to it.
 #[derive(Debug, Default)]
@@ -42,6 +45,8 @@ pub(crate) struct BulkTurns {
     lagging: SmallMap<NodeId, Lagging>,
     /// The kind of data that goes first.
     first_kind: usize,
+    /// The large replies that this worker fetches, one from each node at a time.
+    arriving: Arriving,
 }
 
 impl BulkTurns {
@@ -61,11 +66,12 @@ impl BulkTurns {
 impl Core {
     /// Sends as much bulk data as the windows allow.
     pub(super) fn send_bulk(&mut self) {
-        const KINDS: [fn(&mut Core); 3] =
-            [Core::send_tentative, Core::send_missing_entries, Core::send_snapshots];
+        const KINDS: [fn(&mut Core); 4] =
+            [Core::send_tentative, Core::send_missing_entries, Core::send_snapshots, Core::send_parcels];
         if !self.tentative.has_unsent()
             && self.bulk.lagging.is_empty()
             && !self.transfers.streams().is_sending()
+            && !self.env.outputs.outbox.has_parcels()
         {
             return;
         }
@@ -87,6 +93,45 @@ impl Core {
 
     fn send_snapshots(&mut self) {
         self.transfers.send(&mut self.env.outputs.outbox);
+    }
+
+    fn send_parcels(&mut self) {
+        self.env.outputs.outbox.send_parcels();
+    }
+
+    /// Handles a message about a large reply, at either end.
+    pub(super) fn parcel_step(&mut self, sender: CoordinatorId, id: ParcelId, step: ParcelStep) {
+        let now = self.env.facts.now.mono;
+        let outbox = &mut self.env.outputs.outbox;
+        let arriving = &mut self.bulk.arriving;
+        match step {
+            ParcelStep::Offer(incarnation, request) => {
+                let is_own = incarnation == self.env.facts.config.identity.incarnation;
+                let awaited = (is_own && self.coordinator.accept_offer(request)).then_some(request);
+                arriving.offered((sender, id), awaited, now, outbox);
+            }
+            ParcelStep::Chunk { total_bytes, offset, bytes } => {
+                let place = (offset as usize, total_bytes as usize);
+                if let Some(reply) = arriving.add_chunk((sender, id), place, &bytes, now, outbox) {
+                    self.message_of_peer(sender, reply);
+                }
+            }
+            ParcelStep::Gone => arriving.gone((sender, id), now, outbox),
+            ParcelStep::Fetch(_) | ParcelStep::Keep | ParcelStep::Release => {
+                outbox.parcel_step(sender, id, &step)
+            }
+        }
+    }
+
+    /// Renews and drops large replies, and gives their requests time. Called once per tick.
+    pub(super) fn tick_parcels(&mut self) {
+        let now = self.env.facts.now.mono;
+        let outbox = &mut self.env.outputs.outbox;
+        outbox.expire_parcels(now);
+        if !self.bulk.arriving.is_empty() {
+            let moving = self.bulk.arriving.tick(|request| self.coordinator.awaits(request), now, outbox);
+            self.coordinator.wait_for_replies(&moving);
+        }
     }
 
     fn send_missing_entries(&mut self) {

@@ -179,6 +179,7 @@ impl Core {
             Message::LeasesGranted(grants) => {
                 env.local_reads.accept(&env.facts, &mut env.replicas, from, &grants)
             }
+            Message::Parcel(id, step) => self.parcel_step(sender, id, step),
             Message::ReadBundle(bundle) => self.reads.queue_bundle(sender, bundle),
             Message::BundleReply(reply) => self.coordinator.handle_bundle_reply(from, reply),
             reply @ Message::ReadReply { id: FIRST_READ_ID.., .. } => {

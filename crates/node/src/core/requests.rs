@@ -86,7 +86,10 @@ impl Core {
             }
             return Ok(());
         }
-        if is_outdated {
+        // The leader is about to propose the rules that the cluster's protocol has.
+        let lacks_rules =
+            matches!(forward.action, EntryAction::Upload(_)) && !shard.state().allows_large_values();
+        if is_outdated || lacks_rules {
             return Err(RejectReason::Busy);
         }
         if channel_of(id, &position) == SEQUENCER_CHANNEL {
@@ -100,6 +103,7 @@ impl Core {
             EntryAction::Apply(write) => grows(write),
             EntryAction::Atomic(transaction) => transaction.writes().any(grows),
             EntryAction::Run(program) => program.may_write(),
+            EntryAction::Upload(step) => step.added_bytes() > 0,
             EntryAction::Prepare(part) => part.transaction.writes().any(grows),
             EntryAction::Commit(part) => part.transaction.writes().any(grows),
             EntryAction::Nothing

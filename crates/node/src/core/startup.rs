@@ -75,12 +75,14 @@ impl Core {
         let key = TokenKey::new(config.identity.cluster, config.bootstrap_set.token_key);
         let mut outbox = Outbox::of_core(me, layout);
         outbox.set_version(metadata.1.protocol());
+        outbox.set_chunking(incarnation, config.chunking);
         let seed = config.seed.wrapping_add(layout.me.0.into());
         let options = coordinator::Options {
             seed,
             node_seed: config.seed,
             has_siblings: !layout.is_alone(),
             shards: layout.shards,
+            chunking: config.chunking,
             fast_paths: config.fast_paths,
             planted: config.planted,
         };

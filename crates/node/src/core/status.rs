@@ -171,6 +171,8 @@ impl Core {
             passed_weak_writes: coordinator.stats().passed_weak_writes,
             log_memory_bytes: env.replicas.tail_bytes() as u64,
             lazy_free_bytes: env.remains.bytes(),
+            upload_bytes: shards().map(|shard| shard.uploads().bytes()).sum(),
+            parcel_bytes: env.outputs.outbox.parcel_bytes() as u64,
             replay_work: self.snapshots.replay_work(&env.replicas.groups),
             outgoing_snapshots: self.transfers.streams().outgoing_count() as u64,
             waiting_snapshots: self.transfers.waiting() as u64,

@@ -22,11 +22,13 @@ use crate::watches::{limit_backlogs, resize_histories};
 use group::Group;
 use group::eviction::Eviction;
 use instruments::Planted;
+use proto::hlc::Timestamp;
 use proto::ids::{CoreId, GroupId, NodeId};
 use proto::peer::{Announce, ClockReading, Message};
 use proto::sequencer::HOME;
 use std::time::Duration;
 use worker::disk::DiskHealth;
+use worker::facts::Facts;
 use worker::siblings::{Report, WorkerMessage};
 
 /// A blocked client outlasts a partition of this length.
@@ -77,6 +79,7 @@ impl Core {
         self.pubsub.expire_broadcasts(&self.env.facts, &mut self.env.outputs.outbox, &mut self.coordinator);
         self.tracking.poll_changes(&self.env.facts, &self.env.replicas, &mut self.env.outputs.outbox);
         self.watch_sources.retain(|id| self.env.replicas.groups.contains_key(id));
+        self.tick_parcels();
         self.coordinator.timers(&self.env.facts.routing);
         self.with_transfers(Transfers::tick);
         let env = &mut self.env;
@@ -161,6 +164,7 @@ impl Core {
         for id in with_transactions {
             self.with_group(id, |group, ctx| group.check_transactions(now, ctx));
         }
+        self.drop_abandoned_uploads();
         let tick = self.env.facts.config.tick;
         self.with_sequencer(|sequencer, ctx| sequencer.tick(tick, ctx));
         let env = &mut self.env;
@@ -172,6 +176,17 @@ impl Core {
         }
         let env = &mut self.env;
         self.budgets.tick_quotas(&env.facts, &env.replicas, &env.memory, &mut env.outputs.outbox, now);
+    }
+
+    /// Only an entry drops an upload, so the leader of an idle shard proposes one.
+    fn drop_abandoned_uploads(&mut self) {
+        let Facts { me, now, .. } = self.env.facts;
+        let due = |(id, group): (&GroupId, &Group)| {
+            let at_ms = group.shard()?.uploads().next_expiry_ms()?;
+            (at_ms <= now.wall_ms && group.view().serves).then(|| (*id, Timestamp::from_wall_ms(at_ms)))
+        };
+        let due: Vec<(GroupId, Timestamp)> = self.env.replicas.groups.iter().filter_map(due).collect();
+        due.into_iter().for_each(|(id, at)| self.time_wanted(me, id, at));
     }
 
     /// The timers that keep replicas equal, and their files short.

@@ -42,6 +42,10 @@ pub struct InfoStats {
     pub log_memory_bytes: u64,
     /// The size of the deleted data that is not yet freed.
     pub lazy_free_bytes: u64,
+    /// The bytes of large values that its replicas have received, and that no write has used yet.
+    pub upload_bytes: u64,
+    /// The bytes of the large replies that other nodes have yet to fetch.
+    pub parcel_bytes: u64,
     /// The estimated time that a restart would spend on slow commands.
     pub replay_work: Duration,
     /// Snapshots that are being sent to other nodes.
@@ -102,6 +106,8 @@ impl InfoStats {
             passed_weak_writes: self.passed_weak_writes + other.passed_weak_writes,
             log_memory_bytes: self.log_memory_bytes + other.log_memory_bytes,
             lazy_free_bytes: self.lazy_free_bytes + other.lazy_free_bytes,
+            upload_bytes: self.upload_bytes + other.upload_bytes,
+            parcel_bytes: self.parcel_bytes + other.parcel_bytes,
             replay_work: self.replay_work + other.replay_work,
             outgoing_snapshots: self.outgoing_snapshots + other.outgoing_snapshots,
             waiting_snapshots: self.waiting_snapshots,

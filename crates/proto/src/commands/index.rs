@@ -35,7 +35,8 @@ static INDEXES: [u16; SLOTS] = {
     places
 };
 
-/// The length of a name, followed by its last bytes in lower case. Subcommands differ at their ends.
+/// The length of a name, followed by its last bytes in lower case. Subcommands differ at their
+/// ends.
 #[inline]
 const fn packed(name: &[u8]) -> u64 {
     let mut word = name.len() as u64;
@@ -57,7 +58,8 @@ const fn first_slot(packed: u64) -> usize {
 pub(super) fn index_of(name: &[u8]) -> Option<usize> {
     let word = packed(name);
     let taken = (first_slot(word)..).map(|slot| INDEXES[slot % SLOTS]).take_while(|place| *place != EMPTY);
-    let has_name = |row: usize| name.len() <= PACKED_BYTES || ROWS[row].name.as_bytes().eq_ignore_ascii_case(name);
+    let has_name =
+        |row: usize| name.len() <= PACKED_BYTES || ROWS[row].name.as_bytes().eq_ignore_ascii_case(name);
     taken.map(usize::from).find(|row| NAMES[*row] == word && has_name(*row))
 }
 
@@ -69,7 +71,9 @@ mod tests {
     fn every_row_is_found_by_its_name_and_no_other() {
         for (at, row) in ROWS.iter().enumerate() {
             assert_eq!(index_of(row.name.to_ascii_uppercase().as_bytes()), Some(at), "{}", row.name);
-            for other in [format!("\0{}", row.name), format!("{}\0", row.name), format!("?{}", &row.name[1..])] {
+            for other in
+                [format!("\0{}", row.name), format!("{}\0", row.name), format!("?{}", &row.name[1..])]
+            {
                 assert_eq!(index_of(other.as_bytes()), None, "{other:?}");
             }
         }

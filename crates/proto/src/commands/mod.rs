@@ -39,6 +39,7 @@ mod key_specs;
 mod keys;
 mod levels;
 mod lists;
+pub mod long_arguments;
 pub mod number;
 mod pubsub;
 mod scripts;

@@ -3,11 +3,12 @@
 //! Redis has none of these limits, so an application does not expect its command to fail by one.
 //! Unlike an invalid option, such an error therefore aborts the transaction of the command.
 
+use super::long_arguments::TooLong;
 use crate::database::TAG_BYTES;
 use crate::json::JsonError;
 use crate::limits::{
-    MAX_JSON_DEPTH, MAX_KEY_BYTES, MAX_KEYS_PER_COMMAND, MAX_PARSED_PATH_BYTES, MAX_SCRIPT_EFFECT_BYTES,
-    MAX_VALUE_BYTES,
+    MAX_JSON_DEPTH, MAX_KEY_BYTES, MAX_KEYS_PER_COMMAND, MAX_LARGE_VALUE_BYTES, MAX_PARSED_PATH_BYTES,
+    MAX_SCRIPT_EFFECT_BYTES, MAX_VALUE_BYTES,
 };
 use crate::ops::{HashWrite, ListWrite, SetWrite, SortedSetWrite, Write};
 use crate::reply::Reply;
@@ -22,8 +23,10 @@ pub enum SizeLimit {
     TaggedKey,
     /// The number of keys in a command.
     Keys,
-    /// The length of an element, member, field or field value.
+    /// The length of an element, member or field.
     Element,
+    /// The length of the value of a field in a payload of RESTORE.
+    FieldValue,
     /// The size of a stream entry.
     StreamEntry,
     /// The length of the name of a consumer or its group.
@@ -47,11 +50,12 @@ pub enum SizeLimit {
 }
 
 impl SizeLimit {
-    const ALL: [SizeLimit; 14] = [
+    const ALL: [SizeLimit; 15] = [
         Self::Key,
         Self::TaggedKey,
         Self::Keys,
         Self::Element,
+        Self::FieldValue,
         Self::StreamEntry,
         Self::ConsumerName,
         Self::RestoredString,
@@ -71,10 +75,10 @@ impl SizeLimit {
             Self::Key => format!("ERR key is longer than {MAX_KEY_BYTES} bytes"),
             Self::TaggedKey => format!("ERR key is longer than {} bytes", MAX_KEY_BYTES - TAG_BYTES),
             Self::Keys => format!("ERR more than {MAX_KEYS_PER_COMMAND} keys in one command"),
-            Self::Element => format!(
-                "ERR value is longer than {} MiB: split it across several keys or fields; the command was not executed",
-                MAX_VALUE_BYTES >> 20
-            ),
+            Self::Element => format!("ERR {}; the command was not executed", TooLong::Value(MAX_VALUE_BYTES)),
+            Self::FieldValue => {
+                format!("ERR {}; the command was not executed", TooLong::Value(MAX_LARGE_VALUE_BYTES))
+            }
             Self::StreamEntry => {
                 format!(
                     "ERR Elements are too large to be stored: an entry has at most {MAX_VALUE_BYTES} bytes"
@@ -82,7 +86,7 @@ impl SizeLimit {
             }
             Self::ConsumerName => format!("ERR group or consumer name is longer than {MAX_KEY_BYTES} bytes"),
             Self::RestoredString => format!(
-                "ERR the string is longer than {MAX_VALUE_BYTES} bytes, the limit of RESTORE; copy it with `quartet import`"
+                "ERR the string is longer than {MAX_LARGE_VALUE_BYTES} bytes, the limit of RESTORE; copy it with `quartet import`"
             ),
             Self::RestoredValue => {
                 "ERR the unpacked value is too large for RESTORE; copy it with `quartet import`".to_owned()
@@ -117,7 +121,7 @@ impl SizeLimit {
     }
 }
 
-/// Whether a write would add an element above `MAX_VALUE_BYTES` to a collection. Other arguments
+/// Whether a write would add an element above its limit to a collection. Other arguments
 /// may be longer: a script can write a longer string, and remove an element of any size.
 #[deny(clippy::wildcard_enum_match_arm)]
 pub(super) fn adds_oversized_element(write: &Write) -> bool {
@@ -127,9 +131,9 @@ pub(super) fn adds_oversized_element(write: &Write) -> bool {
             HashWrite::Set { fields, .. }
             | HashWrite::SetEx { fields, .. }
             | HashWrite::SetExIf { fields, .. } => {
-                fields.iter().any(|(field, value)| is_long(field) || is_long(value))
+                fields.iter().any(|(field, value)| is_long(field) || value.len() > MAX_LARGE_VALUE_BYTES)
             }
-            HashWrite::SetNx { field, value, .. } => is_long(field) || is_long(value),
+            HashWrite::SetNx { field, value, .. } => is_long(field) || value.len() > MAX_LARGE_VALUE_BYTES,
             HashWrite::IncrBy { field, .. } | HashWrite::IncrByFloat { field, .. } => is_long(field),
             HashWrite::Delete { .. }
             | HashWrite::Expire { .. }

@@ -223,7 +223,7 @@ impl Write {
     /// Whether the reply is the previous value, or nil.
     pub fn returns_old_value(&self) -> bool {
         matches!(
-            self,
+            self.as_uploaded().map_or(self, |uploaded| &uploaded.write),
             Write::String(
                 StringWrite::Set { get: true, .. } | StringWrite::GetEx { .. } | StringWrite::GetDel { .. }
             )

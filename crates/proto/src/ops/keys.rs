@@ -8,6 +8,7 @@ use super::strings::Condition;
 use super::weight::all;
 use crate::database::Database;
 use crate::ids::Slot;
+use crate::upload::UploadedWrite;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -70,6 +71,8 @@ pub enum KeyWrite {
     Move { from: Bytes, to: Bytes },
     /// The revised FLUSHDB, which leaves no tombstones, even if the shard has other databases.
     RevisedFlushDatabase { database: Database },
+    /// A write of any type that refers to uploads. It is completed before it is applied.
+    Uploaded(Box<UploadedWrite>),
 }
 
 impl KeyWrite {
@@ -81,6 +84,7 @@ impl KeyWrite {
             | KeyWrite::Persist { key, .. }
             | KeyWrite::Restore { key, .. } => WriteScope::Key(key),
             KeyWrite::Del { keys } => WriteScope::Each(keys),
+            KeyWrite::Uploaded(uploaded) => uploaded.write.scope(),
             KeyWrite::Rename { from, to, .. }
             | KeyWrite::Copy { from, to, .. }
             | KeyWrite::Move { from, to } => WriteScope::FromTo(from, to),
@@ -102,6 +106,7 @@ impl KeyWrite {
             | KeyWrite::Move { from, to } => from.len() + to.len(),
             KeyWrite::Flush | KeyWrite::FlushDatabase { .. } | KeyWrite::RevisedFlushDatabase { .. } => 0,
             KeyWrite::Restore { key, item } => key.len() + item.len(),
+            KeyWrite::Uploaded(uploaded) => uploaded.write.weight_bytes() + 40 * uploaded.values.len(),
         }
     }
 
@@ -119,6 +124,7 @@ impl KeyWrite {
             | KeyWrite::RevisedFlushDatabase { .. }
             | KeyWrite::Restore { .. }
             | KeyWrite::Move { .. } => true,
+            KeyWrite::Uploaded(uploaded) => !uploaded.write.returns_old_value(),
         }
     }
 
@@ -139,7 +145,8 @@ impl KeyWrite {
             | KeyWrite::FlushDatabase { .. }
             | KeyWrite::RevisedFlushDatabase { .. }
             | KeyWrite::Restore { .. }
-            | KeyWrite::Move { .. } => None,
+            | KeyWrite::Move { .. }
+            | KeyWrite::Uploaded(_) => None,
         }
     }
 }

@@ -77,6 +77,11 @@ impl Step {
         if let Step::Write(write) = self { Some(write) } else { None }
     }
 
+    /// The same, to change it.
+    pub fn as_write_mut(&mut self) -> Option<&mut Write> {
+        if let Step::Write(write) = self { Some(write) } else { None }
+    }
+
     /// The approximate size in bytes.
     pub fn weight_bytes(&self) -> usize {
         match self {

@@ -17,6 +17,7 @@ mod group_bits;
 mod health;
 mod lease;
 mod memory;
+mod parcel;
 mod region;
 mod snapshot;
 
@@ -28,6 +29,7 @@ pub use group_bits::GroupBits;
 pub use health::{HealthReport, LogProgress, Micros, SlowCause, SlowPeer, Vitals};
 pub use lease::{LeaseGrant, LeaseGrants, LeaseRequest, LeaseRequests};
 pub use memory::{MemoryReport, NodeLimit};
+pub use parcel::{Awaited, ParcelId, ParcelStep};
 pub use region::{NodeReport, RegionMessage};
 pub use snapshot::{SnapshotPoint, SnapshotStep};
 
@@ -621,4 +623,6 @@ pub enum Message {
     LeasesWanted(LeaseRequests),
     /// The reply to `LeasesWanted`.
     LeasesGranted(LeaseGrants),
+    /// A step in the transfer of a large reply.
+    Parcel(ParcelId, ParcelStep),
 }

@@ -88,4 +88,21 @@ pub enum SnapshotStep {
         /// The transfer.
         transfer: u64,
     },
+    /// Leader to follower: a part of a `Piece` that has a large value.
+    Fragment {
+        /// The transfer.
+        transfer: u64,
+        /// The slot.
+        slot: Slot,
+        /// The number of the piece.
+        number: u32,
+        /// Whether that is the slot's last piece.
+        last: bool,
+        /// The position of this part in the piece.
+        offset: u32,
+        /// The bytes of the piece after this part.
+        rest_bytes: u32,
+        /// Its content.
+        data: Bytes,
+    },
 }

@@ -7,7 +7,7 @@
 //! It rejects attributes and pushes, because no client in this workspace requests them.
 
 use super::encode::{PEER_BY_KEY, PEER_PAIRS};
-use crate::limits::{MAX_COMMAND_BYTES, MAX_INLINE_BYTES, MAX_NESTING, MAX_REPLY_ELEMENTS};
+use crate::limits::{MAX_INLINE_BYTES, MAX_LARGE_COMMAND_BYTES, MAX_NESTING, MAX_REPLY_ELEMENTS};
 use crate::reply::Reply;
 use bytes::{Buf, Bytes, BytesMut};
 use std::fmt;
@@ -144,7 +144,7 @@ impl ReplyDecoder {
             b',' => Element::Whole(Reply::Double(double(line)?)),
             b'$' | b'=' if line == b"-1" => Element::Whole(Reply::Nil),
             b'$' | b'=' => {
-                let length = size(line, self.limit(MAX_COMMAND_BYTES))?;
+                let length = size(line, self.limit(MAX_LARGE_COMMAND_BYTES))?;
                 let Some(payload) = input.get(after..after + length + 2) else {
                     self.elements -= 1; // it is counted again when more has arrived
                     return Ok(None);

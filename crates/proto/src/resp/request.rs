@@ -11,10 +11,9 @@
 //! discarded and rejected, and decoding continues with the next command.
 
 use super::look_ahead::{argument, number};
+use crate::commands::long_arguments::{check_arguments, check_length};
 use crate::commands::number::parse_i64;
-use crate::limits::{
-    MAX_ARGUMENT_BYTES, MAX_ARGUMENTS, MAX_COMMAND_BYTES, MAX_DISCARDED_COMMAND_BYTES, MAX_INLINE_BYTES,
-};
+use crate::limits::{MAX_ARGUMENT_BYTES, MAX_ARGUMENTS, MAX_DISCARDED_COMMAND_BYTES, MAX_INLINE_BYTES};
 use crate::reply::Reply;
 use bytes::{Buf, Bytes, BytesMut};
 use std::fmt;
@@ -53,7 +52,6 @@ fn reject<T>(text: impl Into<String>) -> Result<T, ProtocolError> {
 
 /// The fewest bytes that an argument takes: `$0\r\n\r\n`.
 const SHORTEST_ARGUMENT_BYTES: usize = 6;
-const MIB: usize = 1024 * 1024;
 
 /// The most arguments of a short command. Each has fewer than 10,000 bytes.
 const SHORT_ARGUMENTS: usize = 6;
@@ -97,6 +95,11 @@ impl RequestDecoder {
     /// Whether the decoder is discarding the current command.
     pub fn is_discarding(&self) -> bool {
         self.too_long.is_some()
+    }
+
+    /// The announced length of the argument that is arriving, if that is a large value.
+    pub fn awaited_large_bytes(&self) -> Option<usize> {
+        self.bulk_bytes.filter(|bytes| *bytes > MAX_ARGUMENT_BYTES && !self.is_discarding())
     }
 
     /// The next whole command, never empty. `None` means that more bytes are needed.
@@ -162,7 +165,11 @@ impl RequestDecoder {
                 return Ok(None);
             }
             if self.missing == 0 {
-                self.total_bytes = 0;
+                if std::mem::take(&mut self.total_bytes) > MAX_ARGUMENT_BYTES
+                    && let Err(limit) = check_arguments(&self.arguments)
+                {
+                    self.start_discarding(limit.to_string());
+                }
                 return match self.too_long.take() {
                     Some(why) => Err(ProtocolError::TooLong(why)),
                     None => Ok(Some(std::mem::take(&mut self.arguments))),
@@ -224,22 +231,9 @@ impl RequestDecoder {
                 if self.total_bytes > MAX_DISCARDED_COMMAND_BYTES {
                     return reject("command too long");
                 }
-                if length > MAX_ARGUMENT_BYTES {
-                    let advice = match self.arguments.first() {
-                        Some(name) if name.eq_ignore_ascii_case(b"restore") => {
-                            "RESTORE does not accept a larger payload, so copy the key with `quartet import`"
-                        }
-                        _ => "split it across several keys or fields",
-                    };
-                    self.start_discarding(format!(
-                        "value is longer than {} MiB: {advice}",
-                        MAX_ARGUMENT_BYTES / MIB
-                    ));
-                } else if self.total_bytes > MAX_COMMAND_BYTES {
-                    self.start_discarding(format!(
-                        "command is longer than {} MiB: split it into several commands",
-                        MAX_COMMAND_BYTES / MIB
-                    ));
+                let name = self.arguments.first().map_or(&[][..], |name| name);
+                if let Err(limit) = check_length(name, length, self.total_bytes) {
+                    self.start_discarding(limit.to_string());
                 }
                 self.bulk_bytes = Some(length);
                 length

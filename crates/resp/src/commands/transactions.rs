@@ -15,10 +15,13 @@ use crate::connection::pipeline::ReplyTransform;
 use bytes::Bytes;
 use proto::command::Command;
 use proto::commands::consistency::Consistency;
+use proto::commands::long_arguments::long_bytes;
 use proto::commands::{ConnectionCommand, Family, Row, ServerCommand, SizeLimit};
 use proto::database::Database;
 use proto::hlc::Timestamp;
-use proto::limits::{MAX_COMMAND_BYTES, MAX_PARSED_PATH_BYTES, MAX_TRANSACTION_COMMANDS};
+use proto::limits::{
+    MAX_COMMAND_BYTES, MAX_LARGE_COMMAND_BYTES, MAX_PARSED_PATH_BYTES, MAX_TRANSACTION_COMMANDS,
+};
 use proto::ops::Watch;
 use proto::outcome::Outcome;
 use proto::reply::Reply;
@@ -90,6 +93,8 @@ struct Queue {
     commands: Vec<Queued>,
     lines: Vec<QueuedLine>,
     bytes: usize,
+    /// The part of those bytes that is in large values.
+    large_bytes: usize,
     /// The memory of the commands' parsed JSON paths.
     path_bytes: usize,
     is_broken: bool,
@@ -251,6 +256,7 @@ impl Transaction {
             return Reply::error("ERR cannot queue a command without MULTI");
         };
         queue.bytes += argv.iter().map(|word| word.len() + 32).sum::<usize>();
+        queue.large_bytes += long_bytes(argv);
         if let Queued::Translated(Command::Script(script), _) = &queued
             && script.database == Database::SCRIPTS
         {
@@ -268,9 +274,12 @@ impl Transaction {
             return SizeLimit::ParsedPaths.error();
         }
         let rejection = match &queued {
-            _ if queue.bytes > MAX_COMMAND_BYTES => {
+            _ if queue.bytes - queue.large_bytes > MAX_COMMAND_BYTES => {
                 Some(format!("ERR a transaction can have at most {MAX_COMMAND_BYTES} bytes"))
             }
+            _ if queue.bytes > MAX_LARGE_COMMAND_BYTES => Some(format!(
+                "ERR a transaction can have at most {MAX_LARGE_COMMAND_BYTES} bytes with its large values"
+            )),
             _ if queue.commands.len() >= MAX_TRANSACTION_COMMANDS => {
                 Some(format!("ERR a transaction can have at most {MAX_TRANSACTION_COMMANDS} commands"))
             }

@@ -208,6 +208,7 @@ fn is_regular(kind: MessageKind) -> bool {
             | MessageKind::Health
             | MessageKind::LeasesWanted
             | MessageKind::LeasesGranted
+            | MessageKind::Parcel
             | MessageKind::ShardWeights
             | MessageKind::Memory
             | MessageKind::Region

@@ -189,6 +189,9 @@ impl KeptValue {
         let mut state = ShardState::sparse(STANDSTILL);
         state.record_births();
         state.use_later_kinds();
+        if self.rules.0 >= proto::versions::Versions::LARGE_VALUES {
+            state.allow_large_values();
+        }
         if let Some(item) = self.item.take() {
             state.put_with_past(key, item);
         }

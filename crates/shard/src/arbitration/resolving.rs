@@ -12,12 +12,12 @@ use super::retries::FirstAttempt;
 use crate::dedup::IdState;
 use crate::{Committed, ShardMachine};
 use datatypes::Report;
+use datatypes::reply_limits::ReplyLimits;
 use instruments::Planted;
 use instruments::marks::{Mark, reached};
 use proto::conflict_record::{ConflictRecord, Loss};
 use proto::hlc::Timestamp;
 use proto::lifetime::{Lifetime, Supplied};
-use proto::limits::MAX_POPPED_BYTES;
 use proto::ops::single_key;
 use proto::outcome::{Certificate, Outcome};
 use proto::reply::Reply;
@@ -113,7 +113,10 @@ fn given_reply(shard: &ShardMachine, operation: &Operation) -> Option<Reply> {
         return Some(reply.clone());
     }
     let text = shard.state.get(single_key(&operation.write)?).and_then(|item| item.value.text());
-    Some(text.and_then(|text| text.to_bytes(MAX_POPPED_BYTES)).map_or(Reply::Nil, Reply::Bulk))
+    Some(
+        text.and_then(|text| text.to_bytes(ReplyLimits::of(&shard.state).old_string))
+            .map_or(Reply::Nil, Reply::Bulk),
+    )
 }
 
 /// Resolves a tentative write that was committed at this timestamp.

@@ -53,9 +53,10 @@ impl StagedValues {
         self.items.get(effect.staged?.index as usize).filter(|_| self.progress == Progress::Complete)
     }
 
-    /// Whether an effect of this part refers to a value that is missing.
+    /// Whether this part refers to a value that is missing, by an effect or by an upload.
     pub(super) fn are_missing(&self, part: &BatchPart) -> bool {
-        part.effects.iter().any(|effect| effect.staged.is_some() && self.get(effect).is_none())
+        part.writes().any(|write| write.as_uploaded().is_some())
+            || part.effects.iter().any(|effect| effect.staged.is_some() && self.get(effect).is_none())
     }
 
     /// Completes an effect whose write was just applied to `state`.

@@ -48,7 +48,7 @@ impl<'a> Trial<'a> {
         scratch.hold_expiry(shard.state.holds_expiry());
         if shard.state.records_births() {
             scratch.record_births();
-            scratch.use_later_kinds();
+            scratch.use_kinds_of(&shard.state);
         }
         for key in prepared.locks.named() {
             if let Some(item) = prepared.original(&shard.state, key) {

@@ -115,7 +115,7 @@ impl ShardMachine {
         let mut arbitration = self.arbitration.without_keys();
         if self.state.records_births() {
             state.record_births();
-            state.use_later_kinds();
+            state.use_kinds_of(&self.state);
         }
         state.hold_expiry(self.state.holds_expiry());
         let mut is_locked = false;

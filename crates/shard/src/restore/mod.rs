@@ -10,7 +10,10 @@ use proto::command::Command;
 use proto::commands::number::{parse_i64, parse_u64};
 use proto::commands::{SizeLimit, check_key, parse_in};
 use proto::database::Database;
-use proto::limits::{MAX_FIELD_EXPIRY_MS, MAX_FRAME_BYTES, MAX_VALUE_BYTES};
+use proto::limits::{
+    MAX_COMMAND_BYTES, MAX_FIELD_EXPIRY_MS, MAX_FRAME_BYTES, MAX_LARGE_COMMAND_BYTES, MAX_LARGE_VALUE_BYTES,
+    MAX_VALUE_BYTES,
+};
 use proto::ops::{KeyWrite, Write};
 use proto::reply::Reply;
 use proto::slots::slot_of;
@@ -71,6 +74,8 @@ struct ValueBuilder<'a> {
     /// The size of the commands in the log. A compressed payload says little about it.
     bytes: usize,
     max_bytes: usize,
+    /// The size of the large values of its fields.
+    large_bytes: usize,
 }
 
 fn word(text: &'static str) -> Bytes {
@@ -99,17 +104,22 @@ impl Elements for ValueBuilder<'_> {
     }
 
     fn add(&mut self, first: Text, second: Option<Text>) -> Result<(), Rejected> {
-        let whole = |text| match text {
+        let whole = |text, limit: SizeLimit| match text {
             Text::Whole(text) => Ok(text),
-            Text::TooLong(_) => Err(Rejected(SizeLimit::Element.error())),
+            Text::TooLong(_) => Err(Rejected(limit.error())),
         };
-        let first = whole(first)?;
-        let second = second.map(whole).transpose()?;
+        let first = whole(first, SizeLimit::Element)?;
+        let second = second.map(|text| whole(text, SizeLimit::FieldValue)).transpose()?;
+        if let Some(large) = second.as_ref().filter(|value| value.len() > MAX_VALUE_BYTES) {
+            // It is uploaded, and so takes no room in the entry.
+            self.large_bytes += large.len();
+            within(self.large_bytes <= MAX_LARGE_COMMAND_BYTES, SizeLimit::RestoredValue)?;
+        }
         self.bytes += logged_bytes(&first);
         self.bytes += if self.kind == Kind::SortedSet {
             size_of::<f64>()
         } else {
-            second.as_ref().map_or(0, logged_bytes)
+            second.as_ref().filter(|value| value.len() <= MAX_VALUE_BYTES).map_or(0, logged_bytes)
         };
         match self.kind {
             Kind::List => self.more("RPUSH", [first]),
@@ -175,6 +185,9 @@ fn commands(
     let (&byte, rest) = value.split_first().ok_or_else(none)?;
     let mut input = Input::new(rest);
     let kind = dialect.kind_of(byte).ok_or_else(none)?;
+    // A long payload is meant for large values. Its other elements must fit in an ordinary command.
+    let max_bytes =
+        if payload.len() > MAX_VALUE_BYTES { max_bytes.min(MAX_COMMAND_BYTES) } else { max_bytes };
     let mut builder = ValueBuilder {
         kind,
         key,
@@ -183,11 +196,12 @@ fn commands(
         stream: RestoredStream::default(),
         bytes: 0,
         max_bytes,
+        large_bytes: 0,
     };
     match kind {
         Kind::Module => builder.command("JSON.SET", [word("$"), document(&mut input).map_err(|it| it.0)?]),
         Kind::Array => return Err(bad(Damaged("Quartet does not support type array".to_owned()))),
-        Kind::String => match input.string(MAX_VALUE_BYTES).map_err(bad)? {
+        Kind::String => match input.string(MAX_LARGE_VALUE_BYTES).map_err(bad)? {
             Text::Whole(content) => builder.command("SET", [content]),
             Text::TooLong(_) => return Err(SizeLimit::RestoredString.error()),
         },
@@ -279,8 +293,8 @@ mod tests {
                 MAX_REPLICATED_BYTES,
             )
         };
-        assert!(restore(MAX_VALUE_BYTES).is_ok());
-        let Err(Reply::Error(error)) = restore(MAX_VALUE_BYTES + 1) else { panic!("it is accepted") };
-        assert!(error.contains("longer than 8388608 bytes, the limit of RESTORE"), "{error}");
+        assert!(restore(MAX_LARGE_VALUE_BYTES).is_ok());
+        let Err(Reply::Error(error)) = restore(MAX_LARGE_VALUE_BYTES + 1) else { panic!("it is accepted") };
+        assert!(error.contains("longer than 67108864 bytes, the limit of RESTORE"), "{error}");
     }
 }

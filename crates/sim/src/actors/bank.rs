@@ -69,7 +69,9 @@ async fn send(client: &mut Client, accounts: &Accounts, transfer: &Transfer) -> 
     let to = &accounts[transfer.to];
     let is_oversized = client.random.chance(1, 100);
     let scan = if is_oversized { vec![0; MAX_VALUE_BYTES + 1].into() } else { client.value("paid") };
-    let store = Call::new(format!("SET {receipt}")).arg(scan.clone());
+    // The value of a condition has the limit of any other argument.
+    let store =
+        Call::new(format!("SET {receipt}{}", if is_oversized { " paid IFNE" } else { "" })).arg(scan.clone());
     let credit = Call::new(format!("INCRBY {to} {amount}"));
     match client.random.below(3) {
         0 => {

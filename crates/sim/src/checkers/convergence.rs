@@ -14,6 +14,7 @@ use crate::world::wires::PIECE_NS;
 use crate::world::{World, id_of, number_of};
 use consensus::View;
 use proto::ids::{GroupId, LogIndex};
+use proto::upload::UploadId;
 use std::collections::BTreeMap;
 
 /// Where a replica is in its log.
@@ -63,6 +64,7 @@ pub(super) fn check(world: &World) -> Result<(), Failure> {
             return Err(Failure::liveness("tentative writes are resolved", explanation));
         }
         settled(node, core)?;
+        has_no_uploads(world, node, core)?;
         check_placement(&world.params, core.first().metadata())?;
         world.checkers.users.converged(node, core)?;
         for (group, view, applied) in core.views() {
@@ -98,6 +100,20 @@ pub(super) fn check(world: &World) -> Result<(), Failure> {
         }
     }
     spread(world, &leads, &leaders)
+}
+
+/// Checks that the coordinators have discarded their uploads. Only those of a node that has stopped
+/// meanwhile wait for their time to end.
+fn has_no_uploads(world: &World, node: usize, core: &Node) -> Result<(), Failure> {
+    let has_coordinator = |id: &UploadId| {
+        let mut coordinators = world.machines.iter().filter_map(|machine| machine.core()).map(Node::first);
+        coordinators.any(|it| (it.node(), it.incarnation()) == (id.coordinator.node(), id.incarnation))
+    };
+    let shards = core.views().filter_map(|(group, ..)| core.of(group).shard_machine(group));
+    match shards.flat_map(|shard| shard.uploads().ids()).find(has_coordinator) {
+        Some(id) => Err(Failure::liveness("uploads end", format!("node {} has {id:?}", id_of(node)))),
+        None => Ok(()),
+    }
 }
 
 /// Checks that a node has exactly the replicas that the cluster metadata assigns to it, and that no

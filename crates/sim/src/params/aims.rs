@@ -10,7 +10,9 @@
 //! Invariant: the aim is drawn from a separate random stream, so a seed has the same world whether
 //! it draws its aim or is given that aim.
 
-use crate::params::{Params, actor_worlds, holder_worlds, offline_worlds, uneven_worlds, worlds};
+use crate::params::{
+    Params, actor_worlds, holder_worlds, large_value_worlds, offline_worlds, uneven_worlds, worlds,
+};
 use crate::world::random::Random;
 use std::fmt;
 
@@ -91,6 +93,8 @@ aims! {
     Successions: "successions", 2, holder_worlds::successions;
     /// One of many other kinds, with read leases forced on.
     Leased: "leased", 8, holder_worlds::leased;
+    /// One of many other kinds, in which values and replies of a few hundred bytes count as large.
+    LargeValues: "large-values", 0, large_value_worlds::large_values;
     /// Links that are broken in part, so that frames are relayed.
     PartialCuts: "partial-cuts", 2, worlds::partial_cuts;
     /// Sessions that go from a node whose clock is ahead to one whose clock is behind.

@@ -12,6 +12,7 @@
 mod actor_worlds;
 pub mod aims;
 mod holder_worlds;
+mod large_value_worlds;
 mod offline_worlds;
 pub mod overrides;
 pub(crate) mod scripted;
@@ -35,6 +36,7 @@ use crate::world::network::NetworkParams;
 use crate::world::random::Random;
 use crate::world::schedule::{MILLISECOND, SECOND};
 use instruments::fast_paths::{FastPath, FastPaths};
+use proto::upload::Chunking;
 use std::fmt;
 
 /// Small budgets for each shard. With the largest, a few histories and replies fit. With the
@@ -205,6 +207,8 @@ pub struct Params {
     pub watch_history_bytes: Option<u64>,
     /// Whether the sequencer transfers every value in chunks, as it does large ones.
     pub chunks_all_values: bool,
+    /// Which values and replies count as large.
+    pub chunking: Chunking,
     /// The size up to which the sequencer copies a value of another node.
     pub small_value_bytes: usize,
     /// Whether the run ends with the traffic checker.
@@ -309,6 +313,7 @@ impl Params {
             chunks_all_values: draw.chance(1, 8),
             small_value_bytes: *draw.pick(&[0, 0, 40, worker::limits::MAX_SMALL_VALUE_BYTES]),
             budget_per_shard_bytes: draw.chance(1, 7).then(|| *draw.pick(&BUDGET_PER_SHARD_BYTES)),
+            chunking: Chunking::default(),
             offline: None,
             endurance: None,
             actors: ActorParams::default(),
@@ -436,6 +441,9 @@ impl fmt::Display for Params {
         }
         if self.chunks_all_values {
             write!(f, ", values in chunks")?;
+        }
+        if self.chunking != Chunking::default() {
+            write!(f, ", large values from {} B", self.chunking.whole_bytes)?;
         }
         if let Some(bytes) = self.watch_history_bytes {
             write!(f, ", watchers with {} KiB of history", bytes / 1_024)?;

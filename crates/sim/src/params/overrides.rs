@@ -137,7 +137,10 @@ impl Without {
                 params.snapshot_log_bytes = 1 << 26;
             }
             Without::Pipelines => params.workload.pipeline = 1,
-            Without::LargeValues => params.workload.cold_value_bytes = 16,
+            Without::LargeValues => {
+                params.workload.cold_value_bytes = 16;
+                params.chunking = Default::default();
+            }
             Without::Cores => params.max_cores = 1,
             Without::Users => params.administrators = 0,
             Without::Watchers => params.watch_history_bytes = None,

@@ -87,6 +87,7 @@ impl Params {
             administrators: 0,
             watch_history_bytes: None,
             chunks_all_values: false,
+            chunking: Default::default(),
             small_value_bytes: MAX_SMALL_VALUE_BYTES,
             checks_traffic: false,
             budget_per_shard_bytes: None,

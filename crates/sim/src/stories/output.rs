@@ -142,6 +142,7 @@ pub(super) fn entry(entry: &LogEntry) -> Option<String> {
         LogEntry::Write { action: EntryAction::Sequence { .. }, .. } => {
             Some("an unexecuted request".to_owned())
         }
+        LogEntry::Write { action: EntryAction::Upload(_), .. } => None,
         LogEntry::Write { action: EntryAction::Run(_), .. } => Some("an unexecuted script".to_owned()),
         LogEntry::Write { action: EntryAction::Read(_), .. } => None,
         LogEntry::Write { action: EntryAction::RejectOutOfMemory, .. } => {

@@ -156,6 +156,7 @@ fn message(message: &Message) -> String {
         | Message::Health(_)
         | Message::LeasesWanted(_)
         | Message::LeasesGranted(_)
+        | Message::Parcel(..)
         | Message::ShardWeights { .. }
         | Message::Region(_)
         | Message::Idle { .. }

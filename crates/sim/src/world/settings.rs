@@ -47,6 +47,7 @@ impl World {
         if params.chunks_all_values {
             config.value_chunk_bytes = 0;
         }
+        config.chunking = params.chunking;
         config.small_value_bytes = params.small_value_bytes;
         config.bookkeeping_bytes = params.budget_bytes();
         config.fast_paths = params.fast_paths;

@@ -16,7 +16,7 @@ impl ShardState {
         let last = slots().max().unwrap_or(self.first.0);
         let mut excerpt = ShardState::new(Slot(first), last - first + 1);
         excerpt.shared_names = SharedNames::off();
-        excerpt.uses_later_kinds = self.uses_later_kinds;
+        excerpt.use_kinds_of(self);
         excerpt.last = self.last;
         excerpt.births = self.births;
         excerpt.holds_expiry = self.holds_expiry;

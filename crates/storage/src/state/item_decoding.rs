@@ -148,7 +148,7 @@ pub fn decode_record(input: &mut &[u8]) -> Result<Record, ItemError> {
 
 fn decode_flat(input: &mut &[u8]) -> Result<Value, ItemError> {
     let content = Some(piece(input)?).filter(|content| content.len() > CHUNK_BYTES);
-    content.map(Text::long).filter(|text| text.chunks().is_none()).map(Value::String).ok_or(ItemError::Size)
+    content.map(Text::large).filter(|text| text.chunks().is_none()).map(Value::String).ok_or(ItemError::Size)
 }
 
 fn decode_chunked(input: &mut &[u8], flags: u8) -> Result<Value, ItemError> {

@@ -178,6 +178,16 @@ enum Kept {
     BirthAndExpiry,
 }
 
+/// The kinds of items that writes produce. The rules of a shard's log determine them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Kinds {
+    First,
+    /// See [`ShardState::use_later_kinds`].
+    Later,
+    /// See [`ShardState::allow_large_values`].
+    Large,
+}
+
 /// The data of one shard: a range of slots.
 #[derive(Clone, Debug)]
 pub struct ShardState {
@@ -196,8 +206,7 @@ pub struct ShardState {
     /// Whether the only element of `slots` holds the keys of all slots.
     is_sparse: bool,
     births: Births,
-    /// See [`ShardState::use_later_kinds`].
-    uses_later_kinds: bool,
+    kinds: Kinds,
     /// See [`ShardState::hold_expiry`].
     holds_expiry: bool,
 }
@@ -219,7 +228,7 @@ impl ShardState {
             work: 0,
             is_sparse: false,
             births: Births::default(),
-            uses_later_kinds: false,
+            kinds: Kinds::First,
             holds_expiry: false,
         }
     }
@@ -232,12 +241,27 @@ impl ShardState {
     /// Makes writes produce the kinds of items that logs of peer protocol 13 never do: hashes that
     /// keep the insertion order of their fields, and long strings (`text`).
     pub fn use_later_kinds(&mut self) {
-        self.uses_later_kinds = true;
+        self.kinds = self.kinds.max(Kinds::Later);
     }
 
     /// Whether [`ShardState::use_later_kinds`] was called.
     pub fn uses_later_kinds(&self) -> bool {
-        self.uses_later_kinds
+        self.kinds >= Kinds::Later
+    }
+
+    /// Also lets it keep large values in one piece, and lets commands return them.
+    pub fn allow_large_values(&mut self) {
+        self.kinds = Kinds::Large;
+    }
+
+    /// Whether [`ShardState::allow_large_values`] was called.
+    pub fn allows_large_values(&self) -> bool {
+        self.kinds == Kinds::Large
+    }
+
+    /// Makes writes produce the same kinds of items as in another state.
+    pub fn use_kinds_of(&mut self, other: &ShardState) {
+        self.kinds = other.kinds;
     }
 
     /// Whether [`ShardState::record_births`] was called.
@@ -409,14 +433,14 @@ impl ShardState {
     /// Stores a new value. Copies the key.
     pub fn put(&mut self, key: &[u8], mut item: Item) {
         item.past = self.birth(item.version);
-        lengthen(&mut item.value, self.uses_later_kinds);
+        lengthen(&mut item.value, self.kinds >= Kinds::Later);
         self.put_with_past(key, item);
     }
 
     /// Stores the next version of a key's value, which keeps its time of birth.
     pub fn put_changed(&mut self, key: &[u8], mut item: Item) {
         item.past = self.birth(item.version);
-        lengthen(&mut item.value, self.uses_later_kinds);
+        lengthen(&mut item.value, self.kinds >= Kinds::Later);
         self.shared_names.hold(key, &mut item.value);
         self.store(key, item.view(), Kept::Birth);
     }
@@ -466,8 +490,10 @@ impl ShardState {
         expires_at_ms: Option<u64>,
         kept: Kept,
     ) {
-        let is_long = self.uses_later_kinds && value.len() > CHUNK_BYTES;
-        let long = is_long.then(|| Value::String(Text::long(value)));
+        let is_long = self.uses_later_kinds() && value.len() > CHUNK_BYTES;
+        let long =
+            is_long.then(|| if self.allows_large_values() { Text::large(value) } else { Text::long(value) });
+        let long = long.map(Value::String);
         let value = long.as_ref().map_or(ValueRef::string(value), ValueRef::from);
         self.store(key, ItemRef::new(value, at, expires_at_ms, past), kept);
     }
@@ -531,7 +557,7 @@ impl ShardState {
             if edited != Edited::No {
                 item.version = at;
                 item.past = self.births.after_write(item.past);
-                lengthen(&mut item.value, self.uses_later_kinds);
+                lengthen(&mut item.value, self.kinds >= Kinds::Later);
             }
             if edited == Edited::Quietly {
                 item.set_modified_at(modified_at);

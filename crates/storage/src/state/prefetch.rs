@@ -111,7 +111,10 @@ mod tests {
         }
         for count in [0, 1, 2, KEYS_AT_ONCE, keys.len()] {
             let mut named = 0;
-            prefetch(Access::Write, keys[..count].iter().map(|key| (&state, KeyPlace::of(key))).inspect(|_| named += 1));
+            prefetch(
+                Access::Write,
+                keys[..count].iter().map(|key| (&state, KeyPlace::of(key))).inspect(|_| named += 1),
+            );
             assert_eq!(named, count);
         }
     }

@@ -16,7 +16,7 @@ use super::either::Either;
 use super::lazy_free::IncrementalFree;
 use super::weight;
 use bytes::Bytes;
-use proto::limits::MAX_VALUE_BYTES;
+use proto::limits::{MAX_LARGE_VALUE_BYTES, MAX_VALUE_BYTES};
 use std::borrow::Cow;
 use std::fmt;
 use std::ops::Range;
@@ -45,9 +45,9 @@ enum Form {
     Chunked { chunks: Arc<Chunks>, is_edited: bool },
 }
 
-/// Whether a long string that was not edited is flat.
-fn is_dense(len: usize, stored: usize) -> bool {
-    len <= MAX_VALUE_BYTES && 8 * stored >= 7 * len.div_ceil(CHUNK_BYTES)
+/// Whether a long string that was not edited is flat, if that form may have `max_bytes`.
+fn is_dense(len: usize, stored: usize, max_bytes: usize) -> bool {
+    len <= max_bytes && 8 * stored >= 7 * len.div_ceil(CHUNK_BYTES)
 }
 
 /// See [`Text::summary`].
@@ -92,9 +92,18 @@ impl Text {
 
     /// A long string that was not edited.
     pub(super) fn long(content: impl AsRef<[u8]> + Into<Box<[u8]>>) -> Text {
+        Text::flat_up_to(MAX_VALUE_BYTES, content)
+    }
+
+    /// The same in a state that allows large values.
+    pub(super) fn large(content: impl AsRef<[u8]> + Into<Box<[u8]>>) -> Text {
+        Text::flat_up_to(MAX_LARGE_VALUE_BYTES, content)
+    }
+
+    fn flat_up_to(max_bytes: usize, content: impl AsRef<[u8]> + Into<Box<[u8]>>) -> Text {
         let bytes = content.as_ref();
         let (stored, sum) = summary_of(bytes);
-        if is_dense(bytes.len(), stored) {
+        if is_dense(bytes.len(), stored, max_bytes) {
             Text::flat(content.into(), stored, sum)
         } else {
             Text::of_chunks(Chunks::of(bytes), false)
@@ -117,7 +126,11 @@ impl Text {
         let stored = chunks.stored();
         let sum = chunks.sum();
         let text = Text::of_chunks(chunks, false);
-        if is_dense(len, stored) { Text::flat(text.view().slice(0..len).into(), stored, sum) } else { text }
+        if is_dense(len, stored, MAX_VALUE_BYTES) {
+            Text::flat(text.view().slice(0..len).into(), stored, sum)
+        } else {
+            text
+        }
     }
 
     /// Makes a plain string long if it has more than one chunk.

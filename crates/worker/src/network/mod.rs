@@ -2,6 +2,7 @@
 
 pub(crate) mod absences;
 pub(crate) mod outbox;
+pub mod parcels;
 pub(crate) mod peers;
 pub(crate) mod resend_timer;
 pub(crate) mod round_trips;

@@ -99,6 +99,7 @@ impl Layout {
             | Message::Idle { .. }
             | Message::LeasesWanted(_)
             | Message::LeasesGranted(_)
+            | Message::Parcel(..)
             | Message::Ping { .. }
             | Message::Pong { .. }
             | Message::TwoPhase { step: TwoPhaseStep::Answered { .. }, .. }

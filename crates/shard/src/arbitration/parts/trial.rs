@@ -113,7 +113,7 @@ impl Contest<'_> {
         let at = self.place.at();
         let mut state = ShardState::sparse(at);
         state.record_births();
-        state.use_later_kinds();
+        state.use_kinds_of(self.state);
         // The value of a copy has expired, and the run keeps its deadline.
         start.into_iter().for_each(|item| state.put(self.key, Item::new(item.value.clone(), at, None)));
         let stage = &mut Stage {

@@ -130,6 +130,7 @@ fn of_key(write: &KeyWrite) -> Written<'static> {
         | KeyWrite::Copy { .. }
         | KeyWrite::Move { .. }
         | KeyWrite::Restore { .. }
+        | KeyWrite::Uploaded(_)
         | KeyWrite::Flush
         | KeyWrite::FlushDatabase { .. }
         | KeyWrite::RevisedFlushDatabase { .. } => Written::Key,

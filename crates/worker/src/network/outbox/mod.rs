@@ -10,27 +10,25 @@
 
 mod reach;
 mod recipients;
+mod replies;
 mod weights;
 
 pub(crate) use weights::weight_bytes;
 
 use super::absences::Absences;
+use super::parcels::Offered;
 use super::round_trips::RoundTrips;
 use super::send_window::SendWindow;
 use crate::health::Standings;
 use crate::io::Output;
-use crate::limits::MAX_FORWARDED_REPLY_BYTES;
 use crate::siblings::Layout;
 use crate::siblings::messages::WorkerMessage;
 use crate::time::deadline::Excused;
 use maps::SmallMap;
 use proto::frame::{Frame, FrameBuilder, FrameCores};
 use proto::ids::{CoordinatorId, CoreId, GroupId, NodeId, ReplicaId};
-use proto::outcome::Outcome;
 use proto::peer::{ConsensusEntry, ConsensusMessage, Message};
-use proto::reply::Reply;
 use proto::time::{Mono, Now};
-use proto::two_phase::TwoPhaseStep;
 use proto::versions::Versions;
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
@@ -73,6 +71,7 @@ pub struct Outbox {
     loopback: VecDeque<Message>,
     routes: Routes,
     absences: Absences,
+    offered: Offered,
     excused: Excused,
     /// When a slow command or a large frame was last known to hold up each node's replies.
     held_up: SmallMap<NodeId, Mono>,
@@ -301,15 +300,6 @@ impl Outbox {
         }
     }
 
-    /// Queues a reply.
-    #[inline]
-    pub fn answer(&mut self, to: CoordinatorId, mut message: Message) {
-        if to.node() != self.me {
-            replace_oversized_reply(&mut message);
-        }
-        self.queue(to.node(), to.core(), message);
-    }
-
     #[inline]
     fn queue(&mut self, to: NodeId, core: CoreId, message: Message) {
         if to != self.me {
@@ -441,18 +431,6 @@ impl Outbox {
     /// The number of messages that were sent to other nodes.
     pub fn sent(&self) -> u64 {
         self.sent
-    }
-}
-
-/// The peer would close the link at a frame with such a reply, so the client gets an error instead.
-fn replace_oversized_reply(message: &mut Message) {
-    if let Message::WriteReply { outcome, .. }
-    | Message::ReadReply { outcome, .. }
-    | Message::TwoPhase { step: TwoPhaseStep::Answered { outcome: Some(outcome), .. }, .. } = message
-        && let Outcome::Done { reply, .. } = outcome
-        && reply.weight_bytes() > MAX_FORWARDED_REPLY_BYTES
-    {
-        *reply = Reply::too_large(MAX_FORWARDED_REPLY_BYTES);
     }
 }
 

@@ -3,7 +3,7 @@
 use proto::changed_keys::ChangedKeysStep;
 use proto::lifetime::ValueSummary;
 use proto::outcome::Outcome;
-use proto::peer::{MemoryReport, Message, SnapshotStep};
+use proto::peer::{MemoryReport, Message, ParcelStep, SnapshotStep};
 use proto::subscribers::{SubscribersStep, ToSubscribers};
 use proto::two_phase::TwoPhaseStep;
 
@@ -24,7 +24,10 @@ pub(crate) fn weight_bytes(message: &Message) -> usize {
                 outcome_bytes(outcome)
             }
             Message::Snapshot {
-                step: SnapshotStep::Piece { data, .. } | SnapshotStep::Tables { data, .. },
+                step:
+                    SnapshotStep::Piece { data, .. }
+                    | SnapshotStep::Fragment { data, .. }
+                    | SnapshotStep::Tables { data, .. },
                 ..
             } => data.len(),
             Message::Snapshot { step: SnapshotStep::Offer { slots, rebuilds, .. }, .. } => {
@@ -61,6 +64,8 @@ pub(crate) fn weight_bytes(message: &Message) -> usize {
             Message::SlowPeers { nodes } => nodes.len() * 2,
             Message::Health(report) => report.slow_peers.len() * 4 + report.outdated.len() * 2,
             Message::LeasesWanted(wanted) => wanted.requests.len() * 24,
+            Message::Parcel(_, ParcelStep::Chunk { bytes, .. }) => bytes.len(),
+            Message::Parcel(..) => 0,
             Message::LeasesGranted(granted) => granted.grants.len() * 16,
             Message::ShardWeights { weights } => weights.len() * 12,
             Message::Idle { leads, follows } => leads.len_bytes() + follows.len_bytes(),

@@ -1,0 +1,33 @@
+//! Worlds with scaled-down large values: they are uploaded, and replies and pieces of snapshots
+//! with them travel in chunks.
+
+use crate::params::{Params, actor_worlds, worlds};
+use crate::world::random::Random;
+use proto::upload::Chunking;
+
+pub(super) fn large_values(params: &mut Params, random: &mut Random) {
+    let kinds: &[worlds::Shaping] = &[
+        actor_worlds::applications,
+        actor_worlds::mixing,
+        worlds::archives,
+        worlds::backups,
+        worlds::cache,
+        worlds::cores,
+        worlds::crashes,
+        worlds::crashes,
+        worlds::elections,
+        worlds::members,
+        worlds::pipelines,
+        worlds::sequencers,
+        worlds::snapshots,
+        worlds::stale_leaders,
+        worlds::transactions,
+        worlds::upgrade,
+        worlds::watches,
+        worlds::weak,
+    ];
+    random.pick(kinds)(params, random);
+    params.workload.cold_value_bytes = params.workload.cold_value_bytes.max(4_096);
+    let (whole_bytes, chunk_bytes) = *random.pick(&[(200, 1_500), (400, 400), (900, 1_000), (900, 8_000)]);
+    params.chunking = Chunking { whole_bytes, chunk_bytes };
+}

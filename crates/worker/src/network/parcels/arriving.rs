@@ -1,0 +1,148 @@
+//! The large replies that a worker has been offered, and fetches.
+//!
+//! Chunks count only in order. After a gap or a silence, the worker asks for the rest again.
+//!
+//! Invariant: of the parcels from one node, only the oldest has any chunks.
+
+use super::{RENEWAL_INTERVAL, SILENCE};
+use crate::limits::{MAX_FORWARDED_REPLY_BYTES, MAX_PARCELS};
+use crate::network::Outbox;
+use bytes::{Bytes, BytesMut};
+use instruments::marks::{Mark, reached};
+use proto::ids::{CoordinatorId, NodeId};
+use proto::peer::{Awaited, Message, ParcelId, ParcelStep};
+use proto::time::Mono;
+use proto::wire::Reader;
+
+/// The parcels that one worker waits for, in the order of their offers.
+#[derive(Debug, Default)]
+pub struct Arriving(Vec<Parcel>);
+
+#[derive(Debug)]
+struct Parcel {
+    id: ParcelId,
+    from: CoordinatorId,
+    request: Awaited,
+    content: BytesMut,
+    /// When it was offered, or a chunk of any parcel last came from its node.
+    progressed: Mono,
+    /// When it was last fetched; `None` while it waits for its turn.
+    fetched: Option<Mono>,
+    renewed: Mono,
+}
+
+impl Parcel {
+    fn send(&self, step: ParcelStep, outbox: &mut Outbox) {
+        outbox.answer(self.from, Message::Parcel(self.id, step));
+    }
+
+    fn fetch(&mut self, now: Mono, outbox: &mut Outbox) {
+        self.fetched = Some(now);
+        self.send(ParcelStep::Fetch(self.content.len() as u32), outbox);
+    }
+}
+
+impl Arriving {
+    /// Whether it waits for none.
+    #[inline]
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Handles an offer. `request` is `None` if the coordinator no longer waits for that reply.
+    pub fn offered(
+        &mut self,
+        (from, id): (CoordinatorId, ParcelId),
+        request: Option<Awaited>,
+        now: Mono,
+        outbox: &mut Outbox,
+    ) {
+        if self.position(from, id).is_some() {
+            return;
+        }
+        let is_new = |request: &Awaited| self.0.iter().all(|parcel| parcel.request != *request);
+        let Some(request) = request.filter(is_new).filter(|_| self.0.len() < MAX_PARCELS) else {
+            return outbox.answer(from, Message::Parcel(id, ParcelStep::Release));
+        };
+        let content = BytesMut::new();
+        self.0.push(Parcel { id, from, request, content, progressed: now, fetched: None, renewed: now });
+        self.fetch_next(from.node(), now, outbox);
+    }
+
+    /// Handles a chunk at this offset of so many bytes. Returns the reply once it is whole.
+    pub fn add_chunk(
+        &mut self,
+        (from, id): (CoordinatorId, ParcelId),
+        (offset, total_bytes): (usize, usize),
+        chunk: &Bytes,
+        now: Mono,
+        outbox: &mut Outbox,
+    ) -> Option<Message> {
+        let at = self.position(from, id)?;
+        let parcel = &mut self.0[at];
+        let fits = offset + chunk.len() <= total_bytes && total_bytes <= 2 * MAX_FORWARDED_REPLY_BYTES;
+        if !fits || parcel.fetched.is_none() || offset != parcel.content.len() {
+            return None;
+        }
+        // The sender has the whole reply, and the pages are touched only as they fill.
+        parcel.content.reserve(total_bytes - offset);
+        parcel.content.extend_from_slice(chunk);
+        let is_whole = parcel.content.len() == total_bytes;
+        self.0.iter_mut().filter(|it| it.from.node() == from.node()).for_each(|it| it.progressed = now);
+        if !is_whole {
+            return None;
+        }
+        reached(Mark::ParcelDelivered);
+        let whole = self.release(at, now, outbox).content.freeze();
+        Reader::sharing(&whole, &whole).take()
+    }
+
+    /// Handles the notice that the sender no longer has a parcel.
+    pub fn gone(&mut self, (from, id): (CoordinatorId, ParcelId), now: Mono, outbox: &mut Outbox) {
+        if let Some(at) = self.position(from, id) {
+            self.release(at, now, outbox);
+        }
+    }
+
+    /// Drops the parcels that are no longer awaited or whose senders are silent, and renews the
+    /// others. Returns the requests whose replies are on their way. Called once per tick.
+    pub fn tick(
+        &mut self,
+        is_awaited: impl Fn(Awaited) -> bool,
+        now: Mono,
+        outbox: &mut Outbox,
+    ) -> Vec<Awaited> {
+        let is_over = |parcel: &Parcel| !is_awaited(parcel.request) || now - parcel.progressed >= SILENCE;
+        while let Some(at) = self.0.iter().rposition(is_over) {
+            self.release(at, now, outbox);
+        }
+        let mut moving = Vec::new();
+        for parcel in &mut self.0 {
+            let timeout = outbox.round_trips().request_timeout(parcel.from.node());
+            if parcel.fetched.is_some_and(|at| now - at.max(parcel.progressed) >= timeout) {
+                parcel.fetch(now, outbox);
+            } else if now - parcel.renewed >= RENEWAL_INTERVAL {
+                parcel.renewed = now;
+                parcel.send(ParcelStep::Keep, outbox);
+            }
+            moving.extend((now - parcel.progressed < timeout).then_some(parcel.request));
+        }
+        moving
+    }
+
+    fn position(&self, from: CoordinatorId, id: ParcelId) -> Option<usize> {
+        self.0.iter().position(|parcel| (parcel.from, parcel.id) == (from, id))
+    }
+
+    fn release(&mut self, at: usize, now: Mono, outbox: &mut Outbox) -> Parcel {
+        let parcel = self.0.remove(at);
+        parcel.send(ParcelStep::Release, outbox);
+        self.fetch_next(parcel.from.node(), now, outbox);
+        parcel
+    }
+
+    fn fetch_next(&mut self, node: NodeId, now: Mono, outbox: &mut Outbox) {
+        let oldest = self.0.iter_mut().find(|parcel| parcel.from.node() == node);
+        oldest.into_iter().filter(|parcel| parcel.fetched.is_none()).for_each(|it| it.fetch(now, outbox));
+    }
+}
