@@ -72,12 +72,12 @@ impl<'a> Writer<'a> {
     pub(crate) fn put_string(
         &mut self,
         key: &[u8],
-        value: &[u8],
+        value: &Bytes,
         expires_at_ms: Option<u64>,
         events: &[Event],
     ) {
         self.record_stored(key, events);
-        self.state.put_string(key, value, self.state.last(), expires_at_ms);
+        self.state.put_shared_string(key, value, self.state.last(), expires_at_ms);
     }
 
     /// Stores the next version of a key's value.

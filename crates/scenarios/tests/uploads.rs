@@ -11,8 +11,6 @@ use proto::peer::{Message, ParcelStep};
 use proto::reply::Reply;
 use proto::upload::Chunking;
 use shard::limits::UPLOAD_RETENTION_MS;
-use std::cell::Cell;
-use std::rc::Rc;
 use worker::io::Input;
 
 const CHUNK_BYTES: usize = 100;
@@ -69,6 +67,7 @@ fn every_command_has_the_same_reply_in_chunks_and_no_message_has_a_whole_value()
         "HSET a f X",
         "MULTI SET {a}1 X; STRLEN {a}1; SET {a}1 Y; GET {a}1",
         "MULTI SET a Y; HSET h f Y; SET b X; STRLEN b",
+        "MULTI GET a; INCR counter; HGET h f; SET b Y",
         "MGET a b {b}1 {b}2",
     ];
     let replies = |cluster: &mut Cluster, at: usize| {
@@ -86,7 +85,11 @@ fn every_command_has_the_same_reply_in_chunks_and_no_message_has_a_whole_value()
         let cluster = &mut chunked(Cluster::new(5, 4));
         cluster.lost = Some(Box::new(|message| {
             let bytes = postcard::to_stdvec(message).unwrap().len();
-            assert!(bytes < 1_500 || matches!(message, Message::Consensus { .. }), "{message:?}");
+            // A vote has the replies of its shard, and an append has many entries.
+            assert!(
+                bytes < 1_500 || matches!(message, Message::Consensus { .. } | Message::Batch { .. }),
+                "{message:?}"
+            );
             false
         }));
         assert_eq!(replies(cluster, at), expected);
@@ -157,13 +160,17 @@ fn only_a_default_deadline_allows_for_the_size_and_it_covers_the_rest_of_the_pip
     assert!(cluster.now.wall_ms - began_ms > 2_500);
 
     // Each loss costs a timeout, so the reply takes longer than the deadline.
-    let chunks = Rc::new(Cell::new(0));
+    let mut fetched_from = 0;
     cluster.delay_ms = 1;
-    cluster.lost = Some(Box::new(move |message| {
-        let Message::Parcel(_, ParcelStep::Chunk { offset, .. }) = message else { return false };
-        let is_lost = *offset as usize == (chunks.get() + 1) * 300 * CHUNK_BYTES;
-        chunks.set(chunks.get() + usize::from(is_lost));
-        is_lost
+    cluster.lost = Some(Box::new(move |message| match message {
+        Message::Parcel(_, ParcelStep::Fetch(offset)) => {
+            fetched_from = *offset;
+            false
+        }
+        Message::Parcel(_, ParcelStep::Chunk { offset, .. }) => {
+            offset.wrapping_sub(fetched_from) / CHUNK_BYTES as u32 == 300
+        }
+        _ => false,
     }));
     let began_ms = cluster.now.wall_ms;
     let requests = ["GET k", "STRLEN k"].map(|line| cluster.send(at, line));

@@ -120,7 +120,7 @@ fn set(
 ) -> Result<Reply, Reply> {
     look::<Hash>(state, key)?;
     let new = state.edit(key, &[SET], |hash: &mut Hash| {
-        let put = |(field, value): &&(Bytes, Bytes)| hash.insert(field, value);
+        let put = |(field, value): &&(Bytes, Bytes)| hash.insert_shared(field, value);
         (fields.iter().filter(put).count(), true)
     });
     Ok(if ok_reply { Reply::OK } else { count(new) })

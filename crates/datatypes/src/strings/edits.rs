@@ -3,6 +3,7 @@
 use super::content_of;
 use crate::report::Event;
 use crate::writer::Writer;
+use bytes::Bytes;
 use proto::limits::{MAX_STRING_BYTES, MAX_VALUE_BYTES};
 use proto::reply::Reply;
 use storage::state::ShardState;
@@ -14,7 +15,7 @@ pub(crate) fn max_len(state: &ShardState) -> u64 {
     if state.uses_later_kinds() { MAX_STRING_BYTES as u64 } else { MAX_VALUE_BYTES as u64 }
 }
 
-pub(super) fn append(state: &mut Writer<'_>, key: &[u8], value: &[u8]) -> Reply {
+pub(super) fn append(state: &mut Writer<'_>, key: &[u8], value: &Bytes) -> Reply {
     if state.get(key).is_none() {
         state.put_string(key, value, None, &[APPEND]);
         return Reply::Int(value.len() as i64);

@@ -277,7 +277,7 @@ fn bulk_or_nil(item: Option<ItemRef<'_>>, max_bytes: usize) -> Reply {
 }
 
 /// Like `store`, with the events of SET.
-fn set(state: &mut Writer<'_>, key: &[u8], value: &[u8], expiry: SetExpiry) {
+fn set(state: &mut Writer<'_>, key: &[u8], value: &Bytes, expiry: SetExpiry) {
     if store(state, key, value, expiry, &[SET]) && is_time(expiry) {
         state.mention(key, Event::EXPIRE);
     }
@@ -285,7 +285,7 @@ fn set(state: &mut Writer<'_>, key: &[u8], value: &[u8], expiry: SetExpiry) {
 
 /// Writes one key of an MSETEX. Unlike SET, it reports the expiry first, and modifies an absent key
 /// even if the expiry has passed.
-fn set_among_others(state: &mut Writer<'_>, key: &[u8], value: &[u8], expiry: SetExpiry) {
+fn set_among_others(state: &mut Writer<'_>, key: &[u8], value: &Bytes, expiry: SetExpiry) {
     let events: &[Event] = if is_time(expiry) { &[Event::EXPIRE, SET] } else { &[SET] };
     let was_absent = state.get(key).is_none();
     if !store(state, key, value, expiry, events) && was_absent {
@@ -298,7 +298,7 @@ fn is_time(expiry: SetExpiry) -> bool {
 }
 
 /// Writes a value with an expiry. An expiry in the past deletes the key, and `false` is returned.
-fn store(state: &mut Writer<'_>, key: &[u8], value: &[u8], expiry: SetExpiry, events: &[Event]) -> bool {
+fn store(state: &mut Writer<'_>, key: &[u8], value: &Bytes, expiry: SetExpiry, events: &[Event]) -> bool {
     let ts = state.ts();
     let due = match expiry {
         SetExpiry::Never => expiry::Due::Never,

@@ -102,17 +102,19 @@ pub(super) fn encode_block_header(
     header: &BlockHeader,
     salt: FileSalt,
     offset: u64,
-    payload: &[u8],
+    payload: &[&Bytes],
 ) -> Bytes {
     let salt = salt.at(offset);
+    let length: usize = payload.iter().map(|part| part.len()).sum();
+    let payload_checksum = payload.iter().fold(salt, |sum, part| crc32c::crc32c_append(sum, part));
     let mut out = Vec::with_capacity(BLOCK_HEADER_BYTES);
     out.extend_from_slice(&BLOCK_MAGIC);
     out.push(header.kind as u8);
     out.push(u8::from(header.last));
     out.extend_from_slice(&header.slot.0.to_le_bytes());
     out.extend_from_slice(&header.number.to_le_bytes());
-    out.extend_from_slice(&u32::try_from(payload.len()).expect("blocks are bounded").to_le_bytes());
-    out.extend_from_slice(&crc32c::crc32c_append(salt, payload).to_le_bytes());
+    out.extend_from_slice(&u32::try_from(length).expect("blocks are bounded").to_le_bytes());
+    out.extend_from_slice(&payload_checksum.to_le_bytes());
     let checksum = crc32c::crc32c_append(salt, &out);
     out.extend_from_slice(&checksum.to_le_bytes());
     assert_eq!(out.len(), BLOCK_HEADER_BYTES);

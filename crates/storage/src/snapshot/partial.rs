@@ -48,7 +48,7 @@ impl Partial {
             self.synced = self.synced.min(self.offset);
         }
         let header = BlockHeader { kind: BlockKind::Slot, last: piece.last, slot, number: piece.number };
-        let header = block::encode_block_header(&header, salt, self.offset, &piece.data);
+        let header = block::encode_block_header(&header, salt, self.offset, &[&piece.data]);
         let mut ops = Vec::new();
         for data in [header, piece.data] {
             let offset = self.offset;

@@ -7,7 +7,7 @@
 //! Invariant: the same content is always split in the same way, so its pieces are identical on
 //! every node.
 
-use crate::state::{ItemError, Record, SlotState, decode_record, encode_record};
+use crate::state::{ItemError, LeftOut, Record, SlotState, decode_record, encode_record_sharing};
 use bytes::{Bytes, BytesMut};
 use proto::hlc::Timestamp;
 use proto::ids::Slot;
@@ -28,6 +28,8 @@ pub struct SlotPieces {
     element: usize,
     /// The record that did not fit into the previous piece.
     carry: BytesMut,
+    /// The large value of that record.
+    carried_value: Option<LeftOut>,
     number: u32,
     ended: bool,
 }
@@ -52,6 +54,7 @@ impl SlotPieces {
             taken: 0,
             element: 0,
             carry: BytesMut::new(),
+            carried_value: None,
             number: 0,
             ended: false,
         }
@@ -74,21 +77,36 @@ impl Iterator for SlotPieces {
     type Item = SlotPiece;
 
     fn next(&mut self) -> Option<SlotPiece> {
+        let (mut piece, rest) = self.next_in_parts()?;
+        if let Some([value, end]) = rest {
+            piece.data = [piece.data, value, end].concat().into();
+        }
+        Some(piece)
+    }
+}
+
+impl SlotPieces {
+    /// The next piece. If it has a large value, its data ends before that, and the value and the bytes
+    /// after it are returned separately.
+    pub(super) fn next_in_parts(&mut self) -> Option<(SlotPiece, Option<[Bytes; 2]>)> {
         if self.ended {
             return None;
         }
         let mut piece = self.begin_piece();
+        let mut large = self.carried_value.take();
         let slot = self.slot.clone();
         let mut items = slot.iter_from(self.position).skip(self.taken).peekable();
         let mut last = true;
         while items.peek().is_some() {
-            if piece.len() >= SNAPSHOT_CHUNK_BYTES {
+            if piece.len() >= SNAPSHOT_CHUNK_BYTES || large.is_some() {
                 last = false;
                 break;
             }
             let &(position, key, item) = items.peek().expect("peeked");
             let before = piece.len();
-            match encode_record(&mut piece, key, item, self.element) {
+            let next;
+            (next, large) = encode_record_sharing(&mut piece, key, item, self.element);
+            match next {
                 Some(next) => self.element = next,
                 None => {
                     items.next();
@@ -97,7 +115,8 @@ impl Iterator for SlotPieces {
                     self.position = position;
                 }
             }
-            if piece.len() > SNAPSHOT_CHUNK_BYTES && before > 0 {
+            if (piece.len() > SNAPSHOT_CHUNK_BYTES || large.is_some()) && before > 0 {
+                self.carried_value = large.take().map(|(at, value)| (at - before, value));
                 self.carry = piece.split_off(before);
                 last = false;
                 break;
@@ -105,7 +124,8 @@ impl Iterator for SlotPieces {
         }
         self.ended = last;
         self.number += 1;
-        Some(SlotPiece { number: self.number - 1, last, data: piece.freeze() })
+        let rest = large.map(|(at, value)| [value, piece.split_off(at).freeze()]);
+        Some((SlotPiece { number: self.number - 1, last, data: piece.freeze() }, rest))
     }
 }
 
@@ -343,7 +363,7 @@ mod tests {
     fn continuation_must_follow_its_collection() {
         let record = |key: &[u8], item: crate::state::ItemRef<'_>, from: usize| {
             let mut out = BytesMut::new();
-            let next = encode_record(&mut out, key, item, from);
+            let next = crate::state::encode_record(&mut out, key, item, from);
             (out.freeze(), next)
         };
         let (slot, state) = collections(20_000, 20);

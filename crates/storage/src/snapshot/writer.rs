@@ -15,6 +15,7 @@ use proto::ids::{GroupId, LogIndex, Slot};
 use proto::limits::SNAPSHOT_CHUNK_BYTES;
 use proto::peer::SnapshotPoint;
 use serde::{Deserialize, Serialize};
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::vec;
 
@@ -47,6 +48,8 @@ pub struct SnapshotWriter {
     slots: vec::IntoIter<(Slot, Arc<SlotState>)>,
     /// The slot that is being written.
     current: Option<(Slot, SlotPieces)>,
+    /// The end of a block with a large value. It is written over many jobs.
+    unwritten: VecDeque<Bytes>,
     tables: Bytes,
     tables_number: u32,
     offset: u64,
@@ -91,6 +94,7 @@ impl SnapshotWriter {
             footer: Footer { point, slots: digests, tables_bytes: tables.len() as u64 },
             slots: slots.into_iter(),
             current: None,
+            unwritten: VecDeque::new(),
             tables,
             tables_number: 0,
             offset: 0,
@@ -125,9 +129,15 @@ impl SnapshotWriter {
         // Most slots are small, and one system call per slot would cost more than a copy.
         let mut blocks = Vec::with_capacity(max_bytes.min(SNAPSHOT_CHUNK_BYTES));
         while !self.ended && (blocks.is_empty() || blocks.len() < max_bytes / 2) {
+            if let Some(part) = self.unwritten.front_mut() {
+                blocks.extend_from_slice(&part.split_to(part.len().min(SNAPSHOT_CHUNK_BYTES)));
+                self.unwritten.pop_front_if(|part| part.is_empty());
+                continue;
+            }
             let (header, data) = self.next_block();
+            let payload: Vec<&Bytes> = std::iter::once(&data).chain(&self.unwritten).collect();
             let offset = self.offset + blocks.len() as u64;
-            blocks.extend_from_slice(&block::encode_block_header(&header, self.salt, offset, &data));
+            blocks.extend_from_slice(&block::encode_block_header(&header, self.salt, offset, &payload));
             blocks.extend_from_slice(&data);
             self.ended = header.kind == BlockKind::Footer;
         }
@@ -158,6 +168,7 @@ impl SnapshotWriter {
     /// Abandons an unfinished snapshot. Returns the operations that remove its file.
     pub fn abandon(&mut self) -> Vec<DiskOp> {
         self.ended = true;
+        self.unwritten.clear();
         let current = self.current.take().map(|(_, pieces)| pieces.into_slot());
         let rest = std::mem::take(&mut self.slots).map(|(_, slot)| slot);
         current.into_iter().chain(rest).for_each(|slot| self.lazy_free.take_slot(slot));
@@ -171,8 +182,9 @@ impl SnapshotWriter {
         }
         loop {
             if let Some((slot, pieces)) = &mut self.current
-                && let Some(piece) = pieces.next()
+                && let Some((piece, rest)) = pieces.next_in_parts()
             {
+                self.unwritten.extend(rest.into_iter().flatten());
                 let header = BlockHeader {
                     kind: BlockKind::Slot,
                     last: piece.last,

@@ -4,6 +4,8 @@
 //! state copies it once, here, so that a small value does not keep that buffer alive. Up to
 //! `INLINE_BYTES` are stored inline (counters, flags, most keys). Longer content is one exact-size,
 //! reference-counted allocation, so cloning a slot or serving a read does not copy it.
+//!
+//! A large value is the exception. It has a buffer of its own, and a copy would stall the worker.
 
 use super::allocation::block_bytes;
 use super::compaction::Effort;
@@ -34,16 +36,27 @@ enum Form {
         bytes: Arc<[u8]>,
         marked: bool,
     },
+    /// A large value in the buffer in which it has arrived.
+    Adopted {
+        bytes: Arc<Bytes>,
+        marked: bool,
+    },
 }
 
 const MARK: u8 = 0x80;
 
 impl Blob {
+    /// A large value, without a copy.
+    pub(super) fn adopt(content: Bytes) -> Blob {
+        Blob(Form::Adopted { bytes: Arc::new(content), marked: false })
+    }
+
     /// The content.
     pub fn as_slice(&self) -> &[u8] {
         match &self.0 {
             Form::Inline { length, bytes } => &bytes[..usize::from(*length & !MARK)],
             Form::Shared { bytes, .. } => bytes,
+            Form::Adopted { bytes, .. } => bytes,
         }
     }
 
@@ -60,7 +73,7 @@ impl Blob {
     pub(super) fn marked(&self) -> bool {
         match &self.0 {
             Form::Inline { length, .. } => length & MARK != 0,
-            Form::Shared { marked, .. } => *marked,
+            Form::Shared { marked, .. } | Form::Adopted { marked, .. } => *marked,
         }
     }
 
@@ -68,7 +81,7 @@ impl Blob {
     pub(super) fn mark(mut self) -> Blob {
         match &mut self.0 {
             Form::Inline { length, .. } => *length |= MARK,
-            Form::Shared { marked, .. } => *marked = true,
+            Form::Shared { marked, .. } | Form::Adopted { marked, .. } => *marked = true,
         }
         self
     }
@@ -80,6 +93,7 @@ impl Blob {
             Form::Shared { bytes, .. } if bytes.len() >= SHARED_REPLY_BYTES => {
                 Bytes::from_owner(Owner(bytes.clone()))
             }
+            Form::Adopted { bytes, .. } => Bytes::clone(bytes),
             _ => Bytes::copy_from_slice(self.as_slice()),
         }
     }

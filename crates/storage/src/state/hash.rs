@@ -9,6 +9,7 @@
 //!
 //! Invariant: every expiry belongs to an existing field. `field_expiries` removes expired fields.
 
+use super::blob::Blob;
 use super::compaction::Effort;
 use super::elements::{Field, Pair};
 use super::lazy_free::IncrementalFree;
@@ -17,7 +18,9 @@ use super::pairs::Pairs;
 use super::piece::Piece;
 use super::sorted_set::SortedSet;
 use super::{allocation, weight};
+use bytes::Bytes;
 use proto::limits::MAX_FIELD_EXPIRY_MS;
+use proto::limits::MAX_VALUE_BYTES;
 use proto::score::Score;
 use std::sync::Arc;
 
@@ -125,6 +128,16 @@ impl Hash {
     pub fn insert(&mut self, name: &[u8], value: &[u8]) -> bool {
         self.persist(name);
         self.update(name, value)
+    }
+
+    /// Like `insert`, but a large value is not copied.
+    #[inline]
+    pub fn insert_shared(&mut self, name: &[u8], value: &Bytes) -> bool {
+        if value.len() <= MAX_VALUE_BYTES {
+            return self.insert(name, value);
+        }
+        self.persist(name);
+        self.fields_mut().insert(Pair { name: name.into(), value: (&Blob::adopt(value.clone())).into() })
     }
 
     /// Sets a field and keeps its expiry, if any. Returns whether it is new.

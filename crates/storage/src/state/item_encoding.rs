@@ -39,6 +39,8 @@ use super::stream_part::Part;
 use super::value::Value;
 use super::value_ref::{Form, Inline};
 use bytes::{BufMut, Bytes, BytesMut};
+use proto::limits::MAX_VALUE_BYTES;
+use std::cell::OnceCell;
 use xxhash_rust::xxh3::{Xxh3, xxh3_128};
 
 pub(super) const FORMAT: u8 = 1;
@@ -205,10 +207,41 @@ pub fn encode_record<'a>(
     item: impl Into<ItemRef<'a>>,
     from: usize,
 ) -> Option<usize> {
-    encode_view(out, key, item.into(), from)
+    encode_view(out, key, item.into(), from, None)
 }
 
-fn encode_view(out: &mut BytesMut, key: &[u8], item: ItemRef<'_>, from: usize) -> Option<usize> {
+/// A large value, and the position in a buffer at which its record has it.
+pub(crate) type LeftOut = (usize, Bytes);
+
+/// Like `encode_record`, but a large value is returned instead of being copied. A record has at most one.
+pub(crate) fn encode_record_sharing(
+    out: &mut BytesMut,
+    key: &[u8],
+    item: ItemRef<'_>,
+    from: usize,
+) -> (Option<usize>, Option<LeftOut>) {
+    let left_out = OnceCell::new();
+    (encode_view(out, key, item, from, Some(&left_out)), left_out.into_inner())
+}
+
+fn encode_view(
+    out: &mut BytesMut,
+    key: &[u8],
+    item: ItemRef<'_>,
+    from: usize,
+    left_out: Option<&OnceCell<LeftOut>>,
+) -> Option<usize> {
+    let put_value = |out: &mut BytesMut, value: &[u8], shared: &dyn Fn() -> Bytes| match left_out {
+        Some(left_out) if value.len() > MAX_VALUE_BYTES => {
+            out.put_u32_le(u32::try_from(value.len()).expect("values are bounded"));
+            left_out.get_or_init(|| (out.len(), shared()));
+        }
+        _ => put_piece(out, value),
+    };
+    let put_field = |field: Pair<'_>, out: &mut BytesMut| {
+        put_piece(out, field.name.as_slice());
+        put_value(out, field.value.as_slice(), &|| field.value.to_bytes());
+    };
     let begin = |out: &mut BytesMut, kind: u8| {
         let (head, head_bytes) = item.head(kind, key, if from > 0 { FLAG_CONTINUES } else { 0 });
         out.reserve(head_bytes + key.len() + 4);
@@ -225,34 +258,40 @@ fn encode_view(out: &mut BytesMut, key: &[u8], item: ItemRef<'_>, from: usize) -
     match &*value {
         Value::String(text) => {
             let Some(chunks) = text.chunks() else {
-                put_piece(out, text.view().as_slice()?);
+                put_value(out, text.view().as_slice()?, &|| {
+                    text.view().to_bytes(usize::MAX).unwrap_or_default()
+                });
                 return None;
             };
             out.put_u32_le(u32::try_from(chunks.len()).expect("strings are bounded"));
-            encode_run(out, from, chunks.iter_from(from), |(index, bytes), out| {
+            encode_run(out, (from, left_out), chunks.iter_from(from), |(index, bytes), out| {
                 out.put_u32_le(index as u32);
                 put_piece(out, trimmed(bytes));
             })
         }
-        Value::Set(set) => {
-            encode_run(out, from, set.0.iter_from(from), |member, out| put_piece(out, member.name.as_slice()))
-        }
+        Value::Set(set) => encode_run(out, (from, left_out), set.0.iter_from(from), |member, out| {
+            put_piece(out, member.name.as_slice())
+        }),
         Value::Hash(hash) if hash.has_expiries() => {
-            encode_run(out, from, hash.fields().listed_from(from), |field, out| {
+            encode_run(out, (from, left_out), hash.fields().listed_from(from), |field, out| {
                 put_field(field, out);
                 out.put_u64_le(hash.expiry_ms(field.name.as_slice()).unwrap_or(0));
             })
         }
-        Value::Hash(hash) => encode_run(out, from, hash.fields().listed_from(from), put_field),
-        Value::List(list) => encode_run(out, from, list.range(from..usize::MAX), |element, out| {
-            put_piece(out, element.as_slice())
-        }),
-        Value::SortedSet(sorted) => encode_run(out, from, sorted.scanned_from(from), |member, out| {
-            out.put_f64_le(member.score.get());
-            put_piece(out, member.name.as_slice());
-        }),
+        Value::Hash(hash) => encode_run(out, (from, left_out), hash.fields().listed_from(from), put_field),
+        Value::List(list) => {
+            encode_run(out, (from, left_out), list.range(from..usize::MAX), |element, out| {
+                put_piece(out, element.as_slice())
+            })
+        }
+        Value::SortedSet(sorted) => {
+            encode_run(out, (from, left_out), sorted.scanned_from(from), |member, out| {
+                out.put_f64_le(member.score.get());
+                put_piece(out, member.name.as_slice());
+            })
+        }
         Value::Stream(stream) => {
-            encode_run(out, from, stream.parts_from(from), |part: Part, out| part.encode(out))
+            encode_run(out, (from, left_out), stream.parts_from(from), |part: Part, out| part.encode(out))
         }
         Value::Document(document) => {
             put_piece(out, document.view().text());
@@ -261,14 +300,9 @@ fn encode_view(out: &mut BytesMut, key: &[u8], item: ItemRef<'_>, from: usize) -
     }
 }
 
-fn put_field(field: Pair<'_>, out: &mut BytesMut) {
-    put_piece(out, field.name.as_slice());
-    put_piece(out, field.value.as_slice());
-}
-
 fn encode_run<E>(
     out: &mut BytesMut,
-    from: usize,
+    (from, left_out): (usize, Option<&OnceCell<LeftOut>>),
     mut elements: impl Iterator<Item = E>,
     encode: impl Fn(E, &mut BytesMut),
 ) -> Option<usize> {
@@ -276,7 +310,7 @@ fn encode_run<E>(
     out.put_u32_le(0);
     let mut count = 0;
     let more = loop {
-        if out.len() - count_at >= RECORD_BYTES {
+        if out.len() - count_at >= RECORD_BYTES || left_out.and_then(OnceCell::get).is_some() {
             break elements.next().is_some();
         }
         let Some(element) = elements.next() else { break false };
@@ -294,7 +328,7 @@ pub fn encode_item<'a>(key: &[u8], item: impl Into<ItemRef<'a>>) -> Bytes {
     let mut out = BytesMut::new();
     let mut from = Some(0);
     while let Some(at) = from {
-        from = encode_view(&mut out, key, item, at);
+        from = encode_view(&mut out, key, item, at, None);
     }
     out.freeze()
 }

@@ -104,6 +104,7 @@ pub use hash::Hash;
 pub use item::{Item, ItemRef};
 pub use item_chunks::{decode_chunk, encode_chunk};
 pub use item_decoding::{ItemError, Record, decode_item, decode_record};
+pub(crate) use item_encoding::{LeftOut, encode_record_sharing};
 pub use item_encoding::{encode_item, encode_record};
 pub use lazy_free::LazyFree;
 pub use list::{List, ListEnd};
@@ -125,6 +126,7 @@ pub use value::{Collection, Value};
 pub use value_ref::ValueRef;
 
 use allocation::Sizes;
+use bytes::Bytes;
 use expiries::Expiries;
 use expiry_pages::due_of;
 use field_expiries::FieldExpiries;
@@ -470,6 +472,26 @@ impl ShardState {
     /// Like [`ShardState::put`] of a string, without an allocation for a short one.
     pub fn put_string(&mut self, key: &[u8], value: &[u8], at: Timestamp, expires_at_ms: Option<u64>) {
         self.store_string(key, value, (at, self.birth(at)), expires_at_ms, Kept::Nothing);
+    }
+
+    /// Like `put_string`, but a large value is not copied.
+    #[inline]
+    pub fn put_shared_string(
+        &mut self,
+        key: &[u8],
+        value: &Bytes,
+        at: Timestamp,
+        expires_at_ms: Option<u64>,
+    ) {
+        if value.len() <= proto::limits::MAX_VALUE_BYTES || !self.allows_large_values() {
+            return self.put_string(key, value, at, expires_at_ms);
+        }
+        let large = Value::String(Text::adopt(value));
+        self.store(
+            key,
+            ItemRef::new(ValueRef::from(&large), at, expires_at_ms, self.birth(at)),
+            Kept::Nothing,
+        );
     }
 
     /// Like `put_string`, for a permanent value that was born at another time.

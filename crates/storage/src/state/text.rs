@@ -19,7 +19,7 @@ use bytes::Bytes;
 use proto::limits::{MAX_LARGE_VALUE_BYTES, MAX_VALUE_BYTES};
 use std::borrow::Cow;
 use std::fmt;
-use std::ops::Range;
+use std::ops::{Deref, Range};
 use std::sync::OnceLock;
 use triomphe::Arc;
 
@@ -27,11 +27,30 @@ use triomphe::Arc;
 /// power of two, to the next size class of the allocator.
 #[derive(Debug)]
 struct Flat {
-    bytes: Box<[u8]>,
+    bytes: FlatBytes,
     sum: [u8; 16],
     stored: u32,
     /// See [`TextRef::memo`].
     memo: OnceLock<u64>,
+}
+
+#[derive(Clone, Debug)]
+enum FlatBytes {
+    Own(Box<[u8]>),
+    /// A large value in the buffer in which it has arrived. A copy would stall the worker.
+    Adopted(Box<Bytes>),
+}
+
+impl Deref for FlatBytes {
+    type Target = [u8];
+
+    #[inline]
+    fn deref(&self) -> &[u8] {
+        match self {
+            FlatBytes::Own(bytes) => bytes,
+            FlatBytes::Adopted(bytes) => bytes,
+        }
+    }
 }
 
 /// The content of a string value. A clone shares it.
@@ -110,7 +129,20 @@ impl Text {
         }
     }
 
+    /// Like `large`, without a copy if the result is flat.
+    pub(super) fn adopt(content: &Bytes) -> Text {
+        let (stored, sum) = summary_of(content);
+        match is_dense(content.len(), stored, MAX_LARGE_VALUE_BYTES) {
+            true => Text::of_flat_bytes(FlatBytes::Adopted(Box::new(content.clone())), stored, sum),
+            false => Text::of_chunks(Chunks::of(content), false),
+        }
+    }
+
     fn flat(bytes: Box<[u8]>, stored: usize, sum: u128) -> Text {
+        Text::of_flat_bytes(FlatBytes::Own(bytes), stored, sum)
+    }
+
+    fn of_flat_bytes(bytes: FlatBytes, stored: usize, sum: u128) -> Text {
         let flat = Flat { bytes, sum: sum.to_le_bytes(), stored: stored as u32, memo: OnceLock::new() };
         Text(Form::Flat(Arc::new(flat)))
     }
@@ -200,7 +232,7 @@ impl Text {
     pub(super) fn relocate(&mut self, from: usize, effort: &mut Effort) -> Option<usize> {
         match &mut self.0 {
             Form::Plain(blob) => blob.relocate(effort),
-            Form::Flat(flat) if flat.is_unique() => {
+            Form::Flat(flat) if flat.is_unique() && matches!(flat.bytes, FlatBytes::Own(_)) => {
                 effort.relocate(
                     flat,
                     |flat| &*flat.bytes,

@@ -7,6 +7,7 @@ mod data_dir;
 mod faulty_disk;
 mod formats;
 mod identity;
+mod large_values;
 mod log_crashes;
 mod log_damage;
 mod log_deferred;

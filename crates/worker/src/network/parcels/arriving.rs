@@ -4,6 +4,7 @@
 //!
 //! Invariant: of the parcels from one node, only the oldest has any chunks.
 
+use super::packing::unpack;
 use super::{RENEWAL_INTERVAL, SILENCE};
 use crate::limits::{MAX_FORWARDED_REPLY_BYTES, MAX_PARCELS};
 use crate::network::Outbox;
@@ -12,7 +13,6 @@ use instruments::marks::{Mark, reached};
 use proto::ids::{CoordinatorId, NodeId};
 use proto::peer::{Awaited, Message, ParcelId, ParcelStep};
 use proto::time::Mono;
-use proto::wire::Reader;
 
 /// The parcels that one worker waits for, in the order of their offers.
 #[derive(Debug, Default)]
@@ -93,8 +93,7 @@ impl Arriving {
             return None;
         }
         reached(Mark::ParcelDelivered);
-        let whole = self.release(at, now, outbox).content.freeze();
-        Reader::sharing(&whole, &whole).take()
+        unpack(&self.release(at, now, outbox).content.freeze())
     }
 
     /// Handles the notice that the sender no longer has a parcel.

@@ -9,13 +9,37 @@
 
 mod arriving;
 mod offered;
+mod packing;
 
 pub use arriving::Arriving;
 pub(crate) use offered::Offered;
 
+use proto::ids::Incarnation;
+use proto::outcome::Outcome;
+use proto::peer::{Awaited, Message};
+use proto::sequencer::SEQUENCER_CHANNEL;
 use std::time::Duration;
 
 /// Either side forgets a parcel after the other has been silent for this long.
 const SILENCE: Duration = Duration::from_secs(5);
 /// How often the coordinator's worker renews a parcel.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The request to which a message replies, and its outcome, if it can be a parcel.
+#[inline]
+fn reply_in(message: &mut Message) -> Option<((Incarnation, Awaited), &mut Outcome)> {
+    Some(match message {
+        Message::ReadReply { incarnation, id, outcome, .. } => ((*incarnation, Awaited::Read(*id)), outcome),
+        Message::WriteReply { group, incarnation, number, outcome, .. } => {
+            ((*incarnation, Awaited::Write(*group, *number)), outcome)
+        }
+        Message::TentativeReply { incarnation, id, outcome, .. } => {
+            ((*incarnation, Awaited::Tentative(*id)), outcome)
+        }
+        Message::SequencerReplies { incarnation, replies } => {
+            let [only] = &mut replies[..] else { return None };
+            ((*incarnation, Awaited::Write(SEQUENCER_CHANNEL, only.number)), &mut only.outcome)
+        }
+        _ => return None,
+    })
+}

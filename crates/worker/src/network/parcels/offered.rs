@@ -5,7 +5,8 @@
 //!
 //! Invariant: a request has at most one parcel, however often it is repeated.
 
-use super::SILENCE;
+use super::packing::pack;
+use super::{SILENCE, reply_in};
 use crate::limits::{MAX_PARCEL_BYTES, MAX_PARCELS};
 use crate::network::outbox::weight_bytes;
 use bytes::Bytes;
@@ -14,10 +15,8 @@ use proto::ids::{CoordinatorId, Incarnation};
 use proto::outcome::Outcome;
 use proto::peer::{Awaited, Message, ParcelId, ParcelStep};
 use proto::reply::Reply;
-use proto::sequencer::SEQUENCER_CHANNEL;
 use proto::time::Mono;
 use proto::upload::Chunking;
-use proto::wire::Wire;
 
 /// The parcels of one worker.
 #[derive(Debug, Default)]
@@ -33,36 +32,29 @@ struct Parcel {
     id: ParcelId,
     to: CoordinatorId,
     request: (Incarnation, Awaited),
-    weight_bytes: usize,
-    content: Content,
+    parts: Vec<Bytes>,
+    total_bytes: usize,
+    /// The offset of the next chunk, once it is being fetched.
+    next: Option<usize>,
     /// The first tick since its coordinator's last message.
     silent_since: Option<Mono>,
 }
 
-#[derive(Debug)]
-enum Content {
-    Reply(Box<Message>),
-    /// With the offset of the next chunk.
-    Encoded(Bytes, usize),
-}
+impl Parcel {
+    fn unsent_from(&self) -> Option<usize> {
+        self.next.filter(|next| *next < self.total_bytes)
+    }
 
-/// The request to which a message replies, and its outcome, if it can be a parcel.
-#[inline]
-fn reply_in(message: &mut Message) -> Option<((Incarnation, Awaited), &mut Outcome)> {
-    Some(match message {
-        Message::ReadReply { incarnation, id, outcome, .. } => ((*incarnation, Awaited::Read(*id)), outcome),
-        Message::WriteReply { group, incarnation, number, outcome, .. } => {
-            ((*incarnation, Awaited::Write(*group, *number)), outcome)
+    /// The bytes from an offset to the end of its part.
+    fn rest_of_part(&self, mut offset: usize) -> Option<Bytes> {
+        for part in &self.parts {
+            match offset.checked_sub(part.len()) {
+                Some(rest) => offset = rest,
+                None => return Some(part.slice(offset..)),
+            }
         }
-        Message::TentativeReply { incarnation, id, outcome, .. } => {
-            ((*incarnation, Awaited::Tentative(*id)), outcome)
-        }
-        Message::SequencerReplies { incarnation, replies } => {
-            let [only] = &mut replies[..] else { return None };
-            ((*incarnation, Awaited::Write(SEQUENCER_CHANNEL, only.number)), &mut only.outcome)
-        }
-        _ => return None,
-    })
+        None
+    }
 }
 
 impl Offered {
@@ -90,6 +82,8 @@ impl Offered {
 
     #[cold]
     fn offer(&mut self, to: CoordinatorId, message: &mut Message) {
+        // A worker has another ID in its channel to the sequencer, but fetches with its own.
+        let to = CoordinatorId::of(to.node(), to.core());
         let weight_bytes = weight_bytes(message);
         let Some((request, outcome)) = reply_in(message) else { return };
         let offer = |id| Message::Parcel(id, ParcelStep::Offer(request.0, request.1));
@@ -100,8 +94,9 @@ impl Offered {
         } else {
             self.count += 1;
             let id = ParcelId { incarnation: self.incarnation, number: self.count };
-            let content = Content::Reply(Box::new(std::mem::replace(message, offer(id))));
-            self.parcels.push(Parcel { id, to, request, weight_bytes, content, silent_since: None });
+            let parts = pack(&mut std::mem::replace(message, offer(id)), self.chunking.chunk_bytes);
+            let total_bytes = parts.iter().map(Bytes::len).sum();
+            self.parcels.push(Parcel { id, to, request, parts, total_bytes, next: None, silent_since: None });
         }
     }
 
@@ -117,14 +112,9 @@ impl Offered {
         };
         let parcel = &mut self.parcels[at];
         parcel.silent_since = None;
-        match (step, &mut parcel.content) {
-            (ParcelStep::Fetch(offset), Content::Encoded(_, next)) => *next = *offset as usize,
-            (ParcelStep::Fetch(offset), Content::Reply(reply)) => {
-                let mut bytes = Vec::with_capacity(parcel.weight_bytes);
-                reply.put(&mut bytes);
-                parcel.content = Content::Encoded(bytes.into(), *offset as usize);
-            }
-            (ParcelStep::Release, _) => drop(self.parcels.remove(at)),
+        match step {
+            ParcelStep::Fetch(offset) => parcel.next = Some(*offset as usize),
+            ParcelStep::Release => drop(self.parcels.remove(at)),
             _ => {}
         }
         None
@@ -132,19 +122,18 @@ impl Offered {
 
     /// The coordinators that wait for chunks.
     pub(crate) fn fetchers(&self) -> impl Iterator<Item = CoordinatorId> {
-        let has_more =
-            |it: &&Parcel| matches!(&it.content, Content::Encoded(bytes, next) if *next < bytes.len());
-        self.parcels.iter().filter(has_more).map(|parcel| parcel.to)
+        self.parcels.iter().filter(|parcel| parcel.unsent_from().is_some()).map(|parcel| parcel.to)
     }
 
     /// The next chunk for a coordinator.
     pub(crate) fn next_chunk(&mut self, to: CoordinatorId) -> Option<Message> {
         self.parcels.iter_mut().filter(|parcel| parcel.to == to).find_map(|parcel| {
-            let Content::Encoded(whole, next) = &mut parcel.content else { return None };
-            let offset = Some(*next).filter(|next| *next < whole.len())?;
-            *next = whole.len().min(offset + self.chunking.chunk_bytes);
-            let bytes = whole.slice(offset..*next);
-            let chunk = ParcelStep::Chunk { total_bytes: whole.len() as u32, offset: offset as u32, bytes };
+            let offset = parcel.unsent_from()?;
+            let mut bytes = parcel.rest_of_part(offset)?;
+            bytes.truncate(self.chunking.chunk_bytes);
+            parcel.next = Some(offset + bytes.len());
+            let chunk =
+                ParcelStep::Chunk { total_bytes: parcel.total_bytes as u32, offset: offset as u32, bytes };
             Some(Message::Parcel(parcel.id, chunk))
         })
     }
@@ -156,7 +145,7 @@ impl Offered {
 
     /// The size of the replies that it keeps.
     pub(crate) fn bytes(&self) -> usize {
-        self.parcels.iter().map(|parcel| parcel.weight_bytes).sum()
+        self.parcels.iter().map(|parcel| parcel.total_bytes).sum()
     }
 
     pub(crate) fn is_empty(&self) -> bool {
