@@ -121,6 +121,8 @@ pub struct Metrics {
     pub relayed_commands: Gauge,
     /// Runs of sequential reads that wait in their input buffers.
     pub lagging_runs: Gauge,
+    /// Requests with large values that wait for memory.
+    pub large_requests_waiting: Gauge,
     /// RDB files that are being written or sent.
     pub rdb_transfers: Gauge,
     /// Bytes that the state holds in memory.
@@ -212,6 +214,7 @@ impl Metrics {
             worker_turns: Counter::default(),
             relayed_commands: Gauge::default(),
             lagging_runs: Gauge::default(),
+            large_requests_waiting: Gauge::default(),
             rdb_transfers: Gauge::default(),
             state_bytes: Gauge::default(),
             snapshot_bytes_in: Counter::default(),
@@ -305,6 +308,8 @@ impl Metrics {
         r.register("relayed_commands", help, self.relayed_commands.clone());
         let help = "Pipelines of sequential reads that wait for replicas to reach their sessions";
         r.register("lagging_runs", help, self.lagging_runs.clone());
+        let help = "Redis and HTTP requests with large values that wait for memory before they are read";
+        r.register("large_requests_waiting", help, self.large_requests_waiting.clone());
         r.register(
             "rdb_transfers",
             "RDB files that are being written or sent for SYNC",

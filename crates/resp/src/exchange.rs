@@ -8,7 +8,7 @@
 use crate::connection::{Awaited, Connection, Peer};
 use crate::security::ClientCertificate;
 use crate::security::users::Account;
-use crate::{Mode, Port};
+use crate::{LargeReplies, Mode, Port};
 use bytes::BytesMut;
 use core::net::SocketAddr;
 use node::Core;
@@ -145,13 +145,14 @@ impl ExchangeRequest {
         id: ConnectionId,
         port: u16,
         responder: Box<dyn Responder>,
+        large_replies: LargeReplies,
         core: &mut Core,
         now: Now,
     ) -> Box<Connection> {
         let ExchangeRequest { remote, certificate, consistency, default_ladder, request_id, .. } = self;
         let port = Port { consistency, mode: Mode::Standalone(port) };
-        let mut connection =
-            Box::new(Connection::new(id, Peer { id: 0, remote, local: None, port, certificate }, now.mono));
+        let peer = Peer { id: 0, remote, local: None, port, certificate };
+        let mut connection = Box::new(Connection::new(id, peer, large_replies, now.mono));
         let session = connection.session_mut();
         session.account = Some(self.account);
         session.database = self.database;

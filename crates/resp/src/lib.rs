@@ -40,6 +40,7 @@
 //! * `runs`: which reads are served straight from a connection's input.
 //! * `access`: applies permissions to connections and commands.
 //! * `connection`: one client's state, buffers, session and commands in flight.
+//! * `large`: the memory for large values in requests and replies.
 //! * `calls`: records queued and scripted commands. `exchange`: runs those of an HTTP request.
 //! * `foreign`: records the HTTP requests that bypass this frontend.
 //! * `failover`: sends plain clients away from a node without the majority.
@@ -54,6 +55,7 @@
 //! * A connection with too many unread replies is not read, and is closed if that persists.
 //! * A connection that sends more than its share is queued; its input waits in the socket.
 //! * Above the node's request budget, only small requests and one large request at a time proceed.
+//! * An argument above 8 MiB is read only once memory is reserved for it.
 //! * Nothing here blocks.
 
 mod access;
@@ -67,6 +69,7 @@ mod first_worker;
 mod foreign;
 mod frontend;
 mod host;
+mod large;
 pub mod limits;
 mod lock;
 mod node_wide;
@@ -91,6 +94,7 @@ pub use first_worker::FirstWorker;
 pub use foreign::ForeignCommand;
 pub use frontend::{RespFrontend, run_parked};
 pub use host::{Host, RdbContent, RdbFile, Resident};
+pub use large::{LargeReplies, LargeValues, RequestBudget, Reservation};
 pub use node_wide::figures::NodeFigures;
 pub use node_wide::relayed::Relayer;
 pub use scripts::CpuClock;

@@ -1,6 +1,9 @@
 //! The limits that this crate enforces. The unit is bytes unless the name has another one.
 
-use proto::limits::{MAX_COMMAND_BYTES, MAX_FAN_OUTS, MAX_KEY_BYTES, MAX_NODES, MAX_RELAYED_COMMANDS};
+use proto::limits::{
+    MAX_COMMAND_BYTES, MAX_FAN_OUTS, MAX_KEY_BYTES, MAX_LARGE_VALUE_BYTES, MAX_NODES, MAX_RELAYED_COMMANDS,
+    MAX_VALUE_BYTES,
+};
 
 /// Channels and patterns to which one client has subscribed.
 pub const MAX_SUBSCRIPTIONS: usize = 65_536;
@@ -50,9 +53,26 @@ pub const MAX_CONNECTION_UNREAD_BYTES: usize = 64 * 1024 * 1024;
 /// The limit on unread replies per connection while the node's total exceeds half of
 /// `MAX_NODE_REPLY_BYTES`.
 pub const MAX_CROWDED_CONNECTION_UNREAD_BYTES: usize = 1024 * 1024;
-/// Reply bytes that wait in the buffers of all connections of a node. Beyond that the node closes
-/// the connection with the most of them.
+/// Reply bytes that wait in the buffers of all connections of a node, without large values. Beyond
+/// that the node closes the connection with the most of them.
 pub const MAX_NODE_REPLY_BYTES: usize = 256 * 1024 * 1024;
+/// How long a client may read none of its replies, in milliseconds.
+pub const MAX_UNREAD_MS: u64 = 120_000;
+
+/// The requests with large values that a node reads and runs at one time, over RESP and HTTP.
+/// Further ones wait. One request at a time may exceed it.
+pub const MAX_LARGE_REQUEST_BYTES: usize = 2 * MAX_LARGE_VALUE_BYTES + MAX_VALUE_BYTES;
+/// While such requests wait, a client that holds a part of that memory is disconnected if it makes
+/// no progress for so many milliseconds.
+pub const MAX_LARGE_REQUEST_STALL_MS: u64 = 10_000;
+/// The input that counts as progress.
+pub const MIN_LARGE_REQUEST_PROGRESS_BYTES: usize = 1024 * 1024;
+/// The different large values in the unsent replies of a node. Most share the memory of stored
+/// values. A reply with a further one is replaced by an error.
+pub const MAX_LARGE_REPLY_BYTES: usize = 24 * MAX_LARGE_VALUE_BYTES;
+/// Replaces `MAX_UNREAD_MS` for a client with such a value while they exceed
+/// `MAX_NODE_REPLY_BYTES`.
+pub const MAX_CROWDED_UNREAD_MS: u64 = 5_000;
 
 /// Keys that a core tracks for client-side caches (`CLIENT TRACKING`). Beyond that it invalidates
 /// some.

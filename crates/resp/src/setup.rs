@@ -1,6 +1,5 @@
 //! Builds the frontends and the script interpreters of one node.
 
-use crate::connection::buffers::Buffers;
 use crate::security::scripts::Audited;
 use crate::security::{ClientAuth, NodeUsers, Security, SecurityOptions};
 use crate::state::context::{Common, Shared};
@@ -8,7 +7,7 @@ use crate::state::script_diagnostics::WithDiagnostics;
 use crate::state::settings::Settings;
 use crate::state::slow_log::SlowLog;
 use crate::state::startup::Startup;
-use crate::{ClientPorts, Host, RespFrontend, Sentinel};
+use crate::{ClientPorts, Host, LargeValues, RespFrontend, Sentinel};
 use core::net::SocketAddr;
 use node::Core;
 use observe::metrics::Metrics;
@@ -30,6 +29,8 @@ pub struct NodeSetup {
     pub sentinel: Arc<Sentinel>,
     /// The metrics.
     pub metrics: Arc<Metrics>,
+    /// The memory for large values, including those of the HTTP API.
+    pub large_values: LargeValues,
     /// The open client connections, including those of the HTTP API.
     pub open: Arc<AtomicUsize>,
     /// The limit for `open`, at most `MAX_CONNECTIONS`.
@@ -57,6 +58,7 @@ impl NodeSetup {
             security: Security::new(users, SecurityOptions::default(), host.clone(), metrics.clone()),
             sentinel: Arc::new(Sentinel::new(vec!["mymaster".to_owned()], ClientPorts::default())),
             host,
+            large_values: LargeValues::new(metrics.clone()),
             metrics,
             open: Arc::default(),
             max_clients: DEFAULT_MAX_CLIENTS,
@@ -87,7 +89,7 @@ impl NodeSetup {
         let common = Common {
             slow_log: SlowLog::new(&settings),
             settings,
-            buffers: Buffers::default(),
+            accounts: Default::default(),
             board: Arc::default(),
             startup: Startup::new(&self, now),
         };

@@ -2,7 +2,8 @@
 
 use proto::limits::MAX_NODES;
 
-/// The request bodies of all HTTP connections. Beyond this, large ones are read one at a time.
+/// The request bodies of all HTTP connections. Beyond this, they are read one at a time. A body
+/// above 8 MiB counts toward `resp::limits::MAX_LARGE_REQUEST_BYTES` instead.
 pub const MAX_HTTP_BODY_BYTES: usize = 64 * 1024 * 1024;
 /// The first bytes of each HTTP request body, which do not count toward [`MAX_HTTP_BODY_BYTES`]. A
 /// small request therefore never waits for another client.

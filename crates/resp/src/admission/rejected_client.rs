@@ -17,7 +17,7 @@ pub struct RejectedClient {
 impl RejectedClient {
     /// Sends the error. Returns `None` if the client has already gone.
     pub fn new(peer: Peer, mut transport: Box<dyn Transport>, error: Reply, now: Mono) -> Option<Self> {
-        let mut connection = Connection::new(ConnectionId(0), peer, now);
+        let mut connection = Connection::new(ConnectionId(0), peer, Default::default(), now);
         connection.reply(error, now);
         connection.close();
         connection.write(&mut *transport, now); // an empty socket takes a short line at once

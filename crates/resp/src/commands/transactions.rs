@@ -95,6 +95,8 @@ struct Queue {
     bytes: usize,
     /// The part of those bytes that is in large values.
     large_bytes: usize,
+    /// `bytes` as of the last command that was not rejected.
+    kept_bytes: usize,
     /// The memory of the commands' parsed JSON paths.
     path_bytes: usize,
     is_broken: bool,
@@ -228,7 +230,7 @@ impl Transaction {
 
     /// Bytes of the queued commands.
     pub(crate) fn bytes(&self) -> usize {
-        self.queue.as_ref().map_or(0, |queue| queue.bytes)
+        self.queue.as_ref().map_or(0, |queue| queue.kept_bytes)
     }
 
     /// Opens a transaction if `is_multi` and none is open.
@@ -312,6 +314,7 @@ impl Transaction {
         // The first such command puts the earlier ones at risk too.
         let first_affected = if is_data && !queue.has_data { 0 } else { queue.commands.len() };
         queue.has_data |= is_data;
+        queue.kept_bytes = queue.bytes;
         queue.commands.push(queued);
         let risk = match (self.watches.is_empty(), queue.has_data) {
             (false, _) => Risk::Conflict,

@@ -3,6 +3,7 @@
 //!
 //! Each frontend counts its own bytes and synchronizes with the others once per turn.
 
+use crate::large::{Claims, LargeReplies, LargeValues};
 use crate::limits::{
     MAX_CONNECTION_UNREAD_BYTES, MAX_CROWDED_CONNECTION_UNREAD_BYTES, MAX_NODE_REPLY_BYTES,
     MAX_NODE_REQUEST_BYTES,
@@ -14,16 +15,24 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 /// Smaller changes are not published, so that threads rarely write to shared memory.
 const STEP_BYTES: usize = 256 * 1024;
 
-/// The accounts of one frontend. Clone a new one for each other frontend.
-#[derive(Clone, Debug, Default)]
+/// The accounts of one frontend.
+#[derive(Debug)]
 pub(crate) struct Buffers {
     pub(crate) requests: Account,
+    /// Without the large values in them.
     pub(crate) replies: Account,
+    pub(crate) claims: Claims,
+    pub(crate) large_replies: LargeReplies,
     /// The one connection that may continue a large command while the budget is exhausted.
     privileged: Option<ConnectionId>,
 }
 
 impl Buffers {
+    pub(crate) fn new([requests, replies]: [Account; 2], large: LargeValues) -> Buffers {
+        let claims = Claims::new(large.requests);
+        Buffers { requests, replies, claims, large_replies: large.replies, privileged: None }
+    }
+
     /// Whether the node's request budget is exhausted.
     pub(crate) fn are_requests_full(&self) -> bool {
         self.requests.bytes() > MAX_NODE_REQUEST_BYTES
@@ -53,7 +62,7 @@ impl Buffers {
     }
 }
 
-/// The bytes of one kind.
+/// The bytes of one kind. Clone a new one for each frontend.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Account {
     pub(crate) own_bytes: usize,

@@ -79,6 +79,7 @@ mod tests {
         let mut connection = Connection::new(
             ConnectionId(0),
             Peer::new(([127, 0, 0, 1], 1).into(), Default::default()),
+            Default::default(),
             Mono(0),
         );
         for arrived in arrivals {

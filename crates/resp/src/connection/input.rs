@@ -1,9 +1,12 @@
 //! The bytes that a client has sent, until they are commands that have started.
 //!
-//! Invariant: `arrivals` has a time for each buffered byte.
+//! Invariants: `arrivals` has a time for each buffered byte. Only a large value itself keeps the
+//! memory that it has arrived in.
 
+use super::{READ_PER_TURN_BYTES, SMALL_BYTES};
 use bytes::{Bytes, BytesMut};
 use proto::commands::{Row, resolve};
+use proto::limits::MAX_ARGUMENT_BYTES;
 use proto::reply::Reply;
 use proto::resp::{ProtocolError, RequestDecoder};
 use proto::time::Mono;
@@ -12,6 +15,18 @@ use std::time::Duration;
 
 /// Bytes received within this interval share one arrival time.
 const SAME_ARRIVAL: Duration = Duration::from_millis(5);
+
+/// The buffer of a large value gets its final size once one of so many parts has arrived.
+const PARTS_OF_VALUE: usize = 8;
+
+/// A large argument of which the beginning has arrived.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ArrivingValue {
+    /// Where it begins in the connection's input.
+    pub offset: u64,
+    /// Its announced length.
+    pub bytes: usize,
+}
 
 /// A command that was parsed but has not started.
 #[derive(Debug)]
@@ -78,11 +93,34 @@ impl InputBuffer {
 
     /// Appends bytes. Unless `is_timed`, they count as having arrived with the earlier ones.
     pub(super) fn push(&mut self, bytes: &[u8], is_timed: bool, now: Mono) {
+        if let Some(value_bytes) = self.decoder.awaited_large_bytes() {
+            self.make_room_for(value_bytes);
+        }
         self.bytes.extend_from_slice(bytes);
         match self.arrivals.back_mut().filter(|(_, then)| !is_timed || now - *then < SAME_ARRIVAL) {
             Some((count, _)) => *count += bytes.len(),
             None => self.arrivals.push_back((bytes.len(), now)),
         }
+    }
+
+    /// Avoids the further doubling of the buffer for a large value, with a copy each time.
+    #[cold]
+    fn make_room_for(&mut self, value_bytes: usize) {
+        // The last read also brings what follows the value.
+        let capacity = value_bytes + "\r\n".len() + READ_PER_TURN_BYTES;
+        if self.bytes.len() >= value_bytes / PARTS_OF_VALUE && self.bytes.capacity() < capacity {
+            let mut larger = BytesMut::with_capacity(capacity);
+            larger.extend_from_slice(&self.bytes);
+            self.bytes = larger;
+        }
+    }
+
+    /// The large argument that is arriving. A length that was only announced does not count.
+    #[inline]
+    pub(super) fn arriving_value(&self) -> Option<ArrivingValue> {
+        let bytes = self.decoder.awaited_large_bytes()?;
+        (self.partial_bytes + self.bytes.len() > SMALL_BYTES)
+            .then_some(ArrivingValue { offset: self.taken, bytes })
     }
 
     /// Parses the next command unless one is already parsed. Returns false if more input is needed.
@@ -101,7 +139,13 @@ impl InputBuffer {
         self.examined = 0;
         let bytes = std::mem::take(&mut self.partial_bytes) + used;
         let arrived = self.arrival_of(used, now);
-        if let Some(argv) = decoded? {
+        if used > MAX_ARGUMENT_BYTES && self.bytes.len() < used {
+            self.bytes = self.bytes[..].into();
+        }
+        if let Some(mut argv) = decoded? {
+            if bytes > MAX_ARGUMENT_BYTES {
+                detach_from_large_values(&mut argv);
+            }
             self.head = Some(ParsedCommand::new(argv, bytes, arrived));
             return Ok(true);
         }
@@ -173,5 +217,41 @@ impl InputBuffer {
 
     pub(super) fn taken(&self) -> u64 {
         self.taken
+    }
+}
+
+/// Copies the short arguments behind a large value, because a key may be kept for long.
+#[cold]
+fn detach_from_large_values(argv: &mut [Bytes]) {
+    let rest = argv.iter_mut().skip_while(|argument| argument.len() <= MAX_ARGUMENT_BYTES);
+    for argument in rest.filter(|argument| argument.len() <= SMALL_BYTES) {
+        *argument = Bytes::copy_from_slice(argument);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_large_value_moves_once_after_its_first_part_and_nothing_else_keeps_its_memory() {
+        const BYTES: usize = 2 * MAX_ARGUMENT_BYTES;
+        let header = format!("*5\r\n$4\r\nMSET\r\n$1\r\na\r\n${BYTES}\r\n");
+        let all = [header.as_bytes(), &vec![b'x'; BYTES], b"\r\n$1\r\nb\r\n$1\r\nv\r\nPI"].concat();
+        let mut input = InputBuffer::default();
+        let mut place = None;
+        for piece in all.chunks(READ_PER_TURN_BYTES) {
+            let arrived_bytes = input.unparsed_bytes();
+            input.push(piece, true, Mono(0));
+            if arrived_bytes >= BYTES / PARTS_OF_VALUE {
+                assert_eq!(*place.get_or_insert(input.bytes.as_ptr()), input.bytes.as_ptr());
+            } else {
+                assert!(input.bytes.capacity() < BYTES / 2);
+            }
+            input.parse(Mono(0)).unwrap();
+        }
+        let argv = input.head.take().unwrap().argv;
+        assert!(Some(argv[2].as_ptr()) == place && argv[2].is_unique());
+        assert_eq!((&argv[3][..], input.unparsed()), (&b"b"[..], &b"PI"[..]));
     }
 }

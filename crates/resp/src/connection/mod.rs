@@ -41,13 +41,14 @@ pub(crate) use waiting::Awaited;
 use crate::admission::port::Port;
 use crate::exchange::Exchange;
 use crate::failover::Usage;
+use crate::large::LargeReplies;
 use crate::limits::{MAX_CONNECTION_REQUEST_BYTES, MAX_CONNECTION_UNREAD_BYTES};
 use crate::security::ClientCertificate;
 use crate::state::command_stats::ErrorCounts;
 use bytes::Bytes;
 use core::net::SocketAddr;
 use dispatch::CommandMeta;
-use input::InputBuffer;
+use input::{ArrivingValue, InputBuffer};
 use instruments::Planted;
 use pipeline::{Pending, Pipeline, Popped};
 use proto::command::Request;
@@ -111,7 +112,7 @@ pub(crate) enum Queue {
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Share {
     pub request_bytes: usize,
-    /// Without the messages that it shares with other connections.
+    /// Without large values, and the messages that it shares with other connections.
     pub reply_bytes: usize,
     pub in_flight: usize,
     pub in_wave: usize,
@@ -164,7 +165,7 @@ pub(crate) struct Connection {
 
 impl Connection {
     /// A connection that has sent nothing yet.
-    pub(crate) fn new(id: ConnectionId, peer: Peer, now: Mono) -> Connection {
+    pub(crate) fn new(id: ConnectionId, peer: Peer, large_replies: LargeReplies, now: Mono) -> Connection {
         Connection {
             id,
             session: Session { consistency: peer.port.consistency, ..Session::default() },
@@ -177,7 +178,7 @@ impl Connection {
             usage: Usage::default(),
             exchange: None,
             input: InputBuffer::default(),
-            pipeline: Pipeline::default(),
+            pipeline: Pipeline::new(large_replies),
             out: ReplyBuffer::default(),
             queues: 0,
             accounted: Share::default(),
@@ -261,6 +262,33 @@ impl Connection {
         self.out.len_bytes() + self.pipeline.held_reply_bytes
     }
 
+    /// The part of them that is in large values, which have their own limits.
+    pub(crate) fn large_reply_bytes(&self) -> usize {
+        self.out.large_bytes() + self.pipeline.held_large_bytes()
+    }
+
+    /// The other part.
+    pub(crate) fn ordinary_reply_bytes(&self) -> usize {
+        self.reply_bytes() - self.large_reply_bytes()
+    }
+
+    /// The large argument that is arriving, if its command can still start.
+    #[inline]
+    pub(crate) fn arriving_value(&self) -> Option<ArrivingValue> {
+        self.input.arriving_value().filter(|_| !self.is_closing())
+    }
+
+    /// The parsed bytes of the next command and of the open transaction, if they can still start.
+    pub(crate) fn unfinished_bytes(&self) -> usize {
+        let parsed_bytes = self.input.partial().0 + self.head().map_or(0, |head| head.bytes);
+        if self.is_closing() { 0 } else { parsed_bytes + self.session.transaction.bytes() }
+    }
+
+    /// All bytes that were read from it.
+    pub(crate) fn input_bytes(&self) -> u64 {
+        self.input.taken() + self.input.unparsed_bytes() as u64
+    }
+
     /// Its share at the last `recount`.
     pub(crate) fn accounted(&self) -> Share {
         self.accounted
@@ -270,7 +298,8 @@ impl Connection {
     pub(crate) fn recount(&mut self) -> (Share, Share) {
         let share = Share {
             request_bytes: self.request_bytes(),
-            reply_bytes: self.out.own_bytes() + self.pipeline.held_reply_bytes,
+            reply_bytes: self.out.own_bytes() + self.pipeline.held_reply_bytes
+                - self.pipeline.held_large_bytes(),
             in_flight: self.pipeline.in_flight,
             in_wave: self.pipeline.in_wave(),
         };
@@ -396,9 +425,13 @@ impl Connection {
         !self.has_unstarted() && self.pipeline.is_empty()
     }
 
-    /// How long a command has waited without progress on its connection.
+    /// How long a command has waited without progress on its connection. The upload of a large
+    /// value counts as progress, because the core ends it when it stalls.
     pub(crate) fn waited(&self, arrived: Mono, now: Mono) -> Duration {
-        now - arrived.max(self.progressed)
+        match now - arrived.max(self.progressed) {
+            waited if waited.is_zero() || self.pipeline.first_if_large().is_none() => waited,
+            _ => Duration::ZERO,
+        }
     }
 
     /// Whether a buffered command could start now.

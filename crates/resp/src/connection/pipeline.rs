@@ -12,16 +12,18 @@ use super::reply_buffer::{BY_REFERENCE_BYTES, ReplyBuffer};
 use crate::calls::InnerCalls;
 use crate::commands::functions::Listing;
 use crate::commands::{dump_restore, node_scope};
+use crate::large::LargeReplies;
 use crate::limits::{MAX_CONNECTION_EXPECTED_BYTES, MAX_NODE_REPLY_BYTES, MAX_PIPELINE_DEPTH};
 use crate::state::slow_log::Spent;
 use bytes::{Buf, Bytes, BytesMut};
 use observe::metrics::OutcomeClass;
 use proto::acl::Rights;
-use proto::commands::{Meta, Row};
+use proto::commands::{Meta, Row, table};
 use proto::database::Database;
 use proto::error::ErrorKind;
 use proto::ids::{NodeId, RequestId, Slot};
 use proto::level::Level;
+use proto::limits::{MAX_ARGUMENT_BYTES, MAX_VALUE_BYTES};
 use proto::outcome::{Achieved, Outcome};
 use proto::reply::Reply;
 use proto::resp::{Version, encode};
@@ -67,6 +69,10 @@ pub(crate) struct Pending {
     answered: Mono,
     /// The bytes of `Pipeline::encoded` that follow its reply.
     trailing_bytes: usize,
+    /// For EXEC, the bytes of the commands in its transaction.
+    queued_bytes: u32,
+    /// The bytes of its reply that count in `LargeReplies`.
+    large_bytes: u32,
 }
 
 /// Converts the core's reply to the one that the client receives. Errors pass through.
@@ -192,6 +198,8 @@ impl Pending {
             answer: None,
             answered: started,
             trailing_bytes: 0,
+            queued_bytes: 0,
+            large_bytes: 0,
         }
     }
 }
@@ -256,6 +264,9 @@ pub(crate) struct Pipeline {
     pub request_bytes: usize,
     /// Bytes of completed replies that wait for an earlier one.
     pub held_reply_bytes: usize,
+    /// The part of them that counts in `large_replies`.
+    held_large_bytes: usize,
+    large_replies: LargeReplies,
     /// When its commands last waited in the input buffer for replicas to catch up.
     pub lagged: Range<Mono>,
     /// The arrival time of the command whose reply was written last.
@@ -268,14 +279,16 @@ pub(crate) struct Pipeline {
     encoded: BytesMut,
 }
 
-impl Default for Pipeline {
-    fn default() -> Pipeline {
+impl Pipeline {
+    pub(crate) fn new(large_replies: LargeReplies) -> Pipeline {
         Pipeline {
             waiting: VecDeque::new(),
             first: 1,
             in_flight: 0,
             request_bytes: 0,
             held_reply_bytes: 0,
+            held_large_bytes: 0,
+            large_replies,
             lagged: Range::default(),
             last_started: None,
             in_window: 0,
@@ -284,9 +297,7 @@ impl Default for Pipeline {
             encoded: BytesMut::new(),
         }
     }
-}
 
-impl Pipeline {
     /// Whether nothing is in flight.
     pub(crate) fn is_empty(&self) -> bool {
         self.waiting.is_empty()
@@ -311,6 +322,26 @@ impl Pipeline {
     /// The command whose reply is sent next, with the protocol version of that reply.
     pub(crate) fn first(&self) -> Option<(RequestId, Version)> {
         self.waiting.front().map(|pending| (RequestId(self.first), pending.version))
+    }
+
+    /// The same command, if it is long enough to have a large value.
+    pub(crate) fn first_if_large(&self) -> Option<RequestId> {
+        let first = self.waiting.front()?;
+        (first.request_bytes + first.queued_bytes as usize > MAX_ARGUMENT_BYTES)
+            .then_some(RequestId(self.first))
+    }
+
+    /// The part of `held_reply_bytes` that counts in `LargeReplies`.
+    pub(crate) fn held_large_bytes(&self) -> usize {
+        self.held_large_bytes
+    }
+
+    /// Counts the commands of a transaction until its EXEC, the last command pushed, has its reply.
+    pub(crate) fn count_queued(&mut self, bytes: usize) {
+        if let Some(pending) = self.waiting.back_mut() {
+            pending.queued_bytes = bytes as u32;
+            self.request_bytes += bytes;
+        }
     }
 
     /// Whether another command may start.
@@ -383,11 +414,15 @@ impl Pipeline {
         started: Mono,
         out: &mut ReplyBuffer,
     ) -> usize {
-        let weight = limit_weight(&mut reply);
+        let (weight, large_bytes) = admit(&mut reply, &self.large_replies, || true);
         match self.waiting.back_mut() {
             None => {
                 let before_bytes = out.len_bytes();
-                out.push(&reply, version);
+                if large_bytes > 0 {
+                    out.push_large(&reply, version)
+                } else {
+                    out.push(&reply, version)
+                }
                 self.last_started = Some(started);
                 out.len_bytes() - before_bytes
             }
@@ -402,6 +437,8 @@ impl Pipeline {
             }
             Some(_) => {
                 self.push_reply(reply, version, started);
+                self.held_large_bytes += large_bytes;
+                self.waiting.back_mut().into_iter().for_each(|it| it.large_bytes = large_bytes as u32);
                 weight
             }
         }
@@ -454,7 +491,10 @@ impl Pipeline {
             return false;
         };
         if let Outcome::Done { reply, .. } = &mut outcome {
-            let weight = limit_weight(reply);
+            let only_reads = || table()[pending.row].flags.contains(&"readonly");
+            let (weight, large_bytes) = admit(reply, &self.large_replies, only_reads);
+            pending.large_bytes = large_bytes as u32;
+            self.held_large_bytes += large_bytes;
             self.held_reply_bytes += weight;
             // The estimate rises at once with a large reply and decays slowly.
             self.usual_reply_bytes = weight.max(self.usual_reply_bytes - self.usual_reply_bytes / 8);
@@ -477,7 +517,12 @@ impl Pipeline {
             Answer::Outcome { .. } => 0,
         };
         self.held_reply_bytes -= weight;
+        self.held_large_bytes -= front.large_bytes as usize;
         let left = match answer {
+            Answer::Reply(reply) if front.large_bytes > 0 => {
+                out.push_large(&reply, front.version);
+                Popped::Local
+            }
             Answer::Reply(reply) => {
                 out.push(&reply, front.version);
                 Popped::Local
@@ -489,10 +534,15 @@ impl Pipeline {
                 };
                 let execution = outcome.execution();
                 let (reply, class) = reply_to(outcome, &achieved, front.shape);
-                let reply = std::mem::take(&mut front.transform).apply(reply);
+                let mut reply = std::mem::take(&mut front.transform).apply(reply);
                 let before_bytes = out.len_bytes();
-                if !front.is_silent {
-                    out.push(&reply, front.version);
+                // The transform may have built a new value, as it does for DUMP.
+                let is_large = front.large_bytes > 0
+                    && self.large_replies.share_in(&mut reply).is_some_and(|bytes| bytes > 0);
+                match (front.is_silent, is_large) {
+                    (true, _) => {}
+                    (false, true) => out.push_large(&reply, front.version),
+                    (false, false) => out.push(&reply, front.version),
                 }
                 let inner = front.inner.take().map(|calls| match reply {
                     Reply::Array(mut both) if front.shape.meta != Meta::Off => (calls, both.swap_remove(0)),
@@ -525,7 +575,7 @@ impl Pipeline {
                 self.encoded = BytesMut::new(); // an idle connection holds no buffer
             }
         }
-        self.request_bytes -= front.request_bytes;
+        self.request_bytes -= front.request_bytes + front.queued_bytes as usize;
         self.in_window -= usize::from(!front.has_small_reply);
         self.last_started = Some(front.started);
         self.first += 1;
@@ -534,16 +584,23 @@ impl Pipeline {
     }
 }
 
-/// Replaces a reply that is too large with an error, and returns its weight. Its values are still
-/// shared, and encoding would copy each one as often as it occurs.
+/// Counts the large values of a reply, or replaces it with an error if there is no room. Returns
+/// its weight, and the part of that in those values.
 #[inline]
-fn limit_weight(reply: &mut Reply) -> usize {
+fn admit(reply: &mut Reply, large: &LargeReplies, only_reads: impl FnOnce() -> bool) -> (usize, usize) {
+    const WHY: &str = "too many large values are on their way to clients";
     let weight = reply.weight_bytes();
-    if weight <= MAX_NODE_REPLY_BYTES {
-        return weight;
-    }
-    *reply = Reply::too_large(MAX_NODE_REPLY_BYTES);
-    reply.weight_bytes()
+    *reply = match weight {
+        ..=MAX_VALUE_BYTES => return (weight, 0),
+        // Its values are still shared, and encoding would copy each one as often as it occurs.
+        _ if weight > MAX_NODE_REPLY_BYTES => Reply::too_large(MAX_NODE_REPLY_BYTES),
+        _ => match large.share_in(reply) {
+            Some(large_bytes) => return (weight, large_bytes),
+            None if only_reads() => Reply::error(format!("TRYAGAIN {WHY}; retry in a moment")),
+            None => Reply::error(format!("ERR the command ran, but its reply was dropped: {WHY}")),
+        },
+    };
+    (reply.weight_bytes(), 0)
 }
 
 #[cfg(test)]
@@ -567,7 +624,7 @@ mod tests {
 
     #[test]
     fn replies_are_sent_in_command_order() {
-        let mut pipeline = Pipeline::default();
+        let mut pipeline = Pipeline::new(LargeReplies::default());
         let mut out = ReplyBuffer::default();
         let first = push_request(&mut pipeline);
         let second = push_request(&mut pipeline);
@@ -588,7 +645,7 @@ mod tests {
 
     #[test]
     fn a_reply_reports_arrival_and_start_times() {
-        let mut pipeline = Pipeline::default();
+        let mut pipeline = Pipeline::new(LargeReplies::default());
         let mut out = ReplyBuffer::default();
         let mut pending = Pending::new(Version::Resp2, ReplyShape::default(), 0, 10, Mono(3));
         assert_eq!(pending.begun, Mono(3));
@@ -601,7 +658,7 @@ mod tests {
 
     #[test]
     fn a_reply_above_the_limit_of_the_node_is_never_encoded() {
-        let mut pipeline = Pipeline::default();
+        let mut pipeline = Pipeline::new(LargeReplies::default());
         let mut out = ReplyBuffer::default();
         let request = push_request(&mut pipeline);
         let values = vec![Reply::bulk(vec![0; 1 << 20]); MAX_NODE_REPLY_BYTES >> 20];
@@ -612,9 +669,25 @@ mod tests {
     }
 
     #[test]
+    fn a_large_reply_without_room_becomes_an_error_that_tells_whether_to_retry() {
+        let zeros = Bytes::from(vec![0; proto::limits::MAX_LARGE_VALUE_BYTES]);
+        let large = LargeReplies::default();
+        let _held: Vec<_> = (1..100).map_while(|start| large.share(&zeros.slice(start..))).collect();
+        for (name, error) in [("get", "-TRYAGAIN too many"), ("getdel", "-ERR the command ran")] {
+            let mut pipeline = Pipeline::new(large.clone());
+            let mut out = ReplyBuffer::default();
+            let row = crate::row_number(proto::commands::lookup(name.as_bytes()).unwrap());
+            let request = pipeline.push(Pending::new(Version::Resp2, ReplyShape::default(), row, 0, Mono(0)));
+            pipeline.complete(request, done(Reply::Bulk(zeros.clone())), Achieved::default(), Mono(9));
+            pipeline.pop(&mut out);
+            assert!(text(&mut out).starts_with(error), "{name}");
+        }
+    }
+
+    #[test]
     fn only_replies_that_may_be_large_count_toward_the_first_window() {
         let fill = |is_small: fn(usize) -> bool| {
-            let mut pipeline = Pipeline::default();
+            let mut pipeline = Pipeline::new(LargeReplies::default());
             while pipeline.has_room() {
                 let pending = Pending::new(Version::Resp2, ReplyShape::default(), 0, 10, Mono(0));
                 pipeline.push(Pending { has_small_reply: is_small(pipeline.in_flight), ..pending });
@@ -634,7 +707,7 @@ mod tests {
 
     #[test]
     fn the_window_shrinks_with_large_replies_and_grows_with_small_ones() {
-        let mut pipeline = Pipeline::default();
+        let mut pipeline = Pipeline::new(LargeReplies::default());
         let mut out = ReplyBuffer::default();
         for _ in 0..2 * MAX_PIPELINE_DEPTH {
             let request = push_request(&mut pipeline);
@@ -648,7 +721,7 @@ mod tests {
         }
         assert_eq!(taken, MAX_PIPELINE_DEPTH);
         let long = Bytes::from(vec![0; MAX_CONNECTION_EXPECTED_BYTES / 2]);
-        let mut fresh = Pipeline::default();
+        let mut fresh = Pipeline::new(LargeReplies::default());
         let request = push_request(&mut fresh);
         fresh.complete(request, done(Reply::Bulk(long)), Achieved::default(), Mono(9));
         fresh.pop(&mut out);

@@ -1,6 +1,7 @@
 //! The output buffer of one client. Small replies are copied into one buffer; large values are held
 //! by reference, so the state and this buffer share them until they are written.
 
+use crate::large::has_large_value;
 use crate::state::command_stats::ErrorCounts;
 use crate::support::WriteQueue;
 use bytes::{Buf, Bytes, BytesMut};
@@ -22,6 +23,8 @@ pub(crate) struct ReplyBuffer {
     /// The chunks that other buffers have too (`broadcast`): where each ends, and its length.
     shared: VecDeque<(u64, usize)>,
     shared_bytes: usize,
+    /// The same for the values that count in `LargeReplies`.
+    large: VecDeque<(u64, usize)>,
     /// Bytes of `chunks` that were ever written.
     written_bytes: u64,
     /// Error replies since the frontend last counted them.
@@ -37,7 +40,13 @@ impl ReplyBuffer {
     /// The memory that this buffer alone holds.
     pub(crate) fn own_bytes(&self) -> usize {
         let references = self.shared.len() * (size_of::<Bytes>() + size_of::<(u64, usize)>());
-        self.len_bytes().saturating_sub(self.shared_bytes) + references
+        (self.len_bytes() - self.large_bytes()).saturating_sub(self.shared_bytes) + references
+    }
+
+    /// The bytes that wait and count in `LargeReplies`.
+    #[inline]
+    pub(crate) fn large_bytes(&self) -> usize {
+        self.large.iter().map(|(end, bytes)| (*bytes).min((end - self.written_bytes) as usize)).sum()
     }
 
     /// Whether nothing waits.
@@ -61,6 +70,37 @@ impl ReplyBuffer {
     /// Appends a reply.
     pub(crate) fn push(&mut self, reply: &Reply, version: Version) {
         self.count_error(reply);
+        self.append(reply, version);
+    }
+
+    /// Appends a reply whose large values count in `LargeReplies`. None of them is copied.
+    #[cold]
+    pub(super) fn push_large(&mut self, reply: &Reply, version: Version) {
+        match reply {
+            _ if !has_large_value(reply) => self.append(reply, version),
+            Reply::Array(items) => {
+                self.tail.extend_from_slice(format!("*{}\r\n", items.len()).as_bytes());
+                items.iter().for_each(|item| self.push_large(item, version));
+            }
+            Reply::Map(pairs) => {
+                let (kind, count) =
+                    if version == Version::Resp2 { ('*', 2 * pairs.len()) } else { ('%', pairs.len()) };
+                self.tail.extend_from_slice(format!("{kind}{count}\r\n").as_bytes());
+                for (name, value) in pairs {
+                    self.append(name, version);
+                    self.push_large(value, version);
+                }
+            }
+            Reply::Bulk(value) => {
+                self.append(reply, version);
+                self.large.push_back((self.written_bytes + self.chunks.len_bytes() as u64, value.len()));
+            }
+            _ => self.append(reply, version),
+        }
+    }
+
+    #[inline]
+    fn append(&mut self, reply: &Reply, version: Version) {
         if let Reply::Bulk(value) = reply
             && value.len() >= BY_REFERENCE_BYTES
         {
@@ -111,6 +151,7 @@ impl ReplyBuffer {
             while let Some((_, bytes)) = self.shared.pop_front_if(|(end, _)| *end <= self.written_bytes) {
                 self.shared_bytes -= bytes;
             }
+            while self.large.pop_front_if(|(end, _)| *end <= self.written_bytes).is_some() {}
         }
         while self.chunks.is_empty() && !self.tail.is_empty() {
             match socket.write(&self.tail) {
@@ -152,5 +193,20 @@ mod tests {
         assert_eq!(buffer.len_bytes(), expected.len());
         assert_eq!(buffer.write_to(&mut out).expect("written"), expected.len());
         assert!(out == expected && buffer.is_empty());
+    }
+
+    #[test]
+    fn nested_large_values_are_encoded_as_usual_but_not_copied() {
+        let large = Reply::bulk(vec![b'x'; proto::limits::MAX_VALUE_BYTES + 1]);
+        let fields = vec![(Reply::bulk("a"), large.clone()), (Reply::bulk("b"), Reply::Nil)];
+        let reply = Reply::Array(vec![Reply::Int(1), Reply::Map(fields), large]);
+        for version in [Version::Resp2, Version::Resp3] {
+            let mut buffer = ReplyBuffer::default();
+            buffer.push_large(&reply, version);
+            assert!(buffer.own_bytes() < 100);
+            let mut out = Vec::new();
+            buffer.write_to(&mut out).expect("written");
+            assert!(out == proto::resp::encode_to_bytes(&reply, version) && buffer.large.is_empty());
+        }
     }
 }

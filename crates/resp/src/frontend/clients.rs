@@ -6,7 +6,7 @@ use crate::admission::accept::Admitted;
 use crate::admission::queues::Lane;
 use crate::commands::{client_kill, pubsub};
 use crate::connection::dispatch::Dispatch;
-use crate::connection::timeouts::Timeout;
+use crate::connection::timeouts::{Pressure, Timeout};
 use crate::connection::transport::Transport;
 use crate::connection::{Connection, Peer, Share};
 use crate::exchange::{ExchangeRequest, Responder};
@@ -77,7 +77,8 @@ impl RespFrontend {
         self.shared.metrics.client_addresses.opened(peer.remote.ip());
         self.shared.metrics.security.plaintext_clients.inc_by(transport.is_plaintext().into());
         let id = self.connections.add(number, Some(transport));
-        let mut connection = Connection::new(id, Peer { id: client_id(self.me, number), ..peer }, now);
+        let peer = Peer { id: client_id(self.me, number), ..peer };
+        let mut connection = Connection::new(id, peer, self.shared.buffers.large_replies.clone(), now);
         if let Some(rejection) = rejection {
             connection.reply(Reply::error(rejection), now);
             connection.close();
@@ -111,7 +112,9 @@ impl RespFrontend {
         }
         self.shared.metrics.http_exchanges.inc();
         let id = self.connections.add(self.acceptor.number_exchange(), None);
-        let mut connection = request.open(id, self.shared.startup.port(), responder, core, now);
+        let large_replies = self.shared.buffers.large_replies.clone();
+        let mut connection =
+            request.open(id, self.shared.startup.port(), responder, large_replies, core, now);
         if connection.awaited_request().is_none() {
             self.queues.push(Lane::Idle, &mut connection);
         }
@@ -222,7 +225,15 @@ impl RespFrontend {
         let idle_timeout = self.shared.settings.seconds("timeout");
         for at in self.connections.indexes() {
             let Some(mut connection) = self.connections.take_at(at) else { continue };
-            let timeout = connection.sweep(idle_timeout, is_full, now.mono);
+            let buffers = &mut self.shared.buffers;
+            let pressure = Pressure {
+                on_requests: is_full && !buffers.claims.involves(&connection),
+                on_large_replies: buffers.large_replies.is_crowded(),
+            };
+            let timeout = buffers
+                .claims
+                .sweep(&connection)
+                .or_else(|| connection.sweep(idle_timeout, pressure, now.mono));
             if let Some(Timeout::Slow(why)) = &timeout {
                 tracing::warn!("closed the connection of client {}: {why}", connection.label());
                 if connection.reply_bytes() > 0 {
@@ -302,7 +313,10 @@ impl RespFrontend {
             > MAX_NODE_REPLY_BYTES
         {
             let clients = all.iter().enumerate().flat_map(|(of, (frontend, _))| {
-                frontend.connections.iter().map(move |client| (client.reply_bytes(), of, client.id()))
+                frontend
+                    .connections
+                    .iter()
+                    .map(move |client| (client.ordinary_reply_bytes(), of, client.id()))
             });
             let Some((_, of, id)) = clients.max() else { return };
             let (frontend, core) = &mut all[of];
@@ -329,6 +343,7 @@ impl RespFrontend {
     pub(super) fn remove(&mut self, mut connection: Connection, core: &mut Core, now: Now) {
         self.account((Share::default(), connection.accounted()));
         self.shared.buffers.release_privilege(connection.id());
+        self.shared.buffers.claims.remove(connection.id());
         if let Some(transport) = self.connections.remove(connection.id()) {
             self.acceptor.release();
             self.shared.metrics.connected_clients.dec();

@@ -85,6 +85,7 @@ impl RespFrontend {
         others: &mut [Sibling<'_>],
         now: Now,
     ) -> Dispatch {
+        let queued_bytes = connection.session().transaction.bytes();
         let Executable { commands, lines, watches } = match connection.session_mut().transaction.take() {
             Ok(content) => content,
             Err(aborted) => return Dispatch::Reply(aborted),
@@ -182,6 +183,7 @@ impl RespFrontend {
                 return Dispatch::Reply(rejection);
             }
         };
+        connection.pipeline_mut().count_queued(queued_bytes);
         if is_deferred || checkpoint.is_some() {
             connection.await_reply(request, Awaited::Exec(None));
         }

@@ -139,7 +139,8 @@ impl RespFrontend {
 
     /// When the frontend next needs a flush.
     pub fn next_deadline(&self) -> Option<Mono> {
-        [self.corks.next_deadline(), self.parking.lagging.next_deadline()].into_iter().flatten().min()
+        let claims = self.shared.buffers.claims.next_deadline();
+        [self.corks.next_deadline(), self.parking.lagging.next_deadline(), claims].into_iter().flatten().min()
     }
 
     /// Reports the clients' disconnects to the core. This precedes its other inputs, so that no
@@ -250,9 +251,12 @@ impl RespFrontend {
         &self.shared.security
     }
 
-    /// The request and reply bytes that the node's clients hold.
+    /// The request and reply bytes that the node's clients hold or have reserved.
     pub fn held_bytes(&self) -> usize {
-        self.shared.buffers.requests.bytes() + self.shared.buffers.replies.bytes()
+        let buffers = &self.shared.buffers;
+        buffers.requests.bytes().max(buffers.claims.reserved_bytes())
+            + buffers.replies.bytes()
+            + buffers.large_replies.bytes()
     }
 
     /// The counts of HTTP requests that are not yet in the metrics.

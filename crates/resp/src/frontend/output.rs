@@ -103,6 +103,9 @@ impl RespFrontend {
         if self.shared.buffers.replies.own_bytes > MAX_NODE_REPLY_BYTES {
             self.close_slowest_readers(core, &mut [], now);
         }
+        if self.shared.buffers.claims.next_deadline().is_some() {
+            self.resume_large_requests(now);
+        }
         self.shared.buffers.requests.synchronize();
         self.shared.buffers.replies.synchronize();
     }
@@ -292,7 +295,7 @@ impl RespFrontend {
                 self.delayed_messages.add(*id, now.mono);
             }
             self.queues.flush_later(connection);
-            let unread_bytes = connection.reply_bytes();
+            let unread_bytes = connection.ordinary_reply_bytes();
             self.account(shares);
             if unread_bytes > MAX_SUBSCRIBER_UNREAD_BYTES {
                 let why = format!(

@@ -293,6 +293,7 @@ impl RespFrontend {
                 }
             } else if self.shared.buffers.requests.bytes() + read > MAX_NODE_REQUEST_BYTES
                 && connection.request_bytes() > SMALL_BYTES
+                && !self.shared.buffers.claims.governs(connection)
                 && !self.shared.buffers.claim_privilege(connection.id())
             {
                 return Ok(()); // the sweep gives it another turn
@@ -315,6 +316,16 @@ impl RespFrontend {
         let may_be_ahead = read_ahead_bytes(self.acceptor.open());
         connection.may_read()
             && (ahead < may_be_ahead || !connection.has_unstarted() || connection.is_blocked())
+            && self.shared.buffers.claims.may_read(connection)
+    }
+
+    /// Gives a turn to the connections that have got the memory for their large values.
+    pub(super) fn resume_large_requests(&mut self, now: Now) {
+        for id in self.shared.buffers.claims.take_granted(now.mono) {
+            if let Some(connection) = self.connections.get_mut(id) {
+                self.queues.push(Lane::Ready, connection);
+            }
+        }
     }
 
     /// Puts a connection back after its turn and queues the next turn if needed, or closes it.
@@ -328,7 +339,9 @@ impl RespFrontend {
         }
         self.account(connection.recount());
         connection.end_turn(self.shared.buffers.unread_allowance(), now.mono);
-        let is_large = connection.accounted().request_bytes > SMALL_BYTES;
+        self.shared.buffers.claims.follow(&connection, now.mono);
+        let is_large = connection.accounted().request_bytes > SMALL_BYTES
+            && !self.shared.buffers.claims.governs(&connection);
         if !is_large {
             self.shared.buffers.release_privilege(connection.id());
         }

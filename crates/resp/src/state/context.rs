@@ -18,7 +18,7 @@ use crate::commands::pause::Pause;
 use crate::commands::scripts::ScriptCache;
 use crate::commands::tracking::Tracking;
 use crate::connection::Connection;
-use crate::connection::buffers::Buffers;
+use crate::connection::buffers::{Account, Buffers};
 use crate::connection::table::Connections;
 use crate::lock::locked;
 use crate::node_wide::figures::{Board, NodeFigures, WorkerFigures};
@@ -74,7 +74,8 @@ pub(crate) struct Shared {
 pub(crate) struct Common {
     pub settings: Settings,
     pub slow_log: SlowLog,
-    pub buffers: Buffers,
+    /// Those of requests and of replies.
+    pub accounts: [Account; 2],
     pub board: Arc<Board>,
     pub startup: Startup,
 }
@@ -94,7 +95,7 @@ impl Shared {
             settings: common.settings,
             startup: common.startup,
             statistics: Statistics::new(common.slow_log, common.board),
-            buffers: common.buffers,
+            buffers: Buffers::new(common.accounts, setup.large_values.clone()),
             hot_keys: Default::default(),
             scripts: ScriptCache::new(setup.host.cpu_clock()),
             pause: Default::default(),

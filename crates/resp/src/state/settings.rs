@@ -15,7 +15,7 @@ use crate::commands::tracking::MAX_KEYS_SETTING;
 use crate::security::users::log::MAX_LEN_SETTING;
 use bytes::Bytes;
 use proto::glob;
-use proto::limits::{MAX_COMMAND_BYTES, MAX_SCRIPT_BUDGET, MAX_VALUE_BYTES, MIN_SCRIPT_BUDGET};
+use proto::limits::{MAX_LARGE_COMMAND_BYTES, MAX_LARGE_VALUE_BYTES, MAX_SCRIPT_BUDGET, MIN_SCRIPT_BUDGET};
 use proto::reply::Reply;
 use scripts::BudgetSetting;
 use std::collections::BTreeMap;
@@ -94,8 +94,8 @@ const WRITABLE: &[(&str, &str, Values)] = &[
 ];
 /// The writable parameters whose initial values are limits of this node, in bytes.
 const LIMITS: [(&str, usize, Values); 2] = [
-    ("client-query-buffer-limit", MAX_COMMAND_BYTES, Memory(1 << 20)),
-    ("proto-max-bulk-len", MAX_VALUE_BYTES, Memory(1 << 20)),
+    ("client-query-buffer-limit", MAX_LARGE_COMMAND_BYTES, Memory(1 << 20)),
+    ("proto-max-bulk-len", MAX_LARGE_VALUE_BYTES, Memory(1 << 20)),
 ];
 const INT_MIN: i64 = i32::MIN as i64;
 const INT_MAX: i64 = i32::MAX as i64;
@@ -347,12 +347,12 @@ mod tests {
     fn common_startup_parameters_are_writable_and_start_with_actual_values() {
         let mut settings = Settings::new("127.0.0.1".into(), 7001, false, 10_000);
         for (name, truth, value) in [
-            ("client-query-buffer-limit", "33554432", "1073741824"),
+            ("client-query-buffer-limit", "100663296", "1073741824"),
             ("cluster-allow-reads-when-down", "no", "yes"),
             ("cluster-require-full-coverage", "no", "yes"),
             ("maxmemory-clients", "0", "1gb"),
             ("min-replicas-to-write", "0", "2"),
-            ("proto-max-bulk-len", "8388608", "536870912"),
+            ("proto-max-bulk-len", "67108864", "536870912"),
         ] {
             assert_eq!(settings.value(name), truth);
             assert_eq!(settings.set(&words(&[name, value])), Reply::OK, "{name}");

@@ -5,10 +5,11 @@ import { h, render } from '../dom.js';
 import { integer } from '../format.js';
 import { button, failureState, state } from '../widgets.js';
 import { addElement } from './changes.js';
+import { HASH, fieldPage, fieldRows } from './collections.js';
 import { ElementSearch } from './element-search.js';
 import { elementTable } from './element-table.js';
 import { control } from './inputs.js';
-import { PAGE_BYTES, PAGE_ROWS } from './limits.js';
+import { MAX_LOADED_FIELD_BYTES, PAGE_BYTES, PAGE_ROWS } from './limits.js';
 import { Pages } from './pages.js';
 import { patternIn } from './pattern.js';
 import { RowFocus } from './row-focus.js';
@@ -22,6 +23,8 @@ const sorted = (rows) => rows.toSorted((a, b) => compare(toLossless(a.id), toLos
 /** @implements {ValueView} */
 export class CollectionView {
   #length = 0;
+  /** Whether the sizes of values must be read before the values. */
+  #mayHaveLongFields = false;
   /** The search and its pattern, while there is one. @type {{ search: Search<Row>, pattern: Bytes } | null} */
   #filter = null;
   #pages = new Pages(() => this.subject.refresh());
@@ -59,6 +62,8 @@ export class CollectionView {
   /** @param {Reader} reader @param {Head} head */
   async load(reader, head) {
     const [length] = await reader.read([this.collection.lengthCommand, this.subject.key]);
+    this.#mayHaveLongFields =
+      this.collection === HASH && (head.size ?? 0) > MAX_LOADED_FIELD_BYTES && this.subject.may('HSTRLEN', 'HMGET');
     const show = await (this.#filter ? this.#recheck(reader, this.#filter) : this.#loadPage(reader, length, head.size ?? 0));
     return () => {
       this.#length = length;
@@ -66,12 +71,17 @@ export class CollectionView {
     };
   }
 
+  /** @param {Scan} scan @param {Bytes} pattern */
+  #search(scan, pattern) {
+    return new Search(new ElementSearch(this.subject, scan, pattern, this.#mayHaveLongFields));
+  }
+
   #restart() {
     const { search: scan } = this.collection;
     const typed = patternIn(this.box);
     this.close();
     this.#pages.reset(scan ? '' : typed);
-    this.#filter = scan && typed ? { search: new Search(new ElementSearch(this.subject, scan, typed)), pattern: typed } : null;
+    this.#filter = scan && typed ? { search: this.#search(scan, typed), pattern: typed } : null;
     this.order?.toggleAttribute('disabled', this.#filter !== null);
     this.#filter?.search.run(this.#onProgress);
     this.subject.refresh();
@@ -84,7 +94,8 @@ export class CollectionView {
 
   /** @param {Reader} reader @param {number} length @param {number} bytes @returns {Promise<() => void>} */
   async #loadPage(reader, length, bytes) {
-    const { page, isUnordered } = this.collection;
+    const { isUnordered } = this.collection;
+    const page = this.#mayHaveLongFields ? fieldPage : this.collection.page;
     const { position } = this.#pages;
     const size = Math.max(1, Math.min(PAGE_ROWS, Math.floor((PAGE_BYTES * length) / Math.max(1, bytes))));
     const isReversed = this.#isReversed();
@@ -107,18 +118,25 @@ export class CollectionView {
     const scan = /** @type {Scan} */ (this.collection.search);
     let { search } = filter;
     if (search.isCheap) {
-      search = new Search(new ElementSearch(this.subject, scan, filter.pattern));
+      search = this.#search(scan, filter.pattern);
       await search.run();
     }
     const ids = [...search.results.keys()];
-    const values = ids.length > 0 ? await scan.recheck(reader, this.subject.key, ids) : [];
-    const rows = await this.#annotated(reader, ids.flatMap((id, at) => (values[at] === null ? [] : { id, value: values[at] })));
+    const rows = await this.#annotated(reader, await this.#reread(reader, scan, ids));
+    const remaining = new Set(rows.map(({ id }) => id));
     return () => {
       filter.search = search;
-      ids.filter((_, at) => values[at] === null).forEach((id) => search.results.delete(id));
+      ids.filter((id) => !remaining.has(id)).forEach((id) => search.results.delete(id));
       rows.forEach((row) => search.results.set(row.id, row));
       this.#showResults();
     };
+  }
+
+  /** @param {Reader} reader @param {Scan} scan @param {Bytes[]} ids @returns {Promise<Row[]>} */
+  async #reread(reader, scan, ids) {
+    if (this.#mayHaveLongFields) return fieldRows(reader, this.subject.key, ids);
+    const values = ids.length > 0 ? await scan.recheck(reader, this.subject.key, ids) : [];
+    return ids.flatMap((id, at) => (values[at] === null ? [] : { id, value: values[at] }));
   }
 
   /** The rows get their annotations once the search rests. */

@@ -2,9 +2,11 @@
 
 import { h } from '../dom.js';
 import { integer, time } from '../format.js';
+import { shown } from '../text.js';
 import { cell, remaining } from './cells.js';
 import { conditional, randomId } from './edits.js';
 import { choiceInput, nameInput, valueInput, wordInput } from './inputs.js';
+import { MAX_LOADED_FIELD_BYTES } from './limits.js';
 import { pairsOf } from './redis.js';
 
 const SCORE = /^[+-]?((\d+\.?\d*|\.\d+)(e[+-]?\d+)?|inf)$/i;
@@ -29,6 +31,28 @@ const scanned = (command, rowsOf) => async (reader, key, { position, size }) => 
 /** Reads rows again with a command that returns a value or nil for each. @param {string} command @returns {Recheck} */
 const rechecked = (command) => async (reader, key, ids) => (await reader.read([command, key, ...ids]))[0];
 
+/** The size of a row's value, if that is too long to be loaded. @param {Row & { unloadedBytes?: number }} row */
+export const unloadedBytesOf = (row) => row.unloadedBytes;
+
+/**
+ * The rows of those fields that exist, without the values that are too long.
+ * @param {Reader} reader @param {Bytes} key @param {Bytes[]} ids @returns {Promise<Row[]>}
+ */
+export async function fieldRows(reader, key, ids) {
+  const sizes = ids.length > 0 ? await reader.read(...ids.map((id) => ['HSTRLEN', key, id])) : [];
+  const short = ids.filter((_, at) => sizes[at] <= MAX_LOADED_FIELD_BYTES);
+  const [values] = short.length > 0 ? await reader.read(['HMGET', key, ...short]) : [[]];
+  const loaded = new Map(short.map((id, at) => [id, values[at]]));
+  const rows = ids.map((id, at) => (loaded.has(id) ? { id, value: loaded.get(id) } : { id, value: '', unloadedBytes: sizes[at] }));
+  return rows.filter(({ value }) => value !== null);
+}
+
+/** The pages of a hash that may have such values. @type {Collection['page']} */
+export const fieldPage = async (reader, key, { position, size }) => {
+  const [[cursor, ids]] = await reader.read(['HSCAN', key, position || '0', 'COUNT', size, 'NOVALUES']);
+  return { rows: await fieldRows(reader, key, ids), next: cursor === '0' ? null : cursor };
+};
+
 /** @param {Bytes} key @param {Row} row @returns {Guard} */
 const sameField = (key, { id, value }) => ({ read: ['HGET', key, id], expected: value });
 
@@ -44,9 +68,9 @@ export const HASH = {
     return rows.map((row, index) => (times[index] > 0 ? { ...row, expiresAt: Number(times[index]) } : row));
   },
   columns: ['Field', 'Value'],
-  cells: ({ id, value, expiresAt }) => [
-    [cell(id), expiresAt && h('span.below', { title: time(expiresAt) }, `Expires ${remaining(expiresAt)}`)],
-    cell(value),
+  cells: (row) => [
+    [cell(row.id), row.expiresAt && h('span.below', { title: time(row.expiresAt) }, `Expires ${remaining(row.expiresAt)}`)],
+    unloadedBytesOf(row) ? shown('', { size: unloadedBytesOf(row) }) : cell(row.value),
   ],
   add: {
     needs: ['HSETNX'],

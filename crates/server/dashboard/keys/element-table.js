@@ -6,6 +6,7 @@ import { beginning } from '../text.js';
 import { button, table, unseen } from '../widgets.js';
 import { cell } from './cells.js';
 import { deleteElement, replaceValue, showValue } from './changes.js';
+import { unloadedBytesOf } from './collections.js';
 import { isJson } from './json.js';
 import { MAX_CELL_BYTES } from './limits.js';
 import { NOTATIONS } from './notations.js';
@@ -25,6 +26,8 @@ export function elementTable(subject, collection, rows) {
 
   /** @param {Row} row */
   function actions(row) {
+    // Each action shows the value, or checks that it is unchanged.
+    if (unloadedBytesOf(row)) return h('span.actions');
     const name = NOTATIONS.Escaped.write(beginning(row.id, LABEL_BYTES), true);
     /** @param {string} verb */
     const title = (verb) => [`${verb} ${noun} `, cell(row.id), ' of ', cell(key)];

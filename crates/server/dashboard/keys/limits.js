@@ -18,6 +18,8 @@ export const MAX_SCAN_COUNT = 10_000;
 export const MAX_OPEN_BRANCHES = 32;
 /** A page has fewer rows if that many elements of average size would exceed this. */
 export const PAGE_BYTES = 1024 * KIB;
+/** Of a longer value of a field, a table loads only the size. */
+export const MAX_LOADED_FIELD_BYTES = 8192 * KIB;
 /** What a table or the tree shows of a name or value. */
 export const MAX_CELL_BYTES = 200;
 /** The fields that a table shows of one stream entry. */

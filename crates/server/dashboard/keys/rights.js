@@ -6,7 +6,7 @@ import { mayRun } from './redis.js';
 const SAMPLES = [
   'TYPE K', 'PEXPIRETIME K', 'MEMORY USAGE K', 'DESCRIBE K', 'QUARTET REPLICA K', 'XREAD STREAMS K 0',
   'EVAL - 1 K', 'DEL K', 'PEXPIRE K 1', 'PERSIST K', 'SET K - GET', 'JSON.SET K $ 0',
-  'HSETNX K - -', 'HSETEX K FIELDS 1 - -', 'HDEL K -', 'HPEXPIRETIME K FIELDS 1 -',
+  'HSETNX K - -', 'HSETEX K FIELDS 1 - -', 'HDEL K -', 'HPEXPIRETIME K FIELDS 1 -', 'HSTRLEN K -', 'HMGET K -',
   'LPUSH K -', 'RPUSH K -', 'LSET K 0 -', 'LREM K 1 -', 'SADD K -', 'SREM K -', 'ZADD K 0 -', 'ZREM K -',
   'XADD K * - -', 'XDEL K 0', 'XINFO GROUPS K', 'XINFO CONSUMERS K -', 'XPENDING K -',
 ].map((line) => line.split(' '));

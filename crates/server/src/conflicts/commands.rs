@@ -6,7 +6,7 @@
 use bytes::Bytes;
 use proto::conflict_record::{ConflictRecord, Loss};
 use proto::database::plain;
-use proto::limits::MAX_VALUE_BYTES;
+use proto::limits::{MAX_LARGE_VALUE_BYTES, MAX_VALUE_BYTES};
 use proto::ops::{
     BitmapWrite, End, HashWrite, JsonChange, JsonEdit, JsonWrite, KeyWrite, ListWrite, SetExpiry, SetWrite,
     SortedSetWrite, StringWrite, Write,
@@ -127,9 +127,10 @@ fn score(score: f64) -> Bytes {
     Bytes::copy_from_slice(text.trim_end_matches(".0").as_bytes())
 }
 
-/// A string that is too long for SET gets its length first, and then its chunks.
+/// A long string that is stored in chunks gets its length first, and then those that are not zero.
 fn setting(content: TextRef<'_>) -> Vec<Command> {
-    if let Some(bytes) = content.to_bytes(MAX_VALUE_BYTES) {
+    let max_bytes = if content.as_slice().is_some() { MAX_LARGE_VALUE_BYTES } else { MAX_VALUE_BYTES };
+    if let Some(bytes) = content.to_bytes(max_bytes) {
         return vec![("SET", vec![bytes])];
     }
     let ranges = [(content.len() - 1, &[0][..])].into_iter().chain(content.runs(0..content.len()));

@@ -25,7 +25,7 @@ use mio::{Events, Interest, Poll, Token, Waker};
 use observe::metrics::Metrics;
 use proto::commands::consistency::Consistency;
 use resp::security::Security;
-use resp::{Mode, Port, Sentinel};
+use resp::{LargeValues, Mode, Port, Sentinel};
 use socket2::{Domain, Socket, Type};
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
@@ -67,6 +67,8 @@ pub(crate) struct Runtime {
     pub metrics: Arc<Metrics>,
     pub conflicts: Arc<ConflictQueue>,
     pub watchdog: Arc<Watchdog>,
+    /// The memory for large values of all frontends.
+    pub large_values: LargeValues,
     /// Open client connections of all frontends.
     pub open: Arc<AtomicUsize>,
     /// The limit for `open`.
@@ -145,7 +147,9 @@ impl Runtime {
             host.rdb_jobs.get_or_init(|| rdb_jobs);
             let watchdog = Watchdog::start(links.busy_notices())?;
             let conflicts = ConflictQueue::new(&config.data, metrics.clone());
+            let large_values = LargeValues::new(metrics.clone());
             let http_settings = HttpSettings {
+                large_values: large_values.clone(),
                 conflicts: conflicts.clone(),
                 security: security.clone(),
                 handshakes,
@@ -183,6 +187,7 @@ impl Runtime {
                 metrics,
                 conflicts,
                 watchdog,
+                large_values,
                 open,
                 max_clients,
                 security,

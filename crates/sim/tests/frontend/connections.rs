@@ -130,7 +130,7 @@ fn a_transaction_that_does_not_commit_leaves_the_connection_unchanged() {
 #[test]
 fn an_oversized_command_aborts_its_transaction_unless_that_bug_is_planted() {
     let value = "x".repeat(proto::limits::MAX_ARGUMENT_BYTES + 1);
-    let oversized = format!("*3\r\n$3\r\nSET\r\n$1\r\nb\r\n${}\r\n{value}\r\n", value.len());
+    let oversized = format!("*3\r\n$4\r\nSADD\r\n$1\r\nb\r\n${}\r\n{value}\r\n", value.len());
     for planted in [Planted::Nothing, Planted::OversizedCommandSkipped] {
         let mut node = Node::with_bug(planted);
         let client = node.connect();

@@ -3,6 +3,7 @@
 
 mod connections;
 mod exchanges;
+mod large_values;
 mod runs;
 mod statistics;
 mod workers;

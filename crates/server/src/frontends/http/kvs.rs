@@ -11,7 +11,8 @@ use super::parameters::{HeaderOptions, QueryOptions};
 use super::preconditions::Met;
 use super::problem::{CONTENT_CODING, Problem};
 use super::response_headers::ResponseMeta;
-use super::{listing, query};
+use super::uploads::BodyLimit;
+use super::{downloads, listing, query};
 use axum::Extension;
 use axum::body::Body;
 use axum::http::{HeaderMap, StatusCode, Uri, header};
@@ -21,7 +22,7 @@ use percent_encoding::percent_decode_str;
 use proto::acl::scope_request_id;
 use proto::command::Command;
 use proto::database::Database;
-use proto::limits::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
+use proto::limits::{MAX_KEY_BYTES, MAX_LARGE_VALUE_BYTES};
 use proto::ops::{KeyWrite, Read, StringRead, StringWrite, Write};
 use proto::outcome::Outcome;
 use proto::reply::Reply;
@@ -62,7 +63,10 @@ pub(super) async fn get(
     let is_there = matches!(reply, Reply::Bulk(_));
     let response = match reply {
         Reply::Bulk(value) => match options.preconditions.for_read(meta.certificate.version) {
-            Met::Yes => ([(header::CONTENT_TYPE, "application/octet-stream")], value).into_response(),
+            Met::Yes => {
+                let body = downloads::body(value, &caller.app.large_replies)?;
+                ([(header::CONTENT_TYPE, "application/octet-stream")], body).into_response()
+            }
             Met::Failed => precondition_failed().into_response(),
             Met::NotModified => StatusCode::NOT_MODIFIED.into_response(),
         },
@@ -73,6 +77,9 @@ pub(super) async fn get(
 }
 
 /// Writes a value.
+///
+/// It may have 64 MiB. One above 8 MiB cannot be written at a weak level, and may have to wait
+/// until the node has memory for it.
 #[utoipa::path(put, path = "/kvs/{key}", operation_id = "put_key", tag = "kvs", request_body(content = Vec<u8>, content_type = "application/octet-stream"),
     params(
         ("key" = String, Path, description = "The key, percent-encoded. Browsers normalize the path segments . and .., so for those keys use /kvs/?key=.."),
@@ -86,10 +93,10 @@ pub(super) async fn get(
         (status = 200, description = "Replaced"),
         (status = 201, description = "Created"),
         (status = 400, description = "The request is invalid; code `level`, `bad_session`, `contradiction`, `partial_value` and others", body = Problem, content_type = "application/problem+json"),
-        (status = 408, description = "The body did not arrive in time; code `body_too_slow`", body = Problem, content_type = "application/problem+json"),
+        (status = 408, description = "The body has stalled or arrives too slowly; code `body_too_slow`", body = Problem, content_type = "application/problem+json"),
         (status = 409, description = "The idempotency key is too old to determine whether the write was applied; code `expired`", body = Problem, content_type = "application/problem+json"),
         (status = 412, description = "The precondition failed; code `precondition_failed`", body = Problem, content_type = "application/problem+json"),
-        (status = 413, description = "The value is too long; code `value_too_long`", body = Problem, content_type = "application/problem+json"),
+        (status = 413, description = "The value is longer than 64 MiB; code `value_too_long`", body = Problem, content_type = "application/problem+json"),
         (status = 415, description = "The body has a Content-Encoding; code `content_coding`", body = Problem, content_type = "application/problem+json"),
         (status = 503, description = "Nothing was applied; code `no_quorum` or `busy`", body = Problem, content_type = "application/problem+json"),
         (status = 504, description = "The write may or may not have been applied; code `unknown`", body = Problem, content_type = "application/problem+json"),
@@ -104,7 +111,8 @@ pub(super) async fn put(
     let key = key_after("/kvs/", &uri)?;
     let options = Options::read(&headers, &uri)?;
     check_complete_and_unencoded(&headers)?;
-    let (value, _held) = caller.app.bodies.read(&headers, body, MAX_VALUE_BYTES, value_too_long).await?;
+    let limit = BodyLimit { bytes: MAX_LARGE_VALUE_BYTES, copies: 1, error: value_too_long };
+    let (value, _held) = caller.app.bodies.read(&headers, body, limit).await?;
     let label = caller.label("put", Database::MAIN, &["SET".into(), key.clone(), value.clone()]);
     let expiry = options.expiry;
     let condition = options.preconditions.for_put();
@@ -220,7 +228,7 @@ fn check_complete_and_unencoded(headers: &HeaderMap) -> Result<(), Problem> {
 }
 
 fn value_too_long() -> Problem {
-    let why = format!("the value is too long: the limit is {MAX_VALUE_BYTES} bytes");
+    let why = format!("the value is too long: the limit is {MAX_LARGE_VALUE_BYTES} bytes");
     Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "value_too_long", why)
 }
 

@@ -14,6 +14,7 @@
 //!   probes, status and metrics. `watch` responds with an `event_stream`, and `listing` can add
 //!   `key_details`.
 //! * `commands`: any command, through the Redis frontend.
+//! * `uploads`, `downloads`: the memory of request bodies and of large values in responses.
 //! * `problem`: errors as problem documents (RFC 9457) with stable codes.
 //! * `openapi`, `parameters`, `links`: `/openapi.json`.
 
@@ -25,6 +26,7 @@ mod conflicts;
 mod cross_site;
 mod dashboard;
 mod doctor;
+mod downloads;
 mod event_stream;
 mod faults;
 mod handoff;
@@ -69,6 +71,7 @@ use problem::Problem;
 use proto::acl::User;
 use proto::level::Ladder;
 use resp::security::Security;
+use resp::{LargeReplies, LargeValues};
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 use uploads::Uploads;
@@ -88,6 +91,8 @@ pub(crate) struct Settings {
     pub watchdog: Arc<Watchdog>,
     /// The way to the conflict file.
     pub conflicts: Arc<ConflictQueue>,
+    /// The memory for large values, which Redis clients share.
+    pub large_values: LargeValues,
 }
 
 /// Shared by all handlers.
@@ -101,6 +106,7 @@ struct AppState {
     /// Whether the frontend listens on a loopback address.
     is_local: bool,
     bodies: Arc<Uploads>,
+    large_replies: LargeReplies,
     /// The room for large responses to commands, in KiB, so that it counts in 32 bits.
     responses: Arc<Semaphore>,
     streams: Arc<EventStreams>,
@@ -110,9 +116,9 @@ struct AppState {
 }
 
 fn router(handoff: Handoff, settings: Settings, is_local: bool, streams: Arc<EventStreams>) -> Router {
-    let Settings { security, metrics_password, ladder, watchdog, conflicts, .. } = settings;
+    let Settings { security, metrics_password, ladder, watchdog, conflicts, large_values, .. } = settings;
     let conflict_readers = Arc::new(Semaphore::new(1));
-    let bodies = Arc::new(Uploads::new());
+    let bodies = Arc::new(Uploads::new(large_values.requests));
     let app = AppState {
         handoff,
         security,
@@ -121,6 +127,7 @@ fn router(handoff: Handoff, settings: Settings, is_local: bool, streams: Arc<Eve
         watchdog,
         is_local,
         bodies,
+        large_replies: large_values.replies,
         responses: Arc::new(Semaphore::new(crate::limits::MAX_HTTP_RESPONSE_BYTES / 1024)),
         streams,
         conflicts,

@@ -46,6 +46,7 @@ fn send_with_limit(limit: usize, request: &'static str, password: Option<&str>) 
     let settings = Settings {
         security,
         conflicts,
+        large_values: LargeValues::new(metrics.clone()),
         handshakes: None,
         metrics_password: None,
         ladder: Ladder::default(),
@@ -125,7 +126,7 @@ fn errors_are_problem_documents_with_codes() {
     code(&request_for("DELETE /conflicts/?key=..", ""), "405", "method_not_allowed");
     code(&request_for("GET /kvs/k?consistency=strong", ""), "400", "level");
     code(&request_for("GET /kvs/k", "Consistency: quorum\r\n"), "400", "level");
-    code(&request_for("PUT /kvs/k", "Content-Length: 8388609\r\n"), "413", "value_too_long");
+    code(&request_for("PUT /kvs/k", "Content-Length: 67108865\r\n"), "413", "value_too_long");
     let response = request_for("GET /kvs/k", "");
     code(&response, "503", "no_quorum");
     assert!(response.to_ascii_lowercase().contains("retry-after: 1"));
@@ -190,8 +191,8 @@ fn a_cross_site_page_cannot_inject_a_fault() {
 #[test]
 fn a_chunked_body_beyond_the_limit_is_rejected() {
     let request: &'static str = format!(
-        "PUT /kvs/k HTTP/1.1\r\nHost: h\r\nConnection: close\r\nTransfer-Encoding: chunked\r\n\r\n900000\r\n{}\r\n0\r\n\r\n",
-        "x".repeat(0x0090_0000)
+        "PUT /kvs/k HTTP/1.1\r\nHost: h\r\nConnection: close\r\nTransfer-Encoding: chunked\r\n\r\n4000001\r\n{}\r\n0\r\n\r\n",
+        "x".repeat(0x0400_0001)
     )
     .leak();
     assert!(send(request, None).contains("value_too_long"));

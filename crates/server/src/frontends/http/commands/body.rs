@@ -9,14 +9,16 @@ use axum::http::StatusCode;
 use base64::Engine;
 use bytes::{Bytes, BytesMut};
 use proto::command::Command;
+use proto::commands::long_arguments::{TooLong, check_arguments, check_length, long_bytes};
 use proto::commands::{ConnectionCommand, Family, Row, ServerCommand, StoredCall, parse_in, resolve};
 use proto::database::Database;
-use proto::limits::{MAX_ARGUMENT_BYTES, MAX_COMMAND_BYTES, MAX_TRANSACTION_COMMANDS};
+use proto::limits::{MAX_COMMAND_BYTES, MAX_LARGE_COMMAND_BYTES, MAX_TRANSACTION_COMMANDS};
 use proto::reply::Reply;
 use proto::resp::{Version, encode};
 use serde::Deserialize;
 use serde::de::{Deserializer, Error, SeqAccess, Visitor};
 use serde_json::value::RawValue;
+use std::borrow::Cow;
 
 /// What an argument counts beyond its length, as in a transaction.
 const ARGUMENT_BYTES: usize = 32;
@@ -27,11 +29,23 @@ pub(super) struct Commands {
     /// Each command, or the error that it gets instead.
     lines: Vec<Result<Vec<Bytes>, String>>,
     bytes: usize,
+    /// The part of those bytes that is in large values.
+    large_bytes: usize,
 }
 
 pub(super) fn too_large(what: &str, limit: usize, unit: &str) -> Problem {
     let why = format!("{what} can have at most {limit} {unit}; nothing was run");
     Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "too_large", why)
+}
+
+/// The limit for an argument of this length, if it exceeds it. `argv` has the arguments before it.
+fn exceeded_limit(argv: &[Bytes], bytes: usize) -> Option<usize> {
+    check_length(argv.first().map_or(&[], |name| name), bytes, bytes).err().map(limit_of)
+}
+
+fn limit_of(error: TooLong) -> usize {
+    let (TooLong::Value(bytes) | TooLong::Payload(bytes) | TooLong::Command(bytes)) = error;
+    bytes
 }
 
 fn malformed(why: impl std::fmt::Display) -> Problem {
@@ -60,23 +74,30 @@ impl Commands {
             return Err(too_large("a request", MAX_TRANSACTION_COMMANDS, "commands"));
         }
         for_each(line, r#"a command as an array, such as ["GET","key"]"#, |value| {
-            let word = match (argument(value, body), shape, argv.len() + 1) {
-                (Ok(word), ..) if word.len() <= MAX_ARGUMENT_BYTES => word,
+            let word =
+                argument(value, body).map(|word| exceeded_limit(&argv, word.len()).map_or(Ok(word), Err));
+            let word = match (word, shape, argv.len() + 1) {
+                (Ok(Ok(word)), ..) => word,
                 (word, Shape::Pipeline, at) => {
-                    let why = word
-                        .map_or_else(str::to_owned, |_| format!("is longer than {MAX_ARGUMENT_BYTES} bytes"));
+                    let why = word.map_or_else(str::to_owned, |long| {
+                        format!("is longer than {} bytes", long.err().unwrap_or_default())
+                    });
                     error.get_or_insert_with(|| {
                         format!("ERR element {at} of this command {why}; it was not run")
                     });
                     Bytes::new()
                 }
-                (Ok(_), ..) => return Err(too_large("an argument", MAX_ARGUMENT_BYTES, "bytes")),
+                (Ok(Err(limit)), ..) => return Err(too_large("an argument", limit, "bytes")),
                 (Err(why), _, at) => {
                     return Err(malformed(format_args!("element {at} of command {number} {why}")));
                 }
             };
             self.bytes += word.len() + ARGUMENT_BYTES;
-            if self.bytes > MAX_COMMAND_BYTES {
+            self.large_bytes += long_bytes(std::slice::from_ref(&word));
+            if self.bytes > MAX_LARGE_COMMAND_BYTES {
+                return Err(too_large("a request", MAX_LARGE_COMMAND_BYTES, "bytes with its large values"));
+            }
+            if self.bytes - self.large_bytes > MAX_COMMAND_BYTES {
                 return Err(too_large("a request", MAX_COMMAND_BYTES, "bytes, with 32 for each argument"));
             }
             argv.push(word);
@@ -84,6 +105,11 @@ impl Commands {
         })?;
         if argv.is_empty() {
             return Err(malformed(format_args!("command {number} is empty")));
+        }
+        match check_arguments(&argv).err().filter(|_| error.is_none()) {
+            Some(limit) if shape == Shape::Pipeline => error = Some(format!("ERR {limit}; it was not run")),
+            Some(limit) => return Err(too_large("an argument", limit_of(limit), "bytes")),
+            None => {}
         }
         // EXEC ends a transaction even with a wrong number of arguments.
         if let Some(row) =
@@ -163,13 +189,14 @@ fn argument(value: &str, body: &Bytes) -> Result<Bytes, &'static str> {
 fn binary_argument(object: &str) -> Result<Bytes, &'static str> {
     #[derive(Deserialize)]
     #[serde(deny_unknown_fields)]
-    struct Binary {
-        base64: String,
+    struct Binary<'a> {
+        #[serde(borrow)]
+        base64: Cow<'a, str>,
     }
 
     let Binary { base64 } = serde_json::from_str(object)
         .map_err(|_| r#"must be a string, a number or a boolean, or {"base64":"…"} for other bytes"#)?;
-    let bytes = base64::engine::general_purpose::STANDARD.decode(base64);
+    let bytes = base64::engine::general_purpose::STANDARD.decode(&*base64);
     bytes.map(Bytes::from).map_err(|_| "is not valid base64 with padding")
 }
 
@@ -244,6 +271,7 @@ fn for_each<'a>(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use proto::limits::MAX_ARGUMENT_BYTES;
 
     fn parse(body: &str, shape: Shape) -> Result<Commands, Problem> {
         Commands::parse(&body.to_owned().into(), shape)
@@ -267,7 +295,8 @@ mod tests {
     #[test]
     fn an_invalid_argument_in_a_pipeline_fails_only_its_command() {
         let long = "x".repeat(MAX_ARGUMENT_BYTES + 1);
-        let body = format!(r#"[["GET",null],["GET","a"],["GET","\ud800"],["SET","b","{long}"],["GET","c"]]"#);
+        let body =
+            format!(r#"[["GET",null],["GET","a"],["GET","\ud800"],["SADD","b","{long}"],["GET","c"]]"#);
         let commands = parse(&body, Shape::Pipeline).unwrap();
         assert_eq!(
             commands.errors().map(|error| error.is_some()).collect::<Vec<_>>(),
@@ -278,6 +307,17 @@ mod tests {
             "*2\r\n$3\r\nGET\r\n$1\r\na\r\n*2\r\n$3\r\nGET\r\n$1\r\nc\r\n"
         );
         assert!(parse(r#"[["MULTI",null],["INCR","a"]]"#, Shape::Pipeline).is_err(), "INCR would run alone");
+    }
+
+    #[test]
+    fn only_a_stored_string_or_value_of_a_field_may_be_large() {
+        let long = "x".repeat(MAX_ARGUMENT_BYTES + 1);
+        let status = |body: String| parse(&body, Shape::Single).err().map(|problem| problem.status);
+        assert_eq!(status(format!(r#"["HSET","k","f","{long}"]"#)), None);
+        assert_eq!(
+            status(format!(r#"["SET","k","v","IFEQ","{long}"]"#)),
+            Some(StatusCode::PAYLOAD_TOO_LARGE)
+        );
     }
 
     #[test]

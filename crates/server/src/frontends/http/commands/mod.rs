@@ -13,6 +13,7 @@ use super::access::Caller;
 use super::options::Options;
 use super::problem::Problem;
 use super::response_headers::ResponseMeta;
+use super::uploads::BodyLimit;
 use crate::limits::MAX_UNCOUNTED_RESPONSE_BYTES;
 use axum::Extension;
 use axum::body::Body;
@@ -23,7 +24,7 @@ use bytes::Bytes;
 use proto::command::InSession;
 use proto::commands::consistency::Consistency;
 use proto::database::Database;
-use proto::limits::MAX_COMMAND_BYTES;
+use proto::limits::MAX_LARGE_COMMAND_BYTES;
 use proto::session::BadToken;
 use resp::ExchangeRequest;
 use results::Encoding;
@@ -106,8 +107,10 @@ async fn respond(
     }
     let options = Options::read(headers, uri)?;
     options.for_commands()?;
-    let too_large = || body::too_large("a body", MAX_COMMAND_BYTES, "bytes");
-    let (body, _held) = caller.app.bodies.read(headers, body, MAX_COMMAND_BYTES, too_large).await?;
+    let error = || body::too_large("a body", MAX_LARGE_COMMAND_BYTES, "bytes");
+    // A value is in memory as JSON, decoded, and in RESP.
+    let limit = BodyLimit { bytes: MAX_LARGE_COMMAND_BYTES, copies: 3, error };
+    let (body, _held) = caller.app.bodies.read(headers, body, limit).await?;
     let commands = Commands::parse(&body, shape)?;
     if shape == Shape::DryRun {
         let body = hold(caller, dry_run::body(&caller.account.user, &commands, database))?;
