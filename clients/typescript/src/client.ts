@@ -6,7 +6,7 @@ import { Batch, runBatch } from './batch';
 import { Claim, type LockOptions } from './claim';
 import { PLAIN } from './command-table';
 import { type Chain, Commands } from './commands';
-import type { Context } from './context';
+import { type Context, DEFAULT_RETRY_MS } from './context';
 import { execute, executePlain } from './dispatch';
 import type { WatchEvent } from './events';
 import { type Client, copyScripts, prefixOf, type ReplyMapping, settle, sourceOf } from './ioredis';
@@ -45,7 +45,7 @@ export class Quartet<Mapping extends ReplyMapping = 'legacy'> extends Commands<M
 
   constructor(client: Redis<Mapping> | Cluster<Mapping>, options: QuartetOptions = {}) {
     super(client);
-    const { retryForMs = 5000, nodeTimeoutMs = 2000, onSessionReset = warnOfReset } = options;
+    const { retryForMs = DEFAULT_RETRY_MS, nodeTimeoutMs = 2000, onSessionReset = warnOfReset } = options;
     if (!(nodeTimeoutMs > 0)) throw new RangeError('nodeTimeoutMs must be a positive number');
     this.client = client;
     this.#client = client;

@@ -12,6 +12,7 @@ import type { Transport } from './transport';
 
 const FIRST_DELAY_MS = 5;
 export const MAX_DELAY_MS = 200;
+export const DEFAULT_RETRY_MS = 5000;
 /** Shards remember request IDs for ten minutes. A later resend would be applied again. */
 const MAX_RETRY_MS = 300_000;
 
@@ -40,12 +41,17 @@ interface Policy {
   readonly blocks?: boolean;
 }
 
-/** Calls `attempt` until it succeeds, fails permanently or runs out of time. */
+/**
+ * Calls `attempt` until it succeeds, fails permanently or runs out of time. If the first attempt
+ * outlasts the default time, as the transfer of a large value can, that time counts from its failure.
+ */
 export async function retry<T>(
-  { transport, session, terms, retryForMs, signal }: Context,
+  context: Context,
   attempt: (node: Node, token: string) => Promise<T>,
   { key, isSafe, blocks }: Policy = {},
 ): Promise<T> {
+  const { transport, session, terms, retryForMs, signal } = context;
+  let mayRestart = retryForMs === DEFAULT_RETRY_MS && terms.deadlineMs === undefined;
   const limitMs = Math.min(terms.deadlineMs ?? retryForMs, MAX_RETRY_MS);
   let until = blocks ? Infinity : performance.now() + limitMs;
   for (let delay = FIRST_DELAY_MS; ; delay = Math.min(2 * delay, MAX_DELAY_MS)) {
@@ -58,6 +64,8 @@ export async function retry<T>(
       if (session.recover(token, error)) continue;
       if (!isTemporary(error) || signal?.aborted) throw error;
       transport.avoid(node);
+      if (mayRestart && performance.now() >= until && !limitsOf(context).timeoutMs) until = Infinity;
+      mayRestart = false;
       until = Math.min(until, performance.now() + limitMs);
       if (isSafe?.() === false || performance.now() + delay >= until) throw error;
       await sleep(delay);

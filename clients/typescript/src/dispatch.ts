@@ -8,6 +8,7 @@ import { RawCommand } from './ioredis';
 import type { Node } from './node';
 import { checked } from './replies';
 import { type Request, withSource, type Words } from './request';
+import { checkedSize } from './sizes';
 
 /** Returns the raw reply. `lua` is the source of an EVALSHA, in case the cluster lacks it. */
 export async function execute(context: Context, request: Request, lua?: string): Promise<unknown> {
@@ -23,6 +24,7 @@ export async function execute(context: Context, request: Request, lua?: string):
 
 /** Runs a command without a level. It is resent only if no node has received it. */
 export function executePlain(context: Context, words: Words): Promise<unknown> {
+  checkedSize(words);
   let isSent = false;
   const attempt = async (node: Node) => {
     const link = await node.shared();

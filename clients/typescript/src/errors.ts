@@ -16,6 +16,8 @@ export class LevelError extends QuartetError {}
 export class SessionError extends QuartetError {}
 /** The history lacks changes after the position of a watch. */
 export class TooOldError extends QuartetError {}
+/** A value, command or transaction exceeds its limit. Nothing was sent. */
+export class TooLargeError extends QuartetError {}
 /** No node replied. */
 export class ConnectionError extends QuartetError {}
 /** The lock did not become free in time. */

@@ -10,6 +10,7 @@ export {
   NoQuorumError,
   QuartetError,
   SessionError,
+  TooLargeError,
   TooOldError,
   UnknownOutcomeError,
 } from './errors';

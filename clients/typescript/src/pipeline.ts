@@ -4,6 +4,7 @@ import type { Callback, Command } from 'ioredis';
 import { QuartetError } from './errors';
 import { type Client, Commander, prefixOf, settle, sourceOf } from './ioredis';
 import { type Request, request, requestOf, withSource } from './request';
+import { checkTransaction } from './sizes';
 
 type Result = [error: Error | null, result: unknown];
 /** `null` if a watched key has changed. */
@@ -65,6 +66,7 @@ export class Pipeline extends Commander {
   }
 
   async #transact(): Promise<unknown[] | null> {
+    checkTransaction(this.#requests.map(({ words }) => words));
     const replies = await this.#run([request(['multi']), ...this.#requests, request(['exec'])]);
     const outcome = replies.pop() as Error | unknown[] | null;
     if (!(outcome instanceof Error)) return outcome;

@@ -3,6 +3,7 @@
 import type { Command, RedisKey } from 'ioredis';
 import { BLOCKING, KEY_POSITIONS, OTHER_READS, READS, REJECTED, WRITES } from './command-table';
 import { QuartetError } from './errors';
+import { checkedSize } from './sizes';
 
 export type Word = string | Buffer | number;
 export type Words = readonly [name: string, ...args: Word[]];
@@ -33,6 +34,7 @@ export function requestOf(command: Command, prefix: RedisKey): Request {
     throw new QuartetError(`cannot send '${name}'; use at(), session(), multi(), transaction() or db.client`);
   }
   const args = command.args as RedisKey[];
+  checkedSize([name, ...args]);
   const [key] = command.getKeys();
   if (key !== undefined) return request([name, ...args], key);
   const isKey = (_: unknown, at: number) => KEY_POSITIONS.get(name)?.(at, args.length) ?? false;

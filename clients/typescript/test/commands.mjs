@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { promisify } from 'node:util';
 import { Command } from 'ioredis';
-import { LevelError, Quartet } from 'quartet-client';
+import { LevelError, Quartet, TooLargeError } from 'quartet-client';
 import { KEY_POSITIONS, READS, WRITES } from '../node_modules/quartet-client/dist/command-table.js';
 import { connect, isUsedAt, PORTS, test, testBoth, until } from './support.mjs';
 
@@ -31,6 +31,22 @@ for (const [name, form] of Object.entries(FORMS)) {
     });
   });
 }
+
+test('a command beyond the limits is not sent', async (key) => {
+  const [db, zeros] = [connect(), Buffer.alloc((64 << 20) + 1)];
+  const longest = zeros.subarray(1);
+  for (const [write, limit] of [
+    [() => db.set(key, zeros), 64],
+    [() => db.rpush(key, zeros.subarray(0, (8 << 20) + 1)), 8],
+    [() => db.publish(key, longest), 8],
+    [() => db.hset(key, 'a', longest, 'b', longest), 96],
+    [async () => db.pipeline().set(key, 1).hset(key, 'f', zeros).exec(), 64],
+    [() => db.multi().set(key, longest).set(key, longest).exec(), 96],
+  ]) {
+    await assert.rejects(write, (it) => it instanceof TooLargeError && it.message.includes(` ${limit} MiB`));
+  }
+  assert.equal(await db.exists(key), 0);
+});
 
 testBoth('documents are edited at a level, with the key prefix', async (key, cluster) => {
   const db = connect({ cluster, keyPrefix: 'shop:' });

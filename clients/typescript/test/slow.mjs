@@ -1,7 +1,22 @@
 // Watches and locks over time and through failures. The last test kills a node.
 import assert from 'node:assert/strict';
-import { BehindError, LockLostError, NoQuorumError } from 'quartet-client';
+import { randomBytes } from 'node:crypto';
+import { BehindError, LevelError, LockLostError, NoQuorumError } from 'quartet-client';
 import { connect, isUsedAt, isolated, nextEvent, NODES, PORTS, startProxy, test, until } from './support.mjs';
+
+test('64 MiB pass through commands, pipelines and transactions', async (key) => {
+  const db = connect({ port: PORTS[1], nodeTimeoutMs: 60_000 });
+  const [value, hash] = [randomBytes(64 << 20), `${key}-hash`];
+  const last = async (chain) => (await chain.exec()).at(-1)[1];
+  await assert.rejects(db.at('causal').set(key, value.subarray(0, (8 << 20) + 1)), LevelError);
+  await db.at('linearizable;1ms, causal').set(key, value);
+  assert.ok(!db.currentSession.achieved.tentative);
+  assert.ok(value.equals(await db.getBuffer(key)));
+  assert.ok(value.equals(await last(db.pipeline().hset(hash, 'f', value).hgetBuffer(hash, 'f'))));
+  assert.ok(value.equals(await last(db.multi().set(key, value.subarray(1)).hgetBuffer(hash, 'f'))));
+  assert.ok(value.subarray(1).equals(await db.getdelBuffer(key)));
+  await db.del(hash);
+});
 
 test('a lock is renewed until its key is deleted', async (key) => {
   const db = connect();

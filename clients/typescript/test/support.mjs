@@ -21,6 +21,7 @@ export function connect({
   port,
   scaleReads = 'master',
   retryForMs = LIMIT_MS,
+  nodeTimeoutMs,
   onSessionReset,
   ...options
 } = {}) {
@@ -29,7 +30,7 @@ export function connect({
     ? new Cluster([address], { redisOptions: options, scaleReads, natMap: port && (() => address) })
     : new Redis({ ...address, ...options });
   client.on('error', () => {});
-  const db = new Quartet(client, { retryForMs, onSessionReset });
+  const db = new Quartet(client, { retryForMs, nodeTimeoutMs, onSessionReset });
   cleanups.push(() => db.disconnect());
   return db;
 }

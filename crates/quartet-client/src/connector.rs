@@ -126,9 +126,7 @@ impl Connector {
 /// Classifies an I/O error. Retrying does not help after an error of TLS itself.
 pub(crate) fn failure(error: &io::Error) -> (Failed, String) {
     match error.kind() {
-        io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut => {
-            (Failed::TimedOut, "timed out waiting for a reply".to_owned())
-        }
+        io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut => crate::timing::timed_out(),
         _ => tls::explain(error)
             .map_or_else(|| (Failed::Broken, error.to_string()), |why| (Failed::Denied, why)),
     }

@@ -35,6 +35,8 @@
 //! * It retries at other nodes until the deadline. Writes carry a request ID, so the cluster
 //!   applies each at most once.
 //! * It backs off exponentially from nodes that fail.
+//! * A string or the value of a hash field may have 64 MiB. The default deadline allows for the
+//!   time that such a value takes; see [`Options::deadline`].
 //!
 //! Both clients are drivers of [`core`], which implements these rules without sockets or clocks.
 //! Tests and the simulator run it in virtual time.
@@ -54,6 +56,7 @@ pub mod operations;
 mod options;
 mod session;
 mod terms;
+mod timing;
 mod watch;
 
 pub use answer::{Achieved, Answer, Ttl};

@@ -4,24 +4,31 @@ use bytes::Bytes;
 use std::fmt;
 use std::time::Duration;
 
+pub(crate) const DEFAULT_DEADLINE: Duration = Duration::from_secs(5);
+
 /// Client options. The default works for a cluster without a password.
 #[derive(Clone)]
 pub struct Options {
     /// The password, unless the [`Connector`](crate::Connector) or a URL has one.
     pub password: Option<String>,
     /// The time limit for one operation, including retries. The default is 5 s.
+    ///
+    /// The default does not count the time in which a value above 8 MiB is transferred, up to five
+    /// minutes. Any other limit is fixed, and so is one that is set with `with_deadline`.
     pub deadline: Duration,
     /// The time limit for one attempt, after which the client tries another node. The default is 1
     /// s. A paused or partitioned node delays an operation by this much.
     ///
     /// The node gets 90% of this time as the request deadline. The steps of a
     /// [`Ladder`](crate::Ladder) therefore share this time, not `deadline`.
+    ///
+    /// An attempt that transfers a value above 8 MiB may take longer, while its node responds.
     pub attempt: Duration,
 }
 
 impl Default for Options {
     fn default() -> Options {
-        Options { password: None, deadline: Duration::from_secs(5), attempt: Duration::from_secs(1) }
+        Options { password: None, deadline: DEFAULT_DEADLINE, attempt: Duration::from_secs(1) }
     }
 }
 

@@ -4,8 +4,10 @@
 //! `client.at(Level::Sequential).get("k")`.
 
 use crate::core::Call;
+use crate::options::DEFAULT_DEADLINE;
 use crate::session::{Session, SessionReset};
 use proto::level::Ladder;
+use proto::time::Mono;
 use std::fmt;
 use std::panic::{AssertUnwindSafe, RefUnwindSafe};
 use std::sync::Arc;
@@ -32,6 +34,8 @@ pub(crate) struct Settings {
     pub max_staleness: Option<Duration>,
     pub acks: Option<u8>,
     pub deadline: Duration,
+    /// Whether the program has chosen the deadline, so that it does not allow for large values.
+    pub has_fixed_deadline: bool,
     pub session: Session,
     /// Whether the client created the session, rather than the caller.
     pub has_own_session: bool,
@@ -45,6 +49,7 @@ impl Settings {
             max_staleness: None,
             acks: None,
             deadline,
+            has_fixed_deadline: deadline != DEFAULT_DEADLINE,
             session: Session::new(),
             has_own_session: true,
             on_reset: None,
@@ -59,6 +64,14 @@ impl Settings {
             acks: self.acks,
             after: self.session.newest(),
         }
+    }
+
+    /// Applies the settings that are not among the terms to a new call.
+    pub(crate) fn prepare(&self, call: &mut Call, now: Mono) {
+        if self.has_own_session {
+            call.allow_session_reset();
+        }
+        call.allow_for_size(now, self.has_fixed_deadline);
     }
 
     /// Updates the session after a call that began with the tokens `after`.

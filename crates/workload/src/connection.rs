@@ -152,6 +152,10 @@ impl Connection {
                 Ok(count) => self.sent += count,
                 // The socket is full or still connecting. An event follows when it is writable.
                 Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::NotConnected) => {
+                    // With a pipeline of large values, the buffer may never become empty.
+                    if self.sent > self.unsent_bytes() {
+                        self.output.drain(..std::mem::take(&mut self.sent));
+                    }
                     return Ok(());
                 }
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}

@@ -114,7 +114,7 @@ impl Session {
     /// The server violated the protocol or rejected the password.
     pub fn read(&mut self, input: &[u8], parsed: &mut Vec<ParsedReply>) -> Result<usize, String> {
         let mut used = 0;
-        while let Some((mut outcome, length)) = parse_reply(&input[used..])? {
+        while let Some((mut outcome, length)) = parse_reply(&input[used..], true)? {
             let bytes = &input[used..used + length];
             used += length;
             if std::mem::take(&mut self.awaits_auth) {
@@ -175,7 +175,8 @@ fn check_wait_reply(reply: &[u8], wait: Option<Wait>) -> Option<Outcome> {
 }
 
 /// Parses the first reply in `input`. Returns it with its length, or `None` if it is incomplete.
-fn parse_reply(input: &[u8]) -> Result<Option<(Outcome, usize)>, String> {
+/// A value is left empty unless `copies_value`.
+fn parse_reply(input: &[u8], copies_value: bool) -> Result<Option<(Outcome, usize)>, String> {
     let Some(end) = input.windows(2).position(|pair| pair == b"\r\n") else { return Ok(None) };
     let text = String::from_utf8_lossy(input.get(1..end).unwrap_or_default());
     let head = end + 2;
@@ -184,17 +185,16 @@ fn parse_reply(input: &[u8]) -> Result<Option<(Outcome, usize)>, String> {
         b'-' => Ok(Some((Outcome::Rejected(text.into_owned()), head))),
         b'*' => {
             let count: usize = text.parse().map_err(|_| format!("invalid RESP array length {text:?}"))?;
-            let mut first = None;
             let mut whole = head;
             for _ in 0..count {
                 if input.get(whole) == Some(&b'*') {
                     return Err("unexpected nested RESP array".to_owned());
                 }
-                let Some((outcome, length)) = parse_reply(&input[whole..])? else { return Ok(None) };
-                first.get_or_insert(outcome);
+                let Some((_, length)) = parse_reply(&input[whole..], false)? else { return Ok(None) };
                 whole += length;
             }
-            Ok(Some((first.unwrap_or(Outcome::Absent), whole)))
+            let first = parse_reply(&input[head..whole], copies_value)?;
+            Ok(Some((first.map_or(Outcome::Absent, |(outcome, _)| outcome), whole)))
         }
         b'$' if text == "-1" => Ok(Some((Outcome::Absent, head))),
         b'$' => {
@@ -203,7 +203,8 @@ fn parse_reply(input: &[u8]) -> Result<Option<(Outcome, usize)>, String> {
             if input.len() < whole {
                 return Ok(None);
             }
-            Ok(Some((Outcome::Value(input[head..head + length].to_vec()), whole)))
+            let value = if copies_value { input[head..head + length].to_vec() } else { Vec::new() };
+            Ok(Some((Outcome::Value(value), whole)))
         }
         _ => Err(format!("unexpected RESP reply: {}", input[..end].escape_ascii())),
     }

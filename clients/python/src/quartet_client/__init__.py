@@ -10,6 +10,7 @@ from ._core.errors import (
     NoQuorumError,
     QuartetError,
     SessionError,
+    TooLargeError,
     TooOldError,
     UnknownOutcomeError,
 )
@@ -41,6 +42,7 @@ __all__ = [
     "Session",
     "SessionError",
     "Status",
+    "TooLargeError",
     "TooOldError",
     "UnknownOutcomeError",
     "WSGISessions",

@@ -11,6 +11,7 @@ from redis.typing import KeyT, ScriptTextT
 
 from ._async_driver import AsyncDriver
 from ._core.command import Command
+from ._core.context import DEFAULT_RETRY_S
 from ._core.dispatch import execute
 from ._core.events import Change, Status
 from ._core.session import ResetCause
@@ -36,7 +37,7 @@ class AsyncQuartet(View, AsyncCoreCommands):  # type: ignore[misc]  # The bases 
         self,
         client: Redis | RedisCluster,
         *,
-        retry_for: float = 5.0,
+        retry_for: float = DEFAULT_RETRY_S,
         node_timeout: float = 2.0,
         on_session_reset: Callable[[ResetCause], object] | None = None,
     ) -> None:

@@ -12,6 +12,7 @@ from ._core.batch import Batch
 from ._core.command import Command
 from ._core.context import Context
 from ._core.replies import checked
+from ._core.sizes import check_transaction
 from ._core.transaction import run_with_id
 from ._driver import run
 
@@ -58,6 +59,8 @@ class _Batched:
             await self._clear()
 
     async def _run(self, commands: list[Command], *, atomic: bool) -> list[Any]:
+        if atomic:
+            check_transaction(sum(command.size for command in commands))
         context = self._context()
         replies = await run_with_id(context, commands) if atomic and self._batch is None else None
         if replies is None:

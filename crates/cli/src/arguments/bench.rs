@@ -121,12 +121,13 @@ pub(crate) struct Bench {
 const MAX_KEYS: u64 = 100_000_000;
 const MAX_CONNECTIONS: i64 = 10_000;
 const MAX_PIPELINE: i64 = 1_024;
+const MAX_VALUE_SIZE: i64 = proto::limits::MAX_LARGE_VALUE_BYTES as i64;
 
 // The options of every scenario.
 #[derive(Debug, Args)]
 pub(crate) struct Shared {
     /// The size of each value
-    #[arg(long, value_name = "BYTES", default_value_t = 100, value_parser = clap::value_parser!(u32).range(16..=60_000))]
+    #[arg(long, value_name = "BYTES", default_value_t = 100, value_parser = clap::value_parser!(u32).range(16..=MAX_VALUE_SIZE))]
     pub(crate) value_size: u32,
     /// Print one line of JSON
     #[arg(long)]

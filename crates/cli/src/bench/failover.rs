@@ -20,7 +20,7 @@ pub(super) fn run(arguments: &Failover) -> Result<Exit, Failure> {
     if let Some(pid) = victim {
         test_kill_process(pid).map_err(|error| Failure::bad_input(cannot_kill(error)))?;
     }
-    let (target, _) = find_target(arguments.store, &arguments.shared.access)?;
+    let (target, _) = find_target(arguments.store, &arguments.shared)?;
     let options = Options {
         writers: arguments.connections as usize,
         pinned: arguments.pinned,

@@ -26,6 +26,8 @@ use workload::scenarios::{Protocol, Stats, Target, Tls};
 
 /// The default warmup, unless the measurement is shorter.
 const WARMUP: Duration = Duration::from_secs(1);
+/// The client for etcd sends each request as one frame, without flow control.
+const MAX_ETCD_VALUE_BYTES: u32 = 60_000;
 
 pub(crate) fn run(arguments: &Bench) -> Result<Exit, Failure> {
     match &arguments.scenario {
@@ -38,7 +40,11 @@ pub(crate) fn run(arguments: &Bench) -> Result<Exit, Failure> {
 
 /// Returns the servers to measure: the live nodes of a Quartet cluster along with its status, or
 /// the addresses in `--at` for another store.
-fn find_target(store: Store, access: &Access) -> Result<(Target, Option<Status>), Failure> {
+fn find_target(store: Store, shared: &Shared) -> Result<(Target, Option<Status>), Failure> {
+    if store == Store::Etcd && shared.value_size > MAX_ETCD_VALUE_BYTES {
+        return Err(Failure::bad_input(format!("--value-size is at most {MAX_ETCD_VALUE_BYTES} for etcd")));
+    }
+    let access = &shared.access;
     let connector = connect::connector(access)?;
     let protocol = match store {
         Store::Etcd => Protocol::Etcd { serializable: false },

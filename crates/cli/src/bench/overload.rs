@@ -12,7 +12,7 @@ use workload::scenarios::throughput;
 
 pub(super) fn run(arguments: &Overload) -> Result<Exit, Failure> {
     check_pids(&arguments.pids)?;
-    let (target, _) = find_target(arguments.store, &arguments.shared.access)?;
+    let (target, _) = find_target(arguments.store, &arguments.shared)?;
     let options = Options {
         connections: arguments.connections as usize,
         pipeline: arguments.pipeline as usize,

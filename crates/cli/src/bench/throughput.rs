@@ -17,7 +17,7 @@ use workload::scenarios::{Protocol, Target};
 pub(super) fn run(arguments: &Bench) -> Result<Exit, Failure> {
     let mut options = options(arguments);
     validate(arguments, &options)?;
-    let (mut target, view) = find_target(arguments.store, &arguments.shared.access)?;
+    let (mut target, view) = find_target(arguments.store, &arguments.shared)?;
     match &mut target.protocol {
         Protocol::Resp { level, wait, .. } => {
             *level =

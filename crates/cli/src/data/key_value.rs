@@ -211,10 +211,10 @@ fn value(argument: &OsStr) -> Result<Cow<'_, [u8]>, Failure> {
     if argument != "-" {
         return Ok(Cow::Borrowed(argument.as_bytes()));
     }
-    // One byte over the limit is enough for the cluster to reject the value.
+    // One byte over the limit is enough for the client to reject the value.
     let mut bytes = Vec::new();
     std::io::stdin()
-        .take(proto::limits::MAX_VALUE_BYTES as u64 + 1)
+        .take(proto::limits::MAX_LARGE_VALUE_BYTES as u64 + 1)
         .read_to_end(&mut bytes)
         .map_err(|error| Failure::bad_input(format!("cannot read stdin: {error}")))?;
     Ok(Cow::Owned(bytes))

@@ -24,21 +24,19 @@ fn check(socket: &mut Socket) {
 #[test]
 #[ignore = "ci: starts processes"]
 fn a_bitmap_of_512_mib_passes_through_shards_exports_and_backups() {
-    let cluster = TestCluster::start_with(3, |plan| plan.has_optional_ports = true);
+    let cluster = TestCluster::start_with(3, |plan| plan.has_optional_ports = true).upgraded();
     let mut socket = Socket::connect(cluster.node(1).standalone.as_deref().expect("the port is free"));
     assert_eq!(socket.call(&format!("SETBIT bits {LAST_BIT} 1")), Reply::Int(0));
     assert_eq!(socket.call(&format!("SETBIT@causal bits {} 1", LAST_BIT - 2)), Reply::Int(0));
     assert_eq!(socket.call(r#"EVAL "return redis.call('SETBIT', KEYS[1], 9, 1)" 1 bits"#), Reply::Int(0));
     assert!(socket.info("used_memory_dataset") < 1 << 20, "zeros take memory");
-    for (line, limit) in [
-        ("GET bits", "33554432"),
-        ("GETDEL bits", "9437184"),
-        ("DUMP bits", "larger than 33554432 bytes, the limit of DUMP"),
-    ] {
+    for (line, limit) in
+        [("GET bits", "67108864"), ("GETDEL bits", "67108864"), ("DUMP bits", "the limit of DUMP")]
+    {
         let error = socket.error(line);
         assert!(error.contains(limit), "{line}: {error}");
     }
-    assert!(socket.error("MGET a bits b").contains("33554432"));
+    assert!(socket.error("MGET a bits b").contains("67108864"));
     assert!(socket.error("APPEND bits x").contains("exceeds maximum allowed size"));
     for line in
         ["BITOP NOT other bits", r#"EVAL "return redis.call('BITOP', 'NOT', KEYS[1], KEYS[1])" 1 bits"#]

@@ -66,12 +66,12 @@ fn rename_across_shards(socket: &mut Socket) {
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn the_directory_opens_whole_and_its_oversized_element_moves_across_shards_but_cannot_grow() {
+fn the_directory_opens_whole_and_its_oversized_element_moves_across_shards_but_cannot_enter_a_list() {
     let (cluster, _node) = open_directory("node");
     let mut socket = Socket::at_level(&cluster.address(0, 0), "linearizable");
     assert_whole(&mut socket);
     let append =
-        r#"EVAL "return redis.call('HSET', 'doc', 'log', redis.call('HGET', 'doc', 'log') .. 'x')" 1 doc"#;
+        r#"EVAL "return redis.call('RPUSH', KEYS[1], redis.call('HGET', 'doc', 'log'))" 1 {doc}list"#;
     assert!(socket.error(append).contains("value is longer than 8 MiB"));
     rename_across_shards(&mut socket);
 }

@@ -136,7 +136,7 @@ fn commands_sent_before_a_disconnect_are_executed(cluster: &TestCluster) {
 fn oversized_and_malformed_input_gets_an_error(cluster: &TestCluster) {
     let mut client = Client::new(cluster);
     let value = vec![b'x'; 9 << 20];
-    client.send(format!("*3\r\n$3\r\nSET\r\n$4\r\nlong\r\n${}\r\n", value.len()).as_bytes());
+    client.send(format!("*3\r\n$4\r\nSADD\r\n$4\r\nlong\r\n${}\r\n", value.len()).as_bytes());
     client.send(&value);
     assert_prefixes(&client.send_commands("\nEXISTS long", 2), &["-ERR value is longer than 8 MiB", ":0"]);
     // Malformed input closes the connection, but only after the client has read the error.

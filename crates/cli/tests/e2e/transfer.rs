@@ -223,19 +223,19 @@ fn an_export_of_all_types_imports_to_an_identical_cluster() {
 
 /// Lines that are wrong, too old or too long.
 fn mistakes(cluster: &TestCluster) {
-    let long = "x".repeat(9 << 20);
+    let long = "long".repeat(17_000);
     let lines = format!(
         r#"SET k v
 {{"key":"good","type":"string","value":"v"}}
 {{"key":"old","type":"string","value":"v","expires_at_ms":1}}
-{{"key":"long","type":"string","value":"{long}"}}
+{{"key":"{long}","type":"string","value":"v"}}
 {{"key":"good2","type":"set","value":["a"]}}
 "#
     );
     let output = cluster.quartet_with_input(&["import"], lines.as_bytes());
     expect_exit(&output, 3);
     let told = stderr(&output);
-    assert!(told.contains("line 1: ") && told.contains("line 4: \"long\": "), "{told}");
+    assert!(told.contains("line 1: ") && told.contains("line 4: \"longlong"), "{told}");
     assert!(told.contains("2 keys imported, 1 expired, 2 not imported"), "{told}");
     let output = cluster.quartet_with_input(&["import"], b"SET k v\n");
     expect_exit(&output, 2);
@@ -248,17 +248,17 @@ fn mistakes(cluster: &TestCluster) {
 }
 
 /// A private Redis server. It is killed when dropped.
-struct Redis {
+pub(crate) struct Redis {
     _process: Process,
-    address: String,
-    dir: TempDir,
+    pub(crate) address: String,
+    pub(crate) dir: TempDir,
     _ports: Ports,
 }
 
-const PASSWORD: &str = "sesame";
+pub(crate) const PASSWORD: &str = "sesame";
 
 impl Redis {
-    fn start() -> Redis {
+    pub(crate) fn start() -> Redis {
         let ports = Ports::take();
         let dir = tempfile::tempdir().expect("a temporary directory");
         let port = ports.base.to_string();
@@ -269,7 +269,7 @@ impl Redis {
         Redis { _process: Process(child), address: format!("127.0.0.1:{port}"), dir, _ports: ports }
     }
 
-    fn connect(&self) -> Connection {
+    pub(crate) fn connect(&self) -> Connection {
         eventually(|| Connection::open(&self.address, Some(PASSWORD), TIMEOUT))
     }
 }

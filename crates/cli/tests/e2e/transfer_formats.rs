@@ -173,13 +173,10 @@ fn long_stream(cluster: &TestCluster) {
 fn dump_and_restore_name_their_limits() {
     let cluster = TestCluster::start(1);
     let client = patient_client(&cluster);
-    let element = vec![0; 7 << 20];
-    for _ in 0..5 {
-        client.execute(&[&b"RPUSH"[..], b"large", &element]).expect("written");
-    }
+    client.execute(&["SETRANGE", "large", &(64 << 20).to_string(), "x"]).expect("written");
     let error = client.execute(&["DUMP", "large"]).expect_err("too large");
     assert!(error.message.contains("the limit of DUMP"), "{error}");
     let mut connection = Connection::open(&cluster.node(1).resp, None, TIMEOUT).expect("connected");
-    let reply = connection.call(&[b"RESTORE", b"k", b"0", &vec![0; 9 << 20]], TIMEOUT).expect("a reply");
+    let reply = connection.call(&[b"RESTORE", b"k", b"0", &vec![0; 97 << 20]], TIMEOUT).expect("a reply");
     assert!(matches!(&reply, Reply::Error(text) if text.contains("quartet import")), "{reply:?}");
 }

@@ -229,7 +229,7 @@ fn our_own_client_does_every_operation() {
     assert_eq!(client.append("journal", "abc").unwrap(), 3);
     assert!(client.del("k").unwrap());
     assert!(!client.del("k").unwrap());
-    assert_eq!(client.set("k", vec![0; 9 << 20], &plain).unwrap_err().kind, ErrorKind::Invalid);
+    assert_eq!(client.set("k", vec![0; 65 << 20], &plain).unwrap_err().kind, ErrorKind::Invalid);
     assert_eq!(client.execute(&["NOSUCH"]).unwrap_err().kind, ErrorKind::Invalid);
 
     let pairs: Vec<(String, String)> = (0..300).map(|n| (format!("many:{n}"), n.to_string())).collect();

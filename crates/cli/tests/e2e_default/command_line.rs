@@ -60,7 +60,7 @@ fn data_commands_print_data_and_end_with_their_codes() {
     expect_exit(&cluster.quartet(&["put", "--ttl", "900ms", "brief", "x"]), 0);
     until("the key expires", || cluster.quartet(&["get", "brief"]).status.code() == Some(1));
 
-    let huge = vec![b'x'; 9 * 1024 * 1024];
+    let huge = vec![b'x'; 65 << 20];
     expect_exit(&cluster.quartet_with_input(&["put", "huge", "-"], &huge), 2);
 }
 

@@ -3,11 +3,12 @@
 use crate::connector::{Connector, failure, not_sent};
 use crate::core::{Failed, HTTP_ANSWERS, is_http};
 use crate::error::{Error, ErrorKind};
+use crate::timing::{KEPT_INPUT_BYTES, Timing, WRITE_BYTES};
 use bytes::{Bytes, BytesMut};
 use proto::printable::redact_url;
 use proto::reply::Reply;
 use proto::resp::{ReplyDecoder, Version, encode};
-use std::io::{ErrorKind as IoErrorKind, Read, Write};
+use std::io::{self, ErrorKind as IoErrorKind, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::time::{Duration, Instant};
 use tls::blocking::Stream;
@@ -68,7 +69,7 @@ impl Connection {
         connector: &Connector,
         until: Instant,
     ) -> Result<Connection, (Failed, String)> {
-        let unreachable = |error: std::io::Error| (Failed::NotSent, error.to_string());
+        let unreachable = |error: io::Error| (Failed::NotSent, error.to_string());
         let mut last = (Failed::NotSent, "the host name resolves to no address".to_owned());
         for socket in address.to_socket_addrs().map_err(unreachable)? {
             let left = until.saturating_duration_since(Instant::now()).max(Duration::from_millis(1));
@@ -114,15 +115,14 @@ impl Connection {
         commands: &[Vec<Bytes>],
         until: Instant,
     ) -> Result<Vec<Reply>, (Failed, String)> {
-        self.exchange_while(commands, until, Duration::MAX, &|| true)
+        self.exchange_while(commands, Timing::fixed(until), &|| true)
     }
 
-    /// The same, but after each `silence` it gives up unless `is_alive`.
+    /// The same, but after each silence it gives up unless `is_alive`.
     pub(crate) fn exchange_while(
         &mut self,
         commands: &[Vec<Bytes>],
-        until: Instant,
-        silence: Duration,
+        mut timing: Timing,
         is_alive: &dyn Fn() -> bool,
     ) -> Result<Vec<Reply>, (Failed, String)> {
         let mut out = BytesMut::new();
@@ -130,30 +130,60 @@ impl Connection {
             let words = words.iter().cloned().map(Reply::Bulk).collect();
             encode(&Reply::Array(words), Version::Resp2, &mut out);
         }
-        self.set_timeouts(until)?;
-        self.stream.write_all(&out).and_then(|()| self.stream.flush()).map_err(|error| failure(&error))?;
+        for mut rest in out.chunks(WRITE_BYTES) {
+            while !rest.is_empty() {
+                match self.within(&timing, is_alive, |stream| stream.write(rest))? {
+                    0 => return Err(failure(&IoErrorKind::WriteZero.into())),
+                    count => rest = &rest[count..],
+                }
+            }
+        }
+        drop(out);
+        if matches!(self.stream, Stream::Tls(_)) {
+            self.within(&timing, is_alive, Write::flush)?;
+        }
         let mut replies = Vec::with_capacity(commands.len());
         let mut buffer = [0; 16 * 1024];
+        let mut received_bytes = 0;
         while replies.len() < commands.len() {
             match self.decoder.decode(&mut self.inbox) {
                 Ok(Some(reply)) => replies.push(reply),
-                Ok(None) => {
-                    let check = Instant::now().checked_add(silence).filter(|check| *check < until);
-                    self.set_timeouts(check.unwrap_or(until))?;
-                    match self.stream.read(&mut buffer) {
-                        Ok(0) => return Err((Failed::Broken, "the node closed the connection".to_owned())),
-                        Ok(count) => self.inbox.extend_from_slice(&buffer[..count]),
-                        Err(error) if error.kind() == IoErrorKind::Interrupted => {}
-                        Err(error)
-                            if check.is_some() && failure(&error).0 == Failed::TimedOut && is_alive() => {}
-                        Err(error) => return Err(failure(&error)),
+                Ok(None) => match self.within(&timing, is_alive, |stream| stream.read(&mut buffer))? {
+                    0 => return Err((Failed::Broken, "the node closed the connection".to_owned())),
+                    count => {
+                        self.inbox.extend_from_slice(&buffer[..count]);
+                        received_bytes += count;
+                        timing.received();
                     }
-                }
+                },
                 Err(_) if is_http(&self.inbox) => return Err((Failed::Broken, HTTP_ANSWERS.to_owned())),
                 Err(error) => return Err((Failed::Broken, format!("invalid RESP reply: {error}"))),
             }
         }
+        if received_bytes > KEPT_INPUT_BYTES {
+            self.inbox = BytesMut::from(&self.inbox[..]);
+        }
         Ok(replies)
+    }
+
+    /// Runs one read or write within the time limits.
+    fn within<T>(
+        &mut self,
+        timing: &Timing,
+        is_alive: &dyn Fn() -> bool,
+        mut operation: impl FnMut(&mut Stream) -> io::Result<T>,
+    ) -> Result<T, (Failed, String)> {
+        loop {
+            let (timeout, probes) = timing.next_wait()?;
+            let tcp = self.stream.tcp();
+            let set = tcp.set_read_timeout(Some(timeout)).and_then(|()| tcp.set_write_timeout(Some(timeout)));
+            match set.and_then(|()| operation(&mut self.stream)) {
+                Ok(result) => return Ok(result),
+                Err(error) if error.kind() == IoErrorKind::Interrupted => {}
+                Err(error) if probes && failure(&error).0 == Failed::TimedOut && is_alive() => {}
+                Err(error) => return Err(failure(&error)),
+            }
+        }
     }
 
     /// Whether the connection is still open and has no unexpected input.
@@ -163,15 +193,5 @@ impl Connection {
         let quiet = tcp.set_nonblocking(true).is_ok()
             && matches!(tcp.peek(&mut byte), Err(error) if error.kind() == IoErrorKind::WouldBlock);
         tcp.set_nonblocking(false).is_ok() && quiet && self.inbox.is_empty()
-    }
-
-    fn set_timeouts(&self, until: Instant) -> Result<(), (Failed, String)> {
-        let left = until.saturating_duration_since(Instant::now());
-        if left.is_zero() {
-            return Err((Failed::TimedOut, "timed out waiting for a reply".to_owned()));
-        }
-        let tcp = self.stream.tcp();
-        let set = tcp.set_read_timeout(Some(left)).and_then(|()| tcp.set_write_timeout(Some(left)));
-        set.map_err(|error| failure(&error))
     }
 }

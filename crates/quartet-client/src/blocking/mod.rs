@@ -38,6 +38,7 @@ use crate::operations;
 use crate::options::{Options, SetOptions};
 use crate::session::{Session, SessionReset};
 use crate::terms::{ResetListener, Settings};
+use crate::timing::Timing;
 use bytes::Bytes;
 use proto::level::Ladder;
 use proto::reply::Reply;
@@ -142,9 +143,13 @@ impl Client {
         locked(&self.shared.core).routing().restrict();
     }
 
-    /// Returns a handle with a different deadline for each operation.
+    /// Returns a handle with a different deadline for each operation. Unlike the default, it also
+    /// counts the time in which a large value is transferred.
     pub fn with_deadline(&self, deadline: Duration) -> Client {
-        self.with(|settings| settings.deadline = deadline)
+        self.with(|settings| {
+            settings.deadline = deadline;
+            settings.has_fixed_deadline = true;
+        })
     }
 
     /// Returns a handle whose operations use this [`Level`](crate::Level), or a ladder: a list of
@@ -407,9 +412,7 @@ impl Client {
         let after = terms.after.clone();
         let call = locked(&shared.core).begin(shared.now(), command, terms, deadline, shared.options.attempt);
         let mut running = Running { shared, call };
-        if self.settings.has_own_session {
-            running.call.allow_session_reset();
-        }
+        self.settings.prepare(&mut running.call, shared.now());
         loop {
             let step = running.call.next(shared.now(), locked(&shared.core).routing());
             match step {
@@ -419,7 +422,9 @@ impl Client {
                 }
                 Step::Wait(until) => std::thread::sleep(until - shared.now()),
                 Step::Attempt(attempt) => {
-                    let outcome = shared.attempt(&attempt, self.state);
+                    let timing = Timing::of(&running.call, &attempt, &shared.options, shared.created_at);
+                    let is_new = running.call.needs_new_connection();
+                    let outcome = shared.attempt(&attempt, self.state, timing, is_new);
                     let mut core = locked(&shared.core);
                     match outcome {
                         Ok(replies) => running.call.answered(shared.now(), core.routing(), replies),
@@ -448,21 +453,28 @@ impl Shared {
         Mono(0) + self.created_at.elapsed()
     }
 
-    fn attempt(&self, attempt: &Attempt, state: ConnectionState) -> Result<Vec<Reply>, (Failed, String)> {
-        let until = self.created_at + (attempt.until - Mono(0));
+    fn attempt(
+        &self,
+        attempt: &Attempt,
+        state: ConnectionState,
+        timing: Timing,
+        needs_new_connection: bool,
+    ) -> Result<Vec<Reply>, (Failed, String)> {
         let endpoint = (attempt.to.clone(), state);
-        let mut connection = match self.idle_connection(&endpoint) {
+        let mut connection = match if needs_new_connection { None } else { self.idle_connection(&endpoint) } {
             Some(connection) => connection,
             None => {
-                // A lock or a watch may wait long for its reply, but not for a connection.
-                let until = until.min(Instant::now() + self.options.attempt);
+                let until = timing.connect_until(&self.options);
                 let opened = Connection::open_until(&attempt.to, &self.connector, until)?
                     .select(state.database, until)?;
                 if state.is_no_touch { opened.without_touch(until)? } else { opened }
             }
         };
-        let is_alive = || self.attempt(&attempt.probe(self.now() + self.options.attempt), state).is_ok();
-        match connection.exchange_while(&attempt.commands, until, self.options.silence_timeout(), &is_alive) {
+        let is_alive = || {
+            let timing = Timing::fixed(Instant::now() + self.options.attempt);
+            self.attempt(&attempt.probe(), state, timing, false).is_ok()
+        };
+        match connection.exchange_while(&attempt.commands, timing, &is_alive) {
             Ok(replies) => {
                 let mut idle = locked(&self.idle);
                 let idle = idle.entry(endpoint).or_default();

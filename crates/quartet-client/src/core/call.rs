@@ -3,6 +3,11 @@
 //! The result depends on whether an earlier attempt may have been applied. Once a write has been
 //! sent without a reply, the call ends either with the result of executing the command or as
 //! `Unknown`. Reads, and attempts that a node explicitly rejected, cause no such ambiguity.
+//!
+//! A node never extends a deadline that the client has sent, so a large value needs a *patient*
+//! attempt. That sends no deadline, and lasts as long as the node answers probes. The size of a
+//! reply is unknown in advance, so a read is patient only after an ordinary attempt has used up its
+//! time. A small request thus leaves a failed node as early as ever.
 
 use super::command::{Access, Command, Wait};
 use super::lanes::RequestId;
@@ -24,6 +29,11 @@ const MAX_RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// How much longer a node that responds to probes may take to deliver the changes of a watch.
 const LARGE_COMMIT: Duration = Duration::from_secs(120);
+
+/// By its default deadline, a node replies within this time unless it transfers a large value.
+const NODE_REPLY_TIME: Duration = Duration::from_millis(2_500);
+/// The longest call with a default deadline. Shards remember its request ID for twice as long.
+const MAX_TRANSFER_TIME: Duration = Duration::from_secs(300);
 
 /// The driver's next step for a call.
 #[derive(Debug)]
@@ -49,8 +59,8 @@ pub struct Attempt {
 
 impl Attempt {
     /// The check that the node of this attempt still responds.
-    pub(crate) fn probe(&self, until: Mono) -> Attempt {
-        Attempt { to: self.to.clone(), commands: vec![vec![Bytes::from_static(b"PING")]], until }
+    pub(crate) fn probe(&self) -> Attempt {
+        Attempt { to: self.to.clone(), commands: vec![vec![Bytes::from_static(b"PING")]], until: self.until }
     }
 }
 
@@ -74,7 +84,14 @@ pub struct Call {
     terms: Terms,
     number: Option<RequestId>,
     deadline: Mono,
+    /// How far large values may move the deadline; `None` if the driver does not allow for them.
+    latest_end: Option<Mono>,
     attempt: Duration,
+    /// When the last attempt began, and whether it is patient.
+    began: Mono,
+    is_patient: bool,
+    /// Whether the reply may have been too large for an ordinary attempt.
+    suspects_large_reply: bool,
     pause: Duration,
     not_before: Mono,
     /// The node of the last attempt, if the next attempt should use another one.
@@ -107,7 +124,11 @@ impl Call {
             terms,
             number,
             deadline,
+            latest_end: None,
             attempt,
+            began: Mono::default(),
+            is_patient: false,
+            suspects_large_reply: false,
             pause: INITIAL_RETRY_DELAY,
             not_before: Mono::default(),
             avoid: None,
@@ -144,9 +165,13 @@ impl Call {
             Choice::WaitUntil(until) => Step::Wait(until.min(self.deadline)),
             Choice::Node(to) => {
                 self.in_flight = Some(to.clone());
-                let until = (now + self.attempt).min(self.deadline);
+                self.began = now;
+                self.is_patient = self.must_be_patient(now);
+                let until =
+                    if self.is_patient { self.latest_end() } else { (now + self.attempt).min(self.deadline) };
+                let left = Some(until - now).filter(|left| !self.is_patient || *left < NODE_REPLY_TIME);
                 let number = self.number.filter(|_| self.command.needs_request_id());
-                let mut commands = vec![self.command.words(&self.terms, number, until - now)];
+                let mut commands = vec![self.command.words(&self.terms, number, left)];
                 if routing.should_refresh_map(now) {
                     commands.push(slot_map_request());
                 }
@@ -163,6 +188,7 @@ impl Call {
     /// Handles the replies to the commands of the current attempt, in order.
     pub fn answered(&mut self, now: Mono, routing: &mut Routing, replies: Vec<Reply>) {
         let from = self.in_flight.take().expect("an attempt is in flight");
+        self.note_duration(now, true);
         let mut replies = replies.into_iter();
         let reply = replies.next().expect("one reply per command");
         routing.answered(&from);
@@ -230,6 +256,7 @@ impl Call {
     /// Handles the failure of the current attempt. `what` is a human-readable reason.
     pub fn failed(&mut self, now: Mono, routing: &mut Routing, how: Failed, what: &str) {
         let from = self.in_flight.take().expect("an attempt is in flight");
+        self.note_duration(now, false);
         let message = format!("{from}: {what}");
         if how == Failed::Denied {
             self.end = Some(Err(Error::new(self.unless_applied(ErrorKind::Invalid), message)));
@@ -258,6 +285,53 @@ impl Call {
     /// Lets the call give up its session, which the program has not asked for.
     pub(crate) fn allow_session_reset(&mut self) {
         self.may_reset = true;
+    }
+
+    /// Lets attempts take the time that large values need. The driver must then probe the node of a
+    /// patient attempt.
+    pub(crate) fn allow_for_size(&mut self, now: Mono, has_fixed_deadline: bool) {
+        let is_fixed = has_fixed_deadline || self.command.wait() != Wait::None;
+        self.latest_end = Some(if is_fixed { self.deadline } else { now + MAX_TRANSFER_TIME });
+    }
+
+    /// The time until which the driver may receive a reply that has begun in time.
+    pub(crate) fn latest_end(&self) -> Mono {
+        self.latest_end.unwrap_or(self.deadline)
+    }
+
+    /// Whether the current attempt is patient.
+    pub(crate) fn is_patient(&self) -> bool {
+        self.is_patient
+    }
+
+    /// Whether the current attempt must not use an idle connection. If a firewall has dropped that,
+    /// the node would answer probes and the reply would never come.
+    pub(crate) fn needs_new_connection(&self) -> bool {
+        self.is_patient && (self.suspects_large_reply || self.command.sends_large_value())
+    }
+
+    fn must_be_patient(&self, now: Mono) -> bool {
+        let command = &self.command;
+        // A transaction without a request ID has no second attempt.
+        let is_only_attempt = command.access() == Access::Bare && command.wrapped();
+        let awaits_large_reply =
+            self.suspects_large_reply || is_only_attempt && command.may_return_large_value();
+        self.latest_end.is_some()
+            && command.wait() == Wait::None
+            && (command.sends_large_value() || awaits_large_reply && self.deadline - now >= NODE_REPLY_TIME)
+    }
+
+    /// Draws the conclusions from the duration of an attempt that has ended.
+    fn note_duration(&mut self, now: Mono, has_reply: bool) {
+        let duration = now - self.began;
+        // Only a transfer takes this long. It counts like an ordinary attempt.
+        if duration > NODE_REPLY_TIME.max(self.attempt) {
+            self.deadline = (self.deadline + (duration - self.attempt)).min(self.latest_end());
+        }
+        self.suspects_large_reply = match self.is_patient {
+            true => self.suspects_large_reply && !(has_reply && duration < NODE_REPLY_TIME),
+            false => duration >= self.attempt / 2 && self.command.may_return_large_value(),
+        };
     }
 
     /// Why the call has given up its session, and the token with which it has continued.
@@ -608,6 +682,68 @@ mod tests {
                     assert!(line.contains(&format!("AFTER {next} ID")), "{line}");
                 }
             }
+        }
+    }
+
+    fn begin_large_write(core: &mut Core, deadline: Duration, is_fixed: bool) -> Call {
+        let value = vec![0; proto::limits::MAX_VALUE_BYTES + 1].into();
+        let command = Command::from_words(vec!["SET".into(), "k".into(), value]).unwrap();
+        let mut call = core.begin(Mono(0), command, Terms::default(), deadline, SECOND);
+        call.allow_for_size(Mono(0), is_fixed);
+        call
+    }
+
+    fn has_deadline(attempt: &Attempt) -> bool {
+        attempt.commands[0].iter().any(|word| word == "DEADLINE")
+    }
+
+    #[test]
+    fn a_large_write_is_retried_after_the_default_deadline_but_not_forever() {
+        let mut core = core();
+        let mut call = begin_large_write(&mut core, 5 * SECOND, false);
+        let mut now = Mono(0);
+        for _ in 0..5 {
+            let sent = attempt(&mut core, &mut call, &mut now);
+            assert!(!has_deadline(&sent) && sent.until == Mono(0) + MAX_TRANSFER_TIME);
+            now = now + 20 * SECOND;
+            call.failed(now, core.routing(), Failed::Broken, "reset");
+        }
+        assert_eq!(end(&mut core, &mut call, now).unwrap_err().kind, ErrorKind::Unknown);
+    }
+
+    #[test]
+    fn a_large_write_may_use_all_of_an_explicit_deadline_and_no_more() {
+        for deadline in [2 * SECOND, 30 * SECOND] {
+            let mut core = core();
+            let mut call = begin_large_write(&mut core, deadline, true);
+            let sent = attempt(&mut core, &mut call, &mut Mono(0));
+            assert_eq!((sent.until, has_deadline(&sent)), (Mono(0) + deadline, deadline < NODE_REPLY_TIME));
+            call.failed(sent.until, core.routing(), Failed::TimedOut, "silent");
+            assert_eq!(end(&mut core, &mut call, sent.until).unwrap_err().kind, ErrorKind::Unknown);
+        }
+    }
+
+    #[test]
+    fn a_read_of_a_value_is_patient_once_an_attempt_has_used_up_its_time() {
+        for (text, expected) in
+            [("GET k", [false, true, false, false]), ("TTL k", [false; 4]), ("SET k v", [false; 4])]
+        {
+            let mut core = core();
+            let mut call = begin(&mut core, text);
+            let mut now = Mono(0);
+            call.allow_for_size(now, false);
+            let patient = expected.map(|_| {
+                let sent = attempt(&mut core, &mut call, &mut now);
+                assert_eq!(has_deadline(&sent), !call.is_patient());
+                now = now + if call.is_patient() { 2 * SECOND } else { SECOND * 9 / 10 };
+                answer(&mut core, &mut call, now, &sent, Reply::error("NOQUORUM timed out"));
+                call.is_patient()
+            });
+            assert_eq!(patient, expected, "{text}");
+            assert_eq!(
+                end(&mut core, &mut call, Mono(0) + 5 * SECOND).unwrap_err().kind,
+                ErrorKind::NoQuorum
+            );
         }
     }
 

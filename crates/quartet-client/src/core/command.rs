@@ -13,11 +13,15 @@ use crate::error::Error;
 use crate::terms::Terms;
 use bytes::Bytes;
 use proto::command::Command as Parsed;
+use proto::commands::long_arguments::{TooLong, check_arguments, check_length, long_bytes};
 use proto::commands::{AclCommand, ConnectionCommand, Family, StoredCall, parse_request, resolve};
 use proto::ids::Slot;
 use proto::level::{Ladder, Level};
-use proto::limits::{MAX_COMMAND_BYTES, MAX_DEADLINE_MS, MAX_KEY_BYTES, MAX_VALUE_BYTES};
+use proto::limits::{
+    MAX_COMMAND_BYTES, MAX_DEADLINE_MS, MAX_KEY_BYTES, MAX_LARGE_COMMAND_BYTES, MAX_VALUE_BYTES,
+};
 use proto::ops::Step;
+use proto::reply::Reply;
 use proto::session::NEW_SESSION;
 use proto::slots::slot_of;
 use std::time::Duration;
@@ -26,6 +30,9 @@ use std::time::Duration;
 /// could reach a different node.
 const CHANGES_NODES: &[&str] =
     &["config|resetstat", "config|set", "quartet|block", "quartet|fault", "quartet|unblock"];
+
+/// Commands whose reply can have a large value. `GET` is also an option of `SET`.
+const RETURN_VALUES: &str = "dump get getdel getex getrange getset hget hgetall hgetdel hgetex hmget hrandfield hscan hvals mget substr";
 
 /// Whether a command can be retried.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -200,7 +207,15 @@ impl Command {
         if key.is_none() {
             return Err(Error::invalid("the transaction is empty; specify at least one command"));
         }
-        Command { words, key, ladder: None, access, wait: Wait::None }.within_limits()
+        let command = Command { words, key, ladder: None, access, wait: Wait::None };
+        let bytes = command.bytes();
+        let limit = MAX_LARGE_COMMAND_BYTES.min(MAX_COMMAND_BYTES + long_bytes(&command.words));
+        if bytes > limit {
+            return Err(Error::invalid(format!(
+                "the transaction is {bytes} bytes long and the limit is {limit}; split it into several"
+            )));
+        }
+        Ok(command)
     }
 
     /// Marks a watch's read, which the node may hold for this long in addition to the timeouts.
@@ -223,19 +238,40 @@ impl Command {
     }
 
     fn within_limits(self) -> Result<Command, Error> {
-        if let Some(long) = self.words.iter().find(|word| word.len() > MAX_VALUE_BYTES) {
-            return Err(Error::invalid(format!(
-                "a value is {} bytes long and the limit is {MAX_VALUE_BYTES}; split it into smaller values",
-                long.len()
-            )));
+        if self.bytes() <= MAX_VALUE_BYTES {
+            return Ok(self);
         }
-        let all: usize = self.words.iter().map(Bytes::len).sum();
-        if all > MAX_COMMAND_BYTES {
-            return Err(Error::invalid(format!(
-                "the command is {all} bytes long and the limit is {MAX_COMMAND_BYTES}; split it into smaller commands"
-            )));
+        let invalid = |limit: TooLong| Error::invalid(format!("the {limit}"));
+        let mut total_bytes = 0;
+        for word in &self.words {
+            total_bytes += word.len();
+            check_length(&self.words[0], word.len(), total_bytes).map_err(invalid)?;
+        }
+        check_arguments(&self.words).map_err(invalid)?;
+        // The parser finds a long key or field.
+        if self.sends_large_value()
+            && resolve(&self.words).is_ok_and(|row| matches!(row.family, Family::Data(_)))
+            && let Err(Reply::Error(why)) = parse_request(&self.words)
+        {
+            return Err(Error::invalid(why));
         }
         Ok(self)
+    }
+
+    fn bytes(&self) -> usize {
+        self.words.iter().map(Bytes::len).sum()
+    }
+
+    /// Whether it has an argument that the node passes on in chunks.
+    pub(super) fn sends_large_value(&self) -> bool {
+        long_bytes(&self.words) > 0
+    }
+
+    /// Whether its reply might have a large value. A key with the name of a command counts too.
+    pub(super) fn may_return_large_value(&self) -> bool {
+        RETURN_VALUES
+            .split(' ')
+            .any(|name| self.words.iter().any(|it| it.eq_ignore_ascii_case(name.as_bytes())))
     }
 
     /// Whether any replica can serve the command under these terms.
@@ -273,16 +309,25 @@ impl Command {
     }
 
     /// Returns the arguments for an attempt that times out after `left`. The node gets 90% of that
-    /// as its deadline, so that its reply arrives before the timeout.
-    pub(crate) fn words(&self, terms: &Terms, number: Option<RequestId>, left: Duration) -> Vec<Bytes> {
+    /// as its deadline, so that its reply arrives before the timeout. With `None`, the node uses
+    /// its default deadline, which allows for large values.
+    pub(crate) fn words(
+        &self,
+        terms: &Terms,
+        number: Option<RequestId>,
+        left: Option<Duration>,
+    ) -> Vec<Bytes> {
         self.words_with_id(terms, number.map(|number| number.id()), left)
     }
 
     /// Like `words`, with an explicit request ID (`NAME:NUMBER`).
-    pub(crate) fn words_with_id(&self, terms: &Terms, id: Option<String>, left: Duration) -> Vec<Bytes> {
+    pub(crate) fn words_with_id(
+        &self,
+        terms: &Terms,
+        id: Option<String>,
+        left: Option<Duration>,
+    ) -> Vec<Bytes> {
         let Some(key) = &self.key else { return self.words.clone() };
-        let left_ms = u64::try_from(left.as_millis()).unwrap_or(u64::MAX);
-        let deadline_ms = (left_ms - left_ms / 10).clamp(1, MAX_DEADLINE_MS);
         let ladder = Bytes::from(self.ladder(terms).to_string());
         let mut words = vec![Bytes::from_static(b"WITH"), key.clone(), ladder];
         let after = terms.after.as_deref().unwrap_or(NEW_SESSION);
@@ -297,7 +342,11 @@ impl Command {
         if let Some(id) = id {
             words.extend([Bytes::from_static(b"ID"), Bytes::from(id)]);
         }
-        words.extend([Bytes::from_static(b"DEADLINE"), Bytes::from(deadline_ms.to_string())]);
+        if let Some(left) = left {
+            let left_ms = u64::try_from(left.as_millis()).unwrap_or(u64::MAX);
+            let deadline_ms = (left_ms - left_ms / 10).clamp(1, MAX_DEADLINE_MS);
+            words.extend([Bytes::from_static(b"DEADLINE"), Bytes::from(deadline_ms.to_string())]);
+        }
         words.extend(matches!(self.wait, Wait::Watch(_)).then(|| Bytes::from_static(b"CHANGES")));
         words.extend([Bytes::from_static(b"META"), Bytes::from_static(b"DO")]);
         words.extend(self.words.iter().cloned());
@@ -370,7 +419,7 @@ mod tests {
         let sent = |text: String| {
             let words = text.split(' ').map(|word| Bytes::from(word.to_owned())).collect();
             let command = Command::from_words(words).unwrap();
-            let words = command.words_with_id(&Terms::default(), None, Duration::from_secs(1));
+            let words = command.words_with_id(&Terms::default(), None, Some(Duration::from_secs(1)));
             (command.access(), command.slot(), String::from_utf8(words.join(&b' ')).unwrap())
         };
         let pairs =
@@ -390,7 +439,7 @@ mod tests {
     fn wrapper_carries_the_terms_and_a_level_suffix_overrides_them() {
         let command_line = |text: &str, terms: &Terms| {
             let words = text.split(' ').map(|word| Bytes::from(word.to_owned())).collect();
-            let words = Command::from_words(words).unwrap().words(terms, None, Duration::from_secs(1));
+            let words = Command::from_words(words).unwrap().words(terms, None, Some(Duration::from_secs(1)));
             let words: Vec<_> = words.iter().map(|word| String::from_utf8_lossy(word).into_owned()).collect();
             words.join(" ")
         };
@@ -445,5 +494,37 @@ mod tests {
         assert!(Command::new(vec![word(3), word(1), word(MAX_VALUE_BYTES + 1)], 1, Access::Read).is_err());
         assert!(Command::new(vec![word(3)], 1, Access::Read).is_err());
         assert!(Command::without_key(vec![], Access::Read).is_err());
+    }
+
+    #[test]
+    fn only_strings_and_values_of_fields_may_be_large() {
+        let zeros = Bytes::from(vec![0; proto::limits::MAX_LARGE_VALUE_BYTES + 1]);
+        let word = |word: &'static str| match word {
+            "8" => zeros.slice(..MAX_VALUE_BYTES),
+            "9" => zeros.slice(..=MAX_VALUE_BYTES),
+            "64" => zeros.slice(1..),
+            "65" => zeros.clone(),
+            _ => Bytes::from(word),
+        };
+        let words = |line: &'static str| line.split(' ').map(word).collect();
+        let error = |lines: &'static str| match lines.contains('|') {
+            true => Command::transaction(lines.split('|').map(words).collect()).err(),
+            false => Command::from_words(words(lines)).err(),
+        };
+        for lines in ["SET k 64", "SET@sequential k 64", "HSET k 8 64", "SET a 64|HSET b f 9|RPUSH c 8"] {
+            assert_eq!(error(lines), None, "{lines}");
+        }
+        for (lines, expected) in [
+            ("SET k 65", "value is longer than 64 MiB"),
+            ("HSET k 9 v", "value is longer than 8 MiB"),
+            ("SET k v IFEQ 9", "value is longer than 8 MiB"),
+            ("GET a|RPUSH k 9", "value is longer than 8 MiB"),
+            ("MSET a 64 b 64", "command is longer than 96 MiB"),
+            ("SET a 64|SET b 64", "the limit is 100663296"),
+            ("MSET a 8 b 8|MSET c 8 d 8", "the limit is 33554432"),
+        ] {
+            let message = error(lines).expect(lines).message;
+            assert!(message.contains(expected), "{lines}: {message}");
+        }
     }
 }

@@ -56,7 +56,7 @@ impl PinnedCall {
 
     /// Returns the arguments for an attempt that times out after `left`.
     pub(crate) fn words(&self, left: Duration) -> Vec<Bytes> {
-        self.command.words_with_id(&self.terms, self.id.clone(), left)
+        self.command.words_with_id(&self.terms, self.id.clone(), Some(left))
     }
 
     /// Handles the reply of a node.

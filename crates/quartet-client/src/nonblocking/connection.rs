@@ -2,7 +2,8 @@
 
 use crate::connector::{Connector, failure, not_sent};
 use crate::core::{Failed, HTTP_ANSWERS, greeted, is_http};
-use bytes::{Bytes, BytesMut};
+use crate::timing::{KEPT_INPUT_BYTES, Timing, WRITE_BYTES, timed_out};
+use bytes::{Buf, Bytes, BytesMut};
 use proto::reply::Reply;
 use proto::resp::{ReplyDecoder, Version, encode};
 use std::io::{self, ErrorKind as IoErrorKind};
@@ -27,13 +28,17 @@ impl Stream {
         Ok(Stream::Tls(Box::new(TlsConnector::from(config).connect(name, tcp).await?)))
     }
 
-    async fn send(&mut self, bytes: &[u8]) -> io::Result<()> {
+    async fn send(&mut self, bytes: &[u8]) -> io::Result<usize> {
         match self {
-            Stream::Plain(tcp) => tcp.write_all(bytes).await,
-            Stream::Tls(tls) => {
-                tls.write_all(bytes).await?;
-                tls.flush().await
-            }
+            Stream::Plain(tcp) => tcp.write(bytes).await,
+            Stream::Tls(tls) => tls.write(bytes).await,
+        }
+    }
+
+    async fn flush(&mut self) -> io::Result<()> {
+        match self {
+            Stream::Plain(_) => Ok(()),
+            Stream::Tls(tls) => tls.flush().await,
         }
     }
 
@@ -51,6 +56,33 @@ impl Stream {
         match self {
             Stream::Plain(tcp) => tcp,
             Stream::Tls(tls) => tls.get_ref().0,
+        }
+    }
+}
+
+/// The progress of commands and their replies.
+pub(super) struct Exchange {
+    /// `None` once everything is sent and flushed.
+    unsent: Option<BytesMut>,
+    replies: Vec<Reply>,
+    expected: usize,
+    received_bytes: usize,
+    timing: Timing,
+}
+
+impl Exchange {
+    pub(super) fn new(commands: &[Vec<Bytes>], timing: Timing) -> Exchange {
+        let mut out = BytesMut::new();
+        for words in commands {
+            let words = words.iter().cloned().map(Reply::Bulk).collect();
+            encode(&Reply::Array(words), Version::Resp2, &mut out);
+        }
+        Exchange {
+            unsent: Some(out),
+            replies: Vec::new(),
+            expected: commands.len(),
+            received_bytes: 0,
+            timing,
         }
     }
 }
@@ -87,35 +119,60 @@ impl Connection {
         commands: &[Vec<Bytes>],
         until: Instant,
     ) -> Result<Vec<Reply>, (Failed, String)> {
-        match tokio::time::timeout_at(until.into(), self.exchange_untimed(commands)).await {
-            Ok(result) => result,
-            Err(_) => Err((Failed::TimedOut, "timed out waiting for a reply".to_owned())),
-        }
+        self.advance(&mut Exchange::new(commands, Timing::fixed(until))).await?.ok_or_else(timed_out)
     }
 
-    async fn exchange_untimed(&mut self, commands: &[Vec<Bytes>]) -> Result<Vec<Reply>, (Failed, String)> {
-        let broken = |error: io::Error| failure(&error);
-        let mut out = BytesMut::new();
-        for words in commands {
-            let words = words.iter().cloned().map(Reply::Bulk).collect();
-            encode(&Reply::Array(words), Version::Resp2, &mut out);
-        }
-        self.stream.send(&out).await.map_err(broken)?;
-        let mut replies = Vec::with_capacity(commands.len());
-        while replies.len() < commands.len() {
+    /// Continues an exchange until it has all replies. Returns `None` after a silence, when the
+    /// caller should probe the node.
+    pub(super) async fn advance(
+        &mut self,
+        exchange: &mut Exchange,
+    ) -> Result<Option<Vec<Reply>>, (Failed, String)> {
+        while exchange.replies.len() < exchange.expected {
             match self.decoder.decode(&mut self.inbox) {
-                Ok(Some(reply)) => replies.push(reply),
+                Ok(Some(reply)) => exchange.replies.push(reply),
                 Ok(None) => {
-                    self.inbox.reserve(16 * 1024);
-                    if self.stream.receive(&mut self.inbox).await.map_err(broken)? == 0 {
-                        return Err((Failed::Broken, "the node closed the connection".to_owned()));
+                    let (timeout, probes) = exchange.timing.next_wait()?;
+                    match tokio::time::timeout(timeout, self.transfer(exchange)).await {
+                        Ok(result) => result?,
+                        Err(_) if probes => return Ok(None),
+                        Err(_) => return Err(timed_out()),
                     }
                 }
                 Err(_) if is_http(&self.inbox) => return Err((Failed::Broken, HTTP_ANSWERS.to_owned())),
                 Err(error) => return Err((Failed::Broken, format!("invalid RESP reply: {error}"))),
             }
         }
-        Ok(replies)
+        if exchange.received_bytes > KEPT_INPUT_BYTES {
+            self.inbox = BytesMut::from(&self.inbox[..]);
+        }
+        Ok(Some(std::mem::take(&mut exchange.replies)))
+    }
+
+    /// Writes, flushes or reads once. Cancelling it loses no bytes.
+    async fn transfer(&mut self, exchange: &mut Exchange) -> Result<(), (Failed, String)> {
+        let broken = |error: io::Error| failure(&error);
+        match &mut exchange.unsent {
+            Some(unsent) if unsent.is_empty() => {
+                self.stream.flush().await.map_err(broken)?;
+                exchange.unsent = None;
+            }
+            Some(unsent) => {
+                match self.stream.send(&unsent[..unsent.len().min(WRITE_BYTES)]).await.map_err(broken)? {
+                    0 => return Err(broken(IoErrorKind::WriteZero.into())),
+                    count => unsent.advance(count),
+                }
+            }
+            None => {
+                self.inbox.reserve(16 * 1024);
+                match self.stream.receive(&mut self.inbox).await.map_err(broken)? {
+                    0 => return Err((Failed::Broken, "the node closed the connection".to_owned())),
+                    count => exchange.received_bytes += count,
+                }
+                exchange.timing.received();
+            }
+        }
+        Ok(())
     }
 
     /// Whether the connection is still open and has no unexpected input.

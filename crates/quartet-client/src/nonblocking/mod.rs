@@ -25,7 +25,7 @@ mod connection;
 mod lock;
 mod watch;
 
-use connection::Connection;
+use connection::{Connection, Exchange};
 pub use lock::Lock;
 pub use watch::Watch;
 
@@ -37,6 +37,7 @@ use crate::operations;
 use crate::options::{Options, SetOptions};
 use crate::session::{Session, SessionReset};
 use crate::terms::{ResetListener, Settings};
+use crate::timing::Timing;
 use bytes::Bytes;
 use proto::level::Ladder;
 use proto::reply::Reply;
@@ -122,9 +123,13 @@ impl Client {
         Ok(Client { shared: Arc::new(shared), settings })
     }
 
-    /// Returns a handle with a different deadline for each operation.
+    /// Returns a handle with a different deadline for each operation. Unlike the default, it also
+    /// counts the time in which a large value is transferred.
     pub fn with_deadline(&self, deadline: Duration) -> Client {
-        self.with(|settings| settings.deadline = deadline)
+        self.with(|settings| {
+            settings.deadline = deadline;
+            settings.has_fixed_deadline = true;
+        })
     }
 
     /// Returns a handle whose operations use this [`Level`](crate::Level), or a ladder: a list of
@@ -374,9 +379,7 @@ impl Client {
         let after = terms.after.clone();
         let call = locked(&shared.core).begin(shared.now(), command, terms, deadline, shared.options.attempt);
         let mut running = Running { shared, call };
-        if self.settings.has_own_session {
-            running.call.allow_session_reset();
-        }
+        self.settings.prepare(&mut running.call, shared.now());
         loop {
             let step = running.call.next(shared.now(), locked(&shared.core).routing());
             match step {
@@ -386,7 +389,8 @@ impl Client {
                 }
                 Step::Wait(until) => tokio::time::sleep(until - shared.now()).await,
                 Step::Attempt(attempt) => {
-                    let outcome = shared.attempt_while_alive(&attempt).await;
+                    let timing = Timing::of(&running.call, &attempt, &shared.options, shared.created_at);
+                    let outcome = shared.attempt(&attempt, timing, running.call.needs_new_connection()).await;
                     let mut core = locked(&shared.core);
                     match outcome {
                         Ok(replies) => running.call.answered(shared.now(), core.routing(), replies),
@@ -416,25 +420,52 @@ impl Shared {
     }
 
     /// Runs an attempt, but gives it up if its node stops responding.
-    async fn attempt_while_alive(&self, attempt: &Attempt) -> Result<Vec<Reply>, (Failed, String)> {
-        let mut replies = std::pin::pin!(self.attempt(attempt));
-        loop {
-            if let Ok(outcome) = tokio::time::timeout(self.options.silence_timeout(), &mut replies).await {
-                return outcome;
+    async fn attempt(
+        &self,
+        attempt: &Attempt,
+        timing: Timing,
+        needs_new_connection: bool,
+    ) -> Result<Vec<Reply>, (Failed, String)> {
+        let mut connection = self.connection(attempt, &timing, needs_new_connection).await?;
+        let mut exchange = Exchange::new(&attempt.commands, timing);
+        let outcome = loop {
+            if let Some(outcome) = connection.advance(&mut exchange).await.transpose() {
+                break outcome;
             }
-            if let Err((_, what)) = self.attempt(&attempt.probe(self.now() + self.options.attempt)).await {
-                return Err((Failed::TimedOut, what));
+            if let Err((_, what)) = self.probe(attempt).await {
+                break Err((Failed::TimedOut, what));
             }
+        };
+        self.release(attempt, connection, outcome)
+    }
+
+    async fn probe(&self, attempt: &Attempt) -> Result<Vec<Reply>, (Failed, String)> {
+        let until = Instant::now() + self.options.attempt;
+        let mut connection = self.connection(attempt, &Timing::fixed(until), false).await?;
+        let outcome = connection.exchange(&attempt.probe().commands, until).await;
+        self.release(attempt, connection, outcome)
+    }
+
+    async fn connection(
+        &self,
+        attempt: &Attempt,
+        timing: &Timing,
+        must_be_new: bool,
+    ) -> Result<Connection, (Failed, String)> {
+        match if must_be_new { None } else { self.idle_connection(&attempt.to) } {
+            Some(connection) => Ok(connection),
+            None => Connection::open(&attempt.to, &self.connector, timing.connect_until(&self.options)).await,
         }
     }
 
-    async fn attempt(&self, attempt: &Attempt) -> Result<Vec<Reply>, (Failed, String)> {
-        let until = self.created_at + (attempt.until - Mono(0));
-        let mut connection = match self.idle_connection(&attempt.to) {
-            Some(connection) => connection,
-            None => Connection::open(&attempt.to, &self.connector, until).await?,
-        };
-        match connection.exchange(&attempt.commands, until).await {
+    /// Keeps the connection of an exchange that has succeeded.
+    fn release(
+        &self,
+        attempt: &Attempt,
+        connection: Connection,
+        outcome: Result<Vec<Reply>, (Failed, String)>,
+    ) -> Result<Vec<Reply>, (Failed, String)> {
+        match outcome {
             Ok(replies) => {
                 let mut idle = locked(&self.idle);
                 let idle = idle.entry(attempt.to.clone()).or_default();

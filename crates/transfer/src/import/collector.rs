@@ -4,7 +4,7 @@ use super::item::{ImportItem, Sink, Subject};
 use crate::parts::groups::{self, Group};
 use crate::parts::{Content, Kind, Part, ranges};
 use console::terminal::exit::Failure;
-use proto::limits::{MAX_FIELD_EXPIRY_MS, MAX_IMPORT_PACKED_BYTES, MAX_VALUE_BYTES};
+use proto::limits::{MAX_FIELD_EXPIRY_MS, MAX_IMPORT_PACKED_BYTES};
 use proto::stream_id::StreamId;
 use quartet_client::Bytes;
 use rdb::{Counters, Elements, Text};
@@ -103,7 +103,7 @@ impl<'a, 'b> Collector<'a, 'b> {
             (self.sink)(owner.part(self.number, content))?;
         }
         if self.too_long > 0 {
-            (self.sink)(ImportItem::Issue(owner.subject().too_long(self.too_long)))?;
+            (self.sink)(ImportItem::Issue(owner.subject().too_long(self.kind, self.too_long)))?;
         }
         Ok(())
     }
@@ -117,8 +117,8 @@ impl Elements for Collector<'_, '_> {
             return Ok(());
         }
         let texts = [Some(first), second];
-        let whole = texts.iter().flatten().all(|text| match text {
-            Text::Whole(bytes) => bytes.len() <= MAX_VALUE_BYTES,
+        let whole = texts.iter().flatten().zip(self.kind.element_limits()).all(|(text, limit)| match text {
+            Text::Whole(bytes) => bytes.len() <= limit,
             Text::TooLong(_) => false,
         });
         if !whole {

@@ -5,7 +5,7 @@
 //! added as a placeholder and claimed, and then the stream is emptied and its last ID reset. That
 //! is one atomic step, so no reader sees a placeholder.
 
-use crate::parts::{Content, groups};
+use crate::parts::{Content, Kind, groups};
 use proto::limits::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
 use quartet_client::Bytes;
 use rdb::{Counters, Pending};
@@ -23,13 +23,18 @@ pub(crate) type Step = Vec<Vec<Bytes>>;
 /// `is_first`: the key does not exist yet.
 pub(crate) fn of(key: &Bytes, content: Content, is_first: bool) -> (Vec<Step>, u64) {
     let steps = match content {
-        Content::List(all) => return fill("RPUSH", key, all.into_iter().map(|it| (it, None))),
-        Content::Set(all) => return fill("SADD", key, all.into_iter().map(|it| (it, None))),
+        Content::List(all) => return fill("RPUSH", Kind::List, key, all.into_iter().map(|it| (it, None))),
+        Content::Set(all) => return fill("SADD", Kind::Set, key, all.into_iter().map(|it| (it, None))),
         Content::Hash(all) => {
-            return fill("HSET", key, all.into_iter().map(|(field, value)| (field, Some(value))));
+            return fill("HSET", Kind::Hash, key, all.into_iter().map(|(field, value)| (field, Some(value))));
         }
         Content::SortedSet(all) => {
-            return fill("ZADD", key, all.into_iter().map(|(member, score)| (text(score), Some(member))));
+            return fill(
+                "ZADD",
+                Kind::SortedSet,
+                key,
+                all.into_iter().map(|(member, score)| (text(score), Some(member))),
+            );
         }
         Content::String(value) => vec![vec![command("SET", key, [value])]],
         Content::Document(text) => vec![vec![command("JSON.SET", key, [word("$"), text])]],
@@ -79,16 +84,17 @@ fn command(name: &'static str, key: &Bytes, arguments: impl IntoIterator<Item = 
 /// Adds elements of one or two arguments each to a collection.
 fn fill(
     name: &'static str,
+    kind: Kind,
     key: &Bytes,
     elements: impl Iterator<Item = (Bytes, Option<Bytes>)>,
 ) -> (Vec<Step>, u64) {
-    let fits = |word: &Bytes| word.len() <= MAX_VALUE_BYTES;
+    let [first_limit, second_limit] = kind.element_limits();
     let mut steps = Vec::new();
     let mut too_long = 0;
     let mut words = Vec::new();
     let mut bytes = 0;
     for (first, second) in elements {
-        if !fits(&first) || !second.as_ref().is_none_or(fits) {
+        if first.len() > first_limit || second.as_ref().is_some_and(|it| it.len() > second_limit) {
             too_long += 1;
             continue;
         }

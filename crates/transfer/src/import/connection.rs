@@ -35,6 +35,9 @@ pub(crate) struct Reopening {
 }
 
 const REOPEN_INTERVAL: Duration = Duration::from_millis(100);
+/// How long a server that responds may take to begin a reply with the values of a hash. A node of
+/// Quartet may first have to fetch 64 MiB from another node.
+const MAX_FETCH_TIME: Duration = Duration::from_secs(300);
 
 /// Why a pipeline has no replies.
 pub(crate) enum RequestError {
@@ -190,6 +193,8 @@ impl Connection {
             .map_err(|error| IoFailure::of(&error))?;
         let mut replies = Vec::with_capacity(requests.len());
         let mut buffer = [0; 16 * 1024];
+        let sent_at = Instant::now();
+        let may_fetch = || requests.iter().any(|it| it[0] == "HSCAN") && sent_at.elapsed() < MAX_FETCH_TIME;
         while replies.len() < requests.len() {
             match self.decoder.decode(&mut self.inbox) {
                 Ok(Some(reply)) => replies.push(reply),
@@ -197,6 +202,7 @@ impl Connection {
                     Ok(0) => return Err(IoFailure::Other("it closed the connection".to_owned())),
                     Ok(count) => self.inbox.extend_from_slice(&buffer[..count]),
                     Err(error) if error.kind() == ErrorKind::Interrupted => {}
+                    Err(error) if is_timeout(&error) && may_fetch() && self.responds() => {}
                     Err(error) => return Err(IoFailure::of(&error)),
                 },
                 Err(DecodeError::Size) => return Err(IoFailure::TooLong),
@@ -205,6 +211,16 @@ impl Connection {
         }
         Ok(replies)
     }
+
+    /// Whether the server replies on another connection.
+    fn responds(&self) -> bool {
+        Connection::open(&self.address, self.timeout)
+            .is_ok_and(|mut other| other.send(words(&[b"PING"])).is_ok())
+    }
+}
+
+fn is_timeout(error: &std::io::Error) -> bool {
+    matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut)
 }
 
 enum IoFailure {
@@ -215,7 +231,7 @@ enum IoFailure {
 impl IoFailure {
     fn of(error: &std::io::Error) -> IoFailure {
         IoFailure::Other(match error.kind() {
-            ErrorKind::WouldBlock | ErrorKind::TimedOut => "timed out; increase --deadline".to_owned(),
+            _ if is_timeout(error) => "timed out; increase --deadline".to_owned(),
             _ => match tls::explain(error) {
                 Some(why) if why.contains("specify the CA") => format!("{why} with --source-cacert FILE"),
                 Some(why) if why.contains("must name every host") => {

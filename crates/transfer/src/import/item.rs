@@ -3,9 +3,8 @@
 //!
 //! Each source passes items to a callback as it reads them, so they do not accumulate in memory.
 
-use crate::parts::{Part, quoted};
+use crate::parts::{Kind, Part, quoted};
 use console::terminal::exit::{Exit, Failure};
-use proto::limits::MAX_VALUE_BYTES;
 use quartet_client::Bytes;
 
 /// One item from a source.
@@ -61,8 +60,8 @@ impl<'a> Subject<'a> {
     }
 
     /// Elements of the collection do not fit.
-    pub(crate) fn too_long(self, elements: u64) -> Issue {
-        let why = format!("skipped {elements} elements longer than {MAX_VALUE_BYTES} bytes");
+    pub(crate) fn too_long(self, kind: Kind, elements: u64) -> Issue {
+        let why = format!("skipped {elements} {}", kind.oversized_elements());
         self.issue(Exit::Rejected, &why)
     }
 

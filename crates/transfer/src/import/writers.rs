@@ -3,7 +3,7 @@
 //! All parts of a key go through one lane, in order. A lane is a thread with a short queue. When
 //! the lanes are full, the reader blocks.
 //!
-//! A string of up to 8 MiB is one write. A longer one is emptied, a collection is deleted, and both
+//! A string in one part is one write. One in ranges is emptied, a collection is deleted, and both
 //! are then filled, so other clients briefly see it missing or incomplete. Its expiry is set after
 //! each part, so it still expires if the import is interrupted. Small commands, such as stream
 //! entries, are batched in a script, because a script can carry a request ID and is then applied
@@ -13,9 +13,11 @@ use super::commands::{self, Step};
 use super::item::Subject;
 use super::report::Report;
 use crate::limits::MAX_IMPORT_WAITING_BYTES;
-use crate::parts::{Content, Part};
+use crate::parts::{Content, Part, is_large};
+use console::connect::parse_status;
 use console::terminal::exit::{Exit, Failure};
-use proto::limits::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
+use proto::limits::{MAX_KEY_BYTES, MAX_LARGE_VALUE_BYTES, MAX_VALUE_BYTES};
+use proto::versions::Versions;
 use quartet_client::blocking::Client;
 use quartet_client::core::{Access, Command};
 use quartet_client::{Answer, Bytes, Error, ErrorKind};
@@ -65,6 +67,13 @@ struct Waiting {
 impl Shared {
     fn waiting(&self) -> MutexGuard<'_, Waiting> {
         self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Whether the cluster has the protocol for large values by now. If its status is unavailable,
+    /// the write will tell.
+    fn stores_large_values(&self) -> bool {
+        let status = self.client.execute(&["QUARTET", "STATUS"]).ok().and_then(|it| parse_status(&it).ok());
+        status.is_none_or(|status| status.protocol >= Versions::LARGE_VALUES)
     }
 }
 
@@ -190,7 +199,7 @@ impl Lane {
     }
 
     fn write(&mut self, part: Part, subject: Subject<'_>) -> Result<Written, Error> {
-        let Part { database, key, number, expires_at_ms, content, .. } = part;
+        let Part { database, key, number, expires_at_ms, mut content, .. } = part;
         if key.len() > MAX_KEY_BYTES {
             let why = format!("the key has {} bytes (the limit is {MAX_KEY_BYTES})", key.len());
             return Err(Error::new(ErrorKind::Refused, why));
@@ -199,6 +208,18 @@ impl Lane {
         if commands::has_long_name(&content) {
             let why = format!("the name of a group or consumer is longer than {MAX_KEY_BYTES} bytes");
             return Err(Error::new(ErrorKind::Refused, why));
+        }
+        if content.has_large_value() && !self.shared.stores_large_values() {
+            let limit = format!(
+                "longer than {MAX_VALUE_BYTES} bytes, the limit until the cluster's upgrade is complete; finish it, and import again"
+            );
+            let Content::Hash(pairs) = &mut content else {
+                return Err(Error::new(ErrorKind::Refused, format!("the value is {limit}")));
+            };
+            let skipped = pairs.extract_if(.., |(_, value)| is_large(value)).count();
+            self.report.add(
+                subject.issue(Exit::Rejected, &format!("skipped {skipped} fields with a value {limit}")),
+            );
         }
         let database = u8::try_from(database).expect("`Databases` has chosen the target");
         let expiry = expires_at_ms.map(|at| Bytes::from(at.to_string()));
@@ -209,9 +230,10 @@ impl Lane {
         if number == 1 && !target.prepare(self.shared.keeps_existing)? {
             return Ok(Written::Kept);
         }
+        let kind = content.kind();
         let (steps, too_long) = commands::of(&target.key, content, number == 1);
         if too_long > 0 {
-            self.report.add(subject.too_long(too_long));
+            self.report.add(subject.too_long(kind, too_long));
         }
         let mut rest = &steps[..];
         while !rest.is_empty() {
@@ -244,8 +266,8 @@ struct Target {
 
 impl Target {
     fn set(&self, value: Bytes, keeps_existing: bool) -> Result<Written, Error> {
-        if value.len() > MAX_VALUE_BYTES {
-            let why = format!("the value has {} bytes (the limit is {MAX_VALUE_BYTES})", value.len());
+        if value.len() > MAX_LARGE_VALUE_BYTES {
+            let why = format!("the value has {} bytes (the limit is {MAX_LARGE_VALUE_BYTES})", value.len());
             return Err(Error::new(ErrorKind::Refused, why));
         }
         let mut words = vec![word("SET"), self.key.clone(), value];

@@ -22,8 +22,9 @@ use console::terminal::progress::{Progress, keys};
 use console::terminal::values::size;
 use proto::commands::{alternative_to, lookup};
 use proto::hlc::Timestamp;
-use proto::limits::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
+use proto::limits::{MAX_KEY_BYTES, MAX_LARGE_VALUE_BYTES};
 use proto::ops::Step;
+use proto::versions::Versions;
 use quartet_client::{Bytes, Reply};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -52,6 +53,8 @@ struct Report {
     /// Those about keys that are not listed.
     more_problems: u64,
     has_key_problems: bool,
+    /// Whether a hash has a value that needs `Versions::LARGE_VALUES`.
+    has_large_values: bool,
     advice: BTreeSet<String>,
     keys: u64,
     /// For each database: the cluster's memory for the keys that were read in full, and the
@@ -244,10 +247,10 @@ impl Report {
         }
         for (name, length) in whole.iter().zip(reader.each("STRLEN KEY", &whole)?) {
             if let Reply::Int(bytes) = length
-                && bytes > MAX_VALUE_BYTES as i64
+                && bytes > MAX_LARGE_VALUE_BYTES as i64
             {
                 let why = format!(
-                    "this string of {} would be copied, but one command can write only 8 MiB of it, and read 32 MiB; use SETRANGE and GETRANGE",
+                    "this string of {} would be copied, but one command can write or read only 64 MiB of it; use SETRANGE and GETRANGE",
                     size(bytes.unsigned_abs())
                 );
                 // It migrates whole, and is no problem if it is a bitmap or is edited in parts.
@@ -273,6 +276,7 @@ impl Report {
 
     /// Notes the problems of an item, and returns the memory that it needs.
     fn inspect_item(&mut self, item: ImportItem) -> u64 {
+        self.has_large_values |= matches!(&item, ImportItem::Part(part) if part.content.has_large_value());
         match item {
             ImportItem::Part(part) => match memory_of(&part) {
                 Ok(bytes) => return bytes,
@@ -347,6 +351,10 @@ impl Report {
                 size(limit)
             ));
         }
+        if self.has_large_values && view.protocol < Versions::LARGE_VALUES {
+            let why = "a hash has a value above 8 MiB, the limit until the cluster's upgrade is complete";
+            self.problems.insert(why.to_owned());
+        }
         if !view.migration.is_migrating() && super::target::Target::open(access)?.has_keys()? {
             self.problems.insert("the cluster is not empty".to_owned());
         }
@@ -375,7 +383,7 @@ fn memory_of(part: &Part) -> Result<u64, String> {
         return Ok(FIELD_EXPIRY_BYTES * fields.len() as u64);
     }
     let (steps, 0) = commands::of(&part.key, part.content.clone(), part.number == 1) else {
-        return Err(format!("it has elements longer than {MAX_VALUE_BYTES} bytes"));
+        return Err(format!("it has {}", part.content.kind().oversized_elements()));
     };
     let expiry = part.expires_at_ms.map(|_| words(&[b"PEXPIREAT", &part.key, b"1"]));
     let mut state = ShardState::sparse(Timestamp::ZERO);

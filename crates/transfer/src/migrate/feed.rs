@@ -17,7 +17,7 @@ use crate::import::item::{ImportItem, Sink, Subject};
 use crate::import::stream_order::StreamOrder;
 use crate::import::{commands, rdb};
 use crate::limits::MAX_MIGRATION_COPIES;
-use crate::parts::{Content, Part, words};
+use crate::parts::{Kind, Part, words};
 use console::terminal::exit::{Exit, Failure};
 use console::terminal::output;
 use quartet_client::{Bytes, Reply};
@@ -399,14 +399,14 @@ impl<'a> Feed<'a> {
         let database = selectable(database)
             .map_err(|why| self.writer.stop(&subject.issue(Exit::Rejected, why).text))?
             .number();
-        let is_string = matches!(content, Content::String(_));
+        let kind = content.kind();
         let (mut steps, too_long) = commands::of(&key, content, number == 1);
         if too_long > 0 {
-            return Err(self.writer.stop(&subject.too_long(too_long).obstacle()));
+            return Err(self.writer.stop(&subject.too_long(kind, too_long).obstacle()));
         }
         // An expiry of 0 would delete the key even now.
         match expires_at_ms.filter(|_| number == 1).map(|at_ms| Bytes::from(at_ms.max(1).to_string())) {
-            Some(at_ms) if is_string => steps[0][0].extend(["PXAT".into(), at_ms]),
+            Some(at_ms) if kind == Kind::String => steps[0][0].extend(["PXAT".into(), at_ms]),
             Some(at_ms) => steps.push(vec![vec!["PEXPIREAT".into(), key.clone(), at_ms]]),
             None => {}
         }

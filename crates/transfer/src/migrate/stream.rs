@@ -10,7 +10,7 @@ use crate::import::rdb;
 use crate::limits::MAX_MIGRATION_HELD_BYTES;
 use console::terminal::exit::Failure;
 use proto::commands::number::parse_u64;
-use proto::limits::{MAX_ARGUMENT_BYTES, MAX_INLINE_BYTES};
+use proto::limits::{MAX_ARGUMENT_BYTES, MAX_INLINE_BYTES, MAX_LARGE_COMMAND_BYTES, MAX_LARGE_VALUE_BYTES};
 use quartet_client::Bytes;
 use std::io::{self, BufRead, Read};
 
@@ -115,7 +115,9 @@ pub(super) fn command(from: &mut impl BufRead) -> Result<Command, Failure> {
         let length = line(from, &mut buffer, &mut command.bytes)?.strip_prefix(b"$").and_then(parse_u64);
         let length = length.ok_or_else(|| malformed("an argument"))?;
         let mut word = Vec::new();
-        if length > MAX_ARGUMENT_BYTES as u64 {
+        let room_bytes =
+            (MAX_LARGE_COMMAND_BYTES as u64).saturating_sub(held_bytes).min(MAX_LARGE_VALUE_BYTES as u64);
+        if length > room_bytes.max(MAX_ARGUMENT_BYTES as u64) {
             io::copy(&mut from.take(length), &mut io::sink()).map_err(lost)?;
             command.omitted.push(command.words.len());
         } else {
@@ -198,7 +200,7 @@ mod tests {
 
     #[test]
     fn an_oversized_command_keeps_its_key_and_its_length() {
-        let value = "x".repeat(MAX_ARGUMENT_BYTES + 1);
+        let value = "x".repeat(MAX_LARGE_VALUE_BYTES + 1);
         let all = format!("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n${}\r\n{value}\r\n", value.len());
         let expected =
             Command { words: words(&[b"SET", b"k", b""]), omitted: vec![2], bytes: all.len() as u64 };

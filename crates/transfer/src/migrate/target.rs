@@ -11,7 +11,10 @@ use console::connect::access::Access;
 use console::connect::{self, Member};
 use console::terminal::exit::Failure;
 use console::terminal::output;
+use proto::commands::long_arguments::long_bytes;
+use proto::limits::MAX_DEADLINE_MS;
 use proto::migration::Stage;
+use proto::versions::UPGRADE_INCOMPLETE;
 use quartet_client::blocking::Connection;
 use quartet_client::{Bytes, Connector, Error, ErrorKind, Reply};
 use std::collections::VecDeque;
@@ -23,6 +26,8 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// A command waits for at least an election and a new connection.
 const MIN_TIMEOUT: Duration = Duration::from_secs(15);
+/// A transaction gets time to transfer its large values at this rate.
+const LARGE_BYTES_PER_SECOND: usize = 512 * 1024;
 const KEYS_PER_COMMAND: usize = 256;
 
 /// The outcome of a transaction.
@@ -44,6 +49,8 @@ pub(super) struct Target {
     /// Whether it waits for the cluster without a limit.
     is_patient: bool,
     failing_since: Option<Instant>,
+    /// The time that the deadline of the connection has for large values.
+    transfer_time: Duration,
 }
 
 impl Target {
@@ -64,6 +71,7 @@ impl Target {
             stage: view.migration,
             is_patient: false,
             failing_since: None,
+            transfer_time: Duration::ZERO,
         })
     }
 
@@ -100,9 +108,19 @@ impl Target {
         self.stage.latest_migration()
     }
 
+    /// Sets the bytes of large values in the transactions that begin from now on.
+    pub(super) fn allow_for(&mut self, large_bytes: usize) {
+        let time = Duration::from_secs((large_bytes / LARGE_BYTES_PER_SECOND) as u64);
+        if std::mem::replace(&mut self.transfer_time, time) != time {
+            self.connection = None;
+        }
+    }
+
     fn send(&mut self, commands: &[Vec<Bytes>]) -> Result<Vec<Reply>, Error> {
-        let deadline_ms = self.access.deadline.as_millis().to_string();
-        let timeout = self.access.deadline + CONNECT_TIMEOUT;
+        let deadline = self.access.deadline + self.transfer_time;
+        let deadline_ms = deadline.as_millis().min(MAX_DEADLINE_MS.into()).to_string();
+        let sends_large_values = commands.iter().any(|words| long_bytes(words) > 0);
+        let timeout = if sends_large_values { deadline } else { self.access.deadline } + CONNECT_TIMEOUT;
         if let Some(connection) = &mut self.connection {
             return connection.pipeline(commands, timeout);
         }
@@ -193,6 +211,14 @@ impl Target {
             Err(error) if error.kind == ErrorKind::Refused => {
                 self.discard();
                 Executed::Rejected(error.message)
+            }
+            // As with a node of the previous release, a repair can still copy a string in ranges.
+            Err(error) if !self.transfer_time.is_zero() && error.message.ends_with(UPGRADE_INCOMPLETE) => {
+                self.discard();
+                Executed::Rejected(
+                    "ERR a value is longer than 8 MiB, the limit until the cluster's upgrade is complete"
+                        .to_owned(),
+                )
             }
             Err(error) => return self.retry_after(error).map(|()| Executed::Unknown),
         };

@@ -10,6 +10,7 @@ use super::stream::Command;
 use crate::import::aof::{numbers, streams::Trimming};
 use crate::import::collector::KeyInfo;
 use crate::parts::{now_ms, quoted};
+use proto::commands::long_arguments::{check_arguments, check_length};
 use proto::commands::number::{parse_i64, parse_u64};
 use proto::commands::{parse_in, resolve};
 use proto::database::Database;
@@ -259,7 +260,14 @@ fn depends_on_server(write: &Write) -> bool {
 
 /// Whether a command fits into a transaction beside others.
 fn fits(words: &[Bytes]) -> bool {
-    words.len() <= MAX_ARGUMENTS / 2 && words.iter().map(Bytes::len).sum::<usize>() <= MAX_COMMAND_BYTES / 2
+    let mut total_bytes = 0;
+    let is_allowed = |word: &Bytes| {
+        total_bytes += word.len();
+        check_length(&words[0], word.len(), total_bytes).is_ok()
+    };
+    words.len() <= MAX_ARGUMENTS / 2
+        && words.iter().all(is_allowed)
+        && check_arguments(words).is_ok_and(|large_bytes| total_bytes - large_bytes <= MAX_COMMAND_BYTES / 2)
 }
 
 pub(super) fn selectable(database: u64) -> Result<Database, &'static str> {
@@ -328,6 +336,18 @@ mod tests {
         );
         assert!(translated("RESTORE-ASKING b 0 x").starts_with("Restore"));
         assert_eq!(translated("TRIMSLOTS RANGES 2 1 2 3999 5000"), "Drop(Slots([(1, 2), (3999, 4000)]))");
+    }
+
+    #[test]
+    fn only_strings_and_values_of_fields_may_be_large() {
+        let large = Bytes::from(vec![0; proto::limits::MAX_VALUE_BYTES + 1]);
+        let is_run = |line: &'static str| {
+            let words = line.split(' ').map(|word| if word == "?" { large.clone() } else { word.into() });
+            let command = Command { words: words.collect(), omitted: Vec::new(), bytes: 0 };
+            matches!(Filter::new(&[], None).translate(0, command), Ok(Action::Run(..)))
+        };
+        assert_eq!(["SET k ? PXAT 5", "HSET k f ? g ?", "MSET a ? b v"].map(is_run), [true; 3]);
+        assert_eq!(["RPUSH k ?", "LREM k 0 ?", "HSET k ? v", "SET k v IFEQ ?"].map(is_run), [false; 4]);
     }
 
     #[test]

@@ -15,7 +15,8 @@ use super::translate::{failure_of, keys_of};
 use crate::import::commands::Step;
 use crate::limits::{MAX_MIGRATION_BATCH_BYTES, MAX_MIGRATION_BATCH_COMMANDS, MAX_MIGRATION_MARKED_KEYS};
 use console::terminal::exit::{Exit, Failure};
-use proto::limits::{MAX_COMMAND_BYTES, MAX_TRANSACTION_COMMANDS};
+use proto::commands::long_arguments::long_bytes;
+use proto::limits::{MAX_COMMAND_BYTES, MAX_LARGE_VALUE_BYTES, MAX_TRANSACTION_COMMANDS};
 use quartet_client::{Bytes, Reply};
 use std::hash::{BuildHasher, RandomState};
 
@@ -45,6 +46,8 @@ pub(super) struct Writer {
     queue: Vec<Entry>,
     queued_commands: usize,
     queued_bytes: usize,
+    /// The part of those bytes that is in large values.
+    queued_large_bytes: usize,
     is_in_transaction: bool,
 }
 
@@ -79,6 +82,7 @@ impl Writer {
             queue,
             queued_commands: 0,
             queued_bytes: 0,
+            queued_large_bytes: 0,
             is_in_transaction: false,
         };
         let mut attempts = 1..CLAIM_ATTEMPTS;
@@ -159,12 +163,13 @@ impl Writer {
         self.queued_commands += entry.step.len().max(1);
         self.queued_bytes +=
             entry.step.iter().flatten().map(|word| word.len() + size_of::<Bytes>()).sum::<usize>();
+        self.queued_large_bytes += entry.step.iter().map(|words| long_bytes(words)).sum::<usize>();
         self.queue.push(entry);
         let mut commands = MAX_MIGRATION_BATCH_COMMANDS;
         let mut bytes = MAX_MIGRATION_BATCH_BYTES;
         if self.is_in_transaction {
             commands += MAX_TRANSACTION_COMMANDS;
-            bytes += MAX_COMMAND_BYTES;
+            bytes += MAX_COMMAND_BYTES + self.queued_large_bytes.min(MAX_LARGE_VALUE_BYTES);
         }
         if self.queued_commands >= commands || self.queued_bytes >= bytes { self.flush() } else { Ok(()) }
     }
@@ -182,6 +187,7 @@ impl Writer {
         let mut entries = std::mem::take(&mut self.queue);
         self.queued_commands = 0;
         self.queued_bytes = 0;
+        self.queued_large_bytes = 0;
         self.apply(&mut entries)
     }
 
@@ -273,6 +279,7 @@ impl Writer {
         next.transactions = self.position.transactions + 1;
         next.marked.clone_from(self.marks.keys());
         next.stale_slots.clone_from(self.marks.stale_slots());
+        self.target.allow_for(commands.iter().map(|sent| long_bytes(&sent.words)).sum());
         let executed = loop {
             let stored = self.target.begin(&[Record::Plan, own], &[Record::Plan, own])?;
             let Some(plan) = self.plan_if_unapplied(&stored, &next).inspect_err(|_| self.target.discard())?

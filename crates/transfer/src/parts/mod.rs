@@ -2,7 +2,7 @@
 //!
 //! * `line` has the JSON form of a part. `pages` reads a key part by part from any server that uses
 //!   the Redis protocol. `groups` has the consumer groups and counters of a stream, and `libraries`
-//!   the function libraries. `ranges` divides a string that is too long for one command.
+//!   the function libraries. `ranges` divides a long string.
 //!
 //! A large collection is transferred in several parts, so it is never in memory as a whole. The
 //! first part replaces the key's value, and the others add to it.
@@ -14,6 +14,7 @@ pub(crate) mod pages;
 pub(crate) mod ranges;
 
 use console::terminal::exit::Failure;
+use proto::limits::{MAX_LARGE_VALUE_BYTES, MAX_VALUE_BYTES};
 use proto::score::Score;
 use quartet_client::{Bytes, Reply};
 use std::ffi::OsStr;
@@ -123,6 +124,21 @@ impl Kind {
     pub(crate) fn has_pairs(self) -> bool {
         matches!(self, Kind::Hash | Kind::SortedSet)
     }
+
+    /// The limits of the first and the second half of an element, in bytes.
+    pub(crate) fn element_limits(self) -> [usize; 2] {
+        [MAX_VALUE_BYTES, if self == Kind::Hash { MAX_LARGE_VALUE_BYTES } else { MAX_VALUE_BYTES }]
+    }
+
+    /// Describes the elements that exceed those limits.
+    pub(crate) fn oversized_elements(self) -> String {
+        match (self, self.element_limits()) {
+            (Kind::Hash, [name, value]) => {
+                format!("fields with a name longer than {name} bytes or a value longer than {value} bytes")
+            }
+            (_, [bytes, _]) => format!("elements longer than {bytes} bytes"),
+        }
+    }
 }
 
 /// A value, or some elements of one.
@@ -214,6 +230,16 @@ impl Content {
         }
     }
 
+    /// Whether one command would store a value of it that needs `Versions::LARGE_VALUES`.
+    pub(crate) fn has_large_value(&self) -> bool {
+        match self {
+            Content::String(value) => is_large(value),
+            Content::Hash(pairs) => pairs.iter().any(|(_, value)| is_large(value)),
+            Content::Ranges(ranges) => ranges.iter().any(|(_, bytes)| is_large(bytes)),
+            _ => false,
+        }
+    }
+
     /// About how many bytes it occupies.
     pub(crate) fn weight_bytes(&self) -> usize {
         const PER_ELEMENT: usize = 64;
@@ -231,6 +257,12 @@ impl Content {
         };
         content + PER_ELEMENT * self.len()
     }
+}
+
+/// Whether a string or the value of a field is above the limit of earlier versions, and within the
+/// current one.
+pub(crate) fn is_large(value: &[u8]) -> bool {
+    (MAX_VALUE_BYTES + 1..=MAX_LARGE_VALUE_BYTES).contains(&value.len())
 }
 
 /// A field of a reply that is a map, or a list of alternating names and values.

@@ -233,7 +233,7 @@ pub(crate) fn expiries(
 /// Part of a node's error for a reply that exceeds its size limit.
 const TOO_LARGE: &str = "the answer would be larger than";
 
-/// Whether the reply to GET shows a string that one command cannot write.
+/// Whether the reply to GET shows a string that is copied in ranges.
 fn is_long(reply: &Reply) -> bool {
     matches!(reply, Reply::Error(text) if text.contains(TOO_LARGE))
         || matches!(reply, Reply::Bulk(bytes) if bytes.len() > MAX_VALUE_BYTES)

@@ -1,5 +1,6 @@
-//! Divides a string that is too long for one command into parts: an empty string, the ranges that
-//! have more than zeros, and the last byte, which gives the string its length.
+//! Divides a string above 8 MiB into parts: an empty string, the ranges that have more than zeros,
+//! and the last byte, which gives the string its length. No part is a large value, so a cluster of
+//! any version accepts them.
 
 use super::Content;
 use quartet_client::Bytes;

@@ -20,8 +20,9 @@ use seeded::Random;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-/// Requests in flight per connection during `fill`.
+/// Requests in flight per connection during `fill`, unless their values exceed `FILL_BYTES`.
 const FILL_PIPELINE: usize = 16;
+const FILL_BYTES: usize = 1024 * 1024;
 /// A fixed-rate run fails if more requests than this are overdue.
 const MAX_BACKLOG: u64 = 1_000_000;
 /// The maximum number of keys in a scan, as in YCSB.
@@ -326,7 +327,8 @@ pub fn fill(target: &Target, options: &Options, mut progress: impl FnMut(u64)) -
     let mut generator = Generator::connect(target, options)?;
     let mut recorder = Recorder::start(&options.pids);
     let mut unwritten = 0..options.keys;
-    let connections = (0..options.connections).cycle().take(options.connections * FILL_PIPELINE);
+    let pipeline = (FILL_BYTES / options.value_bytes.max(1) as usize).clamp(1, FILL_PIPELINE);
+    let connections = (0..options.connections).cycle().take(options.connections * pipeline);
     for (index, number) in connections.zip(unwritten.by_ref()) {
         generator.write(index, number, Instant::now());
     }

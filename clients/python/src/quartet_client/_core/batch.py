@@ -102,6 +102,8 @@ class Batch:
         if atomic:
             lines, binary = [["MULTI"], *lines, ["EXEC"]], [False, *binary, False]
         timeout = math.inf if any(command.blocks for command in commands) else self._context.timeout
+        if any(command.carries_values for command in commands):
+            timeout = timeout or link.node.transfer_timeout
         await link.send([*lines, ["SESSION", "TOKEN"]])
         return [await link.read(binary=is_binary, timeout=timeout) for is_binary in binary]
 

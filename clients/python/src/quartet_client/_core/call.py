@@ -80,6 +80,8 @@ class _Call:
             options.append("CHANGES")
         timeout = context.timeout or (math.inf if command.blocks else None)
         link = await context.transport.connect(node, is_counted=timeout is None)
+        if command.carries_values:
+            timeout = timeout or link.node.transfer_timeout
         reply = None
         try:
             reply = await self._send(link, options, timeout)

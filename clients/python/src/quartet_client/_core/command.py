@@ -9,6 +9,7 @@ from redis.client import EMPTY_RESPONSE, NEVER_DECODE
 from . import command_table as table
 from .errors import typed
 from .replies import text
+from .sizes import CARRY_VALUES, checked_size
 
 Callbacks = Mapping[str, Callable[..., Any]]
 
@@ -26,6 +27,8 @@ class Command:
         self.name: str = self.words[0].lower()
         if self.name in table.REJECTED or "@" in self.name:
             raise DataError(f"cannot send '{self.name}'; use at(), session(), pipeline() or db.client")
+        self.size = checked_size(self.name, self.words)
+        self.carries_values = self.name in CARRY_VALUES
         self.is_plain = self.name in table.PLAIN
         self.is_binary = NEVER_DECODE in options
         self.is_empty = EMPTY_RESPONSE in options

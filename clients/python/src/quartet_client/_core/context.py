@@ -8,7 +8,7 @@ from typing import Any, TypeVar
 
 from redis import RedisError
 
-from .errors import is_temporary
+from .errors import ReplyTimeoutError, is_temporary
 from .session import Session
 from .terms import Terms
 from .transport import Transport
@@ -17,6 +17,7 @@ T = TypeVar("T")
 
 _FIRST_DELAY_S = 0.005
 MAX_DELAY_S = 0.2
+DEFAULT_RETRY_S = 5.0
 
 
 @dataclass(frozen=True)
@@ -40,9 +41,11 @@ class Context:
     ) -> T:
         """Calls `attempt(node, token)` until it succeeds, fails permanently or runs out of time.
 
-        For a command that `blocks`, the time counts from the first failure.
+        For a command that `blocks`, the time counts from the first failure. So does the default
+        time if the first attempt has outlasted it, as the transfer of a large value can.
         """
         until, delay = math.inf if blocks else time.monotonic() + self.retry_for, _FIRST_DELAY_S
+        may_restart = self.retry_for == DEFAULT_RETRY_S and self.terms.deadline is None
         while True:
             node, token = None, self.session.token or "new"
             try:
@@ -54,6 +57,9 @@ class Context:
                 if not is_temporary(error):
                     raise
                 await self.transport.avoid(node)
+                if may_restart and time.monotonic() >= until and not isinstance(error, ReplyTimeoutError):
+                    until = math.inf
+                may_restart = False
                 until = min(until, time.monotonic() + self.retry_for)
                 if not is_safe() or time.monotonic() + delay >= until:
                     raise

@@ -6,6 +6,9 @@ from typing import Any, Self
 
 # These belong to the wrapped client's pool, and to its retries.
 _OMITTED = ("cache", "cache_config", "connection_pool", "retry", "retry_on_error", "retry_on_timeout")
+_DEFAULT_SOCKET_TIMEOUT_S = 5
+# Shards remember a request ID for twice as long.
+_MAX_TRANSFER_S = 300.0
 
 
 @dataclass(frozen=True)
@@ -29,3 +32,8 @@ class Endpoint:
     @property
     def reply_timeout(self) -> float:
         return self.settings.get("socket_timeout") or math.inf
+
+    @property
+    def transfer_timeout(self) -> float:
+        """The same if a large value may be on its way. Only redis-py's default allows for that."""
+        return _MAX_TRANSFER_S if self.reply_timeout == _DEFAULT_SOCKET_TIMEOUT_S else self.reply_timeout

@@ -35,6 +35,14 @@ class TooOldError(QuartetError):
     """The history lacks changes after the position of a watch."""
 
 
+class TooLargeError(QuartetError, exceptions.DataError):
+    """A value, command or transaction exceeds its limit. Nothing was sent."""
+
+
+class ReplyTimeoutError(exceptions.TimeoutError):
+    """The time limit for a reply has passed, although the node may be working."""
+
+
 class LockTimeoutError(QuartetError, exceptions.LockError):
     """The lock did not become free in time."""
 

@@ -14,6 +14,7 @@ from redis import RedisError, exceptions
 
 from .driver import SILENCE, Driver, Flag, Socket
 from .endpoints import Endpoint
+from .errors import ReplyTimeoutError
 
 _PROBE_AFTER_S = 1.25
 # Any reply in this time makes a probe unnecessary.
@@ -28,6 +29,7 @@ class Node:
         self.name = name
         self.failed_at = self.heard_at = self.lacks_line_until = -math.inf
         self.reply_timeout = endpoint.reply_timeout
+        self.transfer_timeout = endpoint.transfer_timeout
         self._endpoint, self._driver, self._timeout = endpoint, driver, timeout
         self._turns = driver.semaphore(endpoint.max_connections)
         self._idle: list[tuple[Socket, float]] = []
@@ -125,7 +127,7 @@ class Link:
         while (reply := await self.socket.read(binary, min(left, _PROBE_AFTER_S))) is SILENCE:
             left -= _PROBE_AFTER_S
             if left <= 0:
-                raise exceptions.TimeoutError(f"the node sent no reply for {limit} s")
+                raise ReplyTimeoutError(f"the node sent no reply for {limit} s")
             began = time.monotonic()
             if not await self.node.is_alive():
                 # The reply may have arrived during the probe.

@@ -14,6 +14,7 @@ class _Multi(Command):
     def __init__(self, commands: Sequence[Command]) -> None:
         # Nothing blocks in a transaction, and the commands decode their own replies.
         self.key, self.may_write, self.blocks, self.is_binary = commands[0].key, True, False, False
+        self.carries_values = any(it.carries_values for it in commands)
         self.words = ["MULTI", *(word for it in commands for word in (len(it.words), *it.words))]
 
 

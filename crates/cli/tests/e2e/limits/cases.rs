@@ -2,7 +2,9 @@
 
 use super::content::Content;
 use proto::database::TAG_BYTES;
-use proto::limits::{MAX_FIELD_EXPIRY_MS, MAX_KEY_BYTES, MAX_STRING_BYTES, MAX_VALUE_BYTES};
+use proto::limits::{
+    MAX_FIELD_EXPIRY_MS, MAX_KEY_BYTES, MAX_LARGE_VALUE_BYTES, MAX_STRING_BYTES, MAX_VALUE_BYTES,
+};
 use quartet_client::Reply;
 
 pub(super) type Words = Vec<String>;
@@ -64,12 +66,8 @@ impl Limit {
             Limit::StreamEntry => MAX_VALUE_BYTES - "f".len() - 8,
             // Each function is stored with a first line of its own.
             Limit::Library => MAX_VALUE_BYTES + "#!lua name=l".len() - "w#!lua call=f flags=".len(),
-            Limit::String
-            | Limit::ListElement
-            | Limit::SetMember
-            | Limit::ScoredMember
-            | Limit::Field
-            | Limit::FieldValue => MAX_VALUE_BYTES,
+            Limit::String | Limit::FieldValue => MAX_LARGE_VALUE_BYTES,
+            Limit::ListElement | Limit::SetMember | Limit::ScoredMember | Limit::Field => MAX_VALUE_BYTES,
         }
     }
 

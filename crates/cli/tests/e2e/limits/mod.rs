@@ -1,25 +1,33 @@
 //! Takes each limit on stored data (`cases`) to its edge and beyond, through each of the `ways`.
 //!
 //! A rejection must change nothing. Whatever is accepted must survive a restart, a snapshot
-//! transfer, and a backup with its restore. The seed chooses the keys and so their shards, the
-//! nodes, the variants, and the distances beyond the edges. `QUARTET_LIMITS_SEED` repeats a run.
+//! transfer, and the restores of an `archive` and a backup. The seed chooses the keys and so their
+//! shards, the nodes, the variants, and the distances beyond the edges. `QUARTET_LIMITS_SEED`
+//! repeats a run.
 //!
 //! `totals` covers sizes that no single argument has, and `transactions` the other rejections.
+//! `large_values` has all commands and clients for values of 64 MiB, and `large_copies` the tools.
 
+mod archive;
 mod cases;
 mod content;
+mod large_copies;
+mod large_values;
 mod totals;
 mod transactions;
 mod ways;
 
-use crate::support::harness::{QUARTET, TestCluster, expect_exit, run};
+use crate::support::harness::{QUARTET, TestCluster, expect_exit, restore, run};
 use crate::support::manual::ManualCluster;
 use crate::support::socket::{Socket, first_error, until};
+use archive::Archive;
 use cases::{Case, Limit};
-use proto::limits::MAX_STRING_REPLY_BYTES;
+use proto::limits::MAX_LARGE_VALUE_BYTES;
+use proto::versions::Versions;
 use quartet_client::Reply;
 use seeded::Random;
 use std::hash::{BuildHasher, RandomState};
+use std::path::Path;
 use std::process::Command;
 use ways::Way;
 
@@ -38,6 +46,7 @@ const LIMIT_ERRORS: [&str; 8] = [
 
 fn start(nodes: usize) -> TestCluster {
     TestCluster::start_with(nodes, |plan| plan.flags.extend(["--shards".into(), SHARDS.to_string().into()]))
+        .upgraded()
 }
 
 fn connect(address: &str, level: &str, database: u8) -> Socket {
@@ -77,16 +86,19 @@ fn assert_survives(mut cluster: TestCluster, check: impl Fn(&str, &str)) {
     check(&cluster.node(3).resp, "sequential");
 
     eprintln!("backup and restore");
-    let restored = ManualCluster::new();
-    let backups = restored.data(9);
+    let backups = cluster.dir.path().join("backups");
     expect_exit(&cluster.quartet(&["backup", backups.to_str().expect("UTF-8"), "--deadline", "80s"]), 0);
     cluster.kill_all(&[1, 2, 3]);
-    expect_exit(
-        &run(Command::new(QUARTET).arg("restore").arg(backups).arg("--data").arg(restored.data(0)), b""),
-        0,
-    );
+    assert_restores(&backups, check);
+}
+
+fn assert_restores(location: &Path, check: impl Fn(&str, &str)) {
+    let restored = ManualCluster::new();
+    expect_exit(&restore(location, &restored.data(0)), 0);
     let _node = restored.spawn(0, &[]);
-    restored.until(0, "readiness", |status| status["ready"] == true);
+    restored.until(0, "readiness", |status| {
+        status["ready"] == true && status["protocol"] == Versions::OURS.newest
+    });
     check(&restored.address(0, 0), "linearizable");
 }
 
@@ -99,7 +111,7 @@ fn probe(cluster: &TestCluster, way: Way, limit: Limit, random: &mut Random) -> 
     let edge = way.edge(limit, &name);
     eprintln!("{name} at node {node}");
     // One read must be able to return a string.
-    let size = if limit == Limit::String { edge.min(MAX_STRING_REPLY_BYTES) } else { edge };
+    let size = if limit == Limit::String { edge.min(MAX_LARGE_VALUE_BYTES) } else { edge };
     let accepted = Case::new(limit, size, &name);
     let mut socket = connect(address, "linearizable", accepted.database);
     accepted.setup().iter().for_each(|command| assert_eq!(first_error(&socket.call_words(command)), None));
@@ -115,7 +127,9 @@ fn probe(cluster: &TestCluster, way: Way, limit: Limit, random: &mut Random) -> 
         let error =
             way.write(cluster, node, &Case::new(limit, edge + excess, &name), variant).expect_err(&what);
         // Far beyond the edge, a script reaches its memory limit while it builds the string.
-        let cannot_be_built = limit == Limit::String && excess > 1 && error.contains("bytes of memory");
+        let cannot_be_built = matches!(limit, Limit::String | Limit::FieldValue)
+            && excess > 1
+            && error.contains("bytes of memory");
         let names_limit = cannot_be_built || LIMIT_ERRORS.iter().any(|known| error.contains(known));
         assert!(names_limit, "{what}: {error:.400}");
         assert!(state() == before, "{what}: the rejected write has changed the data");
@@ -132,16 +146,19 @@ fn probe(cluster: &TestCluster, way: Way, limit: Limit, random: &mut Random) -> 
 fn run_matrix(seed: u64, pairs: impl IntoIterator<Item = (Way, Limit)>) {
     eprintln!("QUARTET_LIMITS_SEED={seed}");
     let cluster = start(3);
+    let archive = Archive::follow(&cluster);
     let mut random = Random::new(seed);
     let accepted: Vec<Case> =
         pairs.into_iter().map(|(way, limit)| probe(&cluster, way, limit, &mut random)).collect();
-    assert_survives(cluster, |address, level| {
+    let check = |address: &str, level: &str| {
         for case in &accepted {
             // Functions have no weaker level.
             let level = if case.limit == Limit::Library { "linearizable" } else { level };
             assert!(is_stored(address, level, case), "{:.40} of size {} is lost", case.key, case.size);
         }
-    });
+    };
+    archive.assert_restores(&cluster, check);
+    assert_survives(cluster, check);
 }
 
 #[test]

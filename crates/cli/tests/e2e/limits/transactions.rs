@@ -3,7 +3,7 @@
 use super::cases::words;
 use super::{connect, start};
 use crate::support::socket::first_error;
-use proto::limits::{MAX_KEY_BYTES, MAX_KEYS_PER_COMMAND, MAX_VALUE_BYTES};
+use proto::limits::{MAX_KEY_BYTES, MAX_KEYS_PER_COMMAND, MAX_LARGE_VALUE_BYTES, MAX_VALUE_BYTES};
 use quartet_client::Reply;
 
 #[test]
@@ -16,7 +16,8 @@ fn a_rejected_command_aborts_its_transaction() {
     socket.ok("AUTH app secret");
     assert_eq!(socket.call("HSET doc a 1"), Reply::Int(1));
     for (line, len) in [
-        ("HSET K body ?", MAX_VALUE_BYTES + 1),
+        ("HSET K body ?", MAX_LARGE_VALUE_BYTES + 1),
+        ("HSET K ? v", MAX_VALUE_BYTES + 1),
         ("RPUSH K ? ? ? ?", MAX_VALUE_BYTES),
         ("XADD K * f ?", MAX_VALUE_BYTES),
         ("SET ? v", MAX_KEY_BYTES + 1),
@@ -39,7 +40,7 @@ fn a_rejected_command_aborts_its_transaction() {
     }
 
     socket.send("CLIENT REPLY OFF\nMULTI\nDEL doc");
-    socket.send_words(&command("HSET K body ?", MAX_VALUE_BYTES + 1));
+    socket.send_words(&command("RPUSH K ?", MAX_VALUE_BYTES + 1));
     socket.ok("EXEC\nCLIENT REPLY ON");
 
     assert!(socket.call_words(&command("WATCH K ?", MAX_KEY_BYTES + 1)).is_error());

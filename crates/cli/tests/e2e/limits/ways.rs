@@ -6,7 +6,7 @@ use super::content::json_array;
 use crate::support::harness::{TestCluster, stderr};
 use crate::support::socket::{Socket, first_error};
 use crate::support::web;
-use proto::limits::{MAX_KEY_BYTES, MAX_SCRIPT_EFFECT_BYTES};
+use proto::limits::{MAX_KEY_BYTES, MAX_SCRIPT_EFFECT_BYTES, MAX_VALUE_BYTES};
 use quartet_client::Reply;
 
 /// Runs the command in its arguments. Each word follows as its beginning and a number of `x`.
@@ -46,8 +46,12 @@ impl Way {
     /// The largest size that it accepts for a key of this name.
     pub(super) fn edge(self, limit: Limit, name: &str) -> usize {
         match (self, limit) {
-            (Way::Script, Limit::String) => {
-                let set = proto::commands::parse(&["SET".into(), name.to_owned().into(), "".into()]);
+            (Way::Weak, Limit::String | Limit::FieldValue) => MAX_VALUE_BYTES,
+            (Way::Script, Limit::String | Limit::FieldValue) => {
+                let line = if limit == Limit::String { "SET K ?" } else { "HSET K new 1 old ?" };
+                let set = proto::commands::parse(
+                    &words(line, name, "").into_iter().map(Into::into).collect::<Vec<_>>(),
+                );
                 MAX_SCRIPT_EFFECT_BYTES - set.unwrap().into_step().unwrap().weight_bytes()
             }
             (Way::ImportRdb, Limit::String) => Limit::EditedString.edge(),
@@ -58,6 +62,10 @@ impl Way {
     /// The number of its variants: commands, levels or encodings.
     pub(super) fn variants(self, case: &Case) -> usize {
         match self {
+            // The edge of a script depends on the other arguments.
+            Way::Script if case.limit == Limit::FieldValue => 1,
+            // A listpack has a limit of its own, which is below this edge.
+            Way::Restore | Way::RestoreInMulti | Way::ImportRdb if case.limit == Limit::FieldValue => 1,
             Way::Resp | Way::Multi | Way::Script | Way::Http | Way::HttpTransaction => case.writes().len(),
             Way::Weak | Way::Restore | Way::RestoreInMulti | Way::ImportRdb => 2,
             Way::HttpPut | Way::ImportLines => 1,

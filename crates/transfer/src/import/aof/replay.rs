@@ -68,6 +68,7 @@ impl Replay {
 
     fn store(&mut self, part: Part, sink: &mut Sink<'_>) -> Result<(), Failure> {
         let Part { database, key, number, expires_at_ms, content, .. } = part;
+        let kind = content.kind();
         let (steps, too_long) = commands::of(&key, content, number == 1);
         let delete = (number == 1).then(|| words(&[b"DEL", &key]));
         // An expiry of 0 would delete the key even now.
@@ -76,7 +77,7 @@ impl Replay {
         let subject = Subject::new(database, &key);
         match all.try_for_each(|command| self.write(database, &command)) {
             Err(why) => sink(ImportItem::Issue(subject.issue(Exit::Rejected, &why))),
-            Ok(()) if too_long > 0 => sink(ImportItem::Issue(subject.too_long(too_long))),
+            Ok(()) if too_long > 0 => sink(ImportItem::Issue(subject.too_long(kind, too_long))),
             Ok(()) => Ok(()),
         }
     }
@@ -150,6 +151,7 @@ impl Replay {
         Ok(self.databases.entry(database).or_insert_with(|| {
             let mut state = ShardState::new(Slot(0), SLOT_COUNT);
             state.use_later_kinds();
+            state.allow_large_values();
             state
         }))
     }
