@@ -35,6 +35,7 @@ from .disk import disk
 from .documents import documents
 from .encryption import encryption
 from .failover import failover
+from .large import large
 from .levels import levels
 from .limit import limit
 from .loads import LOADS
@@ -114,7 +115,7 @@ def cores(options):
 
 
 def main():
-    questions = {question.__name__: question for question in (speed, pipelined, ring, counts, shards, encryption, cache, watches, cores, transactions, applications, levels, idle, size, disk, memory, cpu, documents, limit, background, bigset, overload, failover, recovery)}
+    questions = {question.__name__: question for question in (speed, pipelined, ring, counts, shards, encryption, cache, watches, cores, transactions, applications, levels, idle, size, disk, memory, cpu, documents, large, limit, background, bigset, overload, failover, recovery)}
     everyday = list(questions)
     questions |= {"profile": profile, "partitions": partitions, "regions": regions, "local-reads": local_reads}
     parser = argparse.ArgumentParser(prog="python3 benches/compare", description=__doc__)

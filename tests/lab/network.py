@@ -77,23 +77,25 @@ def round_trip_ms(one: int, other: int) -> int:
     return 0 if one == other else ROUND_TRIPS_MS.get((min(one, other), max(one, other)), OTHER_ROUND_TRIP_MS)
 
 
-def route(source: Namespace, target: Namespace, is_far: bool, near_ms: float) -> relay.Route:
+def route(source: Namespace, target: Namespace, is_far: bool, near_ms: float, near_bits_per_s: float | None) -> relay.Route:
     far_ms = round_trip_ms(source.region, target.region) if is_far else 0
     delay_s = (far_ms or near_ms) / 2000
-    return relay.Route(source.number, target.number, source.device, target.device, delay_s, FAR_BITS_PER_S if far_ms else None)
+    return relay.Route(source.number, target.number, source.device, target.device, delay_s, FAR_BITS_PER_S if far_ms else near_bits_per_s)
 
 
 class Network:
     """Hosts are numbered from 1. `regions` has the name of each one's region, if they have names.
 
-    `near_ms` is the round trip of the links that are not far.
+    `near_ms` is the round trip of the links that are not far, and `near_bits_per_s` their rate.
     """
 
-    def __init__(self, stack: ExitStack, hosts: int, is_far: bool, regions: Sequence[str] = (), near_ms: float = 0) -> None:
+    def __init__(
+        self, stack: ExitStack, hosts: int, is_far: bool, regions: Sequence[str] = (), near_ms: float = 0, near_bits_per_s: float | None = None
+    ) -> None:
         numbers = [list(dict.fromkeys(regions)).index(name) for name in regions] or [index % 3 for index in range(hosts)]
         self.hosts = [Namespace(stack, number, region) for number, region in enumerate(numbers, 1)]
         self.losses: list[tuple[int, int, float]] = []
-        routes = [asdict(route(source, target, is_far, near_ms)) for source, target in itertools.permutations(self.hosts, 2)]
+        routes = [asdict(route(source, target, is_far, near_ms, near_bits_per_s)) for source, target in itertools.permutations(self.hosts, 2)]
         self.relay = stack.enter_context(
             subprocess.Popen(
                 [sys.executable, relay.__file__, json.dumps(routes)],

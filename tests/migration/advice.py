@@ -23,8 +23,8 @@ def hosted_service(rig: Rig) -> None:
 
 
 def carried_over(rig: Rig) -> None:
-    source = rig.source("--maxmemory", "40mb", "--maxmemory-policy", "allkeys-lru")
-    source.require_all([words("ACL", "SETUSER", "shop", "on", ">secret", "~*", "+@all"), words("LOLWUT"), words("SET", "long", bytes(9 << 20))])
+    source = rig.source("--maxmemory", "400mb", "--maxmemory-policy", "allkeys-lru")
+    source.require_all([words("ACL", "SETUSER", "shop", "on", ">secret", "~*", "+@all"), words("LOLWUT"), words("SETBIT", "long", 64 << 23, 1)])
     rig.enter_context(patch.dict(os.environ, QUARTET_REQUIREPASS="new"))
     rig.start_cluster()
     report = rig.migrate("check", source)

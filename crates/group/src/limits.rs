@@ -1,10 +1,10 @@
 //! The limits that this crate enforces. The unit is bytes unless the name has another one.
 
-use proto::limits::MAX_COPIED_BYTES;
+use proto::limits::{MAX_LARGE_VALUE_BYTES, MAX_VALUE_BYTES};
 
 /// Bytes of the writes that store the results of one request's cross-shard commands, without the
-/// values that are sent in chunks.
-pub const MAX_SPLIT_WRITE_BYTES: usize = 2 * MAX_COPIED_BYTES;
+/// values that are sent in chunks. The largest value fits.
+pub const MAX_SPLIT_WRITE_BYTES: usize = MAX_LARGE_VALUE_BYTES + MAX_VALUE_BYTES;
 /// The work units that a batch's programs may use on inputs that no vote has confirmed, in addition
 /// to eight times those that they used before.
 pub const MAX_UNCONFIRMED_UNITS: u64 = 2_000_000;

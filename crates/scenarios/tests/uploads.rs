@@ -213,6 +213,20 @@ fn an_upload_that_reaches_the_memory_limit_is_rejected_and_freed() {
 }
 
 #[test]
+fn of_two_uploads_that_do_not_fit_together_one_is_stored() {
+    const CHUNKING: Chunking = Chunking { whole_bytes: 20_000, chunk_bytes: 10_000 };
+    let cluster = Cluster::with_memory(3, 1, Some(4 << 20));
+    let cluster = &mut cluster.configured(|config| config.chunking = CHUNKING).upgraded();
+    let large = "x".repeat(3 << 20);
+    let requests = [0, 1].map(|node| (node, cluster.send(node, &format!("SET k{node} {large}"))));
+    let outcomes = requests.map(|(node, request)| cluster.outcome_of(node, request, "SET"));
+    let is_refused =
+        |outcome: &Outcome| matches!(outcome, Outcome::Failed(it) if it.kind == ErrorKind::OutOfMemory);
+    assert_eq!(outcomes.iter().filter(|outcome| is_refused(outcome)).count(), 1, "{outcomes:?}");
+    assert_eq!(cluster.call(2, "DBSIZE"), Reply::Int(1));
+}
+
+#[test]
 fn a_large_value_needs_a_strong_level_and_the_newest_protocol() {
     let large = "x".repeat(proto::limits::MAX_VALUE_BYTES + 1);
     let earlier = &mut Cluster::new(3, 1).speaking(15).upgraded();

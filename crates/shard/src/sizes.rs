@@ -4,6 +4,7 @@ use crate::change_history::ChangeHistory;
 use crate::{AccessTable, ShardMachine, StateMachine};
 use proto::database::Database;
 use proto::memory_parts::MemoryParts;
+use proto::upload::UploadStep;
 
 impl StateMachine {
     /// The weight of the state, which stands in for the size of its snapshot.
@@ -16,21 +17,41 @@ impl StateMachine {
     pub fn allocated_bytes(&self) -> u64 {
         let Some(shard) = self.as_shard() else { return 0 };
         let extras = Extras::of(shard);
-        shard.state.allocated_bytes() + extras.replicated() + extras.accesses
+        shard.state.allocated_bytes() + extras.replicated() + extras.accesses + extras.reserved
     }
 
     /// The parts of [`StateMachine::allocated_bytes`].
     pub fn memory_parts(&self) -> MemoryParts {
         let Some(shard) = self.as_shard() else { return MemoryParts::default() };
-        let Extras { histories, request_ids, staged, accesses } = Extras::of(shard);
-        let mut parts =
-            MemoryParts { histories, request_ids, other: staged + accesses, ..MemoryParts::default() };
+        let Extras { histories, request_ids, staged, accesses, reserved } = Extras::of(shard);
+        let other = staged + accesses + reserved;
+        let mut parts = MemoryParts { histories, request_ids, other, ..MemoryParts::default() };
         for database in Database::numbered() {
             let part = parts.databases.get_mut(usize::from(database.number())).unwrap_or(&mut parts.scripts);
             *part = shard.state.allocated_bytes_in(database);
         }
         parts.databases[0] = shard.state.allocated_bytes() - parts.in_databases() - parts.scripts;
         parts
+    }
+}
+
+impl ShardMachine {
+    /// The room that a step of an upload needs. A reservation must not use the margin beyond the
+    /// memory limit, because the write at its end would then be rejected.
+    pub fn room_for_upload(&self, step: &UploadStep, margin_bytes: u64) -> u64 {
+        match *step {
+            UploadStep::Chunk { offset: 0, total_bytes, .. } if self.reserves_uploads() => {
+                u64::from(total_bytes) + margin_bytes
+            }
+            _ if self.reserves_uploads() => 0,
+            _ => step.added_bytes() as u64,
+        }
+    }
+
+    /// Whether an upload counts in full from its first chunk, so that the parts of many do not fill
+    /// the memory. In a cache, other writes would then wait until that much was evicted.
+    fn reserves_uploads(&self) -> bool {
+        self.accesses.is_none()
     }
 }
 
@@ -41,6 +62,8 @@ struct Extras {
     request_ids: u64,
     staged: u64,
     accesses: u64,
+    /// The rest of the uploads that have begun.
+    reserved: u64,
 }
 
 impl Extras {
@@ -53,6 +76,7 @@ impl Extras {
             staged: shard.batches.prepared().map_or(0, |prepared| prepared.staged.bytes())
                 + shard.uploads.bytes(),
             accesses: shard.accesses.as_ref().map_or(0, |_| AccessTable::counted_bytes(shard.state.len())),
+            reserved: if shard.reserves_uploads() { shard.uploads.missing_bytes() } else { 0 },
         }
     }
 

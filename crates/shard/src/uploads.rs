@@ -92,6 +92,11 @@ impl Uploads {
         self.0.values().map(|upload| upload.len() as u64).sum()
     }
 
+    /// The bytes that have yet to arrive.
+    pub(crate) fn missing_bytes(&self) -> u64 {
+        self.0.values().map(|upload| u64::from(upload.total_bytes) - upload.len() as u64).sum()
+    }
+
     /// Their IDs.
     pub fn ids(&self) -> impl Iterator<Item = UploadId> {
         self.0.keys().copied()

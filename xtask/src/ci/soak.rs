@@ -87,6 +87,12 @@ fn behaviour() -> Vec<Step> {
             ..OPTIMISED
         },
         Step {
+            name: "large-values",
+            tools: &[PYTHON, Tool::Root, Tool::Program("ccache"), Tool::Program("cc")],
+            commands: &["python3 -m tests.large_values.run"],
+            ..OPTIMISED
+        },
+        Step {
             name: "monitoring",
             tools: &[PYTHON, Tool::Root, Tool::Directory("prometheus"), Tool::Program("prlimit")],
             commands: &["python3 -m tests.monitoring.run"],
@@ -240,7 +246,13 @@ fn test_build() -> Vec<Step> {
     vec![
         Step {
             name: "soak-tests",
-            tools: &[NEXTEST, Tool::Root, Tool::Program("ip"), Tool::Program("xfs_io")],
+            tools: &[
+                NEXTEST,
+                Tool::Root,
+                Tool::Program("ip"),
+                Tool::Program("xfs_io"),
+                Tool::Program("redis-server"),
+            ],
             commands: &[
                 "cargo nextest run --workspace --locked --lib --bins --test * --profile soak --run-ignored only -E {tests:soak}",
             ],
@@ -362,6 +374,11 @@ fn simulation() -> Vec<Step> {
         Step {
             name: "document-seeds",
             commands: &["{target}/soak/sim --from {seed} --minutes 3 --aim documents"],
+            ..OPTIMISED
+        },
+        Step {
+            name: "large-value-seeds",
+            commands: &["{target}/soak/sim --from {seed} --minutes 3 --aim large-values"],
             ..OPTIMISED
         },
         Step {

@@ -243,7 +243,7 @@ impl Admitter<'_> {
             (None, EntryAction::Prepare(part)) => self.room_for(part.transaction.writes()),
             (None, EntryAction::Commit(part)) => self.room_for(part.transaction.writes()),
             (None, EntryAction::Upload(step)) => {
-                let bytes = step.added_bytes() as u64;
+                let bytes = self.shard.room_for_upload(step, self.memory.margin_bytes());
                 self.growing.room_with_staged(self.group, self.shard.state(), [], bytes, self.memory)
             }
             (None, _) => Room::Available,

@@ -4,7 +4,7 @@
 //! if it is the payload of RESTORE. A frontend calls [`check_length`] while a command arrives, so
 //! that it need not buffer what it will reject, and [`check_arguments`] once the command is whole.
 
-use super::{Family, parse_request, resolve};
+use super::{Family, inner_command, parse_request, resolve};
 use crate::limits::{MAX_ARGUMENT_BYTES, MAX_COMMAND_BYTES, MAX_LARGE_COMMAND_BYTES, MAX_LARGE_VALUE_BYTES};
 use bytes::Bytes;
 use std::fmt;
@@ -71,6 +71,8 @@ pub fn check_arguments(argv: &[Bytes]) -> Result<usize, TooLong> {
     let allowed_bytes = match argv {
         _ if long_bytes == 0 => 0,
         [name, _, _, payload, ..] if is_named(name, "restore") => long_bytes_of(payload),
+        // The frontend splits it, and checks each of its commands.
+        [name, ..] if is_named(name, "with") && wraps_transaction(argv) => long_bytes,
         _ => match parse_request(argv) {
             Ok(parsed) => parsed.request.command.large_value_bytes(),
             // The parser has a better error for it.
@@ -87,6 +89,10 @@ pub fn check_arguments(argv: &[Bytes]) -> Result<usize, TooLong> {
         true => Err(TooLong::Command(MAX_COMMAND_BYTES)),
         false => Ok(long_bytes),
     }
+}
+
+fn wraps_transaction(argv: &[Bytes]) -> bool {
+    inner_command(argv).and_then(<[Bytes]>::first).is_some_and(|name| name.eq_ignore_ascii_case(b"multi"))
 }
 
 /// The total length of the arguments above `MAX_ARGUMENT_BYTES`.
@@ -131,6 +137,7 @@ mod tests {
             "MSETNX a 64 b v",
             "HSET k 8 64",
             "WITH k linearizable ID c:1 DO SET k 64",
+            "WITH k linearizable DO MULTI 3 SET k 64",
             "RESTORE k 0 65",
         ] {
             assert_eq!(check(line), Ok(()), "{line}");

@@ -11,6 +11,7 @@ use crate::security::Security;
 use crate::security::users::log::Context;
 use bytes::Bytes;
 use proto::command::Command;
+use proto::commands::long_arguments::check_arguments;
 use proto::commands::number::parse_u64;
 use proto::commands::{Family, ParsedRequest, inner_command, parse_request_in, resolve};
 use proto::limits::MAX_TRANSACTION_COMMANDS;
@@ -74,6 +75,7 @@ pub(crate) fn parse(
         if !matches!(row.family, Family::Data(_)) || !row.takes_level() {
             return Err(unsupported());
         }
+        check_arguments(line).map_err(|limit| Reply::error(format!("ERR {limit}")))?;
         let request = parse_request_in(database, line)?.request;
         if request.level_chosen {
             return Err(Reply::error(

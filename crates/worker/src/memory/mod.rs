@@ -152,6 +152,11 @@ impl Memory {
         self.limit_bytes.is_some() || self.nodes.is_active()
     }
 
+    /// How far writes may pass this node's limit.
+    pub fn margin_bytes(&self) -> u64 {
+        self.limit_bytes.map_or(0, margin)
+    }
+
     /// The data of a node with a limit, without unresolved writes.
     pub fn node_committed_bytes(&self) -> u64 {
         self.usage().committed_bytes + self.elsewhere_bytes - self.held_elsewhere_bytes

@@ -1,0 +1,48 @@
+"""The rate and the CPU time of `SET` and `GET` with values of 1, 8 and 64 MiB, next to Redis."""
+
+import random
+import time
+from argparse import Namespace
+from collections.abc import Iterator
+from statistics import median
+
+from tests.lab import MIB, encode, expect
+
+from . import stores
+from .measuring import pick, table
+
+SIZES_MIB = (1, 8, 64)
+# A run moves this much, and uses three keys that have three leaders.
+RUN_MIB = 192
+KEYS = ("b", "c", "a")
+
+
+def run(store: stores.Store, command: str, value: bytes, count: int) -> tuple[float, float]:
+    """The rate of one client in MB/s, and the CPU time of the store for a byte in ns."""
+    requests = [encode(("SET", key, value) if command == "SET" else ("GET", key)) for key in KEYS]
+    with stores.connect(store.ports[0]) as connection:
+        before_s, began_s = store.cpu_s(), time.monotonic()
+        for number in range(count):
+            connection.socket.sendall(requests[number % len(KEYS)])
+            reply = connection.read().value()
+            expect(reply == "OK" if command == "SET" else len(reply) == len(value), f"{command} has failed")
+        return count * len(value) / (time.monotonic() - began_s) / 1e6, 1e9 * (store.cpu_s() - before_s) / (count * len(value))
+
+
+def large(options: Namespace) -> None:
+    def rows(name: str, store: stores.Store) -> Iterator[list[object]]:
+        if store.cluster:
+            store.cluster.wait_for_newest_protocol()
+        for size_mib in pick(options, SIZES_MIB, SIZES_MIB[:1]):
+            value, count = random.Random(size_mib).randbytes(size_mib * MIB), pick(options, RUN_MIB // size_mib, len(KEYS))
+            runs = [[run(store, command, value, count) for _ in range(options.runs)] for command in ("SET", "GET")]
+            yield [f"{name}, {size_mib} MiB", *(median(figures) for of_command in runs for figures in zip(*of_command, strict=True))]
+
+    def all_rows() -> Iterator[list[object]]:
+        for name, nodes in (("one node", 1), ("three nodes", 3)):
+            with stores.quartet(options.quartet, count=nodes, flags="--cores 1") as store:
+                yield from rows(name, store)
+        with stores.redis(more="--save '' --auto-aof-rewrite-percentage 0") as store:
+            yield from rows("Redis", store)
+
+    table(["store, value", "`SET`, MB/s", "CPU ns a byte", "`GET`, MB/s", "CPU ns a byte"], all_rows())
