@@ -60,6 +60,7 @@ pub use legacy::two_phase::Fate;
 pub use origin_filters::{OriginFilters, earliest_attempt, speaks_for};
 pub use origins::Origins;
 pub use rebuilds::{Rebuild, Rebuilds};
+pub use sizes::room_for_upload;
 
 use arbitration::{Arbitration, Verdict};
 use batch::Batches;

@@ -139,17 +139,7 @@ pub fn read(state: &ShardState, now_ms: u64, read: &Read) -> ReadResult {
         ReadScope::Pair(first, second) => (Timestamp::ZERO, version_of(first).max(version_of(second))),
         ReadScope::KeySpace => (Timestamp::ZERO, state.last()),
     };
-    // These introspection reads do not count as hits or misses.
-    let is_no_use = matches!(
-        read,
-        Read::Key(
-            KeyRead::MemoryUsage { .. }
-                | KeyRead::Conflicts { .. }
-                | KeyRead::Versions { .. }
-                | KeyRead::Items { .. }
-        )
-    );
-    if is_no_use {
+    if !read.counts_as_lookup() {
         lookups = Lookups::default();
     }
     ReadResult { reply, version, seen, dots: Dots::NONE, state: State::Committed, lookups }

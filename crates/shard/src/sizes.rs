@@ -35,24 +35,20 @@ impl StateMachine {
     }
 }
 
-impl ShardMachine {
-    /// The room that a step of an upload needs. A reservation must not use the margin beyond the
-    /// memory limit, because the write at its end would then be rejected.
-    pub fn room_for_upload(&self, step: &UploadStep, margin_bytes: u64) -> u64 {
-        match *step {
-            UploadStep::Chunk { offset: 0, total_bytes, .. } if self.reserves_uploads() => {
-                u64::from(total_bytes) + margin_bytes
-            }
-            _ if self.reserves_uploads() => 0,
-            _ => step.added_bytes() as u64,
-        }
+/// The room that a step of an upload needs in a shard. A reservation must not use the margin beyond
+/// the memory limit, because the write at its end would then be rejected.
+pub fn room_for_upload(shard: &ShardMachine, step: &UploadStep, margin_bytes: u64) -> u64 {
+    match *step {
+        _ if !reserves_uploads(shard) => step.added_bytes() as u64,
+        UploadStep::Chunk { offset: 0, total_bytes, .. } => u64::from(total_bytes) + margin_bytes,
+        _ => 0,
     }
+}
 
-    /// Whether an upload counts in full from its first chunk, so that the parts of many do not fill
-    /// the memory. In a cache, other writes would then wait until that much was evicted.
-    fn reserves_uploads(&self) -> bool {
-        self.accesses.is_none()
-    }
+/// Whether an upload counts in full from its first chunk, so that the parts of many do not fill the
+/// memory. In a cache, other writes would then wait until that much was evicted.
+fn reserves_uploads(shard: &ShardMachine) -> bool {
+    shard.accesses.is_none()
 }
 
 /// The bytes that a shard has besides its keys and values.
@@ -76,7 +72,7 @@ impl Extras {
             staged: shard.batches.prepared().map_or(0, |prepared| prepared.staged.bytes())
                 + shard.uploads.bytes(),
             accesses: shard.accesses.as_ref().map_or(0, |_| AccessTable::counted_bytes(shard.state.len())),
-            reserved: if shard.reserves_uploads() { shard.uploads.missing_bytes() } else { 0 },
+            reserved: if reserves_uploads(shard) { shard.uploads.missing_bytes() } else { 0 },
         }
     }
 

@@ -17,8 +17,9 @@ use crate::life_cycle::attempt::{Attempt, Observed, Part, PartId, PartOperation}
 use crate::life_cycle::readiness::session_of;
 use crate::life_cycle::waits::End;
 use crate::life_cycle::{Reason, Record, RecordId, State, Task, Wakeup};
+use crate::plan::{self, Gather};
 use crate::transactions::read_lists;
-use crate::{ClientReply, Coordinator, plan};
+use crate::{ClientReply, Coordinator};
 use instruments::impossible;
 use instruments::marks::{Mark, reached};
 use metadata::routing::Routing;
@@ -266,8 +267,13 @@ impl Coordinator {
     fn finish(&mut self, id: RecordId, session: &Session) {
         let Attempt { parts, later, mut observed, lists_reads, returns_old_value, .. } =
             self.take_attempt(id);
-        parts.iter().chain(&later).for_each(|part| observed.lookups.join(part.lookups));
         let Some(mut record) = self.requests.remove(id) else { return impossible() };
+        match (&record.plan.gather, parts.first().and_then(|part| part.outcome.as_ref())) {
+            (Gather::Steps(steps), Some(Outcome::Done { reply, .. })) => {
+                observed.lookups.join(steps.lookups(reply).unwrap_or_default());
+            }
+            _ => parts.iter().chain(&later).for_each(|part| observed.lookups.join(part.lookups)),
+        }
         self.channels.end_uploads(id);
         if let Some(connection) =
             self.connections.get_mut(&record.connection).filter(|_| record.shares_session())

@@ -12,8 +12,8 @@ use proto::command::Command;
 use proto::error::Failure;
 use proto::ids::GroupId;
 use proto::log_entry::EntryAction;
-use proto::ops::{Step, Watch};
-use proto::outcome::Outcome;
+use proto::ops::{KeyRead, Read, ReadScope, Step, Watch, scope_of};
+use proto::outcome::{Lookups, Outcome};
 use proto::reply::Reply;
 use proto::script::{Part, Program};
 use proto::sequencer::{CrossShardRequest, HOME, SEQUENCER_CHANNEL};
@@ -29,6 +29,8 @@ pub struct StepReplies {
     commands: Vec<(Gather, usize)>,
     /// Whether the reply is an array of the commands' replies. Otherwise there is one command.
     is_transaction: bool,
+    /// The keys that further steps look up, only for the statistics of hits and misses.
+    counted_keys: u64,
 }
 
 /// A plan whose only operation is a request for the sequencer.
@@ -82,7 +84,11 @@ pub(super) fn of_transaction(
         let how = split(command, routing, seed.wrapping_add(nth), &mut steps)?;
         replies.push((how, steps.len() - before));
     }
-    Ok(of_steps(StepReplies { commands: replies, is_transaction: true }, watches.clone(), steps))
+    Ok(of_steps(
+        StepReplies { commands: replies, is_transaction: true, counted_keys: 0 },
+        watches.clone(),
+        steps,
+    ))
 }
 
 /// Appends the steps of one command of a transaction. Returns how their replies are combined.
@@ -157,17 +163,43 @@ pub(crate) fn of_plan(command: &Command, (gather, mut operations): Plan) -> Resu
 pub(crate) fn of_operations(gather: Gather, operations: Vec<(GroupId, Operation)>) -> Result<Plan, Failure> {
     let mut steps = Vec::with_capacity(operations.len());
     append(operations, &mut steps)?;
-    Ok(of_steps(
-        StepReplies { commands: vec![(gather, steps.len())], is_transaction: false },
-        Vec::new(),
-        steps,
-    ))
+    let commands = vec![(gather, steps.len())];
+    let counted_keys = append_lookups(&mut steps);
+    Ok(of_steps(StepReplies { commands, is_transaction: false, counted_keys }, Vec::new(), steps))
+}
+
+/// A batch returns only replies, and those do not always show whether a key exists. So this adds an
+/// EXISTS for each read. Returns the number of their keys.
+fn append_lookups(steps: &mut Vec<(GroupId, Step)>) -> u64 {
+    let mut count = 0;
+    for at in 0..steps.len() {
+        let (group, Step::Read(read)) = &steps[at] else { continue };
+        let keys = match scope_of(read) {
+            _ if !read.counts_as_lookup() => continue,
+            ReadScope::Keys(keys) => keys.to_vec(),
+            ReadScope::Pair(first, second) => vec![first.clone(), second.clone()],
+            ReadScope::KeySpace => continue,
+        };
+        count += keys.len() as u64;
+        steps.push((*group, Step::Read(Read::Key(KeyRead::Exists { keys }))));
+    }
+    count
 }
 
 impl StepReplies {
     /// The combination of the only command.
     pub(crate) fn take_only(&mut self) -> Gather {
         self.commands.pop().map_or(Gather::Single, |(how, _)| how)
+    }
+
+    /// The hits and misses of a read, from the sequencer's reply.
+    pub(crate) fn lookups(&self, reply: &Reply) -> Option<Lookups> {
+        let Reply::Array(replies) = reply else { return None };
+        let found =
+            |reply: &Reply| if let Reply::Int(keys) = reply { u64::try_from(*keys).ok() } else { None };
+        let own_steps = self.commands.iter().map(|(_, count)| count).sum();
+        let hits = replies.iter().skip(own_steps).map(found).sum::<Option<u64>>()?;
+        Some(Lookups { hits, misses: self.counted_keys.checked_sub(hits)? })
     }
 
     /// The reply to the client. Any reply but an array concerns the whole request.

@@ -243,7 +243,7 @@ impl Admitter<'_> {
             (None, EntryAction::Prepare(part)) => self.room_for(part.transaction.writes()),
             (None, EntryAction::Commit(part)) => self.room_for(part.transaction.writes()),
             (None, EntryAction::Upload(step)) => {
-                let bytes = self.shard.room_for_upload(step, self.memory.margin_bytes());
+                let bytes = shard::room_for_upload(self.shard, step, self.memory.margin_bytes());
                 self.growing.room_with_staged(self.group, self.shard.state(), [], bytes, self.memory)
             }
             (None, _) => Room::Available,

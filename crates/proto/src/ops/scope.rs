@@ -76,6 +76,15 @@ impl Write {
     }
 }
 
+impl Read {
+    /// Whether its keys count as hits or misses. Those of introspection do not.
+    #[inline]
+    pub fn counts_as_lookup(&self) -> bool {
+        use super::KeyRead::{Conflicts, Items, MemoryUsage, Versions};
+        !matches!(self, Read::Key(MemoryUsage { .. } | Conflicts { .. } | Versions { .. } | Items { .. }))
+    }
+}
+
 /// The keys that a read accesses.
 pub fn scope_of(read: &Read) -> ReadScope<'_> {
     for_type!(Read, read, read => read.scope())

@@ -68,6 +68,7 @@ const KEYS: u64 = 12;
 const ROUNDS: u64 = 24;
 /// Keys expire when a round begins.
 const ROUND_MS: u64 = 2_000;
+const WAKING_MS: u64 = 20;
 
 fn start(nodes: usize, workers: u8, fast_paths: FastPaths) -> Node {
     let mut params = Params::scripted(nodes, 4);
@@ -106,9 +107,24 @@ fn filled(template: &str, random: &mut Random, expiry_ms: u64) -> String {
     template.split(' ').map(word).collect::<Vec<_>>().join(" ")
 }
 
+/// A quiet shard has no lease, so hardly any read would be served in a run.
+fn wake_shards(node: &mut Node, waker: &Client) {
+    node.send(waker, &(0..16).map(|number| format!("EXISTS waker{number}")).collect::<Vec<_>>().join("; "));
+    node.pass(WAKING_MS);
+    waker.replies();
+    marks::take();
+}
+
 /// Sends bytes in random fragments after a delay, and lets exactly one round pass.
-fn send_round(node: &mut Node, client: &Client, delay_ms: u64, mut bytes: &[u8], random: &mut Random) {
+fn send_round(
+    node: &mut Node,
+    [client, waker]: [&Client; 2],
+    delay_ms: u64,
+    mut bytes: &[u8],
+    random: &mut Random,
+) {
     node.pass(delay_ms);
+    wake_shards(node, waker);
     let fragments = random.below(5);
     for _ in 0..fragments {
         let fragment;
@@ -117,7 +133,7 @@ fn send_round(node: &mut Node, client: &Client, delay_ms: u64, mut bytes: &[u8],
         node.pass(1);
     }
     node.signal(client, |wire| wire.sent.extend(bytes));
-    node.pass(ROUND_MS - delay_ms - fragments);
+    node.pass(ROUND_MS - delay_ms - WAKING_MS - fragments);
 }
 
 /// What the clients of one node see of a random program, and the reads that were served in runs.
@@ -126,15 +142,16 @@ fn transcript(seed: u64, fast_paths: FastPaths) -> (Vec<String>, u64) {
     let mut random = Random::new(seed);
     let mut node = start(nodes, workers, fast_paths);
     let clients @ [plain, resp3, restricted, tracking] = &[(); 4].map(|()| node.connect());
+    let observer = node.connect();
     let setup = "CONFIG SET maxmemory 1gb maxmemory-policy allkeys-lru; \
                  ACL SETUSER ann on >secret +@all ~a* alldbs; HOTKEYS START METRICS 1 NET COUNT 30";
     assert_eq!(node.call(plain, setup), "+OK +OK +OK");
     node.call(resp3, "HELLO 3");
     assert_eq!(node.call(restricted, "AUTH ann secret"), "+OK");
     assert!(node.call(tracking, "HELLO 3; CLIENT TRACKING ON").ends_with("+OK"));
-    marks::take();
 
     let mut seen = Vec::new();
+    let mut in_runs = 0;
     for _ in 0..ROUNDS {
         let client = &clients[random.index(clients.len())];
         let now_ms = node.0.with_frontend(0, |_, _, now| now.wall_ms);
@@ -152,7 +169,8 @@ fn transcript(seed: u64, fast_paths: FastPaths) -> (Vec<String>, u64) {
         // An expiry is reported when its log entry is applied. Without the delay, its place among
         // the replies would depend on how fast they are.
         let delay_ms = if client.id == tracking.id { ROUND_MS / 2 } else { 0 };
-        send_round(&mut node, client, delay_ms, &encoded(&commands), &mut random);
+        send_round(&mut node, [client, &observer], delay_ms, &encoded(&commands), &mut random);
+        in_runs += marks::take().0[Mark::ReadAnsweredInRun as usize];
         let mut invalidations = Vec::new();
         if client.id != tracking.id {
             // Shards report their changes in any order.
@@ -162,9 +180,9 @@ fn transcript(seed: u64, fast_paths: FastPaths) -> (Vec<String>, u64) {
         }
         seen.push(format!("{commands:.2000}\n{}\n{invalidations:?}", client.replies()));
     }
-    let in_runs = marks::take().0[Mark::ReadAnsweredInRun as usize];
 
-    let observer = node.connect();
+    // Idle times count whole seconds, so they are not read a whole second after an access.
+    node.pass(WAKING_MS + 50);
     let counters =
         ["cmdstat_", "errorstat_", "keyspace_", "total_commands", "total_error", "total_net_in", "acl_"];
     let info = node.call(&observer, "INFO stats commandstats errorstats");

@@ -86,8 +86,8 @@ impl Iterator for SlotPieces {
 }
 
 impl SlotPieces {
-    /// The next piece. If it has a large value, its data ends before that, and the value and the bytes
-    /// after it are returned separately.
+    /// The next piece. If it has a large value, its data ends before that, and the value and the
+    /// bytes after it are returned separately.
     pub(super) fn next_in_parts(&mut self) -> Option<(SlotPiece, Option<[Bytes; 2]>)> {
         if self.ended {
             return None;

@@ -213,7 +213,8 @@ pub fn encode_record<'a>(
 /// A large value, and the position in a buffer at which its record has it.
 pub(crate) type LeftOut = (usize, Bytes);
 
-/// Like `encode_record`, but a large value is returned instead of being copied. A record has at most one.
+/// Like `encode_record`, but a large value is returned instead of being copied. A record has at
+/// most one.
 pub(crate) fn encode_record_sharing(
     out: &mut BytesMut,
     key: &[u8],

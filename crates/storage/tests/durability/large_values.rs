@@ -36,7 +36,8 @@ fn state_with(string: &Bytes, fields: [&Bytes; 2]) -> ShardState {
 
 #[test]
 fn large_values_are_stored_and_read_without_a_copy() {
-    let (string, field) = (large(1), large(2));
+    let string = large(1);
+    let field = large(2);
     let state = state_with(&string, [&field, &large(3)]);
     let value_of = |key: &[u8]| state.get(key).expect("stored").to_item().value;
     let Value::String(text) = value_of(b"{a}string") else { panic!("not a string") };
