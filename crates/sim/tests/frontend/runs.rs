@@ -155,10 +155,16 @@ fn transcript(seed: u64, fast_paths: FastPaths) -> (Vec<String>, u64) {
     for _ in 0..ROUNDS {
         let client = &clients[random.index(clients.len())];
         let now_ms = node.0.with_frontend(0, |_, _, now| now.wall_ms);
+        let mut has_written = false;
         let command = |_| {
             let templates: &[&str] = match random.below(20) {
-                0..4 if client.id != tracking.id => &WRITES,
+                0..4 if client.id != tracking.id => {
+                    has_written = true;
+                    &WRITES
+                }
                 4 => &OTHERS,
+                // An eventual read need not see the writes before it.
+                5 if nodes == 1 && has_written => &WEAK_READS[1..],
                 5 if nodes == 1 => &WEAK_READS,
                 _ => &READS,
             };
