@@ -6,7 +6,7 @@ from argparse import Namespace
 from collections.abc import Iterator
 from statistics import median
 
-from tests.lab import MIB, encode, expect
+from tests.lab import MIB, encode, expect, stdout_of
 
 from . import stores
 from .measuring import pick, table
@@ -42,6 +42,11 @@ def large(options: Namespace) -> None:
         for name, nodes in (("one node", 1), ("three nodes", 3)):
             with stores.quartet(options.quartet, count=nodes, flags="--cores 1") as store:
                 yield from rows(name, store)
+        # Only frequent reads get a lease, so this compares the sizes on the same path.
+        with stores.quartet(options.quartet, count=3, flags="--cores 1") as store:
+            assert store.cluster
+            stdout_of(store.cluster.victim.cli("settings", "--local-reads", "off"))
+            yield from rows("three nodes without leases", store)
         with stores.redis(more="--save '' --auto-aof-rewrite-percentage 0") as store:
             yield from rows("Redis", store)
 
