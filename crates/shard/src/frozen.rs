@@ -52,12 +52,12 @@ struct ShardTables {
     rebuilds: Rebuilds,
 }
 
+/// The later parts of the tables that are not stored in [`ShardTables`].
+type OtherParts = (Option<AppliedQuota>, OriginFilters, Vec<Account>, Stage, Uploads);
+
 impl ShardTables {
     /// Decodes and adds what a shard has gained with its quota. `None` if it is malformed.
-    fn restore_later_parts(
-        &mut self,
-        bytes: &[u8],
-    ) -> Option<(Option<AppliedQuota>, OriginFilters, Vec<Account>, Stage, Uploads)> {
+    fn restore_later_parts(&mut self, bytes: &[u8]) -> Option<OtherParts> {
         type Stored =
             (Option<AppliedQuota>, Option<StoredQuotaState>, LaterParts, Option<(OriginFilters, Filter)>);
         if bytes.is_empty() {

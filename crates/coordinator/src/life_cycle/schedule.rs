@@ -218,7 +218,7 @@ impl Schedule {
 pub(crate) fn unsupported_level(command: &Command, ladder: &Ladder) -> Failure {
     if command.large_value_bytes() > 0 {
         let message = format!(
-            "this command does not support level '{ladder}': a value of a causal or eventual write has at most {} MiB; use linearizable or sequential",
+            "this value is too large for level '{ladder}': a value of a causal or eventual write has at most {} MiB; use linearizable or sequential",
             MAX_VALUE_BYTES >> 20
         );
         return Failure::new(ErrorKind::Level, message);
