@@ -8,7 +8,7 @@
 //! written between the reads; if so, it is read again.
 
 use crate::parts::pages::{Pages, expiries};
-use crate::parts::{Kind, Part, ReadError, groups, libraries, line, quoted, ranges};
+use crate::parts::{Kind, Part, ReadError, groups, libraries, line, quoted};
 use console::connect;
 use console::connect::access::Access;
 use console::connect::scan::{each_page, for_each_key, prefix_pattern};
@@ -17,7 +17,6 @@ use console::terminal::output;
 use console::terminal::progress::{self, Progress};
 use proto::database::Database;
 use proto::hlc::Timestamp;
-use proto::limits::MAX_VALUE_BYTES;
 use quartet_client::blocking::Client;
 use quartet_client::core::{self, Command};
 use quartet_client::{Bytes, ErrorKind, Reply};
@@ -202,23 +201,6 @@ impl Exporter<'_> {
             if has_changed {
                 // On import, the first line of the next attempt replaces the lines already written.
                 return Ok(Outcome::Changed);
-            }
-            // Ranges keep the lines short, and a cluster of any version can import them.
-            if let (Kind::String, Reply::Bulk(value)) = (kind, &reply)
-                && value.len() > MAX_VALUE_BYTES
-            {
-                for (number, content) in (1..).zip(ranges::parts(value.len(), [(0, &value[..])].into_iter()))
-                {
-                    lines.add(Part {
-                        database,
-                        key: key.clone(),
-                        number,
-                        expires_at_ms,
-                        content,
-                        line: None,
-                    })?;
-                }
-                return Ok(Outcome::Complete);
             }
             let Some(content) = pages.process_reply(reply).map_err(ReadError::Rejected)? else { continue };
             let expiries = expiries(key, &content, |request| self.send(request).map(|(reply, _)| reply))?;

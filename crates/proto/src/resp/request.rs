@@ -489,9 +489,12 @@ mod tests {
     #[test]
     fn an_oversized_command_is_discarded_and_the_next_one_is_decoded() {
         let megabyte = || vec![b'x'; 1_000_000];
-        let value = [b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$9000000\r\n".to_vec()].into_iter();
-        let why = error_of_oversized(value.chain((0..9).map(|_| megabyte())).chain([b"\r\n".to_vec()]));
-        assert!(why.starts_with("value is longer than 8 MiB: "), "{why}");
+        for (name, megabytes, limit) in [("SADD", 9, 8), ("SET", 68, 64)] {
+            let head = format!("*3\r\n${}\r\n{name}\r\n$1\r\nk\r\n${megabytes}000000\r\n", name.len());
+            let pieces = [head.into_bytes()].into_iter().chain((0..megabytes).map(|_| megabyte()));
+            let why = error_of_oversized(pieces.chain([b"\r\n".to_vec()]));
+            assert!(why.starts_with(&format!("value is longer than {limit} MiB: ")), "{why}");
+        }
 
         let argument = [b"$1000000\r\n", &megabyte()[..], b"\r\n"].concat();
         let why =
