@@ -61,19 +61,26 @@ const fn table(zeros: usize) -> [u16; 256] {
     table
 }
 
-fn crc16(bytes: &[u8]) -> u16 {
-    let of = |byte: u8, zeros: usize| TABLES[zeros][usize::from(byte)];
-    let (eights, rest) = bytes.as_chunks();
+fn crc16(mut bytes: &[u8]) -> u16 {
+    let [t0, t1, t2, t3, t4, t5, t6, t7] = &TABLES;
+    let mut crc = 0u16;
     // Only two lookups of a step wait for the step before it.
-    let crc = eights.iter().fold(0, |crc: u16, &[a, b, c, d, e, f, g, h]| {
-        let later = of(c, 5) ^ of(d, 4) ^ of(e, 3) ^ of(f, 2) ^ of(g, 1) ^ of(h, 0);
-        of((crc >> 8) as u8 ^ a, 7) ^ of(crc as u8 ^ b, 6) ^ later
-    });
-    let (fours, rest) = rest.as_chunks();
-    let crc = fours.iter().fold(crc, |crc: u16, &[a, b, c, d]| {
-        of((crc >> 8) as u8 ^ a, 3) ^ of(crc as u8 ^ b, 2) ^ of(c, 1) ^ of(d, 0)
-    });
-    rest.iter().fold(crc, |crc, &byte| (crc << 8) ^ of((crc >> 8) as u8 ^ byte, 0))
+    while let &[a, b, c, d, e, f, g, h, ref rest @ ..] = bytes {
+        let later = t5[c as usize] ^ t4[d as usize] ^ t3[e as usize];
+        let last = t2[f as usize] ^ t1[g as usize] ^ t0[h as usize];
+        crc = t7[((crc >> 8) as u8 ^ a) as usize] ^ t6[(crc as u8 ^ b) as usize] ^ later ^ last;
+        bytes = rest;
+    }
+    if let &[a, b, c, d, ref rest @ ..] = bytes {
+        let later = t1[c as usize] ^ t0[d as usize];
+        crc = t3[((crc >> 8) as u8 ^ a) as usize] ^ t2[(crc as u8 ^ b) as usize] ^ later;
+        bytes = rest;
+    }
+    while let &[a, ref rest @ ..] = bytes {
+        crc = (crc << 8) ^ t0[((crc >> 8) as u8 ^ a) as usize];
+        bytes = rest;
+    }
+    crc
 }
 
 #[cfg(test)]
