@@ -177,9 +177,9 @@ def test_what_it_does_not_know_is_refused(cluster):
     answered(cluster, 1, 404, "GET", path)
 
 
-def test_a_value_may_have_8_mib_and_no_more(cluster):
+def test_a_value_may_have_64_mib_and_no_more(cluster):
     path = key_path("http:large")
-    value = b"v" * (8 << 20)
+    value = b"v" * (64 << 20)
     # On a busy machine three disks need their time for it.
     answered(cluster, 0, 201, "PUT", path, value, Deadline="60s")
     same(answered(cluster, 1, 200, "GET", path, Deadline="60s").body == value, True)
