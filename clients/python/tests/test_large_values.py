@@ -30,7 +30,7 @@ def test_a_command_beyond_the_limits_is_not_sent(connect_as, flavour, key):
 @pytest.mark.slow
 @both
 def test_64_mib_pass_through_commands_pipelines_and_transactions(connect_as, flavour, key):
-    db = connect_as(flavour, PORTS[1], node_timeout=LIMIT_S)
+    db = connect_as(flavour, PORTS[1])
     hash_key, value = f"{key}-hash", random.Random(1).randbytes(64 * MIB)
     with pytest.raises(LevelError, match="8 MiB"):
         db.at("causal").set(key, value[: 8 * MIB + 1])

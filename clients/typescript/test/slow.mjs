@@ -5,7 +5,7 @@ import { BehindError, LevelError, LockLostError, NoQuorumError } from 'quartet-c
 import { connect, isUsedAt, isolated, nextEvent, NODES, PORTS, startProxy, test, until } from './support.mjs';
 
 test('64 MiB pass through commands, pipelines and transactions', async (key) => {
-  const db = connect({ port: PORTS[1], nodeTimeoutMs: 60_000 });
+  const db = connect({ port: PORTS[1] });
   const [value, hash] = [randomBytes(64 << 20), `${key}-hash`];
   const last = async (chain) => (await chain.exec()).at(-1)[1];
   await assert.rejects(db.at('causal').set(key, value.subarray(0, (8 << 20) + 1)), LevelError);

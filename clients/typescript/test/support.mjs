@@ -21,7 +21,6 @@ export function connect({
   port,
   scaleReads = 'master',
   retryForMs = LIMIT_MS,
-  nodeTimeoutMs,
   onSessionReset,
   ...options
 } = {}) {
@@ -30,7 +29,7 @@ export function connect({
     ? new Cluster([address], { redisOptions: options, scaleReads, natMap: port && (() => address) })
     : new Redis({ ...address, ...options });
   client.on('error', () => {});
-  const db = new Quartet(client, { retryForMs, nodeTimeoutMs, onSessionReset });
+  const db = new Quartet(client, { retryForMs, onSessionReset });
   cleanups.push(() => db.disconnect());
   return db;
 }
