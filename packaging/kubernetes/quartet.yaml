@@ -9,7 +9,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: quartet
     app.kubernetes.io/name: quartet
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
 spec:
   maxUnavailable: 1
   selector:
@@ -29,7 +29,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: quartet
     app.kubernetes.io/name: quartet
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
 data:
   QUARTET_BOOTSTRAP_EXPECT: Mw==
 ---
@@ -43,7 +43,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: quartet
     app.kubernetes.io/name: quartet
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
   annotations:
     argocd.argoproj.io/hook: Skip
 immutable: true
@@ -58,7 +58,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: quartet
     app.kubernetes.io/name: quartet
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
   annotations:
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
@@ -78,7 +78,7 @@ metadata:
     app.kubernetes.io/component: nodes
     app.kubernetes.io/instance: quartet
     app.kubernetes.io/name: quartet
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -117,7 +117,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: quartet
     app.kubernetes.io/name: quartet
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
 spec:
   type: ClusterIP
   selector:
@@ -150,7 +150,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: quartet
     app.kubernetes.io/name: quartet
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
 spec:
   replicas: 3
   serviceName: quartet-nodes
@@ -202,7 +202,7 @@ spec:
       containers:
         # There is no stop hook, because a pod cannot distinguish a restart from a scale-down.
         - name: quartet
-          image: "localhost/quartet:0.3.0"
+          image: "localhost/quartet:0.4.0"
           imagePullPolicy: IfNotPresent
           terminationMessagePolicy: FallbackToLogsOnError
           securityContext:
@@ -359,7 +359,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: quartet
     app.kubernetes.io/name: quartet
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
 spec:
   schedule: "17 3 * * *"
   suspend: false
@@ -405,7 +405,7 @@ spec:
                   value: quartet.$(POD_NAMESPACE).svc.cluster.local:7001
                 - name: QUARTET_CACERT
                   value: /etc/quartet/tls/ca.crt
-              image: "localhost/quartet:0.3.0"
+              image: "localhost/quartet:0.4.0"
               imagePullPolicy: IfNotPresent
               terminationMessagePolicy: FallbackToLogsOnError
               securityContext:
