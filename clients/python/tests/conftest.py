@@ -66,7 +66,7 @@ def pytest_collection_modifyitems(items):
 @pytest.fixture(scope="session")
 def connect_as():
     @functools.cache  # Cluster clients are slow to create, because they parse the reply to COMMAND.
-    def connect(flavour, port=None, *, retry_for=LIMIT_S, node_timeout=2.0, **options):
+    def connect(flavour, port=None, *, retry_for=LIMIT_S, **options):
         """With a port, even a cluster client uses only that port."""
         library = redis.asyncio if "async" in flavour else redis
         if port and "cluster" in flavour:
@@ -74,8 +74,7 @@ def connect_as():
         kind = library.RedisCluster if "cluster" in flavour else library.Redis
         client = kind(host=HOST, port=port or PORTS[0], **options)
         wrapper = AsyncQuartet if "async" in flavour else Quartet
-        wrapped = wrapper(client, retry_for=retry_for, node_timeout=node_timeout)
-        return clients.enter_context(resolved(wrapped))
+        return clients.enter_context(resolved(wrapper(client, retry_for=retry_for)))
 
     with ExitStack() as clients:
         yield connect

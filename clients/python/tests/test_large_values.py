@@ -4,7 +4,7 @@ import random
 import time
 
 import pytest
-from support import LIMIT_S, PORTS
+from support import PORTS
 
 from quartet_client import LevelError, TooLargeError
 
@@ -56,4 +56,4 @@ def test_the_default_timeout_allows_for_a_value_that_takes_long(connect_as, flav
 
     connect_as(flavour).set(key, "value")
     monkeypatch.setattr(proxy, "forward", delayed)
-    assert connect_as(flavour, proxy.port, node_timeout=LIMIT_S).get(key) == b"value"
+    assert connect_as(flavour, proxy.port).get(key) == b"value"
