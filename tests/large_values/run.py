@@ -63,6 +63,27 @@ def test_ccache_stores_and_finds_an_object_while_a_node_is_killed() -> None:
         expect(found == built and fetched["remote_storage_hit"] > 0 and fetched["cache_miss"] == 0, fetched)
 
 
+def test_restore_inside_multi_affects_only_its_own_key() -> None:
+    with start_cluster(["", "", ""]) as cluster, cluster.victim.connect() as client:
+        cluster.wait_for_newest_protocol()
+        value = incompressible(30 * MIB)
+        client.require("SET", "string", value)
+        client.require("HSET", "hash", "large", value, "small", "1")
+        client.require("HPEXPIRE", "hash", 600_000, "FIELDS", 1, "small")
+        client.require("MSET", "taken", "old", "replaced", "old")
+        for source in ("string", "hash"):
+            payload = client.do("DUMP", source)
+            for key, ttl_ms, *options in (("taken", 0), (f"new {source}", 500_000), ("replaced", 0, "REPLACE")):
+                for command in (("MULTI",), ("RESTORE", key, ttl_ms, payload, *options), ("INCR", "witness")):
+                    client.require(*command)
+                restored, _ = client.do("EXEC")
+                expect(str(restored).startswith("BUSYKEY" if key == "taken" else "OK"), f"{source} as {key}: {restored}")
+            for key in (f"new {source}", "replaced"):
+                expect(client.do("DUMP", key) == payload, f"{key} differs from {source}")
+            expect(client.do("PTTL", f"new {source}") > 400_000 and client.do("PTTL", "replaced") == -1, "a wrong expiry")
+        expect(client.do("MGET", "taken", "witness") == [b"old", b"6"], "another key has a wrong value")
+
+
 @contextmanager
 def bystanders(nodes: list[Node]) -> Iterator[list[float]]:
     """At each node, a client writes and reads small keys in all shards. Yields the times of their requests."""
@@ -104,6 +125,11 @@ def test_slow_links_cause_no_election_and_no_long_wait() -> None:
                 written_s = time.monotonic()
                 expect(writer.do("GET", key) == value, f"{key} has another value")
                 print(f"SET {key} took {written_s - began_s:.1f} s, and GET {time.monotonic() - written_s:.1f} s")
+            # Commands that span shards pass through the sequencer.
+            expect(writer.do("MSETNX", "{a}new", value, "{b}new", "small") == 1, "MSETNX has failed")
+            for command in (("MULTI",), ("GET", "{a}new"), ("GET", "{b}new")):
+                writer.require(*command)
+            expect(writer.do("EXEC") == [value, b"small"], "the transaction has other replies")
         print(f"The longest of {len(times_s)} other requests took {1000 * max(times_s):.0f} ms")
         expect(elections() == before, f"the elections went from {before} to {elections()}")
         expect(max(times_s) <= LONGEST_WAIT_S, f"another client waited for {max(times_s):.3f} s")

@@ -126,6 +126,10 @@ impl PendingReads {
         self.reads.get(&id).map(|read| read.part)
     }
 
+    pub(crate) fn group_of(&self, id: u64) -> Option<GroupId> {
+        self.reads.get(&id).map(|read| read.group)
+    }
+
     /// Keeps a read from being repeated for now, because its reply is on its way.
     pub(crate) fn postpone(&mut self, id: u64, deadline: Deadline, now: Mono) {
         if let Some(read) = self.reads.get_mut(&id) {

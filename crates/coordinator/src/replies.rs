@@ -157,6 +157,7 @@ impl Coordinator {
             Awaited::Read(id) => self.reads.part_of(id),
             Awaited::Write(group, number) => self.channels.get(group)?.waiter_of(number),
             Awaited::Tentative(id) => self.tentative.waiter_of(id),
+            Awaited::Vote(..) => None,
         }
     }
 
@@ -174,6 +175,11 @@ impl Coordinator {
         self.awaits(request)
     }
 
+    /// The shard of a read that waits for its reply.
+    pub fn group_of_read(&self, id: u64) -> Option<GroupId> {
+        self.reads.group_of(id)
+    }
+
     /// Gives the requests whose large replies are on their way more time, along with the other
     /// requests of their connections.
     pub fn wait_for_replies(&mut self, requests: &[Awaited]) {
@@ -189,7 +195,7 @@ impl Coordinator {
             match *request {
                 Awaited::Read(id) => self.reads.postpone(id, record.schedule.step_deadline(), now),
                 Awaited::Write(group, number) => self.channels.open(group).expect_reply(number, now),
-                Awaited::Tentative(_) => {}
+                Awaited::Tentative(_) | Awaited::Vote(..) => {}
             }
         }
         if connections.is_empty() {

@@ -47,7 +47,7 @@ pub fn apply_reporting(state: &mut ShardState, ts: Timestamp, write: &Write, rep
     apply_by_type(&mut Writer::new(state, report), write)
 }
 
-fn apply_by_type(state: &mut Writer<'_>, write: &Write) -> Applied {
+pub(crate) fn apply_by_type(state: &mut Writer<'_>, write: &Write) -> Applied {
     let work = replay_cost::of_write(state, write);
     state.charge(work);
     let reply = for_type!(Write, write, datatype, write => datatype::apply(state, write));

@@ -315,7 +315,7 @@ impl Group {
         let vote = shard.vote(share.unwrap_or(smallest), ctx.facts.config.execution_clock);
         if let Some(vote) = vote.filter(|vote| share.is_some() || !vote.is_truncated) {
             let (to, message) = vote_message(self.id, part, Ok(Box::new(vote)));
-            ctx.outbox.send(to, message);
+            ctx.outbox.send_vote(to, message);
         }
     }
 }

@@ -143,6 +143,7 @@ impl EntryAction {
         match self {
             EntryAction::Apply(write) => write.as_uploaded().is_some(),
             EntryAction::Atomic(transaction) => transaction.writes().any(|it| it.as_uploaded().is_some()),
+            EntryAction::Run(program) => program.refers_to_upload(),
             _ => false,
         }
     }

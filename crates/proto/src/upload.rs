@@ -6,10 +6,12 @@
 
 use crate::ids::{CoordinatorId, Incarnation};
 use crate::limits::MAX_VALUE_BYTES;
-use crate::ops::{HashWrite, KeyWrite, StringWrite, Write};
+use crate::ops::{Content, Creation, HashWrite, KeyWrite, StringWrite, Write, keys_of_step, keys_of_write};
+use crate::script::{Part, Program};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use smallvec::{SmallVec, smallvec};
+use std::collections::BTreeSet;
 
 /// Which values and replies travel in chunks. Only tests use other sizes than the default.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,14 +72,46 @@ impl UploadStep {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct UploadedWrite {
     /// The write, with empty strings in their places.
+    #[serde(with = "with_values")]
     pub write: Write,
     /// The position of each among [`Write::values`], and its upload.
     pub values: Vec<(u32, UploadId)>,
 }
 
+/// The encoding of a write that can have values. It cannot nest, so decoding needs little stack.
+mod with_values {
+    use super::{Creation, HashWrite, KeyWrite, StringWrite, Write};
+    use serde::{Deserialize, Deserializer, Serialize, Serializer, ser::Error};
+
+    #[derive(Serialize, Deserialize)]
+    enum Encoded<String, Hash, Creation> {
+        String(String),
+        Hash(Hash),
+        Create(Creation),
+    }
+
+    pub(super) fn serialize<S: Serializer>(write: &Write, to: S) -> Result<S::Ok, S::Error> {
+        let encoded = match write {
+            Write::String(write) => Encoded::String(write),
+            Write::Hash(write) => Encoded::Hash(write),
+            Write::Key(KeyWrite::Create(creation)) => Encoded::Create(creation),
+            _ => return Err(S::Error::custom("this write has no values")),
+        };
+        encoded.serialize(to)
+    }
+
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Write, D::Error> {
+        Ok(match Encoded::<StringWrite, HashWrite, Box<Creation>>::deserialize(from)? {
+            Encoded::String(write) => Write::String(write),
+            Encoded::Hash(write) => Write::Hash(write),
+            Encoded::Create(creation) => Write::Key(KeyWrite::Create(creation)),
+        })
+    }
+}
+
 /// Lists the values of a write, by shared or by mutable reference. Log entries depend on the order.
 macro_rules! values_of {
-    ($write:expr, $iter:ident) => {
+    ($write:expr, $iter:ident $(, $mutable:tt)?) => {
         match $write {
             Write::String(
                 StringWrite::Set { value, .. }
@@ -96,6 +130,14 @@ macro_rules! values_of {
                 | HashWrite::SetEx { fields: pairs, .. }
                 | HashWrite::SetExIf { fields: pairs, .. },
             ) => pairs.$iter().map(|(_, value)| value).collect(),
+            Write::Key(KeyWrite::Create(creation)) => match &$($mutable)? creation.content {
+                Content::String(value) => smallvec![value],
+                Content::Hash(writes) => writes
+                    .$iter()
+                    .filter_map(|it| if let HashWrite::Set { fields, .. } = it { Some(fields) } else { None })
+                    .flat_map(|fields| fields.$iter().map(|(_, value)| value))
+                    .collect(),
+            },
             _ => SmallVec::new(),
         }
     };
@@ -108,7 +150,13 @@ impl Write {
     }
 
     fn values_mut(&mut self) -> SmallVec<[&mut Bytes; 2]> {
-        values_of!(self, iter_mut)
+        values_of!(self, iter_mut, mut)
+    }
+
+    /// The same values, each with its key.
+    pub fn values_by_key(&self) -> impl Iterator<Item = (&Bytes, &Bytes)> {
+        // A write with values has one key, or one for each value.
+        keys_of_write(self).unwrap_or_default().into_iter().cycle().zip(self.values())
     }
 
     /// Whether it stores a value that is longer than this.
@@ -125,10 +173,16 @@ impl Write {
 
     /// Replaces the values that are longer than `whole_bytes` by the uploads that `next` returns.
     pub fn refer_to_uploads(&mut self, whole_bytes: usize, mut next: impl FnMut() -> UploadId) {
+        self.refer_to(|value| (value.len() > whole_bytes).then(&mut next));
+    }
+
+    fn refer_to(&mut self, mut upload_of: impl FnMut(&Bytes) -> Option<UploadId>) {
         let mut values = Vec::new();
-        for (at, value) in (0..).zip(self.values_mut()).filter(|(_, value)| value.len() > whole_bytes) {
-            *value = Bytes::new();
-            values.push((at, next()));
+        for (at, value) in (0..).zip(self.values_mut()) {
+            if let Some(id) = upload_of(value) {
+                *value = Bytes::new();
+                values.push((at, id));
+            }
         }
         if !values.is_empty() {
             *self = Write::Key(KeyWrite::Uploaded(Box::new(UploadedWrite { write: self.clone(), values })));
@@ -147,6 +201,58 @@ impl UploadedWrite {
         let is_valid = !places.is_empty();
         drop(places);
         is_valid.then_some(write)
+    }
+
+    /// Passes its references on to the writes into which a program has turned `self.write`. Those
+    /// have the same values, in the same order.
+    pub fn pass_on<'a>(&self, writes: impl Iterator<Item = &'a mut Write>) {
+        let mut positions = 0..;
+        let mut uploads = self.values.iter().peekable();
+        for write in writes {
+            write.refer_to(|_| {
+                let position = positions.next();
+                uploads.next_if(|(at, _)| Some(*at) == position).map(|(_, id)| *id)
+            });
+        }
+    }
+}
+
+impl Program {
+    /// Its writes outside of scripts.
+    fn writes(&self) -> impl Iterator<Item = &Write> {
+        self.parts.iter().filter_map(|part| if let Part::Step(step) = part { step.as_write() } else { None })
+    }
+
+    /// Whether one of its writes refers to an upload.
+    pub fn refers_to_upload(&self) -> bool {
+        self.writes().any(|write| write.as_uploaded().is_some())
+    }
+
+    /// The writes that may refer to uploads. A program runs on copies, which lack the uploaded
+    /// values. So neither the write's own reply nor a later part may depend on them.
+    pub fn uploadable_writes(&mut self, whole_bytes: usize) -> Vec<&mut Write> {
+        let mut writes = Vec::new();
+        if !self.writes().any(|write| write.has_value_above(whole_bytes)) {
+            return writes;
+        }
+        let mut later_keys = BTreeSet::new();
+        for part in self.parts.iter_mut().rev() {
+            let step = match part {
+                Part::Step(step) => step,
+                Part::ListReads | Part::ListCalls(_) => continue,
+                Part::Script(_) => break,
+            };
+            let Some(keys) = keys_of_step(step) else { break };
+            let is_used_later = keys.iter().any(|key| later_keys.contains(*key));
+            later_keys.extend(keys.into_iter().cloned());
+            writes.extend(step.as_write_mut().filter(|write| {
+                let returns_length =
+                    matches!(write, Write::String(StringWrite::Append { .. } | StringWrite::SetRange { .. }));
+                !is_used_later && !returns_length
+            }));
+        }
+        writes.reverse();
+        writes
     }
 }
 

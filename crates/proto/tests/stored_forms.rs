@@ -415,6 +415,16 @@ fn later_actions() -> Vec<(String, EntryAction)> {
         number: 7,
     });
     all.push(("a write with an upload".to_owned(), EntryAction::Apply(uploaded)));
+    let restoring = ["DEL k", "HSET k f large", "PEXPIRE k 5"].map(|line| {
+        let command = commands::parse(&line.split(' ').map(b).collect::<Vec<_>>()).expect(line);
+        command.into_step().and_then(|step| step.as_write().cloned()).expect(line)
+    });
+    let creation = proto::ops::Creation::of(b("k"), restoring).expect("it is a hash");
+    let mut created = Write::Key(KeyWrite::Create(Box::new(creation)));
+    all.push(("a created hash".to_owned(), EntryAction::Apply(created.clone())));
+    let id = UploadId { coordinator: CoordinatorId(2), incarnation: Incarnation(3), number: 8 };
+    created.refer_to_uploads(1, || id);
+    all.push(("a created hash with an upload".to_owned(), EntryAction::Apply(created)));
     for (reason, name) in ReturnReason::ALL {
         all.push((format!("returned {name}"), EntryAction::Return(Return { reason, series: Series(999) })));
     }

@@ -1,14 +1,17 @@
 //! Large values, scaled down: uploads ahead of their writes, and replies that are fetched in
 //! chunks.
 
-use crate::cluster::lines::transaction;
+use crate::cluster::lines::{script, words};
 use crate::cluster::{Cluster, text};
+use proto::command::{Command, Request};
+use proto::commands::parse;
 use proto::error::ErrorKind;
 use proto::ids::ConnectionId;
 use proto::log_entry::EntryAction;
 use proto::outcome::Outcome;
 use proto::peer::{Message, ParcelStep};
 use proto::reply::Reply;
+use proto::sequencer::{BatchMessage, HOME};
 use proto::upload::Chunking;
 use shard::limits::UPLOAD_RETENTION_MS;
 use worker::io::Input;
@@ -43,6 +46,18 @@ fn without_replica_of(cluster: &Cluster, key: &str) -> usize {
     cluster.cores.iter().position(|core| core.as_ref().is_some_and(lacks)).expect("a node has no replica")
 }
 
+/// A transaction of these commands. `SCRIPT` stands for one that returns the length of `a`.
+fn multi(lines: &str) -> Request {
+    let command = |line| match line {
+        "SCRIPT" => script("a", "STRLEN a"),
+        _ => parse(&words(line)).expect(line),
+    };
+    Request::new(Command::Transaction {
+        watches: Vec::new(),
+        commands: lines.split("; ").map(command).collect(),
+    })
+}
+
 #[test]
 fn every_command_has_the_same_reply_in_chunks_and_no_message_has_a_whole_value() {
     let lines = [
@@ -69,14 +84,21 @@ fn every_command_has_the_same_reply_in_chunks_and_no_message_has_a_whole_value()
         "MULTI SET a Y; HSET h f Y; SET b X; STRLEN b",
         "MULTI GET a; INCR counter; HGET h f; SET b Y",
         "MGET a b {b}1 {b}2",
+        "MSETNX n1 X n2 small n3 Y n4 X",
+        "MSETNX n5 X n1 Y",
+        "MSETEX 3 n1 Y n2 X n3 small xx EX 100",
+        "MULTI RENAME n4 n6; SET n5 Y NX; HSET h f X g Y; MSET n7 X n8 Y",
+        "MULTI SCRIPT; SET {a}2 X GET; SET {a}1 X GET",
+        "MULTI SCRIPT; SET b X; MSETNX n9 Y n10 X",
+        "MGET n1 n2 n3 n4 n5 n6 n7 n8 n9 n10 {a}1 {a}2 b",
+        "HGETALL h",
     ];
     let replies = |cluster: &mut Cluster, at: usize| {
         lines.map(|line| {
             let line = line.replace(" X", &format!(" {}", value('x', 30)));
             let line = line.replace(" Y", &format!(" {}", value('y', 17)));
             let Some(steps) = line.strip_prefix("MULTI ") else { return cluster.call(at, &line) };
-            let request =
-                cluster.send_request(at, transaction(Vec::new(), &steps.split("; ").collect::<Vec<_>>()));
+            let request = cluster.send_request(at, multi(steps));
             cluster.reply_to(at, request)
         })
     };
@@ -85,17 +107,88 @@ fn every_command_has_the_same_reply_in_chunks_and_no_message_has_a_whole_value()
         let cluster = &mut chunked(Cluster::new(5, 4));
         cluster.lost = Some(Box::new(|message| {
             let bytes = postcard::to_stdvec(message).unwrap().len();
-            // A vote has the replies of its shard, and an append has many entries.
-            assert!(
-                bytes < 1_500 || matches!(message, Message::Consensus { .. } | Message::Batch { .. }),
-                "{message:?}"
-            );
+            // An append has many entries, and RENAME copies its value.
+            let is_exempt = match message {
+                Message::Batch { message, .. } => {
+                    !matches!(message, BatchMessage::Vote { .. })
+                        && message.part().is_none_or(|part| part.effects.iter().any(|it| it.cause.is_some()))
+                }
+                other => matches!(other, Message::Consensus { .. }),
+            };
+            assert!(bytes < 1_500 || is_exempt, "{message:?}");
             false
         }));
         assert_eq!(replies(cluster, at), expected);
         cluster.pass(100);
         assert_eq!(["a", "b", "c", "e", "h"].map(|key| uploaded(cluster, key)), [0; 5]);
     }
+}
+
+#[test]
+fn whatever_follows_a_program_sees_its_values() {
+    let large = value('x', 30);
+    let length = Reply::Int(large.len() as i64);
+    for at in 0..5 {
+        let cluster = &mut chunked(Cluster::new(5, 4));
+        cluster.delay_ms = 1;
+        for lines in [
+            "SET a X; SCRIPT",
+            "SET b 1; SET a X; SCRIPT",
+            "SCRIPT; SET a X; STRLEN a",
+            "SCRIPT; SET b 1; APPEND a X",
+            "MSETNX a X b 1; STRLEN a",
+        ] {
+            cluster.call(at, "DEL a b");
+            let request = cluster.send_request(at, multi(&lines.replace(" X", &format!(" {large}"))));
+            let Reply::Array(replies) = cluster.reply_to(at, request) else { panic!("{lines}") };
+            assert_eq!(replies.last(), Some(&length), "{lines}");
+        }
+        // Scripts of another node share its batch, and use the copies that it has left.
+        for (lines, keys) in [("MSETNX a X b 1", "a b"), ("SCRIPT; SET a X", "a")] {
+            cluster.call(at, "DEL a b");
+            let write = cluster.send_request(at, multi(&lines.replace(" X", &format!(" {large}"))));
+            let other = (at + 1) % 5;
+            let mut seen = Vec::new();
+            for _ in 0..40 {
+                let reader = script(keys, "GET a;last = last and #last or -1");
+                seen.push(cluster.send_request(other, Request::new(reader)));
+                cluster.pass(2);
+            }
+            cluster.reply_to(at, write);
+            let mut seen: Vec<Reply> = seen.into_iter().map(|it| cluster.reply_to(other, it)).collect();
+            seen.dedup();
+            assert_eq!(seen, [Reply::Int(-1), length.clone()], "{lines}");
+        }
+    }
+}
+
+#[test]
+fn a_cross_shard_transaction_waits_for_a_vote_with_a_large_reply() {
+    let large = value('x', 1_000);
+    let cluster = &mut chunked(Cluster::new(3, 3));
+    cluster.pass(10_000);
+    let sequencer = cluster.cores[0].as_ref().unwrap().routing().group_leader(HOME).unwrap().1.0 as usize - 1;
+    let key = ["a", "b", "c"].into_iter().find(|key| leader_of(cluster, key) != sequencer).unwrap();
+    cluster.call(sequencer, &format!("SET {key} {large}"));
+    // Each loss costs a timeout, so the vote takes longer than the deadline.
+    let mut fetched_from = 0;
+    cluster.lost = Some(Box::new(move |message| match message {
+        Message::Parcel(_, ParcelStep::Fetch(offset)) => {
+            fetched_from = *offset;
+            false
+        }
+        Message::Parcel(_, ParcelStep::Chunk { offset, .. }) => {
+            offset.wrapping_sub(fetched_from) / CHUNK_BYTES as u32 == 75
+        }
+        _ => false,
+    }));
+    let began_ms = cluster.now.wall_ms;
+    let request = cluster.send_request(sequencer, multi(&format!("GET {key}; INCR {{a}}n; INCR {{b}}n")));
+    assert_eq!(
+        cluster.reply_to(sequencer, request),
+        Reply::Array(vec![text(&large), Reply::Int(1), Reply::Int(1)])
+    );
+    assert!(cluster.now.wall_ms - began_ms > 2_500);
 }
 
 #[test]
@@ -180,18 +273,17 @@ fn only_a_default_deadline_allows_for_the_size_and_it_covers_the_rest_of_the_pip
 
 #[test]
 fn a_transaction_whose_upload_has_expired_fails_whole_and_alone() {
-    for keys in [["a", "{a}other"], ["a", "b"]] {
+    let cases =
+        ["SET a X; SET {a}other small", "SET a X; SET b small", "SCRIPT; SET a X", "MSETNX a X b small"];
+    for lines in cases {
         let cluster = &mut chunked(Cluster::new(5, 2));
         cluster.pass(10_000);
-        let at = (0..5)
-            .find(|at| keys.iter().chain(&["a", "b"]).all(|key| leader_of(cluster, key) != *at))
-            .unwrap();
+        let at = (0..5).find(|at| ["a", "b"].iter().all(|key| leader_of(cluster, key) != *at)).unwrap();
         cluster.lost = Some(Box::new(|message| {
             matches!(message, Message::ForwardWrite { forward, .. }
-                if matches!(forward.action, EntryAction::Atomic(_) | EntryAction::Sequence { .. }))
+                if matches!(forward.action, EntryAction::Atomic(_) | EntryAction::Run(_) | EntryAction::Sequence { .. }))
         }));
-        let lines = [format!("SET {} {}", keys[0], value('x', 5)), format!("SET {} small", keys[1])];
-        let mut request = transaction(Vec::new(), &[&lines[0], &lines[1]]);
+        let mut request = multi(&lines.replace(" X", &format!(" {}", value('x', 5))));
         request.deadline_ms = Some(2 * UPLOAD_RETENTION_MS);
         let request = cluster.send_request(at, request);
         cluster.pass(UPLOAD_RETENTION_MS + 1_000);
@@ -231,6 +323,9 @@ fn a_large_value_needs_a_strong_level_and_the_newest_protocol() {
     let large = "x".repeat(proto::limits::MAX_VALUE_BYTES + 1);
     let earlier = &mut Cluster::new(3, 1).speaking(15).upgraded();
     assert_eq!(earlier.fails(0, &format!("SET k {large}")), ErrorKind::Retry);
+    let hset = script("k", "last = redis.pcall('HSET', 'k', 'f', string.rep('x', 8 * 1024 * 1024 + 1))");
+    let request = earlier.send_request(0, Request::new(hset));
+    assert!(matches!(earlier.reply_to(0, request), Reply::Error(text) if text.starts_with("TRYAGAIN")));
 
     let cluster = &mut Cluster::new(3, 1).upgraded();
     for command in ["SET@eventual k", "HSET@causal k f", "MSET@eventual other v k"] {
@@ -246,4 +341,20 @@ fn a_large_value_needs_a_strong_level_and_the_newest_protocol() {
     let ladder = "WITH k linearizable,eventual DO SET k";
     assert_eq!(cluster.fails(0, &format!("{ladder} {large}")), ErrorKind::NoQuorum);
     assert_eq!(cluster.call(0, &format!("{ladder} small")), Reply::OK);
+}
+
+#[test]
+fn one_large_reply_earns_a_follower_a_read_lease() {
+    let cluster = &mut chunked(Cluster::new(3, 1));
+    let at = (leader_of(cluster, "k") + 1) % 3;
+    let large = value('x', 5);
+    cluster.call(at, &format!("SET k {large}"));
+    cluster.pass(2_000);
+    assert_eq!(cluster.call(at, "GET k"), text(&large));
+    cluster.pass(300);
+    cluster.lost = Some(Box::new(|message| {
+        assert!(!matches!(message, Message::Parcel(_, ParcelStep::Offer(..))), "the value is fetched again");
+        false
+    }));
+    assert_eq!(cluster.call(at, "GET k"), text(&large));
 }

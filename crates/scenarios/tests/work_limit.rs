@@ -219,9 +219,12 @@ fn shards_stop_reading_once_their_replies_together_are_too_large() {
     let voted_bytes = Rc::new(Cell::new(0));
     let counted = voted_bytes.clone();
     cluster.tampers = Some(Box::new(move |_, message| {
-        if let Message::Batch { message: BatchMessage::Vote { vote: Ok(vote), .. }, .. } = message {
-            counted.set(vote.weight_bytes().max(counted.get()));
-        }
+        let bytes = match message {
+            Message::Batch { message: BatchMessage::Vote { vote: Ok(vote), .. }, .. } => vote.weight_bytes(),
+            Message::Parcel(_, proto::peer::ParcelStep::Chunk { total_bytes, .. }) => *total_bytes as usize,
+            _ => 0,
+        };
+        counted.set(bytes.max(counted.get()));
     }));
     let reads = SPREAD.map(|key| format!("GET {key}"));
     SPREAD.iter().for_each(|key| _ = cluster.call(0, &format!("SET {key} <8388608B>")));

@@ -57,7 +57,7 @@ use metadata::routing::Routing;
 use proto::batch::BatchId;
 use proto::ids::{GroupId, Term};
 use proto::limits::VALUE_CHUNK_BYTES;
-use proto::peer::{ForwardedWrite, Message, RejectReason, RejectedRequest};
+use proto::peer::{Awaited, ForwardedWrite, Message, RejectReason, RejectedRequest};
 use proto::script::Interpreter;
 use proto::sequencer::{BatchMessage, HOME, SEQUENCER_CHANNEL};
 use proto::shipped::Answer;
@@ -324,6 +324,27 @@ impl Sequencer {
         }
         if let Some(batch) = &mut self.batch {
             batch.receive(message, &mut self.cache);
+        }
+    }
+
+    /// Whether this is a vote that the batch lacks.
+    pub fn awaits(&self, request: Awaited) -> bool {
+        let (Awaited::Vote(shard, id, attempt), Some(batch)) = (request, &self.batch) else { return false };
+        let participant = batch.participants.get(&shard).filter(|_| batch.id == id);
+        participant.is_some_and(|it| it.part.attempt == attempt && !it.has_replied())
+    }
+
+    /// Gives the batch more time, if a vote with large replies is among those on their way.
+    pub fn wait_for_votes(&mut self, requests: &[Awaited], now: Mono) {
+        for request in requests {
+            if let (true, Awaited::Vote(shard, ..)) = (self.awaits(*request), request)
+                && let Some(batch) = &mut self.batch
+                && let Some(participant) = batch.participants.get_mut(shard)
+            {
+                participant.expect_vote(now);
+                batch.waited = Duration::ZERO;
+                batch.announces_until = batch.announces_until.max(now + MAX_CHUNK_INTERVAL);
+            }
         }
     }
 

@@ -23,7 +23,7 @@ use shard::arbitration::keys_of;
 use shard::split::Cause;
 use std::time::Duration;
 use storage::state::{Item, encode_chunk, for_log};
-use worker::network::ResendTimer;
+use worker::network::{MIN_REQUEST_TIMEOUT, ResendTimer};
 
 /// From this round on, a batch locks whole shards, so that no key it may still need can change.
 const WHOLE_SHARDS_FROM_ROUND: u32 = 3;
@@ -84,6 +84,11 @@ impl Participant {
     /// Whether it waits for a value that is not among those that the sequencer still has to send.
     pub(crate) fn lacks_upload(&self) -> bool {
         self.needs_chunks() && self.upload.is_finished()
+    }
+
+    /// Keeps the part from being sent again for now, because its vote is on its way.
+    pub(crate) fn expect_vote(&mut self, now: Mono) {
+        self.timer.start(now, MIN_REQUEST_TIMEOUT);
     }
 
     /// Records a reply. Returns whether it was missing.

@@ -48,7 +48,7 @@ pub(crate) struct Run {
     /// The remote keys that it has overwritten. The sandbox has their values.
     pub(crate) overwritten: Vec<Target>,
     pub(crate) watched: WatchedKeys,
-    /// Whether the last program has left writes in the sandbox that will not take effect.
+    /// Whether the last program has left values in the sandbox that the keys will not have.
     is_spoilt: bool,
     /// Whether the run was cut short, and its parts only take locks.
     pub(crate) needs_locks: bool,
@@ -166,8 +166,9 @@ impl Batch {
             if ran.is_stopped && loader.obstacle.is_none() {
                 return (loader.remote, Some(Interruption::NeedsLocks));
             }
-            // The sandbox may contain the writes of a program without effect, so none can follow.
-            self.run.is_spoilt = ran.is_rejected || loader.obstacle.is_some();
+            // The sandbox may contain the writes of a program without effect, or lack uploaded
+            // values. No other program can follow then.
+            self.run.is_spoilt = ran.is_rejected || loader.obstacle.is_some() || program.refers_to_upload();
             match loader.obstacle {
                 // A placeholder may have led there.
                 Some(_) if loader.is_void => {}

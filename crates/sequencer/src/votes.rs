@@ -10,6 +10,7 @@ use crate::inputs::takes_calls;
 use crate::parts::Participant;
 use crate::queue::{Queue, Queued};
 use crate::{SequencerContext, group_of};
+use bytes::Bytes;
 use datatypes::grows;
 use instruments::Planted;
 use instruments::marks::{Mark, reached};
@@ -74,7 +75,7 @@ impl Batch {
         let is_truncated = self.participants.values().any(Participant::is_truncated);
         let is_shared = self.requests.iter().filter(|queued| queued.is_live()).count() > 1;
         let stands = stands.iter().all(|holds| *holds) && !has_larger_shares && !(is_truncated && is_shared);
-        let stands = stands && !self.fail_lost_uploads();
+        let stands = stands && !self.fail_lost_uploads(ctx);
         if stands && self.participants.values().any(Participant::needs_chunks) {
             return if self.send_chunks(ctx) { Progress::Moved } else { Progress::Aborts(self.id) };
         }
@@ -254,16 +255,26 @@ impl Batch {
     }
 
     /// Fails the requests with an upload in a shard that lacks one. Returns whether there were any.
-    fn fail_lost_uploads(&mut self) -> bool {
-        let lacks_upload =
-            |group: &GroupId| self.participants.get(group).is_some_and(Participant::lacks_upload);
-        let is_lost = |(group, step): &(GroupId, Step)| {
-            step.as_write().is_some_and(|write| write.as_uploaded().is_some()) && lacks_upload(group)
+    fn fail_lost_uploads(&mut self, ctx: &SequencerContext<'_>) -> bool {
+        if !self.participants.values().any(Participant::lacks_upload) {
+            return false;
+        }
+        let lacks_upload = |key: &&Bytes| {
+            self.participants.get(&group_of(ctx.routing, key)).is_some_and(Participant::lacks_upload)
         };
+        let is_lost =
+            |write: &Write| write.as_uploaded().is_some() && keys_of(write).iter().any(lacks_upload);
         let mut is_any = false;
-        for queued in self.requests.iter_mut().filter(|queued| queued.is_live()) {
-            if matches!(&queued.request, CrossShardRequest::Steps { steps, .. } if steps.iter().any(is_lost))
-            {
+        for (index, queued) in self.requests.iter_mut().enumerate().filter(|(_, queued)| queued.is_live()) {
+            let has_lost_one = match &queued.request {
+                CrossShardRequest::Steps { steps, .. } => {
+                    steps.iter().filter_map(|(_, step)| step.as_write()).any(is_lost)
+                }
+                CrossShardRequest::Program(_) => {
+                    self.run.results.get(&index).is_some_and(|ran| ran.transaction.writes().any(is_lost))
+                }
+            };
+            if has_lost_one {
                 queued.fail(shard::uploads::lost());
                 is_any = true;
             }

@@ -16,6 +16,7 @@ use crate::legacy::two_phase::TwoPhase;
 use crate::origin_filters::{OriginFilters, Rows};
 use crate::origins::Origins;
 use crate::rebuilds::Rebuilds;
+use crate::table_parts::Parts;
 use crate::uploads::Uploads;
 use crate::{MetadataMachine, ShardMachine, StateMachine};
 use bytes::Bytes;
@@ -29,7 +30,6 @@ use proto::versions::Versions;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::mem::take;
 use std::sync::Arc;
 use storage::snapshot::{SlotAssembler, SlotPieces};
 use storage::state::{Item, LazyFree, ShardState, SlotState};
@@ -86,24 +86,6 @@ impl ShardTables {
 /// The fields of [`ShardTables`], followed by the origins.
 fn first_tables(shard: &ShardMachine, dedup: &DedupTable) -> impl Serialize {
     (shard.state.last(), dedup, &shard.arbitration, &shard.rebuilds, &shard.origins)
-}
-
-/// A shard's encoded tables. They end with the last part that is needed, so that they equal those
-/// of the releases that lack the later ones.
-#[derive(Default)]
-struct Parts {
-    bytes: Vec<u8>,
-    needed: usize,
-}
-
-impl Parts {
-    fn push(&mut self, part: &impl Serialize, is_needed: bool) {
-        self.bytes =
-            postcard::to_extend(part, take(&mut self.bytes)).expect("encoding to memory cannot fail");
-        if is_needed {
-            self.needed = self.bytes.len();
-        }
-    }
 }
 
 impl Frozen {
@@ -181,7 +163,7 @@ impl StateMachine {
         let slots = self.as_shard().map(|shard| shard.state.freeze()).unwrap_or_default();
         Frozen {
             slots,
-            tables: self.tables(history, staged, uploads, true),
+            tables: self.tables(Parts::default(), history, staged, uploads, true),
             rebuilds: encode(self.rebuilds()),
         }
     }
@@ -199,6 +181,7 @@ impl StateMachine {
     /// Everything that is not in slots, encoded. The filters can be large, so digests omit them.
     fn tables(
         &self,
+        mut parts: Parts<'_>,
         history: Option<&ChangeHistory>,
         staged: &[Bytes],
         uploads: Option<&Uploads>,
@@ -212,7 +195,6 @@ impl StateMachine {
         let lacks_locks = arbitration.planted.is(Planted::LocksNotInSnapshot);
         let nothing = (&TwoPhase::default(), &Batches::default());
         let (two_phase, batches) = if lacks_locks { nothing } else { (&shard.two_phase, &shard.batches) };
-        let mut parts = Parts::default();
         parts.push(&first_tables(shard, dedup), true);
         parts.push(two_phase, !two_phase.is_empty());
         parts.push(batches, !batches.is_unused());
@@ -232,7 +214,7 @@ impl StateMachine {
                 uploads.iter().for_each(|uploads| parts.push(uploads, !uploads.is_empty()));
             }
         }
-        Bytes::from(parts.bytes).slice(..parts.needed)
+        parts.finish()
     }
 
     /// The planted bug: a snapshot without the dedup table.
@@ -346,7 +328,8 @@ impl StateMachine {
     /// expensive to do for every entry.
     pub fn digest(&self) -> u128 {
         let mut hash = xxhash_rust::xxh3::Xxh3::new();
-        hash.update(&self.tables(None, &[], None, false));
+        let rest = self.tables(Parts::for_digest(&mut hash), None, &[], None, false);
+        hash.update(&rest);
         if let Some(history) = self.change_history() {
             hash.update(&history.summary());
         }

@@ -47,6 +47,7 @@ pub mod restore;
 mod safe_time;
 mod sizes;
 pub mod split;
+mod table_parts;
 pub mod uploads;
 
 pub use access_table::{AccessTable, access_hash};

@@ -154,7 +154,8 @@ impl Uploads {
                 transaction.steps.iter_mut().filter_map(Step::as_write_mut).collect()
             }
             LogEntry::BatchPrepare { part, .. } => {
-                part.steps.iter_mut().filter_map(Step::as_write_mut).collect()
+                let effects = part.effects.iter_mut().map(|effect| &mut effect.write);
+                effects.chain(part.steps.iter_mut().filter_map(Step::as_write_mut)).collect()
             }
             _ => return Vec::new(),
         };

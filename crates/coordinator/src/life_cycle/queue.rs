@@ -153,7 +153,12 @@ impl Coordinator {
         if record.plan.is_read || record.schedule.ends_weak() || routing.protocol() < Versions::LARGE_VALUES {
             return None;
         }
-        match self.channels.uploads.prepare(id, &mut record.plan.operations, (self.me, self.incarnation)) {
+        match self.channels.uploads.prepare(
+            id,
+            &mut record.plan.operations,
+            (self.me, self.incarnation),
+            routing,
+        ) {
             Progress::Complete => None,
             Progress::Running => Some(Obstacle::Waits(Reason::Upload, record.schedule.due(self.clock))),
             Progress::Failed(failure) => Some(Obstacle::Rejected(failure)),

@@ -20,9 +20,10 @@ use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, GroupId, Incarnation};
 use proto::limits::MAX_DEADLINE_MS;
 use proto::log_entry::EntryAction;
-use proto::ops::Write;
+use proto::ops::{Step, Write};
 use proto::outcome::Outcome;
 use proto::sequencer::CrossShardRequest;
+use proto::slots::slot_of;
 use proto::stored_errors::UPLOAD_LOST;
 use proto::time::Mono;
 use proto::upload::{Chunking, UploadId, UploadStep};
@@ -78,26 +79,28 @@ pub(crate) enum Progress {
     Failed(Failure),
 }
 
-/// The writes that shards apply as they are, with their groups. Programs run on whole values.
-fn writes_in(operations: &mut [(GroupId, Operation)]) -> Vec<(GroupId, &mut Write)> {
+/// The writes that can refer to uploads, and have values above `whole_bytes`.
+fn large_writes(operations: &mut [(GroupId, Operation)], whole_bytes: usize) -> Vec<&mut Write> {
     let mut writes = Vec::new();
-    for (group, operation) in operations {
+    for (_, operation) in operations {
         match operation {
-            Operation::Write(write) => writes.push((*group, write)),
+            Operation::Write(write) => writes.push(write),
             Operation::Atomic(EntryAction::Atomic(transaction)) => {
-                writes
-                    .extend(transaction.steps.iter_mut().filter_map(|it| Some((*group, it.as_write_mut()?))));
+                writes.extend(transaction.steps.iter_mut().filter_map(Step::as_write_mut));
             }
-            Operation::Atomic(EntryAction::Sequence { request, .. }) => {
-                if let CrossShardRequest::Steps { steps, .. } = &mut **request {
-                    writes.extend(
-                        steps.iter_mut().filter_map(|(group, it)| Some((*group, it.as_write_mut()?))),
-                    );
+            Operation::Atomic(EntryAction::Run(program)) => {
+                writes.extend(program.uploadable_writes(whole_bytes));
+            }
+            Operation::Atomic(EntryAction::Sequence { request, .. }) => match &mut **request {
+                CrossShardRequest::Steps { steps, .. } => {
+                    writes.extend(steps.iter_mut().filter_map(|(_, step)| step.as_write_mut()));
                 }
-            }
+                CrossShardRequest::Program(program) => writes.extend(program.uploadable_writes(whole_bytes)),
+            },
             Operation::Atomic(_) | Operation::Read(_) => {}
         }
     }
+    writes.retain(|write| write.has_value_above(whole_bytes));
     writes
 }
 
@@ -149,20 +152,25 @@ impl Uploads {
         id: RecordId,
         operations: &mut [(GroupId, Operation)],
         (coordinator, incarnation): (CoordinatorId, Incarnation),
+        routing: &Routing,
     ) -> Progress {
         let whole_bytes = self.whole_bytes();
-        let mut writes = writes_in(operations);
-        writes.retain(|(_, write)| write.has_value_above(whole_bytes));
+        let writes = large_writes(operations, whole_bytes);
         if writes.is_empty() {
             return Progress::Complete;
         }
         let transfer = self.requests.entry(id).or_default();
         if transfer.values.is_empty() {
-            for (group, write) in &writes {
-                for bytes in write.values().into_iter().filter(|bytes| bytes.len() > whole_bytes).cloned() {
-                    self.count += 1;
-                    transfer.values.push(Value { group: *group, number: self.count, bytes, sent_bytes: 0 });
-                }
+            let values = writes.iter().flat_map(|write| write.values_by_key());
+            for (key, bytes) in values.filter(|(_, bytes)| bytes.len() > whole_bytes) {
+                self.count += 1;
+                let group = routing.shard_of(slot_of(key)).group();
+                transfer.values.push(Value {
+                    group,
+                    number: self.count,
+                    bytes: bytes.clone(),
+                    sent_bytes: 0,
+                });
             }
         }
         let progress = transfer.progress();
@@ -170,7 +178,7 @@ impl Uploads {
             let mut numbers = transfer.values.iter().map(|value| value.number);
             let mut next =
                 || UploadId { coordinator, incarnation, number: numbers.next().unwrap_or_default() };
-            writes.into_iter().for_each(|(_, write)| write.refer_to_uploads(whole_bytes, &mut next));
+            writes.into_iter().for_each(|write| write.refer_to_uploads(whole_bytes, &mut next));
         }
         progress
     }

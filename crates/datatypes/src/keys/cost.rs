@@ -75,6 +75,7 @@ pub(crate) fn write_task(write: &KeyWrite) -> Task<'_> {
         | KeyWrite::Persist { .. }
         | KeyWrite::Rename { .. }
         | KeyWrite::Restore { .. }
+        | KeyWrite::Create(_)
         | KeyWrite::Move { .. } => Task::Bounded,
     }
 }
@@ -83,6 +84,10 @@ pub(crate) fn addition(write: &KeyWrite) -> Addition<'_> {
     match write {
         KeyWrite::Copy { from, to, .. } => Addition::Made { size: Size::Largest, from: from_ref(from), to },
         KeyWrite::Restore { .. } => Addition::Elements(1),
+        KeyWrite::Create(creation) => {
+            let writes = creation.writes();
+            Addition::Elements(writes.iter().map(crate::growth::edited_places).sum())
+        }
         // The uploads are already counted, and the values take their place.
         KeyWrite::Uploaded(uploaded) => crate::growth::addition(&uploaded.write),
         KeyWrite::Rename { to, .. } | KeyWrite::Move { to, .. } => Addition::Moved { to },

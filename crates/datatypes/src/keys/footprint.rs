@@ -19,6 +19,7 @@ pub(crate) fn footprint(write: &KeyWrite) -> Footprint<'_> {
         KeyWrite::Persist { .. } => Footprint::of(Part::Unnamed).asserting(Assertion::Permanence),
         KeyWrite::Uploaded(uploaded) => crate::footprint::footprint(&uploaded.write),
         KeyWrite::Restore { .. } => Footprint::of(Part::Replaced).timed(),
+        KeyWrite::Create(_) => Footprint::of(Part::Value).timed(),
         KeyWrite::Rename { .. }
         | KeyWrite::Copy { .. }
         | KeyWrite::Flush

@@ -6,6 +6,7 @@ pub(crate) mod expiry;
 pub(crate) mod footprint;
 mod scan;
 
+use crate::apply::apply_by_type;
 use crate::collection::bounded;
 use crate::limits::MAX_WATCH_VALUE_BYTES;
 use crate::reply_limits::ReplyLimits;
@@ -15,7 +16,7 @@ use crate::writer::Writer;
 use bytes::Bytes;
 use proto::database::Database;
 use proto::limits::MAX_COPIED_BYTES;
-use proto::ops::{ItemPart, KeyRead, KeyWrite};
+use proto::ops::{Creation, ItemPart, KeyRead, KeyWrite, single_key};
 use proto::reply::Reply;
 use proto::sequencer::Excerpt;
 use proto::slots::slot_of;
@@ -71,6 +72,7 @@ pub(crate) fn apply(state: &mut Writer<'_>, write: &KeyWrite) -> Reply {
         }
         // A shard completes such a write, or rejects it whole.
         KeyWrite::Uploaded(_) => Reply::error(format!("TRYAGAIN {}", proto::stored_errors::UPLOAD_LOST)),
+        KeyWrite::Create(creation) => create(state, creation),
         KeyWrite::Move { to, .. } if state.get(to).is_some() => Reply::Int(0),
         KeyWrite::Move { from, to } => {
             let Some(item) = state.remove(from, MOVE.removed) else { return Reply::Int(0) };
@@ -92,6 +94,18 @@ pub(crate) fn apply(state: &mut Writer<'_>, write: &KeyWrite) -> Reply {
     }
 }
 
+fn create(state: &mut Writer<'_>, creation: &Creation) -> Reply {
+    let writes = creation.writes();
+    if writes.iter().any(|write| single_key(write) != Some(&creation.key)) {
+        return Reply::error("ERR this is no value: it names another key");
+    }
+    if !creation.replaces && state.get(&creation.key).is_some() {
+        return Reply::Nil;
+    }
+    state.remove(&creation.key, Event::DEL);
+    writes.iter().map(|write| apply_by_type(state, write).reply).find(Reply::is_error).unwrap_or(Reply::OK)
+}
+
 /// The events of a write that stores the value of another key.
 pub(crate) fn transfer(write: &KeyWrite) -> Option<Transfer> {
     match write {
@@ -107,6 +121,7 @@ pub(crate) fn transfer(write: &KeyWrite) -> Option<Transfer> {
         | KeyWrite::FlushDatabase { .. }
         | KeyWrite::RevisedFlushDatabase { .. }
         | KeyWrite::Uploaded(_)
+        | KeyWrite::Create(_)
         | KeyWrite::Restore { .. } => None,
     }
 }

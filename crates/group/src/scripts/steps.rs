@@ -42,7 +42,15 @@ impl Run<'_> {
         }
     }
 
+    /// Executes a command outside of scripts. One that refers to uploads runs without their values,
+    /// on which nothing in the program depends (`Program::uploadable_writes`).
     pub(super) fn run_step(&mut self, step: Step) -> Reply {
+        if let Some(uploaded) = step.as_write().and_then(Write::as_uploaded) {
+            let before = self.steps.len();
+            let reply = self.run_step(Step::Write(uploaded.write.clone()));
+            uploaded.pass_on(self.steps[before..].iter_mut().filter_map(Step::as_write_mut));
+            return reply;
+        }
         self.prepare(&step).map_or_else(|rejection| rejection, |()| self.execute(step))
     }
 

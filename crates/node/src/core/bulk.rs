@@ -10,7 +10,7 @@
 use crate::core::Core;
 use maps::SmallMap;
 use proto::ids::{CoordinatorId, GroupId, NodeId};
-use proto::peer::{ParcelId, ParcelStep};
+use proto::peer::{Awaited, ParcelId, ParcelStep};
 use std::collections::BTreeSet;
 use std::ops::Bound;
 use worker::network::parcels::Arriving;
@@ -107,8 +107,15 @@ impl Core {
         match step {
             ParcelStep::Offer(incarnation, request) => {
                 let is_own = incarnation == self.env.facts.config.identity.incarnation;
-                let awaited = (is_own && self.coordinator.accept_offer(request)).then_some(request);
-                arriving.offered((sender, id), awaited, now, outbox);
+                let is_awaited =
+                    self.sequencer.awaits(request) || is_own && self.coordinator.accept_offer(request);
+                arriving.offered((sender, id), is_awaited.then_some(request), now, outbox);
+                self.sequencer.wait_for_votes(&[request], now);
+                if let (Awaited::Read(read), true) = (request, is_awaited)
+                    && let Some(group) = self.coordinator.group_of_read(read)
+                {
+                    self.env.local_reads.note_large_reply(&self.env.facts, group);
+                }
             }
             ParcelStep::Chunk { total_bytes, offset, bytes } => {
                 let place = (offset as usize, total_bytes as usize);
@@ -129,7 +136,9 @@ impl Core {
         let outbox = &mut self.env.outputs.outbox;
         outbox.expire_parcels(now);
         if !self.bulk.arriving.is_empty() {
-            let moving = self.bulk.arriving.tick(|request| self.coordinator.awaits(request), now, outbox);
+            let is_awaited = |request| self.coordinator.awaits(request) || self.sequencer.awaits(request);
+            let moving = self.bulk.arriving.tick(is_awaited, now, outbox);
+            self.sequencer.wait_for_votes(&moving, now);
             self.coordinator.wait_for_replies(&moving);
         }
     }

@@ -145,7 +145,7 @@ impl ReadContext<'_> {
         }
         if is_holder {
             reached(Mark::ReadAnsweredByHolder);
-            self.leases.note_served(id);
+            self.leases.note_served(id, &answered.reply);
         }
         let execution = Execution::default();
         reached(Mark::ReadAnsweredDirectly);

@@ -20,13 +20,26 @@ use group::Replicas;
 use group::read_leases::{Penalties, Uncovered};
 use maps::{GroupMap, GroupSet};
 use proto::ids::{CoordinatorId, CoreId, GroupId, NodeId};
+use proto::limits::MAX_VALUE_BYTES;
 use proto::peer::{GroupBits, LeaseGrants, LeaseRequests};
+use proto::reply::Reply;
 use proto::status::{ForwardedReads, LocalReadsStatus};
 use proto::time::Mono;
 use worker::facts::Facts;
 use worker::network::Outbox;
 use worker::siblings::WorkerMessage;
 use worker::time::Clock;
+
+/// Fetching a large value costs more than many round trips, so its read counts as this many.
+const READS_PER_LARGE_REPLY: u32 = 10;
+
+/// Whether leases are on, and this node follows the shard.
+#[inline]
+fn could_hold_lease(facts: &Facts, id: GroupId) -> bool {
+    facts.metadata.has_read_leases()
+        && facts.routing.group_leader(id).is_some_and(|(_, leader)| leader != facts.me)
+        && facts.routing.replicas(id).contains(&facts.me)
+}
 
 /// The read leases of one worker.
 #[derive(Default)]
@@ -52,19 +65,24 @@ impl LocalReads {
 
     /// Counts a read that was served under a lease.
     #[inline]
-    pub(crate) fn note_served(&mut self, id: GroupId) {
+    pub(crate) fn note_served(&mut self, id: GroupId, reply: &Reply) {
         self.served += 1;
-        self.note_read(id);
+        let is_large = matches!(reply, Reply::Bulk(value) if value.len() > MAX_VALUE_BYTES);
+        self.note_reads(id, if is_large { READS_PER_LARGE_REPLY } else { 1 });
+    }
+
+    /// Counts a read whose reply is so large that this node fetches it in chunks.
+    pub(crate) fn note_large_reply(&mut self, facts: &Facts, id: GroupId) {
+        if could_hold_lease(facts, id) {
+            self.note_reads(id, READS_PER_LARGE_REPLY);
+        }
     }
 
     /// Counts the first attempt of a linearizable read that was not served at once, if this node
     /// follows its shard.
     #[inline]
     pub(crate) fn note_declined(&mut self, facts: &Facts, id: GroupId, why: Uncovered) {
-        let follows = facts.metadata.has_read_leases()
-            && facts.routing.group_leader(id).is_some_and(|(_, leader)| leader != facts.me)
-            && facts.routing.replicas(id).contains(&facts.me);
-        if !follows {
+        if !could_hold_lease(facts, id) {
             return;
         }
         *match why {
@@ -73,13 +91,13 @@ impl LocalReads {
             Uncovered::Expiry => &mut self.forwarded.expiry,
             Uncovered::Other => &mut self.forwarded.other,
         } += 1;
-        self.note_read(id);
+        self.note_reads(id, 1);
     }
 
     #[inline]
-    fn note_read(&mut self, id: GroupId) {
+    fn note_reads(&mut self, id: GroupId, reads: u32) {
         let count = self.new_reads.get_or_insert_with(id, || 0);
-        *count = count.saturating_add(1);
+        *count = count.saturating_add(reads);
     }
 
     /// Notes that a group has queued entries for the WAL.

@@ -29,6 +29,9 @@ pub enum TooLong {
 impl fmt::Display for TooLong {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (what, bytes, advice) = match self {
+            TooLong::Value(bytes @ MAX_ARGUMENT_BYTES) => {
+                ("value", bytes, "only a string or the value of a hash field may be longer, so split it")
+            }
             TooLong::Value(bytes) => ("value", bytes, "split it across several keys or fields"),
             TooLong::Payload(bytes) => (
                 "value",

@@ -2,6 +2,7 @@
 
 #![allow(missing_docs)] // the fields are the arguments of the commands that the variants name
 
+use super::creation::Creation;
 use super::effects::WeakSemantics;
 use super::scope::{ReadScope, WriteScope};
 use super::strings::Condition;
@@ -73,6 +74,8 @@ pub enum KeyWrite {
     RevisedFlushDatabase { database: Database },
     /// A write of any type that refers to uploads. It is completed before it is applied.
     Uploaded(Box<UploadedWrite>),
+    /// RESTORE of a large value in a transaction.
+    Create(Box<Creation>),
 }
 
 impl KeyWrite {
@@ -85,6 +88,7 @@ impl KeyWrite {
             | KeyWrite::Restore { key, .. } => WriteScope::Key(key),
             KeyWrite::Del { keys } => WriteScope::Each(keys),
             KeyWrite::Uploaded(uploaded) => uploaded.write.scope(),
+            KeyWrite::Create(creation) => WriteScope::Key(&creation.key),
             KeyWrite::Rename { from, to, .. }
             | KeyWrite::Copy { from, to, .. }
             | KeyWrite::Move { from, to } => WriteScope::FromTo(from, to),
@@ -107,6 +111,7 @@ impl KeyWrite {
             KeyWrite::Flush | KeyWrite::FlushDatabase { .. } | KeyWrite::RevisedFlushDatabase { .. } => 0,
             KeyWrite::Restore { key, item } => key.len() + item.len(),
             KeyWrite::Uploaded(uploaded) => uploaded.write.weight_bytes() + 40 * uploaded.values.len(),
+            KeyWrite::Create(creation) => creation.payload_bytes(),
         }
     }
 
@@ -123,6 +128,7 @@ impl KeyWrite {
             | KeyWrite::FlushDatabase { .. }
             | KeyWrite::RevisedFlushDatabase { .. }
             | KeyWrite::Restore { .. }
+            | KeyWrite::Create(_)
             | KeyWrite::Move { .. } => true,
             KeyWrite::Uploaded(uploaded) => !uploaded.write.returns_old_value(),
         }
@@ -146,6 +152,7 @@ impl KeyWrite {
             | KeyWrite::RevisedFlushDatabase { .. }
             | KeyWrite::Restore { .. }
             | KeyWrite::Move { .. }
+            | KeyWrite::Create(_)
             | KeyWrite::Uploaded(_) => None,
         }
     }

@@ -32,6 +32,7 @@ macro_rules! for_type {
 #[deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
 mod additions;
 mod bitmaps;
+mod creation;
 mod effects;
 #[deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
 mod hashes;
@@ -59,6 +60,7 @@ mod transaction;
 mod weight;
 
 pub use bitmaps::{BitField, BitOperation, BitRange, BitStep, BitmapRead, BitmapWrite, Overflow};
+pub use creation::{Content, Creation};
 pub use effects::WeakSemantics;
 pub use hashes::{HashRead, HashWrite};
 pub use json::{JsonChange, JsonEdit, JsonFormat, JsonProperty, JsonRead, JsonWrite};

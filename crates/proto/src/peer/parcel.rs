@@ -2,6 +2,7 @@
 //! (`docs/internals/large-values.md`). Its sender offers it, and the coordinator fetches it in
 //! chunks as bulk data.
 
+use crate::batch::BatchId;
 use crate::ids::{GroupId, Incarnation};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -24,6 +25,9 @@ pub enum Awaited {
     Write(GroupId, u64),
     /// A weak write.
     Tentative(u64),
+    /// A shard's part of a batch, with its attempt. Here the sequencer takes the place of the
+    /// coordinator, and the batch's ID that of its incarnation.
+    Vote(GroupId, BatchId, u32),
 }
 
 /// A message about one parcel.

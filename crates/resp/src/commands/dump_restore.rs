@@ -2,7 +2,7 @@
 //!
 //! `shard::dump` encodes values, and `shard::restore` decodes them. RESTORE becomes a
 //! transaction that requires an absent key. Inside MULTI that condition must not affect the other
-//! commands, so it becomes a script.
+//! commands, so it becomes a script, or one operation if it has large values.
 
 use crate::connection::Connection;
 use crate::connection::dispatch::Planned;
@@ -10,10 +10,13 @@ use crate::connection::pipeline::ReplyTransform;
 use bytes::Bytes;
 use node::Core;
 use proto::command::Command;
+use proto::commands::long_arguments::long_bytes;
 use proto::commands::{PayloadCommand, SizeLimit, parse_in};
+use proto::database::Database;
 use proto::hlc::Timestamp;
-use proto::ops::Watch;
+use proto::ops::{Creation, KeyWrite, Watch, Write};
 use proto::reply::Reply;
+use proto::slots::slot_of;
 use shard::restore::{BUSY, Restore};
 use shard::{dump, restore};
 
@@ -59,13 +62,38 @@ pub(crate) fn plan(connection: &Connection, command: PayloadCommand, argv: &[Byt
         let max_bytes =
             if is_alone { restore::MAX_UNREPLICATED_BYTES } else { restore::MAX_REPLICATED_BYTES };
         restore::parse(database, argv, max_bytes).and_then(as_transaction)
-    } else if let Ok(Restore { commands: Err(error), .. }) =
-        restore::parse(database, argv, restore::MAX_REPLICATED_BYTES)
-        && SizeLimit::of(&error).is_some()
-    {
-        Err(error)
     } else {
-        let eval = [&AS_SCRIPT.map(Bytes::from), &argv[1..]].concat();
-        parse_in(database, &eval).map(|script| (script, ReplyTransform::Unchanged))
+        plan_in_transaction(database, argv, core.routing().protocol())
     }
+}
+
+fn plan_in_transaction(database: Database, argv: &[Bytes], protocol: u8) -> Planned {
+    let is_long = long_bytes(argv) > 0;
+    match restore::parse(database, argv, restore::MAX_REPLICATED_BYTES) {
+        Ok(Restore { commands: Err(error), .. }) if SizeLimit::of(&error).is_some() => return Err(error),
+        Ok(Restore { commands: Ok(commands), .. }) => {
+            if let Some(command) = as_creation(database.stored(&argv[1]), commands, protocol) {
+                return Ok((command, ReplyTransform::Restored));
+            }
+        }
+        // A script would carry the whole payload to the shard, only to reject it.
+        invalid if is_long => return invalid.and_then(as_transaction),
+        _ => {}
+    }
+    let eval = [&AS_SCRIPT.map(Bytes::from), &argv[1..]].concat();
+    parse_in(database, &eval).map(|script| (script, ReplyTransform::Unchanged))
+}
+
+/// The commands of a RESTORE as one, if they have a large value.
+fn as_creation(key: Bytes, commands: Vec<Command>, protocol: u8) -> Option<Command> {
+    if commands.iter().all(|command| command.large_value_bytes() == 0) {
+        return None;
+    }
+    let write_of = |mut command: Command| {
+        command.revise(protocol);
+        command.into_step()?.as_write().cloned()
+    };
+    let writes: Vec<Write> = commands.into_iter().map(write_of).collect::<Option<_>>()?;
+    let slot = slot_of(&key);
+    Some(Command::Write { slot, write: Write::Key(KeyWrite::Create(Box::new(Creation::of(key, writes)?))) })
 }

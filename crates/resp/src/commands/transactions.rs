@@ -22,7 +22,7 @@ use proto::hlc::Timestamp;
 use proto::limits::{
     MAX_COMMAND_BYTES, MAX_LARGE_COMMAND_BYTES, MAX_PARSED_PATH_BYTES, MAX_TRANSACTION_COMMANDS,
 };
-use proto::ops::Watch;
+use proto::ops::{KeyWrite, Watch, Write};
 use proto::outcome::Outcome;
 use proto::reply::Reply;
 use proto::time::Now;
@@ -257,8 +257,19 @@ impl Transaction {
         let Some(queue) = &mut self.queue else {
             return Reply::error("ERR cannot queue a command without MULTI");
         };
-        queue.bytes += argv.iter().map(|word| word.len() + 32).sum::<usize>();
-        queue.large_bytes += long_bytes(argv);
+        let sent_bytes = argv.iter().map(|word| word.len() + 32).sum::<usize>();
+        // The payload of RESTORE may be compressed.
+        if let Queued::Translated(
+            command @ Command::Write { write: write @ Write::Key(KeyWrite::Create(_)), .. },
+            _,
+        ) = &queued
+        {
+            queue.bytes += sent_bytes.max(write.weight_bytes());
+            queue.large_bytes += command.large_value_bytes();
+        } else {
+            queue.bytes += sent_bytes;
+            queue.large_bytes += long_bytes(argv);
+        }
         if let Queued::Translated(Command::Script(script), _) = &queued
             && script.database == Database::SCRIPTS
         {

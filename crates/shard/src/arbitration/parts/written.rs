@@ -131,6 +131,7 @@ fn of_key(write: &KeyWrite) -> Written<'static> {
         | KeyWrite::Move { .. }
         | KeyWrite::Restore { .. }
         | KeyWrite::Uploaded(_)
+        | KeyWrite::Create(_)
         | KeyWrite::Flush
         | KeyWrite::FlushDatabase { .. }
         | KeyWrite::RevisedFlushDatabase { .. } => Written::Key,

@@ -120,9 +120,11 @@ fn key(write: &KeyWrite, now_ms: u64) -> Row {
         | KeyWrite::FlushDatabase { .. }
         | KeyWrite::RevisedFlushDatabase { .. } => REPLACES,
         KeyWrite::Delete { .. } => MAY_DELETE,
-        KeyWrite::Uploaded(_) | KeyWrite::Rename { .. } | KeyWrite::Copy { .. } | KeyWrite::Move { .. } => {
-            MAY_REPLACE
-        }
+        KeyWrite::Uploaded(_)
+        | KeyWrite::Create(_)
+        | KeyWrite::Rename { .. }
+        | KeyWrite::Copy { .. }
+        | KeyWrite::Move { .. } => MAY_REPLACE,
         KeyWrite::ExpireAfter { after_ms, .. } => {
             (Parts::Expiry, Kind::Assigns, Unchanged::IfDue(after_ms.saturating_add_unsigned(now_ms)))
         }

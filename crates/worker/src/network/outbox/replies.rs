@@ -3,10 +3,11 @@
 use super::{Outbox, weight_bytes};
 use crate::limits::MAX_FORWARDED_REPLY_BYTES;
 use crate::network::parcels::Offered;
-use proto::ids::{CoordinatorId, Incarnation};
+use proto::ids::{CoordinatorId, Incarnation, NodeId};
 use proto::outcome::Outcome;
 use proto::peer::{Message, ParcelId, ParcelStep};
 use proto::reply::Reply;
+use proto::sequencer::HOME;
 use proto::time::Mono;
 use proto::two_phase::TwoPhaseStep;
 use proto::upload::Chunking;
@@ -36,6 +37,11 @@ impl Outbox {
             }
         }
         self.queue(to.node(), to.core(), message);
+    }
+
+    /// Queues a shard's vote for the sequencer on this node.
+    pub fn send_vote(&mut self, to: NodeId, vote: Message) {
+        if to == self.me { self.send(to, vote) } else { self.answer(self.worker_at(to, HOME), vote) }
     }
 
     /// Sends the large replies of a batch by themselves, so that the others need not wait for them.

@@ -17,7 +17,8 @@ pub(crate) use offered::Offered;
 use proto::ids::Incarnation;
 use proto::outcome::Outcome;
 use proto::peer::{Awaited, Message};
-use proto::sequencer::SEQUENCER_CHANNEL;
+use proto::reply::Reply;
+use proto::sequencer::{BatchMessage, SEQUENCER_CHANNEL};
 use std::time::Duration;
 
 /// Either side forgets a parcel after the other has been silent for this long.
@@ -42,4 +43,15 @@ fn reply_in(message: &mut Message) -> Option<((Incarnation, Awaited), &mut Outco
         }
         _ => return None,
     })
+}
+
+/// The same with the replies themselves. A vote has one for each step of its part.
+#[inline]
+fn replies_in(message: &mut Message) -> Option<((Incarnation, Awaited), &mut [Reply])> {
+    if let Message::Batch { message: BatchMessage::Vote { shard, id, attempt, vote: Ok(vote) }, .. } = message
+    {
+        return Some(((Incarnation::default(), Awaited::Vote(*shard, *id, *attempt)), &mut vote.replies));
+    }
+    let (request, Outcome::Done { reply, .. }) = reply_in(message)? else { return None };
+    Some((request, std::slice::from_mut(reply)))
 }

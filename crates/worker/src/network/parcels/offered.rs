@@ -6,7 +6,7 @@
 //! Invariant: a request has at most one parcel, however often it is repeated.
 
 use super::packing::pack;
-use super::{SILENCE, reply_in};
+use super::{SILENCE, replies_in, reply_in};
 use crate::limits::{MAX_PARCEL_BYTES, MAX_PARCELS};
 use crate::network::outbox::weight_bytes;
 use bytes::Bytes;
@@ -72,10 +72,12 @@ impl Offered {
         matches!(outcome, Outcome::Done { reply, .. } if reply.weight_bytes() > self.chunking.whole_bytes)
     }
 
-    /// Replaces a large reply by its offer, or by an error if too many wait.
+    /// Replaces a large reply by its offer, or by an error if too many wait. A vote then travels
+    /// whole.
     #[inline]
     pub(crate) fn offer_if_large(&mut self, to: CoordinatorId, message: &mut Message) {
-        if reply_in(message).is_some_and(|(_, outcome)| self.is_large(outcome)) {
+        let bytes_of = |(_, replies): (_, &mut [Reply])| replies.iter().map(Reply::weight_bytes).sum();
+        if replies_in(message).map_or(0, bytes_of) > self.chunking.whole_bytes {
             self.offer(to, message);
         }
     }
@@ -85,12 +87,12 @@ impl Offered {
         // A worker has another ID in its channel to the sequencer, but fetches with its own.
         let to = CoordinatorId::of(to.node(), to.core());
         let weight_bytes = weight_bytes(message);
-        let Some((request, outcome)) = reply_in(message) else { return };
+        let Some((request, _)) = replies_in(message) else { return };
         let offer = |id| Message::Parcel(id, ParcelStep::Offer(request.0, request.1));
         if let Some(known) = self.parcels.iter().find(|it| (it.to, it.request) == (to, request)) {
             *message = offer(known.id);
         } else if self.parcels.len() >= MAX_PARCELS || self.bytes() + weight_bytes > MAX_PARCEL_BYTES {
-            reject(request.1, outcome);
+            reply_in(message).into_iter().for_each(|(_, outcome)| reject(request.1, outcome));
         } else {
             self.count += 1;
             let id = ParcelId { incarnation: self.incarnation, number: self.count };

@@ -4,9 +4,8 @@
 //! | the position and length of each long string | the message without them | those strings |
 //! ```
 
-use super::reply_in;
+use super::replies_in;
 use bytes::Bytes;
-use proto::outcome::Outcome;
 use proto::peer::Message;
 use proto::reply::Reply;
 use proto::wire::Reader;
@@ -24,10 +23,10 @@ fn visit_strings(reply: &mut Reply, visit: &mut impl FnMut(&mut Bytes)) {
     }
 }
 
-/// The same for the reply in a message, with the position of each string.
+/// The same for the replies in a message, with the position of each string.
 fn visit_message(message: &mut Message, mut visit: impl FnMut(usize, &mut Bytes)) {
-    if let Some((_, Outcome::Done { reply, .. })) = reply_in(message) {
-        let mut count = 0;
+    let mut count = 0;
+    for reply in replies_in(message).into_iter().flat_map(|(_, replies)| replies) {
         visit_strings(reply, &mut |bytes| {
             visit(count, bytes);
             count += 1;
@@ -64,5 +63,5 @@ pub(super) fn unpack(whole: &Bytes) -> Option<Message> {
             *bytes = strings.split_to(length);
         }
     });
-    (places.next().is_none() && reply_in(&mut message).is_some()).then_some(message)
+    (places.next().is_none() && replies_in(&mut message).is_some()).then_some(message)
 }

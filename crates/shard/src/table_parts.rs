@@ -1,0 +1,97 @@
+//! Encodes the tables of a shard, for a snapshot or for a digest.
+//!
+//! The tables end with the last part that is needed, so that they equal those of the releases that
+//! lack the later ones. They can hold a large value, such as that of a prepared batch. A digest
+//! does not copy it, because that would stall the worker.
+
+use bytes::Bytes;
+use postcard::ser_flavors::Flavor;
+use serde::Serialize;
+use xxhash_rust::xxh3::Xxh3;
+
+/// A string of this length goes straight into a digest.
+const UNCOPIED_BYTES: usize = 64 * 1024;
+
+/// The parts so far.
+#[derive(Default)]
+pub(crate) struct Parts<'a> {
+    bytes: Vec<u8>,
+    needed: usize,
+    /// If present, it has everything before `bytes`.
+    digest: Option<&'a mut Xxh3>,
+}
+
+impl<'a> Parts<'a> {
+    /// Parts whose beginning may be added to this digest instead of being kept.
+    pub(crate) fn for_digest(digest: &'a mut Xxh3) -> Parts<'a> {
+        Parts { digest: Some(digest), ..Parts::default() }
+    }
+
+    pub(crate) fn push(&mut self, part: &impl Serialize, is_needed: bool) {
+        let digest = self.digest.as_deref_mut().filter(|_| is_needed);
+        postcard::serialize_with_flavor(part, Output { bytes: &mut self.bytes, digest })
+            .expect("encoding to memory cannot fail");
+        if is_needed {
+            self.needed = self.bytes.len();
+        }
+    }
+
+    /// The encoding, apart from what the digest already has.
+    pub(crate) fn finish(self) -> Bytes {
+        Bytes::from(self.bytes).slice(..self.needed)
+    }
+}
+
+struct Output<'a> {
+    bytes: &'a mut Vec<u8>,
+    digest: Option<&'a mut Xxh3>,
+}
+
+impl Flavor for Output<'_> {
+    type Output = ();
+
+    #[inline]
+    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+        self.bytes.push(byte);
+        Ok(())
+    }
+
+    #[inline]
+    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+        match &mut self.digest {
+            Some(digest) if bytes.len() >= UNCOPIED_BYTES => {
+                digest.update(self.bytes);
+                digest.update(bytes);
+                self.bytes.clear();
+            }
+            _ => self.bytes.extend_from_slice(bytes),
+        }
+        Ok(())
+    }
+
+    fn finalize(self) -> postcard::Result<()> {
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_digest_is_that_of_the_encoding_without_a_copy_of_long_strings() {
+        let long = Bytes::from(vec![7; UNCOPIED_BYTES]);
+        let encode = |mut parts: Parts<'_>| {
+            parts.push(&1u8, true);
+            parts.push(&2u8, false);
+            parts.push(&(&long, 3u8), true);
+            parts.push(&long, false);
+            parts.finish()
+        };
+        let mut digest = Xxh3::new();
+        let rest = encode(Parts::for_digest(&mut digest));
+        assert_eq!(rest, [3].as_slice());
+        digest.update(&rest);
+        assert_eq!(digest.digest128(), xxhash_rust::xxh3::xxh3_128(&encode(Parts::default())));
+    }
+}
