@@ -86,9 +86,10 @@ def speed(options):
         ratios = [median(one["rate"] / max(other["rate"], 1) for one, other in zip(ours, runs[who, name], strict=True)) if runs[who, name] else "" for who in others]
         own = [median(one[figure] for one in ours) for figure in ("rate", "p50_us", "p99_us")]
         spread = f"{min(one['rate'] for one in ours):,.0f} to {max(one['rate'] for one in ours):,.0f}"
-        return [name, own[0], spread, *own[1:], *ratios, *(median(one["cpu_us"] for one in runs[who, name]) if runs[who, name] else "" for who in contestants)]
+        cpu_us = [median(one[figure] for one in runs[who, name]) if runs[who, name] else "" for figure in ("cpu_us", "busiest_us") for who in contestants]
+        return [name, own[0], spread, *own[1:], *ratios, *cpu_us]
 
-    head = ["load, connections", "ops/s", "range", "p50 µs", "p99 µs", *(f"× {who}" for who in others), *(f"CPU µs, {who}" for who in contestants)]
+    head = ["load, connections", "ops/s", "range", "p50 µs", "p99 µs", *(f"× {who}" for who in others), *(f"CPU µs, {who}" for who in contestants), *(f"busiest node µs, {who}" for who in contestants)]
     table(head, [row(name) for name, *_ in LOADS])
     alone = ", ".join(f"{who} {median(one['p50_us'] for one in runs[who, 'SET, 1']):,.0f}" for who in contestants if runs[who, "SET, 1"])
     print(f"p50 of one client's SET in µs: {alone}; of a bare `fdatasync`: {median(syncs_us):,.0f}\n")

@@ -19,6 +19,7 @@ from typing import NamedTuple
 from tests.lab import HOST, Cluster, output
 
 from . import stores
+from .cpu_time import CpuReading, CpuTime
 from .loads import LARGE_VALUES, LIMITER, BenchLoad, CommandLoad, Load
 from .measuring import bench_command, pick
 
@@ -34,11 +35,13 @@ METRICS = [
     ("entries", "applied_entries", NODES),
     ("frames", "peer_frames_received_total", 1),
 ]
-COSTS = ["CPU µs", "switches", "packets", *(column for column, _, _ in METRICS)]
+COSTS = ["switches", "packets", *(column for column, _, _ in METRICS)]
 
 
 class Burst(NamedTuple):
     rate: float
+    # Per request.
+    cpu_us: CpuTime
     # Those of `COSTS` that the build reports, per request.
     costs: dict[str, float]
 
@@ -96,15 +99,17 @@ class Contestant:
         port = min(self._cluster.nodes, key=lambda node: node.metric("leaderships")).ports[0]
         # In this order, the kernel's counters leave out the scrapes.
         before = self._metrics() | self._kernel_counters()
+        cpu_before = CpuReading(self._store.processes)
         if isinstance(load, BenchLoad):
             requests, rate = self._bench(f"{load.words} --no-fill --warmup 0ms --for {self._options.span}")
         else:
             requests, rate = self._redis_benchmark(load, port)
+        cpu_us = cpu_before.until_now().us_per(requests)
         after = self._kernel_counters() | self._metrics()
         if not requests and not self._options.quick:
             raise SystemExit(f"no request of '{load.name}' completed; raise --span")
         self._cluster.converge()
-        return Burst(rate, {name: (after[name] - before[name]) / max(requests, 1) for name in before})
+        return Burst(rate, cpu_us, {name: (after[name] - before[name]) / max(requests, 1) for name in before})
 
     def _bench(self, words: str) -> tuple[int, float]:
         keys = "" if "--keys" in words else f"--keys {self._keys}"
@@ -119,7 +124,7 @@ class Contestant:
 
     def _kernel_counters(self) -> dict[str, float]:
         switches = sum(context_switches(node.process.pid) for node in self._cluster.nodes)
-        return {"CPU µs": 1e6 * self._store.cpu_s(), "switches": switches, "packets": sent_packets()}
+        return {"switches": switches, "packets": sent_packets()}
 
     def _metrics(self) -> dict[str, float]:
         text = "".join(node.get("/metrics") for node in self._cluster.nodes)

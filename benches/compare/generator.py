@@ -15,6 +15,7 @@ from enum import Enum
 from functools import partial
 
 from . import stores
+from .cpu_time import CpuReading, CpuTime
 
 # How long requests may still take after the end of a run. It exceeds the server's deadline.
 DRAIN_S = 10
@@ -46,13 +47,13 @@ class Target:
 
 @dataclass
 class Tally:
-    """The result of one load in one run. `cpu_s` is the CPU time of the whole store."""
+    """The result of one load in one run. `cpu_s` is what the store has used for all loads of the run."""
 
     seconds: float
     times_s: list[float] = field(default_factory=list)
     errors: Counter[str] = field(default_factory=Counter)
     retries: int = 0
-    cpu_s: float = 0
+    cpu_s: CpuTime = CpuTime(0, 0)
 
     def rate(self) -> float:
         return len(self.times_s) / self.seconds
@@ -126,7 +127,7 @@ def run(target: Target, groups: Sequence[tuple[Load, int]], seconds: float) -> l
     return tallies
 
 
-def drive(store: stores.Store, clients: list[Client], seconds: float) -> float:
+def drive(store: stores.Store, clients: list[Client], seconds: float) -> CpuTime:
     """Warms up, measures, and awaits the last replies. Returns the store's measured CPU time.
 
     Errors count in all three phases, because a request's deadline may be longer than the run.
@@ -135,7 +136,7 @@ def drive(store: stores.Store, clients: list[Client], seconds: float) -> float:
     now = time.monotonic()
     begin = now + min(seconds / 4, 0.5)
     end = begin + seconds
-    cpu_s: list[float] = []
+    readings: list[CpuReading] = []
     with select.epoll() as poll:
         for client in clients:
             poll.register(client.socket, select.EPOLLIN)
@@ -143,8 +144,8 @@ def drive(store: stores.Store, clients: list[Client], seconds: float) -> float:
         while busy and now < end + DRAIN_S:
             events = poll.poll(0.05)
             now = time.monotonic()
-            while len(cpu_s) < (now >= begin) + (now >= end):
-                cpu_s.append(store.cpu_s())
+            while len(readings) < (now >= begin) + (now >= end):
+                readings.append(CpuReading(store.processes))
             for descriptor, _ in events:
                 client = busy[descriptor]
                 if (lines := client.receive()) is None:
@@ -159,4 +160,4 @@ def drive(store: stores.Store, clients: list[Client], seconds: float) -> float:
                     del busy[descriptor]
     for client in busy.values():
         client.tally.errors["no reply"] += 1
-    return cpu_s[1] - cpu_s[0]
+    return readings[0].until(readings[1])

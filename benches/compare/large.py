@@ -9,6 +9,7 @@ from statistics import median
 from tests.lab import MIB, encode, expect, stdout_of
 
 from . import stores
+from .cpu_time import CpuReading
 from .measuring import pick, table
 
 SIZES_MIB = (1, 8, 64)
@@ -17,16 +18,19 @@ RUN_MIB = 192
 KEYS = ("b", "c", "a")
 
 
-def run(store: stores.Store, command: str, value: bytes, count: int) -> tuple[float, float]:
-    """The rate of one client in MB/s, and the CPU time of the store for a byte in ns."""
+def run(store: stores.Store, command: str, value: bytes, count: int) -> tuple[float, float, float]:
+    """The rate of one client in MB/s, and the CPU time of the store and of its busiest node for a byte in ns."""
     requests = [encode(("SET", key, value) if command == "SET" else ("GET", key)) for key in KEYS]
     with stores.connect(store.ports[0]) as connection:
-        before_s, began_s = store.cpu_s(), time.monotonic()
+        before = CpuReading(store.processes)
+        began_s = time.monotonic()
         for number in range(count):
             connection.socket.sendall(requests[number % len(KEYS)])
             reply = connection.read().value()
             expect(reply == "OK" if command == "SET" else len(reply) == len(value), f"{command} has failed")
-        return count * len(value) / (time.monotonic() - began_s) / 1e6, 1e9 * (store.cpu_s() - before_s) / (count * len(value))
+        took_s = time.monotonic() - began_s
+        cpu_ns = before.until_now().scaled(1e9 / (count * len(value)))
+        return count * len(value) / took_s / 1e6, cpu_ns.total, cpu_ns.busiest
 
 
 def large(options: Namespace) -> None:
@@ -50,4 +54,5 @@ def large(options: Namespace) -> None:
         with stores.redis(more="--save '' --auto-aof-rewrite-percentage 0") as store:
             yield from rows("Redis", store)
 
-    table(["store, value", "`SET`, MB/s", "CPU ns a byte", "`GET`, MB/s", "CPU ns a byte"], all_rows())
+    costs = ["CPU ns a byte", "busiest node ns a byte"]
+    table(["store, value", "`SET`, MB/s", *costs, "`GET`, MB/s", *costs], all_rows())

@@ -10,6 +10,7 @@ from itertools import chain
 from statistics import median
 
 from . import stores
+from .cpu_time import CpuReading
 
 
 def table(head, rows):
@@ -46,10 +47,11 @@ def bench(options, store, words):
     if options.quick:
         words = re.sub(r"--for \d+s", "--for 200ms", re.sub(r"--keys \d{4,}", "--keys 1000", words))
     command = bench_command(options, store, words)
-    begun, used_s = time.monotonic(), store.cpu_s()
+    begun = time.monotonic()
+    before = CpuReading(store.processes)
     found = json.loads(subprocess.run(command, stdout=subprocess.PIPE, check=True).stdout)
-    cpus = (store.cpu_s() - used_s) / (time.monotonic() - begun)
-    return {**next(iter(found["latencies"].values()), {}), "rate": found["ops_per_s"], "cpu_us": 1e6 * cpus / max(found["ops_per_s"], 1)}
+    cpu_us = before.until_now().scaled(1 / (time.monotonic() - begun)).us_per(found["ops_per_s"])
+    return {**next(iter(found["latencies"].values()), {}), "rate": found["ops_per_s"], "cpu_us": cpu_us.total, "busiest_us": cpu_us.busiest}
 
 
 def sync_us():

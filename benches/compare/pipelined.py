@@ -14,6 +14,7 @@ from tests.lab import HOST, output
 
 from . import stores
 from .bursts import REST_S, seconds
+from .cpu_time import CpuReading, CpuTime, median_cpu
 from .measuring import bench, bench_command, median_and_range, pick, table
 
 MIX = "b --distribution uniform"
@@ -63,18 +64,19 @@ def fill(options: Namespace, store: stores.Store) -> None:
                 connection.require_all([["HSET", f"hash:{key:012}", "field", "v" * 100] for key in range(first, first + 1000)])
 
 
-def burst(options: Namespace, store: stores.Store, row: Row) -> tuple[float, float]:
+def burst(options: Namespace, store: stores.Store, row: Row) -> tuple[float, CpuTime]:
     """The rate, and the CPU time of the store for one command in µs."""
     with stores.connect(store.ports[0]) as connection:
         limit = ["maxmemory-policy", "allkeys-lru", "maxmemory", "1gb"] if row.is_cache else ["maxmemory-policy", "noeviction", "maxmemory", "0"]
         connection.require("CONFIG", "SET", *limit)
     if row.load == "HGET":
-        requests, before_s = round(HGET_REQUESTS * seconds(options.span)), store.cpu_s()
+        requests = round(HGET_REQUESTS * seconds(options.span))
+        before = CpuReading(store.processes)
         rate = hash_command(options, store, requests, "HGET", "hash:__rand_int__", "field")
-        return rate, 1e6 * (store.cpu_s() - before_s) / requests
+        return rate, before.until_now().us_per(requests)
     level = f"--consistency {row.level}" * (store.kind == "quartet")
     found = bench(options, store, f"--keys {key_count(options)} --no-fill --pipeline 16 --warmup 200ms --for {options.span} --load {row.load} {level}")
-    return found["rate"], found["cpu_us"]
+    return found["rate"], CpuTime(found["cpu_us"], found["busiest_us"])
 
 
 def plain_client_us(options: Namespace, store: stores.Store) -> tuple[float, float]:
@@ -103,10 +105,13 @@ def pipelined(options: Namespace) -> None:
                 print(row.name, file=sys.stderr)
                 *own, redis = zip(*([burst(options, store, row) for store in contestants] for _ in range(options.runs)), strict=True)
                 ratios = [median_and_range([one[0] / other[0] for one, other in zip(bursts, redis, strict=True)]) for bursts in own]
-                yield [row.name, median(rate for rate, _ in own[0]), *ratios, *(median(cpu_us for _, cpu_us in bursts) for bursts in (*own, redis))]
+                cpu_us = [median_cpu(used for _, used in bursts) for bursts in (*own, redis)]
+                # Redis is one process, so it needs no column for its busiest node.
+                yield [row.name, median(rate for rate, _ in own[0]), *ratios, *(it.total for it in cpu_us), *(it.busiest for it in cpu_us[:-1])]
             runs = [[plain_client_us(options, store) for store in ours] for _ in range(options.runs)]
             latencies.extend([f"{who}, {nodes}", *(median(run[at][figure] for run in runs) for figure in (0, 1))] for at, who in enumerate(binaries))
 
     head = ["64 connections, pipeline 16", "ops/s", *(f"{who}, × Redis" for who in binaries), *(f"CPU µs, {who}" for who in (*binaries, "Redis"))]
+    head += [f"busiest node µs, {who}" for who in binaries]
     table(head, (row for nodes in (1, 3) for row in rows(nodes)))
     table(["GET beside deep pipelines; nodes", "p50 µs", "p99 µs"], latencies)

@@ -20,6 +20,7 @@ from pathlib import Path
 from statistics import median
 
 from . import generator, stores
+from .cpu_time import CpuReading, median_cpu
 from .generator import Tally, Target
 from .measuring import pick, table
 from .workloads import BULK, LOADS, SCRIPTS, bulk
@@ -217,9 +218,10 @@ def summary(tallies: list[Tally], scale: int) -> str:
     """The medians of one load's runs. Each operation counts `scale` times."""
     rate = scale * median(it.rate() for it in tallies)
     p99_ms = median(it.ms(0.99) for it in tallies)
-    cpu_us = 1e6 * median(it.per_operation(it.cpu_s) for it in tallies) / scale
+    cpu_us = median_cpu(it.cpu_s.us_per(len(it.times_s)) for it in tallies).scaled(1 / scale)
+    total, busiest = (f"{us:,.{0 if us >= 20 else 1}f} µs" for us in cpu_us)
     retries = median(it.per_operation(it.retries) for it in tallies)
-    text = f"{rate:,.0f}/s, p99 {p99_ms:.0f} ms, CPU {cpu_us:,.{0 if cpu_us >= 20 else 1}f} µs"
+    text = f"{rate:,.0f}/s, p99 {p99_ms:.0f} ms, CPU {total}, busiest node {busiest}"
     return text + f", {retries:.1f} nil each" * (retries >= 0.05) + failures(tallies)
 
 
@@ -250,12 +252,12 @@ def bullmq(seconds: float, waiting: int, target: Target) -> list[Tally]:
     command, environment = ["node", *arguments], node_environment()
     with subprocess.Popen(command, env=environment, stdout=subprocess.PIPE, text=True) as process:
         try:
-            lines = [(line, target.store.cpu_s()) for line in process.stdout or []]
+            lines = [(line, CpuReading(target.store.processes)) for line in process.stdout or []]
         finally:
             process.kill()
     if len(lines) != 3:
         raise SystemExit(f"BullMQ did not report a result: {' '.join(command)}")
-    (_, begin_cpu_s), (_, end_cpu_s), (report, _) = lines
+    (_, begin), (_, end), (report, _) = lines
     found = json.loads(report)
     errors = Counter[str](found["errors"])
-    return [Tally(found["seconds"], found["times_s"], errors, cpu_s=end_cpu_s - begin_cpu_s)]
+    return [Tally(found["seconds"], found["times_s"], errors, cpu_s=begin.until(end))]

@@ -6,12 +6,14 @@ from argparse import Namespace
 from collections.abc import Iterator
 from functools import partial
 from statistics import median
+from typing import NamedTuple
 
 from tests.holders.leases import Reads, askers, reads_at
 from tests.lab import HOST, output
 
 from .. import stores
 from ..bursts import REST_S, seconds
+from ..cpu_time import CpuReading, CpuTime, median_cpu
 from ..measuring import bench, median_and_range, pick, table
 from .clusters import MODES, alternate, on_loopback, percent, ratios, switch
 
@@ -29,37 +31,48 @@ WARMUP = "300ms"
 MGET_REQUESTS = 40_000
 
 
-def rate(options: Namespace, store: stores.Store, words: str, level: str, span: str) -> float:
+class Burst(NamedTuple):
+    rate: float
+    cpu_us: CpuTime
+    reads: Reads
+
+
+def run_reads(options: Namespace, store: stores.Store, words: str, level: str, span: str) -> tuple[float, CpuTime]:
+    """The rate, and the CPU time for one command in µs."""
     if words != "MGET":
-        return float(bench(options, store, f"--keys {KEYS} --no-fill --load get {words} --consistency {level} --warmup 0ms --for {span}")["rate"])
+        found = bench(options, store, f"--keys {KEYS} --no-fill --load get {words} --consistency {level} --warmup 0ms --for {span}")
+        return found["rate"], CpuTime(found["cpu_us"], found["busiest_us"])
     name = "MGET" if level == "linearizable" else f"MGET@{level}"
-    command = f"redis-benchmark -h {HOST} -p {store.ports[0]} -c 64 -n {round(MGET_REQUESTS * seconds(span))} -r {KEYS} --csv {name}"
+    requests = round(MGET_REQUESTS * seconds(span))
+    command = f"redis-benchmark -h {HOST} -p {store.ports[0]} -c 64 -n {requests} -r {KEYS} --csv {name}"
+    before = CpuReading(store.processes)
     *_, row = csv.reader(output(*command.split(), *["key:__rand_int__"] * 10).splitlines())
-    return float(row[1])
+    return float(row[1]), before.until_now().us_per(requests)
 
 
-def read_burst(options: Namespace, store: stores.Store, words: str, variant: str) -> tuple[float, Reads]:
+def read_burst(options: Namespace, store: stores.Store, words: str, variant: str) -> Burst:
     """`variant` is a mode or `sequential`."""
     assert store.cluster
     switch(store.cluster, "auto" if variant == "auto" else "off")
     level = "linearizable" if variant in MODES else variant
-    rate(options, store, words, level, WARMUP)
+    run_reads(options, store, words, level, WARMUP)
     before = reads_at(store.cluster.nodes)
-    return rate(options, store, words, level, options.span), reads_at(store.cluster.nodes).since(before)
+    rate, used_us = run_reads(options, store, words, level, options.span)
+    return Burst(rate, used_us, reads_at(store.cluster.nodes).since(before))
 
 
 def reads(options: Namespace) -> None:
     def row(name: str) -> list[object]:
         found = alternate(options.runs, ("off", "auto", "sequential"), partial(read_burst, options, store, READS[name]))
-        rates = {variant: [it for it, _ in bursts] for variant, bursts in found.items()}
-        total = Reads(*map(sum, zip(*(counts for _, counts in found["auto"]), strict=True)))
+        rates = {variant: [it.rate for it in bursts] for variant, bursts in found.items()}
+        total = Reads(*map(sum, zip(*(it.reads for it in found["auto"]), strict=True)))
         multiples = (median_and_range(ratios(rates["auto"], rates[other])) for other in ("sequential", "off"))
-        return [name, percent(total.local_share), median(rates["auto"]), *multiples]
+        return [name, percent(total.local_share), median(rates["auto"]), *multiples, *median_cpu(it.cpu_us for it in found["auto"])]
 
     with on_loopback(options) as store:
         bench(options, store, f"--keys {KEYS} --load fill")
         time.sleep(pick(options, REST_S, 0))
-        table(["load, connections", "local", "ops/s", "× `sequential`", "× `off`"], map(row, READS))
+        table(["load, connections", "local", "ops/s", "× `sequential`", "× `off`", "CPU µs", "busiest node µs"], map(row, READS))
 
 
 def cpu_us(options: Namespace, store: stores.Store, words: str, mode: str) -> float:

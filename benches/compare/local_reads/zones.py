@@ -12,6 +12,7 @@ from tests.holders.leases import Reads, askers, reads_at
 from tests.lab import Cluster, Node, output
 
 from ..bursts import seconds
+from ..cpu_time import CpuReading, CpuTime, median_cpu
 from ..measuring import median_and_range, pick, table
 from .clusters import MODES, SHARDS, alternate, client_at, on_network, percent, ratios, switch
 
@@ -25,6 +26,8 @@ class Burst(NamedTuple):
     # The report of each node's client.
     reports: list[dict[str, Any]]
     reads: Reads
+    # For one operation, whether a read or a write.
+    cpu_us: CpuTime
 
     def rate(self) -> float:
         return float(sum(report["ops_per_s"] for report in self.reports))
@@ -47,7 +50,10 @@ def burst(options: Namespace, cluster: Cluster, nodes: Sequence[Node], words: st
     words += f" --keys {pick(options, KEYS, 1000)} --no-fill --warmup 0ms"
     run_at(nodes, f"{words} --for 300ms")
     before = reads_at(nodes)
-    return Burst(run_at(nodes, f"{words} --for {round(1000 * span_s)}ms"), reads_at(nodes).since(before))
+    cpu_before = CpuReading(node.process for node in cluster.nodes)
+    reports = run_at(nodes, f"{words} --for {round(1000 * span_s)}ms")
+    cpu_us = cpu_before.until_now().us_per(sum(report["latencies"]["all"]["count"] for report in reports))
+    return Burst(reports, reads_at(nodes).since(before), cpu_us)
 
 
 def ycsb_row(name: str, found: dict[str, list[Burst]]) -> list[object]:
@@ -56,7 +62,8 @@ def ycsb_row(name: str, found: dict[str, list[Burst]]) -> list[object]:
         return [median(auto), median_and_range(ratios(auto, off))]
 
     total = Reads(*map(sum, zip(*(it.reads for it in found["auto"]), strict=True)))
-    return [name, percent(total.local_share), *cells(Burst.rate), *cells(lambda it: it.ms("writes", "p50")), *cells(lambda it: it.ms("writes", "p99"))]
+    writes = [*cells(lambda it: it.ms("writes", "p50")), *cells(lambda it: it.ms("writes", "p99"))]
+    return [name, percent(total.local_share), *cells(Burst.rate), *writes, *median_cpu(it.cpu_us for it in found["auto"])]
 
 
 def zones(options: Namespace) -> None:
@@ -71,7 +78,7 @@ def zones(options: Namespace) -> None:
                 found = alternate(options.runs, MODES, partial(burst, options, cluster, cluster.nodes, words, 2 * span_s))
                 yield ycsb_row(f"{shards}, {name}", found)
 
-    head = ["YCSB B: shards, load at each node", "local", "ops/s", "× `off`", "write p50 ms", "× `off`", "write p99 ms", "× `off`"]
+    head = ["YCSB B: shards, load at each node", "local", "ops/s", "× `off`", "write p50 ms", "× `off`", "write p99 ms", "× `off`", "CPU µs", "busiest node µs"]
     table(head, (row for shards in (SHARDS, 1) for row in rows(shards)))
     print(*notes, end="\n\n")
 
