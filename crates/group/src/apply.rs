@@ -174,8 +174,11 @@ impl Group {
                 self.recorded.is_some() && self.led.is_some() && place.index.0.is_multiple_of(CHECKED_ENTRIES)
             })
             .and_then(|entry| shard::named_keys::UnnamedKeys::before(&self.machine, entry));
-        // Followers rarely reply. One that does has lost its leader's reply, which had the time.
-        let timer = ctx.facts.config.execution_clock.only_if(self.led.is_some()).start();
+        // A follower replies to its own node, in case the leader's reply is lost or late.
+        let may_reply = self.led.is_some()
+            || matches!(entry.as_deref(), Some(LogEntry::Write { position, .. })
+                if position.coordinator.node() == ctx.outbox.me());
+        let timer = ctx.facts.config.execution_clock.only_if(may_reply).start();
         let applied = self.machine.apply_decoded(entry.as_deref_mut());
         let execution = timer.stop();
         #[cfg(debug_assertions)]

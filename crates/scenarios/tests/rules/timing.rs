@@ -6,6 +6,7 @@ use crate::cluster::Cluster;
 use crate::cluster::lines::{script, transaction};
 use proto::command::Request;
 use proto::ids::{ConnectionId, NodeId};
+use proto::peer::Message;
 use proto::timing::{ExecutionClock, WaitCause};
 use std::cell::Cell;
 use worker::io::{Busy, Input};
@@ -54,6 +55,14 @@ fn every_path_reports_its_executions_to_the_node_of_the_client() {
         let shown = format!("{:?}", body.command);
         assert_eq!(executions(&mut cluster, body), expected, "{shown}");
     }
+}
+
+#[test]
+fn a_follower_that_replies_in_place_of_its_leader_reports_its_own_execution() {
+    let mut cluster = timed();
+    cluster.lost = Some(Box::new(|message| matches!(message, Message::WriteReply { .. })));
+    let sent = cluster.send(B, "SET a 1");
+    assert_eq!(cluster.outcome_of(B, sent, "a reply").execution().us, 1);
 }
 
 #[test]
