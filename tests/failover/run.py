@@ -166,7 +166,8 @@ def run(results: Results, fault: str, chosen: list[Client], scratch: Path) -> No
             eventually(lambda: all(jobs <= running.jobs["done"] for jobs, running in zip(acknowledged, everyone, strict=True)), LIMIT_S)
         for jobs, running in zip(acknowledged, everyone, strict=True):
             is_good, text = verdict(running, fault, outage, jobs - running.jobs["done"])
-            results.record(f"{running.client.name}, {running.client.mode}, {fault}: {text}", is_good, running.log.read_text()[-1500:])
+            # A client that dies often prints further errors after the one that matters.
+            results.record(f"{running.client.name}, {running.client.mode}, {fault}: {text}", is_good, running.log.read_text()[-30_000:])
 
 
 def main(results: Results) -> None:
