@@ -34,6 +34,8 @@ def broken_connections(rig: Rig) -> None:
     verify = ("migrate", "verify", f"redis://{HOST}:{proxy.port}", *DEADLINE)
     assert "none differs" in rig.quartet(*verify) and proxy.requests > 40
     target.run(("QUARTET", "MIGRATION", "ATTACH"), ("SELECT", 2), ("SET", "key:7", "other"))
+    # A source that fails at the first contact counts as unreachable, so each run begins a new count.
+    proxy.requests = 0
     assert '"key:7"' in rig.quartet(*verify, code=3)
 
 
