@@ -19,6 +19,11 @@ use std::ops::Bound;
 const MAX_COMMIT_TIMES: usize = 8_192;
 const ROW_BYTES: usize = 48;
 
+/// How many commit times a shard keeps with this quota for histories.
+pub fn commit_time_room(quota_bytes: u64) -> u64 {
+    (quota_bytes / 2 / ROW_BYTES as u64).min(MAX_COMMIT_TIMES as u64)
+}
+
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct CommitTimes {
     #[serde(with = "pairs")]
@@ -59,7 +64,7 @@ impl CommitTimes {
 
     /// If it is over its limit, keeps only the newest rows and the first ones after each promise.
     pub(super) fn fit(&mut self, quota_bytes: u64, promises: impl Iterator<Item = Timestamp>) {
-        let most = (quota_bytes / 2 / ROW_BYTES as u64).min(MAX_COMMIT_TIMES as u64) as usize;
+        let most = commit_time_room(quota_bytes) as usize;
         if self.by_outcome.len() <= most {
             return;
         }

@@ -70,6 +70,7 @@ pub(crate) use strong::{apply as apply_strong, note_expired, note_expired_fields
 use crate::Committed;
 use bytes::Bytes;
 use commit_times::CommitTimes;
+pub use commit_times::commit_time_room;
 use conflicts::Conflicts;
 use instruments::Planted;
 use key_histories::{KeyHistories, KeyHistory, StoredQueue};

@@ -78,6 +78,8 @@ excuses! {
     /// The product skipped more of a write than the oracle, after it had compacted a history.
     Summarized "summarized" = CONSISTENCY =>
         "After bookkeeping is summarized, an assignment loses to an unseen write of the same key or field",
+    /// A weak write lost to a batch that it followed, whose commit time its shard had no room for.
+    CommitTimeDropped "commit-time-dropped" = LIMITS => "Any other batch counts from when the shard applied it",
     /// Another origin accepted a write of a private key or the expiry of a limiter.
     SecondOrigin "second-origin" = CONSISTENCY => "A key that is written through only one node",
     /// A pinned session was ahead, or got `BEHIND`, after its node had lacked a complete cut.

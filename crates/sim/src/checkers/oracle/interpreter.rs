@@ -140,6 +140,17 @@ impl Key {
         });
     }
 
+    /// This key as a shard sees it that has dropped the commit time of a batch, if that matters: the
+    /// write follows the batch's commit, but not its outcome.
+    pub(super) fn without_commit_time(&self, write: &Weak<'_>) -> Option<Key> {
+        let is_between = |it: &Author| (it.committed..it.applied).contains(&write.follows());
+        let mut key = self.past.iter().any(|it| is_between(&it.author)).then(|| self.clone())?;
+        let authors =
+            key.past.iter_mut().map(|it| &mut it.author).chain(key.additions.values_mut().flatten());
+        authors.filter(|it| is_between(it)).for_each(|it| it.committed = it.applied);
+        Some(key)
+    }
+
     // 2. Rivals
 
     fn follows_retry_of(&self, write: &Weak<'_>, other: Author) -> bool {

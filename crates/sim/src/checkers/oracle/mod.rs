@@ -69,6 +69,9 @@ struct Shard {
     prepared: Vec<Write>,
     /// The flushes, each with its entry's time and its commit time.
     flushes: Vec<(Option<Database>, Timestamp, Timestamp)>,
+    /// How many parts of batches it has applied, and the fewest commit times that it had room for.
+    batches: u64,
+    commit_time_room: Option<u64>,
 }
 
 impl Oracle {
@@ -186,6 +189,7 @@ impl Shard {
             }
             (LogEntry::BatchCommit { .. } | LogEntry::BatchOutcome { .. }, _) if entry.fresh => {
                 let writes = std::mem::take(&mut self.prepared);
+                self.batches += u64::from(!writes.is_empty());
                 self.strong(entry, &writes, true);
             }
             (LogEntry::Evict { .. }, _) => {
@@ -196,7 +200,11 @@ impl Shard {
                         .for_each(Key::end);
                 }
             }
-            (LogEntry::Quota { .. }, _) => self.ids.has_quota = true,
+            (LogEntry::Quota { quota, .. }, _) => {
+                self.ids.has_quota = true;
+                let room = shard::arbitration::commit_time_room(quota.history_bytes);
+                self.commit_time_room = Some(self.commit_time_room.map_or(room, |least| least.min(room)));
+            }
             (LogEntry::Rules { version, .. }, _) if *version >= Versions::PARTS => {
                 _ = self.since.get_or_insert(entry.at)
             }
@@ -246,6 +254,22 @@ impl Shard {
         }
     }
 
+    /// Resolves a first attempt. A shard that had more batches than room for their commit times may
+    /// count one at its outcome. Its result must then be exactly the one that follows from that.
+    fn resolve(&mut self, key: &Bytes, write: &Weak<'_>, found: &Outcome) -> Outcome {
+        let is_full = self.commit_time_room.is_some_and(|room| self.batches > room);
+        let state = self.key(key);
+        let Some(mut without) = state.without_commit_time(write).filter(|_| is_full) else {
+            return state.weak(key, write);
+        };
+        let (expected, expected_without) = (state.weak(key, write), without.weak(key, write));
+        if Excuse::CommitTimeDropped.applies(*found != expected && *found == expected_without) {
+            *state = without;
+            return expected_without;
+        }
+        expected
+    }
+
     fn weak(
         &mut self,
         entry: &AppliedEntry,
@@ -290,7 +314,7 @@ impl Shard {
                     log_time: entry.at,
                     resolved_at: entry.at,
                 };
-                self.key(key).weak(key, &write)
+                self.resolve(key, &write, &found)
             }
         };
         // The later writes that a late expiry ends may all have changed nothing. A compacted
