@@ -18,6 +18,7 @@ from collections import defaultdict
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, nullcontext, suppress
 from dataclasses import dataclass, field
+from functools import partial
 from itertools import pairwise
 from pathlib import Path
 
@@ -79,10 +80,10 @@ class Running:
     def has_started(self) -> bool:
         return all(len(self.times[activity]) >= 3 for activity in self.activities)
 
-    def is_between_jobs(self) -> bool:
-        """Whether the worker has no backlog, and the producer has just begun its pause of a second."""
+    def is_between_jobs(self, broker: redis.Redis) -> bool:
+        """Whether the worker has run and acknowledged every job, and the producer has just begun its pause of a second."""
         has_just_sent = any(time.monotonic() - moment < 0.3 for moment in self.times["acknowledged"][-1:])
-        return has_just_sent and self.jobs["acknowledged"] <= self.jobs["done"]
+        return has_just_sent and self.jobs["acknowledged"] <= self.jobs["done"] and not broker.exists("unacked")
 
     def longest_pause(self, began: float, ended: float) -> tuple[float, str]:
         def pause(activity: str) -> float:
@@ -154,9 +155,10 @@ def run(results: Results, fault: str, chosen: list[Client], scratch: Path) -> No
             everyone.append(Running(client, addresses, fault, scratch / f"{client.name}-{client.mode}.log"))
             stack.callback(everyone[-1].stop)
         eventually(lambda: all(running.has_started() or running.process.poll() is not None for running in everyone), LIMIT_S)
-        # With any server, Celery loses the job that it is popping when its connection breaks. So the fault begins between two jobs.
+        # With any server, Celery loses the job that it is popping when its connection breaks, and its worker can exit if it is
+        # acknowledging one. So the fault begins between two jobs.
         for running in (running for running in everyone if running.client.name == "celery"):
-            eventually(running.is_between_jobs, LIMIT_S)
+            eventually(partial(running.is_between_jobs, redis.Redis(*cluster.resp(victim))), LIMIT_S)
         with failing(cluster, victim, fault):
             began = time.monotonic()
             time.sleep(OUTAGE_S)
