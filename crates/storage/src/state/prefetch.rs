@@ -77,7 +77,7 @@ pub fn hint<T>(value: &T) {
 #[cfg(not(target_arch = "x86_64"))]
 #[inline(always)]
 pub fn hint<T: Copy>(value: &T) {
-    std::hint::black_box(*value);
+    black_box(*value);
 }
 
 fn touch(access: Access, places: &[(&Arc<SlotState>, u64)]) {
