@@ -41,6 +41,9 @@ worker = multiprocessing.Process(target=work)
 worker.start()
 task = application().tasks["done"]
 for number in itertools.takewhile(lambda _: worker.is_alive(), itertools.count()):
+    while os.path.exists(os.environ["HOLD"]):
+        os.write(OUTPUT, f"waiting {number}\n".encode())
+        time.sleep(0.1)
     try:
         task.delay(number)
         os.write(OUTPUT, f"acknowledged {number}\n".encode())

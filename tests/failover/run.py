@@ -32,6 +32,8 @@ HERE = Path(__file__).resolve().parent
 
 APPLICATIONS = ROOT / "target/gate/applications"
 FAULTS = ("killed", "cut-off", "frozen")
+# Celery's producer waits while a file of this name exists.
+HOLD = "hold"
 OUTAGE_S = 25
 LIMIT_S = 120
 OWN_PAUSE_S, OTHER_PAUSE_S = 5.0, 10.0
@@ -75,15 +77,13 @@ class Running:
                 self.times[what].append(time.monotonic())
             else:
                 self.jobs[kind].add(what)
-                self.times[kind].append(time.monotonic())
 
     def has_started(self) -> bool:
         return all(len(self.times[activity]) >= 3 for activity in self.activities)
 
     def is_between_jobs(self, broker: redis.Redis) -> bool:
-        """Whether the worker has run and acknowledged every job, and the producer has just begun its pause of a second."""
-        has_just_sent = any(time.monotonic() - moment < 0.3 for moment in self.times["acknowledged"][-1:])
-        return has_just_sent and self.jobs["acknowledged"] <= self.jobs["done"] and not broker.exists("unacked")
+        """Whether the producer waits, and the worker has run and acknowledged every job."""
+        return bool(self.jobs["waiting"]) and self.jobs["acknowledged"] <= self.jobs["done"] and not broker.exists("unacked")
 
     def longest_pause(self, began: float, ended: float) -> tuple[float, str]:
         def pause(activity: str) -> float:
@@ -114,7 +114,7 @@ def clients(scratch: Path, wanted: str) -> Iterator[Client]:
         yield Client("python-async", mode, [*python, "quartet-async"], ours, True, own_python)
         yield Client("typescript", mode, [*node, "quartet"], ours, True, own_node)
     celery: list[str | Path] = [sys.executable, "-B", HERE / "celery_jobs.py"]
-    yield Client("celery", "sentinel", celery, ("job",), False, {"PYTHONPATH": str(APPLICATIONS / "python")})
+    yield Client("celery", "sentinel", celery, ("job",), False, {"PYTHONPATH": str(APPLICATIONS / "python"), "HOLD": str(scratch / HOLD)})
     if wanted in "rust":
         subprocess.run(["cargo", "build", "--quiet", "--locked", "-p", "quartet-client", "--example", "failover"], cwd=ROOT, check=True)
         example = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")) / "debug/examples/failover"
@@ -157,10 +157,12 @@ def run(results: Results, fault: str, chosen: list[Client], scratch: Path) -> No
         eventually(lambda: all(running.has_started() or running.process.poll() is not None for running in everyone), LIMIT_S)
         # With any server, Celery loses the job that it is popping when its connection breaks, and its worker can exit if it is
         # acknowledging one. So the fault begins between two jobs.
+        (scratch / HOLD).touch()
         for running in (running for running in everyone if running.client.name == "celery"):
             eventually(partial(running.is_between_jobs, redis.Redis(*cluster.resp(victim))), LIMIT_S)
         with failing(cluster, victim, fault):
             began = time.monotonic()
+            (scratch / HOLD).unlink()
             time.sleep(OUTAGE_S)
             outage = (began, time.monotonic())
             acknowledged = [set(running.jobs["acknowledged"]) for running in everyone]
