@@ -191,6 +191,9 @@ def large(rig: Rig) -> None:
         for mib in range(LARGE_MIB):
             # A third of the data is in one shard.
             client.require_all([words("SET", f"{{hot}}{mib}:{at}" if at < 5 else f"{mib}:{at}", value) for at in range(16)])
+            # A store that is slower than this writer would fall behind, until the archiver gives up the times in between.
+            if mib % 128 == 127:
+                rig.await_archived(nodes[0])
         if LARGE_MIB > 300:
             # The entries outgrow the first base, so a second chain overlaps it.
             rig.await_output(archiver, "the base is complete", 2)
