@@ -9,22 +9,45 @@ import pytest
 import redis.asyncio
 from support import HOST, LIMIT_S, PORTS, forged, plain, until
 
-from quartet_client import AsyncQuartet, Quartet, Session, SessionError
+from quartet_client import AsyncQuartet, NoQuorumError, Quartet, Session, SessionError
 from quartet_client._core.request_ids import request_id
+from quartet_client._core.session import ImplicitSession
+
+
+def issued(time, *dots):
+    """An unsigned token with this time, and with tentative writes as pairs of origin and number."""
+    packed = b"".join(origin.to_bytes(7) + number.to_bytes(6) for origin, number in dots)
+    data = b"\x01" + bytes(8) + time.to_bytes(8) + bytes([len(dots)]) + packed + bytes(16)
+    return urlsafe_b64encode(data).decode().rstrip("=")
 
 
 def test_replies_in_any_order_lose_no_dependency():
-    def token(time, *dots):
-        packed = b"".join(origin.to_bytes(7) + number.to_bytes(6) for origin, number in dots)
-        data = b"\x01" + bytes(8) + time.to_bytes(8) + bytes([len(dots)]) + packed + bytes(16)
-        return urlsafe_b64encode(data).decode().rstrip("=")
-
-    needed, covered = [token(256), token(5, (1, 256)), token(5, (2, 1))], [token(255), token(5, (1, 255))]
+    needed = [issued(256), issued(5, (1, 256)), issued(5, (2, 1))]
+    covered = [issued(255), issued(5, (1, 255))]
     for order in permutations(needed + covered):
         session = Session()
         for each in order:
             session.observe(each)
         assert sorted(session.token.split(".")) == sorted(needed)
+
+
+def test_concurrent_calls_do_not_undo_a_reset():
+    resets = []
+    session = ImplicitSession(resets.append)
+    stranded, renewed, late = issued(5, (3, 7)), issued(6, (3, 7)), issued(7, (3, 7), (1, 1))
+    error = NoQuorumError(f"writes that only an unreachable node has; use the session token {issued(5)}")
+    session.observe(stranded)
+    session.observe(renewed, stranded)
+    assert session.recover(stranded, error)
+    session.observe(late, renewed)
+    assert session.recover(renewed, error)
+    assert (session.token, resets) == (issued(5), ["stranded-write"])
+    # A concurrent call that has outlasted the write counts, and so does a new dependency on it.
+    session.observe(issued(8), renewed)
+    assert session.token == issued(8)
+    session.observe(issued(9, (3, 7)), issued(8))
+    session.observe(issued(10, (3, 7)), issued(9, (3, 7)))
+    assert session.token == issued(10, (3, 7))
 
 
 def test_an_eventual_read_keeps_the_session(db, key):

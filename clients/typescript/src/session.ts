@@ -6,7 +6,7 @@
 
 import { SessionError, tokenWithoutStrandedWrites } from './errors';
 import type { Achieved } from './replies';
-import { type Counters, countersOf, covers, hasTentativeWrites, isWellFormed } from './tokens';
+import { type Counters, countersOf, covers, dependsOnAny, isWellFormed, tentativeWrites } from './tokens';
 
 /** Why the client's own session has given up dependencies. */
 export type ResetCause = 'restore' | 'stranded-write';
@@ -67,17 +67,32 @@ export class Session {
 
 /** A session that the program has not asked for. It gives up what the cluster cannot provide. */
 export class ImplicitSession extends Session {
+  /** Calls that were in flight during a reset still return the writes that it gave up. */
+  #givenUp: string[] = [];
+
   constructor(private readonly onReset?: (cause: ResetCause) => void) {
     super();
+  }
+
+  override observe(token: string, sent = ''): void {
+    if (dependsOnAny(token, this.#givenUp)) {
+      if (dependsOnAny(sent, this.#givenUp)) return;
+      // The call has read such a write, so the session depends on it again.
+      this.#givenUp = [];
+    }
+    super.observe(token, sent);
   }
 
   override recover(rejected: string, error?: unknown): boolean {
     const replacement = tokenWithoutStrandedWrites(error);
     const isForeign = error instanceof SessionError && error.message.includes('another cluster');
     if (rejected === 'new') return false;
-    if (!isForeign && !(replacement && rejected.split('.').some(hasTentativeWrites))) return false;
+    const writes = replacement ? tentativeWrites(rejected) : [];
+    if (!isForeign && writes.length === 0) return false;
+    const heirs = this.token?.split('.').filter((token) => dependsOnAny(token, writes)) ?? [];
     // A concurrent call may have reset the session already.
-    if (this.drop(rejected)) {
+    if (this.drop([rejected, ...heirs].join('.'))) {
+      this.#givenUp = writes;
       if (replacement) this.observe(replacement);
       this.onReset?.(isForeign ? 'restore' : 'stranded-write');
     }

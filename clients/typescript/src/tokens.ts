@@ -21,8 +21,15 @@ export function covers(ours: Counters, theirs: Counters): boolean {
   return true;
 }
 
-export function hasTentativeWrites(token: string): boolean {
-  return (countersOf(token)?.size ?? 0) > 1;
+/** The tentative writes that any of these tokens depends on. */
+export function tentativeWrites(joined: string): string[] {
+  const counters = joined.split('.').flatMap((token) => [...(countersOf(token) ?? [])]);
+  return counters.filter(([name]) => name !== 'time').map((dot) => dot.join(':'));
+}
+
+/** Whether any of these tokens depends on one of the writes. */
+export function dependsOnAny(joined: string, writes: readonly string[]): boolean {
+  return writes.length > 0 && tentativeWrites(joined).some((write) => writes.includes(write));
 }
 
 /** Decodes a token that a node has issued. */

@@ -4,10 +4,37 @@ import { createServer } from 'node:http';
 import express from 'express';
 import { Session, SessionError, sessions } from 'quartet-client';
 import { withRequestId } from '../node_modules/quartet-client/dist/request-ids.js';
+import { ImplicitSession } from '../node_modules/quartet-client/dist/session.js';
 import { connect, HOST, listen, test, testBoth } from './support.mjs';
 
 const forged = (token) => token.slice(0, -5) + (token.at(-5) === 'A' ? 'B' : 'A') + token.slice(-4);
 const times = (length, work) => Promise.all(Array.from({ length }, (_, n) => work(n)));
+
+/** An unsigned token with this time, and with tentative writes as pairs of origin and number. */
+function issued(time, ...dots) {
+  const bytes = (number, length) => [...Array(length - 1).fill(0), number];
+  const packed = dots.flatMap(([origin, number]) => [...bytes(origin, 7), ...bytes(number, 6)]);
+  return Buffer.from([1, ...bytes(time, 16), dots.length, ...packed, ...bytes(0, 16)]).toString('base64url');
+}
+
+test('concurrent calls do not undo a reset', () => {
+  const resets = [];
+  const session = new ImplicitSession((cause) => resets.push(cause));
+  const [stranded, renewed, late] = [issued(5, [3, 7]), issued(6, [3, 7]), issued(7, [3, 7], [1, 1])];
+  const error = new Error(`writes that only an unreachable node has; use the session token ${issued(5)}`);
+  session.observe(stranded);
+  session.observe(renewed, stranded);
+  assert.ok(session.recover(stranded, error));
+  session.observe(late, renewed);
+  assert.ok(session.recover(renewed, error));
+  assert.deepEqual([session.token, resets], [issued(5), ['stranded-write']]);
+  // A concurrent call that has outlasted the write counts, and so does a new dependency on it.
+  session.observe(issued(8), renewed);
+  assert.equal(session.token, issued(8));
+  session.observe(issued(9, [3, 7]), issued(8));
+  session.observe(issued(10, [3, 7]), issued(9, [3, 7]));
+  assert.equal(session.token, issued(10, [3, 7]));
+});
 
 testBoth('a session takes more concurrent calls than a request takes tokens', async (key, cluster) => {
   const db = connect({ cluster });

@@ -19,6 +19,7 @@
 use crate::error::Error;
 use proto::limits::{MAX_JOINED_TOKENS, MAX_TOKEN_BYTES};
 use proto::session::{BETWEEN_TOKENS, Session as Claim};
+use proto::tentative::Dot;
 use std::fmt;
 use std::str::FromStr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -73,6 +74,19 @@ struct TokenSet {
     tokens: Vec<(Arc<str>, Claim)>,
     /// All tokens as they are sent, with dots between them.
     joined: Option<Arc<str>>,
+    /// The tentative writes that the last reset gave up. Operations that were in flight still
+    /// return tokens with them, which would undo the reset.
+    given_up: Vec<Dot>,
+}
+
+/// The tentative writes that any of these tokens depends on.
+fn dots_of(joined: &str) -> Vec<Dot> {
+    let claims = joined.split(SEPARATOR).filter_map(|token| Claim::claimed(token.as_bytes()));
+    claims.flat_map(|claim| claim.dots.iter().collect::<Vec<_>>()).collect()
+}
+
+fn depends_on_any(claim: &Claim, dots: &[Dot]) -> bool {
+    claim.dots.iter().any(|dot| dots.contains(&dot))
 }
 
 impl TokenSet {
@@ -82,6 +96,13 @@ impl TokenSet {
         // A token that this version cannot parse covers nothing. It is replaced only by the reply
         // to an operation that was sent with it.
         let claim = Claim::claimed(token.as_bytes());
+        if claim.as_ref().is_some_and(|claim| depends_on_any(claim, &self.given_up)) {
+            if dots_of(after.unwrap_or_default()).iter().any(|dot| self.given_up.contains(dot)) {
+                return;
+            }
+            // The operation has read such a write, so the session depends on it again.
+            self.given_up.clear();
+        }
         let was_sent =
             |kept: &str| after.is_some_and(|after| after.split(SEPARATOR).any(|sent| sent == kept));
         self.tokens.retain(|(kept, seen)| {
@@ -128,13 +149,24 @@ impl Session {
         self.locked().take(token, after);
     }
 
-    /// Drops the `rejected` tokens. Returns `false` if another operation has already done that.
-    pub(crate) fn give_up(&self, rejected: &str) -> bool {
+    /// Drops the `rejected` tokens, and those that have inherited their stranded writes. Returns
+    /// `false` if another operation has already done that.
+    pub(crate) fn give_up(&self, rejected: &str, cause: SessionReset) -> bool {
+        let dots = match cause {
+            SessionReset::StrandedWrite => dots_of(rejected),
+            SessionReset::Restore => Vec::new(),
+        };
         let mut kept = self.locked();
         let count = kept.tokens.len();
-        kept.tokens.retain(|(token, _)| !rejected.split(SEPARATOR).any(|it| it == &**token));
-        kept.join();
-        kept.tokens.len() < count
+        kept.tokens.retain(|(token, claim)| {
+            !rejected.split(SEPARATOR).any(|it| it == &**token) && !depends_on_any(claim, &dots)
+        });
+        let is_new = kept.tokens.len() < count;
+        if is_new {
+            kept.given_up = dots;
+            kept.join();
+        }
+        is_new
     }
 
     /// Locks the tokens and ignores poisoning: no critical section leaves them inconsistent.
@@ -218,6 +250,26 @@ mod tests {
         assert_eq!(session.token(), Some(format!("{third}.{joined}")));
         session.observe(&sealed(6, &[(2, 4), (3, 1)]), None);
         assert_eq!(session.token(), Some(sealed(6, &[(2, 4), (3, 1)])));
+    }
+
+    #[test]
+    fn concurrent_operations_do_not_undo_a_reset() {
+        let session = Session::new();
+        let stranded_at = |hlc| sealed(hlc, &[(3, 7)]);
+        let (stranded, renewed) = (stranded_at(5), stranded_at(6));
+        session.observe(&stranded, None);
+        session.observe(&renewed, Some(&stranded));
+        assert!(session.give_up(&stranded, SessionReset::StrandedWrite));
+        session.observe(&token(5), None);
+        session.observe(&sealed(7, &[(1, 1), (3, 7)]), Some(&renewed));
+        assert!(!session.give_up(&renewed, SessionReset::StrandedWrite));
+        assert_eq!(session.token(), Some(token(5)));
+        // An operation that has outlasted the write counts, and so does a new dependency on it.
+        session.observe(&token(8), Some(&renewed));
+        assert_eq!(session.token(), Some(token(8)));
+        session.observe(&stranded_at(9), Some(&token(8)));
+        session.observe(&stranded_at(10), Some(&stranded_at(9)));
+        assert_eq!(session.token(), Some(stranded_at(10)));
     }
 
     #[test]

@@ -78,7 +78,7 @@ impl Settings {
     pub(crate) fn ended(&self, call: &Call, after: Option<&str>) {
         let mut after = after;
         if let Some((reset, replacement)) = call.session_reset() {
-            let is_new = self.session.give_up(after.unwrap_or_default());
+            let is_new = self.session.give_up(after.unwrap_or_default(), reset);
             replacement.into_iter().for_each(|token| self.session.observe(token, None));
             after = replacement;
             self.on_reset.iter().filter(|_| is_new).for_each(|listener| listener.0(reset));

@@ -204,6 +204,8 @@ impl Call {
             && self.resets_session(message)
         {
             self.last_error.clone_from(message);
+            // Earlier attempts failed because of the session, and not because of their nodes.
+            self.avoid = None;
             return;
         }
         match classify(reply, self.command.wrapped()) {
@@ -683,6 +685,24 @@ mod tests {
                 }
             }
         }
+    }
+
+    /// The node that has the stranded write would accept a weak write, and strand that as well.
+    #[test]
+    fn after_a_reset_the_call_returns_to_the_leader() {
+        let mut core = core();
+        let leader = Reply::Array(vec![Reply::bulk("b"), Reply::Int(1)]);
+        let map = Reply::Array(vec![Reply::Array(vec![Reply::Int(0), Reply::Int(16383), leader])]);
+        core.routing().learn("a:1", &map);
+        let mut now = Mono(0);
+        let mut call = begin(&mut core, "INCR@causal k");
+        call.allow_session_reset();
+        let stranded = format!("BEHIND {}", proto::session::stranded_message("smaller"));
+        for error in ["BEHIND not new enough", &stranded] {
+            let attempt = attempt(&mut core, &mut call, &mut now);
+            answer(&mut core, &mut call, now, &attempt, Reply::error(error));
+        }
+        assert_eq!(&*attempt(&mut core, &mut call, &mut now).to, "b:1");
     }
 
     fn begin_large_write(core: &mut Core, deadline: Duration, is_fixed: bool) -> Call {

@@ -23,8 +23,10 @@ def covers(token: str, other: str) -> bool:
     return all(ours.get(name, b"") >= counter for name, counter in theirs.items())
 
 
-def has_tentative_writes(token: str) -> bool:
-    return len(_counters(token) or ()) > 1
+def tentative_writes(joined: str) -> set[bytes]:
+    """The tentative writes that any of these tokens depends on."""
+    counters = (pair for token in joined.split(".") for pair in (_counters(token) or {}).items())
+    return {origin + number for origin, number in counters if origin != b"time"}
 
 
 def _counters(token: str) -> dict[bytes, bytes] | None:
