@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 from tests.lab import Argv, words
 
-from .offline import transaction
+from .offline import now_ms, transaction
 from .weak_commands import EXPIRIES, KINDS, REMOVALS, Generator, Key, Schedule
 
 # For each kind of key.
@@ -55,6 +55,10 @@ class Request:
 
     def expires_at_once(self) -> bool:
         return self.commands[0][::2] == words("PEXPIRE", BRIEF_MS)
+
+    def continues_after_past_expiry(self) -> bool:
+        """Whether a command follows a GETEX whose time has passed."""
+        return any(command[:3:2] == words("GETEX", "PXAT") and int(command[3]) < now_ms() for command in self.commands[:-1])
 
 
 class Requests:

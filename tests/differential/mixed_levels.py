@@ -88,6 +88,9 @@ class Run:
             if request.level in WEAK and self.lags[key, request.level].uses_old_lifetime(request, state):
                 self.counts["made strong because the replica may lack an expiry that has passed"] += 1
                 request = replace(request, level="linearizable")
+            if request.level in WEAK and self.lags[key, request.level].state and request.continues_after_past_expiry():
+                self.counts["made strong because the replica may lack the key that a past expiry deletes"] += 1
+                request = replace(request, level="linearizable")
         lags = [self.lags[key, request.level] for key in keys if request.level in WEAK]
         is_estimate = any(lag.state for lag in lags)
         expected = self.redis.pipeline(request.lines())[-1]
