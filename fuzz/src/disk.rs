@@ -99,7 +99,7 @@ pub fn log_files(bytes: &[u8]) {
 /// removes it.
 fn damaged(valid: &Files, bytes: &[u8]) -> Files {
     let mut files = valid.clone();
-    for mutation in bytes.chunks_exact(4) {
+    for mutation in bytes.as_chunks::<4>().0 {
         let count = files.len();
         if count == 0 {
             break;

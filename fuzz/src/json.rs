@@ -79,7 +79,7 @@ pub fn json_values(bytes: &[u8]) {
 /// A path that is accepted fits its weight, and every command with it leaves normal text.
 pub fn json_paths(bytes: &[u8]) {
     let Ok(path) = Path::parse(&Bytes::copy_from_slice(bytes)) else { return };
-    let encoded = postcard::to_stdvec(&path).expect("encoding to memory cannot fail");
+    let encoded = postcard::to_vec(&path).expect("encoding to memory cannot fail");
     assert!(encoded.len() <= path.weight_bytes());
     assert_eq!(postcard::from_bytes(&encoded), Ok(path));
     run_commands(DOCUMENT, bytes, assert_normal);

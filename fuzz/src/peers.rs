@@ -55,9 +55,9 @@ pub fn peer_frames(bytes: &[u8]) {
 pub fn log_entries(bytes: &[u8]) {
     let _ = LogEntry::is_background(bytes);
     if let Ok((entry, _)) = postcard::take_from_bytes::<LogEntry>(bytes) {
-        let again = postcard::to_stdvec(&entry).expect("writing to memory cannot fail");
+        let again = postcard::to_vec(&entry).expect("writing to memory cannot fail");
         let decoded: LogEntry = postcard::from_bytes(&again).expect("encoded bytes can be decoded");
-        assert_eq!(postcard::to_stdvec(&decoded).expect("as before"), again);
+        assert_eq!(postcard::to_vec(&decoded).expect("as before"), again);
     }
 }
 

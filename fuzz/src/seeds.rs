@@ -235,7 +235,7 @@ fn sample_messages() -> Vec<Message> {
 }
 
 fn payload(messages: &[Message]) -> Vec<u8> {
-    postcard::to_stdvec(messages).expect("writing to memory cannot fail")
+    postcard::to_vec(messages).expect("writing to memory cannot fail")
 }
 
 fn messages() -> Vec<Vec<u8>> {

@@ -21,8 +21,8 @@ use smallvec::SmallVec;
 pub(super) struct Holders {
     /// The term of the leadership to which they belong.
     term: Term,
-    receipts: SmallVec<[(ReplicaId, LogIndex); 2]>,
-    held_back: SmallVec<[HeldBack; 2]>,
+    receipts: SmallVec<(ReplicaId, LogIndex), 2>,
+    held_back: SmallVec<HeldBack, 2>,
 }
 
 /// The highest acknowledgement of a follower, of which Raft has not got all.

@@ -287,11 +287,10 @@ impl Replica {
         let is_forced = admit::forces_vote(&message);
         let is_response =
             matches!(message.kind, ConsensusKind::AppendResponse | ConsensusKind::HeartbeatResponse);
-        let accepted = Some(message.index).filter(|_| {
-            message.kind == ConsensusKind::AppendResponse
-                && !message.reject
-                && message.term == self.last_view.term
-        });
+        let is_accepted = message.kind == ConsensusKind::AppendResponse
+            && !message.reject
+            && message.term == self.last_view.term;
+        let accepted = is_accepted.then_some(message.index);
         let promised = |raft: &RawNode<Tail>| {
             let raft = &raft.raft;
             let follows = raft.state == StateRole::Follower && raft.leader_id != INVALID_ID;

@@ -282,13 +282,13 @@ pub(super) fn replicate(
     backlog: &mut Backlog,
     raft: &mut Raft<Tail>,
     may_stream: impl Fn(NodeId, bool) -> bool,
-    appends: &mut SmallVec<[Append; 2]>,
+    appends: &mut SmallVec<Append, 2>,
 ) {
     let term = Term(raft.term);
     let commit = LogIndex(raft.raft_log.committed);
     let last = raft.store().last();
-    let mut streaming = SmallVec::<[ReplicaId; 4]>::new();
-    let mut others = SmallVec::<[u64; 4]>::new();
+    let mut streaming = SmallVec::<ReplicaId, 4>::new();
+    let mut others = SmallVec::<u64, 4>::new();
     for (&id, progress) in raft.prs().iter().filter(|(id, _)| **id != raft.id) {
         let to = ReplicaId(id);
         let next = progress.next_idx;

@@ -65,7 +65,7 @@ impl Replica {
         for voters in [&configuration.voters, &configuration.voters_outgoing] {
             let others = voters.iter().filter(|voter| **voter != self.id() && **voter != view.leader);
             let responding = others.map(|voter| voter.node()).filter(|node| delays.responds(*node));
-            let mut distances: SmallVec<[Duration; 4]> =
+            let mut distances: SmallVec<Duration, 4> =
                 responding.map(|node| delays.round_trip(node)).collect();
             distances.sort_unstable();
             let needed_votes = voters.len() / 2 + usize::from(!voters.contains(&self.id()));

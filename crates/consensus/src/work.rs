@@ -29,7 +29,7 @@ pub struct Work {
     /// The number of this work. Numbers rise.
     pub number: u64,
     /// A leader's new entries for its followers.
-    pub appends: SmallVec<[Append; 2]>,
+    pub appends: SmallVec<Append, 2>,
     /// A follower's response to those.
     pub acknowledgement: Option<Acknowledgement>,
     /// The indexes of the entries for the log.
@@ -93,7 +93,7 @@ pub(super) struct Backlog {
     /// Whether a response has let a follower get more entries.
     pub(super) has_unsent: bool,
     /// The nodes of the followers that were found lagging.
-    pub(super) lagging: SmallVec<[NodeId; 2]>,
+    pub(super) lagging: SmallVec<NodeId, 2>,
     pub(super) acknowledgement: Option<Acknowledgement>,
     /// The size of the entries that this leader has proposed and not yet applied.
     pub(super) proposed_bytes: usize,

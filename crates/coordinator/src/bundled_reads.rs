@@ -227,7 +227,7 @@ impl BundledRead {
         let at = self.split.parts.iter().map(|part| part.before).max().unwrap_or_default();
         let left = Schedule::of(&self.started.body, self.started.clock).due(clock) - clock.now;
         let deadline_ms = u64::try_from(left.as_millis()).unwrap_or(u64::MAX);
-        let mut resends: SmallVec<[Mono; 8]> = SmallVec::new();
+        let mut resends: SmallVec<Mono, 8> = SmallVec::new();
         for part in 0..count {
             let group = self.split.parts[part].group;
             let Some((_, leader)) = routing.group_leader(group) else { continue };

@@ -10,7 +10,7 @@ use smallvec::SmallVec;
 /// One value for each of a few groups.
 #[derive(Debug, Default)]
 pub(crate) struct ByGroup<T> {
-    groups: SmallVec<[GroupId; 16]>,
+    groups: SmallVec<GroupId, 16>,
     values: Vec<T>,
 }
 

@@ -115,7 +115,7 @@ struct GroupActivity {
     /// The number of the newest weak write.
     last_weak: u64,
     /// The pending linearizable reads, in arrival order, which is also the order of their IDs.
-    read_queue: SmallVec<[PartId; 1]>,
+    read_queue: SmallVec<PartId, 1>,
     /// The reads whose reply arrived out of order, with the timestamp of the state that it
     /// reflects.
     early: Vec<(PartId, Timestamp)>,

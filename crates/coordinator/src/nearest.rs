@@ -72,7 +72,7 @@ pub(crate) fn next_replica(
 
 /// The replicas that cannot catch up with a request.
 #[derive(Debug, Default)]
-pub(crate) struct Rejections(SmallVec<[NodeId; 2]>);
+pub(crate) struct Rejections(SmallVec<NodeId, 2>);
 
 impl Rejections {
     /// Adds a replica. Returns whether no other is left to ask.

@@ -93,7 +93,7 @@ fn hash_of_results(templates: &Templates) -> u64 {
         state.sweep_fields(usize::MAX);
         #[cfg(debug_assertions)]
         state.check_invariants();
-        hasher.update(&postcard::to_stdvec(&reply).expect("a reply has an encoding"));
+        hasher.update(&postcard::to_vec(&reply).expect("a reply has an encoding"));
         hasher.update(&state.slot_digests()[0].1.to_le_bytes());
         for key in KEYS.map(str::as_bytes) {
             hasher.update(&state.bytes_of(key).unwrap_or(0).to_le_bytes());

@@ -157,5 +157,5 @@ impl GroupContext<'_> {
 }
 
 fn encoded(entry: &LogEntry) -> Bytes {
-    Bytes::from(postcard::to_stdvec(entry).expect("encoding to memory cannot fail"))
+    Bytes::from(postcard::to_vec(entry).expect("encoding to memory cannot fail"))
 }

@@ -166,9 +166,9 @@ mod tests {
         for step in [1, 3, 7, 20] {
             let scopes = names().into_iter().flat_map(|name| [Scope::Key(name.clone()), Scope::Prefix(name)]);
             let plain: BTreeMap<Scope, u32> = scopes.step_by(step).map(|scope| (scope, 0)).collect();
-            let bytes = postcard::to_stdvec(&plain).unwrap();
+            let bytes = postcard::to_vec(&plain).unwrap();
             let mut map: ScopeMap<u32> = postcard::from_bytes(&bytes).unwrap();
-            assert_eq!(postcard::to_stdvec(&map).unwrap(), bytes);
+            assert_eq!(postcard::to_vec(&map).unwrap(), bytes);
             for (key, number) in names().into_iter().zip(1..) {
                 let mut expected: Vec<Scope> = plain.keys().filter(|it| it.contains(&key)).cloned().collect();
                 expected.sort_by_key(|it| (matches!(it, Scope::Prefix(_)), usize::MAX - it.bytes().len()));

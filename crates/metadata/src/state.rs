@@ -446,7 +446,9 @@ impl fmt::Debug for MetadataState {
 }
 
 pub(crate) fn encode<T: Serialize>(version: u8, value: &T) -> Bytes {
-    postcard::to_extend(value, vec![version]).expect("writing to memory cannot fail").into()
+    let mut out = vec![version];
+    postcard::to_extend(value, &mut out).expect("writing to memory cannot fail");
+    out.into()
 }
 
 pub(crate) fn decode<'a, T: Deserialize<'a>>(version: u8, bytes: &'a [u8]) -> Result<T, DecodeError> {

@@ -78,7 +78,7 @@ pub fn abridge(append: &mut ConsensusMessage, recipient: CoordinatorId) {
         }
     }
     if !omissions.is_empty() {
-        append.context = postcard::to_stdvec(&omissions).expect("numbers can be encoded").into();
+        append.context = postcard::to_vec(&omissions).expect("numbers can be encoded").into();
     }
 }
 

@@ -70,6 +70,6 @@ mod tests {
 
     #[test]
     fn a_cause_has_the_encoding_of_the_flag_of_earlier_versions() {
-        assert_eq!(postcard::to_stdvec(&[Cause::Write, Cause::Expiry]), postcard::to_stdvec(&[false, true]));
+        assert_eq!(postcard::to_vec(&[Cause::Write, Cause::Expiry]), postcard::to_vec(&[false, true]));
     }
 }

@@ -217,7 +217,7 @@ fn class(pattern: &[u8], mut at: usize) -> (usize, ByteSet) {
 /// The pattern that matches the keys with this prefix.
 pub fn pattern_of_prefix(prefix: &[u8]) -> bytes::Bytes {
     let escaped = |byte: &u8| br"*?[]\".contains(byte).then_some(b'\\').into_iter().chain([*byte]);
-    prefix.iter().flat_map(escaped).chain([b'*']).collect()
+    prefix.iter().flat_map(escaped).chain(*b"*").collect()
 }
 
 #[cfg(test)]

@@ -119,7 +119,7 @@ impl EntryAction {
 
     /// The action for a read that goes through the log.
     pub fn from_read(read: &Read) -> EntryAction {
-        EntryAction::Read(Bytes::from(postcard::to_stdvec(read).expect("encoding to memory cannot fail")))
+        EntryAction::Read(Bytes::from(postcard::to_vec(read).expect("encoding to memory cannot fail")))
     }
 
     /// Decodes the read of a [`EntryAction::Read`]; `None` if this version cannot.
@@ -453,8 +453,7 @@ mod tests {
     #[test]
     fn the_encoding_of_actions_is_stable() {
         let write = Write::String(StringWrite::GetDel { key: Bytes::from_static(b"k") });
-        let bytes =
-            |action: &EntryAction| postcard::to_stdvec(action).expect("encoding to memory cannot fail");
+        let bytes = |action: &EntryAction| postcard::to_vec(action).expect("encoding to memory cannot fail");
         assert_eq!(bytes(&EntryAction::Nothing), bytes_of(&None));
         assert_eq!(bytes(&EntryAction::Apply(write.clone())), bytes_of(&Some(write)));
         assert_eq!(bytes(&EntryAction::RejectOutOfMemory), [2]);
@@ -480,7 +479,7 @@ mod tests {
             acknowledged: 0,
         };
         let is_background = |entry: &LogEntry| {
-            LogEntry::is_background(&postcard::to_stdvec(entry).expect("encoding to memory cannot fail"))
+            LogEntry::is_background(&postcard::to_vec(entry).expect("encoding to memory cannot fail"))
         };
         assert!(is_background(&LogEntry::Tentative { proposed, operation }));
         assert!(is_background(&LogEntry::GcFloor { proposed, gc_floor: proposed, watermarks: vec![] }));
@@ -514,7 +513,7 @@ mod tests {
     fn only_the_parts_and_commits_of_batches_are_urgent() {
         let proposed = Timestamp(7);
         let is_urgent = |entry: LogEntry| {
-            LogEntry::is_urgent(&postcard::to_stdvec(&entry).expect("encoding to memory cannot fail"))
+            LogEntry::is_urgent(&postcard::to_vec(&entry).expect("encoding to memory cannot fail"))
         };
         assert!(is_urgent(LogEntry::BatchPrepare { proposed, part: Default::default() }));
         assert!(is_urgent(LogEntry::BatchCommit { proposed, commit: Default::default() }));
@@ -524,6 +523,6 @@ mod tests {
     }
 
     fn bytes_of(write: &Option<Write>) -> Vec<u8> {
-        postcard::to_stdvec(write).expect("encoding to memory cannot fail")
+        postcard::to_vec(write).expect("encoding to memory cannot fail")
     }
 }

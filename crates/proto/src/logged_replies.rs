@@ -102,10 +102,10 @@ mod tests {
             let reply = |len| Reply::Array(vec![Reply::OK, Reply::Error("e".repeat(len))]);
             let is_accepted = decode_reply(&mut encode_for_peer(&reply(len))[..].into()).is_ok();
             assert_eq!(is_accepted, len == MAX_LINE_BYTES);
-            let released = postcard::to_stdvec(&(reply(len), Vec::<u8>::new())).unwrap();
+            let released = postcard::to_vec(&(reply(len), Vec::<u8>::new())).unwrap();
             assert_eq!(postcard::from_bytes::<ScriptResult>(&released).is_ok(), is_accepted);
             assert!(postcard::from_bytes::<Reply>(&released) == Ok(reply(len)));
-            let written = postcard::to_stdvec(&ScriptResult { reply: reply(len), looked_at: Vec::new() });
+            let written = postcard::to_vec(&ScriptResult { reply: reply(len), looked_at: Vec::new() });
             let read: ScriptResult = postcard::from_bytes(&written.unwrap()).unwrap();
             assert!(read.reply == reply(MAX_LINE_BYTES));
         }

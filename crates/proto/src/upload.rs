@@ -10,7 +10,7 @@ use crate::ops::{Content, Creation, HashWrite, KeyWrite, StringWrite, Write, key
 use crate::script::{Part, Program};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 use std::collections::BTreeSet;
 
 /// Which values and replies travel in chunks. Only tests use other sizes than the default.
@@ -119,7 +119,7 @@ macro_rules! values_of {
                 | StringWrite::Append { value, .. }
                 | StringWrite::SetRange { value, .. },
             )
-            | Write::Hash(HashWrite::SetNx { value, .. }) => smallvec![value],
+            | Write::Hash(HashWrite::SetNx { value, .. }) => SmallVec::from([value]),
             Write::String(
                 StringWrite::MSet { pairs }
                 | StringWrite::MSetNx { pairs }
@@ -131,7 +131,7 @@ macro_rules! values_of {
                 | HashWrite::SetExIf { fields: pairs, .. },
             ) => pairs.$iter().map(|(_, value)| value).collect(),
             Write::Key(KeyWrite::Create(creation)) => match &$($mutable)? creation.content {
-                Content::String(value) => smallvec![value],
+                Content::String(value) => SmallVec::from([value]),
                 Content::Hash(writes) => writes
                     .$iter()
                     .filter_map(|it| if let HashWrite::Set { fields, .. } = it { Some(fields) } else { None })
@@ -145,11 +145,11 @@ macro_rules! values_of {
 
 impl Write {
     /// The strings and the values of fields that it stores. Only these may be large.
-    pub fn values(&self) -> SmallVec<[&Bytes; 2]> {
+    pub fn values(&self) -> SmallVec<&Bytes, 2> {
         values_of!(self, iter)
     }
 
-    fn values_mut(&mut self) -> SmallVec<[&mut Bytes; 2]> {
+    fn values_mut(&mut self) -> SmallVec<&mut Bytes, 2> {
         values_of!(self, iter_mut, mut)
     }
 

@@ -26,14 +26,14 @@ fn script() -> Script {
 #[track_caller]
 fn assert_encoding(part: &Part, variant: u8, content: &[u8]) {
     let bytes = [&[variant], content].concat();
-    assert_eq!(postcard::to_extend(part, Vec::new()).expect("it is encoded"), bytes);
+    assert_eq!(postcard::to_vec(part).expect("it is encoded"), bytes);
     assert_eq!(&postcard::from_bytes::<Part>(&bytes).expect("it is decoded"), part);
 }
 
 #[test]
 fn parts_without_rights_keep_their_encoding() {
     let step = parse(&[Bytes::from("GET"), Bytes::from("k")]).unwrap().into_step().unwrap();
-    let content = postcard::to_extend(&step, Vec::new()).unwrap();
+    let content = postcard::to_vec(&step).unwrap();
     assert_encoding(&Part::Step(step), 0, &content);
     assert_encoding(&Part::Script(script()), 1, SCRIPT_BYTES);
 }
@@ -41,6 +41,6 @@ fn parts_without_rights_keep_their_encoding() {
 #[test]
 fn a_script_with_rights_is_a_separate_variant_that_appends_them() {
     let rights = User::new("ann").with_rules(&["+@read", "-get", "%R~a*", "(+set ~b)"]).unwrap().rights;
-    let content = postcard::to_extend(&*rights, SCRIPT_BYTES.to_vec()).unwrap();
+    let content = [SCRIPT_BYTES, &postcard::to_vec(&*rights).unwrap()].concat();
     assert_encoding(&Part::Script(Script { rights: Some(rights), ..script() }), 2, &content);
 }

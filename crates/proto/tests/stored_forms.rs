@@ -536,7 +536,7 @@ fn the_log_entry_encoding_of_version_1_is_stable() {
     let mut recorded = recorded(ENTRIES);
     let mut missing = String::new();
     for (name, entry) in samples() {
-        let bytes = postcard::to_stdvec(&entry).expect("encoding to memory cannot fail");
+        let bytes = postcard::to_vec(&entry).expect("encoding to memory cannot fail");
         let Some(line) = recorded.remove(&name[..]) else {
             writeln!(missing, "{name}: {}", hex(&bytes)).expect("writing to a string cannot fail");
             continue;

@@ -208,7 +208,7 @@ fn agrees_with_serde<T: Wire + Serialize + DeserializeOwned + PartialEq + Debug>
 ) {
     let mut bytes = Vec::new();
     value.put(&mut bytes);
-    assert_eq!(bytes, postcard::to_stdvec(value).expect("encoding to memory cannot fail"), "{value:?}");
+    assert_eq!(bytes, postcard::to_vec(value).expect("encoding to memory cannot fail"), "{value:?}");
     let source = Bytes::from(bytes.clone());
     let mut input = Reader::sharing(&source, &source);
     assert_eq!((input.take::<T>().as_ref(), input.is_empty()), (Some(value), true));
@@ -339,7 +339,7 @@ fn replies_keep_their_execution_times_within_a_run_and_alone() {
 fn consecutive_messages_share_headers_and_frames_without_that_still_decode() {
     for message in [forward, reply] {
         let messages: Vec<Message> = (1..4).map(|number| message([number, 1, 1, 1, 1, 1, 1, 1])).collect();
-        let plain = postcard::to_stdvec(&messages).unwrap();
+        let plain = postcard::to_vec(&messages).unwrap();
         let shared = frame(Versions::OURS.newest, messages.clone()).encode();
         assert!(shared.len() - proto::frame::HEADER_BYTES <= plain.len() - 2 * 7);
 
@@ -358,7 +358,7 @@ fn a_tentative_write_keeps_only_the_memory_of_its_record() {
     let (_, entries) = samples([1, 2, 3, 4, 5]);
     for entry in entries {
         let LogEntry::Tentative { operation, .. } = entry else { continue };
-        let frame = Bytes::from(postcard::to_stdvec(&operation).unwrap());
+        let frame = Bytes::from(postcard::to_vec(&operation).unwrap());
         let received: SharedOperation = Reader::sharing(&frame, &frame).take().unwrap();
         for mut shared in [received, operation.clone().into()] {
             assert_eq!(shared.make_record(b"..")[2..], frame[..]);

@@ -11,7 +11,7 @@ const PAUSE: Duration = Duration::from_millis(200);
 
 /// Repeats a step, and prints its name whenever it succeeds.
 fn repeat(name: &str, mut step: impl FnMut(u64) -> Result<bool, Error>) {
-    for number in 0.. {
+    for number in 0..u64::MAX {
         match step(number) {
             Ok(true) => println!("ok {name}"),
             Ok(false) => {}

@@ -346,7 +346,7 @@ impl Shard {
     }
 
     fn enter(&mut self, entry: &LogEntry) -> Applied {
-        self.machine.apply(&postcard::to_stdvec(entry).expect("encoding to memory cannot fail"))
+        self.machine.apply(&postcard::to_vec(entry).expect("encoding to memory cannot fail"))
     }
 
     fn strong(&mut self, line: &str) -> Timestamp {

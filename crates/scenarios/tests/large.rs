@@ -36,7 +36,7 @@ fn a_large_slot_and_large_tables_reach_a_follower_in_pieces() {
     let seen_tables = tables.clone();
     cluster.lost = Some(Box::new(move |message| {
         if let Message::Snapshot { step, .. } = message {
-            let bytes = postcard::to_stdvec(step).expect("encoding to memory cannot fail").len();
+            let bytes = postcard::to_vec(step).expect("encoding to memory cannot fail").len();
             seen.set(bytes.max(seen.get()));
             if matches!(step, proto::peer::SnapshotStep::Tables { .. }) {
                 seen_tables.set(seen_tables.get() + bytes);

@@ -110,7 +110,7 @@ fn first_write_after_a_restore(planted: Planted) -> Verdict {
             Timestamp(number),
             Write::String(StringWrite::IncrBy { key, delta: 1 }),
         );
-        postcard::to_stdvec(&LogEntry::Tentative { proposed: Timestamp(number), operation })
+        postcard::to_vec(&LogEntry::Tentative { proposed: Timestamp(number), operation })
             .expect("in-memory operations cannot fail")
     };
     let mut old = machine();

@@ -106,7 +106,7 @@ fn every_command_has_the_same_reply_in_chunks_and_no_message_has_a_whole_value()
     for at in 0..5 {
         let cluster = &mut chunked(Cluster::new(5, 4));
         cluster.lost = Some(Box::new(|message| {
-            let bytes = postcard::to_stdvec(message).unwrap().len();
+            let bytes = postcard::to_vec(message).unwrap().len();
             // An append has many entries, and RENAME copies its value.
             let is_exempt = match message {
                 Message::Batch { message, .. } => {

@@ -4,7 +4,7 @@
 //! change. The simulator has one that can fork.
 
 use rand_xoshiro::SplitMix64;
-use rand_xoshiro::rand_core::{RngCore, SeedableRng};
+use rand_xoshiro::rand_core::{Rng as _, SeedableRng};
 
 /// A stream of numbers. It is not for cryptographic use.
 #[derive(Clone, Debug)]

@@ -109,8 +109,7 @@ impl<'a> Loader<'a> {
     fn find(&self, key: &Bytes, group: GroupId) -> Option<KeyCopy> {
         let Supplies { copies, cache, groups, routing, me, participants, time, .. } = &self.supplies;
         let voted = self.voted_version(group, key);
-        let found =
-            copies.find(key, group, Some(*cache).filter(|_| !self.supplies.has_stored_versions), groups);
+        let found = copies.find(key, group, (!self.supplies.has_stored_versions).then_some(*cache), groups);
         match voted {
             Some(None) => Some(KeyCopy::guess()),
             Some(version) => found.filter(|copy| copy.is_current(version, *time, groups)),

@@ -121,7 +121,7 @@ impl Batch {
             None => {}
         }
         let is_clean = !self.run.is_spoilt && !self.needs_all_shards;
-        self.run.sandbox = Some(sandbox).filter(|_| is_clean && !self.run.results.is_empty());
+        self.run.sandbox = (is_clean && !self.run.results.is_empty()).then_some(sandbox);
         true
     }
 

@@ -17,7 +17,7 @@ use proto::log_entry::{EntryAction, LogEntry};
 use proto::ops::{Write, single_key};
 use proto::tentative::{Operation, Origin};
 use proto::wire::Reader;
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 use std::mem::take;
 
 impl StateMachine {
@@ -252,7 +252,7 @@ impl ShardMachine {
 }
 
 /// Most entries have one write of one key.
-type Few<T> = SmallVec<[T; 2]>;
+type Few<T> = SmallVec<T, 2>;
 
 pub(super) fn writes_of<'a>(
     entry: &'a LogEntry,
@@ -264,9 +264,9 @@ pub(super) fn writes_of<'a>(
         prepared.map_or_else(Few::new, |prepared| prepared.part.writes().collect())
     };
     match entry {
-        LogEntry::Write { action: EntryAction::Apply(write), .. } => smallvec![write],
+        LogEntry::Write { action: EntryAction::Apply(write), .. } => SmallVec::from([write]),
         LogEntry::Write { action: EntryAction::Atomic(transaction), .. } => transaction.writes().collect(),
-        LogEntry::Tentative { operation, .. } => smallvec![&operation.write],
+        LogEntry::Tentative { operation, .. } => SmallVec::from([&operation.write]),
         LogEntry::BatchOutcome { committed: Some(_), id, .. } => of_batch(*id),
         LogEntry::BatchCommit { commit, .. } => of_batch(commit.id),
         LogEntry::Write { action: EntryAction::Commit(part), .. } => part.transaction.writes().collect(),
@@ -287,7 +287,7 @@ pub(super) fn written_by<'a>(
     if let LogEntry::Tentative { operation, .. } = entry
         && let Some(key) = single_key(&operation.write)
     {
-        return smallvec![key];
+        return SmallVec::from([key]);
     }
     writes_of(entry, two_phase, batches).into_iter().flat_map(keys_of).collect()
 }

@@ -378,7 +378,7 @@ fn optional<T: Default + DeserializeOwned>(bytes: &[u8]) -> Option<(T, &[u8])> {
 }
 
 fn encode<T: Serialize>(value: &T) -> Bytes {
-    Bytes::from(postcard::to_stdvec(value).expect("encoding to memory cannot fail"))
+    Bytes::from(postcard::to_vec(value).expect("encoding to memory cannot fail"))
 }
 
 /// Encodes and decodes a slot, and checks its digest.

@@ -7,6 +7,7 @@
 use bytes::Bytes;
 use postcard::ser_flavors::Flavor;
 use serde::Serialize;
+use std::convert::Infallible;
 use xxhash_rust::xxh3::Xxh3;
 
 /// A string of this length goes straight into a digest.
@@ -49,15 +50,17 @@ struct Output<'a> {
 
 impl Flavor for Output<'_> {
     type Output = ();
+    type PushError = Infallible;
+    type FinalizeError = Infallible;
 
     #[inline]
-    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+    fn try_push(&mut self, byte: u8) -> Result<(), Infallible> {
         self.bytes.push(byte);
         Ok(())
     }
 
     #[inline]
-    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+    fn try_extend(&mut self, bytes: &[u8]) -> Result<(), Infallible> {
         match &mut self.digest {
             Some(digest) if bytes.len() >= UNCOPIED_BYTES => {
                 digest.update(self.bytes);
@@ -69,7 +72,7 @@ impl Flavor for Output<'_> {
         Ok(())
     }
 
-    fn finalize(self) -> postcard::Result<()> {
+    fn finalize(self) -> Result<(), Infallible> {
         Ok(())
     }
 }

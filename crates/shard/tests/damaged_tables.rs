@@ -46,7 +46,7 @@ fn narrow_shard() -> StateMachine {
 
 fn apply(shard: &mut StateMachine, entries: &[LogEntry]) {
     for entry in entries {
-        shard.apply(&postcard::to_stdvec(entry).expect("encoding to memory cannot fail"));
+        shard.apply(&postcard::to_vec(entry).expect("encoding to memory cannot fail"));
     }
 }
 
@@ -113,7 +113,7 @@ fn later_entries() -> Vec<LogEntry> {
 fn mutations(tables: &[u8], at: usize) -> Vec<Vec<u8>> {
     let splice = |from: usize, to: usize, new: &[u8]| [&tables[..from], new, &tables[to..]].concat();
     let end = tables[at..].iter().position(|byte| *byte < 0x80).map_or(tables.len(), |last| at + last + 1);
-    let encoded = |number: u64| postcard::to_stdvec(&number).expect("encoding to memory cannot fail");
+    let encoded = |number: u64| postcard::to_vec(&number).expect("encoding to memory cannot fail");
     let mut all: Vec<_> = [0, u32::MAX.into(), u64::MAX].map(|it| splice(at, end, &encoded(it))).into();
     all.push(splice(at, at + 1, &[tables[at] ^ 1]));
     let end_of_content = at + 1 + usize::from(tables[at]);

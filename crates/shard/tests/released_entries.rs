@@ -52,9 +52,9 @@ fn restored(shard: &StateMachine) -> StateMachine {
 /// What a client or an origin learns from an entry. The text of a failure may change.
 fn result(applied: &Applied) -> Vec<u8> {
     let encoded = match applied {
-        Applied::Write { outcome: Outcome::Done { reply, .. }, .. } => postcard::to_stdvec(reply),
-        Applied::Write { outcome: Outcome::Failed(failure), .. } => postcard::to_stdvec(&failure.kind),
-        Applied::Tentative { took_effect, .. } => postcard::to_stdvec(took_effect),
+        Applied::Write { outcome: Outcome::Done { reply, .. }, .. } => postcard::to_vec(reply),
+        Applied::Write { outcome: Outcome::Failed(failure), .. } => postcard::to_vec(&failure.kind),
+        Applied::Tentative { took_effect, .. } => postcard::to_vec(took_effect),
         _ => Ok(Vec::new()),
     };
     encoded.expect("encoding to memory cannot fail")
@@ -87,7 +87,7 @@ fn replay(directory: &str, names: &[&str]) {
             count += 1;
             if !data.is_empty() {
                 let entry: LogEntry = postcard::from_bytes(&data).expect("a released entry decodes");
-                assert_eq!(postcard::to_stdvec(&entry).as_deref(), Ok(&data[..]), "{name}: {entry:?}");
+                assert_eq!(postcard::to_vec(&entry).as_deref(), Ok(&data[..]), "{name}: {entry:?}");
             }
             results.update(&result(&shard.apply(&data)));
             if count % CHECKPOINT_ENTRIES == 0 || log.is_empty() {

@@ -48,7 +48,7 @@ pub(crate) struct Life(pub(crate) StateMachine, pub(crate) u64);
 
 impl Life {
     pub(crate) fn enter(&mut self, entry: &LogEntry) -> Applied {
-        self.0.apply(&postcard::to_stdvec(entry).expect("encoding to memory cannot fail"))
+        self.0.apply(&postcard::to_vec(entry).expect("encoding to memory cannot fail"))
     }
 
     pub(crate) fn strong(&mut self, client: Option<ClientRequestId>, action: EntryAction) -> Outcome {

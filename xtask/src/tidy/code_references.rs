@@ -34,9 +34,7 @@ fn problems(tree: &Tree, line: &str) -> Vec<String> {
             continue;
         };
         let code = source::code(text);
-        for (position, pair) in parts[index + 1..].chunks_exact(2).enumerate() {
-            let separator = pair[0];
-            let name = pair[1];
+        for (position, &[separator, name]) in parts[index + 1..].as_chunks::<2>().0.iter().enumerate() {
             if separator != if position == 0 { " " } else { ", " } || name.ends_with(".rs") {
                 break;
             }

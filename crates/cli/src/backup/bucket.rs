@@ -117,10 +117,8 @@ impl Repository for Bucket {
         let cutoff_ms = now.wall_ms().saturating_sub(ABANDONED_AFTER_MS);
         let cutoff_name = name_of(Timestamp::from_wall_ms(cutoff_ms));
         for (dir, contents) in self.dirs("")? {
-            let is_old = |object: &Object| match &object.modified {
-                Some(modified) => modified
-                    .parse::<jiff::Timestamp>()
-                    .is_ok_and(|at| i128::from(at.as_millisecond()) < i128::from(cutoff_ms)),
+            let is_old = |object: &Object| match object.modified {
+                Some(at) => i128::from(at.as_millisecond()) < i128::from(cutoff_ms),
                 // Backup names sort by time.
                 None => dir < cutoff_name,
             };

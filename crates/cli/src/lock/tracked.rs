@@ -35,7 +35,7 @@ impl Descendants {
     fn of(root: Pid) -> Descendants {
         Descendants {
             root,
-            table: System::new(),
+            table: System::new().expect("this system is supported"),
             known: Vec::new(),
             next_reading: Instant::now(),
             had_children: true,

@@ -134,7 +134,7 @@ impl TestCluster {
     /// Resident memory of a node, in bytes.
     pub(crate) fn resident_bytes(&self, id: u64) -> u64 {
         let pid = Pid::from_u32(self.pid(id).expect("the node runs"));
-        let mut system = System::new();
+        let mut system = System::new().expect("this system is supported");
         let memory = ProcessRefreshKind::nothing().without_tasks().with_memory();
         system.refresh_processes_specifics(ProcessesToUpdate::Some(&[pid]), false, memory);
         system.process(pid).expect("the system shows it").memory()

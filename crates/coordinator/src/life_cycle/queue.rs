@@ -174,7 +174,7 @@ impl Coordinator {
             return Some(Reason::Order);
         }
         if record.plan.ordering == OrderingClass::Strong && connection.has_queued_reads() {
-            let groups: SmallVec<[GroupId; 1]> = record.plan.operations.iter().map(|it| it.0).collect();
+            let groups: SmallVec<GroupId, 1> = record.plan.operations.iter().map(|it| it.0).collect();
             groups.into_iter().for_each(|group| self.place_reads(of, group));
         }
         let connection = self.connections.get_mut(&of).or_else(impossible)?;

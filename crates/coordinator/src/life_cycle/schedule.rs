@@ -31,7 +31,7 @@ pub(crate) struct Schedule {
     timeout: Duration,
     deadline: Deadline,
     /// Empty until the request is planned.
-    steps: SmallVec<[LadderStep; MAX_LADDER_STEPS]>,
+    steps: SmallVec<LadderStep, MAX_LADDER_STEPS>,
     /// The number of steps that have begun.
     begun: usize,
     /// The end of the current step, if that is before the deadline.

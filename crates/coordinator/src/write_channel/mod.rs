@@ -83,7 +83,7 @@ struct Pending {
     /// Until when its large reply counts as on its way.
     expects_reply_until: Mono,
     /// The nodes to which it was sent. Only a rejection by the local node removes one.
-    sent_to: SmallVec<[NodeId; 2]>,
+    sent_to: SmallVec<NodeId, 2>,
 }
 
 impl Pending {

@@ -350,7 +350,7 @@ mod tests {
                 |at: u64| bytes.get(at as usize / 8).is_some_and(|byte| byte >> (7 - at % 8) & 1 == 1);
             let span = bytes.len() * if in_bits { 8 } else { 1 } + 2;
             let mut index = || random.below(2 * span) as i64 - span as i64;
-            let range = BitRange { start: index(), end: Some(index()).filter(|_| seed % 3 > 0), in_bits };
+            let range = BitRange { start: index(), end: (seed % 3 > 0).then_some(index()), in_bits };
             let within = selected(stored.view(), range);
             let slow = within.clone().filter(|at| bit_at(*at)).count() as u64;
             assert_eq!(ones(stored.view(), within.clone()), slow, "seed {seed}");

@@ -288,7 +288,7 @@ impl Admitter<'_> {
         self.executions.add(position, execution);
         self.events.extend(slow_command(self.group, position.coordinator, execution, Some(program)));
         let looked_at = ran.transaction.script.iter().flat_map(|script| &script.looked_at);
-        let keys = Some(looked_at.chain(&ran.rejected_after)).filter(|_| !ran.uses_unnamed_keys);
+        let keys = (!ran.uses_unnamed_keys).then_some(looked_at.chain(&ran.rejected_after));
         let is_blocked = self.held().is_some_and(|held| held.keys.cover(keys));
         (!is_blocked).then_some(ran)
     }

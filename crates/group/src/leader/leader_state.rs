@@ -45,7 +45,7 @@ const BATCH_BYTES: usize = 4 * 1024 * 1024;
 #[derive(Debug, Default)]
 pub(crate) struct EncodedBatch {
     /// The data of each Raft entry.
-    pub(crate) entries: SmallVec<[Bytes; 2]>,
+    pub(crate) entries: SmallVec<Bytes, 2>,
     /// Whether the last one is the part of a transaction without a sequencer.
     pub(crate) prepares: bool,
 }

@@ -23,7 +23,7 @@ const PAUSE: Duration = Duration::from_millis(300);
 /// The leases that a leader has granted, at most one for each follower.
 #[derive(Debug, Default)]
 pub(crate) struct Grants {
-    records: SmallVec<[Record; 2]>,
+    records: SmallVec<Record, 2>,
     paused_until: Mono,
 }
 

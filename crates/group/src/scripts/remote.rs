@@ -155,7 +155,7 @@ fn stub() -> Item {
 fn overwritten_key(write: &Write) -> Option<&Bytes> {
     let key = match write {
         Write::String(StringWrite::Set { key, expiry, condition: Condition::Always, get: false, .. }) => {
-            return Some(key).filter(|_| *expiry != SetExpiry::Keep);
+            return (*expiry != SetExpiry::Keep).then_some(key);
         }
         Write::String(StringWrite::MSet { pairs }) if let [(key, _)] = &pairs[..] => return Some(key),
         Write::Key(KeyWrite::Restore { key, .. }) => return Some(key),

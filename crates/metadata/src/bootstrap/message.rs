@@ -199,8 +199,8 @@ impl BootstrapMessage {
 
     /// The message's bytes, header included.
     pub fn encode(&self) -> Bytes {
-        let mut out =
-            postcard::to_extend(self, vec![0; HEADER_BYTES]).expect("writing to memory cannot fail");
+        let mut out = vec![0; HEADER_BYTES];
+        postcard::to_extend(self, &mut out).expect("writing to memory cannot fail");
         let length = u32::try_from(out.len() - HEADER_BYTES).expect("a bootstrap message is small");
         out[..4].copy_from_slice(MAGIC);
         out[4] = match &self.stage {

@@ -115,8 +115,8 @@ impl StoredBootstrap {
     /// The bytes: version, CRC-32C (little endian), `postcard`. The driver writes them durably to
     /// a file of their own.
     pub fn encode(&self) -> Bytes {
-        let mut out = postcard::to_extend(self, vec![self.set.pattern.version(), 0, 0, 0, 0])
-            .expect("writing to memory cannot fail");
+        let mut out = vec![self.set.pattern.version(), 0, 0, 0, 0];
+        postcard::to_extend(self, &mut out).expect("writing to memory cannot fail");
         let checksum = checksum_of(self.set.pattern, &out[5..]);
         out[1..5].copy_from_slice(&checksum.to_le_bytes());
         out.into()

@@ -99,7 +99,7 @@ fn push_changes(log: &mut Log, changes: &[Change]) {
     let SnapshotPoint { index: initial_point, term, .. } = bootstrap_point(vec![replica]);
     let entry = |(change, index): (&Change, u64)| {
         let entry = LogEntry::Metadata { proposed: Timestamp::ZERO, change: change.encode() };
-        let data = postcard::to_stdvec(&entry).expect("writing to memory cannot fail").into();
+        let data = postcard::to_vec(&entry).expect("writing to memory cannot fail").into();
         ConsensusEntry { index: LogIndex(index), term, kind: EntryKind::Normal, data, context: Bytes::new() }
     };
     let entries: Vec<ConsensusEntry> = changes.iter().zip(initial_point.0 + 1..).map(entry).collect();

@@ -62,7 +62,7 @@ pub(crate) fn force_recover(
         let data_dir = data_dir.number;
         LogEntry::Admitted { proposed, replica, nonce, data_dir, base: 0 }
     };
-    let first = Bytes::from(postcard::to_stdvec(&first).expect("writing to memory cannot fail"));
+    let first = Bytes::from(postcard::to_vec(&first).expect("writing to memory cannot fail"));
     // Nodes compare copies of the metadata by index, so the new index must exceed that of every
     // copy.
     let behind = if id == GroupId::METADATA { copied_at.0.saturating_sub(last.0.0) } else { 0 };

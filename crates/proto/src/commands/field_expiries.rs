@@ -199,7 +199,7 @@ fn options<'a>(row: &Row, mut rest: &'a [Bytes]) -> Result<Options<'a>, Reply> {
 
 fn hsetex(row: &Row, argv: &[Bytes]) -> ParseResult {
     let Options { words, expiry, presence, key_presence } = options(row, &argv[2..])?;
-    let fields = words.chunks_exact(2).map(|pair| (pair[0].clone(), pair[1].clone())).collect();
+    let fields = words.as_chunks::<2>().0.iter().map(|[name, value]| (name.clone(), value.clone())).collect();
     let key = argv[1].clone();
     let expiry = expiry.unwrap_or(SetExpiry::Never);
     let set = match key_presence {

@@ -239,7 +239,7 @@ fn xadd(row: &Row, argv: &[Bytes]) -> ParseResult {
     if pairs.iter().map(|piece| piece.len() + 4).sum::<usize>() > MAX_VALUE_BYTES {
         return Err(SizeLimit::StreamEntry.error());
     }
-    let fields = pairs.chunks_exact(2).map(|pair| (pair[0].clone(), pair[1].clone())).collect();
+    let fields = pairs.as_chunks::<2>().0.iter().map(|[name, value]| (name.clone(), value.clone())).collect();
     let key = argv[1].clone();
     let only_if_present = options.only_if_present;
     write(&argv[1], Write::Stream(StreamWrite::Add { key, id: new, fields, trim, only_if_present }))

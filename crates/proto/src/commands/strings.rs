@@ -449,7 +449,7 @@ fn msetex(row: &Row, argv: &[Bytes]) -> ParseResult {
         (Condition::Present, false) => Presence::Present,
         _ => return Err(syntax()),
     };
-    let pairs = words.chunks_exact(2).map(|pair| (pair[0].clone(), pair[1].clone())).collect();
+    let pairs = words.as_chunks::<2>().0.iter().map(|[key, value]| (key.clone(), value.clone())).collect();
     let set = StringWrite::MSetEx { pairs, expiry, presence };
     Ok(of_keys(words.iter().step_by(2), Step::Write(Write::String(set))))
 }

@@ -67,7 +67,7 @@ impl From<Vec<Segment>> for Segments {
         if is_member || of_list(&segments, of_segment) <= MAX_DECODED_BYTES {
             return Segments::Decoded(segments);
         }
-        let bytes = postcard::to_stdvec(&segments).expect("encoding to memory cannot fail");
+        let bytes = postcard::to_vec(&segments).expect("encoding to memory cannot fail");
         let member = segments.first().and_then(Segment::name).cloned();
         Segments::Encoded(Box::new(Encoded { bytes: bytes.into_boxed_slice().into(), member }))
     }
@@ -129,8 +129,8 @@ mod tests {
             let path = Path::parse(&format!("{start}{}{end}", part.repeat(800)).into()).expect(part);
             assert!(path.allocated_bytes() <= path.weight_bytes(), "{part}: {}", path.allocated_bytes());
             let plain = (&path.text, path.is_legacy, path.segments().into_owned());
-            let encoded = postcard::to_stdvec(&plain).unwrap();
-            assert_eq!(postcard::to_stdvec(&path).unwrap(), encoded);
+            let encoded = postcard::to_vec(&plain).unwrap();
+            assert_eq!(postcard::to_vec(&path).unwrap(), encoded);
             let decoded: Path = postcard::from_bytes(&encoded).unwrap();
             assert!(matches!(decoded.segments, Segments::Encoded(_)) && decoded == path);
             assert_eq!(path.member(), plain.2[0].name());

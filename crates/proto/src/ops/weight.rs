@@ -59,8 +59,8 @@ mod tests {
                 };
                 let argv: Vec<Bytes> = words.iter().enumerate().map(longer).collect();
                 let (weight, encoded) = match parse_request(&argv).map(|parsed| parsed.request.command) {
-                    Ok(Command::Read { read, .. }) => (read.weight_bytes(), postcard::to_stdvec(&read)),
-                    Ok(Command::Write { write, .. }) => (write.weight_bytes(), postcard::to_stdvec(&write)),
+                    Ok(Command::Read { read, .. }) => (read.weight_bytes(), postcard::to_vec(&read)),
+                    Ok(Command::Write { write, .. }) => (write.weight_bytes(), postcard::to_vec(&write)),
                     _ => continue,
                 };
                 seen += 1;

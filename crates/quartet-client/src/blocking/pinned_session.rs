@@ -152,7 +152,7 @@ impl PinnedSession {
 
     fn ask(&mut self, level: Level, words: &[&[u8]], access: Access) -> Result<PinnedAnswer, Error> {
         let end = Instant::now() + self.options.deadline;
-        let id = Some(self.next_id()).filter(|_| access == Access::Numbered);
+        let id = (access == Access::Numbered).then(|| self.next_id());
         self.number += 1;
         // Eventual operations do not use the session.
         let after = self.session.newest().filter(|_| level > Level::Eventual);

@@ -73,5 +73,5 @@ pub(super) fn run(
     let received = positions.into_iter().map(|(shard, (position, _))| (shard, position.index)).collect();
     let lease = ArchiveLease { archiver, received, wants_time: wants_time != 0 };
     core_inputs.push(Input::Archive(Box::new(ArchiveOrder::KeepEntries(lease))));
-    Some(Reply::Bulk(postcard::to_stdvec(&reply).expect("encoding to memory cannot fail").into()))
+    Some(Reply::Bulk(postcard::to_vec(&reply).expect("encoding to memory cannot fail").into()))
 }

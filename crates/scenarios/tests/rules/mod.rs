@@ -109,7 +109,7 @@ fn after(planted: Planted, entries: &[LogEntry]) -> StateMachine {
     for entry in entries {
         let frozen = machine.freeze();
         assert!(machine.restore(frozen.slots.into_iter().collect(), &frozen.tables));
-        machine.apply(&postcard::to_stdvec(entry).expect("in-memory operations cannot fail"));
+        machine.apply(&postcard::to_vec(entry).expect("in-memory operations cannot fail"));
     }
     machine
 }

@@ -195,7 +195,7 @@ fn escape(text: &[u8]) -> Result<(char, usize), &'static str> {
         Some(b'r') => '\r',
         Some(b't') => '\t',
         Some(b'u') => {
-            let units = text.chunks_exact(6).take(2).map_while(|sequence| {
+            let units = text.as_chunks::<6>().0.iter().take(2).map_while(|sequence| {
                 let mut digits = sequence.strip_prefix(b"\\u")?.iter();
                 digits
                     .try_fold(0, |unit: u16, digit| Some(unit << 4 | char::from(*digit).to_digit(16)? as u16))

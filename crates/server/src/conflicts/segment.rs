@@ -106,7 +106,7 @@ impl Stored {
 }
 
 fn encoded(value: &impl serde::Serialize) -> Vec<u8> {
-    postcard::to_stdvec(value).expect("a record can be serialized")
+    postcard::to_vec(value).expect("a record can be serialized")
 }
 
 fn with_checksum(mut bytes: Vec<u8>) -> Vec<u8> {

@@ -86,7 +86,7 @@ pub(crate) enum FaultMessage {
 impl FaultMessage {
     /// Its bytes.
     pub(crate) fn encode(&self) -> Bytes {
-        let payload = postcard::to_stdvec(self).expect("writing to memory cannot fail");
+        let payload = postcard::to_vec(self).expect("writing to memory cannot fail");
         let mut out = Vec::with_capacity(HEADER_BYTES + payload.len());
         out.extend_from_slice(MAGIC);
         out.extend_from_slice(&u32::try_from(payload.len()).expect("it is short").to_le_bytes());

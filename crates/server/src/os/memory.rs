@@ -71,7 +71,8 @@ mod portable {
     use sysinfo::{MemoryRefreshKind, Pid, Process, ProcessRefreshKind, ProcessesToUpdate, System};
 
     /// It is kept, because each new one takes a reference to a Mach port on macOS.
-    static SYSTEM: LazyLock<Mutex<System>> = LazyLock::new(Mutex::default);
+    static SYSTEM: LazyLock<Mutex<System>> =
+        LazyLock::new(|| Mutex::new(System::new().expect("this system is supported")));
 
     /// This includes the program's own pages.
     pub(crate) fn resident_bytes() -> u64 {

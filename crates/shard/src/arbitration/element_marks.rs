@@ -207,7 +207,7 @@ mod tests {
                 marks.forget_some(&name, Timestamp(at.saturating_sub(100)));
             }
             assert!((100..400).contains(&marks.weight()), "step {step}: {}", marks.weight());
-            let bytes = postcard::to_stdvec(&marks).expect("encoding to memory cannot fail");
+            let bytes = postcard::to_vec(&marks).expect("encoding to memory cannot fail");
             assert_eq!(postcard::from_bytes::<ElementMarks>(&bytes), Ok(marks));
         }
     }

@@ -96,7 +96,7 @@ impl HistoryQueue {
         let index = self.entries.len() as u32;
         match self.entries.entry(xxh3_64_with_seed(key, self.seed)) {
             indexmap::map::Entry::Vacant(vacant) if !history.has_dependencies() => {
-                vacant.insert(Entry { key: Name::from_slice(key), history, older: None, newer: None });
+                vacant.insert(Entry { key: Name::from(key), history, older: None, newer: None });
             }
             _ => return Err(history),
         }

@@ -364,9 +364,9 @@ impl KeptValue {
         let strong = &self.history.elements.strong;
         let mixed = (self.rules, strong, &self.commit_times, self.history.later.retries());
         let encoded = match self.rules {
-            _ if !parts.is_empty() => postcard::to_stdvec(&(stored, mixed, parts)),
-            (0, _) => postcard::to_stdvec(&stored),
-            _ => postcard::to_stdvec(&(stored, mixed)),
+            _ if !parts.is_empty() => postcard::to_vec(&(stored, mixed, parts)),
+            (0, _) => postcard::to_vec(&stored),
+            _ => postcard::to_vec(&(stored, mixed)),
         };
         encoded.expect("encoding to memory cannot fail").into()
     }

@@ -128,7 +128,7 @@ impl KeyHistory {
     }
 
     fn place(&self, key: &Name) -> (bool, Timestamp, Name) {
-        (!self.dots.is_empty(), self.resolved_at, Name::from_slice(key))
+        (!self.dots.is_empty(), self.resolved_at, Name::from(&key[..]))
     }
 
     /// Its weight in pieces of about 256 bytes.
@@ -149,7 +149,7 @@ impl KeyHistory {
 }
 
 /// A key. Most are stored inline, so a search follows no pointers.
-pub(super) type Name = SmallVec<[u8; INLINE_NAME_BYTES]>;
+pub(super) type Name = SmallVec<u8, INLINE_NAME_BYTES>;
 const INLINE_NAME_BYTES: usize = 24;
 /// The memory of a tombstone with its two index entries.
 const HISTORY_BYTES: usize = 416;
@@ -392,11 +392,11 @@ impl KeyHistories {
     /// Sets a key's history.
     pub(super) fn put(&mut self, key: &[u8], mark: KeyHistory) {
         self.take_queued(key);
-        let key = Name::from_slice(key);
+        let key = Name::from(key);
         let place = mark.place(&key);
         self.weight += mark.weight(&key);
         self.bytes += mark.bytes(&key);
-        if let Some(old) = self.keys.insert(Name::from_slice(&key), Box::new(mark)) {
+        if let Some(old) = self.keys.insert(Name::from(&key[..]), Box::new(mark)) {
             self.order.remove(&old.place(&key));
             self.weight -= old.weight(&key);
             self.bytes -= old.bytes(&key);
@@ -412,8 +412,8 @@ impl KeyHistories {
         change: impl FnOnce(&mut KeyHistory),
     ) {
         let queued = self.take_queued(key);
-        let key = Name::from_slice(key);
-        let mark = match self.keys.entry(Name::from_slice(&key)) {
+        let key = Name::from(key);
+        let mark = match self.keys.entry(Name::from(&key[..])) {
             Entry::Vacant(entry) => entry.insert(queued.unwrap_or_else(|| Box::new(new()))),
             Entry::Occupied(entry) => {
                 self.order.remove(&entry.get().place(&key));
@@ -443,12 +443,12 @@ impl KeyHistories {
     pub(super) fn oldest(&self) -> Option<Name> {
         let indexed = self.order.first().map(|(is_dotted, at, key)| (*is_dotted, *at, key));
         let queued = self.queue.iter().next().map(|(key, history)| (false, history.resolved_at, key));
-        indexed.into_iter().chain(queued).min().map(|(.., key)| Name::from_slice(key))
+        indexed.into_iter().chain(queued).min().map(|(.., key)| Name::from(&key[..]))
     }
 
     /// Up to `most` keys with dots, after position `from` in the order.
     pub(super) fn dotted(&self, from: Option<(Timestamp, Bytes)>, most: usize) -> Vec<(Timestamp, Name)> {
-        let (at, key) = from.map(|(at, key)| (at, Name::from_slice(&key))).unwrap_or_default();
+        let (at, key) = from.map(|(at, key)| (at, Name::from(&key[..]))).unwrap_or_default();
         let behind = |place: &&(bool, Timestamp, Name)| (place.1, &place.2) != (at, &key);
         let places = self.order.range((true, at, key.clone())..).filter(behind);
         places.take(most).map(|(_, at, key)| (*at, key.clone())).collect()
@@ -509,11 +509,11 @@ mod tests {
         marks.put(b"new with dots", at(4, true));
         marks.put(b"new", at(9, false));
         marks.put(b"new", at(2, false));
-        let bytes = postcard::to_stdvec(&marks).expect("encoding to memory cannot fail");
+        let bytes = postcard::to_vec(&marks).expect("encoding to memory cannot fail");
         assert_eq!(postcard::from_bytes::<KeyHistories>(&bytes), Ok(marks.clone()));
         assert_eq!(marks.dotted(None, 9).len(), 2);
         let first = marks.dotted(None, 1).pop().map(|(at, key)| (at, Bytes::copy_from_slice(&key)));
-        assert_eq!(marks.dotted(first, 9), [(Timestamp(4), Name::from_slice(b"new with dots"))]);
+        assert_eq!(marks.dotted(first, 9), [(Timestamp(4), Name::from(b"new with dots"))]);
         let mut order = Vec::new();
         while let Some(key) = marks.oldest() {
             marks.take(&key);

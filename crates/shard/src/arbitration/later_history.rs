@@ -244,7 +244,7 @@ mod tests {
         let mut history = KeyHistory::strongly(Timestamp(3)).with_unknown_past(true, Timestamp(1));
         for (at, is_modified, modified_at) in [(4, false, 3), (5, false, 3), (5, true, 5), (6, false, 5)] {
             history.advance(Timestamp(at), is_modified);
-            let bytes = postcard::to_stdvec(&history.later).expect("encoding to memory cannot fail");
+            let bytes = postcard::to_vec(&history.later).expect("encoding to memory cannot fail");
             assert_eq!(postcard::from_bytes(&bytes), Ok(history.later.clone()));
             assert_eq!((history.resolved_at, history.modified_at()), (Timestamp(at), Timestamp(modified_at)));
         }

@@ -101,7 +101,7 @@ mod tests {
             Timestamp::ZERO,
         );
         marks.join(3, &Dots::NONE, Timestamp(40));
-        assert_eq!(postcard::to_stdvec(&marks), Ok(stored.to_vec()));
+        assert_eq!(postcard::to_vec(&marks), Ok(stored.to_vec()));
         assert_eq!(postcard::from_bytes(&stored), Ok(marks));
     }
 }

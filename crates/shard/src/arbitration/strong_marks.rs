@@ -50,7 +50,7 @@ impl Run {
 pub(super) struct StrongMarks {
     seed: u64,
     /// Each hash at most once.
-    recent: SmallVec<[HashedMark; 2]>,
+    recent: SmallVec<HashedMark, 2>,
     /// `None` instead of an empty list.
     runs: Option<Arc<Vec<Run>>>,
     /// The number of marks in `runs`.
@@ -199,7 +199,7 @@ mod tests {
                 );
                 assert!(marks.in_runs < 4_000 && marks.runs().len() < 32);
             }
-            let bytes = postcard::to_stdvec(&marks).expect("encoding to memory cannot fail");
+            let bytes = postcard::to_vec(&marks).expect("encoding to memory cannot fail");
             assert_eq!(postcard::from_bytes(&bytes), Ok(marks));
         }
     }

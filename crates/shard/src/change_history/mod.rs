@@ -196,8 +196,8 @@ impl ChangeHistory {
     pub(crate) fn summary(&self) -> Vec<u8> {
         let counts = (self.max_bytes, self.changes.bytes(), self.checksum);
         let encoded = match self.rules {
-            Rules::OneQueue => postcard::to_stdvec(&(&self.scopes, counts)),
-            Rules::Accounts => postcard::to_stdvec(&(self.scopes.bytes(), counts)),
+            Rules::OneQueue => postcard::to_vec(&(&self.scopes, counts)),
+            Rules::Accounts => postcard::to_vec(&(self.scopes.bytes(), counts)),
         };
         encoded.expect("encoding to memory cannot fail")
     }

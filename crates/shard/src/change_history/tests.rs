@@ -55,7 +55,7 @@ fn the_largest_scope_loses_its_changes_also_in_a_restored_history() {
     first.push(deletion("quiet", 2));
     first.use_accounts();
     (3..50).for_each(|at| first.push(deletion("busy", at)));
-    let stored: StoredChangeHistory = postcard::from_bytes(&postcard::to_stdvec(&first).unwrap()).unwrap();
+    let stored: StoredChangeHistory = postcard::from_bytes(&postcard::to_vec(&first).unwrap()).unwrap();
     let mut second = stored.restore(Some(first.accounts())).unwrap();
     for history in [&mut first, &mut second] {
         (50..100).for_each(|at| history.push(deletion("busy", at)));

@@ -590,8 +590,7 @@ mod tests {
     }
 
     fn through_snapshot(table: &RequestIds) -> RequestIds {
-        let bytes =
-            postcard::to_stdvec(&(table, table.stored_quota_state().zip(Some(&table.filter)))).unwrap();
+        let bytes = postcard::to_vec(&(table, table.stored_quota_state().zip(Some(&table.filter)))).unwrap();
         let (mut restored, stored): (RequestIds, _) = postcard::from_bytes(&bytes).unwrap();
         assert!(restored.restore(stored));
         RequestIds {

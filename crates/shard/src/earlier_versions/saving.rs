@@ -31,9 +31,9 @@ const WRITE_BYTES: usize = 384;
 /// What `versions_before` has seen of an entry.
 #[derive(Default)]
 pub(crate) struct Before {
-    versions: SmallVec<[EarlierVersion; 1]>,
+    versions: SmallVec<EarlierVersion, 1>,
     /// The newest deletions of the slots that the entry may change.
-    deletions: SmallVec<[(Slot, Timestamp); 1]>,
+    deletions: SmallVec<(Slot, Timestamp), 1>,
     /// For the outcome of a batch: the keys that existed when it locked them.
     locked: Vec<Bytes>,
     /// Whether earlier versions cannot undo the entry.
@@ -61,11 +61,11 @@ fn changed_places<'a>(
     entry: &'a LogEntry,
     two_phase: &'a TwoPhase,
     batches: &'a Batches,
-) -> SmallVec<[(&'a Bytes, usize); 1]> {
+) -> SmallVec<(&'a Bytes, usize), 1> {
     if let LogEntry::Evict { .. } = entry {
         return changed_by(entry, two_phase, batches).into_iter().map(|key| (key, 0)).collect();
     }
-    let mut changed = SmallVec::<[(&Bytes, usize); 1]>::new();
+    let mut changed = SmallVec::<(&Bytes, usize), 1>::new();
     for write in writes_of(entry, two_phase, batches) {
         let places = edited_places(write);
         match single_key(write) {
@@ -227,7 +227,7 @@ impl ShardMachine {
             let item = self.state.stored(key).map(ItemRef::to_item);
             EarlierVersion { places, ..self.version_with(key, item, at) }
         };
-        let mut taken: SmallVec<[EarlierVersion; 1]> = keys.into_iter().map(earlier).collect();
+        let mut taken: SmallVec<EarlierVersion, 1> = keys.into_iter().map(earlier).collect();
         let id = match entry {
             LogEntry::Write { client: Some(id), .. } if self.dedup.ids.state_of(id) == IdState::New => {
                 Some(id)
@@ -240,7 +240,7 @@ impl ShardMachine {
         if let Some(first) = taken.first_mut() {
             first.id = id.map(|id| versions.hash_of_id(id));
         }
-        let mut slots: SmallVec<[Slot; 1]> = taken.iter().map(|earlier| slot_of(&earlier.key)).collect();
+        let mut slots: SmallVec<Slot, 1> = taken.iter().map(|earlier| slot_of(&earlier.key)).collect();
         let mut locked = Vec::new();
         // The outcome of a batch also dates the expiries under its lock.
         if let (Some(part), LogEntry::BatchCommit { .. } | LogEntry::BatchOutcome { .. }) =
@@ -307,7 +307,7 @@ impl ShardMachine {
     }
 
     /// Dates the earlier versions of a batch's keys, whose lock ends at this time.
-    fn unlock(&mut self, written: &mut SmallVec<[EarlierVersion; 1]>, until: Timestamp) {
+    fn unlock(&mut self, written: &mut SmallVec<EarlierVersion, 1>, until: Timestamp) {
         let Some(versions) = &mut self.earlier_versions else { return };
         let unchanged = std::mem::take(&mut versions.unchanged);
         written.retain(|earlier| !unchanged.contains(&earlier.key));

@@ -243,7 +243,7 @@ mod tests {
             let set = filled(6_000, max_bytes);
             assert!((0..6_000).all(|number| set.contains(hash(number))), "{max_bytes}");
             assert!(set.bytes() <= max_bytes.max(1));
-            let mut restored: HashSet = postcard::from_bytes(&postcard::to_stdvec(&set).unwrap()).unwrap();
+            let mut restored: HashSet = postcard::from_bytes(&postcard::to_vec(&set).unwrap()).unwrap();
             assert!(restored.restore() && restored == set, "{max_bytes}");
         }
     }
@@ -262,7 +262,7 @@ mod tests {
     #[test]
     fn a_page_that_could_not_shrink_to_one_byte_is_rejected() {
         for (bits, is_valid) in [(vec![1_u8], true), (vec![1, 0], false)] {
-            let packed = postcard::from_bytes(&postcard::to_stdvec(&(1_u32, 0_u8, bits)).unwrap()).unwrap();
+            let packed = postcard::from_bytes(&postcard::to_vec(&(1_u32, 0_u8, bits)).unwrap()).unwrap();
             let pages = BTreeMap::from([(0, Page { dropped: 64, packed, recent: Vec::new() })]);
             assert_eq!(HashSet { pages, dropped: 64, ..HashSet::default() }.restore(), is_valid);
         }

@@ -42,7 +42,10 @@ impl RestoredStream {
         within(bytes <= MAX_VALUE_BYTES, SizeLimit::StreamEntry)?;
         require(id > self.stream.counters().last, "the entries of the stream are out of order")?;
         self.count(bytes)?;
-        self.stream.add(Entry::new(id, pieces.chunks_exact(2).map(|pair| (&pair[0][..], &pair[1][..]))));
+        self.stream.add(Entry::new(
+            id,
+            pieces.as_chunks::<2>().0.iter().map(|[name, value]| (&name[..], &value[..])),
+        ));
         Ok(())
     }
 

@@ -145,7 +145,7 @@ mod tests {
             index: LogIndex(index),
             offset: 0,
             term: Term(1),
-            data: Some(postcard::to_stdvec(entry).unwrap().into()),
+            data: Some(postcard::to_vec(entry).unwrap().into()),
             fresh: true,
             decision: None,
             ..AppliedEntry::default()

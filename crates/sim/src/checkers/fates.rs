@@ -222,7 +222,7 @@ mod tests {
             index: LogIndex(index),
             offset: 0,
             term: Term(1),
-            data: Some(postcard::to_stdvec(&entry).unwrap().into()),
+            data: Some(postcard::to_vec(&entry).unwrap().into()),
             fresh: false,
             decision: Some(Decision { dot: dot(number), at: Timestamp(100 + index), verdict }),
             ..AppliedEntry::default()
@@ -272,7 +272,7 @@ mod tests {
             let mut applied = entry(6 + number, number, Verdict::Applied);
             let operation = Operation { time: Timestamp(time), ..operation(number) };
             let brought = LogEntry::Tentative { proposed: Timestamp(60), operation };
-            applied.data = Some(postcard::to_stdvec(&brought).unwrap().into());
+            applied.data = Some(postcard::to_vec(&brought).unwrap().into());
             applied
         };
         let mut fates = Fates::default();

@@ -51,7 +51,7 @@ pub(crate) struct UserHistory {
 
 /// The IDs of the latest commands, oldest first. Only the stored form of the users exposes them.
 fn recent_commands(users: &Users) -> Vec<u64> {
-    let bytes = postcard::to_extend(users, Vec::new()).expect("writing to memory cannot fail");
+    let bytes = postcard::to_vec(users).expect("writing to memory cannot fail");
     let (_revision, _by_name, recent): (u64, BTreeMap<String, StoredUser>, Vec<u64>) =
         postcard::from_bytes(&bytes).expect("this is the stored form");
     recent

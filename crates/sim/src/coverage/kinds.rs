@@ -164,8 +164,8 @@ kinds! {
 
 /// The pattern of a reply with this level and state.
 macro_rules! done {
-    ($level:ident, $state:ident, $dot:pat) => {
-        (Outcome::Done { .. }, Achieved { level: Level::$level, state: State::$state, dot: $dot, .. })
+    ($level:ident, $state:ident $(, $dot:pat)?) => {
+        (Outcome::Done { .. }, Achieved { level: Level::$level, state: State::$state, $(dot: $dot,)? .. })
     };
 }
 
@@ -181,8 +181,8 @@ kinds! {
     ReplyKind of (&Outcome, &Achieved) {
         Linearizable "done, linearizable" = (Outcome::Done { .. }, Achieved { level: Level::Linearizable, .. }),
         Sequential "done, sequential" = (Outcome::Done { .. }, Achieved { level: Level::Sequential, .. }),
-        Causal "done, causal" = done!(Causal, Committed, _),
-        Eventual "done, eventual" = done!(Eventual, Committed, _),
+        Causal "done, causal" = done!(Causal, Committed),
+        Eventual "done, eventual" = done!(Eventual, Committed),
         CausalWrite "tentative write, causal" = done!(Causal, Tentative, Some(_)),
         CausalRead "tentative read, causal" = done!(Causal, Tentative, None),
         EventualWrite "tentative write, eventual" = done!(Eventual, Tentative, Some(_)),

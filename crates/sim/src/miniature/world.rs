@@ -110,7 +110,7 @@ impl Miniature {
 
     fn append(&mut self, entry: impl FnOnce(Timestamp) -> LogEntry) {
         let entry = entry(self.tick(1));
-        let data = Bytes::from(postcard::to_stdvec(&entry).expect("encoding to memory cannot fail"));
+        let data = Bytes::from(postcard::to_vec(&entry).expect("encoding to memory cannot fail"));
         let keys = self.leader.keys_changed_by(Some(&entry));
         let applied = self.leader.apply(&data);
         let place = (group(), LogIndex(self.log.len() as u64 + 1), Term(1));

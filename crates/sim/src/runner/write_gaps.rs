@@ -219,8 +219,8 @@ impl World {
 /// The highest term of each group.
 fn terms(world: &World) -> BTreeMap<GroupId, Term> {
     let mut terms = BTreeMap::new();
-    for node in 0..world.nodes() {
-        let core = world.machines[node].core().unwrap_or_else(|| panic!("node {} serves", id_of(node)));
+    for (node, machine) in world.machines.iter().enumerate() {
+        let core = machine.core().unwrap_or_else(|| panic!("node {} serves", id_of(node)));
         for (group, view, _) in core.views() {
             let term = terms.entry(group).or_insert(view.term);
             *term = view.term.max(*term);

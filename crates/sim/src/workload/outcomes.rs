@@ -162,5 +162,5 @@ impl Workload {
 
 /// The number in an operation's request ID, if it may be accepted as a tentative write.
 pub(super) fn weak_number(operation: &Operation) -> Option<u64> {
-    Some(operation.number.as_ref()?.number).filter(|_| weakest(&operation.ladder).is_weak())
+    weakest(&operation.ladder).is_weak().then_some(operation.number.as_ref()?.number)
 }

@@ -200,7 +200,7 @@ impl SnapshotWriter {
             self.current = Some((slot, SlotPieces::new(state)));
         }
         let (kind, number, data) = if self.tables.is_empty() {
-            let footer = postcard::to_stdvec(&self.footer).expect("a footer can be encoded");
+            let footer = postcard::to_vec(&self.footer).expect("a footer can be encoded");
             (BlockKind::Footer, 0, Bytes::from(footer))
         } else {
             let number = self.tables_number;

@@ -11,13 +11,13 @@ const RUN_SLOTS: usize = 32;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct ItemCounts {
     total: usize,
-    runs: smallvec::SmallVec<[usize; 1]>,
+    runs: smallvec::SmallVec<usize, 1>,
 }
 
 impl ItemCounts {
     /// The counts of this many empty slots.
     pub(super) fn new(slots: usize) -> ItemCounts {
-        ItemCounts { total: 0, runs: smallvec::smallvec![0; slots.div_ceil(RUN_SLOTS)] }
+        ItemCounts { total: 0, runs: smallvec::from_elem(0, slots.div_ceil(RUN_SLOTS)) }
     }
 
     #[inline]

@@ -47,7 +47,7 @@ impl Spot {
     }
 }
 
-pub(super) type Children<H> = SmallVec<[Child<H>; 1]>;
+pub(super) type Children<H> = SmallVec<Child<H>, 1>;
 
 #[derive(Clone, Debug)]
 pub(super) enum Node<H> {
@@ -126,7 +126,7 @@ fn spread<O: Order>(
         .into_iter()
         .enumerate()
         .map(|(number, page)| Child::of_page(if number == 0 { low } else { O::rank(page.record(0)) }, page));
-    children.insert_many(first, filled);
+    children.splice(first..first, filled);
 }
 
 /// Inserts a record below some children, which may then be more than `FAN`. `is_last` tells that

@@ -261,7 +261,7 @@ impl<T: Clone> Sequence<T> {
 
     /// The element at this index, unless a clone of the sequence shares it.
     pub(super) fn get_unshared(&mut self, mut index: usize) -> Option<&mut T> {
-        let mut node = Some(&mut self.root).filter(|_| index < self.len)?;
+        let mut node = (index < self.len).then_some(&mut self.root)?;
         loop {
             match node {
                 Node::Leaf(items) => return items.get_mut(index),

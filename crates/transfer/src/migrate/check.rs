@@ -178,7 +178,7 @@ impl Report {
         let mut unread = Vec::new();
         let mut list = |command: &[&[u8]], what: &'static str| {
             let reply = server.send(words(command))?;
-            unread.extend(Some(what).filter(|_| reply.is_error()));
+            unread.extend(reply.is_error().then_some(what));
             Ok::<_, Failure>(items(reply))
         };
         let users: Vec<String> =

@@ -26,8 +26,8 @@ impl Slots {
     /// The ranges in the arguments of a command: the first and last slot of each, and then perhaps
     /// options.
     pub(super) fn of_arguments(arguments: &[Bytes]) -> Slots {
-        let range = |pair: &[Bytes]| Some(parse_u64(&pair[0])?..=parse_u64(&pair[1])?);
-        let ranges: Vec<_> = arguments.chunks_exact(2).map_while(range).collect();
+        let range = |[first, last]: &[Bytes; 2]| Some(parse_u64(first)?..=parse_u64(last)?);
+        let ranges: Vec<_> = arguments.as_chunks::<2>().0.iter().map_while(range).collect();
         Slots::matching(|slot| ranges.iter().any(|range| range.contains(&slot.into())))
     }
 

@@ -275,7 +275,7 @@ pub(crate) fn field(map: &Reply, name: &str) -> Option<Bytes> {
     };
     let value = match map {
         Reply::Map(pairs) => &pairs.iter().find(|(key, _)| is_name(key))?.1,
-        Reply::Array(flat) => &flat.chunks_exact(2).find(|pair| is_name(&pair[0]))?[1],
+        Reply::Array(flat) => &flat.as_chunks::<2>().0.iter().find(|pair| is_name(&pair[0]))?[1],
         _ => return None,
     };
     match value {

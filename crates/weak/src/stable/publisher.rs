@@ -282,7 +282,7 @@ impl Publisher {
             && ctx.facts.takes_entries()
             && (hurries || ctx.facts.now.mono >= self.next_cut);
         let Some((cut, report)) = is_due.then(|| self.next_cut(own, state)).flatten() else { return false };
-        let report = Some(report).filter(|_| !self.site.region_peers.is_empty());
+        let report = (!self.site.region_peers.is_empty()).then_some(report);
         if cut == state.announced && report == self.announced_report {
             return false;
         }

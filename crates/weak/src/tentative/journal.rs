@@ -97,7 +97,7 @@ impl Journal {
 
     /// Appends an entry, and returns its index.
     pub(super) fn push(&mut self, log: &mut SharedLog, kept: &JournalEntry) -> LogIndex {
-        self.append(log, postcard::to_stdvec(kept).expect("encoding to memory cannot fail").into());
+        self.append(log, postcard::to_vec(kept).expect("encoding to memory cannot fail").into());
         self.book(kept);
         self.newest
     }
@@ -404,7 +404,7 @@ mod tests {
             index: LogIndex(at as u64 + 1),
             term: Term(0),
             kind: EntryKind::Normal,
-            data: Bytes::from(postcard::to_stdvec(kept).expect("encoding to memory cannot fail")),
+            data: Bytes::from(postcard::to_vec(kept).expect("encoding to memory cannot fail")),
             context: Bytes::new(),
         };
         RecoveredGroup { entries: kept.iter().enumerate().map(entry).collect(), ..RecoveredGroup::default() }
@@ -428,7 +428,7 @@ mod tests {
     #[test]
     fn a_renewed_value_keeps_its_encoding() {
         let entry = JournalEntry::Value(GroupId(3), "k".into(), "value".into());
-        assert_eq!(postcard::to_stdvec(&entry).unwrap(), b"\x05\x03\x01k\x05value");
+        assert_eq!(postcard::to_vec(&entry).unwrap(), b"\x05\x03\x01k\x05value");
     }
 
     #[test]
@@ -441,7 +441,7 @@ mod tests {
             shards: [SHARD].into_iter().collect(),
             covered: Dots::NONE,
         }));
-        let encoded = [cut, JournalEntry::Cut(None)].map(|entry| postcard::to_stdvec(&entry).unwrap());
+        let encoded = [cut, JournalEntry::Cut(None)].map(|entry| postcard::to_vec(&entry).unwrap());
         assert_eq!(encoded, [&[6, 1, 172, 2, 1, 2, 0, 1, 7, 173, 2, 1, 2, 0][..], &[6, 0]]);
     }
 
@@ -467,14 +467,14 @@ mod tests {
             numbers,
         ];
         let hex = |kept: &JournalEntry| -> String {
-            let bytes = postcard::to_stdvec(kept).expect("encoding to memory cannot fail");
+            let bytes = postcard::to_vec(kept).expect("encoding to memory cannot fail");
             bytes.iter().map(|byte| format!("{byte:02x}")).collect()
         };
         let written: String = all.iter().map(|kept| hex(kept) + "\n").collect();
         let recorded = include_str!("../../tests/fixtures/outbox-entries-1.txt");
         assert!(written == recorded, "the journal encoding differs from version 1:\n{written}");
         assert!(all.iter().all(|kept| {
-            postcard::from_bytes::<JournalEntry>(&postcard::to_stdvec(kept).expect("as above")).as_ref()
+            postcard::from_bytes::<JournalEntry>(&postcard::to_vec(kept).expect("as above")).as_ref()
                 == Ok(kept)
         }));
     }

@@ -30,7 +30,7 @@ pub fn skip_released_numbers(log: &mut Log, journal: &mut RecoveredGroup) {
         index: LogIndex(journal.entries.last().map_or(released, |last| last.index).0 + 1),
         term: Term(0),
         kind: EntryKind::Normal,
-        data: postcard::to_stdvec(&numbers).expect("encoding to memory cannot fail").into(),
+        data: postcard::to_vec(&numbers).expect("encoding to memory cannot fail").into(),
         context: Bytes::new(),
     };
     log.push_entries(JOURNAL, [&entry].into_iter());

@@ -127,7 +127,7 @@ impl Tentative {
             if lacks_copy {
                 return Err(MissingDependency::Operations);
             }
-            let needed = Some(safe).filter(|_| !is_plain);
+            let needed = (!is_plain).then_some(safe);
             let result = (&mut shown.seen, &mut shown.dots);
             self.check_dependencies((id, machine), turn, self.own(), needed, result)?;
         }

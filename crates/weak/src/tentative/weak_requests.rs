@@ -229,7 +229,7 @@ impl Tentative {
             return None;
         };
         // Only a watermark can vouch for such dots, and the session is ahead of the cut anyway.
-        let limit = Some(cut.time).filter(|_| !ctx.stable.has_unstable_dots(session)).or(fold_limit);
+        let limit = (!ctx.stable.has_unstable_dots(session)).then_some(cut.time).or(fold_limit);
         self.watermarks.fold_session_until(session, limit);
         session.see(request.bound);
         ctx.stable.lens(session, id, machine.base().max(self.promised(id)))

@@ -27,7 +27,7 @@ impl Leftovers {
 
     /// Adds a chain to which nothing writes any more.
     pub(super) fn add(&mut self, dir: String) {
-        self.dirs.extend(Some(dir).filter(|_| self.dirs.len() < MAX_CHAINS));
+        self.dirs.extend((self.dirs.len() < MAX_CHAINS).then_some(dir));
     }
 
     pub(super) fn is_busy(&self) -> bool {

@@ -53,8 +53,8 @@ pub(super) struct Object {
     pub(super) key: String,
     /// `None` if the store does not list sizes.
     pub(super) bytes: Option<u64>,
-    /// When it was written, as `2026-12-20T02:23:55.000Z`.
-    pub(super) modified: Option<String>,
+    /// When it was written.
+    pub(super) modified: Option<jiff::Timestamp>,
 }
 
 /// What is known about an object after its upload.
@@ -268,7 +268,8 @@ impl Store {
             let action = || {
                 self.bucket.complete_multipart_upload(credentials, key, id, tags.iter().map(String::as_str))
             };
-            self.transport.send(action(), action().body().as_bytes(), xml)
+            let body = action().body().expect("writing to memory cannot fail");
+            self.transport.send(action(), body.as_bytes(), xml)
         });
         // If an earlier attempt succeeded and its response was lost, the upload is unknown now.
         let result = found(completed)?;

@@ -361,7 +361,7 @@ impl Client {
 
     /// The cause of a change, if NOLOOP may hide it.
     fn may_be_own(&self, cause: Cause) -> Option<Cause> {
-        Some(cause).filter(|_| self.mode.skips_own && cause != Cause::Expiry)
+        (self.mode.skips_own && cause != Cause::Expiry).then_some(cause)
     }
 
     /// Invalidates the cached key if it is older than this change.

@@ -65,7 +65,7 @@ impl Report {
     /// A node's part of the reply.
     pub(super) fn encode(mut self) -> Reply {
         self.keys = self.keys.map(|keys| heaviest_first(keys).take(SENT_KEYS).collect());
-        Reply::bulk(postcard::to_stdvec(&self).expect("writing to memory cannot fail"))
+        Reply::bulk(postcard::to_vec(&self).expect("writing to memory cannot fail"))
     }
 
     /// Merges the parts of the nodes, for a user with these rights.

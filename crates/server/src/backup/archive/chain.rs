@@ -108,7 +108,7 @@ impl ChainReplay {
                 )));
             }
             *next = section.first.0.saturating_add(section.count).max(*next);
-            let bytes = postcard::to_stdvec(&section).expect("encoding to memory cannot fail");
+            let bytes = postcard::to_vec(&section).expect("encoding to memory cannot fail");
             self.file.write_all_at(&bytes, self.file_bytes).map_err(temporary)?;
             places.push(self.file_bytes..self.file_bytes + bytes.len() as u64);
             self.file_bytes += bytes.len() as u64;

@@ -94,8 +94,8 @@ impl Object {
 
     /// Its bytes.
     pub fn encode(&self) -> Vec<u8> {
-        let mut bytes =
-            postcard::to_extend(self, [MAGIC, &[VERSION]].concat()).expect("encoding to memory cannot fail");
+        let mut bytes = [MAGIC, &[VERSION]].concat();
+        postcard::to_extend(self, &mut bytes).expect("encoding to memory cannot fail");
         bytes.put_u128_le(xxh3_128(&bytes));
         bytes
     }

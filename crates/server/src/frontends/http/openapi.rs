@@ -72,8 +72,8 @@ impl utoipa::Modify for ResponseHeaders {
                 if FROM_THE_STATE.contains(&status.as_str()) {
                     for (name, meaning) in response_headers::HEADERS {
                         let text = ObjectBuilder::new().schema_type(Type::String);
-                        let header = HeaderBuilder::new().schema(text).description(Some(meaning));
-                        response.headers.insert(name.to_owned(), header.build());
+                        let header = HeaderBuilder::new().schema(Some(text)).description(Some(meaning));
+                        response.headers.insert(name.to_owned(), header.build().into());
                     }
                 }
             }
@@ -84,15 +84,21 @@ impl utoipa::Modify for ResponseHeaders {
 /// Describes values as binary strings. The handler's type would make them arrays of numbers.
 fn describe_as_binary(operation: &mut Operation) {
     const BYTES: &str = "application/octet-stream";
-    let bodies = operation.request_body.iter_mut().filter_map(|body| body.content.get_mut(BYTES));
-    let responses = operation.responses.responses.values_mut().filter_map(|response| match response {
-        RefOr::T(response) => response.content.get_mut(BYTES),
-        RefOr::Ref(_) => None,
-    });
-    for content in bodies.chain(responses) {
+    let bodies = operation.request_body.iter_mut().filter_map(inline).map(|it| it.content.get_mut(BYTES));
+    let responses =
+        operation.responses.responses.values_mut().filter_map(inline).map(|it| it.content.get_mut(BYTES));
+    for content in bodies.chain(responses).flatten().filter_map(inline) {
         let format = SchemaFormat::KnownFormat(KnownFormat::Binary);
         content.schema =
             Some(ObjectBuilder::new().schema_type(Type::String).format(Some(format)).build().into());
+    }
+}
+
+/// The item, unless it is a reference to one.
+fn inline<T>(item: &mut RefOr<T>) -> Option<&mut T> {
+    match item {
+        RefOr::T(item) => Some(item),
+        RefOr::Ref(_) => None,
     }
 }
 

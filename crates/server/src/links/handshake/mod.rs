@@ -99,7 +99,7 @@ impl Hello {
 
     fn encode(&self) -> Vec<u8> {
         let ClientPorts { standalone, sentinel } = &self.ports;
-        postcard::to_stdvec(&(self, self.has_password, standalone, sentinel, self.holds_upgrade))
+        postcard::to_vec(&(self, self.has_password, standalone, sentinel, self.holds_upgrade))
             .expect("writing to memory cannot fail")
     }
 }
@@ -369,7 +369,7 @@ impl Handshake {
     ) -> Result<Hello, HandshakeError> {
         let (verdict, _): (Verdict, _) = decode(payload)?;
         let (theirs, _) = self.theirs.clone().expect("a verdict comes after a hello");
-        let verdict_bytes = postcard::to_stdvec(&verdict.rejection).expect("writing to memory cannot fail");
+        let verdict_bytes = postcard::to_vec(&verdict.rejection).expect("writing to memory cannot fail");
         let proven = match &self.secret {
             Some(secret) => {
                 let shared =
@@ -404,14 +404,14 @@ impl Handshake {
         may_prove: bool,
         out: &mut BytesMut,
     ) -> Result<(), HandshakeError> {
-        let verdict_bytes = postcard::to_stdvec(&rejection).expect("writing to memory cannot fail");
+        let verdict_bytes = postcard::to_vec(&rejection).expect("writing to memory cannot fail");
         let proof = match &self.secret {
             Some(secret) if may_prove => secret.prove(self.transcript(self.role, &verdict_bytes)),
             Some(_) => vec![0; PROOF_BYTES],
             None => Vec::new(),
         };
         let verdict = Verdict { proof, rejection: rejection.clone() };
-        put(out, VERDICT, &postcard::to_stdvec(&verdict).expect("writing to memory cannot fail"));
+        put(out, VERDICT, &postcard::to_vec(&verdict).expect("writing to memory cannot fail"));
         rejection.map_or(Ok(()), |rejection| Err(HandshakeError::Rejected(rejection)))
     }
 

@@ -193,7 +193,7 @@ fn a_newer_build_is_accepted_only_with_a_common_version() {
     let newest = Versions::OURS.newest;
     let receive = |oldest: u8, newest: u8| {
         let later = Hello { speaks: Versions { oldest, newest }, ..hello(1, false) };
-        let mut payload = postcard::to_stdvec(&later).expect("writing to memory cannot fail");
+        let mut payload = postcard::to_vec(&later).expect("writing to memory cannot fail");
         payload.push(7);
         let mut bytes = BytesMut::new();
         put(&mut bytes, HELLO, &payload);

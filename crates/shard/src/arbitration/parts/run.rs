@@ -22,7 +22,7 @@ pub(super) struct Step<'a> {
     pub(super) written: Written<'a>,
     pub(super) role: Role,
     /// The elements that it has named, removed or started.
-    pub(super) names: SmallVec<[Bytes; 1]>,
+    pub(super) names: SmallVec<Bytes, 1>,
 }
 
 impl Step<'_> {
@@ -38,7 +38,7 @@ impl Step<'_> {
 /// What the commands have done.
 #[derive(Debug)]
 pub(super) struct Run<'a> {
-    pub(super) steps: SmallVec<[Step<'a>; 2]>,
+    pub(super) steps: SmallVec<Step<'a>, 2>,
     /// The commands that have returned an error.
     pub(super) failed: Vec<&'a Write>,
     /// The reply to the last command.

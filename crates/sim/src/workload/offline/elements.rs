@@ -35,7 +35,7 @@ pub(crate) fn elements_in(bytes: &[u8]) -> Vec<Element> {
 
 /// The elements that a write adds or removes by name.
 pub(crate) fn elements_of(write: &Write) -> Vec<Element> {
-    elements_in(&postcard::to_stdvec(write).expect("encoding to memory cannot fail"))
+    elements_in(&postcard::to_vec(write).expect("encoding to memory cannot fail"))
 }
 
 /// The elements in a value. The encoding of a long string has chunks, which can divide one.

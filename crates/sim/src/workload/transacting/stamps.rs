@@ -62,7 +62,12 @@ fn first(reply: &Reply) -> Result<&Reply, String> {
 }
 
 fn field<'a>(item: &'a Reply, name: &'static str) -> Result<&'a Reply, String> {
-    let found = elements(item).chunks_exact(2).find(|pair| *pair[0] == Reply::bulk(name)).map(|pair| pair[1]);
+    let found = elements(item)
+        .as_chunks::<2>()
+        .0
+        .iter()
+        .find(|pair| *pair[0] == Reply::bulk(name))
+        .map(|pair| pair[1]);
     found.ok_or_else(|| format!("{name} is missing in {item:?}"))
 }
 

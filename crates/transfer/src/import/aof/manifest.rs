@@ -105,7 +105,9 @@ pub(in crate::import) fn parse(text: &[u8]) -> Result<Listed, String> {
         // Names are quoted as in an inline command.
         let words = RequestDecoder::default().decode(&mut BytesMut::from(&[line, b"\n"].concat()[..]));
         let words = words.ok().flatten().ok_or_else(malformed)?;
-        let value = |name: &str| words.chunks_exact(2).find(|pair| pair[0] == name).map(|pair| &pair[1][..]);
+        let value = |name: &str| {
+            words.as_chunks::<2>().0.iter().find(|pair| pair[0] == name).map(|pair| &pair[1][..])
+        };
         let file = value("file").filter(|file| !file.contains(&b'/')).ok_or_else(malformed)?;
         let file = PathBuf::from(OsStr::from_bytes(file));
         match value("type") {

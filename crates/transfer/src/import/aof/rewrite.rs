@@ -22,8 +22,8 @@ pub(super) fn newer_command(command: &[Bytes], state: &ShardState) -> Option<Vec
                 rest.split_at_checked(usize::try_from(parse_u64(count)?).ok()?.checked_mul(2)?)?;
             let options: Vec<_> =
                 options.iter().filter(|word| !is(word, "nx") && !is(word, "xx")).cloned().collect();
-            let set = |pair: &[Bytes]| [&words(&[b"SET"])[..], pair, &options[..]].concat();
-            Some(pairs.chunks_exact(2).map(set).collect())
+            let set = |pair: &[Bytes; 2]| [&words(&[b"SET"])[..], pair, &options[..]].concat();
+            Some(pairs.as_chunks::<2>().0.iter().map(set).collect())
         }
         _ => None,
     }

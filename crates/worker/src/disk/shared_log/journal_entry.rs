@@ -82,7 +82,7 @@ impl JournalEntry {
             renewal: None,
             heard: None,
         };
-        let details = postcard::to_stdvec(&details).ok()?;
+        let details = postcard::to_vec(&details).ok()?;
         postcard::from_bytes(&[&data[..data.len() - rest.len()], &details[..], write].concat()).ok()
     }
 

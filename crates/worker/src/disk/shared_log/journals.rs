@@ -122,7 +122,7 @@ mod tests {
     use proto::peer::EntryKind;
 
     fn entry(index: u64, group: u32) -> ConsensusEntry {
-        let data = postcard::to_stdvec(&JournalEntry::Handed(GroupId(group), 7)).unwrap().into();
+        let data = postcard::to_vec(&JournalEntry::Handed(GroupId(group), 7)).unwrap().into();
         ConsensusEntry {
             index: LogIndex(index),
             term: Term(0),

@@ -44,7 +44,7 @@ pub(super) fn pack(message: &mut Message, min_bytes: usize) -> Vec<Bytes> {
             parts.push(std::mem::take(bytes));
         }
     });
-    let mut first = postcard::to_stdvec(&places).expect("encoding to memory cannot fail");
+    let mut first = postcard::to_vec(&places).expect("encoding to memory cannot fail");
     message.put(&mut first);
     parts[0] = first.into();
     parts

@@ -106,7 +106,7 @@ impl Node {
     }
 
     fn apply(&mut self, entry: &LogEntry) {
-        let data = Bytes::from(postcard::to_stdvec(entry).unwrap());
+        let data = Bytes::from(postcard::to_vec(entry).unwrap());
         self.machine.apply(&data);
         self.log.push(data);
     }
