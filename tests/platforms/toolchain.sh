@@ -2,17 +2,12 @@
 # Sourced by the scripts beside it. Defines `cross_cargo SUBCOMMAND ARGUMENTS`, which builds in $cross.
 #
 # It uses the toolchain of rust-toolchain.toml, to which `rustup target add` adds a target. QUARTET_CROSS_RUST names the
-# directory of another toolchain, which may be Rust 1.94.
+# directory of another toolchain.
 cd "$(dirname "${BASH_SOURCE[0]}")/../.." || exit
 # Another compiler would otherwise fill the directory of the usual builds.
 cross=$(realpath -m "${CARGO_TARGET_DIR:-target}/cross")
 export CARGO_TARGET_DIR=$cross CARGO_INCREMENTAL=0
 
-options=(--locked)
 [ -z "${QUARTET_CROSS_RUST:-}" ] || PATH=$QUARTET_CROSS_RUST/bin:$PATH
-if [[ $(rustc --version) == 'rustc 1.94.'* ]]; then
-  export RUSTC_WORKSPACE_WRAPPER=$PWD/tests/platforms/rustc-1.94 RUSTC_WRAPPER=$PWD/tests/platforms/rustc-1.94-dependencies
-  options+=(--ignore-rust-version)
-fi
 
-cross_cargo() { cargo "$1" "${options[@]}" "${@:2}"; }
+cross_cargo() { cargo "$1" --locked "${@:2}"; }

@@ -52,8 +52,8 @@ class ClusterNodes implements Topology {
       const reply = ping.sendTo(this.client);
       // The reply may be stuck at a frozen node, although the client has found the others.
       const isFound = () => this.client.slots.length > 0;
-      let poll: NodeJS.Timeout | undefined;
-      const found = new Promise((resolve) => (poll = setInterval(() => isFound() && resolve(true), 50)));
+      const { promise: found, resolve } = Promise.withResolvers();
+      const poll = setInterval(() => isFound() && resolve(true), 50);
       const outcome = await Promise.race([reply, found]).finally(() => clearInterval(poll));
       if (this.#update().size === 0) checked(outcome);
     }

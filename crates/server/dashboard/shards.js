@@ -25,7 +25,7 @@ export const shardsPanel = new Panel('shards');
 const [filter, number] = [field('shard-filter'), field('shard-number')];
 let page = 0;
 
-/** @param {Shard} shard @param {Member} node @returns {keyof ROLES | null} */
+/** @param {Shard} shard @param {Member} node @returns {keyof typeof ROLES | null} */
 function role({ replicas, followers, next, leader, rebuilding, local }, { id, state }) {
   if (!replicas.includes(id)) return next?.includes(id) ? 'arriving' : null;
   if (state !== 'up' && state !== 'stopping') return 'silent';

@@ -7,11 +7,11 @@ const { Cluster } = require('../cluster.js');
 const { fillShop } = require('./shop.js');
 const { writeSurely } = require('./steps.js');
 
-/** @import { Browser } from './steps.js' */
+/** @import { Browser, Cluster as RunningCluster } from './steps.js' */
 
 const FILE = path.join(__dirname, '../../../docs/images/dashboard-keys.png');
 
-/** @param {Cluster} cluster @param {Browser} browser */
+/** @param {RunningCluster} cluster @param {Browser} browser */
 async function capture(cluster, browser) {
   const redis = cluster.redis(1);
   await redis.config('SET', 'cluster-name', 'demo');
@@ -26,5 +26,5 @@ async function capture(cluster, browser) {
   await page.screenshot({ path: FILE });
 }
 
-Cluster.with({ options: [], password: undefined }, (/** @type {Cluster} */ cluster) =>
+Cluster.with({ options: [], password: undefined }, (/** @type {RunningCluster} */ cluster) =>
   withBrowser((/** @type {Browser} */ browser) => capture(cluster, browser)));

@@ -8,7 +8,7 @@ const { see, seeRow } = require('../browser.js');
 /** @typedef {import('playwright-core').Page} Page */
 /** @typedef {import('playwright-core').Browser} Browser */
 /** @typedef {import('ioredis').Redis} Redis */
-/** @typedef {import('../cluster.js').Cluster} Cluster */
+/** @typedef {InstanceType<typeof import('../cluster.js').Cluster>} Cluster */
 
 const MARKUP = '<img src=x onerror=alert(1)><script>alert(2)</script>';
 

@@ -41,7 +41,7 @@ fn lints() -> Vec<Step> {
             commands: &[
                 "{tools}/node/node_modules/.bin/eslint --config .ci/eslint.config.js {scripts:js}",
                 "{tools}/node/node_modules/.bin/tsc --project tests/dashboard",
-                "{tools}/node/node_modules/.bin/tsc --project tests/dashboard/keys --baseUrl {tools}/node/node_modules --typeRoots {tools}/node/node_modules",
+                "{tools}/node/node_modules/.bin/tsc --project tests/dashboard/keys --typeRoots {tools}/node/node_modules",
             ],
             ..Step::FATAL
         },

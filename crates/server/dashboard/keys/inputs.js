@@ -113,7 +113,7 @@ export function expiryInput(seconds) {
     element: h('div.row.controls', h('label.grow', 'Time to live', amount), unit),
     read() {
       const typed = amount.value.trim();
-      const ms = Math.round(Number(typed) * UNITS_MS[/** @type {keyof UNITS_MS} */ (unit.value)]);
+      const ms = Math.round(Number(typed) * UNITS_MS[/** @type {keyof typeof UNITS_MS} */ (unit.value)]);
       if (typed === '') return [];
       if (/^\d*\.?\d+$/.test(typed) && ms > 0 && Number.isSafeInteger(ms)) return [String(ms)];
       throw new Error('the time to live must be a positive number such as 90 or 1.5, or empty for no expiry');
