@@ -256,7 +256,8 @@ mod tests {
     fn concurrent_operations_do_not_undo_a_reset() {
         let session = Session::new();
         let stranded_at = |hlc| sealed(hlc, &[(3, 7)]);
-        let (stranded, renewed) = (stranded_at(5), stranded_at(6));
+        let stranded = stranded_at(5);
+        let renewed = stranded_at(6);
         session.observe(&stranded, None);
         session.observe(&renewed, Some(&stranded));
         assert!(session.give_up(&stranded, SessionReset::StrandedWrite));

@@ -140,8 +140,8 @@ impl Key {
         });
     }
 
-    /// This key as a shard sees it that has dropped the commit time of a batch, if that matters: the
-    /// write follows the batch's commit, but not its outcome.
+    /// This key as a shard sees it that has dropped the commit time of a batch, if that matters:
+    /// the write follows the batch's commit, but not its outcome.
     pub(super) fn without_commit_time(&self, write: &Weak<'_>) -> Option<Key> {
         let is_between = |it: &Author| (it.committed..it.applied).contains(&write.follows());
         let mut key = self.past.iter().any(|it| is_between(&it.author)).then(|| self.clone())?;

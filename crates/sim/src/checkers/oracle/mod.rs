@@ -262,7 +262,8 @@ impl Shard {
         let Some(mut without) = state.without_commit_time(write).filter(|_| is_full) else {
             return state.weak(key, write);
         };
-        let (expected, expected_without) = (state.weak(key, write), without.weak(key, write));
+        let expected = state.weak(key, write);
+        let expected_without = without.weak(key, write);
         if Excuse::CommitTimeDropped.applies(*found != expected && *found == expected_without) {
             *state = without;
             return expected_without;
