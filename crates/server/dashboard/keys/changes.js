@@ -38,7 +38,7 @@ function replacing(subject, seen, editOf, again) {
       await attempts.apply(subject, editOf(seen));
     } catch (error) {
       if (!(error instanceof Changed)) throw error;
-      if (error.current === null) throw new Error('it no longer exists, so nothing was written.');
+      if (error.current === null) throw new Error('it no longer exists, so nothing was written.', { cause: error });
       seen = error.current;
       throw new Notice(`another client has changed it, so nothing was written. ${again} this value:`, viewerOf(seen));
     }

@@ -95,7 +95,7 @@ export class Attempts {
       const { status, message } = asFailure(error);
       if (!UNKNOWN_STATUSES.includes(status)) throw failure(status, message.replace(SCRIPT_POSITION, ''));
       this.#unresolved = { request, id };
-      throw new Error(`${message}. The edit may have been applied; trying it again here does not apply it twice.`);
+      throw new Error(`${message}. The edit may have been applied; trying it again here does not apply it twice.`, { cause: error });
     }
   }
 }

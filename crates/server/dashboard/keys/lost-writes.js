@@ -87,7 +87,7 @@ export function repeatWrite(subject, conflict, found, onRepeated) {
       } catch (error) {
         if (!(error instanceof Changed)) throw error;
         version = error.current ?? '0';
-        throw new Error('the key has changed since you opened this dialog, so nothing was written. Repeat the write again to apply it to the new value.');
+        throw new Error('the key has changed since you opened this dialog, so nothing was written. Repeat the write again to apply it to the new value.', { cause: error });
       }
     });
   });
