@@ -75,7 +75,7 @@ run({
   },
   'connect-redis: a session is kept': async () => {
     const { createClient } = require('redis');
-    const { RedisStore } = require('connect-redis');
+    const { RedisStore } = require('./es_module.js').requireEsModule('connect-redis');
     const client = await createClient({ url: `redis://${at.host}:${at.port}/${at.db}` }).connect();
     const store = new RedisStore({ client, prefix: 'fw:session:' });
     await store.set('one', { cookie: { originalMaxAge: 60000 }, name: 'ann' });

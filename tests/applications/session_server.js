@@ -2,7 +2,7 @@
 // The arguments are the Redis URL and the sliding expiry in seconds. It prints its port.
 'use strict';
 const http = require('node:http');
-const { RedisStore } = require('connect-redis');
+const { RedisStore } = require('./es_module.js').requireEsModule('connect-redis');
 const session = require('express-session');
 const { createClient } = require('redis');
 
