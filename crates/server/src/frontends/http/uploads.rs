@@ -3,16 +3,17 @@
 //! A body counts its bytes as they arrive, so an announced length reserves nothing. Its first
 //! `MAX_UNCOUNTED_BODY_BYTES` are free, so a small request never waits for another client.
 //!
-//! Incomplete bodies could fill the budget and then wait for each other. One body at a time may
+//! Incomplete bodies could fill the budget and then wait for each other. A few at a time may
 //! therefore overdraw it. While a body waits, those that have stalled are ended.
 //!
 //! A body above 8 MiB instead waits for a reservation in the budget that Redis clients share, for
 //! its announced length or else for the limit. That wait has no timeout.
 //!
-//! Invariant: the counted bytes exceed `MAX_HTTP_BODY_BYTES` by at most one body.
+//! Invariant: the counted bytes exceed `MAX_HTTP_BODY_BYTES` by at most
+//! `MAX_OVERDRAWN_HTTP_BODIES` bodies.
 
 use super::problem::Problem;
-use crate::limits::{MAX_HTTP_BODY_BYTES, MAX_UNCOUNTED_BODY_BYTES};
+use crate::limits::{MAX_HTTP_BODY_BYTES, MAX_OVERDRAWN_HTTP_BODIES, MAX_UNCOUNTED_BODY_BYTES};
 use axum::body::Body;
 use axum::http::{HeaderMap, StatusCode, header};
 use bytes::Bytes;
@@ -68,7 +69,7 @@ impl Uploads {
     pub(super) fn new(large: RequestBudget) -> Uploads {
         Uploads {
             room: Semaphore::new(MAX_HTTP_BODY_BYTES).into(),
-            overdraft: Semaphore::new(1).into(),
+            overdraft: Semaphore::new(MAX_OVERDRAWN_HTTP_BODIES).into(),
             waiters: Arc::new(()),
             large,
         }
@@ -176,6 +177,23 @@ mod tests {
     use resp::limits::MAX_LARGE_REQUEST_BYTES;
     use std::pin::pin;
     use std::task::Poll;
+
+    #[tokio::test]
+    async fn a_few_bodies_overdraw_a_full_budget_and_the_next_waits() {
+        let uploads = Uploads::new(LargeValues::new(Arc::default()).requests);
+        let _full = uploads.room.try_acquire_many(MAX_HTTP_BODY_BYTES as u32).unwrap();
+        let headers = HeaderMap::new();
+        let limit = BodyLimit { bytes: MAX_VALUE_BYTES, copies: 1, error: busy };
+        let read = || uploads.read(&headers, vec![0_u8; 2 * MAX_UNCOUNTED_BODY_BYTES].into(), limit);
+        let mut overdrawn = Vec::new();
+        for _ in 0..MAX_OVERDRAWN_HTTP_BODIES {
+            overdrawn.push(read().await.unwrap());
+        }
+        let mut next = pin!(read());
+        assert!(poll_fn(|context| Poll::Ready(next.as_mut().poll(context).is_pending())).await);
+        overdrawn.pop();
+        assert!(next.await.is_ok());
+    }
 
     #[tokio::test]
     async fn only_a_large_body_waits_for_the_budget_and_keeps_its_part_until_the_request_ends() {
