@@ -10,16 +10,21 @@
 //! of the pattern, as in Redis.
 
 use crate::limits::MAX_PATTERN_BYTES;
+use std::ops::Range;
 
 /// Whether a pattern matches a text. A pattern longer than the limit matches nothing.
 pub fn matches(pattern: &[u8], text: &[u8]) -> bool {
-    matcher(pattern)(text)
+    matcher(pattern, text.len())(text)
 }
 
-/// Like [`matches()`], for many texts.
-pub fn matcher(pattern: &[u8]) -> impl Fn(&[u8]) -> bool + use<> {
-    let parsed = (pattern.len() <= MAX_PATTERN_BYTES).then(|| Pattern::new(pattern));
-    move |text| parsed.as_ref().is_some_and(|parsed| parsed.matches(text))
+/// Like [`matches()`], for many texts of at most `longest` bytes. It parses only as much of a long
+/// pattern as could match those.
+pub fn matcher(pattern: &[u8], longest: usize) -> impl Fn(&[u8]) -> bool + use<> {
+    let parsed = if pattern.len() <= MAX_PATTERN_BYTES { Pattern::for_texts(pattern, longest) } else { None };
+    move |text| {
+        debug_assert!(text.len() <= longest);
+        parsed.as_ref().is_some_and(|parsed| parsed.matches(text))
+    }
 }
 
 /// A run of up to this many elements gets no automaton, whose table has at least 2 KiB.
@@ -52,32 +57,41 @@ fn fits(elements: &[ByteSet], text: &[u8]) -> bool {
 /// A parsed pattern.
 #[derive(Clone, Debug)]
 pub struct Pattern {
-    /// The elements before the first star: the whole pattern if there is none.
-    first: Vec<ByteSet>,
+    /// All elements, without the stars. Each matches one byte.
+    elements: Vec<ByteSet>,
+    /// The number of elements before the first star; `None` without a star.
+    first_len: Option<usize>,
     /// The runs that must follow somewhere, in this order.
     between: Vec<Run>,
-    /// The elements after the last star; `None` without a star.
-    last: Option<Vec<ByteSet>>,
+    /// The index of the first element after the last star.
+    last_start: usize,
 }
 
 /// A run: the elements between two stars.
 #[derive(Clone, Debug)]
 enum Run {
-    Short(Vec<ByteSet>),
-    Long(Automaton),
+    /// The indexes of its elements.
+    Short(Range<usize>),
+    Long(Box<Automaton>),
 }
 
 impl Run {
-    fn new(elements: Vec<ByteSet>) -> Run {
-        if elements.len() <= SHORT_RUN { Run::Short(elements) } else { Run::Long(Automaton::new(&elements)) }
+    /// The run from this index to the end of the elements.
+    fn new(elements: &[ByteSet], start: usize) -> Run {
+        if elements.len() - start <= SHORT_RUN {
+            Run::Short(start..elements.len())
+        } else {
+            Run::Long(Box::new(Automaton::new(&elements[start..])))
+        }
     }
 
     /// The index after the first occurrence of the run.
-    fn find(&self, text: &[u8], reached: &mut Vec<u64>) -> Option<usize> {
+    fn find(&self, elements: &[ByteSet], text: &[u8], reached: &mut Vec<u64>) -> Option<usize> {
         match self {
-            Run::Short(elements) => {
-                let start = text.windows(elements.len()).position(|window| fits(elements, window))?;
-                Some(start + elements.len())
+            Run::Short(indexes) => {
+                let own = &elements[indexes.clone()];
+                let start = text.windows(own.len()).position(|window| fits(own, window))?;
+                Some(start + own.len())
             }
             Run::Long(automaton) => automaton.find(text, reached),
         }
@@ -126,36 +140,52 @@ impl Automaton {
 impl Pattern {
     /// Parses a pattern. Every byte string is valid.
     pub fn new(pattern: &[u8]) -> Pattern {
-        let mut runs = vec![Vec::new()];
+        Pattern::for_texts(pattern, usize::MAX).expect("no pattern has so many elements")
+    }
+
+    /// Parses a pattern, but gives up once it can match no text of at most `longest` bytes.
+    fn for_texts(pattern: &[u8], longest: usize) -> Option<Pattern> {
+        let mut elements = Vec::new();
+        let mut first_len = None;
+        let mut between = Vec::new();
+        let mut last_start = 0;
         let mut at = 0;
         while at < pattern.len() {
             if pattern[at] == b'*' {
-                runs.push(Vec::new());
+                match first_len {
+                    None => first_len = Some(elements.len()),
+                    Some(_) if last_start == elements.len() => {}
+                    Some(_) => between.push(Run::new(&elements, last_start)),
+                }
+                last_start = elements.len();
                 at += 1;
+            } else if elements.len() == longest {
+                return None;
             } else {
                 let (next, set) = element(pattern, at);
-                runs.last_mut().expect("there is one").push(set);
+                elements.push(set);
                 at = next;
             }
         }
-        let last = if runs.len() > 1 { runs.pop() } else { None };
-        let first = runs.remove(0);
-        let between = runs.into_iter().filter(|run| !run.is_empty()).map(Run::new).collect();
-        Pattern { first, between, last }
+        Some(Pattern { elements, first_len, between, last_start })
     }
 
     /// Whether the pattern matches the whole text, byte by byte.
     pub fn matches(&self, text: &[u8]) -> bool {
-        let Some(last) = &self.last else { return text.len() == self.first.len() && fits(&self.first, text) };
-        if text.len() < self.first.len() + last.len() {
+        let elements = &self.elements[..];
+        let Some(first_len) = self.first_len else {
+            return text.len() == elements.len() && fits(elements, text);
+        };
+        if text.len() < elements.len() {
             return false;
         }
-        let (head, rest) = text.split_at(self.first.len());
+        let last = &elements[self.last_start..];
+        let (head, rest) = text.split_at(first_len);
         let (mut rest, end) = rest.split_at(rest.len() - last.len());
         let mut reached = Vec::new();
-        fits(&self.first, head)
+        fits(&elements[..first_len], head)
             && fits(last, end)
-            && self.between.iter().all(|run| match run.find(rest, &mut reached) {
+            && self.between.iter().all(|run| match run.find(elements, rest, &mut reached) {
                 Some(end) => {
                     rest = &rest[end..];
                     true
@@ -283,7 +313,9 @@ mod tests {
         let texts = words(b"ab", 5);
         for pattern in words(b"ab*?", 5) {
             for text in &texts {
-                assert_eq!(matches(&pattern, text), means(&pattern, text), "{pattern:?} {text:?}");
+                let expected = means(&pattern, text);
+                assert_eq!(matches(&pattern, text), expected, "{pattern:?} {text:?}");
+                assert_eq!(Pattern::new(&pattern).matches(text), expected, "{pattern:?} {text:?}");
             }
         }
     }

@@ -84,7 +84,7 @@ pub fn command_list(arguments: &[Bytes]) -> Reply {
                 let category = Categories::named(argument).unwrap_or_default();
                 all().filter(|row| row.categories().intersects(category)).collect()
             } else if is(kind, "PATTERN") {
-                let matches = glob::matcher(argument);
+                let matches = glob::matcher(argument, all().map(|row| row.name.len()).max().unwrap_or(0));
                 all().filter(|row| matches(row.name.as_bytes())).collect()
             } else {
                 return syntax();

@@ -200,8 +200,9 @@ impl Settings {
         let mut unmatched: BTreeMap<&str, &String> =
             writable.chain(read_only).chain([(SCRIPT_BUDGET, &budget)]).collect();
         let mut wanted = BTreeMap::new();
+        let longest = unmatched.keys().map(|name| name.len()).max().unwrap_or(0);
         for pattern in patterns {
-            let matches = glob::matcher(&pattern.to_ascii_lowercase());
+            let matches = glob::matcher(&pattern.to_ascii_lowercase(), longest);
             wanted.extend(unmatched.extract_if(.., |name, _| matches(name.as_bytes())));
         }
         Reply::Map(
