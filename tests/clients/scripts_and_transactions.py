@@ -143,6 +143,9 @@ def test_script_flush_keeps_its_place_in_a_transaction(cluster: DevCluster) -> N
         wire.do(*loads[0])
         same(transaction(wire, loads[1], ("SCRIPT", "FLUSH"), ("DEL", "flush1", "flush2"), loads[2])[1], OK)
         same(wire.do("SCRIPT", "EXISTS", *names), [0, 0, 1])
+        flush = ("SCRIPT", "FLUSH")
+        same(transaction(wire, flush, flush, loads[0], flush, loads[1]), [OK, OK, names[0].encode(), OK, names[1].encode()])
+        same(wire.do("SCRIPT", "EXISTS", *names), [0, 1, 0])
 
 
 def test_script_flush_waits_for_the_commit(cluster: DevCluster) -> None:

@@ -10,7 +10,7 @@
 //! script that was just loaded through another node must be found.
 
 use super::functions;
-use super::transactions::Queued;
+use super::transactions::{Queued, QueuedLine};
 use crate::connection::dispatch::Planned;
 use crate::connection::pipeline::ReplyTransform;
 use crate::connection::{Awaited, Connection, ParsedCommand, Progress, replies};
@@ -217,7 +217,8 @@ pub(crate) fn call(
 }
 
 /// SCRIPT FLUSH. A cross-shard transaction cannot list the stored scripts, so inside MULTI
-/// their names are read when the command is queued.
+/// their names are read when the command is queued. A further one in the same transaction deletes
+/// only the scripts that the transaction has loaded since.
 pub(crate) fn flush(
     connection: &mut Connection,
     head: &mut ParsedCommand,
@@ -238,21 +239,33 @@ pub(crate) fn flush(
             cache.forget_everywhere(outbox, core, now);
             Ok((functions::on_scripts(FORGET, Vec::new()), ReplyTransform::Unchanged))
         }
+        _ if let Some(lines) = transaction.lines_after_script_flush() => {
+            let delete = deletion(&[], loaded_in(lines));
+            return ScriptStep::Reply(transaction.queue(Queued::ScriptFlush(delete), argv));
+        }
         None => {
             return ScriptStep::Read((functions::on_scripts(NAMES, Vec::new()), Awaited::ScriptNames));
         }
         Some(Err(error)) => Err(error),
         Some(Ok(names)) => {
-            let loads = transaction.lines().iter().filter(|line| line.row.name == "script|load");
-            // The empty script is added because a deletion needs at least one key.
-            let sources = loads.map(|line| &line.argv[2][..]).chain([&b""[..]]);
-            let queued = sources.map(|source| stored(scripts::sha1_hex(source).as_bytes()));
-            let keys = names.chunks(SHA1_DIGITS).map(stored).chain(queued).collect();
-            let delete = on_scripts(Write::Key(KeyWrite::Del { keys }));
+            // With the empty script there is always a deletion, so the transaction has a commit.
+            let delete = deletion(&names, loaded_in(transaction.lines()).chain([&b""[..]]));
             return ScriptStep::Reply(transaction.queue(Queued::ScriptFlush(delete), argv));
         }
     };
     ScriptStep::Submit(planned)
+}
+
+/// The sources that these queued commands load.
+fn loaded_in(lines: &[QueuedLine]) -> impl Iterator<Item = &[u8]> {
+    lines.iter().filter(|line| line.row.name == "script|load").map(|line| &line.argv[2][..])
+}
+
+/// Deletes the stored scripts with these concatenated names or these sources, if there are any.
+fn deletion<'a>(names: &[u8], sources: impl Iterator<Item = &'a [u8]>) -> Option<Command> {
+    let of_sources = sources.map(|source| stored(scripts::sha1_hex(source).as_bytes()));
+    let keys: Vec<Bytes> = names.chunks(SHA1_DIGITS).map(stored).chain(of_sources).collect();
+    (!keys.is_empty()).then(|| on_scripts(Write::Key(KeyWrite::Del { keys })))
 }
 
 /// SCRIPT and FUNCTION.

@@ -39,8 +39,8 @@ pub(crate) enum Queued {
     /// Runs in the core, as the translation of a frontend command.
     Translated(Command, ReplyTransform),
     /// SCRIPT FLUSH: deletes the stored scripts in the core, and empties the caches after the
-    /// commit.
-    ScriptFlush(Command),
+    /// commit. It has no command if an earlier one has deleted them all.
+    ScriptFlush(Option<Command>),
     /// Runs in the frontend, at EXEC.
     Own(&'static Row, Vec<Bytes>),
     /// Runs in the frontend, after the commit.
@@ -209,8 +209,13 @@ impl Transaction {
             "eval" | "eval_ro" => line.argv[1] == source,
             _ => false,
         };
-        let flush = self.queue.as_ref().and_then(|queue| queue.script_flush);
-        flush.is_some_and(|at| !self.lines()[at..].iter().any(loads))
+        self.lines_after_script_flush().is_some_and(|lines| !lines.iter().any(loads))
+    }
+
+    /// The lines from the last queued SCRIPT FLUSH on, if there is one.
+    pub(crate) fn lines_after_script_flush(&self) -> Option<&[QueuedLine]> {
+        let queue = self.queue.as_ref()?;
+        Some(&queue.lines[queue.script_flush?..])
     }
 
     /// Whether the connection is between MULTI and EXEC.
@@ -275,8 +280,10 @@ impl Transaction {
         {
             queue.bytes += script.weight_bytes();
         }
-        if let Queued::ScriptFlush(Command::Write { write, .. }) = &queued {
-            queue.bytes += write.weight_bytes();
+        if let Queued::ScriptFlush(delete) = &queued {
+            if let Some(Command::Write { write, .. }) = delete {
+                queue.bytes += write.weight_bytes();
+            }
             queue.script_flush = Some(queue.lines.len());
         }
         if let Queued::Data(command) = &queued {

@@ -261,8 +261,12 @@ impl RespFrontend {
                 Queued::Known(reply) => known.push((at, reply)),
                 Queued::ScriptFlush(delete) => {
                     *scripts_after_flush = Some(Vec::new());
-                    commands.push(delete);
-                    transforms.push((at, ReplyTransform::Replace(Reply::OK)));
+                    if let Some(delete) = delete {
+                        commands.push(delete);
+                        transforms.push((at, ReplyTransform::Replace(Reply::OK)));
+                    } else {
+                        known.push((at, Reply::OK));
+                    }
                 }
                 Queued::Own(row, argv) => {
                     self.shared.statistics.end_round(); // they lack the effects of the commands before it
