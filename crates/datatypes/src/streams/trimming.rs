@@ -10,6 +10,8 @@ use storage::state::{EntryView, Group, Stream};
 const NODE_BYTES: usize = 4_096;
 /// If more entries than this are cut off, their memory is freed later.
 const FREED_AT_ONCE: usize = 1_024;
+/// About so many entries are read in the time of looking one up.
+const READ_PER_LOOKUP: usize = 32;
 
 /// How many entries a trim cuts off if it is exact.
 fn exact_excess(stream: &Stream, trim: Trim) -> usize {
@@ -132,9 +134,16 @@ fn drop_references(stream: &mut Stream, count: usize) {
     else {
         return;
     };
+    let pending: usize = stream.groups().map(|group| group.pending().len()).sum();
+    let listed: Option<Vec<StreamId>> =
+        (count / READ_PER_LOOKUP < pending).then(|| stream.range(0..count).map(|entry| entry.id).collect());
+    let has_entry = |id: &StreamId| match &listed {
+        Some(ids) => ids.binary_search(id).is_ok(),
+        None => stream.get(*id).is_some(),
+    };
     let of_group = |group: &Group| {
         let ids = group.pending().range(group.place(first)..usize::MAX).map(|pending| pending.id);
-        let ids: Vec<_> = ids.take_while(|id| *id <= last).filter(|id| stream.get(*id).is_some()).collect();
+        let ids: Vec<_> = ids.take_while(|id| *id <= last).filter(has_entry).collect();
         (!ids.is_empty()).then(|| (group.name().clone(), ids))
     };
     for (name, ids) in stream.groups().filter_map(of_group).collect::<Vec<_>>() {
@@ -190,6 +199,25 @@ mod tests {
                     .apply(&mut trimmed);
                 assert!(trimmed.iter().map(|entry| entry.id).eq(expected), "seed {seed}, {kept:?}");
             }
+        }
+    }
+
+    #[test]
+    fn a_trim_with_delref_leaves_only_the_pending_ids_of_other_entries() {
+        // With few pending entries they are looked up, and with many the stream is listed.
+        for step in [100, 1] {
+            let mut stream = Stream::default();
+            (1..=400).for_each(|ms| stream.add(Entry::new(id(ms, 0), [].into_iter())));
+            let mut group = Group::new(Blob::from(&b"group"[..]), id(400, 0), None);
+            let given = (100..=400).step_by(step);
+            given.clone().for_each(|ms| group.release(id(ms, 0), 1));
+            stream.add_group(group);
+            _ = stream.remove(id(200, 0));
+            let roughly = Flag::Extended(false, References::Delete);
+            Cut::of(&stream, Trim { kept: TrimStrategy::From(id(350, 0)), roughly, limit: 0 })
+                .apply(&mut stream);
+            let left = stream.groups().flat_map(|group| group.pending().iter().map(|it| it.id.ms));
+            assert!(left.eq(given.filter(|ms| *ms == 200 || *ms >= 350)), "step {step}");
         }
     }
 
