@@ -8,7 +8,7 @@
 //! arithmetic is done here exactly, and rounded to nearest, ties to even, at each step. Subnormal
 //! numbers are left out, because nothing that small shows in 17 decimals.
 
-use proto::commands::number::is_float;
+use proto::commands::number::{MAX_FLOAT_BYTES, is_float};
 
 /// The range of a `long double`, as exponents of the leading bit.
 const MAX_EXPONENT: i32 = 16_383;
@@ -17,6 +17,8 @@ const MIN_EXPONENT: i32 = -16_382;
 /// them).
 const MAX_DECIMAL_EXPONENT: i64 = 12_000;
 const NINE_DIGITS: u32 = 1_000_000_000;
+/// The most decimal places that the arithmetic on one number handles.
+pub(crate) const MAX_PLACES: u64 = MAX_FLOAT_BYTES as u64 + MAX_DECIMAL_EXPONENT as u64;
 
 /// A number: `mantissa · 2^exponent`. The highest bit of the mantissa is set, unless the mantissa
 /// is zero.
@@ -44,21 +46,16 @@ impl LongDouble {
         if text[0].eq_ignore_ascii_case(&b'i') {
             return Some(LongDouble::Infinite { negative });
         }
-        let (mantissa, exponent) = match text.iter().position(|byte| byte.eq_ignore_ascii_case(&b'e')) {
-            Some(at) => (&text[..at], decimal_exponent(&text[at + 1..])),
-            None => (text, 0),
+        let (mantissa, exponent) = split_exponent(text);
+        let (whole, decimals) = match memchr::memchr(b'.', mantissa) {
+            Some(at) => (&mantissa[..at], &mantissa[at + 1..]),
+            None => (mantissa, &[][..]),
         };
+        let exponent = exponent - decimals.len() as i64;
         let mut digits = Big::default();
-        let mut exponent = exponent;
-        let mut point_seen = false;
-        for &byte in mantissa {
-            if byte == b'.' {
-                point_seen = true;
-                continue;
-            }
-            digits.multiply(10);
-            digits.add(u32::from(byte - b'0'));
-            exponent -= i64::from(point_seen);
+        for group in whole.chunks(9).chain(decimals.chunks(9)) {
+            digits.multiply(10u32.pow(group.len() as u32));
+            digits.add(group.iter().fold(0, |number, digit| number * 10 + u32::from(digit - b'0')));
         }
         if digits.is_zero() {
             return Some(LongDouble::Finite { negative, mantissa: 0, exponent: 0 });
@@ -167,6 +164,24 @@ impl LongDouble {
         let text = format!("{whole}.{decimals}");
         let text = text.trim_end_matches('0').trim_end_matches('.');
         Some(if negative && text != "0" { format!("-{text}") } else { text.to_owned() })
+    }
+}
+
+/// About how many decimal places the arithmetic on a text handles. The time of reading or printing
+/// a number grows with the square of that.
+pub(crate) fn places_of(text: &[u8]) -> u64 {
+    if !is_float(text) {
+        return 0;
+    }
+    let (mantissa, exponent) = split_exponent(text);
+    (mantissa.len() as u64 + exponent.unsigned_abs()).min(MAX_PLACES)
+}
+
+/// The text of a number before its exponent, and the value of that exponent.
+fn split_exponent(text: &[u8]) -> (&[u8], i64) {
+    match memchr::memchr2(b'e', b'E', text) {
+        Some(at) => (&text[..at], decimal_exponent(&text[at + 1..])),
+        None => (text, 0),
     }
 }
 
@@ -372,6 +387,16 @@ mod tests {
                 let b = f64::from(b) / 16.0;
                 assert_eq!(sum(&a.to_string(), &b.to_string()), Some((a + b + 0.0).to_string()), "{a} + {b}");
             }
+        }
+    }
+
+    #[test]
+    fn the_position_of_the_point_does_not_change_a_number() {
+        let digits = "1234567890123456789098765432101";
+        for at in 0..=digits.len() {
+            let (whole, decimals) = digits.split_at(at);
+            let text = format!("{whole}.{decimals}e{}", decimals.len());
+            assert_eq!(sum(&text, "0").as_deref(), Some("1234567890123456789085117480960"), "{text}");
         }
     }
 

@@ -108,7 +108,8 @@ pub(crate) fn price(state: &ShardState, task: &Task<'_>, write: Option<&Write>) 
             let reply_bytes = keys.iter().filter(is_string).map(|key| expanded_bytes_of(state, key)).sum();
             return Cost { reply_bytes, ..Cost::default() };
         }
-        Task::AddsFloat => WRITE_UNITS,
+        Task::AddsFloat { .. } => WRITE_UNITS + task.work(state) / NS_PER_UNIT,
+        Task::SeeksNames(key, _) => Task::SeeksNames(key, None).work(state) / NS_PER_UNIT,
         Task::Hashes(_) | Task::ChecksGroups(..) | Task::SkipsPending(..) => task.work(state) / NS_PER_UNIT,
         Task::ScansDocuments(..) => task.work(state) / NS_PER_EXACT_UNIT,
         Task::Rewrites(key) => copying(copied_by_edit(state, key)),

@@ -12,12 +12,14 @@ use crate::compact::scan_effort;
 use crate::effort::effort;
 use crate::growth::{bits_bytes, derives_value};
 use crate::limits::{MAX_COMBINED_ELEMENTS, MAX_LCS_CELLS, MAX_SCAN_BYTES};
+use crate::long_double::{MAX_PLACES, places_of};
 use crate::selections::{geo, sort};
-use crate::sorted_sets::selected_len;
 use crate::sorted_sets::unions::members;
+use crate::sorted_sets::{passed_len, selected_len};
 use crate::strings::content_of;
 use crate::{bitmaps, json, lists, streams};
 use bytes::Bytes;
+use proto::commands::number::MAX_FLOAT_BYTES;
 use proto::database::Database;
 use proto::limits::{
     MAX_COLLECTION_REPLY_BYTES, MAX_COMMAND_WORK, MAX_KEY_BYTES, MAX_POPPED_BYTES, MAX_SCAN_COUNT,
@@ -57,6 +59,8 @@ const BYTES_AT_ONCE: u64 = 8;
 const COMPARED_BYTES_AT_ONCE: u64 = 32;
 /// The same for names, which are hashed too.
 const HASHED_BYTES_AT_ONCE: u64 = 2;
+/// Reading and printing a float takes the square of its decimal places, divided by this.
+const SQUARED_PLACES_AT_ONCE: u64 = 32;
 /// The bytes of a string, and the elements of a collection, whose size is not known yet.
 const LARGE_STRING: u64 = MAX_VALUE_BYTES as u64;
 const LARGE_COLLECTION: u64 = MAX_COMBINED_ELEMENTS as u64;
@@ -66,8 +70,12 @@ const LARGE_COLLECTION: u64 = MAX_COMBINED_ELEMENTS as u64;
 pub(crate) enum Task<'a> {
     /// Nothing that could take long.
     Bounded,
-    /// It adds two numbers with extended precision.
-    AddsFloat,
+    /// It adds a number to a string, or to a field of a hash, with extended precision.
+    AddsFloat {
+        key: &'a Bytes,
+        field: Option<&'a Bytes>,
+        delta: &'a Bytes,
+    },
     /// It empties each slot of the shard.
     Flushes,
     /// It hashes a string.
@@ -103,6 +111,8 @@ pub(crate) enum Task<'a> {
     CombinesBits(&'a [Bytes], BitOperation),
     /// It merges this many HyperLogLogs.
     MergesSketches(usize),
+    /// It finds a range of names in a sorted set, and lists those that the query selects.
+    SeeksNames(&'a Bytes, Option<&'a RangeQuery>),
     /// It copies a range of a sorted set.
     StoresRange(&'a Bytes, &'a RangeQuery),
     /// It checks this many IDs against every group of a stream.
@@ -268,6 +278,7 @@ impl Task<'_> {
         matches!(
             self,
             Task::Bounded
+                | Task::AddsFloat { .. }
                 | Task::Flushes
                 | Task::Pops(..)
                 | Task::Delivers { .. }
@@ -279,7 +290,8 @@ impl Task<'_> {
     pub(crate) fn work(&self, state: &ShardState) -> u64 {
         let expanded = |key: &Bytes| expanded_bytes_of(state, key);
         match *self {
-            Task::Bounded | Task::AddsFloat | Task::Copies(_) => 0,
+            Task::Bounded | Task::Copies(_) => 0,
+            Task::AddsFloat { key, field, delta } => float_sum(stored_places(state, key, field), delta),
             Task::Delivers { key, sought } => sought.min(elements_of(state, key) as u64) * SOUGHT,
             Task::ReturnsStrings(keys) => {
                 keys.iter().map(expanded).sum::<u64>().min(MAX_COLLECTION_REPLY_BYTES as u64) / BYTES_AT_ONCE
@@ -318,7 +330,14 @@ impl Task<'_> {
                 bits_bytes(state, keys, operation == BitOperation::Not).saturating_mul(keys.len() as u64)
             }
             Task::MergesSketches(sketches) => sketches as u64 * SKETCH,
-            Task::StoresRange(key, query) => selected_len(state, key, query) as u64 * BUILT,
+            Task::SeeksNames(key, query) => match (passed_len(state, key), query) {
+                (0, Some(query)) => (selected_len(state, key, query) as u64 * LISTED).min(LONGEST_LISTING),
+                (passed, _) => passed as u64 * LISTED,
+            },
+            Task::StoresRange(key, query) => {
+                let passed = if query.range.is_by_name() { passed_len(state, key) } else { 0 };
+                selected_len(state, key, query) as u64 * BUILT + passed as u64 * LISTED
+            }
             Task::ChecksGroups(key, ids) => {
                 let groups =
                     look::<Stream>(state, key).ok().flatten().map_or(0, |stream| stream.groups().len());
@@ -339,7 +358,6 @@ impl Task<'_> {
     fn potential(&self) -> u64 {
         match *self {
             Task::Bounded
-            | Task::AddsFloat
             | Task::Copies(_)
             | Task::ListsKeys(..)
             | Task::ScansKeys(..)
@@ -350,6 +368,8 @@ impl Task<'_> {
             | Task::MergesSketches(_)
             | Task::ChecksGroups(..)
             | Task::ReturnsStrings(_) => 0,
+            Task::AddsFloat { delta, .. } => float_sum(MAX_PLACES, delta),
+            Task::SeeksNames(..) => LARGE_COLLECTION * LISTED,
             Task::Rewrites(_) => LARGE_STRING / BYTES_AT_ONCE,
             Task::Hashes(_) | Task::CountsBits(..) | Task::FindsBit(..) => {
                 MAX_STRING_BYTES as u64 / BYTES_AT_ONCE
@@ -367,6 +387,23 @@ impl Task<'_> {
             }
         }
     }
+}
+
+/// The decimal places of the number in a string, or in a field of a hash.
+fn stored_places(state: &ShardState, key: &[u8], field: Option<&Bytes>) -> u64 {
+    let places = match field {
+        None => content_of(state, key).up_to(1 + MAX_FLOAT_BYTES).map(|text| places_of(&text)),
+        Some(field) => {
+            let hash = look::<Hash>(state, key).ok().flatten();
+            hash.and_then(|hash| Some(places_of(hash.get(field)?.as_slice())))
+        }
+    };
+    places.unwrap_or(0)
+}
+
+/// Adding a float to a stored one with this many decimal places.
+fn float_sum(stored_places: u64, delta: &[u8]) -> u64 {
+    (stored_places.pow(2) + places_of(delta).pow(2)) / SQUARED_PLACES_AT_ONCE
 }
 
 /// The bytes that an edit of a string copies.

@@ -142,12 +142,36 @@ fn a_transaction_counts_filters_scans_and_replies_that_are_kept_or_given_up() {
 }
 
 #[test]
+fn a_transaction_counts_long_floats_and_searches_for_names_among_unequal_scores() {
+    let mut cluster = Cluster::new(3, 1).upgraded();
+    cluster.call(0, "INCRBYFLOAT long 1e4900");
+    cluster.call(0, "HINCRBYFLOAT hash long 1e4900");
+    let members: String = (0..10_000).map(|score| format!(" {score} m{score}")).collect();
+    cluster.call(0, &format!("ZADD unequal{members}"));
+    for line in [
+        "INCRBYFLOAT long 1",
+        "HINCRBYFLOAT hash long 1",
+        "INCRBYFLOAT short 1e-4900",
+        "ZRANGEBYLEX unequal [z +",
+        "ZLEXCOUNT unequal - +",
+        "ZREMRANGEBYLEX unequal [z +",
+    ] {
+        let request = cluster.send_request(1, transaction(Vec::new(), &vec![line; 11_000]));
+        assert_rejected(&cluster.reply_to(1, request));
+    }
+}
+
+#[test]
 fn long_transactions_of_ordinary_commands_on_large_values_are_accepted() {
     let mut cluster = with_large_value(1);
     let items: Vec<String> = (0..300).map(|id| format!(r#"{{"id":{id},"name":"item","count":0}}"#)).collect();
     cluster.call(0, &format!(r#"JSON.SET cart $ {{"items":[{}]}}"#, items.join(",")));
     (1..=100).for_each(|id| _ = cluster.call(0, &format!("XADD stream {id}-0 field value")));
+    let words: String = (0..10_000).map(|number| format!(" 0 word{number}")).collect();
+    cluster.call(0, &format!("ZADD words{words}"));
     for line in [
+        "INCRBYFLOAT price 0.01",
+        "ZRANGEBYLEX words [word5 + LIMIT 0 10",
         "JSON.NUMINCRBY cart $.items[?(@.id==7)].count 1",
         "JSON.GET cart $..count",
         "BITCOUNT {a}large 0 99",

@@ -43,7 +43,7 @@ pub(crate) fn read_task(read: &HashRead) -> Task<'_> {
 pub(crate) fn write_task(write: &HashWrite) -> Task<'_> {
     match write {
         HashWrite::GetEx { key, fields, .. } => Task::ReturnsFields(key, fields),
-        HashWrite::IncrByFloat { .. } => Task::AddsFloat,
+        HashWrite::IncrByFloat { key, field, delta } => Task::AddsFloat { key, field: Some(field), delta },
         HashWrite::Set { .. }
         | HashWrite::SetNx { .. }
         | HashWrite::Delete { .. }

@@ -58,7 +58,8 @@ impl Scans<'_> {
                 limited_sum([of_path(key, path, use_by_read(property))])
             }
             Scans::Edit(key, edit) => {
-                let new_text = estimate::of_scan(subject(key).bytes() as usize);
+                let added_bytes: usize = edit.change.values().iter().map(Bytes::len).sum();
+                let new_text = estimate::of_scan(subject(key).bytes() as usize + added_bytes);
                 limited_sum([of_path(key, &edit.path, use_by_edit(&edit.change)), new_text])
             }
             Scans::SetAll(keys, values) => {
@@ -71,11 +72,12 @@ impl Scans<'_> {
                         stored => Subject::Shape(Shape::typical(stored.bytes()).with_added(*added)),
                     };
                     *added += value.len() as u64;
-                    if path.is_root() {
+                    let of_path = if path.is_root() {
                         0
                     } else {
                         estimate::of_path(subject, &path.segments(), Use::default())
-                    }
+                    };
+                    of_path.saturating_add(estimate::of_scan(value.len()))
                 }))
             }
         }

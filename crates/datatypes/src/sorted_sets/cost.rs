@@ -1,18 +1,25 @@
 //! The cost of the operations on sorted sets.
 
-use super::selected_len;
 use super::unions::members;
+use super::{passed_len, selected_len};
 use crate::compact::scan_effort;
 use crate::effort::drawn;
 use crate::growth::{Addition, Size};
 use crate::work::{Combined, Task};
-use proto::ops::{SetOperation, SortedSetRead, SortedSetWrite};
+use proto::ops::{RangeQuery, SetOperation, SortedSetRead, SortedSetWrite};
 use std::slice::from_ref;
 use storage::state::ShardState;
 
 pub(crate) fn effort(state: &ShardState, read: &SortedSetRead) -> usize {
     match read {
         SortedSetRead::Scores { members, .. } => members.len(),
+        SortedSetRead::Range { key, query: RangeQuery { range, .. }, .. }
+        | SortedSetRead::Count { key, range }
+            if range.is_by_name()
+                && let passed @ 1.. = passed_len(state, key) =>
+        {
+            passed
+        }
         SortedSetRead::Range { key, query, .. } => selected_len(state, key, query),
         SortedSetRead::RandomMember { key, count, .. } => drawn(state, key, *count),
         SortedSetRead::Scan { scan, .. } | SortedSetRead::RevisedScan { scan, .. } => scan.count as usize,
@@ -44,6 +51,10 @@ pub(crate) fn read_task(read: &SortedSetRead) -> Task<'_> {
         | SortedSetRead::ScanNames { key, scan } => {
             Task::ScansElements(key, scan.count, scan.pattern.as_ref())
         }
+        SortedSetRead::Range { key, query, .. } if query.range.is_by_name() => {
+            Task::SeeksNames(key, Some(query))
+        }
+        SortedSetRead::Count { key, range } if range.is_by_name() => Task::SeeksNames(key, None),
         SortedSetRead::Score { .. }
         | SortedSetRead::Scores { .. }
         | SortedSetRead::Card { .. }
@@ -60,6 +71,7 @@ pub(crate) fn write_task(write: &SortedSetWrite) -> Task<'_> {
             Task::Combines(&combination.keys, combination.operation, Combined::Stored)
         }
         SortedSetWrite::StoreRange { from, query, .. } => Task::StoresRange(from, query),
+        SortedSetWrite::RemoveRange { key, range } if range.is_by_name() => Task::SeeksNames(key, None),
         SortedSetWrite::Pop { key, count, .. } => Task::Pops(from_ref(key), count.unwrap_or(1)),
         SortedSetWrite::MultiPop { keys, count, .. } => Task::Pops(keys, *count),
         SortedSetWrite::Add { .. }

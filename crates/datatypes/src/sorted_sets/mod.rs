@@ -218,8 +218,7 @@ fn places(sorted: &SortedSet, range: &Range, reverse: bool) -> ops::Range<usize>
                 NameBound::Included(name) => ranked.name.as_slice() <= &name[..],
                 NameBound::Excluded(name) => ranked.name.as_slice() < &name[..],
             };
-            let score_at = |index: usize| sorted.at(index).map(|ranked| ranked.score);
-            if score_at(0) == score_at(len.saturating_sub(1)) {
+            if has_one_score(sorted) {
                 (before(&is_below), before(&is_within))
             } else {
                 let start = sorted.range(0..len).take_while(|ranked| is_below(*ranked)).count();
@@ -228,6 +227,17 @@ fn places(sorted: &SortedSet, range: &Range, reverse: bool) -> ops::Range<usize>
         }
     };
     start..end.max(start)
+}
+
+fn has_one_score(sorted: &SortedSet) -> bool {
+    let score_at = |index: usize| sorted.at(index).map(|ranked| ranked.score);
+    score_at(0) == score_at(sorted.len().saturating_sub(1))
+}
+
+/// The most members that the search for a range of names passes. It is 0 for a binary search.
+pub(crate) fn passed_len(state: &ShardState, key: &[u8]) -> usize {
+    let sorted = look::<SortedSet>(state, key).ok().flatten();
+    sorted.filter(|sorted| !has_one_score(sorted)).map_or(0, |sorted| sorted.len())
 }
 
 /// The members that a query selects, in its direction.

@@ -40,7 +40,7 @@ pub(crate) fn write_task(write: &StringWrite) -> Task<'_> {
         StringWrite::Append { key, .. } | StringWrite::SetRange { key, .. } => Task::Rewrites(key),
         StringWrite::Set { key, condition: Condition::Digest { .. }, .. }
         | StringWrite::DelEx { key, condition: Condition::Digest { .. } } => Task::Hashes(key),
-        StringWrite::IncrByFloat { .. } => Task::AddsFloat,
+        StringWrite::IncrByFloat { key, delta } => Task::AddsFloat { key, field: None, delta },
         StringWrite::GetEx { key, .. } => Task::ReturnsString(key),
         StringWrite::Set { .. }
         | StringWrite::Put { .. }

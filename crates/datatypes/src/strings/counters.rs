@@ -4,7 +4,7 @@ use super::{content, integer_in};
 use crate::long_double::LongDouble;
 use crate::report::Event;
 use crate::writer::Writer;
-use proto::limits::MAX_VALUE_BYTES;
+use proto::commands::number::MAX_FLOAT_BYTES;
 use proto::reply::Reply;
 use storage::state::Piece;
 
@@ -27,7 +27,7 @@ pub(super) fn increase(state: &mut Writer<'_>, key: &[u8], delta: i64) -> Reply 
 pub(super) fn increase_float(state: &mut Writer<'_>, key: &[u8], delta: &[u8]) -> Reply {
     let old = match state.get(key) {
         None => Some(LongDouble::ZERO),
-        Some(item) => content(item).up_to(MAX_VALUE_BYTES).and_then(|text| LongDouble::parse(&text)),
+        Some(item) => content(item).up_to(1 + MAX_FLOAT_BYTES).and_then(|text| LongDouble::parse(&text)),
     };
     let (Some(old), Some(delta)) = (old, LongDouble::parse(delta)) else {
         return Reply::error("ERR value is not a valid float");

@@ -4,6 +4,9 @@
 //! that C's `strtold` consumes entirely, except hexadecimal numbers and NaN. The state machine
 //! computes its value (`datatypes`), because it must be the same on every machine.
 
+/// The longest text of a float, without its sign. Redis has the same limit.
+pub const MAX_FLOAT_BYTES: usize = 5 * 1024 - 1;
+
 /// Parses a signed integer in canonical form.
 pub fn parse_i64(text: &[u8]) -> Option<i64> {
     let (negative, digits) = match text {
@@ -40,6 +43,9 @@ pub fn is_float(text: &[u8]) -> bool {
     if text.eq_ignore_ascii_case(b"inf") || text.eq_ignore_ascii_case(b"infinity") {
         return true;
     }
+    if text.len() > MAX_FLOAT_BYTES {
+        return false;
+    }
     let (mantissa, exponent) = match text.iter().position(|byte| byte.eq_ignore_ascii_case(&b'e')) {
         Some(at) => (&text[..at], Some(&text[at + 1..])),
         None => (text, None),
@@ -50,11 +56,7 @@ pub fn is_float(text: &[u8]) -> bool {
         let digits = exponent.strip_prefix(b"-").or_else(|| exponent.strip_prefix(b"+")).unwrap_or(exponent);
         !digits.is_empty() && digits.iter().all(u8::is_ascii_digit)
     });
-    digits > 0
-        && points <= 1
-        && points + digits == mantissa.len()
-        && exponent_is_good
-        && text.len() < 5 * 1024
+    digits > 0 && points <= 1 && points + digits == mantissa.len() && exponent_is_good
 }
 
 #[cfg(test)]

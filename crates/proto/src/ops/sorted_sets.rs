@@ -62,6 +62,11 @@ pub enum Range {
 }
 
 impl Range {
+    /// Whether its bounds are names.
+    pub fn is_by_name(&self) -> bool {
+        matches!(self, Range::Name { .. })
+    }
+
     /// The name and the arguments of the command that removes these members.
     pub fn removal(&self) -> (&'static str, [Bytes; 2]) {
         let score = |bound: &ScoreBound| {
