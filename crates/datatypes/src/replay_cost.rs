@@ -5,7 +5,8 @@
 //! ([`ShardState::charge`]), whose owner takes a snapshot once that is cheaper than the replay. The
 //! same charge frees deleted data.
 //!
-//! Removals are not charged, because each removed element was paid for when it was built or copied.
+//! Removing an element is not charged, because it was paid for when it was built or copied. Only
+//! the search for it is.
 
 use crate::collection::{bytes_of, elements_of};
 use crate::footprint::{Part, footprint};

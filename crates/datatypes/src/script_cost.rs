@@ -12,6 +12,7 @@ use crate::compact::scan_effort;
 use crate::growth::{Growth, weigh};
 use crate::limits::{MAX_COMBINED_ELEMENTS, MAX_LCS_CELLS};
 use crate::lists;
+use crate::sorted_sets::passed_len;
 use crate::sorted_sets::unions::members;
 use crate::work::{Combined, Task, Until, copied_by_edit, read_task, span, write_task};
 use bytes::Bytes;
@@ -109,7 +110,7 @@ pub(crate) fn price(state: &ShardState, task: &Task<'_>, write: Option<&Write>) 
             return Cost { reply_bytes, ..Cost::default() };
         }
         Task::AddsFloat { .. } => WRITE_UNITS + task.work(state) / NS_PER_UNIT,
-        Task::SeeksNames(key, _) => Task::SeeksNames(key, None).work(state) / NS_PER_UNIT,
+        Task::SeeksNames(key, _) => passing(state, key),
         Task::Hashes(_) | Task::ChecksGroups(..) | Task::SkipsPending(..) => task.work(state) / NS_PER_UNIT,
         Task::ScansDocuments(..) => task.work(state) / NS_PER_EXACT_UNIT,
         Task::Rewrites(key) => copying(copied_by_edit(state, key)),
@@ -143,7 +144,9 @@ pub(crate) fn price(state: &ShardState, task: &Task<'_>, write: Option<&Write>) 
             return storing_if(result == Combined::Stored, units);
         }
         Task::MergesSketches(sketches) => sketches as u64 * HYPERLOGLOG_UNITS,
-        Task::StoresRange(..) => return Cost::storing(0),
+        Task::StoresRange(key, query) => {
+            return Cost::storing(if query.range.is_by_name() { passing(state, key) } else { 0 });
+        }
         Task::Locates { key, stores, .. } => return storing_if(stores, locating(state, key)),
         Task::Sorts { key, query, stores } => return storing_if(stores, sorting(state, key, query)),
     })
@@ -166,6 +169,11 @@ fn combining(state: &ShardState, keys: &[Bytes], operation: SetOperation) -> u64
         SetOperation::Difference => sizes.next().unwrap_or(0) * keys.len() as u64,
     };
     lookups.min(MAX_COMBINED_ELEMENTS as u64) * ELEMENT_UNITS
+}
+
+/// The search for a range of names, which may end long before the last member.
+fn passing(state: &ShardState, key: &[u8]) -> u64 {
+    passed_len(state, key) as u64
 }
 
 fn sorting(state: &ShardState, key: &Bytes, query: &SortQuery) -> u64 {

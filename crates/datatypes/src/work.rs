@@ -233,7 +233,7 @@ pub fn potential_of_steps(steps: &[Step]) -> u64 {
     for step in steps {
         let own = match (step, step_task(step)) {
             (Step::Read(_), Task::Bounded | Task::ReturnsStrings(_) | Task::ScansElements(..))
-            | (_, Task::Pops(..))
+            | (_, Task::Pops(..) | Task::SeeksNames(..))
                 if follows_derived_value =>
             {
                 LONGEST_LISTING

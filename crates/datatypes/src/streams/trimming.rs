@@ -134,7 +134,10 @@ fn drop_references(stream: &mut Stream, count: usize) {
     else {
         return;
     };
-    let pending: usize = stream.groups().map(|group| group.pending().len()).sum();
+    let in_cut = |group: &Group| {
+        group.place(first)..last.next().map_or(group.pending().len(), |next| group.place(next))
+    };
+    let pending: usize = stream.groups().map(|group| in_cut(group).len()).sum();
     let listed: Option<Vec<StreamId>> =
         (count / READ_PER_LOOKUP < pending).then(|| stream.range(0..count).map(|entry| entry.id).collect());
     let has_entry = |id: &StreamId| match &listed {
@@ -142,8 +145,8 @@ fn drop_references(stream: &mut Stream, count: usize) {
         None => stream.get(*id).is_some(),
     };
     let of_group = |group: &Group| {
-        let ids = group.pending().range(group.place(first)..usize::MAX).map(|pending| pending.id);
-        let ids: Vec<_> = ids.take_while(|id| *id <= last).filter(has_entry).collect();
+        let ids = group.pending().range(in_cut(group)).map(|pending| pending.id);
+        let ids: Vec<_> = ids.filter(has_entry).collect();
         (!ids.is_empty()).then(|| (group.name().clone(), ids))
     };
     for (name, ids) in stream.groups().filter_map(of_group).collect::<Vec<_>>() {

@@ -4,7 +4,7 @@
 //! that C's `strtold` consumes entirely, except hexadecimal numbers and NaN. The state machine
 //! computes its value (`datatypes`), because it must be the same on every machine.
 
-/// The longest text of a float, without its sign. Redis has the same limit.
+/// The longest text of a float, without its sign.
 pub const MAX_FLOAT_BYTES: usize = 5 * 1024 - 1;
 
 /// Parses a signed integer in canonical form.
