@@ -148,6 +148,18 @@ def test_script_flush_keeps_its_place_in_a_transaction(cluster: DevCluster) -> N
         same(wire.do("SCRIPT", "EXISTS", *names), [0, 1, 0])
 
 
+def test_a_transaction_knows_the_scripts_of_its_earlier_evals(cluster: DevCluster) -> None:
+    evals = [("EVAL", "return 831", 0), ("EVAL_RO", "return 832", 0), ("EVAL", "return 833", 0)]
+    names = [hashlib.sha1(source.encode()).hexdigest() for _, source, _ in evals]
+    calls = [("EVALSHA", name.upper(), 0) for name in names]
+    with Connection(cluster.resp(0)) as wire:
+        replies = transaction(wire, evals[0], calls[0], evals[1], ("SCRIPT", "EXISTS", *names), calls[1])
+        same(replies, [831, 831, 832, [1, 1, 0], 832])
+        before, _, _, after = transaction(wire, calls[2], evals[2], ("SCRIPT", "FLUSH"), calls[2])
+        is_error(before, "NOSCRIPT")
+        is_error(after, "NOSCRIPT")
+
+
 def test_script_flush_waits_for_the_commit(cluster: DevCluster) -> None:
     evals = [("EVAL", f"return {number}", 0) for number in (821, 822)]
     names = [hashlib.sha1(source.encode()).hexdigest() for _, source, _ in evals]

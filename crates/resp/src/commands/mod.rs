@@ -32,6 +32,7 @@ pub(super) mod node_scope;
 pub(super) mod own_replies;
 pub(super) mod pause;
 pub(super) mod pubsub;
+mod queued_scripts;
 pub(super) mod rdb_transfer;
 pub(super) mod recovery;
 mod replica;

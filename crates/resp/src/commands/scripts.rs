@@ -178,6 +178,12 @@ pub(crate) enum ScriptStep {
     Reply(Reply),
 }
 
+/// The source of a script that is cached, or that the connection's open transaction has sent.
+fn known_source(connection: &mut Connection, cache: &ScriptCache, name: &[u8]) -> Option<Bytes> {
+    let name = name.to_ascii_lowercase();
+    cache.find(&name).cloned().or_else(|| connection.session_mut().transaction.queued_script(&name))
+}
+
 /// EVALSHA and FCALL: runs the script as EVAL does, after reading it if it is not cached.
 pub(crate) fn call(
     connection: &mut Connection,
@@ -196,7 +202,7 @@ pub(crate) fn call(
         }
         read.map(|function| functions::as_eval(call, &head.argv, &function?))
     } else if name.len() == SHA1_DIGITS {
-        let source = read.or_else(|| cache.find(&name.to_ascii_lowercase()).cloned().map(Ok));
+        let source = read.or_else(|| known_source(connection, cache, name).map(Ok));
         source.map(|source| match source? {
             source if connection.session().transaction.flushes_script(&source) => Err(Reply::error(UNKNOWN)),
             source => Ok(call.as_eval(&head.argv, source)),
@@ -270,7 +276,7 @@ fn deletion<'a>(names: &[u8], sources: impl Iterator<Item = &'a [u8]>) -> Option
 
 /// SCRIPT and FUNCTION.
 pub(crate) fn plan(
-    connection: &Connection,
+    connection: &mut Connection,
     command: ScriptCommand,
     argv: &[Bytes],
     cache: &mut ScriptCache,
@@ -294,9 +300,11 @@ pub(crate) fn plan(
         }
         ScriptCommand::Exists => {
             let names = &argv[2..];
-            let cached = names.iter().map(|name| cache.find(&name.to_ascii_lowercase()));
-            let is_kept = |source: &Bytes| !connection.session().transaction.flushes_script(source);
-            let known: Vec<bool> = cached.map(|source| source.is_some_and(is_kept)).collect();
+            let is_known = |name: &Bytes| {
+                let source = known_source(connection, cache, name);
+                source.is_some_and(|source| !connection.session().transaction.flushes_script(&source))
+            };
+            let known: Vec<bool> = names.iter().map(is_known).collect();
             let keys = names.iter().map(|name| stored(name)).collect();
             let read = Read::String(StringRead::MGet { keys });
             Ok((from_scripts(read), ReplyTransform::ScriptExists(known)))

@@ -8,6 +8,7 @@
 
 use super::deferred::{DeferredExec, Risk, is_deferred};
 use super::functions;
+use super::queued_scripts::QueuedScripts;
 use super::rollback::Uncommitted;
 use crate::connection::Connection;
 use crate::connection::dispatch::Dispatch;
@@ -101,6 +102,7 @@ struct Queue {
     path_bytes: usize,
     is_broken: bool,
     library_changes: Vec<Vec<Bytes>>,
+    scripts: QueuedScripts,
     /// The number of lines before the last SCRIPT FLUSH.
     script_flush: Option<usize>,
     has_deferred: bool,
@@ -210,6 +212,12 @@ impl Transaction {
             _ => false,
         };
         self.lines_after_script_flush().is_some_and(|lines| !lines.iter().any(loads))
+    }
+
+    /// The source of a queued EVAL that has this SHA-1, in lower case.
+    pub(crate) fn queued_script(&mut self, name: &[u8]) -> Option<Bytes> {
+        let queue = self.queue.as_mut()?;
+        queue.scripts.find(&queue.lines, name)
     }
 
     /// The lines from the last queued SCRIPT FLUSH on, if there is one.
