@@ -54,6 +54,7 @@ kinds! {
         ReceiptsLost "receipts-lost" = faults::Kind::ReceiptsLost,
         LateAppends "late-appends" = faults::Kind::LateAppends,
         LateGrants "late-grants" = faults::Kind::LateGrants,
+        LeaderNaps "leader-naps" = faults::Kind::LeaderNaps,
         NapsCutOff "naps-cut-off" = faults::Kind::NapsCutOff,
         MutedLeader "muted-leader" = faults::Kind::MutedLeader,
         UnheardCandidate "unheard-candidate" = faults::Kind::UnheardCandidate,

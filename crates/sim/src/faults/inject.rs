@@ -184,6 +184,13 @@ impl World {
                 let partition = self.network.partition(Shape::Isolate, victim);
                 self.heal_after(partition, pause_ns + 20 * MILLISECOND);
             }
+            Kind::LeaderNaps => {
+                let leader = self.victim(Victim::Leader);
+                let follower = if victim == leader { (leader + 1) % self.nodes() } else { victim };
+                let pause_ns = 100 * MILLISECOND + fault.detail % (50 * MILLISECOND);
+                self.pause_now(leader, pause_ns, true);
+                self.link_faults.delay_appends(follower, now.after(pause_ns + 100 * MILLISECOND), 0);
+            }
             Kind::ReceiptsLost => {
                 let delay_ns = 10 * MILLISECOND + fault.detail % (50 * MILLISECOND);
                 for node in 0..self.nodes() {
@@ -343,14 +350,18 @@ impl World {
     /// Pauses the process, either at once or between its next lease read and the reply. It may have
     /// read the clock just before the pause.
     fn pause(&mut self, node: usize, length_ns: u64, detail: u64) {
+        if self.params.lease && (detail >> 32).is_multiple_of(4) {
+            self.machines[node].pauses_before_recheck_ns = Some(length_ns);
+        } else {
+            self.pause_now(node, length_ns, (detail >> 34).is_multiple_of(2));
+        }
+    }
+
+    fn pause_now(&mut self, node: usize, length_ns: u64, has_read_clock: bool) {
         let now = self.now();
         let machine = &mut self.machines[node];
-        if self.params.lease && (detail >> 32).is_multiple_of(4) {
-            machine.pauses_before_recheck_ns = Some(length_ns);
-            return;
-        }
         let serves = machine.process.as_ref().is_some_and(|process| process.core().is_some());
-        if serves && machine.paused_until <= now && (detail >> 34).is_multiple_of(2) {
+        if serves && machine.paused_until <= now && has_read_clock {
             machine.clock_before_pause = Some(machine.clocks.now(now));
         }
         machine.paused_until = machine.paused_until.max(now.after(length_ns));

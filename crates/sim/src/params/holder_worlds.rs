@@ -9,6 +9,15 @@ use crate::world::schedule::{MILLISECOND, SECOND};
 use instruments::fast_paths::FastPaths;
 
 pub(super) fn holders(params: &mut Params, random: &mut Random) {
+    one_leased_shard(params, random);
+    if params.faults.kinds.contains(&Kind::Pause) && !params.faults.kinds.contains(&Kind::NapsCutOff) {
+        // A write during the nap would share its frame with the next grant, so writes must be rare.
+        params.faults.kinds.push(Kind::LeaderNaps);
+        params.workload.reads_percent = 97;
+    }
+}
+
+fn one_leased_shard(params: &mut Params, random: &mut Random) {
     force_leases(params, random);
     (params.nodes, params.replicas) = *random.pick(&[(3, 3), (3, 3), (3, 3), (5, 5)]);
     params.shards = 1;
@@ -42,7 +51,7 @@ pub(super) fn holders(params: &mut Params, random: &mut Random) {
 }
 
 pub(super) fn successions(params: &mut Params, random: &mut Random) {
-    holders(params, random);
+    one_leased_shard(params, random);
     (params.nodes, params.replicas) = *random.pick(&[(3, 3), (5, 5)]);
     let cuts = [Kind::PartialPartition, Kind::HalfDead, Kind::Clog, Kind::LateAppends];
     params.faults.kinds = vec![*random.pick(&[Kind::GracefulStop, Kind::Partition]), *random.pick(&cuts)];
