@@ -84,8 +84,12 @@ def zones(options: Namespace) -> None:
 
 
 def one_get(options: Namespace, cluster: Cluster) -> str:
-    follower = min(cluster.nodes, key=lambda node: node.status()["node"] == node.status()["shards"][0]["leader"])
-    found = alternate(options.runs, MODES, partial(burst, options, cluster, [follower], "--load get -c 1", seconds(options.span) / 2))
+    def at_a_follower(mode: str) -> Burst:
+        # The leader can change between runs.
+        follower = next(node for node in cluster.nodes if (status := node.status())["shards"][0]["leader"] not in (None, status["node"]))
+        return burst(options, cluster, [follower], "--load get -c 1", seconds(options.span) / 2, mode)
+
+    found = alternate(options.runs, MODES, at_a_follower)
     auto, off = (median(it.ms("all", "p50") for it in found[mode]) for mode in MODES)
     return f"The median `GET` of one client at a follower takes {auto:.3f} ms, and {off:.3f} ms with `off`."
 
