@@ -115,8 +115,8 @@ pub enum Kind {
     LateGrants,
     /// A node is paused for a few read leases, and is isolated when it resumes.
     NapsCutOff,
-    /// A leader reads its clock, and is paused for a little more than a read lease. Its next appends
-    /// reach a follower late.
+    /// A leader reads its clock, and is paused for a little more than a read lease. Its next
+    /// appends reach a follower late.
     LeaderNaps,
     /// A leader's frames are dropped for about an election, while it still receives writes. Its
     /// successor's entries reach it late.
