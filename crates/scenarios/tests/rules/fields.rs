@@ -279,6 +279,28 @@ fn an_expiry_that_follows_the_batch_which_created_its_key_is_applied_or_recorded
 }
 
 #[test]
+fn a_persist_that_changes_nothing_is_a_rival_of_an_expiry_also_after_compaction() {
+    for is_compacted in [false, true] {
+        let cluster = &mut Cluster::with(3, 1, Some(LIMIT_BYTES), Planted::Nothing).upgraded();
+        // None of these writes has a claim on the expiry.
+        run(cluster, HOME, "INCR counter; RPUSH list a; HSET hash f 1; SADD@eventual set a; INCR spared");
+        cut_off(cluster);
+        let keys = ["counter", "list", "hash", "set", "spared"];
+        keys.iter().for_each(|key| run(cluster, AWAY, &format!("EXPIRE@eventual {key} 950")));
+        cluster.pass(10);
+        run(cluster, HOME, "GETEX counter PERSIST; PERSIST list; PERSIST hash; PERSIST set");
+        assert!(!is_compacted || delete_many(cluster));
+        heal(cluster);
+        for key in keys {
+            let has_expiry = matches!(cluster.call(HOME, &format!("TTL {key}")), Reply::Int(1..));
+            let is_recorded = cluster.conflicts.iter().any(|(_, record)| record.key == key);
+            let is_spared = key == "spared";
+            assert_eq!((has_expiry, is_recorded), (is_spared, !is_spared), "{key}, {is_compacted}");
+        }
+    }
+}
+
+#[test]
 fn the_renewal_of_a_value_that_a_strong_write_has_deleted_leaves_no_record() {
     let cluster = &mut Cluster::new(3, 1).upgraded();
     let keys = ["early", "late", "renewed", "popped", "pushed"];

@@ -87,7 +87,7 @@ impl StrongWrite<'_> {
                     && (!matches!(written, Written::Key) || was_stored(self.state, key, self.at, &applied));
                 Effect { is_modified: true, is_present, has_version: is_present }
             }
-            false if self.asserts(key, &applied, written) => self.effect_of_assertion(key),
+            false if self.asserts(key, &applied, written) => self.apply_assertion(key, written),
             false => return (applied, dots),
         };
         match written {
@@ -121,7 +121,7 @@ impl StrongWrite<'_> {
                 let is_present = self.state.get(key).is_some();
                 Effect { is_modified: true, is_present, has_version: is_present }
             } else if self.asserts(key, &applied, written) {
-                self.effect_of_assertion(key)
+                self.apply_assertion(key, written)
             } else {
                 continue;
             };
@@ -218,8 +218,13 @@ impl StrongWrite<'_> {
         is_asserted && !applied.reply.is_error()
     }
 
-    fn effect_of_assertion(&self, key: &[u8]) -> Effect {
+    /// The effect of such a write. If it has a claim on the expiry, the item is no longer open: a
+    /// new version would say so, and the key's history may be compacted.
+    fn apply_assertion(&mut self, key: &[u8], written: Written<'_>) -> Effect {
         let is_present = self.state.get(key).is_some();
+        if is_present && matches!(written, Written::Key | Written::Expiry) {
+            self.state.change_past(key, |past| past.with_open(false));
+        }
         Effect { is_modified: is_present, is_present, has_version: false }
     }
 
