@@ -276,7 +276,7 @@ fn weak_forms(write: &Write) -> Option<&'static str> {
     })
 }
 
-/// Formats `a, b or c`./// Formats `a, b or c`.
+/// Formats `a, b or c`.
 fn listed(words: &[&str]) -> String {
     match words {
         [] => String::new(),

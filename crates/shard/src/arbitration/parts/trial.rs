@@ -235,8 +235,7 @@ impl Contest<'_> {
         removes.then(|| old.removal(self.key, |name| !is_removed(name))).into_iter().chain(commands).collect()
     }
 
-    /// The commands without the kept elements./// The commands without the kept elements. `old` is
-    /// given if it has one of those.
+    /// The commands without the kept elements. `old` is given if it has one of those.
     fn remaining_commands(
         &self,
         run: &Run<'_>,
