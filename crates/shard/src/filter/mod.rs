@@ -136,7 +136,8 @@ impl Filter {
 
     /// An upper bound on the probability that a name matches although it was not inserted.
     pub(crate) fn false_match_rate(&self) -> f64 {
-        self.generations().map(|generation| generation.hashes.false_match_rate()).sum::<f64>().min(1.0)
+        // `sum` would give an empty filter the rate -0.
+        self.generations().fold(0.0, |rate, generation| rate + generation.hashes.false_match_rate()).min(1.0)
     }
 
     /// Adds the content to a state digest. The cost does not depend on the number of hashes.
@@ -174,5 +175,10 @@ mod tests {
         assert_eq!(found(&filter, 0), [false, true, true, false]);
         filter.release(Timestamp(30));
         assert!(filter.is_empty());
+    }
+
+    #[test]
+    fn the_rate_of_an_empty_filter_is_printed_without_a_sign() {
+        assert_eq!(Filter::default().false_match_rate().to_string(), "0");
     }
 }
