@@ -65,6 +65,17 @@ class Cluster:
     def wait_for_newest_protocol(self) -> None:
         self.wait_for_all("the newest protocol", lambda status: all(it["newest_protocol"] == status["protocol"] for it in status["nodes"]))
 
+    def wait_for_balance(self) -> None:
+        """Waits until no leadership will move any more, in a cluster that has all its initial members and no others.
+
+        Equal numbers of leaders would not show that: they omit the metadata group, and two nodes may still swap shards.
+        """
+
+        def is_balanced(status: dict[str, Any]) -> bool:
+            return all(group["leader"] == group["replicas"][0] for group in (*status["shards"], status["directory_placement"]))
+
+        self.wait_for_all("balanced leaders", is_balanced)
+
     def wait_for_replicas(self) -> None:
         """Waits until all replicas have applied what any has now."""
         goals = dict(sorted(pair for node in self.nodes for pair in node.applied().items()))

@@ -30,13 +30,6 @@ def incompressible(size: int) -> bytes:
     return random.Random(size).randbytes(size)
 
 
-def wait_for_balance(cluster: Cluster) -> None:
-    def is_balanced(leads: list[int], shards: int) -> bool:
-        return sum(leads) == shards and max(leads) - min(leads) <= 1
-
-    cluster.wait_for_all("balanced leaders", lambda it: is_balanced([node["leads"] for node in it["nodes"]], len(it["shards"])))
-
-
 def test_ccache_stores_and_finds_an_object_while_a_node_is_killed() -> None:
     with start_cluster(["", "", ""], on_disk=True) as cluster:
         directory = cluster.directory
@@ -111,7 +104,7 @@ def test_slow_links_cause_no_election_and_no_long_wait() -> None:
         cluster.wait_for_newest_protocol()
         # Without read leases, two of the three reads cross a link.
         stdout_of(cluster.victim.cli("settings", "--local-reads", "off"))
-        wait_for_balance(cluster)
+        cluster.wait_for_balance()
 
         def elections() -> list[float]:
             return [node.metric("elections_won_total") for node in cluster.nodes]

@@ -4,7 +4,7 @@ from argparse import Namespace
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import TypeVar
 
 from tests.holders.leases import figures
 from tests.lab import Cluster, Network, Node, wait_for
@@ -21,7 +21,7 @@ NODES, SHARDS = 3, 32
 def on_loopback(options: Namespace, flags: str = "") -> Iterator[stores.Store]:
     with stores.quartet(options.quartet, flags=f"--cores 1 {flags}") as store:
         store.cluster.wait_for_newest_protocol()
-        wait_for_balance(store.cluster)
+        store.cluster.wait_for_balance()
         yield store
 
 
@@ -35,18 +35,8 @@ def on_network(options: Namespace, shards: int, is_far: bool = False) -> Iterato
             cluster.define("--cores=1", f"--shards={shards}", binary=Path(options.quartet), host=host, environment=secret)
         cluster.bootstrap()
         cluster.wait_for_newest_protocol()
-        wait_for_balance(cluster)
+        cluster.wait_for_balance()
         yield cluster, network
-
-
-def wait_for_balance(cluster: Cluster) -> None:
-    """Waits until no leadership has to move any more."""
-
-    def is_balanced(status: dict[str, Any]) -> bool:
-        leads = [node["leads"] for node in status["nodes"]]
-        return sum(leads) == len(status["shards"]) and max(leads) - min(leads) <= 1
-
-    cluster.wait_for_all("balanced leaders", is_balanced)
 
 
 def switch(cluster: Cluster, mode: str) -> None:

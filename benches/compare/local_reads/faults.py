@@ -17,7 +17,7 @@ from tests.lab import Cluster, Node, frozen, repeating
 from tests.sick import cluster as sick
 
 from ..measuring import pick, table
-from .clusters import MODES, NODES, SHARDS, alternate, on_loopback, on_network, percent, switch, wait_for_balance
+from .clusters import MODES, NODES, SHARDS, alternate, on_loopback, on_network, percent, switch
 from .probes import Writers, led_tags, probed
 
 FAULT_S = 2
@@ -101,7 +101,7 @@ def restart(options: Namespace) -> None:
     def restart_node(cluster: Cluster, node: Node) -> None:
         cluster.stop(node)
         cluster.resume(node)
-        wait_for_balance(cluster)
+        cluster.wait_for_balance()
 
     with on_loopback(options) as store:
         assert (cluster := store.cluster)
@@ -121,7 +121,7 @@ def slow_disk(options: Namespace) -> None:
 
     def row(mode: str) -> list[object]:
         with sick.start(NODES, "--cores=1", binary=Path(options.quartet)) as cluster:
-            wait_for_balance(cluster)
+            cluster.wait_for_balance()
             switch(cluster, mode)
             with probed(cluster, cluster.victim, mode) as writers, sick.slow_disk(cluster.victim, 200):
                 before, first_s = reads_at([cluster.victim]), time.monotonic()
