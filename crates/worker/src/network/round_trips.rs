@@ -6,6 +6,10 @@
 //! mean deviation are smoothed as in TCP (Jacobson 1988). The minimum covers only the last samples,
 //! so it follows a new route within seconds, and ignores a single pause.
 //!
+//! A node that is paused just after it has read its clock dates the frames of the pause too early.
+//! The samples of that turn are too short, and so is the one that each peer takes from its next
+//! announcement. So a sample that is far below the minimum counts only once another confirms it.
+//!
 //! Frames to one peer arrive in order. So an echo also shows that everything sent before that
 //! announcement has left the link: it has arrived, or it is lost.
 //!
@@ -31,6 +35,8 @@ const MAX_CATCH_UP: Duration = Duration::from_secs(60);
 /// A peer's distance rises only if its round trip has grown by half, and by this much. So load does
 /// not change which replica is the nearest.
 const MIN_DETOUR: Duration = Duration::from_millis(5);
+/// A sample that is more than this below the minimum needs a confirmation.
+const MAX_UNCONFIRMED_FALL: Duration = Duration::from_millis(5);
 
 /// The round trip to one peer.
 #[derive(Clone, Copy, Debug)]
@@ -42,6 +48,8 @@ pub struct RoundTrip {
     /// The minimum of the previous period, and of the current one.
     minima: [Duration; 2],
     samples_in_period: u8,
+    /// When the previous sample was taken, if it awaits a confirmation.
+    fell_at: Option<Mono>,
     /// The shortest sample on the present route.
     distance: Duration,
     /// When this node sent the newest announcement that the peer has echoed.
@@ -56,7 +64,16 @@ impl RoundTrip {
         self.minima[0].min(self.minima[1])
     }
 
-    fn record(&mut self, sample: Duration, echoed: Mono) {
+    /// The sample, or the minimum in its place while it is unconfirmed.
+    fn confirmed(&mut self, sample: Duration, now: Mono) -> Duration {
+        let is_fall = sample + MAX_UNCONFIRMED_FALL < self.minimum();
+        let is_doubtful = is_fall && self.fell_at.is_none_or(|at| at == now);
+        self.fell_at = is_doubtful.then_some(now);
+        if is_doubtful { self.minimum() } else { sample }
+    }
+
+    fn record(&mut self, sample: Duration, echoed: Mono, now: Mono) {
+        let sample = self.confirmed(sample, now);
         let gap = echoed - self.echoed;
         if gap >= SAMPLE_TTL {
             self.catches_up_until = self.catches_up_until.max(echoed + gap.min(MAX_CATCH_UP));
@@ -97,7 +114,7 @@ impl RoundTrips {
         let sample = sample.min(MAX_BACKOFF);
         match self.peers.get_mut(&node) {
             Some(known) if echoed <= known.echoed => return,
-            Some(known) => known.record(sample, echoed),
+            Some(known) => known.record(sample, echoed, now),
             None => {
                 let first = RoundTrip {
                     mean: sample,
@@ -105,6 +122,7 @@ impl RoundTrips {
                     latest: sample,
                     minima: [sample; 2],
                     samples_in_period: 0,
+                    fell_at: None,
                     distance: sample,
                     echoed,
                     catches_up_until: Mono::default(),
@@ -237,6 +255,20 @@ mod tests {
         assert_eq!(round_trips.minimum(PEER), ms(70));
         record(&mut round_trips, [230; 20]);
         assert_eq!((round_trips.minimum(PEER), round_trips.farthest()), (ms(230), ms(230)));
+    }
+
+    #[test]
+    fn minimum_ignores_the_short_samples_of_one_clock_reading_and_follows_a_shorter_route() {
+        let mut round_trips = RoundTrips::default();
+        record(&mut round_trips, [120, 120, 0, 120, 0]);
+        assert_eq!(round_trips.minimum(PEER), ms(120), "the peer was paused twice");
+        record(&mut round_trips, [120]);
+        let last = round_trips.of(PEER).unwrap().echoed;
+        round_trips.record(PEER, ms(105), last + ms(100), last + ms(205));
+        round_trips.record(PEER, ms(5), last + ms(200), last + ms(205));
+        assert_eq!(round_trips.minimum(PEER), ms(120), "this node was paused");
+        record(&mut round_trips, [120, 30, 30]);
+        assert_eq!((round_trips.minimum(PEER), round_trips.distance(PEER)), (ms(30), Some(ms(30))));
     }
 
     #[test]
