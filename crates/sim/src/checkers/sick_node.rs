@@ -40,16 +40,13 @@ pub(crate) fn check_failed_call(
 /// Checks what the nodes know about the fault, just before it ends.
 pub(crate) fn check_diagnosis(world: &World) -> Result<(), Failure> {
     let Some(sickness) = world.params.actors.sickness else { return Ok(()) };
-    let status_of = |node: usize| {
-        let machine = &world.machines[node];
-        Some(machine.core()?.first().status(machine.clocks.now(world.now())))
-    };
     let fail =
         |why: String| Err(Failure::liveness("the statuses name the sick node", format!("{sickness}; {why}")));
-    let own = status_of(sickness.node);
+    let own = world.status_of(sickness.node);
     let sick_id = id_of(sickness.node).0;
     let mut is_named = false;
-    for status in (0..world.nodes()).filter(|node| *node != sickness.node).filter_map(status_of) {
+    let others = (0..world.nodes()).filter(|node| *node != sickness.node);
+    for status in others.filter_map(|node| world.status_of(node)) {
         if let Some(other) = status.nodes.iter().find(|it| it.id != sick_id && (it.slow || !it.is_up())) {
             return fail(format!("node {} sees {other:?}", status.node));
         }

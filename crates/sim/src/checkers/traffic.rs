@@ -5,6 +5,9 @@
 //! converged again. None of its writes may fail, and none may cause an election. The last burst is
 //! a backlog: a node accepts it in isolation and then returns, and only that may change leaders.
 //!
+//! A node or link that a fault has slowed down is avoided for a while longer. Until that has ended,
+//! frames may be relayed and leaderships may return, so the idle traffic is measured again.
+//!
 //! A weak write travels to each replica, to the leader, and to each replica again in the log. The
 //! bound allows these copies and one more, so it fails if writes are routinely sent twice.
 
@@ -14,9 +17,13 @@ use crate::workload::bulk::{Bulk, BulkWriter};
 use crate::world::schedule::{MILLISECOND, SECOND};
 use crate::world::{World, id_of};
 use proto::level::Level;
+use proto::peer::SlowCause;
+use proto::status::NodeStatus;
 
 /// How long the idle traffic is measured, in nanoseconds.
 const IDLE_NS: u64 = 10 * SECOND;
+/// How often it may be measured. That covers the longest time for which a node is avoided.
+const MAX_IDLE_PERIODS: u64 = 35;
 /// The allowance for a write's key, headers and acknowledgements, in each of its copies.
 const OVERHEAD_BYTES: u64 = 100;
 const DEADLINE_MS: u64 = 30_000;
@@ -35,13 +42,23 @@ fn allowed_bytes(replicas: usize, value_bytes: usize) -> u64 {
     (2 * replicas as u64 + 2) * (value_bytes as u64 + OVERHEAD_BYTES)
 }
 
+/// Whether a member or its link is avoided for another reason than its distance, which is permanent.
+fn is_avoided_after_fault(member: &NodeStatus) -> bool {
+    let is_marked = member
+        .slowness
+        .as_ref()
+        .is_some_and(|it| it.has_recovered || it.cause != SlowCause::RoundTrip.name());
+    is_marked || member.is_link_lossy
+}
+
 impl World {
     /// Runs the phase.
     pub(crate) fn check_traffic(&mut self) {
         self.trace.add(self.schedule.now(), None, "traffic", &[], String::new);
-        let before = self.wires.sent_bytes();
-        self.run_until(self.now().after(IDLE_NS));
-        let idle_bytes = self.wires.sent_bytes() - before;
+        let Some(idle_bytes) = (0..MAX_IDLE_PERIODS).find_map(|_| self.idle_bytes()) else {
+            let explanation = format!("one still is after {} s", MAX_IDLE_PERIODS * IDLE_NS / SECOND);
+            return self.fail(Failure::liveness("no node is avoided long after its fault", explanation));
+        };
         for (number, burst) in BURSTS.into_iter().chain([BACKLOG]).enumerate() {
             if self.failure.is_none()
                 && let Err(failure) = self.check_burst(number, burst, idle_bytes)
@@ -49,6 +66,19 @@ impl World {
                 self.fail(failure);
             }
         }
+    }
+
+    /// Measures the idle traffic once. Returns `None` if a fault has still had effects.
+    fn idle_bytes(&mut self) -> Option<u64> {
+        let was_avoiding = self.avoids_after_fault();
+        let before = self.wires.sent_bytes();
+        self.run_until(self.now().after(IDLE_NS));
+        (!was_avoiding && !self.avoids_after_fault()).then(|| self.wires.sent_bytes() - before)
+    }
+
+    fn avoids_after_fault(&self) -> bool {
+        let mut statuses = (0..self.nodes()).filter_map(|node| self.status_of(node));
+        statuses.any(|status| status.nodes.iter().any(is_avoided_after_fault))
     }
 
     fn check_burst(

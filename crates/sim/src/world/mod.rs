@@ -74,6 +74,7 @@ use bytes::Bytes;
 use checker::shiviz::Stamp;
 use metadata::bootstrap::{BootstrapMessage, BootstrapSet};
 use proto::ids::{NodeId, RequestId};
+use proto::status::Status;
 use proto::tentative::Dot;
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -376,6 +377,12 @@ impl World {
         let line = failure.to_string();
         self.trace.add(self.schedule.now(), None, "FAILS", &[], || line);
         self.failure.get_or_insert(failure);
+    }
+
+    /// The status at a node's first worker, if the node is running.
+    pub(crate) fn status_of(&self, node: usize) -> Option<Status> {
+        let machine = &self.machines[node];
+        Some(machine.core()?.first().status(machine.clocks.now(self.now())))
     }
 
     fn happen(&mut self, event: Event) {
