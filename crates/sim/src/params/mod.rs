@@ -61,6 +61,8 @@ pub enum ClientStyle {
     Roaming,
     /// They keep several requests in flight.
     Pipelining,
+    /// They also pipeline runs of sequential reads, and set no deadline.
+    Runs,
 }
 
 /// How the clients of the main workload behave.

@@ -16,6 +16,7 @@ use crate::workload::operations::KeyFamily;
 use crate::workload::tentative_mix::WeakParams;
 use crate::world::random::Random;
 use crate::world::schedule::{MILLISECOND, SECOND};
+use worker::limits::DEFAULT_DEADLINE_MS;
 
 /// One of the functions of this module.
 pub(super) type Shaping = fn(&mut Params, &mut Random);
@@ -24,6 +25,26 @@ pub(super) type Shaping = fn(&mut Params, &mut Random);
 const WATCH_HISTORY_BYTES: [u64; 3] = [8 << 10, 64 << 10, 256 << 10];
 
 pub(super) fn strong(params: &mut Params, random: &mut Random) {
+    any_replication(params, random);
+    if random.fork("runs", 0).chance(1, 4) {
+        sequential_runs(params);
+    }
+}
+
+/// A run of reads waits for lagging replicas only if all nodes are near, and the connection has the
+/// default deadline.
+fn sequential_runs(params: &mut Params) {
+    params.shards = params.shards.max(3);
+    params.network.latency_ns = params.network.latency_ns.min(MILLISECOND / 4);
+    let work = &mut params.workload;
+    work.clients = 3;
+    work.style = ClientStyle::Runs;
+    work.pipeline = 8;
+    work.hot_keys = 4;
+    work.deadline_ms = DEFAULT_DEADLINE_MS;
+}
+
+fn any_replication(params: &mut Params, random: &mut Random) {
     if random.chance(1, 4) {
         (params.nodes, params.replicas) = *random.pick(&[(1, 1), (2, 1), (2, 2), (3, 1), (3, 2), (4, 3)]);
     }
@@ -209,7 +230,7 @@ pub(super) fn clock_steps(params: &mut Params, random: &mut Random) {
 }
 
 pub(super) fn weak(params: &mut Params, random: &mut Random) {
-    strong(params, random);
+    any_replication(params, random);
     params.use_weak_levels(random);
     params.faults.kinds[0] = *random.pick(&Kind::WEAK);
     params.pins_sessions = random.chance(1, 2);

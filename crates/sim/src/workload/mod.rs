@@ -150,6 +150,8 @@ impl Workload {
         let has_style = |number: usize, style, remainder| {
             params.style == style || params.style == ClientStyle::Mixed && number % 4 == remainder
         };
+        let do_all_pipeline = matches!(params.style, ClientStyle::Pipelining | ClientStyle::Runs);
+        let pipelines = |number| do_all_pipeline || has_style(number, ClientStyle::Pipelining, 3);
         let clients = (0..params.clients)
             .map(|number| Client {
                 lives: 0,
@@ -159,10 +161,10 @@ impl Workload {
                 again: VecDeque::new(),
                 // A client that carries a token uses the newest. It never pipelines, because
                 // several requests in flight would bring several tokens.
-                pipeline: if has_style(number, ClientStyle::Pipelining, 3) { params.pipeline } else { 1 },
+                pipeline: if pipelines(number) { params.pipeline } else { 1 },
                 // Without IDs, pipelined writes of one key could join a batch. They would share a
                 // version, which the history cannot express. `transacting::pipelines` checks those.
-                uses_request_ids: number % 2 == 1 || params.style == ClientStyle::Pipelining,
+                uses_request_ids: number % 2 == 1 || do_all_pipeline,
                 request_ids: RequestIds::default(),
                 final_requests: VecDeque::new(),
                 pipelined: VecDeque::new(),
@@ -259,7 +261,7 @@ impl Workload {
         call.consistency = Consistency {
             ladder: Some(operation.ladder).filter(|ladder| *ladder != Ladder::default()),
             max_staleness_ms: operation.max_staleness_ms,
-            deadline_ms: Some(self.params.deadline_ms),
+            deadline_ms: (self.params.style != ClientStyle::Runs).then_some(self.params.deadline_ms),
             acks: operation.acks,
         };
         call.id = operation.number.clone();
@@ -325,13 +327,16 @@ impl Workload {
     }
 
     /// Occasionally a pipelining client sends alternating writes and reads of one counter without
-    /// waiting for replies.
+    /// waiting for replies, or a run of reads.
     fn next_pipelined(&mut self, index: usize, now: Instant) -> Option<ClientRequest> {
         let client = &mut self.clients[index];
         if client.pipeline > 1 && client.pipelined.is_empty() && self.pipelining.chance(1, 6) {
             let hot = self.pipelining.below(self.params.hot_keys);
             let count = self.pipelining.between(3, 12);
-            client.pipelined = self.chooser.alternating(now, hot, count);
+            client.pipelined = match self.params.style {
+                ClientStyle::Runs => self.chooser.run_of_reads(now, hot, count),
+                _ => self.chooser.alternating(now, hot, count),
+            };
         }
         client.pipelined.pop_front()
     }

@@ -268,6 +268,16 @@ impl Chooser {
         (0..count).map(|n| turn(n).at(Level::Linearizable)).collect()
     }
 
+    /// A write of one counter, which moves the session past the other shards, and sequential reads
+    /// of all counters in turn.
+    pub fn run_of_reads(&mut self, now: Instant, hot: u64, count: u64) -> VecDeque<ClientRequest> {
+        let epoch = self.epoch(now);
+        let key = |n: u64| format!("counter-{epoch}-{}", (hot + n) % self.params.hot_keys);
+        self.used.extend((0..=count).map(key));
+        let reads = (1..=count).map(|n| get(key(n)).at(Level::Sequential));
+        [increment(key(0), 1).at(Level::Linearizable)].into_iter().chain(reads).collect()
+    }
+
     /// Records that this operation is sent at a weak level: the contents of its keys are compared
     /// at the end.
     pub fn mark_weak(&mut self, asked: &ClientRequest) {
