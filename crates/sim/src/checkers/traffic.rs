@@ -42,7 +42,7 @@ fn allowed_bytes(replicas: usize, value_bytes: usize) -> u64 {
     (2 * replicas as u64 + 2) * (value_bytes as u64 + OVERHEAD_BYTES)
 }
 
-/// Whether a member or its link is avoided for another reason than its distance, which is permanent.
+/// Whether a member or its link is avoided for another reason than its lasting distance.
 fn is_avoided_after_fault(member: &NodeStatus) -> bool {
     let is_marked = member
         .slowness
