@@ -221,7 +221,7 @@ groups:
               kind!~"workers_unused|writes_lost|memory_unlimited|slow_command|long_wait",
               kind!~"node_avoided|disk_slower|connections_high|slow_reader|requests_failing",
               kind!~"handshakes_failing|writes_unresolved|replicas_diverged|node_restarting",
-              kind!~"archiver_awaited|connections_full|disk_slow|leases_refused",
+              kind!~"archiver_awaited|connections_full|disk_slow|leases_refused|clock_may_stop",
               kind!~"node_(down|not_ready|rebuilding)|memory_(low|full)|disk_(low|full|stalled)"
             }
           ) == 1

@@ -130,5 +130,6 @@ fn config(arguments: &Start) -> Result<Config, Failure> {
     config.stop_delay = arguments.stop_delay;
     config.wait_if_left = arguments.wait_if_left;
     config.holds_upgrade = arguments.hold_upgrade;
+    config.trusts_clock = arguments.trust_clock;
     Ok(config)
 }

@@ -106,6 +106,8 @@ pub struct Config {
     pub wait_if_left: bool,
     /// Whether the node keeps the cluster at the previous release's peer protocol version.
     pub holds_upgrade: bool,
+    /// Whether the operator vouches that the machine's clock never stops, so that leases are safe.
+    pub trusts_clock: bool,
 }
 
 /// The PEM files of a TLS server. The node reloads them when they change.
@@ -176,6 +178,7 @@ impl Config {
             stop_delay: Duration::ZERO,
             wait_if_left: false,
             holds_upgrade: false,
+            trusts_clock: false,
         }
     }
 

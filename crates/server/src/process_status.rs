@@ -59,5 +59,6 @@ pub(crate) fn process_status(
         migration_lag_ms: metrics.node.update_migration_lag(status.migration, clock::wall_us() / 1_000),
         container_memory_bytes: surroundings.container_memory_bytes,
         disk_reserve_bytes: Some(surroundings.disk_reserve_bytes),
+        clock_may_stop: None,
     }
 }

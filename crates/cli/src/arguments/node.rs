@@ -192,6 +192,10 @@ pub(crate) struct Start {
     /// back; the upgrade finishes once no node has this option
     #[arg(long)]
     pub(crate) hold_upgrade: bool,
+    /// Use leases for linearizable reads although this is a virtual machine; set it only if the
+    /// machine is never paused, saved or migrated in a way that stops its clock
+    #[arg(long)]
+    pub(crate) trust_clock: bool,
     /// Allow any client to cut this node's links and pause it (`quartet fault`); for testing only
     #[arg(long)]
     pub(crate) allow_faults: bool,

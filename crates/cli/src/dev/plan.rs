@@ -224,6 +224,8 @@ impl Plan {
         }
         // Development nodes allow fault injection, and a first causal request may follow a fault.
         arguments.extend(["--allow-faults".into(), "--expect-causal".into()]);
+        // They share one machine, so a pause stops all their clocks together.
+        arguments.push("--trust-clock".into());
         arguments.extend(self.regions.flags(node.id, self.nodes));
         arguments.extend(self.flags.iter().cloned());
         arguments
@@ -319,7 +321,7 @@ mod tests {
         let line = plan.restart_line(&plan.node_plans()[0]);
         assert_eq!(
             line,
-            "quartet start --data '/my data/node-1' --listen 127.0.0.1 --resp-port 7001 --http-port 7101 --peer-port 7201 --allow-faults --expect-causal"
+            "quartet start --data '/my data/node-1' --listen 127.0.0.1 --resp-port 7001 --http-port 7101 --peer-port 7201 --allow-faults --expect-causal --trust-clock"
         );
     }
 }

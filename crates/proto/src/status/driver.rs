@@ -116,6 +116,9 @@ pub struct ProcessStatus {
     pub container_memory_bytes: Option<u64>,
     /// The free space that it keeps on the volume of its data directory, if it reports it.
     pub disk_reserve_bytes: Option<u64>,
+    /// Why its monotonic clock may stop, if it uses no leases for that reason.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub clock_may_stop: Option<String>,
 }
 
 /// The limit on a node's client connections.

@@ -144,6 +144,7 @@ kinds! {
     UpgradeNotHeld "upgrade_not_held" Info,
     CausalUnprotected "causal_unprotected" Info,
     LeasesRefused "leases_refused" Info,
+    ClockMayStop "clock_may_stop" Info,
     Migrating "migrating" Info,
     LeadersSpread "leaders_spread" Info,
     WorkersUnused "workers_unused" Info,

@@ -1,10 +1,35 @@
-//! Notes the nodes that get no read leases, because they have delayed the writes of others.
+//! Notes the nodes that read without leases: their clock may stop, or they have delayed the writes
+//! of others.
 
 use super::finding::{Finding, Kind, node_list};
 use super::survey::Survey;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) fn check(survey: &Survey) -> Vec<Finding> {
+    let mut notes = clocks_that_may_stop(survey);
+    notes.extend(refused_holders(survey));
+    notes
+}
+
+fn clocks_that_may_stop(survey: &Survey) -> Vec<Finding> {
+    let mut by_reason: BTreeMap<&str, Vec<u64>> = BTreeMap::new();
+    for status in survey.statuses.values() {
+        if let Some(reason) = &status.process.clock_may_stop {
+            by_reason.entry(reason).or_default().push(status.node);
+        }
+    }
+    let note = |(reason, nodes): (&str, Vec<u64>)| {
+        let message = format!(
+            "linearizable reads use no leases at {}, and wait for a quorum round instead: {reason}",
+            node_list(&nodes)
+        );
+        let action = "this is safe; for faster reads, set --trust-clock if the machine is never paused, saved or migrated in a way that stops its clock";
+        Kind::ClockMayStop.finding(nodes, message, action)
+    };
+    by_reason.into_iter().map(note).collect()
+}
+
+fn refused_holders(survey: &Survey) -> Vec<Finding> {
     let mut refusers: BTreeMap<u64, BTreeSet<u64>> = BTreeMap::new();
     for status in survey.statuses.values() {
         for holder in status.local_reads.holders.iter().filter(|holder| holder.refused_ms > 0) {
