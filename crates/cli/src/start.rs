@@ -107,6 +107,8 @@ fn config(arguments: &Start) -> Result<Config, Failure> {
     config.old_secret = secret(&arguments.old_cluster_secret_file, OLD_CLUSTER_SECRET)?;
     config.admin_password = secret(&arguments.admin_password_file, ADMIN_PASSWORD)?;
     config.metrics_password = secret(&arguments.metrics_password_file, METRICS_PASSWORD)?;
+    config.allows_open = arguments.allow_open;
+    config.allowed_hosts = arguments.allowed_host.iter().map(|name| name.trim().to_owned()).collect();
     let files = |certificate: &Option<PathBuf>, key: &Option<PathBuf>, ca: &Option<PathBuf>| {
         Some(TlsFiles { certificate: certificate.clone()?, key: key.clone()?, ca: ca.clone() })
     };

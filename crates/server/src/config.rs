@@ -1,7 +1,7 @@
 //! The options of `quartet start` and their validation.
 
 use crate::error::ServerError;
-use crate::limits::{MAX_LEVEL_PORTS, MAX_SENTINEL_NAMES};
+use crate::limits::{MAX_ALLOWED_HOSTS, MAX_LEVEL_PORTS, MAX_SENTINEL_NAMES};
 use metadata::Address;
 use proto::level::Ladder;
 use proto::limits::{
@@ -72,6 +72,10 @@ pub struct Config {
     pub admin_password: Option<Vec<u8>>,
     /// The password of the HTTP login `metrics`, which can only read this node's metrics.
     pub metrics_password: Option<Vec<u8>>,
+    /// Whether other machines are served even if they need no password.
+    pub allows_open: bool,
+    /// Further host names under which HTTP serves requests without a login.
+    pub allowed_hosts: Vec<String>,
     /// The certificate of the client ports, and the CA of client certificates.
     pub tls: Option<TlsFiles>,
     /// Whether those ports then also serve clients without TLS.
@@ -161,6 +165,8 @@ impl Config {
             old_secret: None,
             admin_password: None,
             metrics_password: None,
+            allows_open: false,
+            allowed_hosts: Vec::new(),
             tls: None,
             tls_mode: TlsMode::default(),
             client_auth: ClientAuth::default(),
@@ -349,6 +355,15 @@ impl Config {
                 "--sentinel-name: specify at most {MAX_SENTINEL_NAMES} names, in ASCII and without spaces"
             ));
         }
+        if self.allowed_hosts.len() > MAX_ALLOWED_HOSTS {
+            return reject(format!("--allowed-host: specify at most {MAX_ALLOWED_HOSTS} names"));
+        }
+        if let Some(name) = self.allowed_hosts.iter().find(|name| !is_host_name(name)) {
+            let shown: String = name.chars().take(80).collect();
+            return reject(format!(
+                "--allowed-host {shown:?}: expected a host name in ASCII, without a scheme, port or wildcard, for example db.example.com"
+            ));
+        }
         if self.zone.as_ref().is_some_and(|zone| zone.len() > MAX_ZONE_BYTES) {
             return reject(format!("--zone: the name is too long; the limit is {MAX_ZONE_BYTES} bytes"));
         }
@@ -385,6 +400,14 @@ impl Config {
 /// Whether a host is a wildcard address.
 pub(crate) fn is_unspecified(host: &str) -> bool {
     host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified())
+}
+
+/// Whether this can be the name in an HTTP `Host` header.
+fn is_host_name(name: &str) -> bool {
+    let is_label = |label: &str| {
+        !label.is_empty() && label.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
+    };
+    name.parse::<IpAddr>().is_ok() || name.strip_suffix('.').unwrap_or(name).split('.').all(is_label)
 }
 
 /// `--listen` and `--advertise` take a host without a port. This reports common mistakes before the
@@ -472,6 +495,9 @@ mod tests {
         assert!(error_of(|c| c.bootstrap_expect = Some(3)).contains("--join"));
         assert!(error_of(|c| c.replicas = Some(8)).contains("between 1 and 7"));
         assert!(error_of(|c| c.password = Some(vec![])).contains("password"));
+        for name in ["", "*", "*.example", ".example", "db.example:443", "https://db.example", "a b"] {
+            assert!(error_of(|c| c.allowed_hosts = vec![name.into()]).starts_with("--allowed-host"), "{name}");
+        }
     }
     /// Each of these is a common mistake. A node that accepted one would send it to its peers,
     /// which store it permanently.

@@ -51,6 +51,8 @@ pub const DEFAULT_AUDIT_LOG_BYTES: u64 = 64 * 1024 * 1024;
 /// Different records whose repetitions the audit log counts at one time. Further ones are written
 /// each time.
 pub const MAX_AUDIT_REPEATED: usize = 1_024;
+/// The names of `--allowed-host`.
+pub const MAX_ALLOWED_HOSTS: usize = 256;
 /// The master names of `--sentinel-name`.
 pub const MAX_SENTINEL_NAMES: usize = 16;
 /// The `limit` of one page of keys over HTTP.

@@ -147,6 +147,14 @@ pub(crate) struct Start {
     /// not depend on the cluster's users [default: the password in $QUARTET_METRICS_PASSWORD]
     #[arg(long, value_name = "FILE")]
     pub(crate) metrics_password_file: Option<PathBuf>,
+    /// Serve other machines even if they need no password, which gives anyone who reaches this node
+    /// full access
+    #[arg(long)]
+    pub(crate) allow_open: bool,
+    /// Host names under which HTTP serves requests without a login, besides localhost, IP addresses
+    /// and the advertised names; can be repeated
+    #[arg(long, value_name = "HOST,…", value_delimiter = ',')]
+    pub(crate) allowed_host: Vec<String>,
     /// PEM certificate that enables TLS on the RESP and HTTP ports; reloaded when it changes
     #[arg(long, value_name = "FILE")]
     pub(crate) tls_cert: Option<PathBuf>,
@@ -228,6 +236,14 @@ pub(crate) struct Dev {
     /// under the same numbers [default: 127.0.0.1]
     #[arg(long, value_name = "HOST", env = "QUARTET_LISTEN")]
     pub(crate) listen: Option<String>,
+    /// Serve other machines even if they need no password; a --listen beyond loopback needs this or
+    /// a password
+    #[arg(long, env = "QUARTET_ALLOW_OPEN", value_parser = switch)]
+    pub(crate) allow_open: bool,
+    /// Host names under which HTTP serves requests without a login, besides localhost and IP
+    /// addresses; can be repeated
+    #[arg(long, value_name = "HOST,…", value_delimiter = ',', env = "QUARTET_ALLOWED_HOST")]
+    pub(crate) allowed_host: Vec<String>,
     /// RESP port of the first node [default: 7001, or that of the existing cluster]
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..=65_000))]
     pub(crate) port: Option<u16>,
@@ -273,6 +289,15 @@ pub(crate) struct Dev {
     /// their links [default: the secret in $QUARTET_CLUSTER_SECRET]
     #[arg(long, value_name = "FILE")]
     pub(crate) cluster_secret_file: Option<PathBuf>,
+}
+
+/// The value of an option that is on or off. An empty variable counts as unset.
+pub(super) fn switch(text: &str) -> Result<bool, String> {
+    match text.to_ascii_lowercase().as_str() {
+        "true" | "yes" | "on" | "1" => Ok(true),
+        "false" | "no" | "off" | "0" | "" => Ok(false),
+        _ => Err("expected true or false".to_owned()),
+    }
 }
 
 fn distance(text: &str) -> Result<(u64, u64), String> {
