@@ -8,8 +8,8 @@ from pathlib import Path
 
 from .machine import ROOT, TOOLS
 
-PREVIOUS_RELEASE = "4c70e215"
-PREVIOUS_PROTOCOL = 15
+PREVIOUS_RELEASE = "8c176bfe"
+PREVIOUS_PROTOCOL = 16
 
 
 def extract(commit: str, directory: Path, *paths: str) -> None:

@@ -23,6 +23,8 @@ STORED = ROOT / "crates/cli/tests/stored"
 NODES = range(1, 6)
 # One hash tag for each of the two shards.
 TAGS = ["{b}", "{a}"]
+# Other slots of these shards. A snapshot is a delta only if most data is in slots that have not changed.
+PADDING_TAGS = ["{c}", "{d}"]
 FULL_SNAPSHOT, DELTA = 1, 2
 LIBRARY = "#!lua name=stored\nredis.register_function('answer', function() return 42 end)"
 APPEND_TO_BOTH = "redis.call('APPEND', KEYS[1], '+script') return redis.call('APPEND', KEYS[2], '+script')"
@@ -123,7 +125,7 @@ class Recording(FixedCluster):
 
         def write_and_count() -> bool:
             are_done = True
-            for group, tag in enumerate(TAGS, start=1):
+            for group, tag in enumerate(PADDING_TAGS, start=1):
                 files = self.directory.glob(f"node-*/snapshot-{group}-*.qs")
                 if len({file.parent for file in files if file.read_bytes()[8] == version}) < 3:
                     self.send(1, ["SET", f"{tag}padding", "x" * 50_000], ["DEL", f"{tag}padding"])

@@ -89,6 +89,8 @@ JSON.NUMINCRBY $document .inner.n 0.5
 JSON.STRAPPEND $document .s "+weak"
 JSON.ARRAPPEND $document .list 2 3
 JSON.ARRAPPEND $document .inner.list "weak"
+JSON.SET $document .started [] NX
+JSON.ARRAPPEND $document .started "weak"
 JSON.DEL $document .removed
 JSON.FORGET $document .forgotten
 JSON.DEL $deleted-document
@@ -103,6 +105,8 @@ SADD $set strong
 RPUSH@causal $list causal
 JSON.SET $document .contested "strong"
 JSON.NUMINCRBY@causal $document .n 10
+JSON.SET@causal $document .started [] NX
+JSON.ARRAPPEND@causal $document .started "causal"
 """
 
 
