@@ -123,8 +123,13 @@ fn config(arguments: &Start) -> Result<Config, Failure> {
     config.zone.clone_from(&arguments.zone);
     config.region.clone_from(&arguments.region);
     config.simulated_distances.clone_from(&arguments.simulate_distance);
-    // As for `maxmemory`, zero means no limit.
-    config.memory_limit_bytes = arguments.memory_limit.filter(|bytes| *bytes > 0);
+    config.memory_limit = arguments.memory_limit;
+    config.memory_limit_bytes = match arguments.memory_limit {
+        Some(server::config::MemoryLimit::Auto) => server::automatic_memory_limit_bytes(),
+        Some(server::config::MemoryLimit::Bytes(bytes)) if bytes > 0 => Some(bytes),
+        _ => None,
+    };
+    config.nodes_sharing_memory = arguments.share_memory.unwrap_or(config.nodes_sharing_memory);
     config.max_clients = arguments.max_clients;
     config.script_budget = arguments.script_budget;
     config.allow_faults = arguments.allow_faults;

@@ -12,6 +12,7 @@ use resp::ClientPorts;
 use resp::limits::MAX_CONNECTIONS;
 pub use resp::security::ClientAuth;
 use std::net::{IpAddr, Ipv6Addr};
+use std::num::NonZeroU64;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -96,6 +97,10 @@ pub struct Config {
     pub simulated_distances: Vec<(u64, u64)>,
     /// Above this limit, writes that grow the data are rejected.
     pub memory_limit_bytes: Option<u64>,
+    /// The node's own memory limit. Without one, it has `maxmemory` or the default limit.
+    pub memory_limit: Option<MemoryLimit>,
+    /// For `dev`: the number of nodes among which the automatic limit is divided.
+    pub nodes_sharing_memory: NonZeroU64,
     /// The clients that may be connected at once, if the limit of open files allows that.
     pub max_clients: usize,
     /// The work units of a script, until `CONFIG SET script-budget` changes them.
@@ -112,6 +117,24 @@ pub struct Config {
     pub holds_upgrade: bool,
     /// Whether the operator vouches that the machine's clock never stops, so that leases are safe.
     pub trusts_clock: bool,
+}
+
+/// A value of `--memory-limit`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MemoryLimit {
+    /// A share of the container's or the machine's memory.
+    Auto,
+    /// A size. Zero means no limit.
+    Bytes(u64),
+}
+
+impl std::fmt::Display for MemoryLimit {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            MemoryLimit::Auto => f.write_str("auto"),
+            MemoryLimit::Bytes(bytes) => write!(f, "{bytes}"),
+        }
+    }
 }
 
 /// The PEM files of a TLS server. The node reloads them when they change.
@@ -177,6 +200,8 @@ impl Config {
             region: None,
             simulated_distances: Vec::new(),
             memory_limit_bytes: None,
+            memory_limit: None,
+            nodes_sharing_memory: NonZeroU64::MIN,
             max_clients: DEFAULT_MAX_CLIENTS,
             script_budget: DEFAULT_SCRIPT_BUDGET,
             allow_faults: false,

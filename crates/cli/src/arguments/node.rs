@@ -6,6 +6,7 @@ use console::terminal::values::{bytes, delay, level_port};
 use metadata::Address;
 use proto::level::Ladder;
 use proto::limits::{MAX_REPLICAS, MAX_SHARDS};
+use server::config::MemoryLimit;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -119,9 +120,10 @@ pub(crate) struct Start {
     #[arg(long, value_name = "NAME")]
     pub(crate) region: Option<String>,
     /// Evict keys or reject writes when the data reaches this size, such as 512m or 2Gi; `auto` is
-    /// half of the container's memory, or of the machine's [default: no limit]
+    /// half of the container's memory, or of the machine's, and 0 is no limit [default: maxmemory
+    /// if that is set, or else auto without eviction]
     #[arg(long, value_name = "BYTES", value_parser = bytes_or_auto)]
-    pub(crate) memory_limit: Option<u64>,
+    pub(crate) memory_limit: Option<MemoryLimit>,
     /// Maximum number of connected clients; a low limit of open files reduces it
     #[arg(long, value_name = "N", default_value_t = proto::limits::DEFAULT_MAX_CLIENTS)]
     pub(crate) max_clients: usize,
@@ -213,6 +215,9 @@ pub(crate) struct Start {
     /// Delay the frames to these nodes, as if they were far away (set by `dev`)
     #[arg(long, value_name = "NODE=MS", value_delimiter = ',', value_parser = distance, hide = true)]
     pub(crate) simulate_distance: Vec<(u64, u64)>,
+    /// Divide the automatic memory limit among this many nodes (set by `dev`)
+    #[arg(long, value_name = "N", hide = true)]
+    pub(crate) share_memory: Option<std::num::NonZeroU64>,
     /// Exit when the parent process, which must have this ID, exits (set by `dev`)
     #[arg(long, value_name = "PID", hide = true)]
     pub(crate) exit_with_parent: Option<u32>,
@@ -257,9 +262,10 @@ pub(crate) struct Dev {
     /// "linearizable;300ms, eventual" [default: linearizable]
     #[arg(long, value_name = "LADDER")]
     pub(crate) http_level: Option<Ladder>,
-    /// Memory limit of each node, such as 256m [default: no limit]
-    #[arg(long, value_name = "BYTES", value_parser = bytes)]
-    pub(crate) memory_limit: Option<u64>,
+    /// Memory limit of each node, such as 256m; `auto` divides half of the memory among the nodes,
+    /// and 0 is no limit [default: maxmemory if that is set, or else auto without eviction]
+    #[arg(long, value_name = "BYTES", value_parser = bytes_or_auto)]
+    pub(crate) memory_limit: Option<MemoryLimit>,
     /// Maximum work of one script, in units of one Lua instruction [default: as for `start`]
     #[arg(long, value_name = "UNITS", value_parser = clap::value_parser!(u64).range(proto::limits::MIN_SCRIPT_BUDGET..=proto::limits::MAX_SCRIPT_BUDGET))]
     pub(crate) script_budget: Option<u64>,
@@ -310,11 +316,9 @@ fn bytes_or_off(text: &str) -> Result<u64, String> {
     if text == "off" { Ok(0) } else { bytes(text) }
 }
 
-/// A size, or the automatic memory limit for `auto`.
-fn bytes_or_auto(text: &str) -> Result<u64, String> {
-    if !text.trim().eq_ignore_ascii_case("auto") {
-        return bytes(text).map_err(|why| format!("{why}, or auto"));
+fn bytes_or_auto(text: &str) -> Result<MemoryLimit, String> {
+    if text.trim().eq_ignore_ascii_case("auto") {
+        return Ok(MemoryLimit::Auto);
     }
-    let unknown = || "this system does not report its memory; specify a size such as 2Gi".to_owned();
-    server::automatic_memory_limit_bytes().ok_or_else(unknown)
+    bytes(text).map(MemoryLimit::Bytes).map_err(|why| format!("{why}, or auto"))
 }

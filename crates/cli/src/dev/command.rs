@@ -182,9 +182,10 @@ pub(super) fn plan(arguments: &Dev) -> Result<Plan, Failure> {
     if let Some(ladder) = arguments.http_level {
         plan.flags.extend(["--http-level".into(), ladder.to_string().into()]);
     }
-    if let Some(bytes) = arguments.memory_limit {
-        plan.flags.extend(["--memory-limit".into(), bytes.to_string().into()]);
+    if let Some(limit) = arguments.memory_limit {
+        plan.flags.extend(["--memory-limit".into(), limit.to_string().into()]);
     }
+    plan.flags.extend(["--share-memory".into(), plan.nodes.to_string().into()]);
     if let Some(units) = arguments.script_budget {
         plan.flags.extend(["--script-budget".into(), units.to_string().into()]);
     }

@@ -83,7 +83,8 @@ fn every_encoding_line_ending_and_syntax_gives_the_same_options() {
         assert_eq!(start.requirepass_file.as_deref(), Some(Path::new("pw")));
         assert_eq!(start.join, ["a:1", "[::1]:2"]);
         assert_eq!((start.shards, start.zone.as_deref()), (Some(2), Some("rack1")));
-        assert_eq!((start.allow_faults, start.memory_limit), (false, Some(2 << 30)));
+        assert!(!start.allow_faults);
+        assert_eq!(start.memory_limit, Some(server::config::MemoryLimit::Bytes(2 << 30)));
         assert_eq!(start.level_port.iter().map(|(_, port)| *port).collect::<Vec<_>>(), [7011, 7012]);
     }
     assert_eq!(read("join = [::1]:1 [::2]:2").expect("valid").join, ["[::1]:1", "[::2]:2"]);
