@@ -64,7 +64,10 @@ class Node:
     def start(self, binary: Path | None = None, **environment: str) -> None:
         """Returns at once. Later starts keep the binary, but not these variables."""
         self.binary = binary or self.binary
-        self.process = self.host.inside(lambda: Process(self.command(), self.log, env=os.environ | self.environment | environment))
+        # The other hosts of a `Network` are all that can reach a node there.
+        defaults = {} if self.host.address == HOST else {"QUARTET_ALLOW_OPEN": "true"}
+        variables = os.environ | defaults | self.environment | environment
+        self.process = self.host.inside(lambda: Process(self.command(), self.log, env=variables))
 
     def kill(self) -> None:
         if hasattr(self, "process"):

@@ -9,13 +9,15 @@ pub(super) const START: &str = r"Examples:
 
   quartet start --data /var/lib/quartet --listen 10.0.0.1 \
       --cluster-secret-file /etc/quartet/secret --bootstrap-expect 3 \
+      --requirepass-file /etc/quartet/password \
       --join 10.0.0.1:7201,10.0.0.2:7201,10.0.0.3:7201
       Bootstrap a three-node cluster: run this on each machine, with its own
       --listen. Additional nodes, and nodes with a new disk, join with the
       same options.
 
   quartet start --data /var/lib/quartet --listen 10.0.0.4 \
-      --cluster-secret-file /etc/quartet/secret --join 10.0.0.1:7201
+      --cluster-secret-file /etc/quartet/secret --join 10.0.0.1:7201 \
+      --requirepass-file /etc/quartet/password
       Add a node to that cluster.
 
 Options can also be set in a --config file or in environment variables: --peer-port is QUARTET_PEER_PORT. The client password and the cluster secret are read from files, or from QUARTET_REQUIREPASS and QUARTET_CLUSTER_SECRET.";

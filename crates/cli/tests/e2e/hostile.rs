@@ -47,10 +47,10 @@ const RESP: [&[u8]; 6] = [
     b"*2\r\n$7\r\nCLUSTER\r\n$5\r\nSLOTS\r\n*1000000000\r\n$-1\r\n",
 ];
 const HTTP: [&[u8]; 4] = [
-    b"GET /kvs/k HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n",
-    b"PUT /kvs/k?ttl=1s HTTP/1.1\r\nHost: x\r\nContent-Length: 3\r\nIf-Match: \"7\"\r\n\r\nabc",
-    b"PUT /kvs/%00%ff HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n0\r\n\r\n",
-    b"GET /admin/status HTTP/1.1\r\nHost: x\r\nDeadline: 99999999999999999999\r\nAuthorization: Basic !!!\r\n\r\n",
+    b"GET /kvs/k HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n",
+    b"PUT /kvs/k?ttl=1s HTTP/1.1\r\nHost: localhost\r\nContent-Length: 3\r\nIf-Match: \"7\"\r\n\r\nabc",
+    b"PUT /kvs/%00%ff HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n0\r\n\r\n",
+    b"GET /admin/status HTTP/1.1\r\nHost: localhost\r\nDeadline: 99999999999999999999\r\nAuthorization: Basic !!!\r\n\r\n",
 ];
 
 /// The bytes of a loopback peer without a cluster: the two messages of a handshake, then an empty

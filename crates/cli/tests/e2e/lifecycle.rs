@@ -203,7 +203,7 @@ fn a_node_warns_when_it_is_reachable_without_a_password() {
     let cluster = ManualCluster::new();
     let password = cluster.dir.path().join("password");
     std::fs::write(&password, "sesame").expect("written");
-    let open = ["--listen", "0.0.0.0", "--advertise", "127.0.0.1"];
+    let open = ["--listen", "0.0.0.0", "--advertise", "127.0.0.1", "--allow-open"];
     let guarded = [&open[..], &["--requirepass-file", password.to_str().expect("UTF-8")]].concat();
     for (options, warns) in [(&open[..], true), (&guarded[..], false), (&[][..], false)] {
         let log_file = File::create(cluster.data(0).with_extension("log")).expect("a log file");
