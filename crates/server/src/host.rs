@@ -13,6 +13,7 @@ use crate::process_status::{Surroundings, process_status};
 use crate::security::audit::AuditLog;
 use crate::security::locked;
 use crate::security::tls::Certificates;
+use crate::setup::Setup;
 use bytes::Bytes;
 use observe::metrics::Metrics;
 use proto::reply::Reply;
@@ -30,6 +31,7 @@ pub(crate) struct ProcessHost {
     pub certificates: Arc<Certificates>,
     /// Set before the node serves clients.
     pub rdb_jobs: OnceLock<Arc<RdbJobs>>,
+    pub setup: Setup,
     faults: Mutex<FaultsStatus>,
     incidents: Mutex<Incidents>,
     clock: Clock,
@@ -53,6 +55,7 @@ impl ProcessHost {
             certificates: Certificates::start(config, metrics, move || rechecked.recheck_connections())?,
             audit: AuditLog::start(config.audit_log.as_deref(), config.audit_log_bytes, metrics)?,
             rdb_jobs: OnceLock::new(),
+            setup: Setup::of(config),
             faults: Mutex::default(),
             incidents: Mutex::default(),
             clock: Clock::start(),
@@ -85,11 +88,12 @@ impl ProcessHost {
     pub(crate) fn full_status(&self, figures: &NodeFigures, security: &Security) -> Status {
         let faults = locked(&self.faults).clone();
         let incidents = locked(&self.incidents).status(figures.stats.oldest_unresolved, self.clock.mono());
+        let setup = self.setup.status(&security.users.table());
         Status {
             faults,
             delays: figures.delays.clone(),
             conflict_file: conflicts::file_status(&self.metrics),
-            process: process_status(&self.metrics, &figures.status, self.surroundings, incidents),
+            process: process_status(&self.metrics, &figures.status, self.surroundings, incidents, setup),
             security: self.security_status(security),
             ..figures.status.clone()
         }

@@ -8,7 +8,8 @@
 //! * `admin` relays administrative commands between members, `doctor` has the health checks, and
 //!   `faults` injects faults for testing.
 //! * `security` has TLS and the audit log. `process_status` adds the figures of the process to the
-//!   status. `host` provides both, and the operating system, to the crate `resp`.
+//!   status, and `setup` its precautions. `host` provides these, and the operating system, to the
+//!   crate `resp`.
 //!
 //! Further threads serve HTTP, perform TLS handshakes, reload certificates, write the audit log,
 //! resolve host names and watch for slow turns.
@@ -40,6 +41,7 @@ mod links;
 mod os;
 mod process_status;
 mod security;
+mod setup;
 mod startup;
 mod workers;
 

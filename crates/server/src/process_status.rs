@@ -6,7 +6,7 @@ use crate::disk::volume::Volume;
 use crate::os::descriptors;
 use crate::os::{cgroup, clock, memory};
 use observe::metrics::Metrics;
-use proto::status::{ConnectionsStatus, IncidentsStatus, ProcessStatus, Status};
+use proto::status::{ConnectionsStatus, IncidentsStatus, ProcessStatus, SetupStatus, Status};
 
 /// What the process found of its surroundings when it started.
 #[derive(Clone, Copy, Debug)]
@@ -37,6 +37,7 @@ pub(crate) fn process_status(
     status: &Status,
     surroundings: Surroundings,
     incidents: IncidentsStatus,
+    setup: SetupStatus,
 ) -> ProcessStatus {
     let age_s = |at_s: u64| (clock::wall_us() / 1_000_000).saturating_sub(at_s);
     // Backups and archives have cluster time.
@@ -58,6 +59,7 @@ pub(crate) fn process_status(
         archiver_age_s: reports.first_call_s().map(cluster_age_s),
         migration_lag_ms: metrics.node.update_migration_lag(status.migration, clock::wall_us() / 1_000),
         container_memory_bytes: surroundings.container_memory_bytes,
+        setup: Some(setup),
         disk_reserve_bytes: Some(surroundings.disk_reserve_bytes),
         clock_may_stop: None,
     }

@@ -39,7 +39,7 @@ fn apply(path: &Path, is_dry_run: bool, access: &Access) -> Result<Vec<String>, 
     let changes = changes?;
     if removes_password {
         output::eprint(format_args!(
-            "warning: this file removes the last password of `default`, so any client can use the cluster without a login; set one with ACL SETUSER default >PASSWORD"
+            "warning: this file removes the last password of `default`, so a node without --requirepass-file needs no login; set one with ACL SETUSER default >PASSWORD"
         ));
     }
     match (changes.is_empty(), is_dry_run) {

@@ -34,21 +34,21 @@
 //! directories to empty.
 //!
 //! A node that learns that the cluster exists without it stops bootstrapping and joins (`joining`).
-//! A node restored from a backup skips bootstrap, but checks its peers first (`restored`). The
-//! protocol trusts its peers: the driver authenticates the links.
+//! A node that has data already, but no other members, checks the nodes of `--join` before it
+//! serves (`join_check`). The protocol trusts its peers: the driver authenticates the links.
 
+mod join_check;
 mod joining;
 mod message;
 mod pattern;
-mod restored;
 mod round;
 mod set;
 #[cfg(test)]
 mod tests;
 
+pub use join_check::{JoinCheck, JoinCheckOutput, Probe};
 pub use joining::{JoinOutput, Joining, Welcome};
 pub use message::{BOOTSTRAP_VERSION, BootstrapMessage, HEADER_BYTES, MessageError, Stage};
 pub use pattern::Pattern;
-pub use restored::{Probe, RestoreCheck, RestoreCheckOutput};
 pub use round::{BootstrapOptions, BootstrapRound, Input, Output, ProposedIdentity};
 pub use set::{BootstrapNode, BootstrapSet, StoredBootstrap};

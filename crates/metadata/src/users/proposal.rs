@@ -70,7 +70,7 @@ pub enum Progress {
 pub struct Proposal {
     edit: Edit,
     id: u64,
-    /// The default user while the cluster does not store it.
+    /// The default user while the cluster does not store it, and its password in place of `nopass`.
     default: User,
     change: Option<UserChange>,
     differences: Vec<Difference>,
@@ -112,6 +112,9 @@ impl Proposal {
         match &self.edit {
             Edit::Set(name, rules) => {
                 let before = match stored(name) {
+                    Some(rules) if name == DEFAULT_USER => {
+                        User::stored(name, &rules.0).with_fallback_passwords(&self.default)
+                    }
                     Some(rules) => User::stored(name, &rules.0),
                     None if name == DEFAULT_USER => self.default.clone(),
                     None => User::new(name),
@@ -127,8 +130,7 @@ impl Proposal {
                 let others = users.by_name.keys().filter(|name| *name != DEFAULT_USER);
                 wanted.extend(others.map(|name| (name.clone(), None)));
                 wanted.extend(all.iter().map(|(name, user)| (name.clone(), Some(Rules(user.rules())))));
-                // A listing of the users must not store an open default user, which would override
-                // a password in the nodes' options.
+                // Applying an unchanged listing of the users changes nothing.
                 if stored(DEFAULT_USER).is_none()
                     && self.default.is_open()
                     && all.get(DEFAULT_USER).is_some_and(|user| user.rules() == self.default.rules())

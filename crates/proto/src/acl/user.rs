@@ -78,6 +78,14 @@ impl User {
         if applied.is_ok() { user } else { User::new(name) }
     }
 
+    /// This user, with the passwords of `other` in place of `nopass` if `other` has any.
+    pub fn with_fallback_passwords(self, other: &User) -> User {
+        if !self.accepts_any_password || other.passwords.is_empty() {
+            return self;
+        }
+        User { accepts_any_password: false, passwords: other.passwords.clone(), ..self }
+    }
+
     /// Its name.
     pub fn name(&self) -> &str {
         &self.rights.user

@@ -114,11 +114,52 @@ pub struct ProcessStatus {
     pub migration_lag_ms: Option<u64>,
     /// The memory limit of its control group, if it has one.
     pub container_memory_bytes: Option<u64>,
+    /// Its precautions, if it reports them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub setup: Option<SetupStatus>,
     /// The free space that it keeps on the volume of its data directory, if it reports it.
     pub disk_reserve_bytes: Option<u64>,
     /// Why its monotonic clock may stop, if it uses no leases for that reason.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub clock_may_stop: Option<String>,
+}
+
+/// What a node knows about the precautions that a production cluster needs.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct SetupStatus {
+    /// Whether `--join` is missing, or is not a list of exactly the initial members.
+    pub is_join_incomplete: bool,
+    /// What holds its data directory.
+    pub storage: Storage,
+    /// The memory of its container or machine.
+    pub available_memory_bytes: Option<u64>,
+    /// Whether it runs on Kubernetes without `--wait-if-left`.
+    pub lacks_wait_if_left: bool,
+    /// Whether its metrics have been read since its start.
+    pub was_scraped: bool,
+    /// Whether it has `--admin-password-file`.
+    pub has_admin_password: bool,
+    /// The number of enabled users with `nopass`.
+    pub open_users: usize,
+    /// Whether every enabled user may change the users.
+    pub has_only_administrators: bool,
+}
+
+/// A kind of file system.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Storage {
+    /// Memory, or the writable layer of a container.
+    Volatile,
+    /// A network or user-space file system.
+    Remote,
+    /// The machine's root file system.
+    Root,
+    /// Any other.
+    #[default]
+    #[serde(other)]
+    Volume,
 }
 
 /// The limit on a node's client connections.

@@ -16,7 +16,8 @@ mod members;
 
 pub use driver::{
     CertificateStatus, ConflictFileStatus, ConnectionsStatus, CutDirection, Delay, FaultsStatus,
-    IncidentsStatus, LinkDelay, ProcessStatus, RecordCounts, SecurityStatus, WorstDelays,
+    IncidentsStatus, LinkDelay, ProcessStatus, RecordCounts, SecurityStatus, SetupStatus, Storage,
+    WorstDelays,
 };
 pub use groups::{
     BookkeepingStatus, GroupStatus, LargeSlot, MetadataPlacement, RequestIdStatus, ShardStatus,

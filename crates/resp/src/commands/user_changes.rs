@@ -8,12 +8,12 @@ use crate::Host;
 use crate::limits::MAX_PENDING_USER_CHANGES;
 use crate::node_wide::relayed::Caller;
 use crate::security::Security;
+use crate::security::users::is_administrator;
 use bytes::Bytes;
 use metadata::users::{Edit, Progress, Proposal};
 use node::Core;
 use proto::acl::{DEFAULT_USER, User, check_name, file};
-use proto::commands::{AclCommand, resolve};
-use proto::database::Database;
+use proto::commands::AclCommand;
 use proto::reply::Reply;
 use proto::time::{Mono, Now};
 use std::collections::BTreeMap;
@@ -53,16 +53,14 @@ fn reply_of(command: AclCommand, proposal: &Proposal) -> Reply {
 /// Whether some user can still apply an ACL file after this one.
 fn keeps_an_administrator(security: &Security, file: &BTreeMap<String, User>) -> bool {
     let users = &security.users;
-    let argv = ["QUARTET", "USERS", ""].map(Bytes::from);
     let table = users.table();
     let kept = table.accounts().map(|account| &account.user).filter(|user| {
         users.is_fixed(user.name()) || user.name() == DEFAULT_USER && !file.contains_key(DEFAULT_USER)
     });
-    let row = resolve(&argv).expect("it is in the table");
     let has_client_ca = security.options.has_client_ca;
     kept.chain(file.values())
         .filter(|user| table.admits(user, has_client_ca))
-        .any(|user| user.is_enabled && user.rights.check(row, &argv, Database::MAIN).is_ok())
+        .any(|user| user.is_enabled && is_administrator(user))
 }
 
 fn parse_edit(security: &Security, command: AclCommand, argv: &[Bytes]) -> Result<Edit, String> {
@@ -70,18 +68,7 @@ fn parse_edit(security: &Security, command: AclCommand, argv: &[Bytes]) -> Resul
         true => Err(format!("The '{name}' user is set by --admin-password-file and cannot be changed")),
         false => Ok(name.to_owned()),
     };
-    let sets_login = |rule: &Bytes| {
-        matches!(rule.first(), Some(b'>' | b'#'))
-            || ["nopass", "resetpass", "reset", "off"]
-                .iter()
-                .any(|word| rule.eq_ignore_ascii_case(word.as_bytes()))
-    };
     match (command, &argv[2..]) {
-        (AclCommand::SetUser, [name, rules @ ..])
-            if name == DEFAULT_USER && !rules.iter().any(sets_login) && !security.better_protected_peers().is_empty() =>
-        {
-            Err("this node has no password, so the change would remove that of the other nodes; add >PASSWORD, or send it to one of them".to_owned())
-        }
         (AclCommand::SetUser, [name, rules @ ..]) => {
             Ok(Edit::Set(changeable(check_name(name)?)?, rules.to_vec()))
         }

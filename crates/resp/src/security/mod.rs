@@ -73,14 +73,8 @@ impl Security {
     }
 
     /// The linked members that have a password, if this node has none.
-    /// Once the cluster stores the default user, the options of the nodes no longer matter.
     pub fn better_protected_peers(&self) -> Vec<NodeId> {
-        let table = self.users.table();
-        if table.is_open() && !table.stores_default() {
-            locked(&self.protected_peers).clone()
-        } else {
-            Vec::new()
-        }
+        if self.users.table().is_open() { locked(&self.protected_peers).clone() } else { Vec::new() }
     }
 
     /// Records which linked members were started with a password.

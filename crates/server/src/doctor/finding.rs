@@ -162,11 +162,33 @@ kinds! {
     ReplicasDiverged "replicas_diverged" Info,
     NodeRestarting "node_restarting" Info,
     BackupOverdue "backup_overdue" Info,
+    FaultsAllowed "faults_allowed" Info,
+    MachineShared "machine_shared" Info,
+    ZoneMissing "zone_missing" Info,
+    JoinIncomplete "join_incomplete" Info,
+    ShardsTooFew "shards_too_few" Info,
+    HeadroomLow "headroom_low" Info,
+    FileLimitLow "file_limit_low" Info,
+    StorageVolatile "storage_volatile" Info,
+    StorageRemote "storage_remote" Info,
+    StorageShared "storage_shared" Info,
+    TlsMissing "tls_missing" Info,
+    UserWithoutPassword "user_without_password" Info,
+    OnlyAdministrators "only_administrators" Info,
+    AdminPasswordMissing "admin_password_missing" Info,
+    WaitIfLeftMissing "wait_if_left_missing" Info,
+    MetricsUnread "metrics_unread" Info,
+    BackupMissing "backup_missing" Info,
 }
 
 impl Kind {
+    /// Whether `quartet_finding` has a series for it.
+    pub(super) fn has_metric(self) -> bool {
+        !self.compares_nodes() && super::precautions::ALL.iter().all(|precaution| precaution.kind != self)
+    }
+
     /// Whether one node's status is not enough to find it.
-    pub(super) fn compares_nodes(self) -> bool {
+    fn compares_nodes(self) -> bool {
         matches!(
             self,
             Kind::NodeNotInspected

@@ -6,7 +6,8 @@
 //!
 //! * `status`: the fields of a status that the checks read. `survey`: the statuses of all members.
 //! * `nodes`, `groups`, `capacity`, `request_ids`, `weak_writes`, `stable_reads`, `local_reads`,
-//!   `security`, `slowness`, `connections`, `incidents`, `delays`, `versions`: the checks.
+//!   `security`, `slowness`, `connections`, `incidents`, `delays`, `versions`, `precautions`: the
+//!   checks.
 //! * `finding`: their results.
 //!
 //! Invariant: there are no findings only if every member was inspected, and every group keeps its
@@ -23,6 +24,7 @@ mod incidents;
 mod local_reads;
 mod migration;
 mod nodes;
+mod precautions;
 mod regions;
 mod request_ids;
 mod security;
@@ -70,6 +72,7 @@ impl Survey {
             .chain(migration::check(self))
             .chain(archive::awaited(self))
             .chain(versions::hold(self))
+            .chain(precautions::notes(self))
             .collect();
         Report { node: self.first().node, findings, notes }
     }
@@ -90,7 +93,7 @@ impl Report {
 /// kinds that compare nodes have no series.
 pub(crate) fn update_metrics(status: Status, metrics: &Metrics) {
     let report = Survey::of(status).report();
-    for kind in Kind::ALL.iter().filter(|kind| !kind.compares_nodes()) {
+    for kind in Kind::ALL.iter().filter(|kind| kind.has_metric()) {
         metrics.finding(kind.name(), report.has(*kind));
     }
 }

@@ -57,7 +57,6 @@ pub fn run(mut config: Config) -> Result<(), ServerError> {
     // Reject an unusable data directory before anything else is written or bound.
     let known = identity::load(&mut disk).map_err(|error| ServerError::new(error.to_string()))?;
     let mut runtime = Runtime::new(&config)?;
-    let has_served = known.as_ref().is_some_and(|identity| identity.incarnation > Incarnation(0));
     let (identity, set, bootstrap) = match known {
         Some(identity) => restart(&mut runtime, &mut config, &mut disk, identity)?,
         None => {
@@ -104,7 +103,7 @@ pub fn run(mut config: Config) -> Result<(), ServerError> {
     host.certificates.check_hosts(&hosts);
     let served = format!("serves Redis clients at {} and HTTP at {}", member.resp, member.http);
     let cores = start_cores(&config, &mut disk, &runtime, identity, set, member)?;
-    stored_settings::log_ignored(&config, cores[0].metadata(), has_served);
+    stored_settings::log_ignored(&config, cores[0].metadata());
     let lanes =
         DiskThreads::start(runtime.conflicts.clone(), &runtime.waker, runtime.poll.registry(), Token(RING))
             .map_err(cannot_start)?;
@@ -204,6 +203,8 @@ fn restart(
         preflight::restored(runtime, config, disk, &identity, &stored.set)?;
     } else {
         let metadata = stored_settings::stored_metadata(disk, &stored.set);
+        let me = bootstrap::local_node(config, id);
+        preflight::in_named_cluster(runtime, config, me, &identity, &stored.set, &metadata)?;
         preflight::moved(runtime, config, &identity, &metadata)?;
         preflight::not_held(runtime, identity.node, &metadata)?;
     }

@@ -1,12 +1,11 @@
 //! The settings that a data directory already has, and warnings about options that contradict them.
 //!
-//! The data directory wins. For example, three machines that were each started alone first, and
-//! then with `--join`, are three clusters.
+//! The stored layout wins, so that an old flag never stops a restart. `preflight` checks `--join`.
 
 use crate::config::Config;
 use crate::disk::DataDirDisk;
+use metadata::MetadataState;
 use metadata::bootstrap::{BootstrapSet, StoredBootstrap};
-use metadata::{Address, MetadataState};
 use proto::ids::ClusterId;
 use proto::versions::Versions;
 use std::path::Path;
@@ -45,9 +44,9 @@ pub(crate) fn stored_metadata(disk: &mut DataDirDisk, set: &BootstrapSet) -> Met
         .unwrap_or_else(|| MetadataState::genesis(set))
 }
 
-/// Logs a warning about options that have no effect. `has_served` is false at a node's first start.
-pub(crate) fn log_ignored(config: &Config, metadata: &MetadataState, has_served: bool) {
-    if let Some(message) = ignored(config, metadata, has_served) {
+/// Logs a warning about options that have no effect.
+pub(crate) fn log_ignored(config: &Config, metadata: &MetadataState) {
+    if let Some(message) = ignored(config, metadata) {
         tracing::warn!("{message}");
     }
     if config.holds_upgrade && metadata.protocol() > Versions::OURS.oldest {
@@ -58,34 +57,21 @@ pub(crate) fn log_ignored(config: &Config, metadata: &MetadataState, has_served:
     }
 }
 
-fn ignored(config: &Config, metadata: &MetadataState, has_served: bool) -> Option<String> {
-    let nodes = metadata.members.len();
+fn ignored(config: &Config, metadata: &MetadataState) -> Option<String> {
     let layout = Layout::of(metadata);
     let mut options = Vec::new();
-    // In a larger cluster these two are the normal command line, whatever its size is by now.
-    if nodes == 1 && has_served {
-        let [own, ..] = config.advertised();
-        let is_own =
-            |address: &Address| *address == own || metadata.members.values().any(|me| me.peer == *address);
-        if !config.join.iter().all(is_own) {
-            options.push("--join".to_owned());
-        }
-        if let Some(expect) = config.bootstrap_expect.filter(|expect| *expect != 1) {
-            options.push(format!("--bootstrap-expect {expect}"));
-        }
-    }
     if let Some(replicas) = config.replicas.filter(|replicas| *replicas != layout.replicas) {
         options.push(format!("--replicas {replicas}"));
     }
     if let Some(shards) = config.shards.filter(|shards| *shards != layout.shards) {
         options.push(format!("--shards {shards}"));
     }
-    let last = options.pop()?;
-    let has = if options.is_empty() { "has" } else { "have" };
-    let options = if options.is_empty() { last } else { format!("{} and {last}", options.join(", ")) };
+    if options.is_empty() {
+        return None;
+    }
     Some(format!(
-        "this data directory belongs to a cluster of {nodes} {} with {} shards and {} replicas of each; {options} {has} no effect. To bootstrap or join another cluster, start with an empty data directory",
-        if nodes == 1 { "node" } else { "nodes" },
+        "ignoring {}: this data directory belongs to a cluster with {} shards and {} replicas of each. `quartet settings` changes the replicas, and a restore the shards",
+        options.join(" and "),
         layout.shards,
         layout.replicas,
     ))
@@ -94,6 +80,7 @@ fn ignored(config: &Config, metadata: &MetadataState, has_served: bool) -> Optio
 #[cfg(test)]
 mod tests {
     use super::*;
+    use metadata::Address;
     use metadata::bootstrap::{BootstrapNode, Pattern};
     use proto::ids::ClusterId;
 
@@ -118,23 +105,12 @@ mod tests {
     #[test]
     fn options_that_contradict_the_data_dir_are_reported() {
         let mut config = Config::new("data".into());
-        assert_eq!(ignored(&config, &cluster(1), true), None);
-        config.join = vec![Address::new("127.0.0.1", 7201)];
-        assert_eq!(ignored(&config, &cluster(1), true), None, "it names this node alone");
-        config.join.push(Address::new("127.0.0.1", 7202));
-        config.bootstrap_expect = Some(3);
         config.shards = Some(32);
-        config.replicas = None;
-        let message = ignored(&config, &cluster(1), true).expect("three machines, each started alone before");
-        assert!(message.contains("a cluster of 1 node with"), "{message}");
-        assert!(message.contains("--join and --bootstrap-expect 3 have no effect"), "{message}");
-        assert_eq!(ignored(&config, &cluster(3), true), None, "the same options as at bootstrap");
-        assert_eq!(ignored(&config, &cluster(5), true), None, "the cluster has grown");
-        assert_eq!(ignored(&config, &cluster(1), false), None, "a restored node that others will join");
+        assert_eq!(ignored(&config, &cluster(3)), None, "the same options as at bootstrap");
         config.shards = Some(64);
-        let message = ignored(&config, &cluster(3), true).expect("the number of shards is fixed");
-        assert!(
-            message.contains("of 3 nodes with 32 shards") && message.contains("--shards 64 has no effect")
-        );
+        config.replicas = Some(5);
+        let message = ignored(&config, &cluster(3)).expect("the layout is stored");
+        assert!(message.starts_with("ignoring --replicas 5 and --shards 64: "), "{message}");
+        assert!(message.contains("with 32 shards and 3 replicas"), "{message}");
     }
 }

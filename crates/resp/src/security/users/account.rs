@@ -1,7 +1,9 @@
 //! A user as this node has it: its rules, and what tells its logins from earlier ones.
 
+use bytes::Bytes;
 use proto::acl::{DEFAULT_USER, User, scope_request_id};
 use proto::command::{Command, Request};
+use proto::commands::resolve;
 use proto::database::Database;
 use std::sync::Arc;
 
@@ -61,6 +63,13 @@ impl Account {
         self.user.accepts(password)
             || self.user.name() == DEFAULT_USER && self.user.accepts(trimmed(password))
     }
+}
+
+/// Whether a user may replace all users.
+pub(crate) fn is_administrator(user: &User) -> bool {
+    let argv = ["QUARTET", "USERS", ""].map(Bytes::from);
+    let row = resolve(&argv).expect("it is in the table");
+    user.rights.check(row, &argv, Database::MAIN).is_ok()
 }
 
 pub(super) fn trimmed(password: &[u8]) -> &[u8] {

@@ -1,9 +1,12 @@
 //! The users of this node, and their logins.
 //!
 //! The table has the cluster's stored users and those from the node's options: `default` until the
-//! cluster stores it, and `admin`. The first worker replaces the table when the metadata changes,
-//! before the node announces that it has the change. Every command compares the table's generation
-//! with its connection's, so no thread runs one under older rules.
+//! cluster stores it, and `admin`. The password of the options also replaces a stored `nopass` of
+//! `default`, so a node with that option is never open.
+//!
+//! The first worker replaces the table when the metadata changes, before the node announces that it
+//! has the change. Every command compares the table's generation with its connection's, so no
+//! thread runs one under older rules.
 //!
 //! * `account`: one user. `logins`: checks and records logins and denials.
 //! * `backoff`: delays repeated failed logins. `log`: `ACL LOG`.
@@ -19,6 +22,7 @@ pub use logins::LoginError;
 use super::{ClientAuth, Security};
 use crate::lock::{Mutex, locked};
 use crate::support::Throttle;
+pub(crate) use account::is_administrator;
 use account::trimmed;
 use log::AclLog;
 use metadata::users::Users;
@@ -89,8 +93,14 @@ impl UserTable {
             || user.password_hashes().next().is_some()
     }
 
-    pub(crate) fn stores_default(&self) -> bool {
-        self.stored.by_name.contains_key(DEFAULT_USER)
+    /// The number of enabled users that accept any password.
+    pub fn count_open(&self) -> usize {
+        self.accounts().filter(|account| account.user.is_open()).count()
+    }
+
+    /// Whether every enabled user may change the users.
+    pub fn has_only_administrators(&self) -> bool {
+        self.accounts().all(|account| !account.user.is_enabled || is_administrator(&account.user))
     }
 
     /// Whether the cluster stores any user.
@@ -249,11 +259,15 @@ impl NodeUsers {
     /// A user as the cluster has it, whether or not this node blocks it.
     pub(crate) fn unblocked(&self, table: &UserTable, account: &Account) -> User {
         let name = account.user.name();
-        match table.stored.by_name.get(name) {
-            _ if !table.blocked.contains(name) => account.user.clone(),
-            Some(stored) => User::stored(name, &stored.rules.0),
-            None => self.default.clone(),
-        }
+        if table.blocked.contains(name) { self.user(name, &table.stored) } else { account.user.clone() }
+    }
+
+    /// The user that results from the stored rules and the options. Only `default` may be missing
+    /// from `stored`.
+    fn user(&self, name: &str, stored: &Users) -> User {
+        let Some(found) = stored.by_name.get(name) else { return self.default.clone() };
+        let user = User::stored(name, &found.rules.0);
+        if name == DEFAULT_USER { user.with_fallback_passwords(&self.default) } else { user }
     }
 
     /// The users of `QUARTET BLOCK`.
@@ -286,7 +300,7 @@ impl NodeUsers {
             if let Some(old) = old.filter(|_| is_unchanged) {
                 return old.clone();
             }
-            let mut user = rules.map_or_else(|| self.default.clone(), |it| User::stored(name, &it.rules.0));
+            let mut user = self.user(name, &stored);
             user.is_enabled &= !is_blocked;
             let is_logged_out = |old: &Account| is_blocked || is_late && old.loses_a_login_to(&user);
             let logins_since =
@@ -318,9 +332,9 @@ impl Security {
         self.users.replace(Some(stored), false);
         self.users.phase.store(UsersPhase::Loaded as u8, Ordering::Release);
         self.warn_if_open();
-        if self.users.table().stores_default() && !self.users.default.is_open() {
+        if self.users.ignores_password_file() {
             tracing::info!(
-                "ignoring --requirepass-file: the cluster stores the user `default`; change it with ACL SETUSER"
+                "ignoring --requirepass-file: the cluster stores other passwords for the user `default`; change them with ACL SETUSER"
             );
         }
     }

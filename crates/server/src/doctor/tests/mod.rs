@@ -1,5 +1,6 @@
 //! One test for each state of a cluster that the checks must recognize.
 
+mod precautions;
 mod sick_nodes;
 
 use super::finding::Kind;

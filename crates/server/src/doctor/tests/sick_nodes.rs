@@ -107,7 +107,7 @@ fn every_alert_has_a_finding_or_a_note() {
 fn no_note_fires_the_alert_for_other_findings() {
     let exclusions = ALERTS.lines().filter_map(|line| line.trim().strip_prefix("kind!~"));
     let excluded: Vec<&str> = exclusions.flat_map(|list| list.trim_matches(['"', ',']).split('|')).collect();
-    for kind in Kind::ALL.iter().filter(|kind| kind.severity() == Severity::Info && !kind.compares_nodes()) {
+    for kind in Kind::ALL.iter().filter(|kind| kind.severity() == Severity::Info && kind.has_metric()) {
         assert!(excluded.contains(&kind.name()), "{}", kind.name());
     }
 }

@@ -515,6 +515,7 @@ impl Calls {
     /// Updates the metrics that come from the node's status, and encodes all metrics.
     fn text(&self, figures: &NodeFigures) -> String {
         let NodeFigures { status, stats, .. } = figures;
+        self.host.setup.record_scrape();
         self.metrics.node.update(status, stats);
         let groups = status.shards.iter().filter_map(|shard| shard.local.as_ref()).chain(&status.metadata);
         for group in groups {

@@ -1,11 +1,11 @@
-//! The check before a restored node serves for the first time.
+//! The check before a node serves as a cluster of one, although `--join` names other nodes.
 //!
-//! A restored data directory is a new cluster of one node. If the same backup was restored on the
-//! nodes of `--join` too, or the old cluster still runs there, each would accept writes on its own.
-//! So the node serves only when every address of `--join` has a node without data, or refuses
-//! connections.
+//! Such a node was restored from a backup, or was first started without `--join`. If the nodes of
+//! `--join` have data too, each would accept writes on its own. So the node serves only when every
+//! address of `--join` has a node without data. For a restored node, a refused connection is enough,
+//! because the machines of its new cluster may not be ready yet.
 //!
-//! A node listens before it probes, and keeps listening. So of two restored nodes that list each
+//! A node listens before it probes, and keeps listening. So of two such nodes that list each
 //! other, the later one cannot find the earlier one's port closed, and at most one of them passes.
 //! Nodes without data are notified that the cluster exists, so that they join it instead of
 //! bootstrapping another.
@@ -46,7 +46,7 @@ pub enum Probe {
 /// An output of the check. The driver handles outputs in order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[allow(clippy::large_enum_variant)] // there are only a few each second
-pub enum RestoreCheckOutput {
+pub enum JoinCheckOutput {
     /// Send this; it may be lost.
     Send {
         /// The address to connect to.
@@ -62,11 +62,19 @@ pub enum RestoreCheckOutput {
     Passed,
 }
 
+/// Why a node is the only member of its cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Cause {
+    Restored,
+    StartedAlone,
+}
+
 /// The check of one start.
 #[derive(Debug)]
-pub struct RestoreCheck {
+pub struct JoinCheck {
     me: BootstrapNode,
     set: BootstrapSet,
+    cause: Cause,
     /// The other addresses of `--join`, with their latest results.
     peers: BTreeMap<Address, Probe>,
     /// Whether a closed port is not enough.
@@ -76,22 +84,30 @@ pub struct RestoreCheck {
     reason: String,
 }
 
-impl RestoreCheck {
-    /// `expect` is the value of `--bootstrap-expect`. `had_conflict` is whether an earlier start
-    /// ended in [`RestoreCheckOutput::Conflict`].
-    pub fn new(
+impl JoinCheck {
+    /// The check of a restored node's first start. `expect` is the value of `--bootstrap-expect`.
+    /// `had_conflict` is whether an earlier start ended in [`JoinCheckOutput::Conflict`].
+    pub fn restored(
         me: BootstrapNode,
         set: BootstrapSet,
         join: &[Address],
         expect: Option<usize>,
         had_conflict: bool,
-    ) -> RestoreCheck {
-        let others = join.iter().filter(|address| **address != me.peer);
-        let peers: BTreeMap<Address, Probe> = others.map(|peer| (peer.clone(), Probe::Pending)).collect();
+    ) -> JoinCheck {
+        let check = JoinCheck::started_alone(me, set, join);
         // After a conflict the other node may only be restarting. With a partial list, a peer that
         // starts later may not have this node's address to probe.
-        let needs_replies = had_conflict || expect.is_some_and(|expect| peers.len() + 1 < expect);
-        RestoreCheck { me, set, peers, needs_replies, quiet_at: Mono(0), reason: String::new() }
+        let needs_replies = had_conflict || expect.is_some_and(|expect| check.peers.len() + 1 < expect);
+        JoinCheck { cause: Cause::Restored, needs_replies, ..check }
+    }
+
+    /// The check of a node that has served before, and that no other node has ever joined. The
+    /// cluster that `join` names may only be down, so every address must reply.
+    pub fn started_alone(me: BootstrapNode, set: BootstrapSet, join: &[Address]) -> JoinCheck {
+        let others = join.iter().filter(|address| **address != me.peer);
+        let peers = others.map(|peer| (peer.clone(), Probe::Pending)).collect();
+        let cause = Cause::StartedAlone;
+        JoinCheck { me, set, cause, peers, needs_replies: true, quiet_at: Mono(0), reason: String::new() }
     }
 
     /// Takes a message if one has arrived, and the current state of the connection to each peer.
@@ -100,7 +116,7 @@ impl RestoreCheck {
         now: Mono,
         message: Option<&BootstrapMessage>,
         mut probe: impl FnMut(&Address) -> Probe,
-    ) -> Vec<RestoreCheckOutput> {
+    ) -> Vec<JoinCheckOutput> {
         let mut to_notify = Vec::new();
         if let Some(message) = message.filter(|message| message.stage.is_bootstrapping()) {
             self.quiet_at = now + QUIET;
@@ -110,8 +126,16 @@ impl RestoreCheck {
         for (address, result) in &mut self.peers {
             let before = std::mem::replace(result, probe(address));
             match *result {
+                // The node stopped before it had stored the admission of this member.
+                Probe::Member { cluster, node }
+                    if self.cause == Cause::StartedAlone
+                        && cluster == self.set.cluster
+                        && node > NodeId(1) =>
+                {
+                    return vec![JoinCheckOutput::Passed];
+                }
                 Probe::Member { cluster, .. } => {
-                    return vec![RestoreCheckOutput::Conflict(conflict(address, cluster))];
+                    return vec![JoinCheckOutput::Conflict(self.cause.conflict(address, cluster))];
                 }
                 Probe::Empty if before != Probe::Empty => {
                     self.quiet_at = now + QUIET;
@@ -124,27 +148,40 @@ impl RestoreCheck {
         }
         let tell = |to: Address| {
             let message = BootstrapMessage::cluster_exists(self.me.clone(), to.clone(), &self.set);
-            RestoreCheckOutput::Send { to, message }
+            JoinCheckOutput::Send { to, message }
         };
-        let mut out: Vec<RestoreCheckOutput> = to_notify.into_iter().map(tell).collect();
+        let mut out: Vec<JoinCheckOutput> = to_notify.into_iter().map(tell).collect();
         if !silent.is_empty() {
-            let reason = format!(
-                "This node was restored from a backup and must check that the nodes of --join have no data. No reply from {}: start them with empty data directories, or start this node without --join and --bootstrap-expect.",
-                silent.join(", ")
-            );
+            let reason = self.cause.waiting(&silent.join(", "));
             if reason != self.reason {
                 self.reason.clone_from(&reason);
-                out.push(RestoreCheckOutput::Waiting(reason));
+                out.push(JoinCheckOutput::Waiting(reason));
             }
         } else if now >= self.quiet_at && self.peers.values().all(|result| *result != Probe::Pending) {
-            out.push(RestoreCheckOutput::Passed);
+            out.push(JoinCheckOutput::Passed);
         }
         out
     }
 }
 
-fn conflict(address: &Address, cluster: ClusterId) -> String {
-    format!(
-        "this data directory was restored from a backup, but {address} in --join has data too (cluster {cluster}), and the two would be separate clusters. Restore on one node only, and start the others with empty data directories: they join it. To run a separate cluster, remove the other cluster's addresses from --join"
-    )
+impl Cause {
+    fn waiting(self, silent: &str) -> String {
+        let what = match self {
+            Cause::Restored => "was restored from a backup",
+            Cause::StartedAlone => "has data as a cluster of its own",
+        };
+        format!(
+            "This node {what} and must check that the nodes of --join have no data. No reply from {silent}: start them with empty data directories, or start this node without --join and --bootstrap-expect."
+        )
+    }
+
+    fn conflict(self, address: &Address, cluster: ClusterId) -> String {
+        let (what, remedy) = match self {
+            Cause::Restored => ("was restored from a backup", "Restore on one node only"),
+            Cause::StartedAlone => ("holds a cluster of its own", "Keep the data of one cluster only"),
+        };
+        format!(
+            "this data directory {what}, but {address} in --join has data too (cluster {cluster}), and the two would be separate clusters. {remedy}, and start the others with empty data directories: they join it. To run a separate cluster, remove the other cluster's addresses from --join"
+        )
+    }
 }

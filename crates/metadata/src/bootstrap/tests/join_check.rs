@@ -1,4 +1,4 @@
-//! Restored nodes that start, crash and restart in any order, over links that fail.
+//! Nodes with data that start, crash and restart in any order, over links that fail.
 
 use super::world::{World, at, bootstrap_node};
 use crate::address::Address;
@@ -17,9 +17,9 @@ fn restored_set(me: &Address) -> BootstrapSet {
     BootstrapSet { cluster, token_key: [0; 32], members, replicas: 3, shards: 8, pattern: Pattern::Ring }
 }
 
-fn check(me: &Address, join: &[Address], had_conflict: bool) -> RestoreCheck {
+fn check(me: &Address, join: &[Address], had_conflict: bool) -> JoinCheck {
     let set = restored_set(me);
-    RestoreCheck::new(set.members[0].clone(), set, join, Some(3), had_conflict)
+    JoinCheck::restored(set.members[0].clone(), set, join, Some(3), had_conflict)
 }
 
 fn millis(ms: u64) -> Mono {
@@ -28,7 +28,7 @@ fn millis(ms: u64) -> Mono {
 
 #[derive(Default)]
 struct Restored {
-    check: Option<RestoreCheck>,
+    check: Option<JoinCheck>,
     serves: bool,
     had_conflict: bool,
 }
@@ -58,11 +58,11 @@ fn at_most_one_of_three_restored_nodes_serves() {
                 _ => Probe::Member { cluster: ClusterId([to.port as u8; 16]), node: NodeId(1) },
             };
             match running.step(millis(100 * step), None, probe).pop() {
-                Some(RestoreCheckOutput::Passed) => {
+                Some(JoinCheckOutput::Passed) => {
                     node.check = None;
                     node.serves = true;
                 }
-                Some(RestoreCheckOutput::Conflict(_)) => {
+                Some(JoinCheckOutput::Conflict(_)) => {
                     node.check = None;
                     node.had_conflict = true;
                 }
@@ -84,8 +84,8 @@ fn a_closed_port_is_not_enough_after_a_conflict_or_with_a_partial_list() {
     let result = |join: &[Address], had_conflict, probe| {
         check(&address(0), join, had_conflict).step(millis(1), None, |_| probe).pop()
     };
-    assert_eq!(result(&all, false, Probe::Closed), Some(RestoreCheckOutput::Passed));
-    assert_eq!(result(&all, true, Probe::Itself), Some(RestoreCheckOutput::Passed));
+    assert_eq!(result(&all, false, Probe::Closed), Some(JoinCheckOutput::Passed));
+    assert_eq!(result(&all, true, Probe::Itself), Some(JoinCheckOutput::Passed));
     assert_eq!(result(&all, false, Probe::Pending), None);
     for waiting in [
         result(&all, true, Probe::Closed),
@@ -93,7 +93,7 @@ fn a_closed_port_is_not_enough_after_a_conflict_or_with_a_partial_list() {
         result(&all, false, Probe::Unreachable),
     ] {
         assert!(
-            matches!(&waiting, Some(RestoreCheckOutput::Waiting(why)) if why.contains("10.0.0.1:2")),
+            matches!(&waiting, Some(JoinCheckOutput::Waiting(why)) if why.contains("10.0.0.1:2")),
             "{waiting:?}"
         );
     }
@@ -109,7 +109,7 @@ fn empty_nodes_stop_bootstrapping_before_the_restored_node_serves() {
         world.bootstrapped.push(restored_set(&join[0]));
         (1..3).for_each(|at| world.start(at));
         let mut outputs = Vec::new();
-        while outputs.last() != Some(&RestoreCheckOutput::Passed) {
+        while outputs.last() != Some(&JoinCheckOutput::Passed) {
             assert!(world.now_ms < 60_000, "seed {seed}");
             let now = millis(world.now_ms);
             outputs = check.step(now, None, |_| Probe::Empty);
@@ -118,7 +118,7 @@ fn empty_nodes_stop_bootstrapping_before_the_restored_node_serves() {
                     .extend(check.step(now, BootstrapMessage::decode(bytes).ok().as_ref(), |_| Probe::Empty));
             }
             for output in &outputs {
-                if let RestoreCheckOutput::Send { to, message } = output
+                if let JoinCheckOutput::Send { to, message } = output
                     && !world.random.percent(30)
                 {
                     world.wire.push((world.now_ms, 0, to.clone(), message.encode().to_vec()));
@@ -127,5 +127,27 @@ fn empty_nodes_stop_bootstrapping_before_the_restored_node_serves() {
             world.tick();
         }
         assert!(world.nodes[1..].iter().all(|node| node.joining.is_some()), "seed {seed}");
+    }
+}
+
+#[test]
+fn a_node_that_was_started_alone_serves_only_beside_empty_nodes_or_its_own_members() {
+    let all: Vec<Address> = (0..3).map(address).collect();
+    let set = restored_set(&all[0]);
+    let result = |second: Probe, third: Probe| {
+        let mut check = JoinCheck::started_alone(set.members[0].clone(), set.clone(), &all);
+        let probe = |to: &Address| if *to == all[1] { second } else { third };
+        check.step(millis(0), None, probe);
+        check.step(millis(2_000), None, probe).pop()
+    };
+    let foreign = Probe::Member { cluster: ClusterId([9; 16]), node: NodeId(2) };
+    let copy = Probe::Member { cluster: set.cluster, node: NodeId(1) };
+    let newcomer = Probe::Member { cluster: set.cluster, node: NodeId(2) };
+    assert_eq!(result(Probe::Empty, Probe::Empty), Some(JoinCheckOutput::Passed));
+    assert_eq!(result(Probe::Closed, newcomer), Some(JoinCheckOutput::Passed));
+    assert_eq!(result(Probe::Empty, Probe::Closed), None);
+    assert_eq!(result(Probe::Empty, Probe::Unreachable), None);
+    for other in [foreign, copy] {
+        std::assert_matches!(result(Probe::Empty, other), Some(JoinCheckOutput::Conflict(_)));
     }
 }
