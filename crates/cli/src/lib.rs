@@ -27,7 +27,7 @@ mod manual;
 mod run;
 mod start;
 
-pub use arguments::environment_variable;
+pub use arguments::{AtRestart, at_restart, environment_variable};
 
 use admin::{doctor, fault, locate, members, rebuild, recover, settings, status, trace, users, wait};
 use arguments::Command;

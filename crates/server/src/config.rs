@@ -521,7 +521,10 @@ mod tests {
         assert!(error_of(|c| c.replicas = Some(8)).contains("between 1 and 7"));
         assert!(error_of(|c| c.password = Some(vec![])).contains("password"));
         for name in ["", "*", "*.example", ".example", "db.example:443", "https://db.example", "a b"] {
-            assert!(error_of(|c| c.allowed_hosts = vec![name.into()]).starts_with("--allowed-host"), "{name}");
+            assert!(
+                error_of(|c| c.allowed_hosts = vec![name.into()]).starts_with("--allowed-host"),
+                "{name}"
+            );
         }
     }
     /// Each of these is a common mistake. A node that accepted one would send it to its peers,

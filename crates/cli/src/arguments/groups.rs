@@ -20,7 +20,10 @@ const NODE_OPTIONS: Groups = &[
     ("Addresses and ports", "listen advertise sentinel resp- level-port standalone- http- peer-port"),
     ("Cluster", "join bootstrap replicas shards zone region"),
     ("Resources", "cores memory script"),
-    ("Passwords and audit log", "requirepass cluster-secret old-cluster admin- metrics- allow-open allowed-host audit"),
+    (
+        "Passwords and audit log",
+        "requirepass cluster-secret old-cluster admin- metrics- allow-open allowed-host audit",
+    ),
     ("TLS", "tls peer-"),
 ];
 

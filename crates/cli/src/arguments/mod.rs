@@ -6,6 +6,7 @@
 //! * `examples` has the text below the options, and `groups` their headings.
 //! * `usage` redacts errors.
 //! * `sources` adds options of `start` from the environment and from a `config_file`.
+//!   `restart` classifies them by what a change does to an existing node.
 
 pub(crate) mod admin;
 mod backup;
@@ -16,6 +17,7 @@ mod examples;
 mod groups;
 mod members;
 mod node;
+mod restart;
 mod sources;
 mod tools;
 mod usage;
@@ -35,6 +37,7 @@ pub(crate) use data::{
 };
 pub(crate) use members::{Drain, Leave, Plan, Recover, SafetyChecks, Settings};
 pub(crate) use node::{Certs, Dev, Rebuild, Start};
+pub use restart::{AtRestart, at_restart};
 pub use sources::environment_variable;
 pub(crate) use tools::{Cart, Check, Completions, Demo, Demonstration, Man};
 

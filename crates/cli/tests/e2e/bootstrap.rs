@@ -137,14 +137,6 @@ fn a_node_survives_ignored_signals_and_a_closed_log_pipe() {
     }
     node.signal(Signal::TERM);
     assert_eq!(node.exit_code(), Some(0));
-
-    // The node restarts as one of three initial members. Its data directory has other settings, so
-    // a warning names the options.
-    let join = format!("127.0.0.1:{}", ports.base + 201);
-    let mut command = start(&data, ports.base, &["--join", &join, "--bootstrap-expect", "3"]);
-    let mut node = Process::spawn(command.stderr(Stdio::piped()));
-    let mut log = node.log();
-    assert!(log.any(|line| line.contains("--join and --bootstrap-expect 3 have no effect")));
 }
 
 #[test]

@@ -20,6 +20,7 @@ use std::time::Duration;
 
 /// How long no peer may have been bootstrapping before the check passes: five bootstrap rounds.
 const QUIET: Duration = Duration::from_secs(1);
+const ONLY_ITSELF: &str = "this data directory holds a cluster of one node, but --bootstrap-expect names a larger one; list the other nodes in --join and start them with empty data directories, or start this node without both options";
 
 /// The result of connecting to a peer address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -79,6 +80,8 @@ pub struct JoinCheck {
     peers: BTreeMap<Address, Probe>,
     /// Whether a closed port is not enough.
     needs_replies: bool,
+    /// Whether `--bootstrap-expect` names a larger cluster, for which `--join` needs another node.
+    needs_another_node: bool,
     /// Until then an empty peer may still be bootstrapping.
     quiet_at: Mono,
     reason: String,
@@ -94,7 +97,7 @@ impl JoinCheck {
         expect: Option<usize>,
         had_conflict: bool,
     ) -> JoinCheck {
-        let check = JoinCheck::started_alone(me, set, join);
+        let check = JoinCheck::started_alone(me, set, join, None);
         // After a conflict the other node may only be restarting. With a partial list, a peer that
         // starts later may not have this node's address to probe.
         let needs_replies = had_conflict || expect.is_some_and(|expect| check.peers.len() + 1 < expect);
@@ -103,11 +106,24 @@ impl JoinCheck {
 
     /// The check of a node that has served before, and that no other node has ever joined. The
     /// cluster that `join` names may only be down, so every address must reply.
-    pub fn started_alone(me: BootstrapNode, set: BootstrapSet, join: &[Address]) -> JoinCheck {
+    pub fn started_alone(
+        me: BootstrapNode,
+        set: BootstrapSet,
+        join: &[Address],
+        expect: Option<usize>,
+    ) -> JoinCheck {
         let others = join.iter().filter(|address| **address != me.peer);
         let peers = others.map(|peer| (peer.clone(), Probe::Pending)).collect();
-        let cause = Cause::StartedAlone;
-        JoinCheck { me, set, cause, peers, needs_replies: true, quiet_at: Mono(0), reason: String::new() }
+        JoinCheck {
+            me,
+            set,
+            cause: Cause::StartedAlone,
+            peers,
+            needs_replies: true,
+            needs_another_node: expect.is_some_and(|expect| expect > 1),
+            quiet_at: Mono(0),
+            reason: String::new(),
+        }
     }
 
     /// Takes a message if one has arrived, and the current state of the connection to each peer.
@@ -145,6 +161,9 @@ impl JoinCheck {
                 Probe::Closed if self.needs_replies => silent.push(address.to_string()),
                 Probe::Pending | Probe::Closed | Probe::Itself | Probe::Empty => {}
             }
+        }
+        if self.needs_another_node && self.peers.values().all(|result| *result == Probe::Itself) {
+            return vec![JoinCheckOutput::Conflict(ONLY_ITSELF.to_owned())];
         }
         let tell = |to: Address| {
             let message = BootstrapMessage::cluster_exists(self.me.clone(), to.clone(), &self.set);

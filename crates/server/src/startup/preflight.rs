@@ -58,13 +58,13 @@ pub(crate) fn in_named_cluster(
 ) -> Result<(), ServerError> {
     let others: Vec<&Address> = config.join.iter().filter(|address| **address != me.peer).collect();
     let is_listed = |member: &Member| member.node != identity.node && others.contains(&&member.peer);
-    if others.is_empty() || metadata.members.values().any(is_listed) {
+    if config.join.is_empty() || metadata.members.values().any(is_listed) {
         return Ok(());
     }
     show_cluster(runtime, identity);
     let was_always_alone = metadata.next_node_id == NodeId(2);
     if was_always_alone && config.bootstrap_expect != Some(1) {
-        let check = JoinCheck::started_alone(me, set.clone(), &config.join);
+        let check = JoinCheck::started_alone(me, set.clone(), &config.join, config.bootstrap_expect);
         return find_conflict(runtime, check)?.map_or(Ok(()), Err);
     }
     // The list may be old, and name nodes that have left. So silence is no reason to wait.

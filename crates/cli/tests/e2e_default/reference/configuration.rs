@@ -3,6 +3,7 @@
 
 use super::{assert_generated, cell};
 use clap::{Arg, ArgAction};
+use cli::AtRestart;
 use metadata::limits::{MAX_REPLACE_AFTER_MS, MIN_REPLACE_AFTER_MS};
 use proto::limits::MAX_REPLICAS;
 
@@ -50,6 +51,21 @@ fn start_options_are_documented() {
     let header =
         "| Flag | File key | Environment variable | Default | Description |\n|---|---|---|---|---|\n";
     assert_generated(PAGE, "options", &format!("{header}{rows}"));
+}
+
+#[test]
+fn options_that_do_not_simply_take_effect_at_a_restart_are_documented() {
+    let command = cli::command();
+    let start = command.find_subcommand("start").expect("the start command exists");
+    let mut table = "| Option | Outcome | Details |\n|---|---|---|\n".to_owned();
+    for name in start.get_arguments().filter_map(Arg::get_long) {
+        match cli::at_restart(name).expect(name) {
+            AtRestart::TakesEffect => {}
+            AtRestart::Refused(why) => table += &format!("| `--{name}` | refused | {why} |\n"),
+            AtRestart::Overridden(why) => table += &format!("| `--{name}` | overridden | {why} |\n"),
+        }
+    }
+    assert_generated(PAGE, "restart", &table);
 }
 
 #[test]

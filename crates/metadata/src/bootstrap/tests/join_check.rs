@@ -135,7 +135,7 @@ fn a_node_that_was_started_alone_serves_only_beside_empty_nodes_or_its_own_membe
     let all: Vec<Address> = (0..3).map(address).collect();
     let set = restored_set(&all[0]);
     let result = |second: Probe, third: Probe| {
-        let mut check = JoinCheck::started_alone(set.members[0].clone(), set.clone(), &all);
+        let mut check = JoinCheck::started_alone(set.members[0].clone(), set.clone(), &all, Some(3));
         let probe = |to: &Address| if *to == all[1] { second } else { third };
         check.step(millis(0), None, probe);
         check.step(millis(2_000), None, probe).pop()
@@ -147,6 +147,7 @@ fn a_node_that_was_started_alone_serves_only_beside_empty_nodes_or_its_own_membe
     assert_eq!(result(Probe::Closed, newcomer), Some(JoinCheckOutput::Passed));
     assert_eq!(result(Probe::Empty, Probe::Closed), None);
     assert_eq!(result(Probe::Empty, Probe::Unreachable), None);
+    std::assert_matches!(result(Probe::Itself, Probe::Itself), Some(JoinCheckOutput::Conflict(_)));
     for other in [foreign, copy] {
         std::assert_matches!(result(Probe::Empty, other), Some(JoinCheckOutput::Conflict(_)));
     }
