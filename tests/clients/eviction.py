@@ -14,7 +14,8 @@ def test_a_cache_is_evicted_and_a_queue_and_a_lock_are_not(cluster: DevCluster) 
     nodes = [redis.Redis(*cluster.resp(node), decode_responses=True) for node in range(3)]
     first, second, _ = nodes
     first.flushall()
-    defaults = first.config_get("maxmemory", "maxmemory-p*", "notify-keyspace-events")
+    # CONFIG GET would return the default limit.
+    defaults = {"maxmemory": "0", **first.config_get("maxmemory-p*", "notify-keyspace-events")}
     refused("memory value", first.config_set, "maxmemory-policy", "allkeys-lfu", "maxmemory", "lots")
     same(second.config_get("maxmemory-policy"), {"maxmemory-policy": "noeviction"})
     first.config_set("maxmemory-policy", "allkeys-lfu", "maxmemory-prefixes", "cache:", "maxmemory", "2mb", "notify-keyspace-events", "Ee")

@@ -17,7 +17,7 @@ const plain = (RESP) => async () => {
   same(await client.mGet([key, 'nr:absent']), ['v', null]);
   same(await client.persist(key), 1);
   same(await client.ttl(key), -1);
-  same((await client.configGet('maxmemory')).maxmemory, '0');
+  same((await client.configGet('maxmemory-policy'))['maxmemory-policy'], 'noeviction');
   const found = [];
   for await (const page of client.scanIterator({ MATCH: `${key}*`, COUNT: 1000 })) found.push(...page);
   same(found.sort(), [key, `${key}:n`]);

@@ -179,7 +179,7 @@ async function playgroundView(page) {
   });
 }
 
-main(() => Cluster.with({ options: ['--shards', '8'] }, (cluster) => withBrowser(async (browser) => {
+main(() => Cluster.with({ options: ['--shards', '8', '--memory-limit', '0'] }, (cluster) => withBrowser(async (browser) => {
   const redis = cluster.redis(1);
   await redis.set('user:1', 'Ada');
   await redis.config('SET', 'slowlog-log-slower-than', '0');

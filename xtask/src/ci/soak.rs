@@ -87,6 +87,12 @@ fn behaviour() -> Vec<Step> {
             ..OPTIMISED
         },
         Step {
+            name: "containers",
+            tools: &[PYTHON, Tool::Root, Tool::Program("git")],
+            commands: &["python3 -m tests.containers.run"],
+            ..OPTIMISED
+        },
+        Step {
             name: "large-values",
             tools: &[PYTHON, Tool::Root, Tool::Program("ccache"), Tool::Program("cc")],
             commands: &["python3 -m tests.large_values.run"],
