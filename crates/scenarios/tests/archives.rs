@@ -131,7 +131,7 @@ fn salvaged(cluster: &Cluster, nodes: &[usize], planted: Planted) -> (Findings, 
         disk
     };
     let mut disks: Vec<MemoryDisk> = nodes.iter().map(with_identity).collect();
-    let stopped = disks.iter_mut().map(|disk| StoppedNode::open(disk).unwrap()).collect();
+    let stopped = disks.iter_mut().map(|disk| StoppedNode::open(disk, 1_024).unwrap()).collect();
     let mut salvage = Salvage::inspect(stopped, None, planted, &mut drop).unwrap();
     let machines: Vec<StateMachine> =
         (0..SHARDS).map(|shard| salvage.state_of(ShardId(shard)).unwrap()).collect();

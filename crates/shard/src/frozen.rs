@@ -324,6 +324,13 @@ impl StateMachine {
         shard.enforce_quota();
     }
 
+    /// Removes the keys that a restore leaves out, before [`StateMachine::take_over`] imports the
+    /// others. `is_kept` gets their slots and stored names. Returns their number.
+    pub fn retain_keys(&mut self, is_kept: impl Fn(Slot, &[u8]) -> bool) -> usize {
+        let StateMachine::Shard(shard) = self else { return 0 };
+        shard.state.retain(is_kept)
+    }
+
     /// A hash of the whole replicated state. It visits the tables and every slot, which is too
     /// expensive to do for every entry.
     pub fn digest(&self) -> u128 {

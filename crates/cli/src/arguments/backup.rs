@@ -1,6 +1,7 @@
 //! Arguments of `export`, `backup` and `restore`. Those of `import` are in the crate `transfer`.
 
 use clap::Args;
+use clap::builder::{OsStringValueParser, TypedValueParser};
 use console::connect::access::Access;
 use console::terminal::values::{bytes, seconds};
 use proto::hlc::Timestamp;
@@ -90,6 +91,19 @@ pub(crate) struct Restore {
     /// Replicas of each shard [default: as in the backup]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=proto::limits::MAX_REPLICAS as i64))]
     pub(crate) replicas: Option<u32>,
+    /// Leave out the keys that start with this prefix, in every database; can be repeated
+    #[arg(long, value_name = "PREFIX", value_parser = OsStringValueParser::new().try_map(prefix))]
+    pub(crate) without_prefix: Vec<OsString>,
+    /// Leave out this database; can be repeated
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(0..=15))]
+    pub(crate) without_db: Vec<u8>,
+    /// Restore only the keys of these hash slots, such as 0-4095
+    #[arg(long, value_name = "A-B", value_parser = slots)]
+    pub(crate) slots: Option<RangeInclusive<u16>>,
+}
+
+fn prefix(text: OsString) -> Result<OsString, &'static str> {
+    if text.is_empty() { Err("an empty prefix would leave out every key") } else { Ok(text) }
 }
 
 fn slots(text: &str) -> Result<RangeInclusive<u16>, &'static str> {

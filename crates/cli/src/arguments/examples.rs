@@ -245,8 +245,9 @@ pub(super) const BACKUP: &str = "Examples:
 
 A backup includes cluster settings, functions, the request IDs of idempotent writes, and each key's recent conflict records. Causal and eventual writes that were unresolved at the time of the backup are omitted and counted.";
 
-pub(super) const RESTORE: &str = "Example:
+pub(super) const RESTORE: &str = "Examples:
   quartet restore /backups --data d1 && quartet start --data d1
+  quartet restore old-1 old-2 old-3 --data d1 --without-prefix log:
 
 The new cluster has a new ID and one node. Add more nodes with --join. Session tokens from the old cluster are rejected.";
 

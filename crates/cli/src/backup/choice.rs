@@ -62,7 +62,7 @@ impl Loaded {
     pub(super) fn restore(
         &mut self,
         data: &Path,
-        options: Options,
+        options: &Options,
         progress: &mut Progress,
     ) -> Result<Restored, Failure> {
         if let Some((from, to)) = self.replay.as_ref().and_then(ChainReplay::unobserved_change) {

@@ -8,17 +8,24 @@ use crate::admin::settings;
 use crate::arguments::Restore;
 use console::terminal::exit::{Exit, Failure};
 use console::terminal::progress::{Progress, counted, keys};
+use console::terminal::values::size;
 use console::terminal::{output, time};
 use metadata::Change;
 use proto::hlc::Timestamp;
 use server::backup::stopped::{DataDirs, Findings, SalvageError, is_data_dir};
-use server::backup::{Options, Restored};
+use server::backup::{Options, Restored, Selection};
 use std::collections::BTreeMap;
+use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 pub(crate) fn restore(arguments: &Restore) -> Result<Exit, Failure> {
     let Restore { locations, data, shards, replicas, .. } = arguments;
-    let options = Options { shards: *shards, replicas: *replicas };
+    let selection = Selection {
+        slots: arguments.slots.clone(),
+        without_prefixes: arguments.without_prefix.iter().map(|prefix| prefix.as_bytes().to_vec()).collect(),
+        without_databases: arguments.without_db.clone(),
+    };
+    let options = &Options { shards: *shards, replicas: *replicas, selection };
     let mut progress = Progress::new(false);
     let (restored, origin) = match (&locations[..], locations.iter().find(|path| !is_data_dir(path))) {
         (_, None) => of_data_dirs(arguments, options, &mut progress)?,
@@ -30,13 +37,33 @@ pub(crate) fn restore(arguments: &Restore) -> Result<Exit, Failure> {
             )));
         }
     };
+    report_size(&restored, &options.selection, &mut progress);
     report(&restored, &origin, data, &mut progress)
+}
+
+/// Reports what was left out, and whether the rest fits within the limit that the node will have.
+fn report_size(restored: &Restored, selection: &Selection, progress: &mut Progress) {
+    let needed = size(restored.data_bytes);
+    if !selection.is_everything() {
+        let left_out = keys(restored.left_out_keys);
+        progress
+            .eprint(format_args!("left out {left_out}; the restored data needs about {needed} of memory"));
+    }
+    if !restored.manifest.settings.contains_key(proto::eviction::MAXMEMORY)
+        && let Some(limit_bytes) = server::automatic_memory_limit_bytes()
+        && restored.data_bytes >= limit_bytes
+    {
+        progress.eprint(format_args!(
+            "warning: the data needs about {needed}, but the default memory limit on this machine is {}, so the node would reject writes that add data; start it with a higher --memory-limit if it has the memory, or restore less with --without-prefix, --without-db or --slots",
+            size(limit_bytes)
+        ));
+    }
 }
 
 fn of_location(
     location: &Path,
     arguments: &Restore,
-    options: Options,
+    options: &Options,
     progress: &mut Progress,
 ) -> Result<(Restored, String), Failure> {
     let Restore { data, time, cluster, .. } = arguments;
@@ -53,7 +80,7 @@ fn of_location(
 
 fn of_data_dirs(
     arguments: &Restore,
-    options: Options,
+    options: &Options,
     progress: &mut Progress,
 ) -> Result<(Restored, String), Failure> {
     let Restore { locations, data, time, accept_partial, .. } = arguments;
@@ -125,7 +152,7 @@ fn warnings(findings: &Findings) -> Vec<String> {
 }
 
 fn report(restored: &Restored, origin: &str, data: &Path, progress: &mut Progress) -> Result<Exit, Failure> {
-    let Restored { manifest, keys: count, expired_keys } = restored;
+    let Restored { manifest, keys: count, expired_keys, .. } = restored;
     progress.eprint(format_args!("{} as of {}", keys(*count), time::utc(Timestamp(manifest.at))));
     if *expired_keys > 0 {
         progress.eprint(format_args!(

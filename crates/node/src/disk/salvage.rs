@@ -8,6 +8,9 @@
 //! Entries beyond the commit index are applied too, as in a forced recovery: a node records that
 //! index lazily, so they are nearly always acknowledged writes.
 //!
+//! Only the newest entries of each WAL stay in memory. The others are read again for each shard, so
+//! a machine whose node could not load all its shards can still restore them one by one.
+//!
 //! Invariant: nothing is written to the directories.
 
 use crate::disk::recovery::{empty_machine, newest_copy, newest_point};
@@ -19,7 +22,7 @@ use proto::batch::BatchId;
 use proto::entry_run;
 use proto::hlc::Timestamp;
 use proto::ids::{ClusterId, GroupId, Incarnation, LogIndex, NodeId, ReplicaNumber, ShardId, Term};
-use proto::peer::EntryKind;
+use proto::peer::{ConsensusEntry, EntryKind};
 use proto::tentative::Dots;
 use proto::versions::Versions;
 use shard::StateMachine;
@@ -27,7 +30,7 @@ use shard::replay::{BadEntry, CommittedBatch, Replay};
 use std::collections::BTreeMap;
 use std::fmt;
 use storage::disk::{Disk, DiskError};
-use storage::log::{Log, LogOwner, RecoveredGroup};
+use storage::log::{DeferredEntries, EntryBudget, Log, LogOwner, RecoveredGroup, SegmentSizes};
 use storage::{data_dir, identity};
 use weak::Tentative;
 use worker::disk::JOURNAL;
@@ -82,6 +85,26 @@ impl Disk for Unchanged<'_> {
     }
 }
 
+/// What a WAL has of one group, in memory or on disk.
+struct LogSummary {
+    first: LogIndex,
+    last: (LogIndex, Term),
+    /// The time of the first entry that has one.
+    begun: Option<Timestamp>,
+}
+
+/// Adds the next entries of a group to the summaries.
+fn summarize(logs: &mut BTreeMap<GroupId, LogSummary>, id: GroupId, entries: &[ConsensusEntry]) {
+    let (Some(first), Some(last)) = (entries.first(), entries.last()) else { return };
+    let last = (last.index, last.term);
+    let log = logs.entry(id).or_insert(LogSummary { first: first.index, last, begun: None });
+    log.last = last;
+    if log.begun.is_none() {
+        let decoded = entries.iter().flat_map(|entry| entry_run::entries(&entry.data)).flatten();
+        log.begun = decoded.map(|entry| entry.proposed()).find(|at| at.wall_ms() > 0);
+    }
+}
+
 /// The data directory of a stopped node.
 pub struct StoppedNode<'a> {
     disk: Unchanged<'a>,
@@ -90,6 +113,10 @@ pub struct StoppedNode<'a> {
     genesis: MetadataState,
     metadata: (LogIndex, MetadataState),
     groups: BTreeMap<GroupId, RecoveredGroup>,
+    /// The entries before those in `groups`.
+    deferred: DeferredEntries,
+    /// The groups that have entries, without the journal.
+    logs: BTreeMap<GroupId, LogSummary>,
 }
 
 impl fmt::Debug for StoppedNode<'_> {
@@ -99,11 +126,12 @@ impl fmt::Debug for StoppedNode<'_> {
 }
 
 impl<'a> StoppedNode<'a> {
-    /// Reads its identity, its cluster metadata and its WAL.
+    /// Reads its identity, its cluster metadata and its WAL, of which it keeps the journal and
+    /// `entry_bytes` of other entries in memory.
     ///
     /// # Errors
     /// Why one of them cannot be read.
-    pub fn open(disk: &'a mut dyn Disk) -> Result<StoppedNode<'a>, String> {
+    pub fn open(disk: &'a mut dyn Disk, entry_bytes: usize) -> Result<StoppedNode<'a>, String> {
         let mut disk = Unchanged(disk);
         let identity =
             identity::load(&mut disk).map_err(|error| error.to_string())?.ok_or("it has no identity")?;
@@ -120,26 +148,31 @@ impl<'a> StoppedNode<'a> {
         let cluster = identity.cluster;
         let node = identity.node;
         let owner = LogOwner { cluster, node, incarnation: Incarnation(identity.incarnation.0 + 1), core: 0 };
-        let (_, recovered) = Log::open(&mut disk, &owner).map_err(without_advice)?;
-        Ok(StoppedNode { disk, cluster, node, genesis, metadata, groups: recovered.groups })
+        let budget = EntryBudget { bytes: entry_bytes, exempt: &[JOURNAL] };
+        let (_, recovered, deferred) =
+            Log::open_within(&mut disk, &owner, SegmentSizes::default(), budget).map_err(without_advice)?;
+        let groups = recovered.groups;
+        let mut logs = BTreeMap::new();
+        let older = deferred.clone();
+        older.read(&mut disk, |id, entries| summarize(&mut logs, id, &entries)).map_err(without_advice)?;
+        for (id, found) in groups.iter().filter(|(id, _)| **id != JOURNAL) {
+            summarize(&mut logs, *id, &found.entries);
+        }
+        Ok(StoppedNode { disk, cluster, node, genesis, metadata, groups, deferred, logs })
     }
 
     /// The term and index of its last entry of a shard. `None` if it has no replica with data.
     fn end_of(&self, shard: ShardId) -> Option<(Term, LogIndex)> {
         let found = self.groups.get(&shard.group())?;
-        let last = found.entries.last().map(|entry| (entry.index, entry.term)).or(found.mark);
+        let last = self.logs.get(&shard.group()).map(|log| log.last).or(found.mark);
         let is_initial = found.replica.is_some_and(|replica| replica.number() == ReplicaNumber::INITIAL);
         last.map(|(index, term)| (term, index)).or(is_initial.then_some((Term(0), LogIndex(0))))
     }
 
     /// The time of the cluster's first entry, if it still has a shard's whole log.
     fn bootstrapped(&self) -> Option<Timestamp> {
-        let whole_logs = self.groups.iter().filter(|(id, found)| **id != JOURNAL && found.mark.is_none());
-        let first = |(_, found): (_, &RecoveredGroup)| {
-            let entries = found.entries.iter().flat_map(|entry| entry_run::entries(&entry.data)).flatten();
-            entries.map(|entry| entry.proposed()).find(|at| at.wall_ms() > 0)
-        };
-        whole_logs.filter_map(first).min()
+        let whole_logs = self.logs.iter().filter(|(id, _)| self.groups[id].mark.is_none());
+        whole_logs.filter_map(|(_, log)| log.begun).min()
     }
 
     /// The state of a shard in its snapshot.
@@ -149,26 +182,33 @@ impl<'a> StoppedNode<'a> {
         let mut machine = empty_machine(id, &self.genesis, planted);
         let point = newest_point(&mut self.disk, id, vec![self.node], &mut machine, found.mark);
         let point = point.map_err(without_advice)?;
-        match found.entries.first() {
-            Some(first) if first.index.0 != point.index.0 + 1 => {
+        match self.logs.get(&id) {
+            Some(log) if log.first.0 != point.index.0 + 1 => {
                 Err("its log does not follow its snapshot".to_owned())
             }
             _ => Ok(machine),
         }
     }
 
+    /// Applies the entries of a shard. The outer error: the WAL cannot be read again.
     fn replay(
-        &self,
+        &mut self,
         shard: ShardId,
         replay: &mut Replay,
         on_batch: &mut dyn FnMut(CommittedBatch),
-    ) -> Result<(), BadEntry> {
-        self.groups[&shard.group()].entries.iter().try_for_each(|entry| {
-            replay.apply(
-                &if entry.kind == EntryKind::Normal { entry.data.clone() } else { Bytes::new() },
-                on_batch,
-            )
-        })
+    ) -> Result<Result<(), BadEntry>, String> {
+        let id = shard.group();
+        let mut replayed = Ok(());
+        let mut apply = |entries: &[ConsensusEntry]| {
+            for entry in entries {
+                let data = if entry.kind == EntryKind::Normal { entry.data.clone() } else { Bytes::new() };
+                replayed = replayed.and_then(|()| replay.apply(&data, on_batch));
+            }
+        };
+        let older = self.deferred.clone().split_off(|group| group == id);
+        older.read(&mut self.disk, |_, entries| apply(&entries)).map_err(without_advice)?;
+        apply(&self.groups[&id].entries);
+        Ok(replayed)
     }
 
     /// The number of tentative writes in its journal that these states have not resolved.
@@ -322,7 +362,7 @@ impl<'a> Salvage<'a> {
             applied = Some(batch.id);
             // The sequencer's shard comes first.
             self.batches.entry(batch.id).or_insert(batch);
-        });
+        })?;
         if let Err(bad) = replayed
             && bad.before < self.findings.at
         {
@@ -388,7 +428,7 @@ impl<'a> Salvage<'a> {
         let changed = || format!("shard {shard} has changed while it was read");
         let mut replay =
             Replay::new(node.load(shard, self.planted)?, self.findings.at).ok_or_else(changed)?;
-        node.replay(shard, &mut replay, &mut drop).map_err(|_| changed())?;
+        node.replay(shard, &mut replay, &mut drop)?.map_err(|_| changed())?;
         if let Some(batch) = replay.waiting_batch().and_then(|id| self.batches.get(&id)) {
             replay.commit(batch).map_err(|_| changed())?;
         }

@@ -7,18 +7,20 @@
 //! [`Files`] locates the files. `source` fetches them from each `member` of a running cluster.
 //! `rdb_export` converts them to an RDB file, and `rdb_jobs` does that for `SYNC`.
 //! `versions` decides which releases can read a backup. A restore can also take its shards from an
-//! `archive`, or from `stopped` nodes.
+//! `archive`, or from `stopped` nodes, and keep only a `selection` of the keys.
 
 pub mod archive;
 pub mod member;
 mod new_cluster;
 pub mod rdb_export;
 pub(crate) mod rdb_jobs;
+mod selection;
 pub mod source;
 pub mod stopped;
 pub(crate) mod versions;
 
 pub use new_cluster::{Options, Restored, restore};
+pub use selection::Selection;
 
 use crate::error::ServerError;
 use bytes::Bytes;
@@ -252,7 +254,7 @@ impl Manifest {
     /// The error that the restore would return.
     pub fn check(&self) -> Result<(), ServerError> {
         let read = Manifest::parse_base(self.text().as_bytes(), MANIFEST)?;
-        setting_changes(&read, &bootstrap_set(0, &read, Options::default())).map(drop)
+        setting_changes(&read, &bootstrap_set(0, &read, &Options::default())).map(drop)
     }
 
     /// The text of the file, with its checksum.

@@ -1,6 +1,6 @@
 //! Creates the data directory of a new one-node cluster from the shards and settings of an old one.
 
-use super::{Files, Manifest, ShardFile, read, versions};
+use super::{Files, Manifest, Selection, ShardFile, read, versions};
 use crate::disk::DataDirDisk;
 use crate::disk::restore_target::Target;
 use crate::error::ServerError;
@@ -18,12 +18,14 @@ use std::path::Path;
 use storage::log::SegmentSizes;
 
 /// How a restored cluster differs from the one in the backup.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Options {
     /// Another number of shards, from 1 to `MAX_SHARDS`.
     pub shards: Option<u32>,
     /// Another number of replicas for each shard, from 1 to `MAX_REPLICAS`.
     pub replicas: Option<u32>,
+    /// The keys that it has.
+    pub selection: Selection,
 }
 
 /// What a restore has written.
@@ -35,6 +37,10 @@ pub struct Restored {
     pub keys: u64,
     /// Those of them that have expired since, and so disappear when the node starts.
     pub expired_keys: u64,
+    /// The keys that the selection has left out.
+    pub left_out_keys: u64,
+    /// What the restored data counts toward the memory limit.
+    pub data_bytes: u64,
 }
 
 /// Returns the state of a shard of the old cluster.
@@ -49,7 +55,7 @@ pub(super) type LoadShard<'a> = dyn FnMut(&ShardFile) -> Result<StateMachine, Se
 pub fn restore(
     from: &mut dyn Files,
     data: &Path,
-    options: Options,
+    options: &Options,
     each: impl FnMut(u32),
 ) -> Result<Restored, ServerError> {
     let manifest = versions::supported_manifest(from)?;
@@ -61,7 +67,7 @@ pub(super) fn create(
     mut manifest: Manifest,
     load: &mut LoadShard<'_>,
     data: &Path,
-    options: Options,
+    options: &Options,
     mut each: impl FnMut(u32),
 ) -> Result<Restored, ServerError> {
     let target = Target::begin(data)?;
@@ -72,9 +78,18 @@ pub(super) fn create(
         *value = Expectation::Restored { at_s: now_ms / 1_000 }.value();
     }
     let (changes, metadata) = setting_changes(&manifest, &set)?;
+    let mut left_out_keys = 0;
+    let load = &mut |file: &ShardFile| {
+        let mut machine = load(file)?;
+        if !options.selection.is_everything() {
+            left_out_keys += machine.retain_keys(|slot, key| options.selection.keeps(slot, key)) as u64;
+        }
+        Ok(machine)
+    };
     let mut old = OldShards { load, files: &manifest.shards, read: None };
     let mut keys = 0;
     let mut expired_keys = 0;
+    let mut data_bytes = 0;
     let state_of = |place: &ShardPlacement| {
         each(place.shard.0);
         let machine = old.slots(place)?;
@@ -82,6 +97,7 @@ pub(super) fn create(
             expired_keys += u64::from(item.expires_at_ms().is_some_and(|at_ms| at_ms <= now_ms));
         }
         keys += machine.freeze_for_backup().keys();
+        data_bytes += machine.allocated_bytes();
         Ok(machine)
     };
     let restored = restore::restore(&mut disk, set, &changes, SegmentSizes::default(), state_of);
@@ -95,7 +111,7 @@ pub(super) fn create(
     target.finish()?;
     manifest.replicas = metadata.map.replication_factor;
     manifest.settings = metadata.settings;
-    Ok(Restored { manifest, keys, expired_keys })
+    Ok(Restored { manifest, keys, expired_keys, left_out_keys, data_bytes })
 }
 
 /// The changes that give a new cluster the backup's settings and users, and the resulting metadata.
@@ -154,7 +170,7 @@ impl OldShards<'_, '_> {
 }
 
 /// The bootstrap set of the new one-node cluster.
-pub(super) fn bootstrap_set(id: u128, manifest: &Manifest, options: Options) -> BootstrapSet {
+pub(super) fn bootstrap_set(id: u128, manifest: &Manifest, options: &Options) -> BootstrapSet {
     // Placeholder addresses, which the first start replaces. No process listens on these ports.
     let at = |port| Address::new("127.0.0.1", port);
     let count = u32::try_from(manifest.shards.len()).expect("as many as a map has");

@@ -5,6 +5,7 @@ use super::{Manifest, ShardFile, versions};
 use crate::disk::DataDirDisk;
 use crate::disk::lock::holder;
 use crate::error::ServerError;
+use crate::os::cgroup;
 use metadata::map::ShardPlacement;
 use node::salvage::{Salvage, StoppedNode};
 use proto::hlc::Timestamp;
@@ -13,6 +14,9 @@ use resp::support::backups::settings;
 use std::path::{Path, PathBuf};
 
 pub use node::salvage::{Findings, SalvageError};
+
+/// The entries of all WALs take at most this fraction of the memory. The rest is for one shard.
+const MEMORY_PER_WAL_BYTE: u64 = 32;
 
 /// Whether this is the data directory of a node.
 pub fn is_data_dir(path: &Path) -> bool {
@@ -46,6 +50,8 @@ impl DataDirs {
         mut each: impl FnMut(u32),
     ) -> Result<Result<Inspected<'_>, SalvageError>, ServerError> {
         let mut nodes = Vec::new();
+        let wal_bytes = cgroup::usable_memory_bytes() / MEMORY_PER_WAL_BYTE;
+        let entry_bytes = usize::try_from(wal_bytes).unwrap_or(usize::MAX) / self.0.len().max(1);
         for (path, disk) in &mut self.0 {
             let place = path.display();
             if holder(path).is_some() {
@@ -53,7 +59,7 @@ impl DataDirs {
                     "the node of {place} is running; stop it, or use `quartet backup`"
                 )));
             }
-            match StoppedNode::open(disk) {
+            match StoppedNode::open(disk, entry_bytes) {
                 Ok(node) => nodes.push(node),
                 Err(why) => skipped.push(format!("cannot read {place}: {why}")),
             }
@@ -85,7 +91,7 @@ impl Inspected<'_> {
     pub fn restore(
         mut self,
         data: &Path,
-        options: Options,
+        options: &Options,
         each: impl FnMut(u32),
     ) -> Result<Restored, ServerError> {
         let metadata = self.0.metadata();

@@ -3,7 +3,7 @@
 //! Linux has all figures in `/proc`. Other systems use `portable`, which the tests compare with it.
 
 #[cfg(target_os = "linux")]
-pub(crate) use linux::{allow_huge_pages, anonymous_bytes, resident, total_bytes};
+pub(crate) use linux::{allow_huge_pages, anonymous_bytes, resident, swap_bytes, total_bytes};
 #[cfg(not(target_os = "linux"))]
 pub(crate) use portable::{resident_bytes as anonymous_bytes, total_bytes};
 
@@ -14,6 +14,12 @@ pub(crate) fn resident() -> resp::Resident {
     let peak = getrusage(UsageWho::RUSAGE_SELF).map_or(0, |usage| usage.max_rss() as u64);
     let now_bytes = portable::resident_bytes();
     resp::Resident { now_bytes, peak_bytes: now_bytes.max(peak * UNIT_BYTES) }
+}
+
+/// Other systems add swap space as they need it.
+#[cfg(not(target_os = "linux"))]
+pub(crate) fn swap_bytes() -> u64 {
+    u64::MAX
 }
 
 #[cfg(not(target_os = "linux"))]
@@ -57,6 +63,12 @@ mod linux {
         let system = rustix::system::sysinfo();
         let bytes = (system.totalram as usize as u64).saturating_mul(system.mem_unit.into());
         if listed > 0 { listed } else { bytes }
+    }
+
+    /// The swap space of the machine.
+    pub(crate) fn swap_bytes() -> u64 {
+        let system = rustix::system::sysinfo();
+        (system.totalswap as usize as u64).saturating_mul(system.mem_unit.into())
     }
 
     fn bytes_of(name: &str, lines: &str) -> u64 {

@@ -40,7 +40,7 @@ pub(super) struct Branch {
 }
 
 /// The deferred entries of one group.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct DeferredGroup {
     /// Never empty between two records.
     indexes: RangeInclusive<LogIndex>,
@@ -73,7 +73,7 @@ impl DeferredGroup {
 
 /// The entries that an opened log has left on disk. They must be read before the log's
 /// maintenance runs, because that releases segments.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 #[must_use = "the recovered groups lack these entries"]
 pub struct DeferredEntries {
     segments: Vec<Batches>,

@@ -1,4 +1,4 @@
-//! Deletes all keys of a shard, or of one database in it.
+//! Deletes all keys of a shard, those of one database in it, or those that a restore leaves out.
 //!
 //! Whole slots go to `lazy_free`. What remains to be done at once is to update the shard's indexes,
 //! and to divide the slots that a numbered database shares with database 0. In both cases a flush
@@ -65,6 +65,24 @@ impl ShardState {
         if reindexes {
             self.rebuild_indexes();
         }
+    }
+
+    /// Deletes the keys for which `is_kept` is false, given their slots and stored names. It frees
+    /// each at once, so it needs no further memory. Returns their number.
+    pub fn retain(&mut self, is_kept: impl Fn(Slot, &[u8]) -> bool) -> usize {
+        let before = self.counts.total();
+        for slot in self.slots() {
+            let mut index = 0;
+            loop {
+                self.lazy_free.free(usize::MAX);
+                let keys = self.slot(slot).pages().iter_from(index).map(|(key, _)| key);
+                let next = keys.enumerate().find(|(_, key)| !is_kept(slot, key));
+                let Some((passed, key)) = next.map(|(passed, key)| (passed, key.to_vec())) else { break };
+                index += passed;
+                self.take_out(&key, self.last());
+            }
+        }
+        before - self.counts.total()
     }
 
     /// The number of items that a database has in one of its slots, overdue ones included.
@@ -164,6 +182,17 @@ mod tests {
             }
             state.check_invariants();
         }
+    }
+
+    #[test]
+    fn retaining_the_keys_of_other_databases_equals_a_flush() {
+        let mut state = filled(&prefixes(), [200, 200, 4]);
+        let mut flushed = state.clone();
+        flushed.flush_database(numbered(), state.last());
+        assert_eq!(state.retain(|_, key| Database::of(key) != numbered()), 200);
+        assert_eq!((state.slot_digests(), state.expiries()), (flushed.slot_digests(), flushed.expiries()));
+        assert!(state.lazy_free().is_empty());
+        state.check_invariants();
     }
 
     #[test]

@@ -171,7 +171,7 @@ impl ChainReplay {
         &self,
         base: &mut dyn Files,
         data: &Path,
-        options: Options,
+        options: &Options,
         each: impl FnMut(u32),
     ) -> Result<Restored, ServerError> {
         let load = &mut |file: &ShardFile| self.state_of(base, file, &mut |_, _| ());
