@@ -124,11 +124,6 @@ fn config(arguments: &Start) -> Result<Config, Failure> {
     config.region.clone_from(&arguments.region);
     config.simulated_distances.clone_from(&arguments.simulate_distance);
     config.memory_limit = arguments.memory_limit;
-    config.memory_limit_bytes = match arguments.memory_limit {
-        Some(server::config::MemoryLimit::Auto) => server::automatic_memory_limit_bytes(),
-        Some(server::config::MemoryLimit::Bytes(bytes)) if bytes > 0 => Some(bytes),
-        _ => None,
-    };
     config.nodes_sharing_memory = arguments.share_memory.unwrap_or(config.nodes_sharing_memory);
     config.max_clients = arguments.max_clients;
     config.script_budget = arguments.script_budget;

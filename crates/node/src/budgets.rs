@@ -19,12 +19,14 @@ use weak::Tentative;
 use worker::event::Event;
 use worker::facts::Facts;
 use worker::io::Output;
-use worker::memory::{Ceiling, Fill, Memory, WorkerUsage};
+use worker::memory::{Ceiling, Fill, LimitSource, Memory, WorkerUsage};
 use worker::network::Outbox;
 use worker::siblings::WorkerMessage;
 
 /// Reports are repeated this often, because they can be lost.
 const REPEAT_INTERVAL: Duration = Duration::from_secs(1);
+
+const AT_DEFAULT_LIMIT: &str = " (the default memory limit applies, and evicts no keys; delete keys, or set maxmemory or --memory-limit)";
 
 /// This node's memory ceiling, the shards' quotas for bookkeeping, and the timers of their reports.
 #[derive(Default)]
@@ -191,14 +193,14 @@ pub(crate) fn share_usage(
     }
 }
 
-/// Adds the full nodes to each `OOM` among the outputs.
+/// Adds the full nodes to each `OOM` among the outputs, and the remedy if nobody has set the limit.
 pub(crate) fn name_full_nodes(memory: &Memory, out: &mut [Output]) {
     let mut names = None;
     for output in out {
         if let Output::Answer { outcome: Outcome::Failed(failure), .. } = output
             && failure.kind == ErrorKind::OutOfMemory
         {
-            failure.message += names.get_or_insert_with(|| describe(memory.nodes().full_nodes())).as_str();
+            failure.message += names.get_or_insert_with(|| describe(memory)).as_str();
         }
     }
 }
@@ -217,7 +219,17 @@ pub(crate) fn recount_memory(
     events.extend(change.map(|reached| Event::MemoryLimit { reached }));
 }
 
-fn describe(full: impl Iterator<Item = NodeId>) -> String {
-    let names: Vec<String> = full.map(|node| format!("node {node}")).collect();
-    if names.is_empty() { String::new() } else { format!(" (at or near the limit: {})", names.join(", ")) }
+fn describe(memory: &Memory) -> String {
+    let full: Vec<NodeId> = memory.nodes().full_nodes().collect();
+    let mut text = String::new();
+    if !full.is_empty() {
+        let names: Vec<String> = full.iter().map(|node| format!("node {node}")).collect();
+        text = format!(" (at or near the limit: {})", names.join(", "));
+    }
+    // No node is named if all have the same limit and the same shards.
+    let is_own = full.is_empty() || full.contains(&memory.nodes().me());
+    if is_own && memory.limit().source == LimitSource::Default {
+        text += AT_DEFAULT_LIMIT;
+    }
+    text
 }

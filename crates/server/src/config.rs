@@ -95,8 +95,6 @@ pub struct Config {
     pub region: Option<String>,
     /// For `dev`: the time that frames take to each of these nodes, in milliseconds.
     pub simulated_distances: Vec<(u64, u64)>,
-    /// Above this limit, writes that grow the data are rejected.
-    pub memory_limit_bytes: Option<u64>,
     /// The node's own memory limit. Without one, it has `maxmemory` or the default limit.
     pub memory_limit: Option<MemoryLimit>,
     /// For `dev`: the number of nodes among which the automatic limit is divided.
@@ -199,7 +197,6 @@ impl Config {
             zone: None,
             region: None,
             simulated_distances: Vec::new(),
-            memory_limit_bytes: None,
             memory_limit: None,
             nodes_sharing_memory: NonZeroU64::MIN,
             max_clients: DEFAULT_MAX_CLIENTS,

@@ -1,6 +1,7 @@
 //! The settings of a core. They do not change while it runs.
 
 use crate::limits::{DISK_RESERVE_BYTES, MIN_CATCH_UP_BUDGET_BYTES};
+use crate::memory::DefaultLimit;
 use consensus::RaftTimeouts;
 use instruments::Planted;
 use instruments::fast_paths::FastPaths;
@@ -32,8 +33,10 @@ pub struct Config {
     pub cores: u8,
     /// The seed for election timeouts and other random choices.
     pub seed: u64,
-    /// Above this data size, the node rejects writes that grow the data. `None` means no limit.
+    /// Above this data size, the node evicts keys or rejects writes that grow the data.
     pub memory_limit_bytes: Option<u64>,
+    /// What applies if neither that limit nor the cluster's is set.
+    pub default_memory_limit: Option<DefaultLimit>,
     /// With less free space than this, this node rejects writes that grow the data.
     pub disk_reserve_bytes: u64,
     /// The disk counts as stalled if a WAL batch is in flight for longer than this.
@@ -161,6 +164,7 @@ impl Config {
             cores: 1,
             seed,
             memory_limit_bytes: None,
+            default_memory_limit: None,
             disk_reserve_bytes: DISK_RESERVE_BYTES,
             stall: Duration::from_secs(1),
             tick: Duration::from_millis(25),

@@ -30,7 +30,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use storage::state::{Access, KeyPlace, prefetch};
 use threshold::Threshold;
-use worker::memory::Memory;
+use worker::memory::{Limit, Memory};
 use worker::network::{Outbox, ResendTimer};
 use worker::siblings::{Ranks, WorkerMessage};
 
@@ -117,17 +117,17 @@ impl Eviction {
         self.settings.policy.is_some()
     }
 
-    /// Adopts the cluster's settings. The node's own limit wins if it is lower. Returns whether
-    /// they have changed.
+    /// Adopts the cluster's settings, and the limit that they give this node. Returns whether
+    /// either has changed.
     pub fn configure(
         &mut self,
         settings: EvictionSettings,
-        own_limit_bytes: Option<u64>,
+        limit: Limit,
         ctx: &mut EvictionContext<'_>,
     ) -> bool {
-        let is_new = settings != self.settings;
+        let is_new = settings != self.settings || limit != ctx.memory.limit();
         if is_new {
-            ctx.memory.set_limit(settings.limit_bytes.into_iter().chain(own_limit_bytes).min());
+            ctx.memory.set_limit(limit);
             self.settings = settings;
             self.threshold = Threshold::default();
             self.spared = None;

@@ -532,9 +532,14 @@ impl Core {
         self.readiness.missing_votes() + siblings
     }
 
-    /// This node's memory limit: the lower of its own and the cluster's.
+    /// The memory limit in force at this node.
     pub fn memory_limit_bytes(&self) -> Option<u64> {
         self.env.memory.limit_bytes()
+    }
+
+    /// Why the node has that limit, or has none.
+    pub fn memory_limit_source(&self) -> worker::memory::LimitSource {
+        self.env.memory.limit().source
     }
 
     /// The cluster's stage of migration, as far as this worker knows.

@@ -17,6 +17,7 @@ use storage::metadata_copy;
 use worker::event::Event;
 use worker::facts::LocalMetadata;
 use worker::io::Output;
+use worker::memory::Limit;
 use worker::siblings::WorkerMessage;
 
 impl Core {
@@ -258,14 +259,22 @@ impl Core {
         }
     }
 
+    /// Exempts a starting node from its default memory limit. Every worker must do so.
+    pub fn exempt_from_default_limit(&mut self) {
+        if let Some(default) = &mut self.env.facts.config.default_memory_limit {
+            default.is_exempt = true;
+        }
+        self.configure_memory();
+    }
+
     /// Applies the metadata's memory limit, eviction policy and placement.
     pub(super) fn configure_memory(&mut self) {
         let mut settings = EvictionSettings::of(&self.env.facts.metadata.settings);
-        let own_limit = self.env.facts.config.memory_limit_bytes;
+        let limit = Limit::of(&self.env.facts.config, settings.limit_bytes);
         // The source of a migration decides which keys exist.
         settings.policy.take_if(|_| self.env.facts.metadata.stage().is_migrating());
         let old_limit = self.env.memory.limit_bytes();
-        if self.with_eviction(|eviction, ctx| eviction.configure(settings, own_limit, ctx)) {
+        if self.with_eviction(|eviction, ctx| eviction.configure(settings, limit, ctx)) {
             self.env.memory.nodes_mut().settings_changed(self.env.facts.metadata.index());
         }
         let env = &mut self.env;

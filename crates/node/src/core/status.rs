@@ -254,6 +254,7 @@ impl Core {
             archive: self.archive_status(),
             time_ahead_ms: env.facts.time.ahead_of_clock_ms(),
             memory_limit_bytes: env.memory.limit_bytes(),
+            memory_limit_source: self.memory_limit_source().name().to_owned(),
             can_evict: env.memory.can_evict(),
             needed_bytes: env.memory.nodes().needed_bytes(),
             paused_learners: env.memory.nodes().paused_count() as u64,

@@ -36,7 +36,7 @@ use std::time::Duration;
 use worker::event::Event;
 use worker::facts::Facts;
 use worker::health::{Standing, Standings};
-use worker::memory::Memory;
+use worker::memory::{LimitSource, Memory};
 use worker::network::Outbox;
 
 /// How often the metadata leader plans moves.
@@ -93,7 +93,7 @@ impl Planner {
         let weights: Vec<_> = greater.map(|(weight, _)| weight).collect();
         let shard_bytes = sizes.collect();
         let usage = Usage {
-            memory_limit_bytes: memory.capacity_bytes(),
+            memory_limit_bytes: self.limit_for_placement(facts, memory),
             spare_disk_bytes: match facts.disk_health.is_low() {
                 true => Some(0),
                 false => facts.disk_health.free_bytes().map(above_reserve),
@@ -106,6 +106,32 @@ impl Planner {
         }
         self.usage_reported(facts, facts.me, usage);
         self.weights_reported(weights);
+    }
+
+    /// The memory limit that this node reports.
+    ///
+    /// A node without a limit counts as having room for all data, and would draw replicas from
+    /// those with a default limit until it is killed. So an exempt node reports that limit, or as
+    /// much more as its replicas need. Nodes that are not upgraded yet cannot do that: while there
+    /// are some, a default limit counts as large as they do.
+    fn limit_for_placement(&self, facts: &Facts, memory: &Memory) -> Option<u64> {
+        let Some(default) = facts.config.default_memory_limit else { return memory.capacity_bytes() };
+        let Capacities { nodes, shard_bytes, .. } = &self.capacities;
+        let limit_for = |bytes: u64| default.bytes.max(bytes.saturating_add(bytes / 3));
+        let is_unlimited = |node: &Capacity| node.memory_limit_bytes.is_none();
+        let may_be_upgrading = facts.metadata.protocol() < Versions::OURS.newest;
+        match memory.limit().source {
+            LimitSource::Exempt => {
+                let groups = &facts.metadata.membership.groups;
+                let is_here = |id: &GroupId| groups.get(id).is_some_and(|it| it.now.on(facts.me).is_some());
+                let own = shard_bytes.iter().filter(|(id, _)| is_here(id));
+                Some(limit_for(own.map(|(_, bytes)| *bytes).fold(0, u64::saturating_add)))
+            }
+            LimitSource::Default if may_be_upgrading && nodes.values().any(is_unlimited) => {
+                Some(limit_for(shard_bytes.values().copied().fold(0, u64::saturating_add)))
+            }
+            _ => memory.capacity_bytes(),
+        }
     }
 
     /// Keeps a member's report.

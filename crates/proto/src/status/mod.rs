@@ -119,6 +119,10 @@ pub struct Status {
     pub time_ahead_ms: Option<i64>,
     /// The limit above which the node rejects writes that grow the data.
     pub memory_limit_bytes: Option<u64>,
+    /// Why it has that limit, or has none: `option`, `maxmemory`, `default`, or `exempt` from the
+    /// default. Empty in earlier releases.
+    #[serde(default)]
+    pub memory_limit_source: String,
     /// Whether the node expects to stay below that limit by evicting keys.
     #[serde(default)]
     pub can_evict: bool,

@@ -46,6 +46,7 @@ pub(super) fn info(node: &NodeFigures, core: &Core, shared: &Shared) -> Vec<Stri
     lines.extend(plain.map(|(name, value)| format!("{name}:{value}")));
     lines.extend([
         format!("maxmemory_policy:{}", cluster_settings::eviction_policy(core)),
+        format!("maxmemory_source:{}", node.status.memory_limit_source),
         // An empty node would have an infinite ratio.
         format!("mem_fragmentation_ratio:{:.2}", resident as f64 / used.max(MIB) as f64),
         "mem_allocator:mimalloc".to_owned(),

@@ -18,6 +18,7 @@
 //! because that is not a disk fault and nothing was written. The core then sees a stalled disk and
 //! transfers leadership.
 
+pub(crate) mod exemption;
 pub(crate) mod lock;
 #[cfg(not(target_os = "linux"))]
 mod no_ring;

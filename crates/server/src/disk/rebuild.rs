@@ -1,10 +1,10 @@
 //! Empties a data directory, so that the node is rebuilt from its peers at the next start. `quartet
 //! rebuild` uses this, and so does a node that finds that it has lost acknowledged state.
 //!
-//! The files move to a subdirectory; none is deleted. The small identity files stay, and so does
-//! the conflict file, which no peer can supply. A crash at any
-//! point is safe: the directory is first marked, and the next start moves the remaining files
-//! before anything else.
+//! The files move to a subdirectory; none is deleted. The small identity files stay, and so do
+//! the conflict file and the `exemption`, which no peer can supply. A crash at any point is safe:
+//! the directory is first marked, and the next start moves the remaining files before anything
+//! else.
 //!
 //! `group::rebuild` rebuilds the replicas.
 
@@ -91,7 +91,7 @@ pub(crate) fn finish(data: &Path) -> Result<Option<Emptied>, ServerError> {
         ServerError::new("the file `identity` is missing from the data directory; restore it")
     })?;
     let mut files = data_dir::to_set_aside(&mut disk).map_err(to_error)?;
-    files.retain(|file| !crate::conflicts::is_segment(file));
+    files.retain(|file| !crate::conflicts::is_segment(file) && file != super::exemption::FILE);
     let aside = make_aside(data)?;
     for file in &files {
         std::fs::rename(data.join(file), aside.join(file)).map_err(|error| {

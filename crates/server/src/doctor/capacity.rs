@@ -8,6 +8,7 @@ use proto::ids::CoreId;
 use proto::status::{GroupStatus, LargeSlot, Status};
 use proto::versions::Versions;
 use worker::limits::{DISK_RESERVE_BYTES, MAX_HELD_BYTES};
+use worker::memory::LimitSource;
 use worker::siblings::Layout;
 
 /// Memory is low from this share of the limit on.
@@ -35,6 +36,7 @@ pub(super) fn check(survey: &Survey, found: &mut Vec<Finding>) {
         let due: Vec<usize> = absent.filter(is_due).collect();
         let incoming = |sizes: &[u64]| due.iter().fold(0_u64, |sum, shard| sum.saturating_add(sizes[*shard]));
         found.extend(memory(status, incoming(&in_memory)));
+        found.extend(exemption(status));
         found.extend(disk(status, incoming(&on_disk)));
     }
 }
@@ -55,8 +57,10 @@ fn memory(status: &Status, incoming_bytes: u64) -> Option<Finding> {
         return None;
     }
     let needed = used.saturating_add(incoming_bytes);
-    let mut usage = format!("{} of its memory limit of {}", size(used), size(limit));
-    let mut action = "raise its --memory-limit or maxmemory, delete keys, or add nodes".to_owned();
+    let name = limit_name(status);
+    let raise = how_to_raise(status);
+    let mut usage = format!("{} of its {name} of {}", size(used), size(limit));
+    let mut action = format!("{raise}, delete keys, or add nodes");
     if is_unresolved {
         usage += &format!(", {} of it for unresolved causal and eventual writes", size(unresolved));
         action = format!("{RESOLVE}, or restart it with a higher --memory-limit");
@@ -66,7 +70,7 @@ fn memory(status: &Status, incoming_bytes: u64) -> Option<Finding> {
     } else if let Some((part, remedy)) = large_shard(status, limit) {
         usage += &format!(", {part}");
         action = format!(
-            "more nodes of this size can take only its other shards: raise its --memory-limit or maxmemory, delete keys, or {remedy}"
+            "more nodes of this size can take only its other shards: {raise}, delete keys, or {remedy}"
         );
     } else if let Some((database, _)) =
         (0..).zip(status.memory.databases).filter(|it| it.1 > 0).max_by_key(|it| it.1)
@@ -81,7 +85,7 @@ fn memory(status: &Status, incoming_bytes: u64) -> Option<Finding> {
         let limit = size(limit);
         (
             Kind::MemoryTooSmall,
-            format!("node {node} needs {needed} for its replicas, but its memory limit is {limit}"),
+            format!("node {node} needs {needed} for its replicas, but its {name} is {limit}"),
         )
     } else if used.saturating_mul(100) >= limit.saturating_mul(LOW_MEMORY_PERCENT) {
         (Kind::MemoryLow, format!("node {node} uses {usage}"))
@@ -89,6 +93,38 @@ fn memory(status: &Status, incoming_bytes: u64) -> Option<Finding> {
         return None;
     };
     Some(kind.finding([node], message, action))
+}
+
+fn has_default_limit(status: &Status) -> bool {
+    status.memory_limit_source == LimitSource::Default.name()
+}
+
+fn limit_name(status: &Status) -> &'static str {
+    if has_default_limit(status) { "default memory limit" } else { "memory limit" }
+}
+
+fn how_to_raise(status: &Status) -> &'static str {
+    if has_default_limit(status) {
+        "give it more memory, set --memory-limit or maxmemory (keys are never evicted at the default limit)"
+    } else {
+        "raise its --memory-limit or maxmemory"
+    }
+}
+
+/// A node that has stayed without a limit at its upgrade, and whose data was large even then.
+fn exemption(status: &Status) -> Option<Finding> {
+    if status.memory_limit_source != LimitSource::Exempt.name() {
+        return None;
+    }
+    let node = status.node;
+    let used = size(status.data_bytes);
+    Some(Kind::MemoryExempt.finding(
+        [node],
+        format!(
+            "node {node} has {used} of data and no memory limit, because its data was near or above the default limit at its upgrade, so the kernel kills it when its memory is full"
+        ),
+        "set maxmemory with CONFIG SET, or restart it with a --memory-limit, to a size above its data for which it has the memory",
+    ))
 }
 
 /// Lists what most of a node's memory is used for.
@@ -149,15 +185,25 @@ pub(super) fn unused_workers(survey: &Survey) -> Option<Finding> {
 
 /// A note on the nodes that the kernel would kill, instead of rejecting writes, when they are full.
 pub(super) fn unlimited_memory(survey: &Survey) -> Option<Finding> {
-    let container_of = |status: &Status| {
-        let bytes = status.process.container_memory_bytes?;
-        status.memory_limit_bytes.is_none_or(|limit| limit >= bytes).then_some((status.node, bytes))
+    let is_unlimited =
+        |status: &&Status| match (status.memory_limit_bytes, status.process.container_memory_bytes) {
+            (Some(limit), container) => container.is_some_and(|bytes| limit >= bytes),
+            // An exempt node has a finding instead.
+            (None, Some(_)) => status.memory_limit_source != LimitSource::Exempt.name(),
+            (None, None) => status.memory_limit_source == LimitSource::Option.name(),
+        };
+    let unlimited = || survey.statuses.values().filter(is_unlimited);
+    let nodes: Vec<u64> = unlimited().map(|status| status.node).collect();
+    if nodes.is_empty() {
+        return None;
+    }
+    let memory = match unlimited().filter_map(|status| status.process.container_memory_bytes).min() {
+        Some(bytes) => format!("a container of {}", size(bytes)),
+        None => "the machine's memory".to_owned(),
     };
-    let (nodes, sizes): (Vec<u64>, Vec<u64>) = survey.statuses.values().filter_map(container_of).unzip();
     let message = format!(
-        "no memory limit keeps {} within a container of {}, so the kernel kills a node that is full",
-        node_list(&nodes),
-        size(sizes.into_iter().min()?)
+        "no memory limit keeps {} within {memory}, so the kernel kills a node that is full",
+        node_list(&nodes)
     );
     let action = "start each node with --memory-limit auto, or set a lower maxmemory with CONFIG SET";
     Some(Kind::MemoryUnlimited.finding(nodes, message, action))
@@ -166,13 +212,14 @@ pub(super) fn unlimited_memory(survey: &Survey) -> Option<Finding> {
 fn full_learner(status: &Status, limit_bytes: u64) -> Finding {
     let node = status.node;
     let needed = size(status.needed_bytes);
+    let name = limit_name(status);
     let limit = size(limit_bytes);
     Kind::LearnerFull.finding(
         [node],
         format!(
-            "node {node} needs {needed} for its replicas, but its memory limit is {limit}, so its learners have paused and their data is stale"
+            "node {node} needs {needed} for its replicas, but its {name} is {limit}, so its learners have paused and their data is stale"
         ),
-        "raise its --memory-limit or maxmemory, or delete keys; the learners then catch up by themselves",
+        format!("{}, or delete keys; the learners then catch up by themselves", how_to_raise(status)),
     )
 }
 
@@ -232,7 +279,8 @@ fn disk(status: &Status, incoming_bytes: u64) -> Option<Finding> {
     Some(kind.finding([node], format!("the disk of node {node} {state}"), action))
 }
 
-fn size(bytes: u64) -> String {
+/// A size for a message.
+pub(crate) fn size(bytes: u64) -> String {
     const MIB: f64 = 1024.0 * 1024.0;
     match bytes as f64 / MIB {
         mib if mib < 1.0 => format!("{} KiB", bytes / 1024),

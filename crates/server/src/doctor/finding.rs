@@ -116,6 +116,7 @@ kinds! {
     RegionMissing "region_missing" Warning,
     LearnerFull "learner_full" Warning,
     MemoryLow "memory_low" Warning,
+    MemoryExempt "memory_exempt" Warning,
     MemoryTooSmall "memory_too_small" Warning,
     DiskLow "disk_low" Warning,
     DiskTooSmall "disk_too_small" Warning,

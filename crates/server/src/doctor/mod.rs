@@ -34,6 +34,7 @@ mod survey;
 mod versions;
 mod weak_writes;
 
+pub(crate) use capacity::size;
 pub use finding::{Finding, Report, Severity};
 pub use resp::support::Voters;
 pub use survey::{CATCH_UP, Survey};

@@ -3,6 +3,8 @@
 
 mod advertised;
 pub(crate) mod bootstrap;
+mod load_watch;
+mod memory_limit;
 mod preflight;
 mod removal;
 pub(crate) mod stored_settings;
@@ -19,6 +21,8 @@ use crate::links::LocalIdentity;
 use crate::os::clock::Clock;
 use crate::workers::WorkerThreads;
 use bootstrap::BootstrapResult;
+use load_watch::LoadWatch;
+use memory_limit::StartingLimit;
 use metadata::bootstrap::{BootstrapOptions, BootstrapRound, BootstrapSet, StoredBootstrap, Welcome};
 use metadata::{Address, Member};
 use mio::Token;
@@ -57,6 +61,7 @@ pub fn run(mut config: Config) -> Result<(), ServerError> {
     // Reject an unusable data directory before anything else is written or bound.
     let known = identity::load(&mut disk).map_err(|error| ServerError::new(error.to_string()))?;
     let mut runtime = Runtime::new(&config)?;
+    let limit = StartingLimit::read(&config, &mut disk, known.as_ref())?;
     let (identity, set, bootstrap) = match known {
         Some(identity) => restart(&mut runtime, &mut config, &mut disk, identity)?,
         None => {
@@ -102,15 +107,18 @@ pub fn run(mut config: Config) -> Result<(), ServerError> {
     hosts.dedup();
     host.certificates.check_hosts(&hosts);
     let served = format!("serves Redis clients at {} and HTTP at {}", member.resp, member.http);
-    let cores = start_cores(&config, &mut disk, &runtime, identity, set, member)?;
+    let load_watch = LoadWatch::start().map_err(cannot_start)?;
+    let cores = start_cores(&config, &mut disk, &runtime, limit, identity, set, member)?;
     stored_settings::log_ignored(&config, cores[0].metadata());
     let lanes =
         DiskThreads::start(runtime.conflicts.clone(), &runtime.waker, runtime.poll.registry(), Token(RING))
             .map_err(cannot_start)?;
     let cores =
         WorkerThreads::start(with_frontends(cores, &config, &runtime), &mut runtime).map_err(cannot_start)?;
-    let ended = Driver::new(runtime, cores, bootstrap, discovery, lanes, me, config.stop_delay)
-        .run(|| tracing::info!("{served}"));
+    let ended = Driver::new(runtime, cores, bootstrap, discovery, lanes, me, config.stop_delay).run(|| {
+        drop(load_watch);
+        tracing::info!("{served}");
+    });
     host.audit.finish();
     if let Err(error) = &ended
         && let Some(was_member) = error.removal()
@@ -241,6 +249,7 @@ fn start_cores(
     config: &Config,
     disk: &mut DataDirDisk,
     runtime: &Runtime,
+    limit: StartingLimit,
     identity: Identity,
     set: BootstrapSet,
     member: Member,
@@ -253,7 +262,7 @@ fn start_cores(
         .collect();
     settings.execution_clock = proto::timing::ExecutionClock::new(crate::os::clock::monotonic_us);
     settings.holds_upgrade = config.holds_upgrade;
-    settings.memory_limit_bytes = config.memory_limit_bytes;
+    limit.configure(&mut settings);
     let volume = crate::disk::volume::Volume::of(&config.data);
     settings.segment_sizes = volume.segment_sizes();
     settings.disk_reserve_bytes = volume.reserve_bytes();
@@ -261,11 +270,12 @@ fn start_cores(
     let mut defaults = config.level_ports.iter().map(|(ladder, _)| ladder).chain([&config.http_level]);
     settings.expects_causal = config.expects_causal || defaults.any(|ladder| ladder.has(Level::Causal));
     settings.cores = config.wanted_cores(settings.bootstrap_set.shards);
-    let cores = Core::start_all(&settings, disk, runtime.clock.now())
+    let mut cores = Core::start_all(&settings, disk, runtime.clock.now())
         .map_err(|error| ServerError::new(error.to_string()))?;
     if let Some(region) = &config.region {
         cores[0].metadata().check_region(cores[0].node(), region).map_err(ServerError::new)?;
     }
+    limit.settle(&mut cores, disk)?;
     Ok(cores)
 }
 

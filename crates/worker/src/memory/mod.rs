@@ -15,7 +15,7 @@
 //! The write must also fit on the other voters of its shard (`node_limits`).
 //!
 //! While the node can evict keys (`eviction`), a write at the limit waits instead of being
-//! rejected.
+//! rejected. It evicts none at its default limit (`source`).
 //!
 //! Unresolved tentative writes count as data. On a node without a limit, they have one of their
 //! own. While they are being resolved, a weak write at the limit waits for that, and they cause
@@ -28,9 +28,11 @@
 pub(crate) mod ceiling;
 pub(crate) mod displaced;
 pub(crate) mod node_limits;
+pub(crate) mod source;
 pub(crate) mod worker_usage;
 
 pub use ceiling::{Ceiling, Fill};
+pub use source::{DefaultLimit, Limit, LimitSource};
 pub use worker_usage::{WorkerUsage, Workers, elastic_share};
 
 use crate::limits::{MAX_HELD_BYTES, MAX_MEMORY_MARGIN_BYTES};
@@ -101,6 +103,7 @@ pub struct Memory {
     nodes: NodeLimits,
     workers: Workers,
     limit_bytes: Option<u64>,
+    limit_source: LimitSource,
     /// Bytes of the groups' data and of unresolved tentative writes.
     used_bytes: u64,
     /// The part of those writes.
@@ -298,9 +301,19 @@ impl Memory {
         self.limit_bytes
     }
 
+    /// The same with its source.
+    pub fn limit(&self) -> Limit {
+        Limit { bytes: self.limit_bytes, source: self.limit_source }
+    }
+
+    fn may_evict(&self) -> bool {
+        self.limit_source != LimitSource::Default
+    }
+
     /// Sets or removes the node's limit.
-    pub fn set_limit(&mut self, limit_bytes: Option<u64>) {
-        self.limit_bytes = limit_bytes;
+    pub fn set_limit(&mut self, limit: Limit) {
+        self.limit_bytes = limit.bytes;
+        self.limit_source = limit.source;
         self.reported_bytes = None;
         self.is_new = true;
     }
@@ -317,8 +330,8 @@ impl Memory {
 
     /// Records whether this worker may, and whether their removal has stalled.
     pub fn set_victims(&mut self, has_victims: bool, is_stalled: bool) {
-        self.eviction.has_victims = has_victims;
-        self.eviction.evicts = has_victims && !is_stalled;
+        self.eviction.has_victims = has_victims && self.may_evict();
+        self.eviction.evicts = self.eviction.has_victims && !is_stalled;
     }
 
     /// Records another worker's part in eviction.
@@ -339,6 +352,9 @@ impl Memory {
     /// nodes, this one may have to keep up with all writers alone.
     pub fn bytes_to_evict(&self, chosen_bytes: u64) -> u64 {
         let Some(limit) = self.limit_bytes else { return 0 };
+        if !self.may_evict() {
+            return 0;
+        }
         let transient = self.node_held_bytes().saturating_sub(margin(limit) / 2);
         let used = (self.used_bytes + self.elsewhere_bytes).saturating_sub(chosen_bytes + transient);
         let needed = used + self.wanted_bytes();

@@ -78,8 +78,11 @@ fn node_summary(view: &Status) -> Vec<Line> {
             format!("writes   rejected during a migration, whose lag is at most {:.1} s", ms as f64 / 1e3),
         )
     }));
-    let limit =
-        view.memory_limit_bytes.map_or("no limit".to_owned(), |limit| format!("limit {}", size(limit)));
+    let limit = match view.memory_limit_bytes {
+        Some(bytes) if view.memory_limit_source == "default" => format!("default limit {}", size(bytes)),
+        Some(bytes) => format!("limit {}", size(bytes)),
+        None => "no limit".to_owned(),
+    };
     let data = size(view.data_bytes);
     let log = size(view.log.disk_bytes);
     lines.push((

@@ -632,6 +632,15 @@ fn a_container_without_a_memory_limit_is_a_note() {
 }
 
 #[test]
+fn a_node_without_the_default_limit_is_a_finding_unless_the_operator_has_chosen_that() {
+    let with = |source: &str| Cluster::of(3).at(2, |it| it["memory_limit_source"] = json!(source));
+    assert_contains(&with("exempt").finds(&["memory_exempt"]), "set maxmemory with CONFIG SET");
+    assert_eq!(notes(&with("exempt")), "");
+    with("option").finds(&[]);
+    assert_contains(&notes(&with("option")), "no memory limit keeps node 2 within the machine's memory");
+}
+
+#[test]
 fn an_archive_is_behind_if_no_node_knows_a_recent_restorable_time() {
     let stale = Cluster::of(3).all(|status| status["process"] = json!({ "restorable_age_s": 400 }));
     assert_contains(&stale.finds(&["archive_behind"]), "400 s old");
