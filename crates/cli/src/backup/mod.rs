@@ -5,12 +5,13 @@
 //!   and removes whole backups. `archive` adds the entries between such snapshots.
 //! * `sources` lists what the `store` of a location can restore. `restore` makes a `choice` among
 //!   them, and compares it with its `predecessors`. `listing` describes and verifies them, and
-//!   `rdb_export` converts one for Redis.
+//!   `rdb_export` converts one for Redis, and `line_export` to JSON lines.
 
 mod archive;
 mod bucket;
 mod choice;
 mod fault;
+pub(crate) mod line_export;
 mod listing;
 mod local;
 mod location;

@@ -67,6 +67,7 @@ mod stored_scripts;
 mod support;
 mod tls;
 mod transfer;
+mod transfer_faults;
 mod transfer_formats;
 mod users;
 mod wal_writes;

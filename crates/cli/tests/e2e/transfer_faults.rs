@@ -1,0 +1,1 @@
+//! Exports under load, truncated exports, and imports that are interrupted.
