@@ -64,7 +64,8 @@ impl ProcessHost {
         });
         let has_client_ca = host.certificates.has_client_ca();
         let is_audited = host.audit.is_on();
-        let options = SecurityOptions { is_exposed, has_client_ca, is_audited };
+        let options =
+            SecurityOptions { is_exposed, allows_open: config.allows_open, has_client_ca, is_audited };
         Ok((host.clone(), Security::new(users, options, host, metrics.clone())))
     }
 

@@ -32,7 +32,7 @@ pub struct DevError(pub(super) String);
 
 impl DevError {
     fn is_denial(&self) -> bool {
-        ["NOAUTH", "WRONGPASS", "NOPERM"].iter().any(|code| self.0.contains(code))
+        ["NOAUTH", "DENIED", "WRONGPASS", "NOPERM"].iter().any(|code| self.0.contains(code))
     }
 }
 

@@ -179,6 +179,12 @@ pub(super) fn plan(arguments: &Dev) -> Result<Plan, Failure> {
             plan.flags.extend([flag.into(), file.clone().into()]);
         }
     }
+    if arguments.allow_open {
+        plan.flags.push("--allow-open".into());
+    }
+    for name in arguments.allowed_host.iter().map(|name| name.trim()).filter(|name| !name.is_empty()) {
+        plan.flags.push(format!("--allowed-host={name}").into());
+    }
     if let Some(ladder) = arguments.http_level {
         plan.flags.extend(["--http-level".into(), ladder.to_string().into()]);
     }
@@ -190,6 +196,10 @@ pub(super) fn plan(arguments: &Dev) -> Result<Plan, Failure> {
         plan.flags.extend(["--script-budget".into(), units.to_string().into()]);
     }
     let stored = plan.node_plans().iter().find_map(|node| server::stored_layout(&node.data));
+    // Only the first node to fail would report this, and the others would wait for it.
+    if stored.is_none() && plan.is_exposed() && plan.password.is_none() && !arguments.allow_open {
+        return Err(Failure::bad_input(server::open_node_error().to_string()));
+    }
     for (flag, wanted, stored) in [
         ("--shards", arguments.shards, stored.map(|layout| layout.shards)),
         ("--replicas", arguments.replicas, stored.map(|layout| layout.replicas)),

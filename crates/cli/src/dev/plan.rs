@@ -6,7 +6,7 @@ use crate::certs::{Authority, Subject};
 use metadata::Address;
 use quartet_client::{ClientTls, Connector};
 use std::ffi::OsString;
-use std::net::IpAddr;
+use std::net::{IpAddr, ToSocketAddrs};
 use std::path::{Path, PathBuf};
 
 /// The default address of all nodes.
@@ -183,7 +183,9 @@ impl Plan {
 
     /// Whether other machines may reach the nodes.
     pub(super) fn is_exposed(&self) -> bool {
-        self.listen != "localhost" && !self.listen.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
+        // As in a node, the first address counts. A node reports a name that it cannot resolve.
+        let address = (self.listen.as_str(), 0).to_socket_addrs().ok().and_then(|mut found| found.next());
+        address.is_some_and(|address| !address.ip().to_canonical().is_loopback())
     }
 
     fn node(&self, index: usize) -> NodePlan {
@@ -304,7 +306,8 @@ mod tests {
     fn nodes_that_listen_everywhere_advertise_loopback() {
         for (listen, resp, flags, is_exposed) in [
             ("0.0.0.0", "127.0.0.1:7001", "--peer-port 7201 --advertise 127.0.0.1 --allow-faults", true),
-            ("box", "box:7001", "--peer-port 7201 --allow-faults", true),
+            ("192.0.2.1", "192.0.2.1:7001", "--peer-port 7201 --allow-faults", true),
+            ("localhost", "localhost:7001", "--peer-port 7201 --allow-faults", false),
             ("::1", "[::1]:7001", "--peer-port 7201 --allow-faults", false),
         ] {
             let plan = Plan { listen: listen.to_owned(), ..Plan::new("quartet", "/d", 1, 7001) };

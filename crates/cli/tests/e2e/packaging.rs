@@ -44,14 +44,14 @@ fn the_container_command_starts_a_node_and_logs_its_address() {
     let may = run(Command::new("unshare").args(["--net", "--mount", "ip", "link", "set", "lo", "up"]), b"");
     assert!(may.status.success(), "this test needs root, unshare and ip");
     assert_eq!(words_of("ENTRYPOINT "), ["/usr/bin/quartet"]);
-    for (address, advertised, logged) in [
-        ("", "127.0.0.1", "only a loopback address"),
-        ("192.0.2.77", "192.0.2.77", "advertising 192.0.2.77 to clients and peers"),
+    for (variable, address, advertised, logged) in [
+        ("QUARTET_ALLOW_OPEN", "", "127.0.0.1", "only a loopback address"),
+        ("QUARTET_REQUIREPASS", "192.0.2.77", "192.0.2.77", "advertising 192.0.2.77 to clients and peers"),
     ] {
         let mut container = Command::new("unshare");
         container.args(["--net", "--mount", "--fork", "--kill-child", "sh", "-c", IN_A_CONTAINER, "sh"]);
-        let output =
-            run(container.args(words_of("CMD ")).env("ADDRESS", address).env("QUARTET", QUARTET), b"");
+        container.args(words_of("CMD ")).env("ADDRESS", address).env("QUARTET", QUARTET);
+        let output = run(container.env(variable, "true"), b"");
         expect_exit(&output, 0);
         let printed = stdout(&output);
         let (key, status) = printed.split_at(printed.find('{').expect("a status"));

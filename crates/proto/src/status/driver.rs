@@ -206,6 +206,8 @@ pub struct SecurityStatus {
     pub has_password: Option<bool>,
     /// Whether the client ports accept connections from other machines.
     pub exposed: bool,
+    /// Whether those connections cannot be a user that has no password.
+    pub refuses_open_logins: bool,
     /// If clients need not log in here: the members that have a password.
     pub protected_peers: Vec<u64>,
     /// Whether clients can present certificates.

@@ -38,7 +38,7 @@ pub fn greeting_as(user: Option<&str>, password: Option<&str>) -> Vec<Bytes> {
 pub fn greeted(reply: &Reply) -> Result<(), (Failed, String)> {
     match reply {
         Reply::Error(text) => {
-            let denied = ["WRONGPASS", "NOAUTH", "NOPROTO", "NOPERM", "ERR this port requires TLS"]
+            let denied = ["WRONGPASS", "NOAUTH", "DENIED", "NOPROTO", "NOPERM", "ERR this port requires TLS"]
                 .iter()
                 .any(|word| text.starts_with(word));
             Err((if denied { Failed::Denied } else { Failed::NotSent }, without_arguments(text).to_owned()))

@@ -61,7 +61,7 @@ fn classify_error(text: String) -> Verdict {
         "CLUSTERDOWN" | "NOQUORUM" | "LOADING" | "MASTERDOWN" => Verdict::Elsewhere(text),
         "ERR" if rest.starts_with("max number of clients") => Verdict::Elsewhere(text),
         "ERR" if is_invalid_request(rest) => Verdict::Error(ErrorKind::Invalid, text),
-        "NOAUTH" | "WRONGPASS" | "NOPERM" | "NOPROTO" | "CROSSSLOT" | "LEVEL" => {
+        "NOAUTH" | "DENIED" | "WRONGPASS" | "NOPERM" | "NOPROTO" | "CROSSSLOT" | "LEVEL" => {
             Verdict::Error(ErrorKind::Invalid, text)
         }
         // The request ID is older than the deduplication window. The write was not applied now, but

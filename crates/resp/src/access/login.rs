@@ -5,7 +5,7 @@
 
 use crate::connection::Connection;
 use crate::security::Security;
-use crate::security::users::{Account, LOCKED, LoginError};
+use crate::security::users::{Account, DENIED, LOCKED, LoginError};
 use bytes::Bytes;
 use proto::acl::DEFAULT_USER;
 use proto::reply::Reply;
@@ -36,7 +36,7 @@ impl Connection {
     pub(crate) fn begin_session(&mut self, by_certificate: Option<Arc<Account>>, security: &Security) {
         // The next command checks that this is still the user's current account.
         self.session_mut().users_generation = 0;
-        match by_certificate.or_else(|| security.users.table().anonymous(self.peer().certificate.names())) {
+        match by_certificate.or_else(|| security.anonymous(self.peer())) {
             Some(account) => self.log_in(account),
             None => self.follow_login(),
         }
@@ -53,14 +53,18 @@ pub(crate) fn authenticate(
 ) -> Result<(), Reply> {
     let remote = connection.peer().remote;
     let by_certificate = security.users.table().named_by(connection.peer().certificate.names());
-    let account = match by_certificate
-        .filter(|account| password.is_empty() && account.user.name().as_bytes() == user)
-    {
-        Some(account) => {
+    let by_certificate = by_certificate.filter(|account| account.user.name().as_bytes() == user);
+    let may_be_open = by_certificate.is_some() || security.admits_open_login(remote.ip());
+    let account = match by_certificate {
+        Some(account) if password.is_empty() => {
             security.logged_in(&account, "certificate", remote);
             account
         }
-        None => match security.log_in(user, password, remote, || connection.describe(now)) {
+        _ => match security.log_in(user, password, remote, || connection.describe(now)) {
+            Ok(account) if account.user.is_open() && !may_be_open => {
+                security.denied_anonymous(remote, "auth");
+                return Err(Reply::error(DENIED));
+            }
             Ok(account) => {
                 security.logged_in(&account, "password", remote);
                 account

@@ -15,7 +15,7 @@ use crate::connection::pipeline::{HiddenKeys, ReplyTransform};
 use crate::lock::locked;
 use crate::security::Security;
 use crate::security::users::log::Context;
-use crate::security::users::{Account, LOCKED};
+use crate::security::users::{Account, DENIED, LOCKED};
 use crate::state::client_cache::ClientCaches;
 use bytes::Bytes;
 use proto::acl::{Denial, Rights};
@@ -90,7 +90,8 @@ pub(crate) fn authorize(
         None if security.users.is_locked() => Some(Reply::error(LOCKED)),
         None => {
             security.denied_anonymous(connection.peer().remote, row.name);
-            Some(Reply::error("NOAUTH Authentication required."))
+            let is_denied = security.denies_anonymous(connection.peer());
+            Some(Reply::error(if is_denied { DENIED } else { "NOAUTH Authentication required." }))
         }
     }
 }

@@ -146,10 +146,10 @@ impl RespFrontend {
             return self.end_session(connection, core, now);
         }
         let Some(before) = &connection.session().account else {
-            return table
-                .anonymous(connection.peer().certificate.names())
-                .into_iter()
-                .for_each(|default| connection.log_in(default));
+            if let Some(default) = self.shared.security.anonymous(connection.peer()) {
+                connection.log_in(default);
+            }
+            return;
         };
         let has_other_rights =
             table.successor(before).is_some_and(|after| after.user.rights != before.user.rights);

@@ -15,7 +15,7 @@ pub(crate) mod users;
 pub use audit::{Audit, Event, Record};
 pub use certificate::{Certificate, ClientAuth, ClientCertificate};
 pub use users::log::Context;
-pub use users::{Account, LOCKED, LoginError, NodeUsers, UserTable, UsersPhase};
+pub use users::{Account, DENIED, LOCKED, LoginError, NodeUsers, UserTable, UsersPhase};
 
 use crate::Host;
 use crate::lock::{Mutex, locked};
@@ -29,6 +29,8 @@ use users::backoff::Backoff;
 pub struct SecurityOptions {
     /// Whether the client ports accept connections from other machines.
     pub is_exposed: bool,
+    /// Whether those may be served without a password.
+    pub allows_open: bool,
     /// Whether clients can present certificates.
     pub has_client_ca: bool,
     /// Whether [`Host::audit`] gets records.
@@ -83,15 +85,6 @@ impl Security {
         if let (true, Some(peer)) = (had_none, self.better_protected_peers().first()) {
             tracing::warn!(
                 "this node has no password, but node {peer} has one: any client can read and write all keys through this node; restart it with the same --requirepass-file"
-            );
-        }
-    }
-
-    /// Logs a warning if any client on the network can log in.
-    pub(crate) fn warn_if_open(&self) {
-        if self.options.is_exposed && self.users.table().is_open() {
-            tracing::warn!(
-                "listening beyond loopback without a password: any client that reaches this node can read and delete all data and use /admin; set one with --requirepass-file or QUARTET_REQUIREPASS"
             );
         }
     }

@@ -95,6 +95,7 @@ kinds! {
     RequestIdsFull "request_ids_full" Critical,
     PasswordMissing "password_missing" Critical,
     OpenToNetwork "open_to_network" Critical,
+    ClientsDenied "clients_denied" Critical,
     CertificateExpired "certificate_expired" Critical,
     NodeDown "node_down" Warning,
     NodeReplaced "node_replaced" Warning,

@@ -2,7 +2,7 @@
 
 use super::finding::{Finding, Kind, node_list};
 use super::survey::Survey;
-use proto::status::CertificateStatus;
+use proto::status::{CertificateStatus, Status};
 use std::collections::BTreeSet;
 
 const DAY_S: i64 = 86_400;
@@ -77,8 +77,20 @@ fn passwords(survey: &Survey, found: &mut Vec<Finding>) {
         let action = "set the intended password with ACL SETUSER default, or update the file and restart";
         found.push(Kind::PasswordFileIgnored.finding(ignoring, message, action));
     }
-    let exposed: Vec<u64> =
-        with(false).filter(|status| status.security.exposed).map(|status| status.node).collect();
+    let exposed_with = |refuses: bool| -> Vec<u64> {
+        let is_match = |it: &&Status| it.security.exposed && it.security.refuses_open_logins == refuses;
+        with(false).filter(is_match).map(|status| status.node).collect()
+    };
+    let denying = exposed_with(true);
+    if !denying.is_empty() {
+        let message = format!(
+            "the user `default` has no password, so other machines cannot use it on {}, which could not restart either",
+            node_list(&denying)
+        );
+        let action = "set a password with ACL SETUSER default, or restart with --allow-open to give any client full access";
+        found.push(Kind::ClientsDenied.finding(denying, message, action));
+    }
+    let exposed = exposed_with(false);
     if !exposed.is_empty() {
         let message = format!("other machines can connect to {} without a password", node_list(&exposed));
         let action =

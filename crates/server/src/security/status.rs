@@ -11,6 +11,7 @@ impl ProcessHost {
         SecurityStatus {
             has_password: Some(!security.users.table().is_open()),
             exposed: security.options.is_exposed,
+            refuses_open_logins: security.refuses_open_logins(),
             protected_peers: security.better_protected_peers().iter().map(|peer| peer.0).collect(),
             has_client_ca: self.certificates.has_client_ca(),
             ignores_password_file: security.users.ignores_password_file(),

@@ -11,6 +11,7 @@ use crate::driver::runtime::{LINKS, RESP, Runtime};
 use crate::error::ServerError;
 use crate::frontends::redis::EarlyClients;
 use crate::links::{LinkEvent, Links};
+use crate::startup::open_node;
 use metadata::Address;
 use metadata::bootstrap::{
     BootstrapMessage, BootstrapNode, BootstrapOptions, BootstrapRound, BootstrapSet, Input, JoinOutput,
@@ -126,6 +127,14 @@ pub(crate) fn run(
     let me = local_node(config, data_dir_id(disk)?);
     let is_new = stored.is_none();
     let mut bootstrap = BootstrapRound::new(me, wanted, proposed_identity(), stored);
+    let refusal = if is_new { open_node::check_new_cluster(config, &runtime.security) } else { Ok(()) };
+    if config.join.is_empty() {
+        refusal.clone()?;
+    } else if refusal.is_err() {
+        tracing::warn!(
+            "this node listens beyond loopback without a password, so it can only join a cluster that stores one; to bootstrap a cluster, set --requirepass-file"
+        );
+    }
     if config.is_standalone() && is_new {
         wait_for_others(runtime)?;
     }
@@ -136,6 +145,7 @@ pub(crate) fn run(
             actions.push(match output {
                 Output::Send { to, message } => StartupAction::Send(to, message),
                 Output::Store(set) => {
+                    refusal.clone()?;
                     replace(disk, BOOTSTRAP_FILE, &set.encode())
                         .map_err(|error| unreadable(BOOTSTRAP_FILE, error))?;
                     bootstrap.step(now, Input::Stored);

@@ -5,6 +5,7 @@ mod advertised;
 pub(crate) mod bootstrap;
 mod load_watch;
 mod memory_limit;
+pub(crate) mod open_node;
 mod preflight;
 mod removal;
 pub(crate) mod stored_settings;
@@ -149,7 +150,9 @@ fn join_cluster(
     at: Vec<Address>,
 ) -> Result<Membership, ServerError> {
     let Welcome { set, node, index, metadata } = bootstrap::join(runtime, config, disk, at)?;
-    preflight::not_held(runtime, node, &metadata::MetadataState::decode(&metadata).map_err(cannot_start)?)?;
+    let state = metadata::MetadataState::decode(&metadata).map_err(cannot_start)?;
+    preflight::not_held(runtime, node, &state)?;
+    open_node::check_admitted(config, &runtime.security, node, &state)?;
     // Store the metadata first: with an identity but no member list, the node could not find peers.
     storage::disk::run(disk, &metadata_copy::store_ops(index, &metadata)).map_err(cannot_start)?;
     let identity = store_first(disk, &set, node)?;
@@ -200,6 +203,7 @@ fn restart(
         ServerError::new(format!("the file `identity` in the data directory is damaged: {why}"))
     })?;
     removal::check(runtime, config, disk, identity.node)?;
+    open_node::check_restart(config, &runtime.security, disk)?;
     let id = bootstrap::data_dir_id(disk)?;
     let known = stored.set.member(id).filter(|_| stored.set.members.len() > 1);
     advertised::settle(config, known.map(|member| member.peer.host.as_str()))?;

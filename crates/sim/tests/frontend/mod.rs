@@ -4,6 +4,7 @@
 mod connections;
 mod exchanges;
 mod large_values;
+mod open_users;
 mod runs;
 mod statistics;
 mod workers;
@@ -118,11 +119,13 @@ impl Node {
     }
 
     fn connect(&mut self) -> Client {
+        self.connect_as(peer(Port::default()))
+    }
+
+    fn connect_as(&mut self, peer: Peer) -> Client {
         let client = Client { id: ConnectionId(0), wire: Arc::default() };
         let transport = Box::new(client.clone());
-        let id = self.0.with_frontend(0, |frontend, _, now| {
-            frontend.connect(peer(Port::default()), transport, now.mono)
-        });
+        let id = self.0.with_frontend(0, |frontend, _, now| frontend.connect(peer, transport, now.mono));
         Client { id, ..client }
     }
 

@@ -73,7 +73,8 @@ pub(super) fn status_fault(failure: Failure) -> Fault {
 
 /// The error of a call is a rejection if the node does not accept the archiver's user.
 fn reply_fault(why: String) -> Fault {
-    let is_denied = why.split([' ', ':']).any(|word| ["NOAUTH", "WRONGPASS", "NOPERM"].contains(&word));
+    let is_denied =
+        why.split([' ', ':']).any(|word| ["NOAUTH", "DENIED", "WRONGPASS", "NOPERM"].contains(&word));
     if !is_denied {
         return Fault::new(Kind::Outage, why);
     }

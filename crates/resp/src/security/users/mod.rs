@@ -10,14 +10,17 @@
 //!
 //! * `account`: one user. `logins`: checks and records logins and denials.
 //! * `backoff`: delays repeated failed logins. `log`: `ACL LOG`.
+//! * `open`: keeps other machines from being a user without a password.
 
 mod account;
 pub(super) mod backoff;
 pub(crate) mod log;
 mod logins;
+mod open;
 
 pub use account::Account;
 pub use logins::LoginError;
+pub use open::DENIED;
 
 use super::{ClientAuth, Security};
 use crate::lock::{Mutex, locked};

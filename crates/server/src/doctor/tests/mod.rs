@@ -446,6 +446,8 @@ fn a_held_upgrade_has_mixed_versions_only_while_an_old_node_remains() {
 fn a_node_without_a_password_is_reported_if_other_machines_can_connect() {
     let cluster = Cluster::of(3).at(2, |status| status["exposed"] = json!(true));
     assert_contains(&cluster.finds(&["open_to_network"]), "connect to node 2 without a password");
+    let cluster = cluster.at(2, |status| status["refuses_open_logins"] = json!(true));
+    assert_contains(&cluster.finds(&["clients_denied"]), "other machines cannot use it on node 2");
     cluster.all(|status| status["has_password"] = json!(true)).finds(&[]);
 }
 
