@@ -16,7 +16,7 @@ use std::time::Duration;
 use worker::facts::Facts;
 use worker::io::{Input, Output};
 use worker::network::Outbox;
-use worker::notifications::{ChangedKeys, PendingChanges, all_keys_changed};
+use worker::notifications::{ChangedKeys, PendingChanges, changes_unknown};
 use worker::siblings::WorkerMessage;
 
 /// How often this node asks for the changes of a shard that it does not replicate, or if it is not
@@ -139,7 +139,7 @@ impl Tracking {
     pub(crate) fn state_replaced(&mut self, replicas: &Replicas, id: GroupId) {
         let last = replicas.groups.get(&id).map(|group| group.machine().last());
         if let Some(at) = last.filter(|_| self.changed.are_wanted(id)) {
-            self.changed.note(id, all_keys_changed(at));
+            self.changed.note(id, changes_unknown(at));
             self.changed.complete(id, at);
         }
     }

@@ -26,6 +26,7 @@ use proto::hlc::Timestamp;
 use proto::ids::{CoreId, GroupId, NodeId};
 use proto::peer::{Announce, ClockReading, Message};
 use proto::sequencer::HOME;
+use std::collections::BTreeSet;
 use std::time::Duration;
 use worker::disk::DiskHealth;
 use worker::facts::Facts;
@@ -35,6 +36,8 @@ use worker::siblings::{Report, WorkerMessage};
 const BLOCKED_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// By this time, the majority has elected leaders and resolved what it holds of an absent node.
 const STRANDED_AFTER: Duration = Duration::from_secs(2);
+/// An absent leader normally has a successor by this time.
+const SUCCESSION_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Core {
     pub(super) fn run_timers(&mut self) {
@@ -213,6 +216,24 @@ impl Core {
     #[inline]
     pub fn has_lost_majority(&self) -> bool {
         self.env.outputs.outbox.has_absences() && self.has_lost_majority_for(Duration::ZERO)
+    }
+
+    /// The shards that may change without this node learning of it: it has lost the majority of the
+    /// cluster or of their voters, or their leader is absent and it knows no successor.
+    pub fn lost_shards(&self) -> BTreeSet<GroupId> {
+        let outbox = &self.env.outputs.outbox;
+        if !outbox.has_absences() {
+            return BTreeSet::new();
+        }
+        let routing = &self.env.facts.routing;
+        let has_lost_majority = self.has_lost_majority();
+        let is_lost = |id: &GroupId| {
+            let leader = routing.group_leader(*id);
+            has_lost_majority
+                || outbox.is_cut_off_from(routing, *id)
+                || leader.is_some_and(|(_, leader)| outbox.is_absent_for(leader, SUCCESSION_TIMEOUT))
+        };
+        routing.map().shards.iter().map(|placement| placement.shard.group()).filter(is_lost).collect()
     }
 
     fn has_lost_majority_for(&self, span: Duration) -> bool {

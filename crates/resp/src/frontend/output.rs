@@ -343,6 +343,7 @@ impl RespFrontend {
         if self.shared.client_caches.is_empty() {
             return;
         }
+        self.shared.client_caches.follow_losses(core, now.mono);
         let dirty = self.queues.unflushed().iter().filter_map(|at| Some(self.connections.at(*at)?.id()));
         for id in self.shared.client_caches.with_replies(dirty) {
             self.buffer_tracked_replies(id, core, now);

@@ -67,7 +67,7 @@ impl ChangedKeys {
     /// An entry of this time has touched these keys.
     pub fn touched(&mut self, id: GroupId, at: Timestamp, touched: &Touched, cause: Cause) {
         if touched.is_everything {
-            self.note(id, all_keys_changed(at));
+            self.note(id, Change { at, key: None, cause: Cause::Write });
         }
         let expired = touched.expired.iter().map(|key| (key, Cause::Expiry));
         for (key, cause) in expired.chain(touched.keys.iter().map(|key| (key, cause))) {
@@ -140,7 +140,7 @@ impl ChangedKeys {
         let remembered = self.remembered.entry(id).or_insert_with(new);
         remembered.asked = now;
         let is_lost = after < remembered.since;
-        let lost = is_lost.then_some(all_keys_changed(remembered.since));
+        let lost = is_lost.then_some(changes_unknown(remembered.since));
         let up_to = up_to.max(remembered.since);
         let later =
             remembered.changes.iter().filter(|change| after < change.at && change.at <= up_to).cloned();
@@ -148,9 +148,10 @@ impl ChangedKeys {
     }
 }
 
-/// A change that invalidates all keys.
-pub fn all_keys_changed(at: Timestamp) -> Change {
-    Change { at, key: None, cause: Cause::Write }
+/// Stands for the changes up to this time that are not known one by one. Unlike a flush, it is no
+/// client's write, so it has the same cause as an expiry.
+pub fn changes_unknown(at: Timestamp) -> Change {
+    Change { at, key: None, cause: Cause::Expiry }
 }
 
 #[cfg(debug_assertions)]

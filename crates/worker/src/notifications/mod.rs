@@ -4,6 +4,6 @@ pub(crate) mod changed_keys;
 pub(crate) mod subscriber_counts;
 pub(crate) mod subscriptions;
 
-pub use changed_keys::{ChangedKeys, PendingChanges, all_keys_changed};
+pub use changed_keys::{ChangedKeys, PendingChanges, changes_unknown};
 pub use subscriber_counts::{CountExchange, SubscriberCounts};
 pub use subscriptions::{Requester, Subscriptions};

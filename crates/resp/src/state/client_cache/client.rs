@@ -10,6 +10,7 @@
 //! behind the pipeline, the client would read earlier replies with a stale cache.
 
 use super::accesses::{self, Access};
+use super::losses::Losses;
 use super::own_writes::OwnWrites;
 use super::{Commit, Feed, Invalidation, Mode, Readers, Readiness};
 use crate::limits::MAX_KEPT_INVALIDATIONS;
@@ -198,6 +199,7 @@ impl Client {
         &mut self,
         id: RequestId,
         feed: &impl Feed,
+        losses: &Losses,
         readers: &mut Readers,
     ) -> Vec<Invalidation> {
         let Some(request) = self.requests.remove(&id) else { return Vec::new() };
@@ -256,6 +258,15 @@ impl Client {
         }
         if request.accesses.contains(&Access::ScriptReads) {
             self.read_undeclared(&request.accesses, completion, feed, readers);
+        }
+        let declared = request.accesses.iter().filter_map(|access| match access {
+            Access::Read(key) => Some(key),
+            _ => None,
+        });
+        for key in declared.chain(completion.script_reads.iter().flatten()) {
+            if losses.include(key, feed) && self.may_cache(key) {
+                self.withdraw(key, readers);
+            }
         }
         self.last_write.take_if(|last| *last == id);
         self.attribute(Some(id), feed);
@@ -349,6 +360,26 @@ impl Client {
         self.release_all(readers);
     }
 
+    /// Invalidates the whole cache if it may have a key of a lost shard.
+    pub(super) fn shards_lost(&mut self, feed: &impl Feed, losses: &Losses, readers: &mut Readers) {
+        let is_affected = self.mode.prefixes.is_some()
+            || self.entries.iter().any(|(key, entry)| entry.cached.is_some() && losses.include(key, feed));
+        if is_affected {
+            self.flush(readers);
+            // In broadcast mode, other connections may fill the cache again.
+            self.is_empty = false;
+        }
+    }
+
+    /// Invalidates a key that a reply has just shown.
+    fn withdraw(&mut self, key: &Bytes, readers: &mut Readers) {
+        if let Some(entry) = self.entries.get_mut(key) {
+            entry.cached = None;
+        }
+        self.invalidate(key);
+        self.release(key, readers);
+    }
+
     /// The feed reports a change of a key that the client has cached or is reading.
     pub(super) fn changed(&mut self, key: &Bytes, at: Timestamp, cause: Cause, readers: &mut Readers) {
         let may_be_own = self.may_be_own(cause);
@@ -387,12 +418,18 @@ impl Client {
     }
 
     /// The feed reports that any key may have changed at this time.
-    pub(super) fn all_changed(&mut self, at: Timestamp, readers: &mut Readers) {
+    pub(super) fn all_changed(&mut self, at: Timestamp, cause: Cause, readers: &mut Readers) {
         for entry in self.entries.values_mut() {
             entry.note(at, None);
             self.is_all_invalid |= entry.cached.take_if(|cached| cached.oldest < at).is_some();
         }
-        self.is_all_invalid |= self.mode.prefixes.is_some() && !std::mem::replace(&mut self.is_empty, true);
+        if self.mode.prefixes.is_some() {
+            // Each shard reports a flush, and one message is enough. Unknown changes are different:
+            // shards catch up one by one, while other connections may fill the cache again.
+            let is_flush = cause != Cause::Expiry;
+            self.is_all_invalid |= !(is_flush && self.is_empty);
+            self.is_empty = is_flush;
+        }
         self.release_all(readers);
     }
 

@@ -10,18 +10,20 @@
 //! client's own writes do not wait for the feed (`client`).
 //!
 //! Invariant: if a key changes after the state that a reply showed, an invalidation follows that
-//! reply.
+//! reply. It does so in any case while the feed has lost the key's shard (`losses`).
 //!
 //! The commands and the delivery of messages are in `commands::tracking`.
 
 mod accesses;
 mod client;
+mod losses;
 mod own_writes;
 #[cfg(test)]
 mod tests;
 
 use bytes::Bytes;
 use client::Client;
+use losses::Losses;
 use node::Core;
 use proto::changed_keys::Change;
 use proto::command::Command;
@@ -79,6 +81,8 @@ pub(crate) trait Feed {
     fn has_changed_since(&self, key: &[u8], since: Timestamp) -> bool;
     /// Whether the feed has reported all changes of the shard up to this commit.
     fn has_reached(&self, commit: Commit) -> bool;
+    /// The shards that may change without a report for now.
+    fn lost_shards(&self) -> BTreeSet<GroupId>;
 }
 
 impl Feed for Core {
@@ -92,6 +96,10 @@ impl Feed for Core {
 
     fn has_reached(&self, (group, at): Commit) -> bool {
         self.knows_changes(group, at)
+    }
+
+    fn lost_shards(&self) -> BTreeSet<GroupId> {
+        Core::lost_shards(self)
     }
 }
 
@@ -125,6 +133,7 @@ pub(crate) struct ClientCaches {
     readers: Readers,
     /// Clients whose next reply waits for the feed or for another worker.
     delayed: BTreeSet<ConnectionId>,
+    losses: Losses,
 }
 
 impl ClientCaches {
@@ -257,14 +266,16 @@ impl ClientCaches {
         feed: &impl Feed,
     ) -> Vec<Invalidation> {
         let client = self.clients.get_mut(&id);
-        client.map_or_else(Vec::new, |client| client.replied(request, feed, &mut self.readers))
+        client.map_or_else(Vec::new, |client| client.replied(request, feed, &self.losses, &mut self.readers))
     }
 
     /// Applies changes from the feed.
     pub(crate) fn changed(&mut self, changes: &[Change]) {
         for Change { at, key, cause } in changes {
             let Some(key) = key else {
-                self.clients.values_mut().for_each(|client| client.all_changed(*at, &mut self.readers));
+                for client in self.clients.values_mut() {
+                    client.all_changed(*at, *cause, &mut self.readers);
+                }
                 continue;
             };
             if Database::of(key) == Database::SCRIPTS {
@@ -274,6 +285,16 @@ impl ClientCaches {
             for id in self.readers.by_key.get(key).cloned().unwrap_or_default() {
                 let client = self.clients.get_mut(&id).expect("it has read the key");
                 client.changed(key, *at, *cause, &mut self.readers);
+            }
+        }
+    }
+
+    /// Invalidates the caches that may have a key of a shard that the feed has lost since the last
+    /// call.
+    pub(crate) fn follow_losses(&mut self, feed: &impl Feed, now: Mono) {
+        if self.losses.update(feed, now) {
+            for client in self.clients.values_mut() {
+                client.shards_lost(feed, &self.losses, &mut self.readers);
             }
         }
     }

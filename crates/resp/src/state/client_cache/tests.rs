@@ -43,6 +43,10 @@ impl Feed for ReportedUpTo {
     fn has_reached(&self, (_, at): Commit) -> bool {
         at.0 <= self.0
     }
+
+    fn lost_shards(&self) -> BTreeSet<GroupId> {
+        BTreeSet::new()
+    }
 }
 
 /// Completes the request with ID `as_of`. A write commits at that time.

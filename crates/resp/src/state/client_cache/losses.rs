@@ -1,0 +1,36 @@
+//! The shards whose changes the feed cannot report, because this node is cut off from them.
+//!
+//! Silence means "unchanged" to a client. So no key of such a shard may stay in a cache: a client
+//! that has one is invalidated when the shard is lost, and again after each read until it returns.
+
+use super::Feed;
+use proto::ids::GroupId;
+use proto::time::Mono;
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+const CHECK_INTERVAL: Duration = Duration::from_millis(50);
+
+/// See the module documentation.
+#[derive(Debug, Default)]
+pub(super) struct Losses {
+    shards: BTreeSet<GroupId>,
+    next_check: Mono,
+}
+
+impl Losses {
+    /// Asks the feed, if it is time for that. Returns whether a further shard is lost.
+    pub(super) fn update(&mut self, feed: &impl Feed, now: Mono) -> bool {
+        if now < self.next_check {
+            return false;
+        }
+        self.next_check = now + CHECK_INTERVAL;
+        let earlier = std::mem::replace(&mut self.shards, feed.lost_shards());
+        !self.shards.is_subset(&earlier)
+    }
+
+    /// Whether the shard of this stored key is lost.
+    pub(super) fn include(&self, key: &[u8], feed: &impl Feed) -> bool {
+        !self.shards.is_empty() && self.shards.contains(&feed.shard_of(key))
+    }
+}
