@@ -66,6 +66,8 @@ class Node:
         self.binary = binary or self.binary
         # The other hosts of a `Network` are all that can reach a node there.
         defaults = {} if self.host.address == HOST else {"QUARTET_ALLOW_OPEN": "true"}
+        # All nodes share this machine, so a pause stops their clocks together.
+        defaults["QUARTET_TRUST_CLOCK"] = "true"
         variables = os.environ | defaults | self.environment | environment
         self.process = self.host.inside(lambda: Process(self.command(), self.log, env=variables))
 

@@ -205,6 +205,13 @@ impl Replica {
         self.raft.as_ref().is_some_and(|raft| raft.store().point().configuration.voters.contains(&self.id()))
     }
 
+    /// Whether the current configuration has no other voter, so that no other replica can be
+    /// elected.
+    pub fn is_only_voter(&self) -> bool {
+        let in_force = self.raft.as_ref().map(|raft| &raft.store().point().configuration);
+        in_force.is_some_and(|it| it.voters_outgoing.is_empty() && it.voters.iter().eq([&self.id()]))
+    }
+
     /// Whether the current configuration includes this replica.
     pub fn is_named(&self) -> bool {
         self.raft.as_ref().is_some_and(|raft| raft.store().point().configuration.has(self.id()))

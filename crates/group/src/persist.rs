@@ -79,7 +79,8 @@ impl Group {
         self.apply(work.committed.clone(), ctx);
         for (index, round) in reads {
             let term = self.view().term;
-            self.leader_state.reads.proven(round, index, term, ctx.reads.lease());
+            let terms = self.lease_terms(ctx);
+            self.leader_state.reads.proven(round, index, term, terms);
         }
     }
 

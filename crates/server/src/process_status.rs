@@ -3,6 +3,7 @@
 
 use crate::config::Config;
 use crate::disk::volume::Volume;
+use crate::os::clock_trust::ClockTrust;
 use crate::os::descriptors;
 use crate::os::{cgroup, clock, memory};
 use observe::metrics::Metrics;
@@ -18,6 +19,7 @@ pub(crate) struct Surroundings {
     max_clients: usize,
     /// Its limit of open files, if that has lowered `max_clients`.
     file_limit: Option<u64>,
+    trusts_clock: bool,
 }
 
 impl Surroundings {
@@ -28,6 +30,7 @@ impl Surroundings {
             disk_reserve_bytes,
             max_clients,
             file_limit: (max_clients < config.max_clients).then(descriptors::limit),
+            trusts_clock: config.trusts_clock,
         }
     }
 }
@@ -61,6 +64,6 @@ pub(crate) fn process_status(
         container_memory_bytes: surroundings.container_memory_bytes,
         setup: Some(setup),
         disk_reserve_bytes: Some(surroundings.disk_reserve_bytes),
-        clock_may_stop: None,
+        clock_may_stop: ClockTrust::new(surroundings.trusts_clock).doubt().map(ToString::to_string),
     }
 }

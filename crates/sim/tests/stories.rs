@@ -51,6 +51,7 @@ stories! {
     }
     clocks {
         a_leader_whose_clock_jumps_an_hour_ahead_deletes_nothing
+        a_leader_whose_clock_may_stop_uses_no_lease
         a_leader_whose_clock_went_back_commits_later_times
         a_new_leader_with_a_slow_clock_does_not_revive_an_expired_key
         a_replica_with_a_fast_clock_expires_no_key_by_itself
@@ -59,6 +60,7 @@ stories! {
         a_strong_write_is_ordered_after_the_tentative_writes_of_its_session
         an_expired_key_is_gone_at_every_node_at_the_same_entry
         a_write_at_a_node_whose_clock_is_far_ahead_is_resolved_at_once
+        an_only_voter_whose_clock_may_stop_loses_its_lease_to_new_voters
         an_origin_restarts_its_clock_above_its_earlier_writes
         a_jump_of_all_clocks_is_followed_after_some_seconds
         the_newest_wins_although_a_clock_was_behind
@@ -126,18 +128,23 @@ stories! {
         the_dedup_table_survives_a_power_loss_of_all_nodes
     }
     frontend {
+        a_broadcast_cache_is_invalidated_again_by_a_snapshot
         a_level_inside_multi_aborts_its_transaction
+        a_lost_shard_invalidates_only_the_caches_that_have_its_keys
+        a_new_leader_invalidates_no_cache
         a_pipelined_request_waits_out_a_slow_command
         a_rejected_command_aborts_its_transaction
         a_read_waits_while_the_followers_apply_a_slow_write
         a_request_waits_out_a_slow_command
         a_script_runs_once_across_a_failover
+        an_isolated_node_invalidates_the_caches_of_its_clients
         only_a_change_of_the_node_waits_for_a_slow_worker
     }
     holders {
         a_broken_link_does_not_end_a_lease
         a_follower_serves_reads_under_its_lease
         a_follower_that_lacks_an_acknowledged_entry_gets_no_lease
+        a_follower_whose_clock_may_stop_holds_no_lease
         a_follower_with_entries_of_an_earlier_term_gets_no_lease
         a_holder_forgets_the_entries_that_a_new_leader_has_replaced
         a_holder_forwards_a_key_of_a_batch_that_it_has_not_applied

@@ -123,6 +123,13 @@ pub enum Input {
         /// The length of the pause.
         span: std::time::Duration,
     },
+    /// Whether the monotonic clock may stand still while other nodes' clocks run, as in a paused
+    /// virtual machine. Leases are unsafe then. The driver reports this before the first flush, and
+    /// whenever it changes.
+    ClockMayStop {
+        /// Whether it may.
+        may_stop: bool,
+    },
     /// Changes the cluster metadata, for an operator or a joining node. The core sends the change
     /// once to the leader of the metadata group. The caller must repeat it until it appears in the
     /// local metadata.

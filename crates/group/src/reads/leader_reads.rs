@@ -337,12 +337,19 @@ impl Reads {
         self.proven.extend(reads.map(|read| ProvenRead { read, index, valid_until: None }));
     }
 
-    /// Gives up the lease for the rest of this term, because a leadership transfer begins.
-    pub(crate) fn give_up_lease(&mut self, term: Term) {
-        self.lease = None;
+    /// Ends the lease, if there is one. The reads that rely on it wait for a round.
+    pub(crate) fn end_lease(&mut self) {
+        if self.lease.take().is_none() {
+            return;
+        }
         let under_it = self.proven.extract_if(.., |proven| proven.valid_until.is_some());
         self.waiting.extend(under_it.map(|proven| proven.read));
         self.waiting.extend(std::mem::take(&mut self.held).into_iter().map(|held| held.read));
+    }
+
+    /// Gives up the lease for the rest of this term, because a leadership transfer begins.
+    pub(crate) fn give_up_lease(&mut self, term: Term) {
+        self.end_lease();
         self.no_lease_in = Some(term);
     }
 

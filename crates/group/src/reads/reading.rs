@@ -8,7 +8,7 @@
 //! `tentative` serves causal and eventual reads, which also see tentative writes.
 
 use crate::execution::slow_command;
-use crate::reads::leader_reads::{PendingRead, Reads};
+use crate::reads::leader_reads::{LeaseTerms, PendingRead, Reads};
 use crate::{Group, GroupContext};
 use consensus::View;
 use datatypes::effort::effort;
@@ -95,16 +95,29 @@ impl Group {
         self.machine.as_shard().is_some_and(|shard| effort(shard.state(), read) > SLOW_EFFORT)
     }
 
+    /// The terms of this leader's lease. A clock that may stop cannot measure one, which is harmless
+    /// only while no other replica can be elected.
+    #[inline]
+    pub(crate) fn lease_terms(&self, ctx: &GroupContext<'_>) -> LeaseTerms {
+        let terms = ctx.reads.lease();
+        let is_safe = !ctx.facts.clock_may_stop || self.replica.is_only_voter();
+        LeaseTerms { enabled: terms.enabled && is_safe, ..terms }
+    }
+
     /// Proves the waiting reads by the lease, or begins a round for them.
     pub(crate) fn begin_reads(&mut self, view: View, ctx: &mut GroupContext<'_>) {
+        let terms = self.lease_terms(ctx);
         let reads = &mut self.leader_state.reads;
+        if !terms.enabled {
+            reads.end_lease();
+        }
         let is_stale = ctx.facts.planted().is(Planted::LeaseByAnEarlierClock);
         let now = if is_stale { ctx.facts.stepped_at } else { ctx.facts.now.mono };
-        reads.use_lease(now, view.term, view.committed, ctx.reads.lease());
+        reads.use_lease(now, view.term, view.committed, terms);
         if reads.wants_round() {
             let number = reads.begin_round(ctx.facts.now.mono);
             if ctx.facts.planted().is(Planted::ReadWithoutRound) {
-                reads.proven(number, view.committed, view.term, ctx.reads.lease());
+                reads.proven(number, view.committed, view.term, terms);
             }
             self.replica.read_index(number);
         }

@@ -177,6 +177,12 @@ impl Core {
             Input::DiskDone { job, result } => self.disk_done(job, result),
             Input::DiskSpace { free_bytes } => env.facts.disk_health.report(free_bytes),
             Input::CpuWait { span } => env.health.cpu_waited(span, now.mono),
+            Input::ClockMayStop { may_stop } => {
+                env.outputs.outbox.pass_to_siblings(|| Input::ClockMayStop { may_stop });
+                env.facts.clock_may_stop = may_stop;
+                // A leader gives up its lease when it is pumped.
+                env.replicas.dirty.extend(env.replicas.groups.keys().copied());
+            }
             Input::WorkerBatch(batch) => self.receive_worker_batch(now, batch),
             Input::Change { .. } | Input::RecoverMetadata { .. } if !env.facts.layout.is_first() => {
                 env.outputs.outbox.pass_on(CoreId::FIRST, input)

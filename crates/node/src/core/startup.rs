@@ -98,6 +98,7 @@ impl Core {
             layout,
             now,
             stepped_at: now.mono,
+            clock_may_stop: false,
             time: ClusterTime::new(me, incarnation, now),
             routing: Routing::new(&metadata.1),
             metadata: LocalMetadata::new(metadata.0, metadata.1),

@@ -61,8 +61,8 @@ impl Asking {
         is_stopping: bool,
     ) -> GroupSet {
         let now = facts.now.mono;
-        let may_ask =
-            facts.config.lease && facts.metadata.has_read_leases() && !is_stopping && facts.takes_entries();
+        let may_hold = facts.config.lease && !facts.clock_may_stop && facts.metadata.has_read_leases();
+        let may_ask = may_hold && !is_stopping && facts.takes_entries();
         let mut leased = GroupSet::default();
         for id in self.shards.ids().clone() {
             let (Some(shard), Some(group)) = (self.shards.get_mut(&id), replicas.groups.get_mut(&id)) else {

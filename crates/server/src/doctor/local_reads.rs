@@ -14,7 +14,9 @@ pub(super) fn check(survey: &Survey) -> Vec<Finding> {
 fn clocks_that_may_stop(survey: &Survey) -> Vec<Finding> {
     let mut by_reason: BTreeMap<&str, Vec<u64>> = BTreeMap::new();
     for status in survey.statuses.values() {
-        if let Some(reason) = &status.process.clock_may_stop {
+        // A shard's only voter keeps its lease.
+        let has_other_voters = status.shards.iter().any(|it| it.replicas.len() > it.learners.len() + 1);
+        if has_other_voters && let Some(reason) = &status.process.clock_may_stop {
             by_reason.entry(reason).or_default().push(status.node);
         }
     }
@@ -45,4 +47,24 @@ fn refused_holders(survey: &Survey) -> Vec<Finding> {
         Kind::LeasesRefused.finding(vec![node], message, action)
     };
     refusers.into_iter().map(note).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proto::status::{ShardStatus, Status};
+
+    #[test]
+    fn a_clock_that_may_stop_is_noted_unless_each_shard_has_one_voter() {
+        let notes = |replicas: Vec<u64>, learners: Vec<u64>, reason: Option<&str>| {
+            let shards = vec![ShardStatus { replicas, learners, ..ShardStatus::default() }];
+            let mut status = Status { node: 1, shards, ..Status::default() };
+            status.process.clock_may_stop = reason.map(str::to_owned);
+            check(&Survey::of(status))
+        };
+        let noted = notes(vec![1, 2, 3], Vec::new(), Some("the reason"));
+        assert!(matches!(&noted[..], [only] if only.nodes == [1] && only.message.ends_with("the reason")));
+        assert_eq!(notes(vec![1, 2, 3], Vec::new(), None), []);
+        assert_eq!(notes(vec![1, 2], vec![2], Some("the reason")), []);
+    }
 }

@@ -149,6 +149,9 @@ impl Driver {
         let mut ready = Some(ready);
         self.runtime.signals.end_at_once(false);
         self.worker.watched.attach();
+        if self.runtime.clock_trust.doubt().is_some() {
+            self.follow_clock_trust(self.runtime.clock.now());
+        }
         self.drain()?;
         self.lanes.flush();
         self.first.await_users(&self.worker.core, self.runtime.clock.mono());
@@ -163,6 +166,9 @@ impl Driver {
             }
             if matches!(self.phase, Phase::Delaying { until } if now.mono >= until) {
                 self.hand_over(now);
+            }
+            if self.runtime.clock_trust.update(now.mono) {
+                self.follow_clock_trust(now);
             }
             self.read(now)?;
             self.drain()?;
@@ -209,6 +215,18 @@ impl Driver {
             runtime.http.join();
         }
         Ok(())
+    }
+
+    /// Passes the verdict on the clock to the cores, and logs it.
+    fn follow_clock_trust(&mut self, now: Now) {
+        let doubt = self.runtime.clock_trust.doubt();
+        match doubt {
+            Some(why) => tracing::info!(
+                "linearizable reads of replicated shards use no leases, because {why}; see --trust-clock"
+            ),
+            None => tracing::info!("linearizable reads use leases again"),
+        }
+        self.worker.core.step(now, Input::ClockMayStop { may_stop: doubt.is_some() });
     }
 
     /// How long the loop may sleep.

@@ -15,6 +15,7 @@ use crate::frontends::redis::{Listener, Negotiator};
 use crate::host::ProcessHost;
 use crate::links::{LinkSecurity, Links, is_loopback};
 use crate::os::clock::Clock;
+use crate::os::clock_trust::ClockTrust;
 use crate::os::descriptors;
 use crate::os::poller::Poller;
 use crate::os::signals::Signals;
@@ -53,6 +54,7 @@ pub(crate) struct Runtime {
     poller: Poller,
     pub waker: Arc<Waker>,
     pub clock: Clock,
+    pub clock_trust: ClockTrust,
     pub signals: Signals,
     pub links: Links,
     /// The newest peer protocol version of the nodes that took part in bootstrap, by data directory
@@ -173,6 +175,7 @@ impl Runtime {
                 poller: Poller::default(),
                 waker,
                 clock: Clock::start(),
+                clock_trust: ClockTrust::new(config.trusts_clock),
                 signals,
                 links,
                 bootstrap_versions: BTreeMap::new(),

@@ -4,7 +4,7 @@
 //! Monotonic time counts from process start, so it fits a `u64` and starts at zero on every
 //! machine. It must advance while the system sleeps: otherwise a resumed leader would consider its
 //! lease valid. Linux and macOS have such a clock. On other systems, a node reads without leases.
-//! One case is not covered: a hypervisor that pauses the whole machine may pause this clock too.
+//! A hypervisor can stop this clock too, so `clock_trust` decides whether leases may depend on it.
 //!
 //! Wall time before the Unix epoch reads as zero.
 
@@ -31,7 +31,7 @@ impl Clock {
         Clock { origin: read(counts_sleep), counts_sleep }
     }
 
-    /// Whether monotonic time advances while the system sleeps. Leases are safe only then.
+    /// Whether monotonic time advances while the system sleeps. Leases are never safe otherwise.
     pub(crate) fn counts_sleep(&self) -> bool {
         self.counts_sleep
     }

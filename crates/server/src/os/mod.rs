@@ -2,6 +2,7 @@
 
 pub(crate) mod cgroup;
 pub(crate) mod clock;
+pub(crate) mod clock_trust;
 pub(crate) mod descriptors;
 pub(crate) mod memory;
 pub(crate) mod poller;

@@ -34,13 +34,19 @@ impl Cluster {
 
     /// `pause 2 300ms` pauses the process at once. With `before replying` it pauses when its next
     /// reply is ready but not yet sent. With `after clock-read` it pauses right after reading the
-    /// clock, and then uses that stale reading for the inputs that arrived meanwhile.
+    /// clock, and then uses that stale reading for the inputs that arrived meanwhile. With
+    /// `with clock` its monotonic clock stands still too.
     pub(super) fn pause(&mut self, node: usize, words: &[String]) -> Result<(), String> {
         let span_ns = syntax::span_ns(words.first().ok_or("missing duration")?)?;
         match &words[1..] {
             [] => self.world.machines[node].paused_until = self.world.now().after(span_ns),
             [before, replying] if before == "before" && replying == "replying" => {
                 self.world.machines[node].pauses_before_reply_ns = Some(span_ns);
+            }
+            [with, clock] if with == "with" && clock == "clock" => {
+                let now = self.world.now();
+                self.world.machines[node].clocks.stop_mono(now, span_ns);
+                self.world.machines[node].paused_until = now.after(span_ns);
             }
             [after, reading] if after == "after" && reading == "clock-read" => {
                 if self.world.machines[node].process.is_none() {
@@ -85,10 +91,19 @@ impl Cluster {
 
     /// `clock 2 back 700ms` and `clock 2 ahead 300ms` set the wall clock. `clock 2 fast 50` and
     /// `slow 50` are for the monotonic clock of the process that starts next, in parts per
-    /// thousand.
+    /// thousand. `clock 2 untrusted` and `trusted` tell the running process whether that clock may
+    /// stop.
     pub(super) fn clock(&mut self, node: usize, words: &[String]) -> Result<(), String> {
+        if let [trust] = words
+            && (trust == "trusted" || trust == "untrusted")
+        {
+            self.world.enqueue(node, Input::ClockMayStop { may_stop: trust == "untrusted" });
+            return Ok(());
+        }
         let [how, much] = words else {
-            return Err("usage: clock NODE back|ahead|fast|slow AMOUNT".to_owned());
+            return Err(
+                "usage: clock NODE back|ahead|fast|slow AMOUNT, or clock NODE trusted|untrusted".to_owned()
+            );
         };
         let by_ms = || syntax::span_ns(much).map(|ns| (ns / MILLISECOND) as i64);
         let per_mille = || much.parse::<i64>().map_err(|_| format!("invalid number '{much}'"));

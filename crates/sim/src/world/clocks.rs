@@ -57,6 +57,12 @@ impl Clocks {
         self.drift_ppm = drift_ppm;
     }
 
+    /// Lets the monotonic clock stand still from this instant for a while.
+    pub fn stop_mono(&mut self, at: Instant, span_ns: u64) {
+        self.mono_at_begin = self.now(at).mono.0;
+        self.process_began = at.after(span_ns);
+    }
+
     /// Sets the wall clock forward or back.
     pub fn jump_wall(&mut self, by_ms: i64) {
         self.wall_offset_ms += by_ms;
@@ -75,7 +81,7 @@ impl Clocks {
 
     /// The readings of both clocks.
     pub fn now(&self, at: Instant) -> Now {
-        let elapsed_ns = i128::from(at.0 - self.process_began.0);
+        let elapsed_ns = i128::from(at.0.saturating_sub(self.process_began.0));
         let mono =
             i128::from(self.mono_at_begin) + elapsed_ns * (MILLION + i128::from(self.drift_ppm)) / MILLION;
         let true_ms = i128::from(EPOCH_WALL_MS) + i128::from(at.0 / MILLISECOND);

@@ -32,6 +32,8 @@ pub struct Facts {
     pub now: Now,
     /// The monotonic clock at the last input. Only a planted bug uses it.
     pub stepped_at: Mono,
+    /// See `Input::ClockMayStop`.
+    pub clock_may_stop: bool,
     /// How cluster time follows from the nodes' clocks, and whether it is established.
     pub time: ClusterTime,
     /// The local copy of the cluster metadata.
