@@ -14,6 +14,7 @@ use crate::terminal::exit::Failure;
 use proto::status::{NodeStatus, Status};
 use quartet_client::blocking::Connection;
 use quartet_client::{Connector, Error, ErrorKind, Reply};
+use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 /// One member of a cluster, and the routes to it.
@@ -82,29 +83,30 @@ impl Member {
             self.link = Some(link);
             return Ok(reply);
         }
-        // Each route gets a short time to connect. Only then the slow ones get the whole limit.
+        // Each route gets a short time to connect. Only then the slow ones get the whole limit. A
+        // node is that slow with a login that has often failed, so the later error is the real one.
         let short = limit.min(ATTEMPT_TIMEOUT);
-        let mut tries: Vec<(usize, Duration)> = (0..self.routes.len()).map(|at| (at, short)).collect();
-        let mut errors: Vec<String> = Vec::new();
-        while let Some(&(at, timeout)) = tries.get(errors.len()) {
+        let mut tries: VecDeque<(usize, Duration)> = (0..self.routes.len()).map(|at| (at, short)).collect();
+        let mut errors = vec![String::new(); self.routes.len()];
+        while let Some((at, timeout)) = tries.pop_front() {
             let started = Instant::now();
-            match self.open(&self.routes[at], timeout) {
+            errors[at] = match self.open(&self.routes[at], timeout) {
                 Ok(mut link) => match link.call(self.id, words, limit) {
                     Ok(reply) => {
                         self.routes.swap(0, at);
                         self.link = Some(link);
                         return Ok(reply);
                     }
-                    Err(why) => errors.push(format!("{}: {why}", self.routes[at].address)),
+                    Err(why) => format!("{}: {why}", self.routes[at].address),
                 },
                 Err(why) => {
-                    tries
-                        .extend((timeout < limit && started.elapsed() >= timeout / 2).then_some((at, limit)));
-                    errors.push(why);
+                    if timeout < limit && started.elapsed() >= timeout / 2 {
+                        tries.push_back((at, limit));
+                    }
+                    why
                 }
-            }
+            };
         }
-        errors.truncate(self.routes.len());
         Err(Error::new(ErrorKind::Unreachable, errors.join(", and ")))
     }
 
@@ -217,6 +219,22 @@ mod tests {
             assert_eq!(member.direct_address(), None);
             assert_eq!(member.call(&[b"PING"], LIMIT), Ok(Reply::Status("relayed".to_owned())));
         }
+    }
+
+    #[test]
+    fn a_login_that_is_rejected_after_a_delay_is_no_timeout() {
+        let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+        let address = listener.local_addr().expect("an address").to_string();
+        std::thread::spawn(move || {
+            let mut streams = listener.incoming().flatten();
+            let _unanswered = streams.next();
+            for mut stream in streams {
+                let _request = stream.read(&mut [0; 1024]);
+                let _closed = stream.write_all(b"-WRONGPASS invalid username-password pair\r\n");
+            }
+        });
+        let why = member(&address, &address).call(&[b"PING"], LIMIT).expect_err("it is rejected").message;
+        assert!(why.contains("WRONGPASS"), "{why}");
     }
 
     #[test]

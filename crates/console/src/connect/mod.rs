@@ -40,6 +40,8 @@ use std::time::{Duration, Instant};
 
 /// How long to wait for one node before trying the next.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(1);
+/// The same once every node was tried. A node delays a login that has often failed by a second.
+const DELAYED_LOGIN_TIMEOUT: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Most commands finish within this time, and need no probe.
 const PROBE_DELAY: Duration = Duration::from_millis(250);
@@ -119,12 +121,13 @@ pub(crate) fn send_at(
     probe_in_background(addresses, access.deadline);
     let end = Instant::now() + access.deadline;
     let left = || end.saturating_duration_since(Instant::now()).max(Duration::from_millis(1));
+    let mut login_limit = ATTEMPT_TIMEOUT;
     loop {
         let mut last =
             Error::new(ErrorKind::Invalid, "no address was given; specify at least one node as HOST:PORT");
         for address in addresses {
             let limit = if retry == Retry::Never { left() } else { left().min(ATTEMPT_TIMEOUT) };
-            let result = Connection::open_with(address, &connector, left().min(ATTEMPT_TIMEOUT))
+            let result = Connection::open_with(address, &connector, left().min(login_limit))
                 .map(|mut connection| connection.call(words, limit));
             last = match result {
                 Ok(Ok(Reply::Error(text))) if text.starts_with("LOADING") => {
@@ -140,6 +143,7 @@ pub(crate) fn send_at(
         if Instant::now() + POLL_INTERVAL >= end {
             return Err(last.into());
         }
+        login_limit = DELAYED_LOGIN_TIMEOUT;
         std::thread::sleep(POLL_INTERVAL);
     }
 }

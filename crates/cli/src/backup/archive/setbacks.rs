@@ -31,7 +31,8 @@ pub(super) enum Work {
 pub(super) struct Setbacks {
     /// Until then, a rejection means that the archiver was set up wrongly.
     has_stored: bool,
-    /// The work whose last attempt has failed, and since when it was rejected.
+    /// The work whose last attempt has failed, and when it was first rejected since its last
+    /// success. An outage in between does not show that the rejection has passed.
     failing: BTreeMap<Work, Option<Duration>>,
     /// What was printed since the archive last advanced.
     warnings: BTreeSet<String>,
@@ -52,10 +53,16 @@ impl Setbacks {
     /// # Errors
     /// The archiver must end.
     pub(super) fn failed(&mut self, work: Work, fault: &Fault, now: Duration) -> Result<(), Fault> {
-        let since = self.failing.entry(work).or_default();
-        *since = (fault.kind == Kind::Rejection).then(|| since.unwrap_or(now));
-        let is_hopeless = since.is_some_and(|since| !self.has_stored || now >= since + REJECTION_TIMEOUT);
-        if is_hopeless || fault.kind == Kind::Final { Err(fault.clone()) } else { Ok(()) }
+        let first_rejection = self.failing.entry(work).or_default();
+        let is_hopeless = match fault.kind {
+            Kind::Outage => false,
+            Kind::Rejection => {
+                let since = *first_rejection.get_or_insert(now);
+                !self.has_stored || now >= since + REJECTION_TIMEOUT
+            }
+            Kind::Final => true,
+        };
+        if is_hopeless { Err(fault.clone()) } else { Ok(()) }
     }
 
     /// Prints why the archive does not advance, once for each reason.

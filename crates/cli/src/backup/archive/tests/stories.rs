@@ -60,6 +60,32 @@ fn an_archiver_that_may_not_write_fails_at_its_start() {
 }
 
 #[test]
+fn timeouts_between_rejections_do_not_keep_an_archiver_running() {
+    let mut world = archiving(None);
+    world.is_supervised = false;
+    for kind in [Kind::Rejection, Kind::Outage, Kind::Rejection, Kind::Outage] {
+        world.node().fault = Some(kind);
+        world.run(20 * SECOND);
+    }
+    assert_eq!(world.exits, [], "only a rejection ends it");
+    world.node().fault = Some(Kind::Rejection);
+    world.run(5 * SECOND);
+    assert!(matches!(&world.exits[..], [only] if only.kind == Kind::Rejection), "{:?}", world.exits);
+}
+
+#[test]
+fn a_success_forgives_earlier_rejections() {
+    let mut world = archiving(None);
+    for _ in 0..3 {
+        for fault in [Some(Kind::Rejection), Some(Kind::Outage), None] {
+            world.node().fault = fault;
+            world.run(40 * SECOND);
+        }
+    }
+    assert_eq!(world.exits, []);
+}
+
+#[test]
 fn a_warning_outlasts_restarts_until_the_archiver_is_retired() {
     let mut world = archiving(None);
     pause(&mut world, HOUR);
