@@ -138,6 +138,21 @@ fn an_outage_of_the_issuer_is_told_from_its_rejection() {
 }
 
 #[test]
+fn a_token_that_sts_could_not_verify_at_first_is_sent_again() {
+    let bucket = Mock::start();
+    let (_file, path) = secret_file("the token");
+    let issued = "<AccessKeyId>key</AccessKeyId><SecretAccessKey>secret</SecretAccessKey>";
+    for (code, is_retried) in
+        [("InvalidIdentityToken", true), ("IDPCommunicationError", true), ("AccessDenied", false)]
+    {
+        let sts = Mock::start();
+        let mut first = Some(Fault::Error(400, String::new(), code));
+        sts.inject(move |_| first.take().or_else(|| Some(Fault::Body(issued.to_owned()))));
+        assert_eq!(with_role(&bucket, &sts, &path).get("k").is_ok(), is_retried, "{code}");
+    }
+}
+
+#[test]
 fn a_container_endpoint_gets_the_current_token_and_no_proxy() {
     let bucket = Mock::start();
     let proxy = Mock::start();

@@ -6,6 +6,7 @@
 //!
 //! Invariant: no message contains a secret.
 
+use super::profiles;
 use super::proxy::Proxies;
 use super::roles::{Container, WebIdentity};
 use console::terminal::exit::Failure;
@@ -66,7 +67,10 @@ impl Provider {
         } else if let Some(role) = WebIdentity::new(setting, region, &Proxies::new(setting))? {
             Origin::WebIdentity(role)
         } else if let Some(path) = shared_file(setting) {
-            Origin::File { path, profile: setting("AWS_PROFILE").unwrap_or_else(|| "default".to_owned()) }
+            Origin::File {
+                path,
+                profile: setting("AWS_PROFILE").unwrap_or_else(|| profiles::DEFAULT.to_owned()),
+            }
         } else if let Some(container) = Container::new(setting)? {
             Origin::Container(container)
         } else {
@@ -132,7 +136,7 @@ pub(super) fn credentials(key: String, secret: String, token: Option<String>) ->
 }
 
 /// The credentials file, if the environment names it or one of its profiles.
-fn shared_file(setting: &impl Fn(&str) -> Option<String>) -> Option<PathBuf> {
+pub(super) fn shared_file(setting: &impl Fn(&str) -> Option<String>) -> Option<PathBuf> {
     let default = || Some(Path::new(&setting("AWS_PROFILE").and(setting("HOME"))?).join(".aws/credentials"));
     setting("AWS_SHARED_CREDENTIALS_FILE").map(PathBuf::from).or_else(default)
 }
@@ -148,17 +152,7 @@ pub(super) fn read_secret(path: &Path, what: &str) -> Result<String, Failure> {
 
 fn of_profile(path: &Path, profile: &str) -> Result<Credentials, Failure> {
     let text = read_secret(path, "credentials file")?;
-    let value = |name: &str| {
-        let is_header = |line: &&str| line.starts_with('[');
-        let is_of_profile = |line: &&str| {
-            let header = line.strip_prefix('[').and_then(|rest| rest.split_once(']'));
-            header.is_some_and(|(name, _)| name.trim() == profile)
-        };
-        let lines = text.lines().map(str::trim).skip_while(|line| !is_of_profile(line)).skip(1);
-        let mut pairs = lines.take_while(|line| !is_header(line)).filter_map(|line| line.split_once('='));
-        let (_, value) = pairs.find(|(key, _)| key.trim().eq_ignore_ascii_case(name))?;
-        Some(value.trim().to_owned()).filter(|value| !value.is_empty())
-    };
+    let value = |name: &str| profiles::value(&text, profile, name).map(str::to_owned);
     let (Some(key), Some(secret)) = (value("aws_access_key_id"), value("aws_secret_access_key")) else {
         return Err(Failure::bad_input(format!(
             "{} has no aws_access_key_id and aws_secret_access_key below [{profile}]; check AWS_PROFILE",

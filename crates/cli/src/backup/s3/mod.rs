@@ -1,14 +1,16 @@
 //! The operations on an S3 bucket that backups need.
 //!
-//! The environment variables of the AWS tools select the endpoint and the `credentials`.
-//! `transport` sends the requests.
+//! The environment variables of the AWS tools select the endpoint (`regions`) and the
+//! `credentials`. `transport` sends the requests.
 
 #[cfg(test)]
 mod credential_tests;
 mod credentials;
 #[cfg(test)]
 pub(super) mod mock;
+mod profiles;
 mod proxy;
+mod regions;
 mod roles;
 #[cfg(test)]
 mod tests;
@@ -74,14 +76,13 @@ impl Store {
     }
 
     fn new(bucket: &str, setting: impl Fn(&str) -> Option<String>) -> Result<Store, Failure> {
-        let region = setting("AWS_REGION").or_else(|| setting("AWS_DEFAULT_REGION"));
-        let region = region.unwrap_or_else(|| "us-east-1".to_owned());
+        let region = regions::selected(&setting)?;
         let credentials = Provider::new(&setting, &region)?;
         let own = setting("AWS_ENDPOINT_URL_S3").or_else(|| setting("AWS_ENDPOINT_URL"));
         // Certificates of AWS are not valid for bucket names with dots in them.
         let style =
             if own.is_some() || bucket.contains('.') { UrlStyle::Path } else { UrlStyle::VirtualHost };
-        let endpoint = own.unwrap_or_else(|| format!("https://s3.{region}.amazonaws.com"));
+        let endpoint = own.unwrap_or_else(|| regions::endpoint("s3", &region));
         let wrong = |why: String| {
             let endpoint = redact_url(&endpoint);
             Failure::bad_input(format!("{endpoint} (AWS_ENDPOINT_URL) with the bucket {bucket:?}: {why}"))

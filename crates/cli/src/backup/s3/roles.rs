@@ -6,6 +6,7 @@
 
 use super::credentials::{Issued, credentials, read_secret};
 use super::proxy::Proxies;
+use super::regions;
 use super::transport::{self, Error, element};
 use console::terminal::exit::{Exit, Failure};
 use proto::printable::redact_url;
@@ -19,6 +20,10 @@ use url::{Host, Url};
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// The pauses between the attempts after a transient error.
 const RETRY_INTERVALS: [Duration; 2] = [Duration::from_millis(200), Duration::from_secs(1)];
+/// STS also returns this for a valid token, when it cannot fetch the keys of its issuer in time.
+const INVALID_TOKEN: &str = "InvalidIdentityToken";
+/// STS cannot reach the issuer of the token. The status is 400, although it is an outage.
+const ISSUER_UNREACHABLE: &str = "IDPCommunicationError";
 /// No role's credentials last longer. It bounds an expiry that is far in the future.
 const MAX_LIFETIME: Duration = Duration::from_secs(36 * 3600);
 /// Where ECS serves the credentials of a task.
@@ -48,7 +53,7 @@ impl WebIdentity {
             Failure::bad_input("AWS_WEB_IDENTITY_TOKEN_FILE needs a role; set AWS_ROLE_ARN")
         })?;
         let own = setting("AWS_ENDPOINT_URL_STS").or_else(|| setting("AWS_ENDPOINT_URL"));
-        let endpoint = own.unwrap_or_else(|| format!("https://sts.{region}.amazonaws.com"));
+        let endpoint = own.unwrap_or_else(|| regions::endpoint("sts", region));
         let endpoint = web_address(&endpoint, "AWS_ENDPOINT_URL_STS")?;
         Ok(Some(WebIdentity {
             agent: transport::agent(&endpoint, proxies).map_err(Failure::bad_input)?,
@@ -164,6 +169,9 @@ fn issued(
             Err(Error::Transient(why, _)) => {
                 std::thread::sleep(pauses.next().ok_or_else(|| failed(Exit::Unreachable, &why))?)
             }
+            Err(Error::Permanent(why)) if why.contains(INVALID_TOKEN) => {
+                std::thread::sleep(pauses.next().ok_or_else(|| failed(Exit::Rejected, &why))?)
+            }
             Err(Error::Permanent(why)) => return Err(failed(Exit::Rejected, &why)),
             Err(Error::NotFound) => return Err(failed(Exit::Rejected, "404 Not Found")),
             Err(Error::NoCredentials(failure)) => return Err(failure),
@@ -189,5 +197,11 @@ fn issued(
 fn successful(response: Response<Body>) -> Result<String, Error> {
     let status = response.status();
     let text = String::from_utf8_lossy(&transport::bytes(response)?).into_owned();
-    if status.is_success() { Ok(text) } else { Err(transport::classify(status.as_u16(), &text, None)) }
+    if status.is_success() {
+        return Ok(text);
+    }
+    Err(match transport::classify(status.as_u16(), &text, None) {
+        Error::Permanent(why) if why.contains(ISSUER_UNREACHABLE) => Error::Transient(why, None),
+        error => error,
+    })
 }
