@@ -1,5 +1,6 @@
 """Locks on a healthy cluster."""
 
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -35,6 +36,14 @@ def test_a_lost_lock_is_reported_and_its_successor_is_kept(db, key):
     with pytest.raises(LockLostError), db.lock(key, ttl=600):
         db.set(key, "successor")
     assert db.get(key) == b"successor"
+
+
+def test_a_lock_is_lost_after_a_suspend_that_outlasts_it(db, key, monkeypatch):
+    read = time.clock_gettime
+    with pytest.raises(LockLostError), db.lock(key, ttl=600) as lock:
+        monkeypatch.setattr(time, "clock_gettime", lambda clock: read(clock) + 600)
+        assert not lock.held
+        until(lock.lost.is_set)
 
 
 def test_waiters_get_the_lock_in_the_order_of_their_arrival(connect_as, key):

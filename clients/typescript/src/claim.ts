@@ -1,7 +1,7 @@
 /**
  * The commands of a lock: a key with a unique value and an expiry.
  *
- * The holder counts the time to live from when it sent a write, on its monotonic clock, and
+ * The holder counts the time to live from when it sent a write, including any suspend, and
  * subtracts a margin for the differences between the nodes' clocks. Waiters queue at the key's
  * leader, with BSETNX.
  */
@@ -15,6 +15,7 @@ import { isTemporary, LockTimeoutError, UnknownOutcomeError } from './errors';
 import { prefixOf } from './ioredis';
 import { concat, request, type Words } from './request';
 import { Session } from './session';
+import { Stopwatch } from './stopwatch';
 import { LINEARIZABLE } from './terms';
 
 /** Node's timers overflow after 24.8 days. */
@@ -42,7 +43,8 @@ export class Claim {
   #value = '';
   #mayQueue = true;
   #queuedAt?: number;
-  #validUntil = 0;
+  /** Since the last write that took effect was sent. */
+  #sinceWrite?: Stopwatch;
 
   constructor(
     context: Context,
@@ -62,7 +64,8 @@ export class Claim {
   }
 
   get remainingMs(): number {
-    return Math.max(0, this.#validUntil - performance.now());
+    const marginMs = Math.min(MAX_CLOCK_OFFSET_MS, this.ttlMs / 4) + this.ttlMs / 100;
+    return Math.max(0, this.ttlMs - marginMs - (this.#sinceWrite?.elapsedMs ?? Infinity));
   }
 
   /** Returns the fencing token, which is the version of the write that took the lock. */
@@ -139,11 +142,10 @@ export class Claim {
   }
 
   async #write(context: Context, words: Words): Promise<bigint | undefined> {
-    const sent = performance.now();
+    const sinceSent = new Stopwatch();
     const { reply, achieved } = await call(context, request(words, this.#key));
     if (reply === null) return undefined;
-    const marginMs = Math.min(MAX_CLOCK_OFFSET_MS, this.ttlMs / 4) + this.ttlMs / 100;
-    this.#validUntil = sent + this.ttlMs - marginMs;
+    this.#sinceWrite = sinceSent;
     return achieved.version;
   }
 }

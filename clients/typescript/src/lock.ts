@@ -4,6 +4,9 @@ import type { Claim } from './claim';
 import { MAX_DELAY_MS } from './context';
 import { LockLostError } from './errors';
 
+/** Timers stand still while the machine is suspended, so the expiry is checked this often. */
+const CHECK_INTERVAL_MS = 250;
+
 /** A lock that is renewed in the background until it is released or lost. */
 export interface Lock {
   /** The fencing token, which is greater than those of all earlier holders. */
@@ -26,6 +29,7 @@ export class HeldLock implements Lock {
     readonly token: bigint,
   ) {
     this.#schedule(claim.ttlMs / 4);
+    this.#expire();
   }
 
   get held(): boolean {
@@ -41,9 +45,12 @@ export class HeldLock implements Lock {
   }
 
   #schedule(delayMs: number): void {
-    clearTimeout(this.#expiry);
-    this.#expiry = setTimeout(() => this.#lose(), this.claim.remainingMs);
     this.#renewal = setTimeout(() => void this.#renew(), delayMs);
+  }
+
+  #expire(): void {
+    const check = (): void => (this.held ? this.#expire() : this.#lose());
+    this.#expiry = setTimeout(check, Math.min(this.claim.remainingMs, CHECK_INTERVAL_MS));
   }
 
   async #renew(): Promise<void> {

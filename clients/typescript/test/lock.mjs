@@ -1,5 +1,7 @@
 // Locks on a healthy cluster.
 import assert from 'node:assert/strict';
+import os from 'node:os';
+import { mock } from 'node:test';
 import { LockLostError, LockTimeoutError } from 'quartet-client';
 import { connect, PORTS, test, testBoth, until } from './support.mjs';
 
@@ -30,6 +32,16 @@ test('a lock is held until its work fails', async (key) => {
   };
   await assert.rejects(db.lock(key, work, LONG), RangeError);
   assert.equal(await db.exists(key), 0);
+});
+
+test('a lock is lost after a suspend that outlasts it', async (key) => {
+  const work = async (lock) => {
+    const uptime = os.uptime;
+    mock.method(os, 'uptime', () => uptime() + 600);
+    assert.equal(lock.held, false);
+    await until(() => lock.signal.aborted);
+  };
+  await assert.rejects(connect().lock(key, work, LONG), LockLostError).finally(() => mock.reset());
 });
 
 test('a lost lock is reported and its successor is kept', async (key) => {

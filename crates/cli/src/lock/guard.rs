@@ -6,6 +6,7 @@
 //! holder's group stops it.
 
 use super::POLL_INTERVAL;
+use super::clock::since_boot;
 use super::signals::{Arrivals, FORWARDED};
 use super::tree::{Tree, group_of, own_program};
 use console::terminal::exit::Failure;
@@ -15,7 +16,6 @@ use rustix::net::{
     SendFlags, recvmsg, sendmsg,
 };
 use rustix::process::{Signal, getpid, getppid, kill_process, setpgid};
-use rustix::time::{ClockId, clock_gettime};
 use std::ffi::{OsStr, OsString};
 use std::io::{self, IoSlice, IoSliceMut, Read, Write};
 use std::mem::MaybeUninit;
@@ -23,7 +23,7 @@ use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitCode};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// The guard's last message: the command has ended by itself, or was terminated.
 const FINISHED: u8 = 0;
@@ -32,37 +32,27 @@ const TERMINATED: u8 = 1;
 /// A message to the guard.
 #[derive(Clone, Copy)]
 pub(super) enum Order {
-    /// Send SIGTERM at the first time, and SIGKILL by the second.
-    Deadline(Instant, Instant),
+    /// Send SIGTERM at the first time, and SIGKILL by the second. Both are times since boot.
+    Deadline(Duration, Duration),
     /// The holder has received this signal of `FORWARDED`, alone or with its process group.
     Signal { place: u8, is_for_group: bool },
-}
-
-/// The clock that processes share. An `Instant` cannot be sent.
-fn clock_ns() -> i64 {
-    let now = clock_gettime(ClockId::Monotonic);
-    now.tv_sec * 1_000_000_000 + now.tv_nsec
 }
 
 impl Order {
     const BYTES: usize = 17;
 
-    /// A pause between the readings of the two clocks makes a deadline earlier, never later.
     fn encode(self) -> Vec<u8> {
-        let shared =
-            |at: Instant| clock_ns() + at.saturating_duration_since(Instant::now()).as_nanos() as i64;
         let (kind, numbers) = match self {
-            Order::Deadline(warning, end) => (0, [shared(warning), shared(end)]),
+            Order::Deadline(warning, end) => (0, [warning.as_nanos() as u64, end.as_nanos() as u64]),
             Order::Signal { place, is_for_group } => (1, [place.into(), is_for_group.into()]),
         };
-        [kind].into_iter().chain(numbers.into_iter().flat_map(i64::to_ne_bytes)).collect()
+        [kind].into_iter().chain(numbers.into_iter().flat_map(u64::to_ne_bytes)).collect()
     }
 
     fn decode(bytes: &[u8; Order::BYTES]) -> Order {
-        let [first, second] = [0, 1].map(|at| i64::from_ne_bytes(bytes[1..].as_chunks().0[at]));
-        let own = |ns: i64| Instant::now() + Duration::from_nanos((ns - clock_ns()).max(0) as u64);
+        let [first, second] = [0, 1].map(|at| u64::from_ne_bytes(bytes[1..].as_chunks().0[at]));
         match bytes[0] {
-            0 => Order::Deadline(own(first), own(second)),
+            0 => Order::Deadline(Duration::from_nanos(first), Duration::from_nanos(second)),
             _ => Order::Signal { place: first as u8, is_for_group: second == 1 },
         }
     }
@@ -122,7 +112,7 @@ impl Guard {
 
     /// Kills whatever is left, including the witness and the orphans of a guard that was killed.
     pub(super) fn kill_all(&mut self) {
-        self.tree.kill_by(Instant::now());
+        self.tree.kill_by(since_boot());
     }
 }
 
@@ -146,7 +136,7 @@ pub(super) fn run(command: &[OsString]) -> io::Result<u8> {
     let (Order::Deadline(mut warning, mut end), stdin) = first_order(&socket)? else {
         return Err(io::ErrorKind::InvalidData.into());
     };
-    if Instant::now() >= warning {
+    if since_boot() >= warning {
         return socket.write_all(&[TERMINATED]).map(|()| 0);
     }
     let mut child = own_program("command")?;
@@ -174,12 +164,12 @@ pub(super) fn run(command: &[OsString]) -> io::Result<u8> {
             Err(error) if matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::Interrupted) => {}
             // The holder is gone.
             Ok(None) | Err(_) => {
-                warning = Instant::now();
-                end = Instant::now();
+                warning = since_boot();
+                end = since_boot();
             }
         }
-        if Instant::now() >= warning {
-            if Instant::now() < end {
+        if since_boot() >= warning {
+            if since_boot() < end {
                 tree.signal_all(Signal::TERM);
             }
             tree.kill_by(end);

@@ -5,6 +5,7 @@
 
 #[cfg(target_os = "linux")]
 mod adopted;
+mod clock;
 mod eviction;
 mod guard;
 mod signals;
@@ -13,6 +14,7 @@ mod tracked;
 mod tree;
 
 use crate::arguments::Lock;
+use clock::since_boot;
 use console::connect;
 use console::terminal::exit::{Exit, Failure};
 use console::terminal::output;
@@ -58,7 +60,7 @@ pub(crate) fn run(arguments: &Lock) -> Result<ExitCode, Failure> {
         return Err(Failure::new(Exit::Rejected, "the lock has another holder; the command was not run"));
     };
     let result = hold(&mut lock, arguments, &client);
-    let was_valid = Instant::now() < lock.valid_until();
+    let was_valid = !lock.remaining().is_zero();
     let released = lock.release();
     let code = result?;
     if code == ExitCode::from(128 + SIGINT as u8) {
@@ -80,12 +82,11 @@ pub(crate) fn run(arguments: &Lock) -> Result<ExitCode, Failure> {
 
 /// Runs the command to its end, or until the lock may be lost.
 fn hold(lock: &mut blocking::Lock, arguments: &Lock, client: &blocking::Client) -> Result<ExitCode, Failure> {
-    let deadline =
-        |until: Instant| Order::Deadline(until.checked_sub(arguments.ttl / 10).unwrap_or(until), until);
+    let deadline = |until: Duration| Order::Deadline(until.saturating_sub(arguments.ttl / 10), until);
     let mut witness = Witness::start().map_err(cannot_start)?;
     let mut guard = Guard::start(&arguments.key, lock.token(), &arguments.command).map_err(cannot_start)?;
     let arrivals = Arrivals::catch().map_err(cannot_start)?;
-    let mut told = lock.valid_until();
+    let mut told = expiry_of(lock);
     guard.begin(deadline(told)).map_err(cannot_start)?;
     let valid_until = &Mutex::new(told);
     std::thread::scope(|scope| {
@@ -106,7 +107,7 @@ fn hold(lock: &mut blocking::Lock, arguments: &Lock, client: &blocking::Client) 
             match guard.poll() {
                 Some(end) => break end,
                 // The guard has been stopped.
-                None if Instant::now() >= until + 3 * POLL_INTERVAL => break End::Terminated,
+                None if since_boot() >= until + 3 * POLL_INTERVAL => break End::Terminated,
                 None => {}
             }
         };
@@ -123,13 +124,18 @@ fn hold(lock: &mut blocking::Lock, arguments: &Lock, client: &blocking::Client) 
     })
 }
 
+/// A pause between the readings of the two clocks makes it earlier, never later.
+fn expiry_of(lock: &blocking::Lock) -> Duration {
+    since_boot() + lock.remaining()
+}
+
 /// Renews the lock until it is lost, or `stop` is disconnected.
-fn renew(lock: &mut blocking::Lock, interval: Duration, valid_until: &Mutex<Instant>, stop: &Receiver<()>) {
+fn renew(lock: &mut blocking::Lock, interval: Duration, valid_until: &Mutex<Duration>, stop: &Receiver<()>) {
     let mut pause = interval;
     while stop.recv_timeout(pause) == Err(RecvTimeoutError::Timeout) {
         let started = Instant::now();
         let renewed = lock.renew();
-        *valid_until.lock().unwrap_or_else(PoisonError::into_inner) = lock.valid_until();
+        *valid_until.lock().unwrap_or_else(PoisonError::into_inner) = expiry_of(lock);
         pause = match renewed {
             Ok(true) => interval.saturating_sub(started.elapsed()),
             Ok(false) => return,

@@ -10,7 +10,7 @@ use rustix::process::{Pid, Signal, WaitOptions, WaitStatus, kill_process, wait};
 use std::io;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
-use std::time::Instant;
+use std::time::Duration;
 
 /// How often the descendants are killed. A process may have started another one meanwhile.
 const KILL_ROUNDS: usize = 100;
@@ -80,11 +80,11 @@ impl Tree {
         !self.descendants.may_have_orphans(has_children) && !has_children
     }
 
-    /// Waits for all processes until the deadline, and then kills them.
-    pub(super) fn kill_by(&mut self, deadline: Instant) {
+    /// Waits for all processes until this time since boot, and then kills them.
+    pub(super) fn kill_by(&mut self, deadline: Duration) {
         let mut rounds = 0..KILL_ROUNDS;
         while !self.reap() && !rounds.is_empty() {
-            if Instant::now() + POLL_INTERVAL >= deadline {
+            if super::clock::since_boot() + POLL_INTERVAL >= deadline {
                 rounds.next();
                 self.signal_all(Signal::KILL);
             }

@@ -2,9 +2,9 @@
 
 use super::Client;
 use crate::error::Error;
-use crate::lock::{Claim, LockOptions, Next};
+use crate::lock::{Claim, LockOptions, Next, boot_clock};
 use proto::level::Level;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// A lock that this client has taken. The client does nothing in the background: call
 /// [`Lock::renew`] well before [`Lock::valid_until`]. A lock that is dropped expires.
@@ -32,7 +32,7 @@ impl Client {
             if !pause.is_zero() {
                 tokio::time::sleep(pause).await;
             }
-            claim.handle(Instant::now(), client.run(command).await)?;
+            claim.handle(boot_clock::now(), client.run(command).await)?;
         }
     }
 }
@@ -43,9 +43,16 @@ impl Lock {
         self.claim.token
     }
 
-    /// The moment until which the lock cannot have expired.
+    /// For how much longer the lock cannot have expired. The time in which this machine was
+    /// suspended counts too.
+    pub fn remaining(&self) -> Duration {
+        self.claim.remaining()
+    }
+
+    /// The moment at which [`Lock::remaining`] ends. An `Instant` may stand still while the machine
+    /// is suspended, so call this again instead of keeping its result.
     pub fn valid_until(&self) -> Instant {
-        self.claim.valid_until
+        self.claim.valid_until()
     }
 
     /// Restarts the time to live. Returns `false` if the lock is lost.
@@ -53,7 +60,7 @@ impl Lock {
     /// # Errors
     /// Any [`ErrorKind`](crate::ErrorKind). The lock still holds until [`Lock::valid_until`].
     pub async fn renew(&mut self) -> Result<bool, Error> {
-        let sent = Instant::now();
+        let sent = boot_clock::now();
         let answer = self.client.run(self.claim.renew()?).await?;
         self.claim.written(sent, answer)
     }

@@ -1,6 +1,6 @@
 """The commands of a lock: a key with a unique value and an expiry.
 
-The holder counts the time to live from when it sent a write, on its monotonic clock, and subtracts
+The holder counts the time to live from when it sent a write, including any suspend, and subtracts
 a margin for the differences between the nodes' clocks. Waiters queue at the key's leader, with BSETNX.
 """
 
@@ -14,6 +14,7 @@ from dataclasses import replace
 from redis import RedisError
 
 from .call import call
+from .clock import since_boot
 from .command import Command
 from .context import MAX_DELAY_S, Context
 from .errors import LockTimeoutError, UnknownOutcomeError, is_temporary
@@ -34,10 +35,15 @@ class Claim:
             raise ValueError("the time to live of a lock must be from one second to one year")
         self.context = replace(context, terms=Terms(), timeout=_TIMEOUT_S)
         self.key, self.ttl = key, ttl
-        self.valid_until = -math.inf
+        self._valid_until = -math.inf
         self._prefix, self._value = f"{owner}:" if owner else "", ""
         self._may_queue = True
         self._queued_at = 0.0
+
+    @property
+    def remaining(self) -> float:
+        """For how many more seconds the lock cannot have expired."""
+        return max(0.0, self._valid_until - since_boot())
 
     async def acquire(self, wait: float | None) -> int:
         """Returns the fencing token, which is the version of the write that took the lock."""
@@ -74,7 +80,7 @@ class Claim:
                     raise
                 may_hold = may_hold or isinstance(error, UnknownOutcomeError)
             else:
-                if token is not None and self.valid_until - time.monotonic() > self.ttl / 2:
+                if token is not None and self.remaining > self.ttl / 2:
                     return token
                 if token is None and not may_hold and left <= 0:
                     raise LockTimeoutError(
@@ -110,11 +116,11 @@ class Claim:
         )
 
     async def _write(self, context: Context, command: Command) -> int | None:
-        sent = time.monotonic()
+        sent = since_boot()
         reply, achieved = await call(context, command)
         if not reply:
             return None
         self._queued_at = 0.0
         margin = min(_MAX_CLOCK_OFFSET_S, self.ttl / 4) + self.ttl / 100
-        self.valid_until = sent + self.ttl - margin
+        self._valid_until = sent + self.ttl - margin
         return achieved.version

@@ -2,7 +2,6 @@
 
 import asyncio
 import threading
-import time
 from contextlib import suppress
 from typing import Generic, TypeVar
 
@@ -13,6 +12,9 @@ from .context import MAX_DELAY_S
 from .errors import LockLostError
 
 Event = TypeVar("Event", threading.Event, asyncio.Event)
+
+# Timers stand still while the machine is suspended, so the expiry is checked this often.
+_CHECK_INTERVAL_S = 0.25
 
 
 class Lock(Generic[Event]):
@@ -33,7 +35,7 @@ class Lock(Generic[Event]):
     @property
     def held(self) -> bool:
         """Whether the lock is still valid. This reads the clock, so it is correct after a pause."""
-        return not (self._is_released or self.lost.is_set()) and time.monotonic() < self._claim.valid_until
+        return not (self._is_released or self.lost.is_set()) and self._claim.remaining > 0
 
     async def _release(self) -> None:
         if not self.held:
@@ -45,7 +47,7 @@ class Lock(Generic[Event]):
     async def _delete(self) -> None:
         # A key that cannot be deleted expires.
         with suppress(RedisError):
-            if not await self._claim.release() and time.monotonic() < self._claim.valid_until:
+            if not await self._claim.release() and self._claim.remaining > 0:
                 self.lost.set()
 
     def _raise_if_lost(self) -> None:
@@ -68,6 +70,6 @@ class Lock(Generic[Event]):
                 delay = MAX_DELAY_S
 
     async def _expire(self) -> None:
-        while not await self._ended.wait(self._claim.valid_until - time.monotonic()):
+        while not await self._ended.wait(min(self._claim.remaining, _CHECK_INTERVAL_S)):
             if not self.held:
                 self._lose()

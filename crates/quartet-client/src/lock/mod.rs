@@ -1,10 +1,12 @@
 //! The commands and the timing of a lock, for both clients.
 //!
 //! A lock is a key with a unique value and an expiry. The version of the write that took it is the
-//! fencing token. The holder counts the time to live from when it *sent* a write, on its monotonic
-//! clock, and subtracts a margin for the differences between the nodes' clocks.
+//! fencing token. The holder counts the time to live from when it *sent* a write, on
+//! `boot_clock`, and subtracts a margin for the differences between the nodes' clocks.
 //!
 //! Waiters queue at the key's leader, with BSETNX.
+
+pub(crate) mod boot_clock;
 
 use crate::answer::Answer;
 use crate::core::{Access, Command};
@@ -86,7 +88,8 @@ pub(crate) struct Claim {
     phase: Phase,
     pause: Duration,
     pub(crate) token: u64,
-    pub(crate) valid_until: Instant,
+    /// By `boot_clock`, like the times at which commands were `sent`.
+    expires_at: Duration,
 }
 
 impl Claim {
@@ -109,7 +112,7 @@ impl Claim {
             phase: Phase::Contacting,
             pause: Duration::ZERO,
             token: 0,
-            valid_until: now,
+            expires_at: Duration::ZERO,
         })
     }
 
@@ -155,7 +158,7 @@ impl Claim {
     }
 
     /// Handles the result of the command from `next`.
-    pub(crate) fn handle(&mut self, sent: Instant, result: Result<Answer, Error>) -> Result<(), Error> {
+    pub(crate) fn handle(&mut self, sent: Duration, result: Result<Answer, Error>) -> Result<(), Error> {
         let may_retry = !self.wait_left().is_zero();
         self.phase = match (self.phase, result) {
             (Phase::Contacting, Err(error)) if error.is_temporary() => return Err(error),
@@ -193,12 +196,12 @@ impl Claim {
     }
 
     /// Handles the reply to a write of the key. Returns whether the write took effect.
-    pub(crate) fn written(&mut self, sent: Instant, answer: Answer) -> Result<bool, Error> {
+    pub(crate) fn written(&mut self, sent: Duration, answer: Answer) -> Result<bool, Error> {
         let version = answer.achieved.as_ref().map_or(0, |achieved| achieved.version.0);
         let ttl = self.options.ttl;
         let is_held = answer.reply != Reply::NilArray && answer.took_effect()?;
         let margin = Duration::from_millis(MAX_CLOCK_OFFSET_MS).min(ttl / 4) + ttl / 100;
-        self.valid_until = if is_held { sent + (ttl - margin) } else { sent };
+        self.expires_at = if is_held { sent + (ttl - margin) } else { sent };
         self.queued_at.take_if(|_| is_held);
         self.token = match self.token {
             0 if is_held => version,
@@ -209,6 +212,20 @@ impl Claim {
 
     /// Whether taking the lock has used up so much of its time that it must be renewed first.
     fn is_stale(&self) -> bool {
-        self.valid_until < Instant::now() + self.options.ttl / 2
+        self.remaining() < self.options.ttl / 2
+    }
+
+    pub(crate) fn remaining(&self) -> Duration {
+        self.expires_at.saturating_sub(boot_clock::now())
+    }
+
+    /// A pause between the readings of the two clocks makes it earlier, never later.
+    pub(crate) fn valid_until(&self) -> Instant {
+        let now = Instant::now();
+        let boot_time = boot_clock::now();
+        match self.expires_at.checked_sub(boot_time) {
+            Some(remaining) => now + remaining,
+            None => now.checked_sub(boot_time - self.expires_at).unwrap_or(now),
+        }
     }
 }
