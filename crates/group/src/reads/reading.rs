@@ -95,8 +95,8 @@ impl Group {
         self.machine.as_shard().is_some_and(|shard| effort(shard.state(), read) > SLOW_EFFORT)
     }
 
-    /// The terms of this leader's lease. A clock that may stop cannot measure one, which is harmless
-    /// only while no other replica can be elected.
+    /// The terms of this leader's lease. A clock that may stop cannot measure one, which is
+    /// harmless only while no other replica can be elected.
     #[inline]
     pub(crate) fn lease_terms(&self, ctx: &GroupContext<'_>) -> LeaseTerms {
         let terms = ctx.reads.lease();

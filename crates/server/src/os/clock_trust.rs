@@ -95,7 +95,7 @@ fn machine_doubt() -> Option<Doubt> {
     }
 }
 
-/// Asks the processor, because the systemd unit hides `/proc/cpuinfo`. A paravirtual guest of Xen
+/// Asks the CPU, because the systemd unit hides `/proc/cpuinfo`. A paravirtual guest of Xen
 /// gets the host's answer, but has a directory in sysfs.
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 #[allow(clippy::unnecessary_wraps)] // other platforms cannot tell
