@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
-from tests.lab import MIB, Cluster, Node, Results, attempt, expect, quartet_binary, released_binary, run_suite, stdout_of, wait_for
+from tests.lab import MIB, Cluster, Node, Results, attempt, eventually, expect, quartet_binary, released_binary, run_suite, stdout_of, wait_for
 
 from .cgroups import Container
 
@@ -79,6 +79,7 @@ def test_growing_data_gets_oom_and_the_nodes_restart_with_their_limit() -> None:
         (cluster := hosts.cluster(3)).bootstrap()
         first = cluster.nodes[0]
         expect_full(first, "log:")
+        expect("the default memory limit applies" in (error := write(first, ["one more"])[0]), error)
         expect("the memory limit is 100.0 MiB, which is the default" in first.log.read_text(), first.process)
         expect("default memory limit of 100.0 MiB" in (report := first.cli("doctor").stdout), report)
         # The others keep entries for an absent node, and send it snapshots when it returns.
@@ -119,6 +120,29 @@ def test_a_nearly_full_cluster_keeps_accepting_writes_through_an_upgrade_and_a_r
         expect_values(cluster.victim, keys)
         first.run(("CONFIG", "SET", "maxmemory", DEFAULT_LIMIT_BYTES))
         expect_full(first, "more:")
+
+
+def test_a_node_without_the_default_limit_does_not_draw_the_replicas_of_the_others() -> None:
+    with machines(4) as hosts:
+        (cluster := hosts.cluster(4, "--replicas=1", binary=released_binary())).bootstrap()
+        # Each node gets 8 shards, which fill 60% of the limit of the majority.
+        expect(not write(cluster.nodes[0], names("log:", 4 * 4 * MIB * 6 // 10)), "the previous release has a limit")
+
+        def upgrade(node: Node, limit_bytes: int) -> None:
+            cluster.stop(node)
+            node.options.append(f"--share-memory={DEFAULT_LIMIT_BYTES // limit_bytes}")
+            node.start(quartet_binary())
+            cluster.wait_until_ready()
+
+        def expect_balance() -> None:
+            expect(not eventually(lambda: len(cluster.victim.applied()) > 10, 10), f"{cluster.victim.name} has drawn replicas")
+
+        for node in cluster.majority:
+            upgrade(node, 4 * MIB)
+        expect_balance()
+        upgrade(cluster.victim, 2 * MIB)
+        expect(cluster.victim.status()["memory_limit_source"] == "exempt", cluster.victim.process)
+        expect_balance()
 
 
 def overfilled(hosts: Machines, keys: Sequence[str], database: int = 0) -> Cluster:

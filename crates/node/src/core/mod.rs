@@ -92,6 +92,7 @@ use storage::disk::Lane;
 use storage::state::KeyPlace;
 use weak::{StableReads, Tentative};
 use worker::io::{Input, Output};
+use worker::memory::LimitSource;
 use worker::siblings::{DirectReadResult, WorkerMessage};
 
 /// The flush interval while deleted data remains to be freed.
@@ -319,7 +320,7 @@ impl Core {
             if self.stable.has_work() {
                 self.advance_cut();
             }
-            if self.env.memory.nodes().is_active() {
+            if self.env.memory.nodes().is_active() || self.memory_limit_source() == LimitSource::Default {
                 self.follow_node_limits();
             }
             if self.agenda.has_commit_unsent() && self.is_idle() {
@@ -623,8 +624,8 @@ impl Core {
         }
     }
 
-    /// Ends a flush in a cluster of unequal nodes: reports the sizes that have changed much, and
-    /// adds the full nodes to each `OOM`. The error from the log names none.
+    /// Ends a flush among unequal nodes, or with the default limit: reports the sizes that have
+    /// changed much, and explains each `OOM`. The error from the log names no node and no limit.
     #[inline(never)]
     fn follow_node_limits(&mut self) {
         while self.env.memory.nodes().is_report_due() {
