@@ -3,7 +3,7 @@
 use super::arguments::{integer, is, read, syntax, write};
 use super::number::is_float;
 use super::sets::write_to_keys;
-use super::{Family, Levels, Row};
+use super::{Family, Levels, Row, unknown_option};
 use crate::command::Command;
 use crate::geo;
 use crate::ops::{
@@ -192,7 +192,8 @@ fn length(argument: &[u8], name: &str) -> Result<f64, Reply> {
 
 impl Search {
     /// Parses the options of GEOSEARCH (`is_new`) or GEORADIUS.
-    fn options(&mut self, mut rest: &[Bytes], is_new: bool) -> Result<(), Reply> {
+    fn options(&mut self, command: &str, mut rest: &[Bytes]) -> Result<(), Reply> {
+        let is_new = command.starts_with("geosearch");
         while let [word, after @ ..] = rest {
             rest = match after {
                 _ if is(word, "WITHDIST") => {
@@ -256,7 +257,7 @@ impl Search {
                     self.store = Some((to.clone(), is(word, "STOREDIST")));
                     after
                 }
-                _ => return Err(syntax()),
+                _ => return Err(unknown_option(command, word)),
             };
         }
         if self.any && self.count == 0 {
@@ -290,7 +291,7 @@ impl Search {
 
 fn geosearch(_: &Row, argv: &[Bytes]) -> ParseResult {
     let mut search = Search::default();
-    search.options(&argv[2..], true)?;
+    search.options("geosearch", &argv[2..])?;
     if search.by_distance {
         return Err(syntax());
     }
@@ -305,7 +306,7 @@ fn store(to: &Bytes, from: &Bytes, query: Box<GeoQuery>, by_distance: bool) -> P
 
 fn geosearchstore(_: &Row, argv: &[Bytes]) -> ParseResult {
     let mut search = Search::default();
-    search.options(&argv[3..], true)?;
+    search.options("geosearchstore", &argv[3..])?;
     if search.shows_more() {
         return Err(Reply::error(
             "ERR GEOSEARCHSTORE is not compatible with WITHDIST, WITHHASH and WITHCOORD options",
@@ -319,7 +320,7 @@ fn georadius_of(argv: &[Bytes], center: Center, rest: &[Bytes], may_store: bool)
     let radius = length(&rest[0], "radius")?;
     let mut search = Search { center: Some(center), unit_m: unit(&rest[1])?, ..Search::default() };
     search.shape = Some(Shape::Radius(radius * search.unit_m));
-    search.options(&rest[2..], false)?;
+    search.options("georadius", &rest[2..])?;
     let shows_more = search.shows_more();
     match search.store.take() {
         Some(_) if !may_store => Err(syntax()),

@@ -11,7 +11,7 @@
 //! * `connection`, `transactions`, `server`, `cluster`, `acl`: commands that the frontend executes.
 //! * `family`: the enums on which the frontend dispatches.
 //! * `size_limits`: what a command may store, whatever its source.
-//! * `unsupported`: Redis commands that Quartet lacks.
+//! * `unsupported`: the commands and options of Redis and Valkey that Quartet lacks.
 //! * `levels`, `categories`, `syntax`, `key_specs`, `key_positions`: interpret the fields of a row.
 //! * `describe`, `help`: the replies to `COMMAND` and `HELP`.
 //!
@@ -72,7 +72,10 @@ pub use help::help;
 pub use levels::Levels;
 pub use scripts::StoredCall;
 pub use size_limits::SizeLimit;
-pub use unsupported::{UNSUPPORTED, UNSUPPORTED_MODULES, alternative_to};
+pub use unsupported::{
+    UNSUPPORTED, UNSUPPORTED_MODULES, UNSUPPORTED_OPTIONS, UnsupportedOptions, alternative_to, not_supported,
+    unknown_option, unsupported_option,
+};
 pub use with::{inner_command, parse_request_id};
 
 pub(crate) use key_positions::sort_patterns;
@@ -270,9 +273,17 @@ pub fn resolve(argv: &[Bytes]) -> Result<&'static Row, Reply> {
         row = lookup(&name).ok_or_else(|| unsupported::unknown_subcommand(row, &argv[1]))?;
     }
     if !row.takes(argv.len()) {
-        return Err(arguments::wrong_number(row.name));
+        return Err(arity_error(row, argv));
     }
     Ok(row)
+}
+
+/// The first surplus argument may be an option that another server has.
+#[cold]
+fn arity_error(row: &Row, argv: &[Bytes]) -> Reply {
+    let surplus = argv.get(row.arity.unsigned_abs() as usize);
+    let unsupported = surplus.and_then(|word| unsupported_option(row.name, word));
+    unsupported.unwrap_or_else(|| arguments::wrong_number(row.name))
 }
 
 /// Parses a data command, or returns the error reply. Rejects `WITH` and the commands that the

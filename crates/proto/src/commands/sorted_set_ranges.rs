@@ -1,9 +1,9 @@
 //! Rows and parsers of the sorted set range commands: ZRANGE, the five older commands that it
 //! replaces, and those that count, remove or store a range.
 
-use super::arguments::{integer, is, read, syntax, write};
+use super::arguments::{integer, is, read, write};
 use super::sets::write_to_keys;
-use super::{Family, Levels, Row};
+use super::{Family, Levels, Row, unknown_option};
 use crate::command::Command;
 use crate::ops::{NameBound, Range, RangeQuery, Read, ScoreBound, SortedSetRead, SortedSetWrite, Write};
 use crate::reply::Reply;
@@ -118,7 +118,7 @@ struct RangeOptions {
 }
 
 /// Parses the two bounds at position `at`, and the options. Also returns whether WITHSCORES is set.
-fn query(argv: &[Bytes], at: usize, implied: &RangeOptions) -> Result<(RangeQuery, bool), Reply> {
+fn query(row: &Row, argv: &[Bytes], at: usize, implied: &RangeOptions) -> Result<(RangeQuery, bool), Reply> {
     let mut by = implied.by;
     let mut reverse = implied.reverse;
     let mut with_scores = false;
@@ -147,7 +147,7 @@ fn query(argv: &[Bytes], at: usize, implied: &RangeOptions) -> Result<(RangeQuer
                 by = Some(By::Score);
                 more
             }
-            _ => return Err(syntax()),
+            [word, ..] => return Err(unknown_option(row.name, word)),
         };
     }
     let by = by.unwrap_or(By::Rank);
@@ -168,38 +168,38 @@ fn query(argv: &[Bytes], at: usize, implied: &RangeOptions) -> Result<(RangeQuer
     Ok((RangeQuery { range, reverse, offset, count }, with_scores))
 }
 
-fn ranged(argv: &[Bytes], implied: &RangeOptions) -> ParseResult {
-    let (query, with_scores) = query(argv, 2, implied)?;
+fn ranged(row: &Row, argv: &[Bytes], implied: &RangeOptions) -> ParseResult {
+    let (query, with_scores) = query(row, argv, 2, implied)?;
     let key = argv[1].clone();
     read(&argv[1], Read::SortedSet(SortedSetRead::Range { key, query, with_scores }))
 }
 
-fn zrange(_: &Row, argv: &[Bytes]) -> ParseResult {
-    ranged(argv, &RangeOptions { by: None, reverse: None, scores_allowed: true })
+fn zrange(row: &Row, argv: &[Bytes]) -> ParseResult {
+    ranged(row, argv, &RangeOptions { by: None, reverse: None, scores_allowed: true })
 }
 
-fn zrevrange(_: &Row, argv: &[Bytes]) -> ParseResult {
-    ranged(argv, &RangeOptions { by: Some(By::Rank), reverse: Some(true), scores_allowed: true })
+fn zrevrange(row: &Row, argv: &[Bytes]) -> ParseResult {
+    ranged(row, argv, &RangeOptions { by: Some(By::Rank), reverse: Some(true), scores_allowed: true })
 }
 
-fn zrangebyscore(_: &Row, argv: &[Bytes]) -> ParseResult {
-    ranged(argv, &RangeOptions { by: Some(By::Score), reverse: Some(false), scores_allowed: true })
+fn zrangebyscore(row: &Row, argv: &[Bytes]) -> ParseResult {
+    ranged(row, argv, &RangeOptions { by: Some(By::Score), reverse: Some(false), scores_allowed: true })
 }
 
-fn zrevrangebyscore(_: &Row, argv: &[Bytes]) -> ParseResult {
-    ranged(argv, &RangeOptions { by: Some(By::Score), reverse: Some(true), scores_allowed: true })
+fn zrevrangebyscore(row: &Row, argv: &[Bytes]) -> ParseResult {
+    ranged(row, argv, &RangeOptions { by: Some(By::Score), reverse: Some(true), scores_allowed: true })
 }
 
-fn zrangebylex(_: &Row, argv: &[Bytes]) -> ParseResult {
-    ranged(argv, &RangeOptions { by: Some(By::Name), reverse: Some(false), scores_allowed: true })
+fn zrangebylex(row: &Row, argv: &[Bytes]) -> ParseResult {
+    ranged(row, argv, &RangeOptions { by: Some(By::Name), reverse: Some(false), scores_allowed: true })
 }
 
-fn zrevrangebylex(_: &Row, argv: &[Bytes]) -> ParseResult {
-    ranged(argv, &RangeOptions { by: Some(By::Name), reverse: Some(true), scores_allowed: true })
+fn zrevrangebylex(row: &Row, argv: &[Bytes]) -> ParseResult {
+    ranged(row, argv, &RangeOptions { by: Some(By::Name), reverse: Some(true), scores_allowed: true })
 }
 
-fn zrangestore(_: &Row, argv: &[Bytes]) -> ParseResult {
-    let (query, _) = query(argv, 3, &RangeOptions { by: None, reverse: None, scores_allowed: false })?;
+fn zrangestore(row: &Row, argv: &[Bytes]) -> ParseResult {
+    let (query, _) = query(row, argv, 3, &RangeOptions { by: None, reverse: None, scores_allowed: false })?;
     let to = argv[1].clone();
     let from = argv[2].clone();
     let store = Write::SortedSet(SortedSetWrite::StoreRange { to, from, query: Box::new(query) });

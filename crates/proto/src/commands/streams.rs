@@ -1,7 +1,7 @@
 //! Rows and parsers of the commands on stream entries. Consumer groups are in `stream_groups`.
 
 use super::arguments::{integer, is, of_keys, one_slot, read, syntax, write, wrong_number};
-use super::unsupported::not_supported;
+use super::unsupported::{not_supported, unknown_option};
 use super::{Family, Levels, Row, SizeLimit};
 use crate::blocking::Blocking;
 use crate::command::Command;
@@ -404,7 +404,7 @@ impl ReadOptions {
                     reading.no_ack = true;
                     rest
                 }
-                _ => return Err(syntax()),
+                _ => return Err(unknown_option(if has_group { "xreadgroup" } else { "xread" }, word)),
             };
         }
         Err(syntax())

@@ -58,6 +58,27 @@ fn every_row_is_found_in_any_case_by_its_own_name() {
 }
 
 #[test]
+fn the_options_of_other_servers_are_rejected_by_name() {
+    for (line, named) in [
+        ("geosearch k bypolygon 3 0 0 0 1 1 1", "GEOSEARCH with BYPOLYGON"),
+        ("GEOSEARCHSTORE to k BYPOLYGON 3 0 0 0 1 1 1", "GEOSEARCHSTORE with BYPOLYGON"),
+        ("move k 1 replace", "MOVE with REPLACE"),
+        ("sismember k m xx", "SISMEMBER with XX"),
+        ("zrange@causal k 0 1 rev xx", "ZRANGE with XX"),
+        ("xreadgroup group g c maxsize 9 streams k >", "XREADGROUP with MAXSIZE"),
+    ] {
+        assert!(error_of(line).starts_with(&format!("ERR not supported yet: {named}; ")), "{line}");
+    }
+    assert_eq!(error_of("zrangestore to k 0 1 xx"), "ERR syntax error");
+    assert_eq!(error_of("sismember k xx m"), "ERR wrong number of arguments for 'sismember' command");
+    for group in UNSUPPORTED_OPTIONS {
+        for name in group.commands.split(' ') {
+            assert!(lookup(name.as_bytes()).is_some(), "{name}");
+        }
+    }
+}
+
+#[test]
 fn unknown_commands_get_the_errors_of_redis() {
     assert_eq!(error_of("foo a b"), "ERR unknown command 'foo', with args beginning with: 'a' 'b' ");
     assert_eq!(error_of("foo"), "ERR unknown command 'foo', with args beginning with: ");

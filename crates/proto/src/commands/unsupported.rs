@@ -1,13 +1,14 @@
-//! Commands of Redis 7 and later that Quartet does not support, and the errors for unknown
-//! commands.
+//! Commands and options of Redis 7 and later, and of Valkey, that Quartet does not support, and the
+//! errors for unknown commands.
 //!
-//! An unsupported command is rejected by name and with an alternative, so that users do not
-//! mistake the error for a typo. `docs/reference/commands.md` lists them.
+//! They are rejected by name and with an alternative, so that users do not mistake the error for a
+//! typo. `docs/reference/commands.md` lists them.
 
 use crate::reply::Reply;
 use bytes::Bytes;
 
 use super::Row;
+use super::arguments::syntax;
 
 /// Groups of unsupported commands: their names, separated by spaces, and the alternative.
 pub const UNSUPPORTED: &[(&str, &str)] = &[
@@ -16,10 +17,20 @@ pub const UNSUPPORTED: &[(&str, &str)] = &[
          armset arnext arop arring arscan arseek arset",
         "use a list, or a hash with the index as its field",
     ),
+    ("acl|delrole acl|getrole acl|roles acl|setrole", "give each user its rules with ACL SETUSER"),
+    ("acl|digest", "all nodes have the same users, and ACL LIST shows them"),
+    ("backup", "use `quartet backup`"),
+    ("bitconvert bitrangeintarray bitroarop", "a bitmap is a string, so use SETBIT, BITOP and BITPOS"),
+    ("bless", "use a volatile eviction policy, which never evicts a key without an expiry"),
+    ("blmovem lmovem", "use LMOVE or BLMOVE for each element"),
+    ("bzmove zmove zmovemember", "use ZREM and ZADD in a script"),
+    ("client|capa", "omit it, because every node serves every key"),
+    ("client|import-source", "use `quartet import` or `quartet migrate`"),
     (
-        "cluster|addslots cluster|addslotsrange cluster|bumpepoch cluster|delslots \
-         cluster|delslotsrange cluster|flushslots cluster|migration cluster|saveconfig \
-         cluster|set-config-epoch cluster|setslot cluster|syncslots trimslots",
+        "cluster|addslots cluster|addslotsrange cluster|bumpepoch cluster|cancelslotmigrations \
+         cluster|delslots cluster|delslotsrange cluster|flushslots cluster|getslotmigrations \
+         cluster|migrateslots cluster|migration cluster|saveconfig cluster|set-config-epoch \
+         cluster|setslot cluster|syncslots trimslots",
         "the cluster places its shards itself, and `quartet status` shows them",
     ),
     (
@@ -35,7 +46,12 @@ pub const UNSUPPORTED: &[(&str, &str)] = &[
         "cluster|failover failover replicaof slaveof",
         "replication and failover are automatic; use `quartet import` to copy data from Redis",
     ),
+    ("cluster|flushslot sflush", "use CLUSTER GETKEYSINSLOT and DEL"),
+    ("clusterscan", "use SCAN, which covers the whole cluster"),
+    ("commandlog", "use SLOWLOG"),
+    ("config|info", "use CONFIG GET"),
     ("config|rewrite", "edit the configuration file"),
+    ("himport", "use HSET in a pipeline"),
     ("memory|doctor pfdebug pfselftest", "use `quartet doctor`"),
     ("increx", "use INCRBY and EXPIRE in a transaction or script"),
     ("latency|graph", "use LATENCY HISTORY"),
@@ -47,8 +63,23 @@ pub const UNSUPPORTED: &[(&str, &str)] = &[
     ),
     ("migrate restore-asking", "use DUMP and RESTORE, or `quartet export` and `quartet import`"),
     ("module|load module|loadex module|unload", "use FUNCTION LOAD for server-side code"),
+    (
+        "phdel phget phgetall phmget phmset phpathcount phpathdel phpathexists phpathscan phprefixes \
+         phscan phset",
+        "use a hash for each path, and a sorted set of the paths",
+    ),
     ("psync", "use `redis-cli --rdb` or `quartet export --rdb`"),
+    (
+        "saddex sexpire sexpireat sexpiretime spersist spexpire spexpireat spexpiretime spttl sttl",
+        "use a hash, whose fields can expire",
+    ),
     ("script|debug", "use redis.log in the script"),
+    ("script|show", "keep the source in the application, or use FUNCTION LIST WITHCODE for libraries"),
+    ("sdiffcard sunioncard", "use SDIFFSTORE or SUNIONSTORE, which return the number of members"),
+    (
+        "sentinel|get-primary-addr-by-name sentinel|primaries sentinel|primary",
+        "use SENTINEL GET-MASTER-ADDR-BY-NAME, MASTERS or MASTER",
+    ),
     ("shutdown", "send SIGTERM to the node"),
     ("swapdb", "a swap would move all keys between shards; use MOVE or RENAME in a transaction"),
     (
@@ -56,6 +87,43 @@ pub const UNSUPPORTED: &[(&str, &str)] = &[
         "store vectors as strings, and search them in a vector index",
     ),
     ("xcfgset xidmprecord", "use a request ID (WITH … ID) for an idempotent XADD"),
+];
+
+/// Options that Quartet lacks, of commands that it has.
+#[derive(Clone, Copy, Debug)]
+pub struct UnsupportedOptions {
+    /// The names of the commands, separated by spaces.
+    pub commands: &'static str,
+    /// The names of the options, separated by spaces.
+    pub options: &'static str,
+    /// What to use instead.
+    pub alternative: &'static str,
+}
+
+const fn options(commands: &'static str, options: &'static str, instead: &'static str) -> UnsupportedOptions {
+    UnsupportedOptions { commands, options, alternative: instead }
+}
+
+/// The options that Redis or Valkey has, and Quartet lacks.
+pub const UNSUPPORTED_OPTIONS: &[UnsupportedOptions] = &[
+    options("bgsave", "cancel", "BGSAVE starts no save, so there is none to cancel"),
+    options(
+        "client|kill client|list",
+        "capa db flags idle ip lib-name lib-ver name not-addr not-capa not-db not-flags not-id not-ip \
+         not-laddr not-lib-name not-lib-ver not-name not-type not-user",
+        "filter the reply of CLIENT LIST, and use CLIENT KILL ID for each client",
+    ),
+    options("client|kill client|list", "primary", "use TYPE MASTER"),
+    options("client|list", "addr laddr maxage skipme user", "filter the reply of CLIENT LIST"),
+    options("exec", "ifeq ifne nx xx", "use WATCH or a script"),
+    options("geosearch geosearchstore", "bypolygon", "use BYBOX with WITHCOORD, and filter the reply"),
+    options("move", "replace", "use COPY with DB and REPLACE, and then DEL, in a transaction"),
+    options(
+        "sismember zrange zrangebylex zrangebyscore zrevrange zrevrangebylex zrevrangebyscore",
+        "xx",
+        "add EXISTS, in a transaction",
+    ),
+    options("xread xreadgroup", "maxcount maxsize", "use COUNT"),
 ];
 
 /// The modules of Redis 8 that Quartet lacks: the prefixes of their commands, and the alternative.
@@ -72,12 +140,31 @@ pub fn alternative_to(name: &str) -> Option<&'static str> {
 }
 
 fn find(groups: &[(&str, &'static str)], name: &str) -> Option<&'static str> {
-    let has_it = |names: &str| names.split(' ').any(|listed| listed.eq_ignore_ascii_case(name));
-    groups.iter().find(|(names, _)| has_it(names)).map(|(_, alternative)| *alternative)
+    groups.iter().find(|(names, _)| lists(names, name.as_bytes())).map(|(_, alternative)| *alternative)
 }
 
-/// The error for a command or option of Redis that is missing.
-pub(super) fn not_supported(what: &str, alternative: &str) -> Reply {
+fn lists(names: &str, name: &[u8]) -> bool {
+    names.split(' ').any(|listed| listed.as_bytes().eq_ignore_ascii_case(name))
+}
+
+/// The error for an option in [`UNSUPPORTED_OPTIONS`], and `None` for any other word. `command` is
+/// the name of a row, such as `client|list`.
+pub fn unsupported_option(command: &str, word: &[u8]) -> Option<Reply> {
+    let group = UNSUPPORTED_OPTIONS
+        .iter()
+        .find(|group| lists(group.commands, command.as_bytes()) && lists(group.options, word))?;
+    let command = command.to_ascii_uppercase().replace('|', " ");
+    let option = String::from_utf8_lossy(word).to_ascii_uppercase();
+    Some(not_supported(&format!("{command} with {option}"), group.alternative))
+}
+
+/// The error for a word that is none of the command's options.
+pub fn unknown_option(command: &str, word: &[u8]) -> Reply {
+    unsupported_option(command, word).unwrap_or_else(syntax)
+}
+
+/// The error for a command or option that is missing.
+pub fn not_supported(what: &str, alternative: &str) -> Reply {
     Reply::error(format!("ERR not supported yet: {what}; {alternative}"))
 }
 

@@ -8,10 +8,12 @@ use crate::security::users::UserTable;
 use bytes::Bytes;
 use node::Core;
 use proto::commands::number::{parse_i64, parse_u64};
+use proto::commands::{not_supported, unknown_option, unsupported_option};
 use proto::reply::Reply;
 use proto::time::{Mono, Now};
 use worker::io::Input;
 
+const NAME: &str = "client|kill";
 pub(crate) const NO_SUCH_CLIENT: &str = "ERR No such client";
 
 /// The filters of CLIENT KILL. An absent filter matches every client.
@@ -31,6 +33,12 @@ struct KillFilter {
 impl KillFilter {
     /// The options of `CLIENT KILL option value…`.
     fn parse(options: &[Bytes], users: &UserTable) -> Result<KillFilter, Reply> {
+        let is_list = |[option, first, second]: &[Bytes; 3]| {
+            option.eq_ignore_ascii_case(b"id") && parse_u64(first).is_some() && parse_u64(second).is_some()
+        };
+        if options.array_windows().step_by(2).any(is_list) {
+            return Err(not_supported("CLIENT KILL with several IDs", "use CLIENT KILL ID for each client"));
+        }
         let (pairs, []) = options.as_chunks::<2>() else { return Err(Reply::error("ERR syntax error")) };
         let mut filter = KillFilter { skips_self: true, ..KillFilter::default() };
         for [option, value] in pairs {
@@ -58,6 +66,7 @@ impl KillFilter {
                     b"normal" => filter.is_subscriber = Some(false),
                     b"pubsub" => filter.is_subscriber = Some(true),
                     b"master" | b"replica" | b"slave" => filter.matches_none = true,
+                    b"primary" if let Some(error) = unsupported_option(NAME, value) => return Err(error),
                     _ => {
                         let kind = String::from_utf8_lossy(value);
                         return Err(Reply::error(format!("ERR Unknown client type '{kind}'")));
@@ -68,7 +77,7 @@ impl KillFilter {
                     b"no" => filter.skips_self = false,
                     _ => return Err(Reply::error("ERR syntax error")),
                 },
-                _ => return Err(Reply::error("ERR syntax error")),
+                _ => return Err(unknown_option(NAME, option)),
             }
         }
         Ok(filter)

@@ -16,7 +16,7 @@ use bytes::Bytes;
 use proto::acl::DEFAULT_USER;
 use proto::commands::consistency::Consistency;
 use proto::commands::number::parse_i64;
-use proto::commands::{ConnectionCommand, Row, help};
+use proto::commands::{ConnectionCommand, Row, help, unsupported_option};
 use proto::database::Database;
 use proto::reply::Reply;
 use proto::resp::Version;
@@ -253,6 +253,10 @@ pub(crate) fn client_list(
     context: &Context<'_>,
     board: &Board,
 ) -> Reply {
+    // No supported filter has a value that is the name of another.
+    if let Some(error) = argv[2..].iter().find_map(|word| unsupported_option("client|list", word)) {
+        return error;
+    }
     let now = context.now.mono;
     let mut wanted: Option<Vec<u64>> = None;
     let mut wants_subscribers = None;

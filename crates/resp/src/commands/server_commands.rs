@@ -14,7 +14,7 @@ use bytes::Bytes;
 use observe::metrics::Metrics;
 use proto::commands::{
     Family, Row, ServerCommand, command_count, command_docs, command_getkeys, command_getkeysandflags,
-    command_info, command_list, help,
+    command_info, command_list, help, unknown_option,
 };
 use proto::ids::CoreId;
 use proto::reply::Reply;
@@ -71,6 +71,7 @@ pub(crate) fn run(row: &Row, argv: &[Bytes], context: &Context<'_>, shared: &mut
         ServerCommand::BgSave => match &argv[1..] {
             [] => ALREADY_SAVED,
             [word] if word.eq_ignore_ascii_case(b"schedule") => ALREADY_SAVED,
+            [word] => unknown_option("bgsave", word),
             _ => Reply::error("ERR syntax error"),
         },
         ServerCommand::BgRewriteAof => Reply::Simple("No rewrite needed: the log is compacted automatically"),

@@ -145,7 +145,8 @@ impl RespFrontend {
         }
         if argv[0].eq_ignore_ascii_case(b"EXEC") {
             connection.session_mut().transaction = Default::default();
-            return exec_aborted(Reply::error("wrong number of arguments for 'exec' command"));
+            let Reply::Error(why) = &rejection else { return rejection };
+            return exec_aborted(Reply::error(why.trim_start_matches("ERR ").to_owned()));
         }
         standalone::rejection_of_unsupported(connection.peer().port, argv).unwrap_or(rejection)
     }

@@ -1,7 +1,7 @@
 //! Generates the command reference from the command table.
 
 use super::{assert_generated, cell};
-use proto::commands::{Levels, Row, UNSUPPORTED, UNSUPPORTED_MODULES, table};
+use proto::commands::{Levels, Row, UNSUPPORTED, UNSUPPORTED_MODULES, UNSUPPORTED_OPTIONS, table};
 use std::fmt::Write as _;
 
 /// The groups of `COMMAND DOCS`, with their headings, in the order of the page.
@@ -68,12 +68,24 @@ fn the_command_reference_matches_the_command_table() {
 
     let mut text = "| Command | Alternative |\n|---|---|\n".to_owned();
     for (names, alternative) in UNSUPPORTED {
-        let names = names.to_ascii_uppercase().replace(' ', "`, `").replace('|', " ");
-        writeln!(text, "| `{names}` | {} |", cell(alternative)).expect("writing to a string cannot fail");
+        writeln!(text, "| {} | {} |", listed(names), cell(alternative))
+            .expect("writing to a string cannot fail");
     }
     for (prefixes, alternative) in UNSUPPORTED_MODULES {
         let names = prefixes.to_ascii_uppercase().replace(' ', ".*`, `");
         writeln!(text, "| `{names}.*` | {} |", cell(alternative)).expect("writing to a string cannot fail");
     }
     assert_generated("reference/commands.md", "unsupported", &text);
+
+    let mut text = "| Command | Option | Alternative |\n|---|---|---|\n".to_owned();
+    for group in UNSUPPORTED_OPTIONS {
+        let cells = [listed(group.commands), listed(group.options), cell(group.alternative)];
+        writeln!(text, "| {} |", cells.join(" | ")).expect("writing to a string cannot fail");
+    }
+    assert_generated("reference/commands.md", "options", &text);
+}
+
+/// Names that are separated by spaces, as a list of code spans.
+fn listed(names: &str) -> String {
+    format!("`{}`", names.to_ascii_uppercase().replace(' ', "`, `").replace('|', " "))
 }
