@@ -2,7 +2,8 @@
 
     QUARTET_BIN=target/debug/quartet python3 -m tests.differential.command_table
 
-A wrong category or flag makes a rule that was written for Redis grant other rights here.
+A wrong category or flag makes a rule that was written for Redis grant other rights here. The test also requires that each command
+and option that Quartet lacks is rejected by name. `valkey_forms.py` does that for Valkey.
 """
 
 import argparse
@@ -48,6 +49,17 @@ EXAMPLES = (
     "XREAD STREAMS STREAMS a 0 0",
     "XREADGROUP GROUP STREAMS STREAMS STREAMS a >",
 )
+# Commands that have options which Quartet lacks, with `?` in the place of such an option.
+WITH_OPTION = {
+    "bgsave": "BGSAVE ?",
+    "client|kill": "CLIENT KILL ? 1",
+    "client|list": "CLIENT LIST ? 1",
+    "geosearch": "GEOSEARCH a ? 3 0 0 0 1 1 1",
+    "geosearchstore": "GEOSEARCHSTORE a a ? 3 0 0 0 1 1 1",
+    "xadd": "XADD a ? p i * f v",
+}
+# The same for the words that are values of another option.
+WITH_VALUE = {"PRIMARY": "TYPE PRIMARY", "YES": "SKIPME YES", "NO": "SKIPME NO"}
 
 # The aspect, the command, what was asked, and the values of Redis and of Quartet.
 Comparison = tuple[str, str, str, object, object]
@@ -88,6 +100,39 @@ def samples() -> list[Argv]:
     return list(dict.fromkeys(found))
 
 
+def tokens(arguments: Reply | None) -> Iterator[str]:
+    """The keywords in the `arguments` of COMMAND DOCS."""
+    for argument in arguments.items if arguments else ():
+        fields = {name.data: value for name, value in argument.pairs()}
+        # Symbols such as `$` stand for values.
+        if (token := fields.get(b"token")) and token.data[:1].isalpha():
+            yield token.data.decode().upper()
+        yield from tokens(fields.get(b"arguments"))
+
+
+def options_of(connection: Connection, name: str) -> set[str]:
+    [(_, docs)] = connection.require("COMMAND", "DOCS", name).pairs()
+    return set(tokens({field.data: value for field, value in docs.pairs()}.get(b"arguments")))
+
+
+def alternatives(server: Connection, quartet: Connection) -> Iterator[Comparison]:
+    """Sends each command and option that only the other server lists."""
+    theirs, ours = table(server), table(quartet)
+    requests = [(name, name.replace("|", " ")) for name in sorted(theirs.keys() - ours.keys())]
+    for name in sorted(theirs.keys() & ours.keys()):
+        for option in sorted(options_of(server, name) - options_of(quartet, name)):
+            if name not in WITH_OPTION:
+                yield "alternative", name, f"whether WITH_OPTION has {name}, for {option}", True, False
+            elif option in WITH_VALUE:
+                requests.append((name, WITH_OPTION[name].replace("? 1", WITH_VALUE[option])))
+            else:
+                requests.append((name, WITH_OPTION[name].replace("?", option)))
+    expected = "ERR not supported yet, with an alternative"
+    for name, request in requests:
+        reply = quartet.call(*request.split())
+        yield "alternative", name, request, expected, expected if re.fullmatch(rb"ERR not supported yet: [A-Z][A-Za-z -]+; .+", reply.data) else reply
+
+
 def compare(redis: Connection, quartet: Connection) -> Iterator[Comparison]:
     theirs, ours = table(redis), table(quartet)
     shared = sorted(theirs.keys() & ours.keys())
@@ -98,9 +143,7 @@ def compare(redis: Connection, quartet: Connection) -> Iterator[Comparison]:
         yield "categories", name, f"ACL CAT, for {name}", listed[0].get(name), listed[1].get(name)
         yield "key specs", name, asked, key_specs(theirs[name]), key_specs(ours[name])
 
-    for name in sorted(theirs.keys() - ours.keys()):
-        reply = quartet.call(*name.split("|"))
-        yield "alternative", name, name, True, re.fullmatch(rb"ERR not supported yet: [A-Z -]+; .+", reply.data) is not None
+    yield from alternatives(redis, quartet)
 
     sampled = set()
     for argv in samples():

@@ -1,4 +1,5 @@
-"""Compares the options that Valkey has and Redis lacks with Valkey's replies.
+"""Compares the options that Valkey has and Redis lacks with Valkey's replies, and requires that each other command and option of
+Valkey is rejected by name.
 
     QUARTET_BIN=target/debug/quartet python3 -m tests.differential.valkey_forms
 """
@@ -8,6 +9,7 @@ from random import Random
 
 from tests.lab import TOOLS, Argv, Connection, DevCluster, Results, memory_directory, run_suite, start_redis
 
+from .command_table import alternatives
 from .exact_replies import compare
 
 STEPS = 1_000
@@ -26,6 +28,9 @@ def commands(random: Random) -> Iterator[str | Argv]:
 
 def main(results: Results) -> None:
     with start_redis(str(TOOLS / "valkey/bin/valkey-server")) as valkey, DevCluster(parent=memory_directory()) as cluster:
+        with Connection(valkey) as theirs, Connection(cluster.addresses("resp")[0]) as ours:
+            for _, _, asked, expected, found in alternatives(theirs, ours):
+                results.check(expected == found, f"{asked}: expected {expected}, but found {found}")
         compare(results, [Connection(valkey), Connection(cluster.addresses("standalone")[0])], list(commands(Random(1))))
 
 

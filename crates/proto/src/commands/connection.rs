@@ -65,8 +65,8 @@ pub(super) const ROWS: &[Row] = &[
     )
     .docs("connection", "2.4.0", "Closes client connections.")
     .syntax(
-        "address | (ID client-id | ADDR address | LADDR address | TYPE (NORMAL | PUBSUB) | USER \
-             username | MAXAGE seconds | SKIPME (YES | NO))...",
+        "address | (ID client-id | ADDR address | LADDR address | TYPE (NORMAL | MASTER | \
+             SLAVE | REPLICA | PUBSUB) | USER username | MAXAGE seconds | SKIPME (YES | NO))...",
     ),
     Row::new(
         "client|list",
