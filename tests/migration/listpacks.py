@@ -84,8 +84,8 @@ def lengths_out(rig: Rig) -> None:
     assert_same(target, rig.load(rig.export("--for", RELEASES[rig.kind])), reads + ambiguous)
     for _, key, *_ in ambiguous:
         assert f'"{key.decode()}" has an element' in rig.export(key.decode(), code=3)
-    for vague in ("redis-8", "valkey-9"):
-        assert "minor version" in rig.export("--for", vague, code=3)
+    for vague in ("redis-8", "redis-8.8", "valkey-9"):
+        assert "its full version" in rig.export("--for", vague, code=3)
     # DUMP and SYNC write the form of Redis 7.0.
     if rig.kind == "debian":
         without_a_named_server(ambiguous)

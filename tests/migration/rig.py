@@ -31,7 +31,7 @@ PROGRAMS = {
     "debian": "/usr/bin/redis-server",
     "valkey": str(TOOLS / "valkey/bin/valkey-server"),
 }
-RELEASES = {"redis": "redis-8.8", "debian": "redis-7.0", "valkey": "valkey-9.1"}
+RELEASES = {"redis": "redis-8.8.0", "debian": "redis-7.0", "valkey": "valkey-9.1"}
 # For the cases that send DEBUG themselves.
 DEBUG = ("--enable-debug-command", "yes")
 

@@ -14,9 +14,9 @@ const LONG_TEXT_HEADER_BYTES: usize = 5;
 /// The form of a back-length.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BackLength {
-    /// Up to Redis 8.6 and Valkey 9.0, an ambiguous size begins with a zero byte.
+    /// An ambiguous size begins with a zero byte, as in most releases.
     Long,
-    /// Since Redis 8.8 and Valkey 9.1, every size takes as few bytes as possible.
+    /// Every size takes as few bytes as possible, as in the releases that `file` lists.
     Short,
 }
 

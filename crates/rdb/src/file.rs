@@ -55,14 +55,15 @@ impl FromStr for Server {
             ("redis" | "valkey", [(7..), ..]) => FileVersion::Common,
             _ => {
                 return Err(
-                    "expected a server and its version from 7 on, such as redis-7.4, redis-8.8 or valkey-9.1",
+                    "expected a server and its version from 7 on, such as redis-7.4, redis-8.12 or valkey-9.2",
                 );
             }
         };
         let back_length = match (name, &numbers[..]) {
-            // The form changed within these major versions.
-            ("redis", [8]) | ("valkey", [9]) => None,
-            ("redis", [(9..), ..] | [8, (8..), ..]) | ("valkey", [(10..), ..] | [9, (1..), ..]) => {
+            // The form changed within these series.
+            ("redis", [8] | [8, 8 | 10]) | ("valkey", [8 | 9] | [8, 0]) => None,
+            // The later releases of Valkey 9.1 write the long form again, but read both.
+            ("redis", [8, 8, ..=4, ..] | [8, 10, ..=3, ..]) | ("valkey", [8, 0, 8, ..] | [9, 1, ..]) => {
                 Some(BackLength::Short)
             }
             _ => Some(BackLength::Long),
@@ -144,9 +145,11 @@ mod tests {
     #[test]
     fn a_name_has_a_back_length_only_if_all_its_releases_agree() {
         for (names, expected) in [
-            ("redis-7 redis-7.4 redis-8.0 redis-8.6.2 valkey-8 valkey-9.0.3", Some(BackLength::Long)),
-            ("redis-8.8 redis-8.10.1 redis-9 valkey-9.1 valkey-10", Some(BackLength::Short)),
-            ("redis-8 valkey-9", None),
+            ("redis-7 redis-7.4 redis-8.0 redis-8.6.2 valkey-8.1 valkey-9.0.3", Some(BackLength::Long)),
+            ("redis-8.8.0 redis-8.8.4 redis-8.10.3 valkey-8.0.8 valkey-9.1", Some(BackLength::Short)),
+            ("redis-8.8.5 redis-8.10.4 redis-8.12 redis-9", Some(BackLength::Long)),
+            ("valkey-8.0.9 valkey-9.2 valkey-10", Some(BackLength::Long)),
+            ("redis-8 redis-8.8 redis-8.10 valkey-8 valkey-8.0 valkey-9", None),
         ] {
             for name in names.split(' ') {
                 assert_eq!(name.parse::<Server>().unwrap().back_length, expected, "{name}");
