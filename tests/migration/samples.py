@@ -37,15 +37,16 @@ def undecodable_sample(rig: Rig) -> None:
     proxy = rig.enter_context(closing(OtherPayload(source.socket.getpeername(), source.require("DUMP", "rare").data)))
     check = ("migrate", "check", f"redis://127.0.0.1:{proxy.port}", *DEADLINE)
     for payload, cause in (
-        (DOCUMENT + b"\x05\x05\x01\x01\x00" + END, "not in encoding 5"),
+        (DOCUMENT + b"\x06\x05\x01\x01\x00" + END, "not in encoding 6"),
         (DOCUMENT + b"\x04\x05\x02\xc1\x00\x00" + END, "tag 1"),
-        (b"\x63" + END, "unknown value type 99"),
-        (b"\x00\x01v\x63\x00" + bytes(8), "version of the payload (99)"),
+        (b"\x63" + END, "unknown value type or opcode 99"),
+        (b"\x18\x63\x00" + bytes(8), "opcode 24 before byte 1, in RDB version 99"),
     ):
         proxy.payload = payload
         report = rig.quartet(*check, code=3)
         assert all(text in report for text in ('problem: "rare"', cause, "quartet import --from-redis")), report
-    proxy.payload = DOCUMENT + b"\x04\x05\x01\x01\x00" + END
-    assert "was not tried" not in rig.quartet(*check)
+    for payload in (DOCUMENT + b"\x04\x05\x01\x01\x00" + END, b"\x00\x01v\x63\x00" + bytes(8)):
+        proxy.payload = payload
+        assert "was not tried" not in rig.quartet(*check)
     source.require("ACL", "SETUSER", "default", "-dump")
     assert "was not tried on type set (intset)" in rig.quartet(*check)

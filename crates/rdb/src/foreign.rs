@@ -1,5 +1,5 @@
-//! Skips what Quartet does not support: the data of modules, and arrays. They are skipped piece by
-//! piece, because no length precedes them.
+//! Skips what Quartet does not support: the data of modules, and some types of Redis and Valkey.
+//! They are skipped piece by piece, because no length precedes them.
 
 use crate::Damaged;
 use crate::input::Input;
@@ -32,6 +32,9 @@ pub(crate) fn skip_module_from<R: BufRead>(input: &mut Input<R>, mut tag: u64) -
     }
 }
 
+/// The opcode before the metadata of a key, in the dialect of Redis.
+pub const KEY_METADATA: u8 = 243;
+
 /// Skips the metadata that modules have attached to the next key, since Redis 8.6.
 pub fn skip_key_metadata<R: BufRead>(input: &mut Input<R>) -> Result<(), Damaged> {
     for _ in 0..input.number()? {
@@ -42,8 +45,50 @@ pub fn skip_key_metadata<R: BufRead>(input: &mut Input<R>) -> Result<(), Damaged
     Ok(())
 }
 
-/// Skips an array of Redis 8.8.
-pub fn skip_array<R: BufRead>(input: &mut Input<R>) -> Result<(), Damaged> {
+/// A built-in type of another server that Quartet lacks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Foreign {
+    /// An array of Redis 8.8.
+    Array,
+    /// The state of the command `GCRA`, in Redis.
+    RateLimiter,
+    /// A path hash of Valkey 9.2, which has a hash for each path.
+    PathHash,
+}
+
+impl Foreign {
+    /// The name that `TYPE` returns.
+    pub fn name(self) -> &'static str {
+        match self {
+            Foreign::Array => "array",
+            Foreign::RateLimiter => "gcra",
+            Foreign::PathHash => "pathhash",
+        }
+    }
+
+    /// Skips a value of this type.
+    pub fn skip<R: BufRead>(self, input: &mut Input<R>) -> Result<(), Damaged> {
+        match self {
+            Foreign::Array => skip_array(input),
+            Foreign::RateLimiter => input.number().map(drop),
+            Foreign::PathHash => skip_path_hash(input),
+        }
+    }
+}
+
+fn skip_path_hash<R: BufRead>(input: &mut Input<R>) -> Result<(), Damaged> {
+    for _ in 0..input.number()? {
+        // A path, and its fields with their values.
+        input.skip_string()?;
+        for _ in 0..input.number()? {
+            input.skip_string()?;
+            input.skip_string()?;
+        }
+    }
+    Ok(())
+}
+
+fn skip_array<R: BufRead>(input: &mut Input<R>) -> Result<(), Damaged> {
     let elements = input.number()?;
     // Whether the position of the last insertion follows.
     if input.number()? != 0 {

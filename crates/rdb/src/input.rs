@@ -63,6 +63,11 @@ impl<R: BufRead> Input<R> {
         self.at
     }
 
+    /// The bytes that were not read.
+    pub fn rest(&mut self) -> &mut R {
+        &mut self.from
+    }
+
     /// An error that includes the current offset.
     pub fn damaged(&self, why: &str) -> Damaged {
         Damaged(format!("the RDB file is damaged before byte {}: {why}", self.at))

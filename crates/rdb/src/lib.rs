@@ -1,22 +1,24 @@
 //! Reads and writes values in the format of Redis's RDB files and `DUMP` payloads.
 //!
 //! * `input` reads numbers and strings and computes the checksum, `packed` decodes compact
-//!   encodings, `stream` reads streams, `document` has JSON documents, `foreign` skips types that
-//!   Quartet lacks, `output` writes payloads, and `file` whole files.
-//! * `dialect` has the supported versions, and what a type byte means in each. `back_length` has
-//!   a difference between servers that those versions do not show.
+//!   encodings, `stream` reads streams, `bitmap` compressed bitmaps, `templates` hashes that share
+//!   their field names, `document` has JSON documents, `foreign` skips types that Quartet lacks,
+//!   `output` writes payloads, and `file` whole files.
+//! * `dialect` has the families of the format, and what a type byte means in each. `back_length`
+//!   has a difference between servers that the format's versions do not show.
 //! * [`read`] decodes a collection and passes each element to an [`Elements`] sink.
 //!
 //! No existing crate can read a collection of any size in parts and report which elements it skips
 //! (`docs/dependencies.md`), hence this reader.
 //!
 //! Invariants: memory is allocated only for bytes that have arrived, and for one element or packed
-//! string at a time. Every loop iteration reads at least one byte, so a false count ends with the
-//! input.
+//! string at a time, apart from a bitmap and from what the keys of a file share. Every loop
+//! iteration reads at least one byte, so a false count ends with the input.
 //!
 //! `transfer::import::rdb` reads the keys and databases of a file.
 
 mod back_length;
+mod bitmap;
 mod dialect;
 pub mod document;
 pub mod file;
@@ -25,13 +27,17 @@ mod input;
 pub mod output;
 mod packed;
 mod stream;
+mod templates;
 
 pub use back_length::BackLength;
-pub use dialect::{Dialect, SUPPORTED, open_payload, payload_version};
+pub use bitmap::Bitmap;
+pub use dialect::{Dialect, Format, open_payload};
 pub use input::{Input, Text, crc};
 pub use stream::{Consumer, Counters, Group, Pending};
+pub use templates::Templates;
 
 use bytes::Bytes;
+use foreign::Foreign;
 use packed::{Encoding, Packed};
 use proto::commands::number::parse_u64;
 use proto::limits::MAX_LARGE_VALUE_BYTES;
@@ -39,6 +45,7 @@ use proto::limits::{MAX_IMPORT_PACKED_BYTES, MAX_VALUE_BYTES};
 use proto::stream_id::StreamId;
 use std::io::BufRead;
 use stream::StreamVersion;
+use templates::Names;
 
 /// Why bytes could not be read, and where.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -61,8 +68,12 @@ pub enum Kind {
     Stream,
     /// A module value, which can only be skipped unless it is a JSON document.
     Module,
-    /// An array of Redis 8.8, which can only be skipped.
-    Array,
+    /// A [`Bitmap`] of Redis 8.12.
+    Bitmap,
+    /// A set of Redis 8.12 whose members may expire. [`read_lasting_members`] reads it.
+    ExpiringSet,
+    /// A type that can only be skipped.
+    Foreign(Foreign),
 }
 
 /// Receives the elements of a collection, one at a time.
@@ -110,7 +121,7 @@ pub trait Elements {
     fn expiry(&mut self, field: Bytes, at_ms: u64);
 }
 
-/// Reads the collection that follows a type byte which [`Dialect::kind_of`] has accepted.
+/// Reads the collection that follows a type byte which [`Format::kind_of`] has accepted.
 ///
 /// # Errors
 /// Those of the bytes, and of `to`.
@@ -118,6 +129,7 @@ pub fn read<R: BufRead, E: Elements>(
     input: &mut Input<R>,
     dialect: Dialect,
     byte: u8,
+    templates: &Templates,
     to: &mut E,
 ) -> Result<(), E::Error> {
     match byte {
@@ -149,8 +161,50 @@ pub fn read<R: BufRead, E: Elements>(
             input.skip(8)?;
             unpack_with(input, Encoding::Listpack, true, to)
         }
+        29 => templates.read_packed_hash(input, Names::Own, to),
+        30 => templates.read_packed_hash(input, Names::Shared, to),
+        31 => templates.read_hash(input, Names::Own, to),
+        32 => templates.read_hash(input, Names::Shared, to),
         _ => Err(input.damaged(&format!("type {byte} is not a collection type")).into()),
     }
+}
+
+/// Reads a [`Kind::ExpiringSet`]. It adds only the members without an expiry, and returns the number
+/// of the others, which would become permanent.
+///
+/// # Errors
+/// Those of the bytes, and of `to`.
+pub fn read_lasting_members<R: BufRead, E: Elements>(
+    input: &mut Input<R>,
+    byte: u8,
+    to: &mut E,
+) -> Result<u64, E::Error> {
+    const PACKED: u8 = 34;
+    let mut expiring = 0;
+    // In both encodings, an expiry of 0 is none.
+    let mut add = |expiry: u64, member: Text, to: &mut E| {
+        expiring += u64::from(expiry != 0);
+        if expiry == 0 { to.add(member, None) } else { Ok(()) }
+    };
+    // The earliest expiry.
+    input.skip(8)?;
+    if byte != PACKED {
+        for _ in 0..input.number()? {
+            add(input.number()?, input.string(MAX_VALUE_BYTES)?, to)?;
+        }
+        return Ok(expiring);
+    }
+    let bytes = match input.string(MAX_IMPORT_PACKED_BYTES)? {
+        Text::Whole(bytes) => bytes,
+        Text::TooLong(length) => return to.skip_packed(length).map(|()| 0),
+    };
+    let damaged = || input.damaged("a packed collection has an unknown encoding");
+    let mut packed = Packed::new(Encoding::Listpack, &bytes).ok_or_else(damaged)?;
+    while let Some(member) = packed.next().map_err(|()| damaged())? {
+        let expiry = packed.next().ok().flatten().and_then(|time| parse_u64(&time));
+        add(expiry.ok_or_else(damaged)?, Text::Whole(member), to)?;
+    }
+    Ok(expiring)
 }
 
 fn elements<R: BufRead, E: Elements>(input: &mut Input<R>, to: &mut E) -> Result<(), E::Error> {

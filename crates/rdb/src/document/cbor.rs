@@ -1,13 +1,15 @@
 //! Converts a document from CBOR (RFC 8949) to JSON text, without building a tree.
 //!
 //! Redis writes maps with text keys, arrays, integers, floats, text, booleans, null, and the tagged
-//! byte strings of `typed_array`. All lengths are definite. Anything else is rejected.
+//! byte strings of `typed_array`. In place of a text there may be one of the `shared_strings`. All
+//! lengths are definite. Anything else is rejected.
 //!
 //! Invariants: the recursion is bounded by `MAX_JSON_DEPTH`, and the output by `text`. Every loop
 //! iteration reads at least one byte, so a false count ends with the input.
 
 use super::Unreadable;
 use super::half::Half;
+use super::shared_strings::{DEFINITION, REFERENCE, SharedStrings};
 use super::text::BoundedText;
 use super::typed_array::Element;
 use minicbor::Decoder;
@@ -15,12 +17,17 @@ use minicbor::data::Type;
 use proto::json::Number;
 use proto::limits::MAX_JSON_DEPTH;
 
-/// The normal text of one CBOR value, with the numbers that Redis prints for it.
+/// The normal text of one CBOR value without references to shared strings.
 ///
 /// # Errors
 /// If the input is malformed, has a form that documents lack, or exceeds a limit.
 pub fn json_of_cbor(cbor: &[u8]) -> Result<Vec<u8>, Unreadable> {
-    let mut converter = Converter { input: Decoder::new(cbor), text: BoundedText::default() };
+    convert(cbor, &SharedStrings::default())
+}
+
+/// The same with references. `strings` already has the definitions of this value.
+pub(super) fn convert(cbor: &[u8], strings: &SharedStrings) -> Result<Vec<u8>, Unreadable> {
+    let mut converter = Converter { input: Decoder::new(cbor), strings, text: BoundedText::default() };
     converter.value(0)?;
     if converter.input.position() < cbor.len() {
         return Err(converter.unexpected("data after the value"));
@@ -36,6 +43,7 @@ impl From<minicbor::decode::Error> for Unreadable {
 
 struct Converter<'a> {
     input: Decoder<'a>,
+    strings: &'a SharedStrings,
     text: BoundedText,
 }
 
@@ -47,6 +55,10 @@ impl Converter<'_> {
     /// `depth` is the number of arrays and objects around the value.
     fn value(&mut self, depth: usize) -> Result<(), Unreadable> {
         match self.input.datatype()? {
+            Type::String => self.string(),
+            Type::Tag if matches!(self.input.probe().tag()?.as_u64(), DEFINITION | REFERENCE) => {
+                self.string()
+            }
             Type::Array | Type::Map | Type::Tag if depth == MAX_JSON_DEPTH => Err(Unreadable::TooDeep),
             Type::Array => self.array(depth + 1),
             Type::Map => self.object(depth + 1),
@@ -56,7 +68,6 @@ impl Converter<'_> {
                 self.text.push("null")
             }
             Type::Bool => self.text.push(self.input.bool()?),
-            Type::String => self.text.push_string(self.input.str()?),
             Type::U8 | Type::U16 | Type::U32 | Type::U64 => self.text.push(self.input.u64()?),
             Type::I8 | Type::I16 | Type::I32 | Type::I64 => self.text.push(self.input.i64()?),
             // Outside typed arrays, a short float only saves space. It stands for the same double.
@@ -64,6 +75,20 @@ impl Converter<'_> {
             Type::F32 | Type::F64 => self.text.push_number(Number::Float(self.input.f64()?)),
             other => Err(self.unexpected(&other.to_string())),
         }
+    }
+
+    fn string(&mut self) -> Result<(), Unreadable> {
+        let is_tagged = self.input.datatype()? == Type::Tag;
+        let tag = if is_tagged { Some(self.input.tag()?.as_u64()) } else { None };
+        let string = match tag {
+            None | Some(DEFINITION) => self.input.str()?,
+            Some(REFERENCE) => {
+                let number = self.input.u64()?;
+                self.strings.get(number).ok_or_else(|| self.unexpected("an undefined string"))?
+            }
+            Some(tag) => return Err(self.unexpected(&format!("tag {tag}"))),
+        };
+        self.text.push_string(string)
     }
 
     /// The decoder reads these only with a further dependency.
@@ -84,7 +109,7 @@ impl Converter<'_> {
     fn object(&mut self, depth: usize) -> Result<(), Unreadable> {
         let count = self.input.map()?.unwrap_or_default();
         self.sequence(['{', '}'], 0..count, |converter, _| {
-            converter.text.push_string(converter.input.str()?)?;
+            converter.string()?;
             converter.text.push(':')?;
             converter.value(depth)
         })
@@ -173,12 +198,13 @@ mod tests {
             ("d84d 44 0001 feff", "[256,-2]"),
             ("d84e 48 00000100 00000080", "[65536,-2147483648]"),
             ("d84f 50 ffffffffffffffff 0000000000000080", "[-1,-9223372036854775808]"),
-            ("d854 48 cd34 003c 48c2 007c", "[0.3,1.0,-3.14,null]"),
-            ("d855 4c cdcccc3d 000080bf 0000c07f", "[0.1,-1.0,null]"),
-            // 1048576.25 is halfway between two shortest texts.
-            ("d855 44 02008049", "[1048576.2]"),
+            ("d854 48 cd34 003c 48c2 007c", "[0.300048828125,1.0,-3.140625,null]"),
+            ("d855 4c cdcccc3d 000080bf 0000c07f", "[0.10000000149011612,-1.0,null]"),
+            // Redis prints these as 250.3, 1048576.2 and 2147483600.0.
+            ("d854 42 d25b", "[250.25]"),
+            ("d855 48 02008049 0000004f", "[1048576.25,2147483648.0]"),
             ("d856 48 9a9999999999b93f", "[0.1]"),
-            ("da00010000 44 cd3d 4940", "[0.1,3.14]"),
+            ("da00010000 44 cd3d 4940", "[0.10009765625,3.140625]"),
         ]);
     }
 
@@ -220,7 +246,8 @@ mod tests {
     #[test]
     fn a_typed_array_that_cannot_fit_is_not_converted() {
         let cbor = with_length("d840 5a", &vec![0; MAX_VALUE_BYTES / 2 + 1]);
-        let mut converter = Converter { input: Decoder::new(&cbor), text: BoundedText::default() };
+        let strings = &SharedStrings::default();
+        let mut converter = Converter { input: Decoder::new(&cbor), strings, text: BoundedText::default() };
         assert_eq!(converter.value(0), Err(Unreadable::TooLarge));
         assert_eq!(converter.text.room_bytes(), MAX_VALUE_BYTES);
     }

@@ -6,16 +6,19 @@
 //! |---|---|---|
 //! | 2 | early releases of the module | JSON text, followed by the fields of a former index |
 //! | 3 | Redis up to 8.6, Valkey, Quartet | JSON text |
-//! | 4 | Redis since 8.8 | `cbor`, with `typed_array`s, whose floats may be `half` floats |
+//! | 4 | Redis 8.8 to 8.12 | `cbor`, with `typed_array`s, whose floats may be `half` floats |
+//! | 5 | the module's development after 8.12 | the same, with `shared_strings` |
 //!
 //! CBOR is converted to `text` as it is read.
 
 mod cbor;
 mod half;
+mod shared_strings;
 mod text;
 mod typed_array;
 
 pub use cbor::json_of_cbor;
+pub use shared_strings::SharedStrings;
 
 use crate::Damaged;
 use crate::foreign::{END, STRING, module_encoding, module_id, module_type, skip_module, skip_module_from};
@@ -31,6 +34,7 @@ const INDEXED_TEXT: u64 = 2;
 /// The encoding that is written, because every release of the module since 2.0 reads it.
 const TEXT: u64 = 3;
 const CBOR: u64 = 4;
+const SHARING_CBOR: u64 = 5;
 
 /// The longest stored form. Text may have white space, and CBOR may take eight bytes for `0,`.
 const MAX_STORED_BYTES: usize = MAX_COMMAND_BYTES;
@@ -55,7 +59,7 @@ impl fmt::Display for Unreadable {
         match self {
             Unreadable::Encoding(number) => write!(
                 f,
-                "Quartet reads type {TYPE_NAME} in the encodings {INDEXED_TEXT} to {CBOR}, but not in encoding {number}, {ADVICE}"
+                "Quartet reads type {TYPE_NAME} in the encodings {INDEXED_TEXT} to {SHARING_CBOR}, but not in encoding {number}, {ADVICE}"
             ),
             Unreadable::Content(why) => write!(f, "Quartet cannot decode the document ({why}), {ADVICE}"),
             Unreadable::TooLarge => JsonError::TooLarge.fmt(f),
@@ -74,9 +78,37 @@ pub fn is_document(id: u64) -> bool {
 ///
 /// # Errors
 /// If the pieces of the value are damaged, so that its end is unknown.
-pub fn read<R: BufRead>(input: &mut Input<R>, id: u64) -> Result<Result<Bytes, Unreadable>, Damaged> {
+pub fn read<R: BufRead>(
+    input: &mut Input<R>,
+    id: u64,
+    strings: &mut SharedStrings,
+) -> Result<Result<Bytes, Unreadable>, Damaged> {
+    Ok(read_stored(input, id)?.and_then(|stored| match module_encoding(id) {
+        CBOR => json_of_cbor(&stored).map(Bytes::from),
+        SHARING_CBOR => strings.json_of(&stored).map(Bytes::from),
+        _ => Ok(stored),
+    }))
+}
+
+/// Skips the document that follows this ID, but keeps the strings that it shares with later ones.
+///
+/// # Errors
+/// As for [`read`].
+pub fn skip<R: BufRead>(input: &mut Input<R>, id: u64, strings: &mut SharedStrings) -> Result<(), Damaged> {
+    if module_encoding(id) != SHARING_CBOR {
+        return skip_module(input);
+    }
+    if let Ok(stored) = read_stored(input, id)? {
+        // If this fails, the later documents that depend on it report that.
+        let _unreadable = strings.open(&stored);
+    }
+    Ok(())
+}
+
+/// Reads a value to its end, and returns its string.
+fn read_stored<R: BufRead>(input: &mut Input<R>, id: u64) -> Result<Result<Bytes, Unreadable>, Damaged> {
     let encoding = module_encoding(id);
-    if !(INDEXED_TEXT..=CBOR).contains(&encoding) {
+    if !(INDEXED_TEXT..=SHARING_CBOR).contains(&encoding) {
         skip_module(input)?;
         return Ok(Err(Unreadable::Encoding(encoding)));
     }
@@ -88,8 +120,7 @@ pub fn read<R: BufRead>(input: &mut Input<R>, id: u64) -> Result<Result<Bytes, U
     let stored = input.string(MAX_STORED_BYTES)?;
     skip_module(input)?;
     Ok(match stored {
-        Text::Whole(cbor) if encoding == CBOR => json_of_cbor(&cbor).map(Bytes::from),
-        Text::Whole(text) => Ok(text),
+        Text::Whole(stored) => Ok(stored),
         Text::TooLong(_) => Err(Unreadable::TooLarge),
     })
 }
@@ -110,7 +141,8 @@ mod tests {
     /// Reads the pieces of a value, and checks that nothing is left of them.
     fn read_whole(encoding: u64, pieces: &[u8]) -> Result<Bytes, Unreadable> {
         let mut input = Input::new(pieces);
-        let text = read(&mut input, module_id(TYPE_NAME, encoding)).expect("the pieces are sound");
+        let text = read(&mut input, module_id(TYPE_NAME, encoding), &mut SharedStrings::default())
+            .expect("the pieces are sound");
         assert!(input.byte().is_err(), "it was read to its end");
         text
     }
@@ -131,11 +163,12 @@ mod tests {
         assert_eq!(read_whole(2, b"\x05\x03[1]\x02\x00\x00"), Ok("[1]".into()));
         assert_eq!(read_whole(3, b"\x05\x03[1]\x00"), Ok("[1]".into()));
         assert_eq!(read_whole(4, b"\x05\x02\x81\x01\x00"), Ok("[1]".into()));
+        assert_eq!(read_whole(5, b"\x05\x03\x00\x81\x01\x00"), Ok("[1]".into()));
     }
 
     #[test]
     fn an_unknown_encoding_or_layout_is_skipped() {
-        assert_eq!(read_whole(5, b"\x05\x03[1]\x00"), Err(Unreadable::Encoding(5)));
+        assert_eq!(read_whole(6, b"\x05\x03[1]\x00"), Err(Unreadable::Encoding(6)));
         assert_eq!(read_whole(0, b"\x02\x01\x00"), Err(Unreadable::Encoding(0)));
         assert!(matches!(read_whole(4, b"\x02\x01\x00"), Err(Unreadable::Content(_))));
     }

@@ -1,8 +1,8 @@
 //! The elements of typed arrays (RFC 8746), in which Redis stores arrays of uniform numbers.
 //!
 //! Such an array is a tag for the type of its elements, and a byte string with those in
-//! little-endian order. Redis prints each float with the fewest digits that identify it in that
-//! type, so `0.1` stays `0.1` although no short float has that value.
+//! little-endian order. A double holds each float exactly. Redis prints fewer digits, such as `250.3`
+//! for 250.25 in 16 bits, but computes and compares with the exact value.
 
 use super::half::Half;
 use proto::json::Number;
@@ -50,7 +50,7 @@ impl Element {
         }
     }
 
-    /// The number that Redis prints for the bytes of one element. It may not be finite.
+    /// The exact value of the bytes of one element. It may not be finite.
     pub(super) fn number(self, bytes: &[u8]) -> Number {
         let bits = bytes.iter().rev().fold(0, |bits, byte| bits << 8 | u64::from(*byte));
         match self {
@@ -59,15 +59,9 @@ impl Element {
                 let unused_bits = 64 - 8 * bytes;
                 Number::Integer(((bits << unused_bits).cast_signed() >> unused_bits).into())
             }
-            Element::Half(format) => Number::Float(format.printed(bits as u16)),
-            Element::Single => Number::Float(printed(f32::from_bits(bits as u32))),
+            Element::Half(format) => Number::Float(format.exact(bits as u16)),
+            Element::Single => Number::Float(f32::from_bits(bits as u32).into()),
             Element::Double => Number::Float(f64::from_bits(bits)),
         }
     }
-}
-
-/// The value of a float's shortest text. Of two equally near ones, Redis takes the even one, which
-/// the standard library does not.
-fn printed(single: f32) -> f64 {
-    zmij::Buffer::new().format(single).parse().unwrap_or(f64::NAN)
 }

@@ -2,6 +2,9 @@
 //!
 //! The value becomes ordinary commands, so it is validated like any other. A stream has state that
 //! no command sets, so `stream` builds and validates it, and it is written whole.
+//!
+//! Only one node decodes a payload: the coordinator, or the leader that runs a script. The log has
+//! the resulting commands, so replicas agree even if their releases read different payloads.
 
 mod stream;
 
@@ -18,8 +21,8 @@ use proto::ops::{KeyWrite, Write};
 use proto::reply::Reply;
 use proto::slots::slot_of;
 use proto::stream_id::StreamId;
-use rdb::document::Unreadable;
-use rdb::{Counters, Damaged, Elements, Input, Kind, Text};
+use rdb::document::{SharedStrings, Unreadable};
+use rdb::{Bitmap, Counters, Damaged, Dialect, Elements, Input, Kind, Templates, Text};
 use stream::RestoredStream;
 
 /// The maximum number of arguments in one of the commands that build a value.
@@ -123,7 +126,7 @@ impl Elements for ValueBuilder<'_> {
         };
         match self.kind {
             Kind::List => self.more("RPUSH", [first]),
-            Kind::Set => self.more("SADD", [first]),
+            Kind::Set | Kind::ExpiringSet => self.more("SADD", [first]),
             Kind::Hash => self.more("HSET", [first, second.unwrap_or_default()]),
             _ => self.more("ZADD", [second.unwrap_or_default(), first]),
         }
@@ -164,7 +167,7 @@ fn document(input: &mut Input<&[u8]>) -> Result<Bytes, Rejected> {
     if !rdb::document::is_document(id) {
         return Err(Damaged(format!("Quartet does not support type {}", rdb::foreign::describe(id))).into());
     }
-    rdb::document::read(input, id)?.map_err(|why| match why {
+    rdb::document::read(input, id, &mut SharedStrings::default())?.map_err(|why| match why {
         Unreadable::TooLarge => Rejected(SizeLimit::Document.error()),
         Unreadable::TooDeep => Rejected(SizeLimit::DocumentDepth.error()),
         Unreadable::Encoding(_) | Unreadable::Content(_) => Damaged(why.to_string()).into(),
@@ -178,13 +181,23 @@ fn commands(
     payload: &[u8],
     max_bytes: usize,
 ) -> Result<Vec<Command>, Reply> {
-    let (dialect, value) = rdb::open_payload(payload)
+    let (format, value) = rdb::open_payload(payload)
         .ok_or_else(|| Reply::error("ERR DUMP payload version or checksum are wrong"))?;
     let bad = |damaged: Damaged| Rejected::from(damaged).0;
     let none = || Reply::error("ERR Bad data format");
     let (&byte, rest) = value.split_first().ok_or_else(none)?;
     let mut input = Input::new(rest);
-    let kind = dialect.kind_of(byte).ok_or_else(none)?;
+    let unsupported = |what: &str| bad(Damaged(format!("Quartet does not support {what}")));
+    let kind = match format.kind_of(byte) {
+        Some(kind) => kind,
+        None if (format.dialect, byte) == (Dialect::Redis, rdb::foreign::KEY_METADATA) => {
+            return Err(unsupported("the metadata that a module has attached to the key"));
+        }
+        None if format.is_newer() => {
+            return Err(unsupported(&format!("type {byte} of RDB version {}", format.version)));
+        }
+        None => return Err(none()),
+    };
     // A long payload is meant for large values. Its other elements must fit in an ordinary command.
     let max_bytes =
         if payload.len() > MAX_VALUE_BYTES { max_bytes.min(MAX_COMMAND_BYTES) } else { max_bytes };
@@ -200,12 +213,22 @@ fn commands(
     };
     match kind {
         Kind::Module => builder.command("JSON.SET", [word("$"), document(&mut input).map_err(|it| it.0)?]),
-        Kind::Array => return Err(bad(Damaged("Quartet does not support type array".to_owned()))),
+        Kind::Foreign(foreign) => return Err(unsupported(&format!("type {}", foreign.name()))),
+        Kind::Bitmap => match Bitmap::read(&mut input, MAX_LARGE_VALUE_BYTES).map_err(bad)? {
+            Ok(bitmap) => builder.command("SET", [bitmap.slice(0..bitmap.bytes()).into()]),
+            Err(_) => return Err(SizeLimit::RestoredString.error()),
+        },
+        Kind::ExpiringSet => {
+            if rdb::read_lasting_members(&mut input, byte, &mut builder).map_err(|it| it.0)? > 0 {
+                return Err(unsupported("members of a set that expire"));
+            }
+        }
         Kind::String => match input.string(MAX_LARGE_VALUE_BYTES).map_err(bad)? {
             Text::Whole(content) => builder.command("SET", [content]),
             Text::TooLong(_) => return Err(SizeLimit::RestoredString.error()),
         },
-        _ => rdb::read(&mut input, dialect, byte, &mut builder).map_err(|Rejected(error)| error)?,
+        _ => rdb::read(&mut input, format.dialect, byte, &Templates::default(), &mut builder)
+            .map_err(|Rejected(error)| error)?,
     }
     if (builder.commands.is_empty() && kind != Kind::Stream) || input.byte().is_ok() {
         return Err(none());
@@ -279,8 +302,38 @@ mod tests {
         };
         assert_eq!(restore(4, b"\x82\x01\xf5"), Ok(restore(3, b"[1,true]").expect("it is text")));
         assert_eq!(restore(4, &[0x81; 200]), Err(SizeLimit::DocumentDepth.error()));
-        let Err(Reply::Error(error)) = restore(5, b"1") else { panic!("it is accepted") };
-        assert!(error.contains("encoding 5") && error.contains("--from-redis"), "{error}");
+        let Err(Reply::Error(error)) = restore(6, b"1") else { panic!("it is accepted") };
+        assert!(error.contains("encoding 6") && error.contains("--from-redis"), "{error}");
+    }
+
+    #[test]
+    fn the_content_of_a_payload_decides_and_not_its_version() {
+        let restore = |value: &[u8], version: u8| {
+            let payload = [value, &[version, 0], &[0; 8]].concat();
+            commands(Database::MAIN, &"k".into(), &payload, MAX_REPLICATED_BYTES)
+        };
+        let same = |value: &[u8], version: u8, plain: &[u8]| {
+            assert_eq!(restore(value, version), Ok(restore(plain, 9).expect("it is valid")), "{value:?}");
+        };
+        for version in [17, 18, 81, 82] {
+            same(b"\0\x01v", version, b"\0\x01v");
+        }
+        // A hash with a template, a bitmap with bit 9, and a set in which no member expires.
+        same(b"\x1f\x01\x01\x01f\x01v", 17, b"\x04\x01\x01f\x01v");
+        let bitmap = b"\x21\x03\x1e\x01\0\0\0\0\0\0\0\0\0\0\0\x3a\x30\0\0\x01\0\0\0\0\0\0\0\x10\0\0\0\x09\0";
+        same(bitmap, 17, b"\0\x03\0\x40\0");
+        same(b"\x23\0\0\0\0\0\0\0\0\x01\0\x01m", 17, b"\x02\x01\x01m");
+        for (value, version, cause) in [
+            (&b"\x23\x01\0\0\0\0\0\0\0\x02\0\x01m\x01\x01n"[..], 17, "members of a set that expire"),
+            (b"\x20\x01\x01v", 17, "undefined template"),
+            (b"\x24\x01", 17, "type gcra"),
+            (b"\x24\x01", 18, "type 36 of RDB version 18"),
+            (b"\x17\0", 81, "type pathhash"),
+            (b"\xf3\x01meta\0\0\x01v", 17, "the metadata"),
+        ] {
+            let Err(Reply::Error(error)) = restore(value, version) else { panic!("{cause} is accepted") };
+            assert!(error.starts_with("ERR Bad data format: ") && error.contains(cause), "{error}");
+        }
     }
 
     #[test]

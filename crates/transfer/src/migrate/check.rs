@@ -36,8 +36,8 @@ const SIZE: &str = "MEMORY USAGE KEY SAMPLES 8192";
 const SAMPLED_KEYS: u64 = 5_000;
 const FIELD_EXPIRY_BYTES: u64 = 64;
 const ADVISED_BACKLOG_BYTES: u64 = 64 * 1024 * 1024;
-/// Operators and replicas send these, and applications do not.
-const OPERATIONAL: &str = "acl cluster config failover latency lolwut memory migrate module psync replicaof restore-asking shutdown slaveof";
+/// Operators, replicas and this check send these, and applications do not depend on them.
+const OPERATIONAL: &str = "acl cluster config failover latency lolwut memory migrate module psync replicaof restore-asking shutdown slaveof spexpiretime";
 /// The settings that mean the same in Quartet, with their defaults. `maxmemory` does not: the data
 /// has another size, and may come from several primaries.
 const SETTINGS: [(&str, &str); 4] = [

@@ -388,6 +388,10 @@ impl<'a> Feed<'a> {
                 self.writer.push(0, vec![words(&[b"FUNCTION", b"LOAD", b"REPLACE", &source])], point)
             }
             ImportItem::Issue(issue) if issue.name.as_ref().is_some_and(|name| filter.skips(name)) => Ok(()),
+            ImportItem::Issue(notice) if notice.exit == Exit::Done => {
+                output::eprint(format_args!("note: {}", notice.text));
+                Ok(())
+            }
             ImportItem::Issue(issue) => Err(self.writer.stop(&issue.obstacle())),
         })?;
         order.finish(&mut |part| self.write(part, point)).map(|()| result)

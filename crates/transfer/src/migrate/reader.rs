@@ -1,7 +1,8 @@
 //! Reads the keys of a server on either side, without counting as a use of them.
 //!
-//! Invariant: values are read with ordinary commands, never with `DUMP`. The RDB parser has made
-//! the copy, so a comparison that used it could not find its mistakes.
+//! Invariant: values are read with ordinary commands. The RDB parser has made the copy, so a
+//! comparison that relied on it could not find its mistakes. `DUMP` adds only what no other command
+//! returns, and `import::live::dumps` checks that against an ordinary reply.
 
 use super::digest::Digest;
 use super::source::{Info, require};

@@ -1,11 +1,11 @@
-//! Finds the writes of documents after which Redis may print other numbers than the cluster.
+//! Finds the writes of documents after which Redis may hold other numbers than the cluster.
 //!
 //! * Redis packs an array of floats into 16 or 32 bits each if that is exact, or if `FPHA` asks for
-//!   it. It prints such an array with only the digits which that type needs, so `[0.015625]`
-//!   becomes `[0.01563]`. An edit that unpacks the array brings the other digits back.
+//!   it. It then rounds, which Quartet does not. Which type an array has is invisible, so every edit
+//!   of an array's numbers counts.
 //! * It may parse a number with many digits or an exponent as a neighbour of the nearest double.
 //!
-//! The copy has the numbers that Redis prints (`rdb::document`), so these writes lead to a repair.
+//! The copy must have the numbers that Redis holds, so these writes lead to a repair.
 
 use proto::json::Number;
 use quartet_client::Bytes;
@@ -37,14 +37,10 @@ pub(super) fn may_round(words: &[Bytes]) -> bool {
 /// The text is only split at punctuation, so a number within a string may cause a needless repair.
 fn may_round_value(text: &[u8]) -> bool {
     let is_punctuation = |byte: &u8| b"[]{},:".contains(byte);
-    let mut begins_array = false;
-    text.split_inclusive(is_punctuation).any(|piece| {
-        let token = piece.split(is_punctuation).next().unwrap_or_default().trim_ascii();
-        let is_first_element = std::mem::replace(&mut begins_array, piece.ends_with(b"["));
-        let Some(Number::Float(float)) = Number::parse(token) else { return false };
-        let may_be_packed = is_first_element && f64::from(float as f32) == float;
+    text.split(is_punctuation).map(<[u8]>::trim_ascii).any(|token| {
         let digits = token.iter().filter(|byte| byte.is_ascii_digit()).count();
-        may_be_packed || digits > EXACT_DIGITS || token.iter().any(|byte| b"eE".contains(byte))
+        matches!(Number::parse(token), Some(Number::Float(_)))
+            && (digits > EXACT_DIGITS || token.iter().any(|byte| b"eE".contains(byte)))
     })
 }
 
@@ -57,9 +53,8 @@ mod tests {
     }
 
     #[test]
-    fn a_write_that_can_round_a_number_or_unpack_an_array_is_repaired() {
+    fn a_write_that_can_round_a_number_is_repaired() {
         for line in [
-            "JSON.SET k $ {\"a\":[1],\"b\":[\n0.015625]}",
             "JSON.SET k $ [0.1] NX fpha FP16",
             "JSON.SET k $.a[0] null",
             "JSON.SET k $ {\"a\":0.9894451669044391}",
@@ -76,6 +71,7 @@ mod tests {
         for line in [
             "JSON.SET k $ {\"a\":0.015625,\"b\":[1,2],\"c\":[52.52,13.5],\"d\":[],\"e\":\"1e5\"}",
             "JSON.SET k $.a[0].b 18446744073709551615",
+            "JSON.SET k $ {\"a\":[1],\"b\":[\n0.015625]}",
             "JSON.NUMINCRBY k $.a 1",
             "SET k [0.015625]",
         ] {

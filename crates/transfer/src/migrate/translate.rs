@@ -115,10 +115,10 @@ impl<'a> Filter<'a> {
         let name = words[0].to_ascii_lowercase();
         let number = |word: &Bytes| parse_u64(word).ok_or("an argument is not a number");
         match (&name[..], &words[1..]) {
-            // The last three change only how a value is stored.
+            // The last four change only how a value is stored, and whether it may be evicted.
             (
                 b"ping" | b"replconf" | b"publish" | b"spublish" | b"script" | b"pfcount" | b"pfdebug"
-                | b"xcfgset",
+                | b"xcfgset" | b"bless",
                 _,
             ) => return Ok(Action::Nothing),
             (b"select", [word]) => return Ok(Action::Select(number(word)?)),
@@ -274,13 +274,16 @@ pub(super) fn selectable(database: u64) -> Result<Database, &'static str> {
     i64::try_from(database).ok().and_then(Database::selected).ok_or("Quartet has databases 0 to 15")
 }
 
-/// The keys of a command. That of an unknown one is taken to be its first argument.
+/// The keys of a command. That of an unknown one is taken to be its first argument, unless it moves
+/// elements to its second.
 pub(super) fn keys_of(words: &[Bytes]) -> Vec<&Bytes> {
-    resolve(words)
-        .map_or(vec![1], |row| row.key_positions(words))
-        .into_iter()
-        .filter_map(|at| words.get(at))
-        .collect()
+    let is = |name: &str| words[0].eq_ignore_ascii_case(name.as_bytes());
+    let positions = match resolve(words) {
+        Ok(row) => row.key_positions(words),
+        Err(_) if is("lmovem") || is("zmove") || is("zmovemember") => vec![1, 2],
+        Err(_) => vec![1],
+    };
+    positions.into_iter().filter_map(|at| words.get(at)).collect()
 }
 
 /// Names a command that has failed.
@@ -353,7 +356,7 @@ mod tests {
     #[test]
     fn short_floats_need_a_repair_only_if_the_source_rounds_them() {
         let translated = |rounds_numbers| {
-            let words = ["JSON.SET", "k", "$", "[0.015625]"].map(Bytes::from).into();
+            let words = ["JSON.SET", "k", "$", "[0.1]", "FPHA", "FP16"].map(Bytes::from).into();
             let command = Command { words, omitted: Vec::new(), bytes: 0 };
             Filter::new(&[], None).with_rounding(rounds_numbers).translate(0, command)
         };
@@ -373,6 +376,9 @@ mod tests {
             (0, "REPLCONF GETACK *", "Nothing"),
             (0, "RENAME tmp:1 a", "Repair"),
             (0, "BF.ADD a 1", "Repair"),
+            (0, "ZMOVE tmp:1 a MIN", "Repair"),
+            (0, "SADDEX a PXAT 5 MEMBERS 1 m", "Repair"),
+            (0, "BLESS SET a NO-EVICT", "Nothing"),
             (0, "JSON.SET a $.b 1", "JSON.SET a $.b 1"),
             (0, "JSON.NUMINCRBY a .b 1", "JSON.NUMINCRBY a .b 1"),
             (0, "JSON.NUMINCRBY a .b 0.5", "Repair"),

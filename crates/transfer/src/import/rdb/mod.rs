@@ -1,25 +1,37 @@
 //! Reads RDB files of Redis and Valkey.
 //!
-//! The crate `rdb` decodes the values, and `collector` splits their elements into parts. This
-//! module handles keys, databases, expiries, function libraries and the checksum.
+//! This module handles keys, databases, expiries, function libraries and the checksum. `values`
+//! reads each value with the crate `rdb`, `compression` a compressed file, and `inline` the
+//! commands that a file may have between its keys.
 
+mod compression;
+mod inline;
 #[cfg(test)]
 mod tests;
+mod values;
 
-use super::collector::{Collector, KeyInfo};
+use super::collector::KeyInfo;
 use super::item::{ImportItem, Issue, Sink};
-use crate::parts::{Content, Kind};
+use crate::parts::quoted;
+use compression::Source;
 use console::terminal::exit::Failure;
+use inline::Inline;
 use proto::commands::number::parse_u64;
-use proto::limits::{MAX_KEY_BYTES, MAX_STRING_BYTES, MAX_VALUE_BYTES};
-use rdb::{Dialect, Input, SUPPORTED, Text, document, foreign};
+use proto::limits::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
+use rdb::foreign::{self, KEY_METADATA};
+use rdb::{Dialect, Format, Input, Text};
 use std::io::BufRead;
+use values::Values;
 
 /// The length of the header: a name and the version.
 pub(crate) const HEAD_BYTES: usize = 9;
 
 /// Whether a file that begins with these bytes is an RDB file.
 pub(crate) fn is_rdb(head: &[u8]) -> bool {
+    has_header(head) || compression::is_compressed(head)
+}
+
+fn has_header(head: &[u8]) -> bool {
     let head = &head[..head.len().min(HEAD_BYTES)];
     let (name, version) = head.split_at(head.len().min(5));
     let digits = version.strip_prefix(b"Y").unwrap_or(version);
@@ -53,237 +65,245 @@ pub(crate) struct Summary {
     pub(crate) stream_database: Option<u64>,
 }
 
-/// Reads a file up to its checksum, and emits its function libraries and the keys of one or all
-/// databases.
+/// Why the reading of a file has paused.
+pub(crate) enum Stop {
+    /// This command applies to the keys so far.
+    Command(Inline),
+    End(Summary),
+}
+
+/// A file that is being read.
+pub(crate) struct RdbFile<R: BufRead>(Reader<Source<R>>);
+
+impl<R: BufRead> RdbFile<R> {
+    /// Reads the header. Only the keys of `database` will be emitted, if one is given.
+    pub(crate) fn open(from: R, database: Option<u64>, sink: &mut Sink<'_>) -> Result<RdbFile<R>, Failure> {
+        let mut input = Input::new(Source::open(from)?);
+        let head: [u8; HEAD_BYTES] = input.array()?;
+        if !has_header(&head) {
+            return Err(Failure::bad_input("not an RDB file: it does not begin with REDIS and a version"));
+        }
+        let dialect = if head.starts_with(b"VALKEY") { Dialect::Valkey } else { Dialect::Redis };
+        let digits = head.iter().filter(|byte| byte.is_ascii_digit());
+        let version = digits.fold(0, |version, digit| version * 10 + u32::from(digit - b'0'));
+        let format = Format { dialect, version };
+        if format.is_newer() {
+            sink(ImportItem::Issue(Issue::notice(format!(
+                "the version of the RDB file ({}) is newer than this release of Quartet; it is read unless it has an unknown type or opcode",
+                String::from_utf8_lossy(&head)
+            ))))?;
+        }
+        Ok(RdbFile(Reader::new(Values::new(input, format), database)))
+    }
+
+    /// Emits keys and function libraries up to the next command, or up to the checksum.
+    pub(crate) fn read(&mut self, sink: &mut Sink<'_>) -> Result<Stop, Failure> {
+        let RdbFile(reader) = self;
+        if let Some(command) = reader.entries(sink)? {
+            return Ok(Stop::Command(command));
+        }
+        let has_checksum = reader.values.format().version >= 5;
+        let input = &mut reader.values.input;
+        let computed = input.checksum();
+        let written = if has_checksum { u64::from_le_bytes(input.array()?) } else { 0 };
+        // Redis writes 0 if checksums are disabled.
+        if written != 0 && written != computed {
+            return Err(input.damaged("checksum mismatch; copy the file again").into());
+        }
+        let bytes = input.rest().finish()?.unwrap_or(input.position());
+        if reader.has_protected_keys {
+            sink(ImportItem::Issue(protected_keys()))?;
+        }
+        Ok(Stop::End(Summary { bytes, stream_database: reader.stream_database }))
+    }
+}
+
+/// Reads a file without commands up to its checksum, and emits its function libraries and the keys
+/// of one or all databases.
 pub(crate) fn read(
     from: impl BufRead,
     database: Option<u64>,
     sink: &mut Sink<'_>,
 ) -> Result<Summary, Failure> {
-    let mut input = Input::new(from);
-    let head: [u8; HEAD_BYTES] = input.array()?;
-    if !is_rdb(&head) {
-        return Err(Failure::bad_input("not an RDB file: it does not begin with REDIS and a version"));
+    match RdbFile::open(from, database, sink)?.read(sink)? {
+        Stop::End(summary) => Ok(summary),
+        Stop::Command(Inline { at, database, words }) => Err(Failure::bad_input(format!(
+            "the RDB file has the command {} for database {database} at byte {at}, which cannot be applied from a pipe; give the file's path, or {}",
+            quoted(&words[0]),
+            inline::ADVICE
+        ))),
     }
-    let is_valkey = head.starts_with(b"VALKEY");
-    let digits = head.iter().filter(|byte| byte.is_ascii_digit());
-    let version = digits.fold(0, |version, digit| version * 10 + u32::from(digit - b'0'));
-    let Some(dialect) = Dialect::of(version).filter(|dialect| (*dialect == Dialect::Valkey) == is_valkey)
-    else {
-        return Err(Failure::bad_input(format!(
-            "the version of the RDB file ({}) is not supported, only those of {SUPPORTED}; import from the running server instead, with --from-redis",
-            String::from_utf8_lossy(&head)
-        )));
-    };
-    let mut reader = Reader { input, dialect, sink, wanted: database, current: 0, has_metadata: false };
-    let stream_database = reader.entries()?;
-    let computed = reader.input.checksum();
-    if version >= 5 {
-        let written = u64::from_le_bytes(reader.input.array()?);
-        // Redis writes 0 if checksums are disabled.
-        if written != 0 && written != computed {
-            return Err(reader.input.damaged("checksum mismatch; copy the file again").into());
-        }
-    }
-    Ok(Summary { bytes: reader.input.position(), stream_database })
 }
 
-fn open_payload(payload: &[u8]) -> Result<(Dialect, &[u8]), Failure> {
-    rdb::open_payload(payload).ok_or_else(|| match rdb::payload_version(payload) {
-        Some(version) if Dialect::of(version).is_none() => Failure::bad_input(format!(
-            "the RDB version of the payload ({version}) is not supported, only those of {SUPPORTED}; copy from the running server instead, with `quartet import --from-redis`"
-        )),
-        _ => Failure::bad_input("the checksum of the payload is wrong"),
-    })
+/// The notice for keys that `BLESS` protects from eviction. Their data is complete.
+pub(crate) fn protected_keys() -> Issue {
+    Issue::notice(
+        "some keys have the flag NO-EVICT of BLESS, which is not copied; Quartet evicts keys only if its maxmemory-policy allows that"
+            .to_owned(),
+    )
+}
+
+fn open_payload(payload: &[u8]) -> Result<(Format, &[u8]), Failure> {
+    rdb::open_payload(payload).ok_or_else(|| Failure::bad_input("the checksum of the payload is wrong"))
 }
 
 /// Reads a `DUMP` payload, and emits it as the value of this key.
 pub(crate) fn read_payload(payload: &[u8], owner: KeyInfo, sink: &mut Sink<'_>) -> Result<(), Failure> {
-    let (dialect, value) = open_payload(payload)?;
-    let input = Input::new(value);
-    let mut reader = Reader { input, dialect, sink, wanted: None, current: 0, has_metadata: false };
-    let kind = reader.input.byte()?;
-    reader.value(kind, Some(owner))
+    let (format, value) = open_payload(payload)?;
+    let mut values = Values::new(Input::new(value), format);
+    let mut byte = values.input.byte()?;
+    if (format.dialect, byte) == (Dialect::Redis, KEY_METADATA) {
+        foreign::skip_key_metadata(&mut values.input)?;
+        sink(without_metadata(&owner))?;
+        byte = values.input.byte()?;
+    }
+    values.read(byte, Some(owner), sink)
+}
+
+fn without_metadata(owner: &KeyInfo) -> ImportItem {
+    owner.subject().skipped("imported without the metadata that a module has attached")
 }
 
 /// Reads a `FUNCTION DUMP` payload, and emits its libraries.
 pub(super) fn read_libraries(payload: &[u8], sink: &mut Sink<'_>) -> Result<(), Failure> {
-    let (dialect, entries) = open_payload(payload)?;
+    let (format, entries) = open_payload(payload)?;
     // They are the entries of a file, without its end marker.
     let input = Input::new(std::io::Read::chain(entries, &[0xff][..]));
-    Reader { input, dialect, sink, wanted: None, current: 0, has_metadata: false }.entries().map(drop)
+    match Reader::new(Values::new(input, format), None).entries(sink)? {
+        None => Ok(()),
+        Some(_) => Err(Failure::bad_input("the payload is not from FUNCTION DUMP")),
+    }
 }
 
-struct Reader<'a, 'b, R> {
-    input: Input<R>,
-    dialect: Dialect,
-    sink: &'a mut Sink<'b>,
+/// Reads the entries of a file.
+struct Reader<R> {
+    values: Values<R>,
     wanted: Option<u64>,
     /// The database that the next keys are in.
     current: u64,
-    /// Whether a module has attached metadata to the next key.
-    has_metadata: bool,
+    /// The field `repl-stream-db`.
+    stream_database: Option<u64>,
+    has_protected_keys: bool,
 }
 
-impl<R: BufRead> Reader<'_, '_, R> {
-    /// Reads up to the end marker, and returns the field `repl-stream-db`.
-    fn entries(&mut self) -> Result<Option<u64>, Failure> {
-        let mut stream_database = None;
-        let mut expires_at_ms = None;
+/// What the entries before a key say about it.
+#[derive(Default)]
+struct Attributes {
+    expires_at_ms: Option<u64>,
+    /// Whether a module has attached metadata.
+    has_metadata: bool,
+    /// Whether it must not be evicted.
+    is_protected: bool,
+}
+
+impl<R: BufRead> Reader<R> {
+    fn new(values: Values<R>, wanted: Option<u64>) -> Reader<R> {
+        Reader { values, wanted, current: 0, stream_database: None, has_protected_keys: false }
+    }
+
+    /// Reads up to the next command, or up to the end marker.
+    fn entries(&mut self, sink: &mut Sink<'_>) -> Result<Option<Inline>, Failure> {
+        let is_redis = self.values.format().dialect == Dialect::Redis;
+        let mut next = Attributes::default();
         loop {
-            match self.input.byte()? {
+            let input = &mut self.values.input;
+            match input.byte()? {
                 // End of file.
-                0xff => return Ok(stream_database),
-                0xfe => self.current = self.input.number()?,
+                0xff => return Ok(None),
+                0xfe => self.current = input.number()?,
                 0xfd => {
-                    let seconds = i64::from(i32::from_le_bytes(self.input.array()?));
-                    expires_at_ms = Some(u64::try_from(seconds * 1_000).unwrap_or(0));
+                    let seconds = i64::from(i32::from_le_bytes(input.array()?));
+                    next.expires_at_ms = Some(u64::try_from(seconds * 1_000).unwrap_or(0));
                 }
                 0xfc => {
-                    let ms = i64::from_le_bytes(self.input.array()?);
-                    expires_at_ms = Some(u64::try_from(ms).unwrap_or(0));
+                    let ms = i64::from_le_bytes(input.array()?);
+                    next.expires_at_ms = Some(u64::try_from(ms).unwrap_or(0));
                 }
                 // Hash table size hints.
-                0xfb => self.numbers(2)?,
+                0xfb => skip_numbers(input, 2)?,
                 AUXILIARY => {
-                    let name = self.input.string(AUXILIARY_BYTES)?;
-                    if let (Text::Whole(name), Text::Whole(value)) =
-                        (name, self.input.string(AUXILIARY_BYTES)?)
+                    let name = input.string(AUXILIARY_BYTES)?;
+                    if let (Text::Whole(name), Text::Whole(value)) = (name, input.string(AUXILIARY_BYTES)?)
                         && name == "repl-stream-db"
                     {
-                        stream_database = parse_u64(&value);
+                        self.stream_database = parse_u64(&value);
                     }
                 }
                 // LFU frequency and LRU idle time of the next key.
-                0xf9 => self.input.skip(1)?,
-                0xf8 => self.numbers(1)?,
+                0xf9 => input.skip(1)?,
+                0xf8 => skip_numbers(input, 1)?,
                 // The same for Redis Enterprise, among the keys in its memory.
-                0x6b => self.numbers(1)?,
+                0x6b => skip_numbers(input, 1)?,
                 // Auxiliary module data.
                 0xf7 => {
-                    let module = foreign::module_type(self.input.number()?);
-                    self.numbers(2)?;
-                    foreign::skip_module(&mut self.input)?;
+                    let module = foreign::module_type(input.number()?);
+                    skip_numbers(input, 2)?;
+                    foreign::skip_module(input)?;
                     let issue = Issue::unsupported(format!(
                         "skipped data of module {module}: Quartet does not support that module"
                     ));
-                    (self.sink)(ImportItem::Issue(Issue { name: Some(module.into()), ..issue }))?;
+                    sink(ImportItem::Issue(Issue { name: Some(module.into()), ..issue }))?;
                 }
-                0xf5 => match self.input.string(MAX_VALUE_BYTES)? {
-                    Text::Whole(source) => (self.sink)(ImportItem::Library(source))?,
-                    Text::TooLong(length) => self.unsupported(format!(
+                0xf5 => sink(match input.string(MAX_VALUE_BYTES)? {
+                    Text::Whole(source) => ImportItem::Library(source),
+                    Text::TooLong(length) => unsupported(format!(
                         "skipped a function library of {length} bytes (the limit is {MAX_VALUE_BYTES})"
-                    ))?,
-                },
+                    )),
+                })?,
                 // A slot and the size of its tables.
-                0xf4 => self.numbers(3)?,
-                0xf3 if self.dialect == Dialect::Redis => {
-                    foreign::skip_key_metadata(&mut self.input)?;
-                    self.has_metadata = true;
+                0xf4 => skip_numbers(input, 3)?,
+                KEY_METADATA if is_redis => {
+                    foreign::skip_key_metadata(input)?;
+                    next.has_metadata = true;
                 }
-                0xf3 => self.slot_import()?,
-                kind => self.key(kind, expires_at_ms.take())?,
+                0xf3 => slot_import(input, sink)?,
+                0xf2 if is_redis => self.values.define_template()?,
+                0xf2 => return Inline::read(input, self.current).map(Some),
+                0xf1 if is_redis => next.is_protected = true,
+                byte => self.key(byte, &std::mem::take(&mut next), sink)?,
             }
         }
     }
 
-    fn numbers(&mut self, count: usize) -> Result<(), Failure> {
-        Ok((0..count).try_for_each(|_| self.input.number().map(drop))?)
-    }
-
-    fn unsupported(&mut self, text: String) -> Result<(), Failure> {
-        (self.sink)(ImportItem::Issue(Issue::unsupported(text)))
-    }
-
-    /// A slot migration into this Valkey node: its name and ranges of slots.
-    fn slot_import(&mut self) -> Result<(), Failure> {
-        self.input.skip_string()?;
-        for _ in 0..self.input.number()? {
-            let first = self.input.number()?;
-            let last = self.input.number()?;
-            self.unsupported(format!(
-                "slots {first} to {last} were migrating when the file was saved, so their keys may be incomplete; save it again after the migration"
-            ))?;
-        }
-        Ok(())
-    }
-
-    fn key(&mut self, kind: u8, expires_at_ms: Option<u64>) -> Result<(), Failure> {
+    fn key(&mut self, byte: u8, attributes: &Attributes, sink: &mut Sink<'_>) -> Result<(), Failure> {
+        // No key follows an unknown opcode.
+        self.values.kind_of(byte)?;
         let database = self.current;
-        let has_metadata = std::mem::take(&mut self.has_metadata);
-        let owner = match self.input.string(MAX_KEY_BYTES)? {
+        let owner = match self.values.input.string(MAX_KEY_BYTES)? {
             _ if self.wanted.is_some_and(|wanted| wanted != database) => None,
-            Text::Whole(key) => Some(KeyInfo { database, key, expires_at_ms }),
+            Text::Whole(key) => Some(KeyInfo { database, key, expires_at_ms: attributes.expires_at_ms }),
             Text::TooLong(length) => {
-                self.unsupported(format!("skipped a key of {length} bytes (the limit is {MAX_KEY_BYTES})"))?;
+                sink(unsupported(format!("skipped a key of {length} bytes (the limit is {MAX_KEY_BYTES})")))?;
                 None
             }
         };
-        if let Some(owner) = owner.as_ref().filter(|_| has_metadata) {
-            (self.sink)(owner.subject().skipped("imported without the metadata that a module has attached"))?;
+        if let Some(owner) = &owner {
+            self.has_protected_keys |= attributes.is_protected;
+            if attributes.has_metadata {
+                sink(without_metadata(owner))?;
+            }
         }
-        self.value(kind, owner)
+        self.values.read(byte, owner, sink)
     }
+}
 
-    fn value(&mut self, byte: u8, owner: Option<KeyInfo>) -> Result<(), Failure> {
-        let kind = match self.dialect.kind_of(byte) {
-            Some(rdb::Kind::List) => Kind::List,
-            Some(rdb::Kind::Set) => Kind::Set,
-            Some(rdb::Kind::Hash) => Kind::Hash,
-            Some(rdb::Kind::SortedSet) => Kind::SortedSet,
-            Some(rdb::Kind::Stream) => Kind::Stream,
-            Some(rdb::Kind::String) => return self.string(owner),
-            Some(rdb::Kind::Module) => {
-                let id = self.input.number()?;
-                if document::is_document(id) {
-                    return self.document(id, owner);
-                }
-                self.foreign(owner, &foreign::describe(id))?;
-                return Ok(foreign::skip_module(&mut self.input)?);
-            }
-            Some(rdb::Kind::Array) => {
-                self.foreign(owner, "array")?;
-                return Ok(foreign::skip_array(&mut self.input)?);
-            }
-            None => {
-                return Err(Failure::bad_input(format!(
-                    "unknown value type {byte} before byte {}: the server has an encoding that Quartet cannot read, or the data is damaged; copy from the running server instead, with `quartet import --from-redis`",
-                    self.input.position()
-                )));
-            }
-        };
-        let mut collector = Collector::new(owner, kind, &mut *self.sink);
-        rdb::read(&mut self.input, self.dialect, byte, &mut collector)?;
-        collector.end()
-    }
+fn skip_numbers<R: BufRead>(input: &mut Input<R>, count: usize) -> Result<(), Failure> {
+    Ok((0..count).try_for_each(|_| input.number().map(drop))?)
+}
 
-    fn string(&mut self, owner: Option<KeyInfo>) -> Result<(), Failure> {
-        let max_bytes = if owner.is_some() { MAX_STRING_BYTES } else { 0 };
-        let value = self.input.string(max_bytes)?;
-        let Some(owner) = owner else { return Ok(()) };
-        (self.sink)(match value {
-            Text::Whole(value) if value.len() > MAX_VALUE_BYTES => {
-                return owner.emit_long(value.len(), [(0, &value[..])].into_iter(), self.sink);
-            }
-            Text::Whole(value) => owner.part(1, Content::String(value)),
-            Text::TooLong(length) => owner
-                .subject()
-                .skipped(&format!("skipped: its value has {length} bytes (the limit is {MAX_STRING_BYTES})")),
-        })
-    }
+fn unsupported(text: String) -> ImportItem {
+    ImportItem::Issue(Issue::unsupported(text))
+}
 
-    fn document(&mut self, id: u64, owner: Option<KeyInfo>) -> Result<(), Failure> {
-        let Some(owner) = owner else { return Ok(foreign::skip_module(&mut self.input)?) };
-        let text = document::read(&mut self.input, id)?.map_err(|why| why.to_string());
-        let content = text.and_then(|text| Content::of_document(&text));
-        (self.sink)(match content {
-            Ok(content) => owner.part(1, content),
-            Err(why) => owner.subject().skipped(&format!("skipped: {why}")),
-        })
+/// A slot migration into this Valkey node: its name and ranges of slots.
+fn slot_import<R: BufRead>(input: &mut Input<R>, sink: &mut Sink<'_>) -> Result<(), Failure> {
+    input.skip_string()?;
+    for _ in 0..input.number()? {
+        let first = input.number()?;
+        let last = input.number()?;
+        sink(unsupported(format!(
+            "slots {first} to {last} were migrating when the file was saved, so their keys may be incomplete; save it again after the migration"
+        )))?;
     }
-
-    fn foreign(&mut self, owner: Option<KeyInfo>, kind: &str) -> Result<(), Failure> {
-        let Some(owner) = owner else { return Ok(()) };
-        (self.sink)(owner.subject().unsupported_type(kind))
-    }
+    Ok(())
 }

@@ -3,9 +3,13 @@
 //! versions; it was assembled byte by byte, and Redis 7.0.15 reads the same data from it as these
 //! tests. `valkey-8.rdb` and `redis-7.4.rdb` were also assembled, with encodings newer than Redis
 //! 7.0. `generate.py` writes the files of Redis 8.8 and Valkey 9.1.
+//!
+//! `redis-8.12.rdb` was assembled too, with bitmaps that CRoaring has serialized. The compressed
+//! files of Valkey 9.2 are the file of 9.1 with the later header, in frames from liblz4 and libzstd.
 
 use super::*;
 use crate::parts::{Content, Part, libraries, line};
+use console::terminal::exit::Exit;
 use quartet_client::Bytes;
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -16,6 +20,12 @@ const VALKEY_8: &[u8] = include_bytes!("../../../tests/stored/valkey-8.rdb");
 const REDIS_7_4: &[u8] = include_bytes!("../../../tests/stored/redis-7.4.rdb");
 const REDIS_8_8: &[u8] = include_bytes!("../../../tests/stored/redis-8.8.rdb");
 const VALKEY_9_1: &[u8] = include_bytes!("../../../tests/stored/valkey-9.1.rdb");
+const REDIS_8_12: &[u8] = include_bytes!("../../../tests/stored/redis-8.12.rdb");
+const VALKEY_LZ4: &[u8] = include_bytes!("../../../tests/stored/valkey-9.2-lz4.rdb");
+const VALKEY_ZSTD: &[u8] = include_bytes!("../../../tests/stored/valkey-9.2-zstd.rdb");
+
+/// The end marker of a file without a checksum.
+const END: &[u8] = b"\xff\0\0\0\0\0\0\0\0";
 
 /// The first of January 2100.
 const LATE_MS: u64 = 4_102_444_800_000;
@@ -25,12 +35,15 @@ struct Read {
     keys: BTreeMap<String, Vec<Part>>,
     libraries: Vec<Bytes>,
     issues: Vec<String>,
+    /// The issues that leave the exit code at 0.
+    notices: Vec<String>,
     end: Result<u64, Failure>,
 }
 
 fn read_all(bytes: &[u8], database: Option<u64>) -> Read {
     let mut keys = BTreeMap::<String, Vec<Part>>::new();
     let mut issues = Vec::new();
+    let mut notices = Vec::new();
     let mut libraries = Vec::new();
     let end = read(bytes, database, &mut |found| {
         match found {
@@ -38,11 +51,12 @@ fn read_all(bytes: &[u8], database: Option<u64>) -> Read {
                 keys.entry(String::from_utf8_lossy(&part.key).into_owned()).or_default().push(part);
             }
             ImportItem::Library(source) => libraries.push(source),
+            ImportItem::Issue(notice) if notice.exit == Exit::Done => notices.push(notice.text),
             ImportItem::Issue(issue) => issues.push(issue.text),
         }
         Ok(())
     });
-    Read { keys, libraries, issues, end: end.map(|summary| summary.bytes) }
+    Read { keys, libraries, issues, notices, end: end.map(|summary| summary.bytes) }
 }
 
 impl Read {
@@ -159,12 +173,12 @@ fn a_document_in_cbor_is_read_and_one_in_an_unknown_encoding_is_reported() {
         ]
         .concat()
     };
-    let bytes = [&b"REDIS0013"[..], &document(b'u', 5), &document(b'k', 4), b"\xff\0\0\0\0\0\0\0\0"].concat();
+    let bytes = [&b"REDIS0013"[..], &document(b'u', 6), &document(b'k', 4), b"\xff\0\0\0\0\0\0\0\0"].concat();
     let file = read_all(&bytes, None);
     file.has("k", json!(r#"{"a":[1,2]}"#));
     let [issue] = &file.issues[..] else { panic!("{:?}", file.issues) };
     assert!(
-        issue.starts_with("\"u\"") && issue.contains("encoding 5") && issue.contains("--from-redis"),
+        issue.starts_with("\"u\"") && issue.contains("encoding 6") && issue.contains("--from-redis"),
         "{issue}"
     );
 }
@@ -264,10 +278,9 @@ fn corruption_is_detected_at_any_offset() {
     let end = changed.len() - 8;
     changed[end..].fill(0);
     assert!(read_all(&changed, None).end.is_ok(), "the checksum is disabled");
-    assert!(message(b"REDIS0016\xff").contains("--from-redis"));
-    let hash_template = message(b"REDIS0015\x1d\x01k");
-    assert!(hash_template.contains("type 29") && hash_template.contains("--from-redis"), "{hash_template}");
-    assert!(message(b"VALKEY081\xff").contains("--from-redis"));
+    for end in (0..REDIS_8_12.len()).filter(|end| !(300..8_300).contains(end)) {
+        assert!(read_all(&REDIS_8_12[..end], None).end.is_err(), "cut at {end}");
+    }
     assert!(message(b"{\"key\":\"k\"").contains("not an RDB file"));
 }
 
@@ -307,4 +320,150 @@ fn the_hashes_of_a_release_candidate_and_the_hints_of_redis_enterprise_are_read(
         let [Content::Hash(all), Content::Expiries(expiries)] = contents[..] else { panic!("{contents:?}") };
         assert_eq!((all.len(), &expiries[..]), (fields, &[(Bytes::from("a"), LATE_MS)][..]));
     }
+}
+
+#[test]
+fn the_content_of_a_file_decides_and_not_its_version() {
+    for (head, notices) in [("REDIS0017", 0), ("VALKEY081", 0), ("REDIS0018", 1), ("VALKEY123", 1)] {
+        let read = |entries: &[u8]| read_all(&[head.as_bytes(), entries, END].concat(), None);
+        let file = read(b"\xfe\0\0\x01k\x01v");
+        file.has("k", json!("v"));
+        assert_eq!((file.end.is_ok(), file.issues.len(), file.notices.len()), (true, 0, notices), "{head}");
+        for unknown in [37, 240] {
+            let error = read(&[unknown]).end.unwrap_err().message.unwrap();
+            assert!(
+                error.starts_with(&format!("unknown value type or opcode {unknown} before byte 10")),
+                "{error}"
+            );
+        }
+    }
+}
+
+#[test]
+fn the_types_of_redis_8_12_are_converted_or_listed() {
+    let file = read_all(REDIS_8_12, None);
+    assert_eq!(*file.end.as_ref().expect("a sound file"), REDIS_8_12.len() as u64);
+    file.has("protected", json!("v"));
+    assert_eq!(file.keys["protected"][0].expires_at_ms, Some(LATE_MS));
+    assert!(matches!(&file.notices[..], [notice] if notice.contains("NO-EVICT")), "{:?}", file.notices);
+    file.has("hash:packed", json!({"age": "33", "name": "ann"}));
+    file.has("hash:table", json!({"age": "33", "name": "ann"}));
+    file.has("set:lasting", json!(["a", "b"]));
+    file.has("set:packed", json!(["a"]));
+    file.has("set:table", json!(["a"]));
+    file.has("last", json!("v"));
+    let expected = [
+        "\"bitmap:huge\": skipped: its value has 137438953473 bytes",
+        "\"set:packed\": skipped 1 members that expire",
+        "\"set:table\": skipped 2 members that expire",
+        "\"limiter\": skipped: Quartet does not support type gcra",
+    ];
+    assert_eq!(file.issues.len(), expected.len(), "{:?}", file.issues);
+    for (issue, start) in file.issues.iter().zip(expected) {
+        assert!(issue.starts_with(start), "{issue}");
+    }
+    let elsewhere = read_all(REDIS_8_12, Some(1));
+    assert!(elsewhere.end.is_ok() && elsewhere.issues.is_empty() && elsewhere.notices.is_empty());
+}
+
+#[test]
+fn a_bitmap_becomes_the_string_with_its_bits() {
+    let file = read_all(REDIS_8_12, None);
+    let contents = |key: &str| file.keys[key].iter().map(|part| part.content.clone()).collect::<Vec<_>>();
+    file.has("bitmap:empty", json!(""));
+    assert_eq!(contents("bitmap:listed"), [Content::String("\x40\0\x40\0".into())]);
+    let mut mixed = vec![0; 25_010];
+    for bit in (0..65_536).step_by(3).chain(70_001..80_003).chain([131_077, 200_000]) {
+        mixed[bit / 8] |= 0x80 >> (bit % 8);
+    }
+    assert_eq!(contents("bitmap:mixed"), [Content::String(mixed.into())]);
+    let last = (1 << 29) - 1;
+    let range = |offset, bytes: Vec<u8>| Content::Ranges(vec![(offset, bytes.into())]);
+    let first_block = [&[1][..], &[0; 1_023]].concat();
+    assert_eq!(
+        contents("bitmap:long"),
+        [Content::String("".into()), range(last, vec![0]), range(0, first_block), range(last, vec![1])]
+    );
+}
+
+#[test]
+fn a_payload_has_the_names_of_its_template_and_may_begin_with_metadata() {
+    let read = |value: &[u8]| {
+        let mut items = Vec::new();
+        let owner = KeyInfo { database: 0, key: "k".into(), expires_at_ms: None };
+        let sink = &mut |item| {
+            items.push(item);
+            Ok(())
+        };
+        read_payload(&[value, b"\x11\0", &[0; 8]].concat(), owner, sink).map(|()| items)
+    };
+    let plain = read(b"\x04\x01\x01f\x01v").unwrap();
+    let packed_values = b"\x0c\x0c\0\0\0\x02\0\x07\x01\x81v\x02\xff";
+    for names in [&b"\0\x0a\x0a\0\0\0\x01\0\x81f\x02\xff"[..], b"\x01\x01\x01f"] {
+        assert_eq!(read(&[b"\x1d", names, packed_values].concat()).unwrap(), plain);
+        assert_eq!(read(&[b"\x1f", names, b"\x01v"].concat()).unwrap(), plain);
+    }
+    for other_count in [&b"\x01\0"[..], b"\x01\x02\x01f\x01g"] {
+        assert!(read(&[b"\x1d", other_count, packed_values].concat()).is_err());
+    }
+    let with_metadata = read(b"\xf3\x01meta\x02\x05\0\x04\x01\x01f\x01v").unwrap();
+    assert!(matches!(&with_metadata[0], ImportItem::Issue(issue) if issue.text.contains("metadata")));
+    assert_eq!(with_metadata[1..], plain);
+}
+
+#[test]
+fn documents_share_strings_also_with_those_of_a_skipped_database() {
+    let document = |key: u8, record: &[u8]| {
+        let id = b"\x81\x45\xe2\x52\x38\xdf\x91\x2c\x05";
+        [&[7, 1, key][..], id, &[5, record.len() as u8], record, &[0]].concat()
+    };
+    let defining = document(b'a', b"\x01\0\0\0\0\xa1\xc6\x68lastname\xf6");
+    let referring = document(b'b', b"\x01\x01\0\0\0\xa1\xc7\0\xd8\x54\x42\xd2\x5b");
+    let bytes = [b"REDIS0017", &defining[..], b"\xfe\x01", &referring, END].concat();
+    read_all(&bytes, None).has("a", json!(r#"{"lastname":null}"#));
+    for database in [None, Some(1)] {
+        read_all(&bytes, database).has("b", json!(r#"{"lastname":[250.25]}"#));
+    }
+}
+
+#[test]
+fn a_path_hash_of_valkey_is_listed_and_a_command_pauses_the_reading() {
+    let path_hash = b"VALKEY081\x17\x01p\x02\x02/a\x01\x01f\x01v\x02/b\x00";
+    let file = read_all(&[path_hash, &b"\0\x01k\x01v"[..], END].concat(), None);
+    file.has("k", json!("v"));
+    assert_eq!(file.issues, ["\"p\": skipped: Quartet does not support type pathhash"]);
+
+    let bytes = [b"VALKEY081\xfe\x03\xf2*2\r\n$3\r\nDEL\r\n$1\r\nk\r\n", END].concat();
+    let sink = &mut |_| Ok(());
+    let mut file = RdbFile::open(&bytes[..], None, sink).unwrap();
+    let Ok(Stop::Command(command)) = file.read(sink) else { panic!("no command") };
+    assert_eq!((command.database, command.words), (3, vec!["DEL".into(), "k".into()]));
+    assert!(matches!(file.read(sink), Ok(Stop::End(_))));
+    assert!(read_all(&bytes, None).end.unwrap_err().message.unwrap().contains("BGSAVE"));
+    for malformed in ["*0\r\n", "DEL k\r\n", "*1\r\n$1\r\nxy\r\n", "*1\r\n$18446744073709551615\r\n"] {
+        let bytes = [b"VALKEY081\xf2", malformed.as_bytes(), END].concat();
+        assert!(RdbFile::open(&bytes[..], None, sink).unwrap().read(sink).is_err(), "{malformed}");
+    }
+}
+
+#[test]
+fn a_compressed_file_is_read_to_the_end_of_its_frame_and_verified() {
+    let plain = read_all(VALKEY_9_1, None);
+    for bytes in [VALKEY_LZ4, VALKEY_ZSTD] {
+        assert!(is_rdb(&bytes[..HEAD_BYTES]));
+        assert_eq!(read_all(bytes, None).keys, plain.keys);
+        let followed = [bytes, b"*1\r\n"].concat();
+        let mut rest = &followed[..];
+        assert_eq!(read(&mut rest, None, &mut |_| Ok(())).unwrap().bytes, bytes.len() as u64);
+        assert_eq!(rest, b"*1\r\n");
+        for at in (0..bytes.len()).step_by(37).chain(bytes.len() - 12..bytes.len()) {
+            assert!(read_all(&bytes[..at], None).end.is_err(), "cut at {at}");
+            let mut changed = bytes.to_vec();
+            changed[at] ^= 1;
+            assert!(read_all(&changed, None).end.is_err(), "changed at {at}");
+        }
+    }
+    assert!(
+        read_all(b"VCS\x01\x03\0\x01", None).end.unwrap_err().message.unwrap().contains("rdbcompression")
+    );
 }
