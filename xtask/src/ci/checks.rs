@@ -100,6 +100,7 @@ fn rust_tests() -> Vec<Step> {
 fn external_tests() -> Vec<Step> {
     vec![
         Step { name: "clients", tools: CLIENTS, commands: &["python3 -m tests.clients.run"], ..Step::TEST },
+        Step { name: "options", tools: &[PYTHON], commands: &["python3 -m tests.options.run"], ..Step::TEST },
         Step {
             name: "client-packages",
             tools: CLIENT_PACKAGES,
