@@ -155,6 +155,7 @@ impl Driver {
         self.drain()?;
         self.lanes.flush();
         self.first.await_users(&self.worker.core, self.runtime.clock.mono());
+        crate::startup::open_node::check_loaded(&self.runtime.security)?;
         loop {
             self.runtime.wait(self.poll_timeout())?;
             self.worker.watched.begin_turn();

@@ -10,7 +10,7 @@ use crate::disk::DataDirDisk;
 use crate::driver::watchdog::Watchdog;
 use crate::error::ServerError;
 use crate::faults::Faults;
-use crate::frontends::http::{Calls, HttpThread, Settings as HttpSettings, channel};
+use crate::frontends::http::{AllowedHosts, Calls, HttpThread, Settings as HttpSettings, channel};
 use crate::frontends::redis::{Listener, Negotiator};
 use crate::host::ProcessHost;
 use crate::links::{LinkSecurity, Links, is_loopback};
@@ -154,6 +154,7 @@ impl Runtime {
                 large_values: large_values.clone(),
                 conflicts: conflicts.clone(),
                 security: security.clone(),
+                allowed_hosts: AllowedHosts::of(config),
                 handshakes,
                 metrics_password: config.metrics_password.clone(),
                 ladder: config.http_level,

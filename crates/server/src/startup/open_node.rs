@@ -16,7 +16,7 @@ use metadata::MetadataState;
 use proto::acl::DEFAULT_USER;
 use proto::ids::NodeId;
 use proto::printable::escape;
-use resp::security::{NodeUsers, Security, UserTable};
+use resp::security::{NodeUsers, Security, UserTable, UsersPhase};
 use std::sync::Arc;
 use storage::metadata_copy;
 
@@ -77,6 +77,14 @@ pub(crate) fn check_admitted(
             "{error}. The cluster has admitted it as node {node}, so start it again with the same data directory, or run `quartet leave --force {node}`"
         ))
     })
+}
+
+/// Checks the users that a starting node has loaded from its own log, if it has.
+pub(crate) fn check_loaded(security: &Security) -> Result<(), ServerError> {
+    if security.users.phase() != UsersPhase::Loaded {
+        return Ok(());
+    }
+    check_default(security, &security.users.table())
 }
 
 fn users_of(config: &Config) -> NodeUsers {

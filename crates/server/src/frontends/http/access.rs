@@ -9,7 +9,7 @@ use super::handoff::Label;
 use super::handoff::UsersAtLogin;
 use super::kvs::{key_after, unexpected};
 use super::problem::Problem;
-use super::{AppState, commands, dashboard, inspection, listing, logout, query};
+use super::{AppState, commands, dashboard, inspection, listing, logout, open_access, query};
 use crate::security::locked;
 use axum::Extension;
 use axum::extract::{Request, State};
@@ -126,6 +126,14 @@ pub(super) async fn authorize(
             return Problem::new(StatusCode::TOO_MANY_REQUESTS, "too_many_logins", why).into_response();
         }
     };
+    if is_open_login(&app.security, &client, &account)
+        && request.uri().path() != "/metrics"
+        && let Err(problem) = open_access::check(&app, client.remote, request.headers())
+    {
+        app.security.denied_anonymous(client.remote, row.map_or("", |row| row.name));
+        return problem.into_response();
+    }
+    record_login(&app.security, &client, &account, login);
     let caller =
         Caller { app, account, login, certificate: client.certificate.clone(), remote: client.remote };
     let checked = match (row, &command) {
@@ -183,36 +191,42 @@ async fn log_in(
     let is_needed = |(name, password): &(Vec<u8>, Vec<u8>)| {
         !(is_ignored(name) || password.is_empty() && is_certified(name))
     };
-    let (account, login, method) = match credentials.filter(is_needed) {
-        Some((name, password)) => {
-            let started = Instant::now();
-            while let delay = security.login_delay(&name, &password, client.remote, started.elapsed())
-                && !delay.is_zero()
-            {
-                tokio::time::sleep(delay).await;
-            }
-            (
-                security.log_in(&name, &password, client.remote, || describe(client.remote))?,
-                Login::Password,
-                "password",
-            )
-        }
-        None => match users.named_by(client.certificate.names()) {
-            Some(account) => (account, Login::Certificate, "certificate"),
-            None => {
-                return Ok(security
-                    .log_in_by_certificate(client.certificate.names(), client.remote)
-                    .map(|account| (account, Login::Certificate))
-                    .or_else(|| Some((users.anonymous(client.certificate.names())?, Login::None))));
-            }
-        },
+    let Some((name, password)) = credentials.filter(is_needed) else {
+        let names = client.certificate.names();
+        let certified =
+            users.named_by(names).or_else(|| security.log_in_by_certificate(names, client.remote));
+        return Ok(certified
+            .map(|account| (account, Login::Certificate))
+            .or_else(|| Some((users.anonymous(names)?, Login::None))));
+    };
+    let started = Instant::now();
+    while let delay = security.login_delay(&name, &password, client.remote, started.elapsed())
+        && !delay.is_zero()
+    {
+        tokio::time::sleep(delay).await;
+    }
+    let account = security.log_in(&name, &password, client.remote, || describe(client.remote))?;
+    Ok(Some((account, Login::Password)))
+}
+
+/// Whether a client is this user although it has neither the user's password nor its certificate.
+fn is_open_login(security: &Security, client: &Client, account: &Account) -> bool {
+    let certified = || security.users.table().named_by(client.certificate.names());
+    account.user.is_open() && certified().is_none_or(|named| named.user.name() != account.user.name())
+}
+
+/// Records a login, unless the connection's previous request had the same user.
+fn record_login(security: &Security, client: &Client, account: &Account, login: Login) {
+    let method = match login {
+        Login::Password => "password",
+        Login::Certificate => "certificate",
+        Login::None => return,
     };
     let mut previous = locked(&client.user);
     if *previous != account.user.name() {
         *previous = account.user.name().to_owned();
-        security.logged_in(&account, method, client.remote);
+        security.logged_in(account, method, client.remote);
     }
-    Ok(Some((account, login)))
 }
 
 /// The user and the password of Basic authentication. An empty user is the default one.

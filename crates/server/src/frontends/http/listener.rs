@@ -58,10 +58,9 @@ impl HttpThread {
         listener.set_nonblocking(true)?;
         let runtime = tokio::runtime::Builder::new_current_thread().enable_io().enable_time().build()?;
         let (stop, stopping) = watch::channel(false);
-        let is_local = listener.local_addr()?.ip().is_loopback();
         let handshakes = settings.handshakes.clone();
         let streams = EventStreams::new(open, max_clients, stopping.clone());
-        let app = router(handoff, settings, is_local, streams.clone());
+        let app = router(handoff, settings, streams.clone());
         let pause = Arc::new(PauseControl::default());
         let control = pause.clone();
         let thread = std::thread::Builder::new().name("quartet-http".into()).spawn(move || {

@@ -7,6 +7,7 @@
 //! * `listener`: connections and their limits. `overflow`: probes beyond those limits. `opening`:
 //!   TLS or plaintext. `pause`: stops serving while the node is paused.
 //! * `access`: logins and permissions. `cross_site`: rejects cross-site browser requests.
+//!   `open_access`: the addresses and host names that are served without a login.
 //! * `options`, `query`: request headers and query parameters. `preconditions`: If-Match and
 //!   If-None-Match. `response_headers`: the metadata of a response.
 //! * Handlers: `kvs`, `listing`, `conflicts`, `conflict_file`, `members`, `settings`, `faults`,
@@ -38,6 +39,7 @@ mod listener;
 mod listing;
 mod logout;
 mod members;
+mod open_access;
 mod openapi;
 mod opening;
 mod options;
@@ -56,12 +58,13 @@ mod whoami;
 
 pub(crate) use handoff::{Calls, Completion, Handoff, Label, channel};
 pub(crate) use listener::HttpThread;
+pub(crate) use open_access::AllowedHosts;
 
 use crate::conflicts::ConflictQueue;
 use crate::driver::watchdog::Watchdog;
 use crate::security::tls::handshakes::Handshakes;
 use axum::Router;
-use axum::extract::{DefaultBodyLimit, Request, State};
+use axum::extract::{DefaultBodyLimit, Request};
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::middleware::{Next, from_fn, from_fn_with_state, map_response};
 use axum::response::{IntoResponse, Response};
@@ -83,6 +86,8 @@ pub(crate) struct Settings {
     pub security: Arc<Security>,
     /// The password of the login `metrics`.
     pub metrics_password: Option<Vec<u8>>,
+    /// The host names that are served without a login.
+    pub allowed_hosts: AllowedHosts,
     /// The handshake thread, if the port uses TLS.
     pub handshakes: Option<Arc<Handshakes>>,
     /// The ladder for requests that choose no level.
@@ -103,8 +108,7 @@ struct AppState {
     metrics_login: Option<Arc<User>>,
     ladder: Ladder,
     watchdog: Arc<Watchdog>,
-    /// Whether the frontend listens on a loopback address.
-    is_local: bool,
+    allowed_hosts: AllowedHosts,
     bodies: Arc<Uploads>,
     large_replies: LargeReplies,
     /// The room for large responses to commands, in KiB, so that it counts in 32 bits.
@@ -115,7 +119,7 @@ struct AppState {
     conflict_readers: Arc<Semaphore>,
 }
 
-fn router(handoff: Handoff, settings: Settings, is_local: bool, streams: Arc<EventStreams>) -> Router {
+fn router(handoff: Handoff, settings: Settings, streams: Arc<EventStreams>) -> Router {
     let Settings { security, metrics_password, ladder, watchdog, conflicts, large_values, .. } = settings;
     let conflict_readers = Arc::new(Semaphore::new(1));
     let bodies = Arc::new(Uploads::new(large_values.requests));
@@ -125,7 +129,7 @@ fn router(handoff: Handoff, settings: Settings, is_local: bool, streams: Arc<Eve
         metrics_login: metrics_password.as_deref().map(access::metrics_login),
         ladder,
         watchdog,
-        is_local,
+        allowed_hosts: settings.allowed_hosts,
         bodies,
         large_replies: large_values.replies,
         responses: Arc::new(Semaphore::new(crate::limits::MAX_HTTP_RESPONSE_BYTES / 1024)),
@@ -149,7 +153,7 @@ fn router(handoff: Handoff, settings: Settings, is_local: bool, streams: Arc<Eve
         .route("/admin/slowlog", get(inspection::slow_log))
         .route("/admin/replicas/{*key}", get(inspection::replicas))
         .route("/admin/replicas/", get(inspection::replicas))
-        .route_layer(from_fn_with_state(app.clone(), reject_cross_site));
+        .route_layer(from_fn(reject_cross_site));
     let guarded = Router::new()
         .route("/kvs/{*key}", get(kvs::get).put(kvs::put).delete(kvs::delete))
         .route("/kvs/", get(kvs::get).put(kvs::put).delete(kvs::delete))
@@ -162,11 +166,14 @@ fn router(handoff: Handoff, settings: Settings, is_local: bool, streams: Arc<Eve
         .route("/dashboard/{*file}", get(dashboard::file))
         .route("/metrics", get(admin::metrics))
         .route_layer(from_fn_with_state(app.clone(), access::authorize));
+    let public = Router::new()
+        .route("/openapi.json", get(openapi::document))
+        .route("/dashboard/logout", get(logout::log_out))
+        .route_layer(from_fn_with_state(app.clone(), open_access::check_public));
     Router::new()
         .route("/healthz", get(admin::healthz))
         .route("/readyz", get(admin::readyz))
-        .route("/openapi.json", get(openapi::document))
-        .route("/dashboard/logout", get(logout::log_out))
+        .merge(public)
         .merge(guarded)
         .fallback(unknown_path)
         .method_not_allowed_fallback(wrong_method)
@@ -201,9 +208,8 @@ async fn forbid_caching(mut response: Response) -> Response {
 }
 
 /// Rejects requests that a browser sent for a page of another site.
-async fn reject_cross_site(State(app): State<AppState>, request: Request, next: Next) -> Response {
-    let is_open = app.is_local && app.security.users.table().is_open();
-    match cross_site::check(request.method(), request.headers(), is_open) {
+async fn reject_cross_site(request: Request, next: Next) -> Response {
+    match cross_site::check(request.method(), request.headers()) {
         Ok(()) => next.run(request).await,
         Err(problem) => problem.into_response(),
     }
@@ -231,7 +237,9 @@ pub(crate) fn read_all(bytes: &[u8]) {
     let _ = access::credentials(&headers);
     let _ = watch::follower_of(&headers, &uri);
     let _ = kvs::key_after("/kvs/", &uri);
-    let _ = cross_site::check(&axum::http::Method::POST, &headers, true);
+    let _ = cross_site::check(&axum::http::Method::POST, &headers);
+    let _ = open_access::forwarded_for(&headers);
+    let _ = AllowedHosts::of(&crate::config::Config::new("data".into())).allow(&headers);
     if let Ok(options) = options::Options::read(&headers, &uri) {
         let _ = options.for_read();
         let _ = options.without_expiry();

@@ -13,7 +13,7 @@ use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityScheme};
 use utoipa::openapi::{Content, Ref, RefOr, ResponseBuilder};
 
 const UNAUTHORIZED: &str = "The user or password is missing or wrong; code `unauthorized`";
-const FORBIDDEN: &str = "The user may not do this; code `forbidden`";
+const FORBIDDEN: &str = "The user may not do this; code `forbidden`. Without a login, also `loopback_only` for a client on another machine, and `cross_site` for an unknown Host";
 
 #[derive(OpenApi)]
 #[openapi(
@@ -39,15 +39,12 @@ impl utoipa::Modify for Password {
             let body = Content::new(Some(Ref::from_schema_name("Problem")));
             ResponseBuilder::new().description(description).content("application/problem+json", body).into()
         };
-        for (path, item) in &mut document.paths.paths {
+        for item in document.paths.paths.values_mut() {
             let operations = [&mut item.get, &mut item.put, &mut item.post, &mut item.delete];
             for operation in operations.into_iter().flatten().filter(|it| it.security.is_none()) {
                 let responses = &mut operation.responses.responses;
                 responses.insert("401".to_owned(), problem(UNAUTHORIZED));
-                // Every user may ask for its own name.
-                if path != "/whoami" {
-                    responses.entry("403".to_owned()).or_insert_with(|| problem(FORBIDDEN));
-                }
+                responses.entry("403".to_owned()).or_insert_with(|| problem(FORBIDDEN));
             }
         }
     }

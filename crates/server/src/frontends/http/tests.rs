@@ -47,6 +47,7 @@ fn send_with_limit(limit: usize, request: &'static str, password: Option<&str>) 
         security,
         conflicts,
         large_values: LargeValues::new(metrics.clone()),
+        allowed_hosts: AllowedHosts::of(&config),
         handshakes: None,
         metrics_password: None,
         ladder: Ladder::default(),
@@ -76,7 +77,7 @@ fn send_with_limit(limit: usize, request: &'static str, password: Option<&str>) 
 }
 
 fn request_for(line: &str, extra: &str) -> String {
-    let request = format!("{line} HTTP/1.1\r\nHost: h\r\nConnection: close\r\n{extra}\r\n");
+    let request = format!("{line} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n{extra}\r\n");
     let response = send(request.leak(), None);
     assert!(response.to_ascii_lowercase().contains("\r\ncache-control: no-store\r\n"), "{response}");
     is_described(line, &response);
@@ -138,7 +139,7 @@ fn errors_are_problem_documents_with_codes() {
 
 #[test]
 fn a_client_over_the_connection_limit_gets_503() {
-    let response = send_with_limit(0, "GET /kvs/k HTTP/1.1\r\nHost: h\r\n\r\n", None);
+    let response = send_with_limit(0, "GET /kvs/k HTTP/1.1\r\nHost: localhost\r\n\r\n", None);
     assert!(
         response.starts_with("HTTP/1.1 503 ") && response.contains("\"code\":\"too_many_connections\""),
         "{response}"
@@ -147,7 +148,7 @@ fn a_client_over_the_connection_limit_gets_503() {
 
 #[test]
 fn a_scrape_over_the_connection_limit_still_needs_its_login() {
-    let scrape = |password| send_with_limit(0, "GET /metrics HTTP/1.1\r\nHost: h\r\n\r\n", password);
+    let scrape = |password| send_with_limit(0, "GET /metrics HTTP/1.1\r\nHost: localhost\r\n\r\n", password);
     assert!(scrape(None).starts_with("HTTP/1.1 200 "));
     assert!(scrape(Some("secret")).starts_with("HTTP/1.1 401 "));
 }
@@ -191,7 +192,7 @@ fn a_cross_site_page_cannot_inject_a_fault() {
 #[test]
 fn a_chunked_body_beyond_the_limit_is_rejected() {
     let request: &'static str = format!(
-        "PUT /kvs/k HTTP/1.1\r\nHost: h\r\nConnection: close\r\nTransfer-Encoding: chunked\r\n\r\n4000001\r\n{}\r\n0\r\n\r\n",
+        "PUT /kvs/k HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nTransfer-Encoding: chunked\r\n\r\n4000001\r\n{}\r\n0\r\n\r\n",
         "x".repeat(0x0400_0001)
     )
     .leak();
@@ -201,7 +202,10 @@ fn a_chunked_body_beyond_the_limit_is_rejected() {
 #[test]
 fn the_password_guards_data_and_status_but_not_health() {
     let get = |path: &str| -> String {
-        send(format!("GET {path} HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n").leak(), Some("secret"))
+        send(
+            format!("GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n").leak(),
+            Some("secret"),
+        )
     };
     for path in [
         "/kvs/k",
