@@ -1,8 +1,8 @@
 //! The entries of released protocols keep their encoding and their effect.
 //!
 //! No node writes the entries of protocol 13 any more, so the simulator does not reach their rules.
-//! A shard follows those until its first quota. Release 4c70e215 computed `logs-15`, and c26d711
-//! all other fixtures and hashes of this file. They never change.
+//! A shard follows those until its first quota. Release 8c176bfe computed `logs-held-15`,
+//! 4c70e215 `logs-15`, and c26d711 all other fixtures and hashes of this file. They never change.
 
 use crate::stored_tables::{Life, hex, new_shard, unhex, write};
 use bytes::{Buf, Bytes};
@@ -72,8 +72,17 @@ fn logs_of_protocol_15_give_the_results_and_states_of_their_release() {
     replay("logs-15", &["collections", "documents", "mixing", "offline", "rivals", "upgrade"]);
 }
 
-/// Each file has the entries of one shard of a simulated cluster under faults, each after its
-/// length as a `u32`.
+/// Release 8c176bfe wrote them in its stories and scenarios, while their clusters used protocol 15.
+#[test]
+fn logs_of_a_held_upgrade_to_protocol_16_give_the_results_and_states_of_their_release() {
+    let digests = String::from_utf8(fixture("logs-held-15/digests.txt")).expect("it is text");
+    let mut names: Vec<&str> = digests.lines().filter_map(|line| line.split(' ').next()).collect();
+    names.dedup();
+    assert_eq!(names.len(), 20);
+    replay("logs-held-15", &names);
+}
+
+/// Each file has the entries of one shard of a simulated cluster, each after its length as a `u32`.
 fn replay(directory: &str, names: &[&str]) {
     let mut lines = Vec::new();
     for name in names {

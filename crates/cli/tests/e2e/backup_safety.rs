@@ -5,7 +5,7 @@ use crate::support::harness::{QUARTET, expect_exit, made, run, stderr, stdout};
 use crate::support::manual::ManualCluster;
 use crate::support::process::Process;
 use crate::support::socket::{Socket, until};
-use crate::support::stored::{WEAK_ARCHIVE, comparable, unpack};
+use crate::support::stored::{LARGE_ARCHIVE, PARTS_ARCHIVE, WEAK_ARCHIVE, comparable, unpack};
 use proto::ids::{LogIndex, ShardId};
 use quartet_client::Reply;
 use server::backup::{Files, MANIFEST, checksum};
@@ -142,6 +142,23 @@ fn a_backup_and_an_archive_of_protocol_15_restore_the_results_of_every_weak_comm
     let dir = unpack(WEAK_ARCHIVE);
     assert_restores_from(&dir.path().join("backup"), "export.jsonl");
     assert_restores_from(&dir.path().join("archive"), "archived.jsonl");
+}
+
+#[test]
+#[ignore = "ci: starts processes"]
+fn a_backup_and_an_archive_of_protocol_16_restore_the_results_of_every_weak_command() {
+    let dir = unpack(PARTS_ARCHIVE);
+    assert_restores_from(&dir.path().join("backup"), "export.jsonl");
+    assert_restores_from(&dir.path().join("archive"), "archived.jsonl");
+}
+
+#[test]
+#[ignore = "ci: starts processes"]
+fn a_backup_and_an_archive_of_protocol_16_restore_large_values() {
+    let dir = unpack(LARGE_ARCHIVE);
+    for source in ["backup", "archive"] {
+        assert_restores_from(&dir.path().join(source), "export.jsonl");
+    }
 }
 
 fn assert_restores(backup: &str, export: &str) {

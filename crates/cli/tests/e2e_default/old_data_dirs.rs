@@ -7,7 +7,7 @@ use crate::support::TIMEOUT;
 use crate::support::harness::{QUARTET, expect_exit, run, stdout};
 use crate::support::process::Process;
 use crate::support::socket::{eventually, shown, until};
-use crate::support::stored::{WEAK_ARCHIVE, comparable, unpack};
+use crate::support::stored::{LARGE_ARCHIVE, PARTS_ARCHIVE, WEAK_ARCHIVE, comparable, unpack};
 use cli::dev::start_arguments;
 use metadata::bootstrap::StoredBootstrap;
 use metadata::state::MetadataState;
@@ -123,6 +123,13 @@ const CONFLICTS: Stored =
 /// Release 4c70e215 (protocol 15), with five nodes and every weak command. Nodes 1 and 5 were the
 /// isolated ones. `tests/upgrade/record_weak.py` wrote it and describes it.
 const WEAK: Stored = Stored { archive: WEAK_ARCHIVE, subnet: "127.77.10", resp_port: 22001 };
+
+/// Release 8c176bfe (protocol 16), recorded like `WEAK`. The rule of parts resolves its writes.
+const PARTS: Stored = Stored { archive: PARTS_ARCHIVE, subnet: "127.77.11", resp_port: 22001 };
+
+/// Release 8c176bfe, with five nodes and two large values. `tests/upgrade/record_large.py` wrote it
+/// and describes it.
+const LARGE: Stored = Stored { archive: LARGE_ARCHIVE, subnet: "127.77.12", resp_port: 22001 };
 
 /// A token from the build that wrote `FIRST`. Its session had written `seen`.
 const TOKEN: &str = "AQrlMflZm5_wAaKKH9HsAAAAv62sw2VwiB92qlUexpV_gQ";
@@ -389,8 +396,8 @@ fn snapshots_and_entries_of_protocol_13_give_the_state_digests_of_their_release(
 }
 
 #[test]
-fn deltas_and_entries_of_protocols_14_and_15_give_the_state_digests_of_their_release() {
-    for stored in [FIVE_NODES, CONFLICTS, WEAK] {
+fn deltas_and_entries_of_protocols_14_to_16_give_the_state_digests_of_their_release() {
+    for stored in [FIVE_NODES, CONFLICTS, WEAK, PARTS, LARGE] {
         let dir = stored.unpack();
         let recorded = dir.path().to_owned().manifest().expect("a manifest").shards;
         // This node has both shards.
@@ -461,12 +468,33 @@ fn journaled_writes_and_hints_of_protocol_14_are_resolved_as_by_their_release() 
 #[test]
 #[ignore = "ci: starts processes"]
 fn journaled_weak_commands_and_retries_of_protocol_15_are_resolved_as_by_their_release() {
-    let dir = WEAK.unpack();
-    let _nodes = WEAK.start(dir.path(), [2, 1, 1, 1, 1]);
+    assert_weak_commands_resolved(&WEAK);
+}
+
+#[test]
+#[ignore = "ci: starts processes"]
+fn journaled_weak_commands_and_retries_of_protocol_16_are_resolved_as_by_their_release() {
+    assert_weak_commands_resolved(&PARTS);
+}
+
+fn assert_weak_commands_resolved(stored: &Stored) {
+    let dir = stored.unpack();
+    let _nodes = stored.start(dir.path(), [2, 1, 1, 1, 1]);
     let token = std::fs::read_to_string(dir.path().join("token.txt")).expect("a file");
     let in_session = format!("WITH {{b}}session causal AFTER {token} DO GET {{b}}session");
-    assert_eq!(WEAK.wait_for(2, &in_session, |_| true), "unresolved");
-    assert_resolved_as_recorded(&WEAK, dir.path());
+    assert_eq!(stored.wait_for(2, &in_session, |_| true), "unresolved");
+    assert_resolved_as_recorded(stored, dir.path());
+}
+
+#[test]
+#[ignore = "ci: starts processes"]
+fn large_values_of_protocol_16_open_whole() {
+    let dir = LARGE.unpack();
+    let _nodes = LARGE.start(dir.path(), [1, 2, 1, 1, 1]);
+    let large = "large".repeat((8 << 20) / 5 + 1);
+    for line in ["GET {b}string", "HGET {b}hash field"] {
+        assert!(LARGE.wait_for(1, line, |_| true) == large, "{line}");
+    }
 }
 
 #[test]
