@@ -272,9 +272,9 @@ tests:
       - {series: 'quartet_disk_free_bytes{job="quartet", instance="a"}', values: 3e9x30}
       - {series: 'quartet_disk_free_bytes{job="quartet", instance="b"}', values: 3e9x30}
       - {series: 'quartet_disk_free_bytes{job="quartet", instance="c"}', values: 3e9x30}
-      - {series: 'quartet_state_bytes{job="quartet", instance="a"}', values: 8e9x30}
-      - {series: 'quartet_state_bytes{job="quartet", instance="b"}', values: 1e9x30}
-      - {series: 'quartet_state_bytes{job="quartet", instance="c"}', values: 1e9x30}
+      - {series: 'quartet_state_weight_bytes{job="quartet", instance="a"}', values: 8e9x30}
+      - {series: 'quartet_state_weight_bytes{job="quartet", instance="b"}', values: 1e9x30}
+      - {series: 'quartet_state_weight_bytes{job="quartet", instance="c"}', values: 1e9x30}
       - {series: 'quartet_disk_state{job="quartet", instance="c", state="out"}', values: 1x30}
       - {series: 'quartet_disk_free_bytes{job="quartet", instance="d"}', values: 3e9x30}
       - {series: 'quartet_state_bytes{job="quartet", instance="d"}', values: 2e9x30}

@@ -117,11 +117,9 @@ groups:
           runbook_url: '{{ or $externalLabels.runbook_base_url "docs/operations/monitoring.md" }}#quartetdiskslow'
 
       - alert: QuartetDiskSpaceLow
-        # The write-ahead log can grow by a quarter of the data's weight, for which earlier releases
-        # have no metric of its own. A quota shows only in the state.
+        # The write-ahead log can grow by a quarter of the data's weight. A quota shows only in the state.
         expr: |
-          quartet_disk_free_bytes{job="quartet"} < 2 ^ 30
-            + (quartet_state_weight_bytes{job="quartet"} or quartet_state_bytes{job="quartet"}) / 4
+          quartet_disk_free_bytes{job="quartet"} < 2 ^ 30 + quartet_state_weight_bytes{job="quartet"} / 4
           or max without (state) (quartet_disk_state{job="quartet", state=~"low|out"}) == 1
         for: 5m
         labels:

@@ -53,6 +53,7 @@ VARIANTS = [
 BAD_VALUES = {
     "ports.http=7001": "same number",
     "ports.sentinel=7001": "same number",
+    "ports.standalone=26379": "same number",
     "prometheusRule.runbookBaseUrl=http://localhost/page#section": "runbookBaseUrl",
     "backup.schedule=daily": "schedule",
     "replicas=5": "'replicas' not allowed",
@@ -107,8 +108,8 @@ def test_the_memory_limit_follows_that_of_the_pod() -> None:
         expect(f"--memory-limit={limit}\n" in text, f"a pod with {quantity} does not get {limit}")
 
 
-def test_the_sentinel_port_yields_to_earlier_values() -> None:
-    cases = {"replicaCount=3": True, "ports.standalone=26379": False, "ports.sentinel=null": False}
+def test_the_sentinel_port_can_be_closed() -> None:
+    cases = {"replicaCount=3": True, "ports.standalone=26379,ports.sentinel=null": False, "ports.sentinel=null": False}
     for values, is_open in cases.items():
         text = render(f"{MANIFEST_VALUES},networkPolicy.enabled=true,{values}")
         for part in ("QUARTET_SENTINEL_PORT", "name: sentinel", "port: sentinel"):

@@ -58,5 +58,3 @@ export const KEY_POSITIONS = new Map<string, IsKey>([
   ['json.mget', (at, count) => at < count - 1],
   ['json.mset', (at) => at % 3 === 0],
 ]);
-/** The tests of release 0.2.0 look up those commands by this name, and must still pass. */
-export const KEY_COUNTS: Pick<typeof KEY_POSITIONS, 'has'> = KEY_POSITIONS;

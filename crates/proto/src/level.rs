@@ -101,11 +101,6 @@ impl Ladder {
         &self.steps[..self.count]
     }
 
-    /// The released name of [`Ladder::steps`], which `quartet_client::Ladder` must keep.
-    pub fn rungs(&self) -> &[LadderStep] {
-        self.steps()
-    }
-
     /// The level of the first step.
     pub fn strongest(&self) -> Level {
         self.steps[0].level

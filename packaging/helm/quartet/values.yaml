@@ -50,7 +50,7 @@ listen: 0.0.0.0
 ports:
   resp: 7001
   standalone: 7379
-  # Omitted if it is null, or if it is 26379 and another port has that number.
+  # Omitted if it is null.
   sentinel: 26379
   http: 7101
   peer: 7201

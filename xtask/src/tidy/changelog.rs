@@ -6,8 +6,8 @@
 use super::{Finding, Tree};
 
 const PAGE: &str = "CHANGELOG.md";
-/// Programs require a version of these, so theirs changes only with their interface.
-const LIBRARIES: [&str; 2] = ["client", "quartet-client"];
+/// Programs require a version of this crate, so it changes only with its interface.
+const LIBRARY: &str = "quartet-client";
 
 pub(super) fn check(tree: &Tree) -> Vec<Finding> {
     let mut found = Vec::new();
@@ -15,7 +15,7 @@ pub(super) fn check(tree: &Tree) -> Vec<Finding> {
         .workspace
         .members
         .iter()
-        .filter(|package| !LIBRARIES.contains(&package.name.as_str()))
+        .filter(|package| package.name != LIBRARY)
         .map(|package| package.version.as_str())
         .collect();
     versions.sort_unstable();

@@ -16,7 +16,7 @@ const LAYERS: &[&[&str]] = &[
     &["weak", "sequencer"],
     &["node"],
     &["observe", "scenarios"],
-    &["resp", "client"],
+    &["resp"],
     &["server", "sim"],
     &["quartet"],
 ];

@@ -74,7 +74,6 @@ const RELEASED: &[&str] = &[
     "generator_processors",
     // The client API.
     "patience_ms",
-    "fn rungs(",
     // An error that coordinators of earlier releases compare.
     "a numbered write must stay within one",
 ];

@@ -239,13 +239,6 @@ mod tests {
     }
 
     #[test]
-    fn level_is_an_alias_of_consistency() {
-        let arguments = Arguments::try_parse_from(["quartet", "get", "k", "--level", "causal"]);
-        let Ok(Command::Get(get)) = arguments.map(|arguments| arguments.command) else { panic!("no get") };
-        assert_eq!(get.options.consistency.ladder.to_string(), "causal");
-    }
-
-    #[test]
     fn acks_is_a_node_count_for_commands_with_tentative_writes() {
         let args = |words: &str| {
             let all = ["quartet"].into_iter().chain(words.split(' '));

@@ -70,7 +70,7 @@ pub struct Login {
 pub struct ConsistencyOptions {
     /// Consistency level, or a ladder of levels to try in order, such as "linearizable;50ms,
     /// sequential"
-    #[arg(long = "consistency", alias = "level", value_name = "LADDER", default_value = "linearizable")]
+    #[arg(long = "consistency", value_name = "LADDER", default_value = "linearizable")]
     pub ladder: Ladder,
     /// Continue the session with this token, and observe everything that it wrote or read
     #[arg(long, value_name = "TOKEN")]

@@ -346,11 +346,3 @@ volumeMounts:
     readOnly: true
   {{- end }}
 {{- end }}
-
-{{/* The ports to open, as YAML. Values for chart 0.1.0 may use 26379 for another port. */}}
-{{- define "quartet.ports" -}}
-{{- $others := omit .Values.ports "sentinel" -}}
-{{- $isTaken := values $others | toStrings | has "26379" -}}
-{{- $isDefault := eq (toString .Values.ports.sentinel) "26379" -}}
-{{- and $isTaken $isDefault | ternary $others .Values.ports | toYaml -}}
-{{- end }}

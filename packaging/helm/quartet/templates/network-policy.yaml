@@ -22,7 +22,7 @@ spec:
               {{- include "quartet.instanceLabels" . | nindent 14 }}
         {{- .Values.networkPolicy.clients | default (list (dict "podSelector" dict)) | toYaml | nindent 8 }}
       ports:
-        {{- range $port, $_ := omit (include "quartet.ports" . | fromYaml) "peer" }}
+        {{- range $port, $_ := omit .Values.ports "peer" }}
         - port: {{ $port }}
         {{- end }}
 {{- end }}

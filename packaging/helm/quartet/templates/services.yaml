@@ -11,7 +11,7 @@ spec:
   selector:
     {{- include "quartet.nodeLabels" . | nindent 4 }}
   ports:
-    {{- range $port, $number := (include "quartet.ports" . | fromYaml) }}
+    {{- range $port, $number := .Values.ports }}
     - name: {{ $port }}
       port: {{ $number }}
       targetPort: {{ $port }}
@@ -32,7 +32,7 @@ spec:
   selector:
     {{- include "quartet.nodeLabels" . | nindent 4 }}
   ports:
-    {{- range $port, $number := omit (include "quartet.ports" . | fromYaml) "peer" }}
+    {{- range $port, $number := omit .Values.ports "peer" }}
     - name: {{ $port }}
       port: {{ $number }}
       targetPort: {{ $port }}

@@ -11,7 +11,7 @@ empty volumes. The list does not grow beyond three, so scaling does not restart 
 {{- if lt (sub .Values.terminationGracePeriodSeconds .Values.stopDelaySeconds) 30 }}
 {{- fail "a node needs time to transfer its leaderships; set terminationGracePeriodSeconds at least 30 above stopDelaySeconds" }}
 {{- end }}
-{{- $ports := include "quartet.ports" . | fromYaml }}
+{{- $ports := .Values.ports }}
 {{- if ne (len $ports) (values $ports | toStrings | uniq | len) }}
 {{- fail "two ports have the same number" }}
 {{- end }}
