@@ -295,7 +295,6 @@ fn bootstrap() -> Vec<Vec<u8>> {
         heard: vec![(8, 3)],
         knows: vec![address(7201), address(7202)],
         stage,
-        protocol: None,
     };
     let set = Cluster::new(3, 4).set.clone();
     let mut confirmed = message(Stage::Confirmed { set: set.clone() });

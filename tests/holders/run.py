@@ -17,7 +17,7 @@ from tests.lab import LIMIT_S, eventually, released_binary, run_suite, start_clu
 from tests.lab.processes import stdout_of
 
 from .history import KEYS, READ_DEADLINE_MS, History
-from .leases import Reads, askers, figures, is_refused, reads_at, waited_s
+from .leases import Reads, figures, is_refused, reads_at, waited_s
 
 Fault = Callable[[Node], AbstractContextManager[None]]
 
@@ -151,7 +151,7 @@ def test_a_stale_read_at_the_victim_fails_the_check() -> None:
         expect(done.returncode == VIOLATION, done)
 
 
-def test_leases_begin_after_a_rolling_upgrade() -> None:
+def test_leases_continue_through_a_rolling_upgrade() -> None:
     with ExitStack() as stack:
         cluster = Cluster(stack, memory_directory())
         for _ in range(3):
@@ -164,10 +164,8 @@ def test_leases_begin_after_a_rolling_upgrade() -> None:
             node.start(quartet_binary())
             cluster.wait_until_ready()
             if count < len(order):
-                upgraded = order[:count]
                 wait_for_operations(history)
                 expect(all(it.status()["protocol"] == PREVIOUS_PROTOCOL for it in order), "the protocol has changed too early")
-                expect(not askers(upgraded) and not reads_at(upgraded).served, [figures(it) for it in upgraded])
         cluster.wait_for_newest_protocol()
         for fault in (killed, paused, cut_off):
             strike_holders(cluster, history, fault, 1)

@@ -1,7 +1,6 @@
 """QUARTET_BIN in clusters of the previous release that have not reached that release's own protocol.
 
-* If no running node holds such a cluster, it upgrades node by node.
-* If one does, a node of the new release does not start, and its data directory stays as it is.
+* While a member runs the previous release, a node of the new one exits, and the previous one opens its data directory.
 * After a full stop, a majority of new nodes opens it, whether or not it was held.
 * A new cluster whose initial members run both releases starts at the previous release's protocol.
 """
@@ -14,6 +13,7 @@ from pathlib import Path
 
 from tests.lab import PREVIOUS_PROTOCOL, ROOT, Cluster, Node, Results, expect, output, run_suite
 
+from . import chart_check
 from .fixed_cluster import FixedCluster, send
 from .nodes import HOLD, STATE_DIFFERS, WAIT_LIMIT_S, parse_options
 
@@ -72,22 +72,31 @@ def file_hashes(node: Node) -> dict[str, str]:
     return {file.name: hashlib.sha256(file.read_bytes()).hexdigest() for file in node.data.iterdir() if file.name != "lock"}
 
 
-def expect_early_hold(node: Node) -> None:
+def expect_unfinished_upgrade(node: Node) -> None:
     code = node.process.wait(WAIT_LIMIT_S)
     last_line = node.log.read_text().splitlines()[-1]
-    expect(code != 0 and "release the hold first" in last_line, node.process)
+    expect(code != 0 and "finish that upgrade first" in last_line, node.process)
 
 
-def with_a_member_that_never_returned(stack: ExitStack, old: Path, new: Path, upgraded: int) -> None:
+def expect_refusal(cluster: Cluster, node: Node, new: Path) -> None:
+    """The new release leaves the node's data directory unchanged, and the node returns to the previous one."""
+    old = node.binary
+    cluster.stop(node)
+    before = file_hashes(node)
+    node.start(new)
+    expect_unfinished_upgrade(node)
+    expect(file_hashes(node) == before, "the data directory has changed")
+    node.start(old)
+
+
+def with_a_member_that_never_returned(stack: ExitStack, old: Path, new: Path) -> None:
     cluster = FixedCluster(stack, [old] * 3, subnet=SUBNET)
     output("tar", "-xzf", ARCHIVE, "-C", cluster.directory)
     *early, late = cluster.nodes
     for node in early:
         node.start()
     cluster.wait_for_protocol(TOO_OLD, *early)
-    restart(early[upgraded - 1], new)
-    cluster.wait_for_protocol(PREVIOUS_PROTOCOL, *early)
-    check_commands(early)
+    expect_refusal(cluster, early[0], new)
     late.start()
     cluster.wait_for_protocol(PREVIOUS_PROTOCOL)
     upgrade_each(cluster, new)
@@ -101,9 +110,13 @@ def with_a_holder_that_is_down(stack: ExitStack, old: Path, new: Path) -> None:
     send(cluster.holder, "INCR@eventual journaled")
     expect(cluster.holder.status()["undecided"] == 1, "the write has been resolved")
     cluster.holder.kill()
+    expect_refusal(cluster, cluster.majority[0], new)
+    cluster.wait_for_protocol(TOO_OLD, *cluster.majority)
     for node in cluster.majority:
-        restart(node, new)
-        cluster.wait_for_protocol(PREVIOUS_PROTOCOL, *cluster.majority)
+        cluster.stop(node)
+    for node in cluster.majority:
+        node.start(new)
+    cluster.wait_for_protocol(PREVIOUS_PROTOCOL, *cluster.majority)
     cluster.holder.environment.clear()
     cluster.holder.start(new)
     cluster.wait_for_protocol(NEWEST)
@@ -114,33 +127,30 @@ def with_a_holder_that_is_down(stack: ExitStack, old: Path, new: Path) -> None:
 
 def with_a_running_holder(stack: ExitStack, old: Path, new: Path) -> None:
     cluster = HeldCluster(stack, old)
-    node = cluster.nodes[0]
-    cluster.stop(node)
-    before = file_hashes(node)
-    node.start(new)
-    expect_early_hold(node)
-    expect(file_hashes(node) == before, "the data directory has changed")
-    node.start(old)
+    chart_check.expect_too_new(new, cluster.holder)
+    chart_check.expect_accepted(old, cluster.holder)
+    expect_refusal(cluster, cluster.nodes[0], new)
     cluster.wait_for_protocol(TOO_OLD)
 
     cluster.holder.environment.clear()
     restart(cluster.holder, old)
     cluster.wait_for_protocol(PREVIOUS_PROTOCOL)
+    chart_check.expect_accepted(new, cluster.holder)
     upgrade_each(cluster, new)
     cluster.check_data()
 
 
-def with_a_holder_that_starts_later(stack: ExitStack, old: Path, new: Path) -> None:
+def with_a_member_that_starts_later(stack: ExitStack, old: Path, new: Path) -> None:
     cluster = HeldCluster(stack, old)
     for node in cluster.nodes:
         node.kill()
     first, second, holder = cluster.nodes
     first.start(new)
     cluster.wait_for_all("the start", lambda status: not status["ready"], first)
-    holder.start()
-    expect_early_hold(first)
-    first.start(old)
     second.start()
+    expect_unfinished_upgrade(first)
+    first.start(old)
+    holder.start()
     cluster.wait_for_protocol(TOO_OLD)
     cluster.check_data()
 
@@ -150,14 +160,15 @@ def joining_a_held_cluster(stack: ExitStack, old: Path, new: Path) -> None:
     members = list(cluster.nodes)
     joiner = cluster.define(f"--join={members[0].peer_at}", binary=new)
     joiner.start()
-    expect_early_hold(joiner)
+    expect_unfinished_upgrade(joiner)
     expect(not (joiner.data / "identity").exists(), "the node has stored an identity")
     cluster.wait_for_protocol(TOO_OLD, *members)
 
     cluster.holder.environment.clear()
     restart(cluster.holder, old)
-    joiner.start()
+    joiner.start(old)
     cluster.wait_for_protocol(PREVIOUS_PROTOCOL)
+    upgrade_each(cluster, new)
     cluster.check_data()
 
 
@@ -174,6 +185,20 @@ def after_a_full_stop(stack: ExitStack, old: Path, new: Path, is_held: bool) -> 
     check_commands(early)
     late.start(new)
     cluster.wait_for_protocol(PREVIOUS_PROTOCOL if is_held else NEWEST)
+    cluster.check_data()
+
+
+def with_a_straggler_of_the_previous_release(stack: ExitStack, old: Path, new: Path) -> None:
+    """Once a majority has switched, the previous release stops no node."""
+    cluster = HeldCluster(stack, old)
+    for node in cluster.nodes:
+        node.kill()
+    late, *early = cluster.nodes
+    for node in early:
+        node.start(new)
+    cluster.wait_for_protocol(PREVIOUS_PROTOCOL, *early)
+    late.start()
+    cluster.wait_for_protocol(PREVIOUS_PROTOCOL)
     cluster.check_data()
 
 
@@ -196,27 +221,26 @@ def bootstrap_with_a_holder(stack: ExitStack, old: Path, new: Path) -> None:
     for member in cluster.nodes:
         member.options += ["--shards=4", "--bootstrap-expect=2", f"--join={holder.peer_at}"]
         member.start()
-    expect_early_hold(node)
+    expect_unfinished_upgrade(node)
 
     holder.environment.clear()
     restart(holder, old)
-    node.start()
+    node.start(old)
     cluster.wait_for_protocol(PREVIOUS_PROTOCOL)
 
 
 def main(results: Results) -> None:
     options = parse_options(argparse.ArgumentParser(description=__doc__))
-    for upgraded in (1, 2):
-        with results.case(f"with a member that never returned, from node {upgraded}"), ExitStack() as stack:
-            with_a_member_that_never_returned(stack, options.old, options.new, upgraded)
     for is_held in (True, False):
         with results.case(f"after a full stop, {'with' if is_held else 'without'} a hold"), ExitStack() as stack:
             after_a_full_stop(stack, options.old, options.new, is_held)
     cases = [
+        with_a_member_that_never_returned,
         with_a_holder_that_is_down,
         with_a_running_holder,
-        with_a_holder_that_starts_later,
+        with_a_member_that_starts_later,
         joining_a_held_cluster,
+        with_a_straggler_of_the_previous_release,
         mixed_bootstrap,
         bootstrap_with_a_holder,
     ]

@@ -24,3 +24,8 @@ def expect_accepted(binary: Path, node: Node) -> None:
 def expect_too_old(binary: Path, node: Node) -> None:
     done = run_check(binary, node)
     expect(done.returncode == 1 and "this image cannot open the cluster's data" in done.stdout, done)
+
+
+def expect_too_new(binary: Path, node: Node) -> None:
+    done = run_check(binary, node)
+    expect(done.returncode == 1 and "Finish that upgrade first" in done.stdout, done)

@@ -152,7 +152,7 @@ kinds! {
         CausalUse "causal-use" = Message::CausalUse { .. },
         Unlocked "unlocked" = Message::Unlocked { .. },
         Resent "resent" = Message::Resent { .. },
-        SlowPeers "slow-peers" = Message::SlowPeers { .. },
+        Retired "retired" = Message::Retired(_),
         Health "health" = Message::Health(_),
         ShardWeights "shard-weights" = Message::ShardWeights { .. },
         Region "region" = Message::Region(_),

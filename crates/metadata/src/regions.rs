@@ -12,7 +12,6 @@ use crate::settings::VOTER_REGIONS;
 use crate::state::MetadataState;
 use proto::ids::NodeId;
 use proto::limits::MAX_NODES;
-use proto::versions::Versions;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -146,9 +145,6 @@ impl MetadataState {
     /// # Errors
     /// Why it cannot be met, and the remedy.
     pub(crate) fn check_voter_regions(&self, list: &str) -> Result<(), String> {
-        if self.protocol() < Versions::REGIONS {
-            return Err(proto::versions::UPGRADE_INCOMPLETE.to_owned());
-        }
         let listed = parse_list(list)?;
         let geography = self.geography();
         let hosts =

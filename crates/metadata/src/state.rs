@@ -178,7 +178,7 @@ impl MetadataState {
         let map = ShardMap::initial(set.pattern, &nodes, set.replicas, set.shards);
         // Earlier releases cannot read such a set, so the cluster must never seem open to them.
         let protocol = (set.pattern == Pattern::Striped)
-            .then(|| (PROTOCOL_SETTING.to_owned(), Versions::BALANCED_PLACEMENT.to_string()));
+            .then(|| (PROTOCOL_SETTING.to_owned(), Versions::STRIPED_SHARDS.to_string()));
         MetadataState {
             cluster: set.cluster,
             token_key: set.token_key,

@@ -2,7 +2,7 @@
 
 use crate::planner::{cluster, loads, settle, sized, upgraded, votes};
 use metadata::moves::{Situation, plan};
-use metadata::state::{Change, MetadataState, PROTOCOL_SETTING};
+use metadata::state::MetadataState;
 use proto::ids::{NodeId, ShardId};
 use std::collections::BTreeSet;
 
@@ -34,15 +34,6 @@ fn new_nodes_take_the_large_shards_of_full_ones() {
     let mut held = settled_mib(&mut state, &situation);
     held.sort_unstable();
     assert_eq!(held, [42, 42, 42, 84, 84, 84]);
-}
-
-#[test]
-fn sizes_do_not_count_before_protocol_15() {
-    let mut state = cluster(3, 3, 32);
-    state.apply(&Change::Setting { name: PROTOCOL_SETTING.to_owned(), value: "14".to_owned() });
-    let situation = reports(&state, &[Some(256); 6], 0, &DATABASES);
-    assert_eq!(settle(&mut state, &situation), 48);
-    assert!(loads(&state).values().all(|count| *count == 16));
 }
 
 #[test]

@@ -13,13 +13,12 @@ pub const REDIS_VERSION: &str = "7.4.0";
 /// The error text for a request that needs a newer protocol version than the cluster uses.
 pub const UPGRADE_INCOMPLETE: &str = "this request is not supported until the upgrade is complete: a node runs an earlier version, has --hold-upgrade, or has been unreachable since the upgrade; run the new version on all nodes, without that option (`quartet doctor` names the nodes)";
 
-/// The error of a node that does not start, because `holder` keeps its cluster at a version below
-/// the oldest of this build.
-pub fn held_too_early(holder: impl Display) -> String {
+/// The error of a node whose metadata is below the oldest version of this build, and that meets a
+/// `peer` of the previous release.
+pub fn unfinished_upgrade(peer: impl Display) -> String {
     let oldest = Versions::OURS.oldest;
     format!(
-        "cannot take part in this cluster: {holder} holds it at peer protocol {}, and this version needs {oldest}; release the hold first: restart the nodes of release 0.3.0 without --hold-upgrade and QUARTET_HOLD_UPGRADE, then start this node again",
-        oldest - 1
+        "cannot take part in this cluster: {peer} runs release 0.4.0, and the upgrade to that release is not finished; finish that upgrade first: run 0.4.0 on every node, including this one, without --hold-upgrade and QUARTET_HOLD_UPGRADE, until `quartet status --json` shows \"protocol\":{oldest}"
     )
 }
 
@@ -39,22 +38,9 @@ pub struct Versions {
 
 impl Versions {
     /// The versions of this build. The oldest is the newest of the previous release.
-    pub const OURS: Versions = Versions { oldest: 15, newest: 16 };
-    /// The first version in which the comparisons of JSON filters have a revised form.
-    pub const REVISED_COMPARISONS: u8 = 16;
-    /// The first version in which the parts of a batch divide the limits on work and replies.
-    pub const SHARED_LIMITS: u8 = 16;
-    /// The first version in which nodes report the state of their disks and CPUs to each other.
-    pub const HEALTH_REPORTS: u8 = 16;
-    /// The first version in which leaders grant read leases to followers.
-    pub const READ_LEASES: u8 = 16;
-    /// The first version with strings and values of fields above 8 MiB (`upload`).
-    pub const LARGE_VALUES: u8 = 16;
-    /// The first version in which weak writes are logged as they were sent, and compete part by
-    /// part.
-    pub const PARTS: u8 = 16;
+    pub const OURS: Versions = Versions { oldest: 16, newest: 17 };
 
-    // Every peer supports the remaining versions. Logs may have entries from before them, and those
+    // Every peer supports the following versions. Logs may have entries from before them, and those
     // keep their effect.
 
     /// The version of metadata that has no setting for it, as right after bootstrap.
@@ -78,9 +64,15 @@ impl Versions {
     /// The first version in which weak writes carry what their node has heard of, and conflicts are
     /// as fine as writes.
     pub const MIXED_LEVELS: u8 = 15;
-    /// The first version in which replicas are balanced by the fullness of nodes, and a new cluster
-    /// may stripe its shards.
-    pub const BALANCED_PLACEMENT: u8 = 15;
+    /// The first version in which a new cluster may stripe its shards.
+    pub const STRIPED_SHARDS: u8 = 15;
+    /// The first version in which the comparisons of JSON filters have a revised form.
+    pub const REVISED_COMPARISONS: u8 = 16;
+    /// The first version with strings and values of fields above 8 MiB (`upload`).
+    pub const LARGE_VALUES: u8 = 16;
+    /// The first version in which weak writes are logged as they were sent, and compete part by
+    /// part.
+    pub const PARTS: u8 = 16;
 
     /// Whether both support a common version.
     pub fn overlaps(self, other: Versions) -> bool {

@@ -319,14 +319,8 @@ fn of_two_uploads_that_do_not_fit_together_one_is_stored() {
 }
 
 #[test]
-fn a_large_value_needs_a_strong_level_and_the_newest_protocol() {
+fn a_large_value_needs_a_strong_level() {
     let large = "x".repeat(proto::limits::MAX_VALUE_BYTES + 1);
-    let earlier = &mut Cluster::new(3, 1).speaking(15).upgraded();
-    assert_eq!(earlier.fails(0, &format!("SET k {large}")), ErrorKind::Retry);
-    let hset = script("k", "last = redis.pcall('HSET', 'k', 'f', string.rep('x', 8 * 1024 * 1024 + 1))");
-    let request = earlier.send_request(0, Request::new(hset));
-    assert!(matches!(earlier.reply_to(0, request), Reply::Error(text) if text.starts_with("TRYAGAIN")));
-
     let cluster = &mut Cluster::new(3, 1).upgraded();
     for command in ["SET@eventual k", "HSET@causal k f", "MSET@eventual other v k"] {
         let Outcome::Failed(failure) = cluster.outcome(0, &format!("{command} {large}")) else {

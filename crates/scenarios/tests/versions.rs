@@ -230,30 +230,3 @@ fn a_shard_gets_its_first_quota_and_rules_only_once_the_oldest_supported_version
     assert_eq!(cluster.call(0, "SET k v"), Reply::OK);
     assert!(has_entry.get());
 }
-
-/// Makes every announcement that of a node of the previous release which holds its own upgrade.
-fn announce_early_hold(cluster: &mut Cluster) {
-    cluster.tampers = Some(Box::new(|_, message| {
-        if let Message::Announce(announce) = message {
-            announce.newest_protocol = OLD - 1;
-        }
-    }));
-}
-
-#[test]
-#[should_panic(expected = "release the hold first")]
-fn a_node_stops_if_a_peer_holds_the_cluster_below_the_oldest_supported_version() {
-    let mut cluster = Cluster::stopped(3, 1);
-    announce_early_hold(&mut cluster);
-    (0..3).for_each(|at| cluster.start(at));
-    cluster.ready();
-}
-
-/// Such a peer was down during the switch, and has yet to learn of it.
-#[test]
-fn a_hold_below_the_version_of_the_cluster_stops_no_node() {
-    let mut cluster = Cluster::new(3, 1).speaking(OLD).upgraded();
-    announce_early_hold(&mut cluster);
-    cluster.pass(2_000);
-    assert_eq!(cluster.call(0, "SET k v"), Reply::OK);
-}

@@ -18,7 +18,6 @@ use proto::ids::{GroupId, NodeId, Term};
 use proto::ops::{KeyWrite, Step, Write, keys_of_step};
 use proto::sequencer::{BatchMessage, CrossShardRequest};
 use proto::time::Mono;
-use proto::versions::Versions;
 use shard::arbitration::keys_of;
 use shard::split::Cause;
 use std::time::Duration;
@@ -288,9 +287,7 @@ impl Batch {
                 part.sources = self.sources.clone();
             }
         }
-        if ctx.routing.protocol() >= Versions::SHARED_LIMITS {
-            self.draft_shares(&mut drafts);
-        }
+        self.draft_shares(&mut drafts);
         drafts
     }
 

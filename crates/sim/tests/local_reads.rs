@@ -52,7 +52,7 @@ impl Cluster {
 #[test]
 fn a_nearby_follower_gets_a_lease_unless_something_speaks_against_it() {
     assert!(Cluster::start("").warm_up());
-    assert!(!Cluster::start("protocol=15").warm_up());
+    assert!(Cluster::start("protocol=16").warm_up());
     for obstacle in ["setting local-reads off", "link 2 rtt=6ms; crash 2 kill; start 2", "link all rtt=70ms"]
     {
         let mut cluster = Cluster::start("");

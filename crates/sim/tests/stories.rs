@@ -345,7 +345,6 @@ stories! {
         a_session_that_saw_a_deletion_does_not_see_the_key_again
     }
     slow_nodes {
-        a_healthy_cluster_sends_no_reports
         a_new_leader_whose_disk_hangs_gives_way
         a_node_with_a_hung_disk_follows_the_users_and_forwards_its_requests
         a_slow_node_leads_a_shard_that_no_other_node_can

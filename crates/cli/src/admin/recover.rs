@@ -221,7 +221,7 @@ impl Cluster {
     fn plan(&self, targets: &Targets) -> Plan {
         let mut plan = Plan::default();
         if targets.metadata
-            && let Some(placement) = self.views.values().find_map(|view| view.metadata_placement.as_ref())
+            && let Some(placement) = self.views.values().next().map(|view| &view.metadata_placement)
             && let Some(voters) = self.without_quorum(None, &placement.replicas, &placement.learners)
         {
             plan.metadata = true;
@@ -466,39 +466,43 @@ fn send(member: &mut Member, (name, numbers): &Request) -> Result<Reply, quartet
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proto::status::MetadataPlacement;
+    use proto::status::{GroupStatus, MetadataPlacement, NodeStatus};
 
-    fn view(node: u64, nodes: u64, shards: serde_json::Value, leader: Option<u64>) -> (u64, Status) {
-        let member = |id: u64| {
-            serde_json::json!({ "id": id, "resp": format!("h:{id}"), "http": "h:2", "peer": "h:3",
-                "state": "up", "heard_ms_ago": 1, "hears": [], "leads": 1 })
+    fn view(node: u64, nodes: u64, shards: Vec<ShardStatus>, leader: Option<u64>) -> (u64, Status) {
+        let member =
+            |id| NodeStatus { id, resp: format!("h:{id}"), state: "up".to_owned(), ..NodeStatus::default() };
+        let view = Status {
+            node,
+            nodes: (1..=nodes).map(member).collect(),
+            shards,
+            metadata: Some(GroupStatus { leader, ..GroupStatus::default() }),
+            metadata_placement: MetadataPlacement { replicas: vec![1, 2, 3], learners: Vec::new(), leader },
+            ..Status::default()
         };
-        let group = serde_json::json!({ "term": 1, "decided": 1, "applied": 1, "lag": 0, "snapshot": 0,
-            "keys": 0, "leader": leader });
-        let value = serde_json::json!({ "cluster": "c", "node": node, "version": "1", "ready": true,
-            "data_bytes": 0, "nodes": (1..=nodes).map(member).collect::<Vec<_>>(), "shards": shards,
-            "memory_limit_bytes": null, "log": { "syncs": 0, "disk_bytes": 0 }, "directory": group });
-        (node, serde_json::from_value(value).expect("a view"))
+        (node, view)
     }
 
     /// A shard in the status of a node whose log ends at `last`.
-    fn shard(number: u32, replicas: &[u64], leader: Option<u64>, last: Option<u64>) -> serde_json::Value {
-        let local = last.map(|last| {
-            serde_json::json!({ "term": 9, "decided": 1, "applied": 1, "lag": 0, "snapshot": 0, "keys": 0,
-                "last": last, "last_term": 2 })
-        });
-        serde_json::json!({ "shard": number, "first_slot": 0, "last_slot": 1, "replicas": replicas,
-            "leader": leader, "local": local })
+    fn shard(number: u32, replicas: &[u64], leader: Option<u64>, last: Option<u64>) -> ShardStatus {
+        let local = last.map(|last| GroupStatus { term: 9, last, last_term: 2, ..GroupStatus::default() });
+        ShardStatus {
+            shard: number,
+            last_slot: 1,
+            replicas: replicas.to_vec(),
+            leader,
+            local,
+            ..ShardStatus::default()
+        }
     }
 
     /// Nodes 4 and 5 of five are lost. Shards 0 and 1 lose their quorum, and shard 2 one replica.
     fn cluster() -> Cluster {
         let of = |at: [Option<u64>; 2]| {
-            serde_json::json!([
+            vec![
                 shard(0, &[1, 4, 5], None, at[0]),
                 shard(1, &[2, 4, 5], None, at[1]),
                 shard(2, &[1, 2, 5], Some(1), Some(3)),
-            ])
+            ]
         };
         let views = [view(1, 5, of([Some(7), None]), Some(1)), view(2, 5, of([None, Some(8)]), Some(1))];
         Cluster { views: views.into(), unreachable: [4, 5].into(), unqueried: BTreeMap::new() }
@@ -580,7 +584,7 @@ mod tests {
             for view in cluster.views.values_mut() {
                 view.metadata = None;
                 view.metadata_placement =
-                    Some(MetadataPlacement { replicas: replicas.into(), learners: Vec::new(), leader: None });
+                    MetadataPlacement { replicas: replicas.into(), learners: Vec::new(), leader: None };
             }
             cluster
         };

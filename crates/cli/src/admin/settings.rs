@@ -19,22 +19,22 @@ use std::collections::BTreeMap;
 struct Current {
     replicas: u32,
     replace_after_ms: u64,
-    /// A node of release 0.2.0 does not have this and the next two.
-    stable_reads: Option<String>,
-    watch_history_bytes: Option<u64>,
-    voter_regions: Option<Vec<String>>,
-    /// A node of release 0.3.0 does not have this and the next one.
-    archive: Option<String>,
-    local_reads: Option<String>,
-    #[serde(default)]
+    stable_reads: String,
+    watch_history_bytes: u64,
+    voter_regions: Vec<String>,
+    archive: String,
+    local_reads: String,
     eviction: BTreeMap<String, String>,
 }
 
 impl Current {
     /// The voter regions as an operator writes them.
-    fn voter_regions(&self) -> Option<String> {
-        let regions = self.voter_regions.as_ref()?;
-        Some(if regions.is_empty() { metadata::regions::AUTO.to_owned() } else { regions.join(",") })
+    fn voter_regions(&self) -> String {
+        if self.voter_regions.is_empty() {
+            metadata::regions::AUTO.to_owned()
+        } else {
+            self.voter_regions.join(",")
+        }
     }
 }
 
@@ -70,11 +70,11 @@ pub(crate) fn run(arguments: &Settings) -> Result<Exit, Failure> {
             now = current(access)?;
             let is_set = replicas.is_none_or(|count| count == now.replicas)
                 && replace_after_ms.is_none_or(|ms| ms == now.replace_after_ms)
-                && (stable_reads.is_none() || *stable_reads == now.stable_reads)
-                && (watch_history.is_none() || *watch_history == now.watch_history_bytes)
-                && (voter_regions.is_none() || *voter_regions == now.voter_regions())
-                && (archive.is_none() || *archive == now.archive)
-                && (local_reads.is_none() || *local_reads == now.local_reads);
+                && stable_reads.as_ref().is_none_or(|mode| *mode == now.stable_reads)
+                && watch_history.is_none_or(|bytes| bytes == now.watch_history_bytes)
+                && voter_regions.as_ref().is_none_or(|list| *list == now.voter_regions())
+                && archive.as_ref().is_none_or(|mode| *mode == now.archive)
+                && local_reads.as_ref().is_none_or(|mode| *mode == now.local_reads);
             Ok(if is_set { Progress::Done } else { Progress::Unconfirmed })
         })?;
         if archive.as_deref() == Some(metadata::archive::Expectation::Off.name()) {
@@ -89,20 +89,14 @@ pub(crate) fn run(arguments: &Settings) -> Result<Exit, Failure> {
         let value = if value.is_empty() { "(not set)" } else { value };
         output::print(format_args!("{name:<20} {}", proto::printable::escape(value)))?;
     }
-    if let Some(mode) = &now.stable_reads {
-        output::print(format_args!("{STABLE_READS:<20} {}", proto::printable::escape(mode)))?;
-    }
-    if let Some(bytes) = now.watch_history_bytes {
-        output::print(format_args!("{WATCH_HISTORY:<20} {}", size(bytes)))?;
-    }
-    if let Some(list) = now.voter_regions() {
-        output::print(format_args!("{VOTER_REGIONS:<20} {}", proto::printable::escape(&list)))?;
-    }
-    if let Some(mode) = &now.archive {
-        output::print(format_args!("{ARCHIVE:<20} {}", proto::printable::escape(mode)))?;
-    }
-    if let Some(mode) = &now.local_reads {
-        output::print(format_args!("{LOCAL_READS:<20} {}", proto::printable::escape(mode)))?;
+    for (name, value) in [
+        (STABLE_READS, &now.stable_reads),
+        (WATCH_HISTORY, &size(now.watch_history_bytes)),
+        (VOTER_REGIONS, &now.voter_regions()),
+        (ARCHIVE, &now.archive),
+        (LOCAL_READS, &now.local_reads),
+    ] {
+        output::print(format_args!("{name:<20} {}", proto::printable::escape(value)))?;
     }
     Ok(Exit::Done)
 }

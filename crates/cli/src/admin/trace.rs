@@ -54,7 +54,6 @@ fn collect(access: &Access, node: &mut Member, end: Instant) -> Result<Records, 
     loop {
         std::thread::sleep(end.saturating_duration_since(Instant::now()).min(FETCH_INTERVAL));
         let is_last = Instant::now() >= end;
-        // Release 0.2.0 rejects TAKE, and returns all its records at the end.
         match call(access, node, &[b"QUARTET", b"TRACE", if is_last { b"END" } else { b"TAKE" }]) {
             Ok(text) => all.append(serde_json::from_str(&text).map_err(|error| {
                 Failure::bad_input(format!("cannot parse the trace of node {}: {error}", node.id))

@@ -69,7 +69,7 @@ fn text_of(executor: &Executor, key: &[u8]) -> Result<Option<Bytes>, Failure> {
             return Err(failure);
         }
         let command = Command::from_words(vec![Bytes::from_static(b"JSON.GET"), Bytes::copy_from_slice(key)]);
-        // A collection is rejected again, and a node of an earlier release lacks the command.
+        // A collection is rejected again.
         executor.perform(command).ok().and_then(|answer| answer.value().ok()).ok_or(failure)
     })
 }

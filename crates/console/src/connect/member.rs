@@ -197,12 +197,13 @@ mod tests {
 
     /// Node 2 of cluster `c`, as node 1 at `named` describes it.
     fn member(named: &str, advertised: &str) -> Member {
-        let view: Status = serde_json::from_value(serde_json::json!({
-            "cluster": "c", "node": 1, "version": "1", "ready": true, "shards": [], "data_bytes": 0,
-            "log": { "syncs": 0, "disk_bytes": 0 },
-            "nodes": [{ "id": 2, "resp": advertised, "http": "", "peer": "", "state": "up", "hears": [], "leads": 0 }],
-        }))
-        .expect("a status");
+        let node = NodeStatus {
+            id: 2,
+            resp: advertised.to_owned(),
+            state: "up".to_owned(),
+            ..NodeStatus::default()
+        };
+        let view = Status { cluster: "c".to_owned(), node: 1, nodes: vec![node], ..Status::default() };
         Member::at(&[named.to_owned()], &Connector::new(), &view, &view.nodes[0])
     }
 

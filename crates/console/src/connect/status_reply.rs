@@ -1,4 +1,4 @@
-//! Parses the reply to `QUARTET STATUS`, from a node of any release.
+//! Parses the reply to `QUARTET STATUS`, from a node of the previous release or a later one.
 
 use crate::connect::reply::json_of;
 use proto::status::Status;
@@ -20,22 +20,11 @@ mod tests {
     use super::*;
     use serde_json::{Value, json};
 
-    /// Replies of the release at each commit, oldest first. `tests/statuses/README.md` describes
-    /// how they were recorded.
-    const RECORDED: [(&str, &str); 5] = [
-        ("5fd7ffe", include_str!("../../tests/statuses/5fd7ffe.json")),
-        ("da7898c", include_str!("../../tests/statuses/da7898c.json")),
-        ("e636056", include_str!("../../tests/statuses/e636056.json")),
-        ("c26d711", include_str!("../../tests/statuses/c26d711.json")),
-        ("4c70e215", include_str!("../../tests/statuses/4c70e215.json")),
-    ];
+    /// A reply of the previous release. `tests/statuses/README.md` describes how it was recorded.
+    const RECORDED: &str = include_str!("../../tests/statuses/8c176bfe.json");
 
     fn parse(json: &str) -> Result<Status, String> {
         parse_status(&Reply::bulk(json.as_bytes().to_vec()))
-    }
-
-    fn newest() -> &'static str {
-        RECORDED[RECORDED.len() - 1].1.trim_end()
     }
 
     /// Asserts that `written` has every value of `recorded`, under the same names.
@@ -56,29 +45,25 @@ mod tests {
     }
 
     #[test]
-    fn every_field_of_every_release_is_read() {
-        for (release, json) in RECORDED {
-            let status = parse(json).unwrap_or_else(|why| panic!("{release}: {why}"));
-            assert_eq!(status.problem(1), None, "{release}");
-            assert_eq!(status.hosts().filter(|host| host.is_up() && host.may_vote).count(), 3, "{release}");
-            assert_keeps(&json!(status), &serde_json::from_str(json).unwrap(), release);
-        }
+    fn every_field_of_the_previous_release_is_read() {
+        let status = parse(RECORDED).unwrap();
+        assert_eq!(status.problem(1), None);
+        assert_eq!(status.hosts().filter(|host| host.is_up() && host.may_vote).count(), 3);
+        assert_keeps(&json!(status), &serde_json::from_str(RECORDED).unwrap(), "status");
     }
 
-    /// The order of the fields is that of the newest release, and none was added unnoticed.
-    /// After adding one, append a reply of your build to [`RECORDED`].
     #[test]
-    fn the_newest_reply_is_written_again_with_all_its_fields_in_their_order() {
-        let written = serde_json::to_string(&parse(newest()).unwrap()).unwrap();
+    fn the_recorded_reply_is_written_again_with_all_its_fields_in_their_order() {
+        let written = serde_json::to_string(&parse(RECORDED).unwrap()).unwrap();
         let mut pieces = written.split([',', '{', '}', '[', ']']);
-        for piece in newest().split([',', '{', '}', '[', ']']).filter(|piece| !piece.is_empty()) {
+        for piece in RECORDED.trim_end().split([',', '{', '}', '[', ']']).filter(|piece| !piece.is_empty()) {
             assert!(pieces.any(|written| written == piece), "{piece}");
         }
     }
 
     #[test]
     fn a_later_release_may_add_fields_and_states() {
-        let mut later: Value = serde_json::from_str(newest()).unwrap();
+        let mut later: Value = serde_json::from_str(RECORDED).unwrap();
         for part in ["", "/nodes/0", "/shards/0", "/shards/0/local", "/memory", "/process", "/faults"] {
             later.pointer_mut(part).unwrap()["added"] = json!({ "list": [1] });
         }

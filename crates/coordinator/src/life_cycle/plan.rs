@@ -14,11 +14,10 @@ use crate::transactions::script_paths::ScriptHash;
 use crate::{invalid, plan};
 use metadata::routing::Routing;
 use proto::command::{Command, InSession};
-use proto::error::{ErrorKind, Failure};
+use proto::error::Failure;
 use proto::ids::{GroupId, NodeId};
 use proto::level::Level;
 use proto::session::Session;
-use proto::versions::{UPGRADE_INCOMPLETE, Versions};
 
 /// How a request is executed.
 #[derive(Debug, Default)]
@@ -51,9 +50,6 @@ impl RequestPlan {
         routing: &Routing,
     ) -> Result<Self, Failure> {
         let body = &record.body;
-        if routing.protocol() < Versions::LARGE_VALUES && body.command.large_value_bytes() > 0 {
-            return Err(Failure::new(ErrorKind::Retry, UPGRADE_INCOMPLETE));
-        }
         let (mut gather, mut operations) = plan::plan(&body.command, body.client.as_ref(), routing, seed)?;
         if let Some(shards) = &body.shards {
             operations

@@ -20,7 +20,6 @@ use proto::command::{Command, Request};
 use proto::ids::{ConnectionId, GroupId, RequestId};
 use proto::outcome::Achieved;
 use proto::reply::Reply;
-use proto::versions::Versions;
 use smallvec::SmallVec;
 use std::ops::RangeInclusive;
 use worker::outcomes::plain;
@@ -150,7 +149,7 @@ impl Coordinator {
     /// a weak write has only values that can travel whole.
     fn check_uploads(&mut self, id: RecordId, routing: &Routing) -> Option<Obstacle> {
         let record = self.requests.get_mut(id).or_else(impossible)?;
-        if record.plan.is_read || record.schedule.ends_weak() || routing.protocol() < Versions::LARGE_VALUES {
+        if record.plan.is_read || record.schedule.ends_weak() {
             return None;
         }
         match self.channels.uploads.prepare(

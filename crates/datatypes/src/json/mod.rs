@@ -36,7 +36,7 @@ use bytes::Bytes;
 use node::{Kind, Node};
 use proto::json::Path;
 use proto::limits::MAX_POPPED_BYTES;
-use proto::ops::{JsonChange, JsonEdit, JsonWrite, KeyWrite, Presence, Write};
+use proto::ops::{JsonChange, JsonEdit, JsonWrite, Presence};
 use proto::reply::Reply;
 use std::collections::BTreeMap;
 use storage::state::{Document, DocumentRef, Item, ItemRef, ShardState, Value};
@@ -140,27 +140,6 @@ fn event_of(change: &JsonChange) -> Event {
 /// The events of a write of several shards.
 pub(crate) fn transfer(write: &JsonWrite) -> Option<Transfer> {
     matches!(write, JsonWrite::MSet { .. }).then(|| Transfer::of_result(MSET))
-}
-
-/// The write that an origin of protocol 15 logs in place of a tentative one, given its state.
-///
-/// A write of the root checks the key's type now, and then replaces the key as SET and DEL do. Any
-/// other write must fail in the log if its path has gone, so that it is recorded as lost.
-///
-/// # Errors
-/// If the key holds something else.
-pub fn tentative_form(state: &ShardState, write: JsonWrite) -> Result<Write, Reply> {
-    let JsonWrite::Edit { key, mut edit } = write else { return Ok(Write::Json(write)) };
-    look(state, &key)?;
-    edit.needs_match = true;
-    Ok(match (&edit.change, edit.path.is_root()) {
-        (JsonChange::Delete, true) => Write::Key(KeyWrite::Del { keys: vec![key] }),
-        (JsonChange::Set(value, _), true) => {
-            let expires_at_ms = state.get(&key).and_then(ItemRef::expires_at_ms);
-            Write::Json(JsonWrite::Put { key, value: value.clone(), expires_at_ms })
-        }
-        _ => Write::Json(JsonWrite::Edit { key, edit }),
-    })
 }
 
 /// The names of a document's top-level members, as `Path::member` returns them.

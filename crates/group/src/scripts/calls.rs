@@ -7,13 +7,13 @@ use proto::command::Command;
 use proto::commands::number::parse_i64;
 use proto::commands::{Family, Row, lookup, parse_in, resolve};
 use proto::database::Database;
-use proto::ops::{Step, Write};
+use proto::ops::Step;
 use proto::reply::Reply;
 use proto::resp::Version;
 use proto::script::{Budget, Data, Exceeded, NODE_COMMAND, Script};
 use proto::script_calls::Ending;
 use proto::subscribers::ToSubscribers;
-use proto::versions::{UPGRADE_INCOMPLETE, Versions};
+use proto::versions::UPGRADE_INCOMPLETE;
 use shard::dump;
 use shard::restore::{self, Restore};
 use worker::notifications::SubscriberCounts;
@@ -64,11 +64,7 @@ impl<'a, 'b> ScriptData<'a, 'b> {
     }
 
     fn run_command(&mut self, mut command: Command) -> Reply {
-        // Scripts could always write longer strings than other commands.
-        let has_large_field = self.run.sandbox.protocol < Versions::LARGE_VALUES
-            && matches!(command, Command::Write { write: Write::Hash(_), .. })
-            && command.large_value_bytes() > 0;
-        if has_large_field || command.protocol() > self.run.sandbox.protocol {
+        if command.protocol() > self.run.sandbox.protocol {
             return Reply::error(format!("TRYAGAIN {UPGRADE_INCOMPLETE}"));
         }
         if !self.run.has(command.slots()) {

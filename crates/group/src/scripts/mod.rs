@@ -137,9 +137,7 @@ impl Sandbox {
     pub fn empty(at: Timestamp, protocol: u8) -> Sandbox {
         let mut state = ShardState::sparse(at);
         state.use_later_kinds();
-        if protocol >= proto::versions::Versions::LARGE_VALUES {
-            state.allow_large_values();
-        }
+        state.allow_large_values();
         Sandbox::on(state, protocol)
     }
 

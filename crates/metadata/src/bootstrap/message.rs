@@ -54,10 +54,6 @@ pub struct BootstrapMessage {
     pub knows: Vec<Address>,
     /// Its progress.
     pub stage: Stage,
-    /// The peer protocol version that the sender offers. It is not encoded: the receiving driver
-    /// takes it from the link's handshake.
-    #[serde(skip)]
-    pub protocol: Option<u8>,
 }
 
 /// The sender's progress.
@@ -160,7 +156,6 @@ impl BootstrapMessage {
             heard: Vec::new(),
             knows: Vec::new(),
             stage,
-            protocol: None,
         }
     }
 

@@ -4,8 +4,6 @@
 //! computes the groups' first configurations from it, and replays their logs on those. Another
 //! formula needs another pattern, and with it a new version of the bootstrap set.
 
-use proto::versions::Versions;
-
 /// How bootstrap assigns shards to the ring of initial members.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Pattern {
@@ -18,11 +16,9 @@ pub enum Pattern {
 }
 
 impl Pattern {
-    /// The pattern of a new cluster whose members all offer `protocol`. Stripes help only if two
-    /// shards can have disjoint nodes.
-    pub fn choose(nodes: usize, replicas: u32, protocol: u8) -> Pattern {
-        let helps = replicas > 1 && nodes >= 2 * replicas as usize;
-        if helps && protocol >= Versions::BALANCED_PLACEMENT { Pattern::Striped } else { Pattern::Ring }
+    /// The pattern of a new cluster. Stripes help only if two shards can have disjoint nodes.
+    pub fn choose(nodes: usize, replicas: u32) -> Pattern {
+        if replicas > 1 && nodes >= 2 * replicas as usize { Pattern::Striped } else { Pattern::Ring }
     }
 
     /// The position of a shard's first replica. The others are on the following nodes.

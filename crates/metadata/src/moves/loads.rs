@@ -4,13 +4,10 @@
 //! * A shard counts with a minimum size, so a cluster with little data balances replica counts.
 //! * A node without a limit counts as at least as large as any other, and as having room for all
 //!   data. So nodes without limits balance their bytes.
-//! * Before protocol 15, all shards and all nodes count as equal. The planner then has the same
-//!   goal as that of the previous release, which may lead the metadata group next.
 
 use crate::capacity::{BALANCING_PERCENT, Capacities, Capacity};
 use crate::state::MetadataState;
 use proto::ids::{GroupId, NodeId};
-use proto::versions::Versions;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The load of a node that is at its limit.
@@ -76,23 +73,21 @@ pub(super) struct Loads {
 
 impl Loads {
     pub(super) fn new(state: &MetadataState, hosts: &BTreeSet<NodeId>, capacities: &Capacities) -> Loads {
-        let no_reports = Capacities::default();
-        let reports = if state.protocol() >= Versions::BALANCED_PLACEMENT { capacities } else { &no_reports };
-        let limit = |node: &NodeId| reports.nodes.get(node)?.limit_bytes();
+        let limit = |node: &NodeId| capacities.nodes.get(node)?.limit_bytes();
         let limits = || hosts.iter().filter_map(limit);
         let minimum = limits().min().map_or(UNLIMITED_MINIMUM_BYTES, |lowest| {
             1 + lowest / MINIMUM_SHARE / state.map.shards.len() as u128
         });
         let shards = || state.membership.groups.iter().filter(|(group, _)| group.shard().is_some());
-        let size = |group| reports.shard_bytes.get(group).map_or(minimum, |it| minimum.max((*it).into()));
+        let size = |group| capacities.shard_bytes.get(group).map_or(minimum, |it| minimum.max((*it).into()));
         let sizes: BTreeMap<GroupId, u128> = shards().map(|(group, _)| (*group, size(group))).collect();
         let unlimited = limits().fold(sizes.values().sum::<u128>() * 100 / BALANCING_PERCENT, u128::max);
         let host = |node: &NodeId| Host {
             shards: BTreeSet::new(),
             bytes: 0,
             limit_bytes: limit(node).unwrap_or(unlimited).max(1),
-            capacity: reports.nodes.get(node).copied().unwrap_or_default(),
-            is_measured: !reports.needs_reports,
+            capacity: capacities.nodes.get(node).copied().unwrap_or_default(),
+            is_measured: !capacities.needs_reports,
         };
         let mut loads = Loads { hosts: hosts.iter().map(|node| (*node, host(node))).collect(), sizes };
         for (group, placement) in shards() {
@@ -100,8 +95,8 @@ impl Loads {
             replicas.iter().for_each(|replica| loads.add(*group, replica.node()));
         }
         for (node, host) in &mut loads.hosts {
-            host.is_measured |= reports.nodes.contains_key(node)
-                && host.shards.iter().all(|group| reports.shard_bytes.contains_key(group));
+            host.is_measured |= capacities.nodes.contains_key(node)
+                && host.shards.iter().all(|group| capacities.shard_bytes.contains_key(group));
         }
         loads
     }

@@ -6,7 +6,6 @@ use super::{Planned, Planner, name};
 use crate::change::Change;
 use crate::placement::{Placement, PlannedReplica, ReplicaSet};
 use proto::ids::{GroupId, NodeId, ReplicaId};
-use proto::versions::Versions;
 
 /// Why a group cannot get all the replicas that it should have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -111,11 +110,9 @@ impl Planner<'_> {
             Some(_) => self.state.map.replication_factor as usize,
             None => self.metadata_voters(),
         };
-        let keeps_two = now.voters.len() == 2
-            || now.voters.len() > 2 && self.state.protocol() >= Versions::KEEPS_TWO_VOTERS;
         let (voters, learners) = match hosts {
             _ if hosts >= factor => (factor, 0),
-            2 if keeps_two => (2, 0),
+            2 if now.voters.len() >= 2 => (2, 0),
             2 => (1, 1),
             _ => (hosts - (hosts + 1) % 2, 0),
         };

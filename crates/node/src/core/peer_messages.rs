@@ -9,7 +9,6 @@ use crate::budgets::memory_reported;
 use crate::core::Core;
 use crate::key_ownership::owns_keys;
 use crate::members::local_metadata::{metadata_wanted, needs_copy};
-use crate::members::protocol_version::is_held_too_early;
 use crate::members::readiness::FIRST_READ_ID;
 use crate::members::replica_changes::removal_requested;
 use crate::pubsub::reply_to_requester;
@@ -30,7 +29,6 @@ use proto::peer::{Announce, ConsensusKind, ConsensusMessage, Message};
 use proto::session::Session;
 use proto::tentative::Dots;
 use proto::time::Mono;
-use proto::versions::held_too_early;
 use shard::Rebuild;
 use std::time::Duration;
 use worker::io::{Input, Output};
@@ -154,7 +152,7 @@ impl Core {
                 &report,
             ),
             Message::ShardWeights { weights } => self.planner.weights_reported(weights),
-            Message::SlowPeers { nodes } => env.health.round_trips_reported(from, nodes, now),
+            Message::Retired(retired) => match retired {},
             Message::Health(report) => env.health.reported(&mut env.facts, from, report),
             Message::Links { .. } => {} // only from other nodes, and handled with their frame
             Message::Consensus { group, from: replica, to, mut message } => {
@@ -401,10 +399,6 @@ impl Core {
     }
 
     fn announced(&mut self, from: NodeId, announce: Announce) {
-        if is_held_too_early(&self.env.facts, announce.newest_protocol) {
-            let message = held_too_early(format_args!("node {from}"));
-            return self.shutdown.abort(&mut self.env.outputs.out, Output::Fatal { message });
-        }
         self.revocations.require_revocation(&self.env.facts, &self.env.outputs.outbox, false);
         if let Some((echoed, round_trip)) =
             self.env.facts.time.record_reading(from, &announce, self.env.facts.now.mono)

@@ -220,7 +220,7 @@ impl Core {
             incarnation: env.facts.config.identity.incarnation.0,
             version: env!("CARGO_PKG_VERSION").to_owned(),
             protocol: env.facts.metadata.protocol(),
-            supported_protocol: Some(env.facts.config.speaks),
+            supported_protocol: env.facts.config.speaks,
             holds_upgrade: env.facts.config.holds_upgrade,
             cores: env.facts.layout.count(),
             ready: self.is_ready(),
@@ -235,7 +235,7 @@ impl Core {
                 .map(|placement| self.shard_status(placement))
                 .collect(),
             metadata: env.replicas.groups.get(&GroupId::METADATA).map(|group| self.group_status(group)),
-            metadata_placement: Some(self.metadata_placement()),
+            metadata_placement: self.metadata_placement(),
             rebuilding: env.replicas.rebuilding.len(),
             taking_over: self.taking_over(),
             catching_up: self.catching_up(),

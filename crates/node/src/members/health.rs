@@ -1,8 +1,5 @@
 //! Exchanges health reports with the peers, and decides the standing of every node
 //! (`worker::health`). Only the first worker does this.
-//!
-//! Until the cluster has `Versions::HEALTH_REPORTS`, nodes exchange only their slow peers. They are
-//! then compared only by their round trips, and a node that announces itself unfit is impaired.
 
 use super::local_metadata::outdated_members;
 use crate::mesh::Mesh;
@@ -12,7 +9,6 @@ use proto::ids::NodeId;
 use proto::peer::{HealthReport, Message, SlowCause, SlowPeer, Vitals};
 use proto::status::{HealthStatus, SlownessStatus};
 use proto::time::Mono;
-use proto::versions::Versions;
 use std::time::Duration;
 use worker::event::Event;
 use worker::facts::Facts;
@@ -54,12 +50,6 @@ impl Health {
         }
     }
 
-    /// Handles the report of a peer that knows only round trips.
-    pub(crate) fn round_trips_reported(&mut self, from: NodeId, nodes: Vec<NodeId>, now: Mono) {
-        let peer = |node| SlowPeer { node, cause: SlowCause::RoundTrip, has_recovered: false };
-        self.record_slow_peers(from, nodes.into_iter().map(peer).collect(), now);
-    }
-
     /// A report that is withdrawn counts until it expires, like one whose sender has restarted.
     fn record_slow_peers(&mut self, from: NodeId, slow_peers: Vec<SlowPeer>, now: Mono) {
         if !slow_peers.is_empty() {
@@ -83,15 +73,9 @@ impl Health {
         self.compare(facts, mesh, &outputs.outbox, is_busy);
 
         let slow_peers: Vec<SlowPeer> = self.slow_peers.reported(now).collect();
-        if facts.metadata.protocol() >= Versions::HEALTH_REPORTS {
-            let outdated = outdated_members(facts, &outputs.outbox);
-            let report = HealthReport { vitals, slow_peers: slow_peers.clone(), outdated };
-            outputs.outbox.send_to_peers(&Message::Health(report));
-        } else if !slow_peers.is_empty() {
-            outputs
-                .outbox
-                .send_to_peers(&Message::SlowPeers { nodes: slow_peers.iter().map(|it| it.node).collect() });
-        }
+        let outdated = outdated_members(facts, &outputs.outbox);
+        let report = HealthReport { vitals, slow_peers: slow_peers.clone(), outdated };
+        outputs.outbox.send_to_peers(&Message::Health(report));
         self.record_slow_peers(facts.me, slow_peers, now);
 
         let geography = facts.routing.geography();

@@ -16,9 +16,7 @@
 //! Forced removal, and removal of an unreachable node, go to the metadata group directly.
 
 use crate::members::local_metadata::propose_metadata;
-use crate::members::protocol_version::{
-    VersionProposer, may_be_held_too_early, member_versions, propose_version,
-};
+use crate::members::protocol_version::{VersionProposer, member_versions, propose_version};
 use crate::outputs::Outputs;
 use crate::siblings::Siblings;
 use bytes::Bytes;
@@ -158,16 +156,14 @@ impl Planner {
     fn capacities(&self, facts: &Facts, memory: &Memory) -> Capacities {
         let mut known = self.capacities.clone();
         known.needs_reports = facts.config.reports_usage;
-        if facts.metadata.protocol() >= Versions::BALANCED_PLACEMENT {
-            // A full cache has no limit in `Usage`. Only its other report distinguishes it from an
-            // unlimited node.
-            known.nodes.retain(|node, capacity| {
-                let is_hidden = capacity.memory_limit_bytes.is_none();
-                let limit = memory.nodes().limit_of(*node).filter(|limit| limit.evicts || is_hidden);
-                capacity.cache_limit_bytes = limit.map(|limit| limit.limit_bytes);
-                !is_hidden || memory.nodes().has_reported(*node)
-            });
-        }
+        // A full cache has no limit in `Usage`. Only its other report distinguishes it from an
+        // unlimited node.
+        known.nodes.retain(|node, capacity| {
+            let is_hidden = capacity.memory_limit_bytes.is_none();
+            let limit = memory.nodes().limit_of(*node).filter(|limit| limit.evicts || is_hidden);
+            capacity.cache_limit_bytes = limit.map(|limit| limit.limit_bytes);
+            !is_hidden || memory.nodes().has_reported(*node)
+        });
         known
     }
 
@@ -241,16 +237,12 @@ impl Planner {
 
     /// Proposes a newer version, if that is due.
     fn raise_version(&mut self, facts: &Facts, replicas: &Replicas, outbox: &mut Outbox) {
-        let Some((_, leader)) = facts.routing.group_leader(GroupId::METADATA) else { return };
-        if leader == facts.me && !replicas.leads_metadata() || may_be_held_too_early(facts) {
+        if !replicas.leads_metadata() {
             return;
         }
         // `None` is less than every version, so one unknown version leaves the result unknown.
         let common = member_versions(facts).min().flatten();
-        let proposer = &mut self.version_proposer;
-        if let Some(version) =
-            proposer.poll(facts.me, leader, facts.metadata.protocol(), common, facts.now.mono)
-        {
+        if let Some(version) = self.version_proposer.poll(facts.metadata.protocol(), common, facts.now.mono) {
             propose_version(facts, outbox, version);
         }
     }

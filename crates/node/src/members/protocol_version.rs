@@ -6,13 +6,8 @@
 //! quorum is enough to enable it. The coordinator holds its clients' requests until then. A newer
 //! version needs an offer from every member, so one member can hold an upgrade by making none.
 //!
-//! The metadata group's leader proposes the version. A leader of the previous release waits for
-//! every member in any case, so another node proposes the oldest version in its place. Until a
-//! node of that release learns of the new version, it sends the messages of the one before, which
-//! are a part of the oldest one's.
-//!
-//! A running node of the previous release may hold the cluster below the oldest version. This node
-//! then proposes nothing, and stops.
+//! The metadata group's leader proposes the version. It need not consider a cluster that the
+//! previous release keeps below the oldest version, because the driver stops a node that meets one.
 
 use metadata::state::{Change, PROTOCOL_SETTING};
 use proto::ids::NodeId;
@@ -24,36 +19,18 @@ use worker::network::Outbox;
 
 /// How often a node repeats its proposal.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
-/// How long a follower leaves an unchanged version to the leader, which may know of a newer one.
-const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Decides when this node proposes a version.
 #[derive(Debug, Default)]
 pub(crate) struct VersionProposer {
     proposed_at: Option<Mono>,
-    /// The metadata group's leader and the cluster's version, and since when both are unchanged.
-    unchanged: Option<((NodeId, u8), Mono)>,
 }
 
 impl VersionProposer {
-    /// The version that `me` proposes now, if any. The cluster uses `used`, and all its members
-    /// support `common`.
-    pub(crate) fn poll(
-        &mut self,
-        me: NodeId,
-        leader: NodeId,
-        used: u8,
-        common: Option<u8>,
-        now: Mono,
-    ) -> Option<u8> {
-        self.unchanged.take_if(|(seen, _)| *seen != (leader, used));
-        let (_, since) = *self.unchanged.get_or_insert(((leader, used), now));
-        let oldest = Versions::OURS.oldest;
-        let version = match common {
-            Some(common) if leader == me => common.max(oldest),
-            _ if leader == me || now - since >= LEADER_TIMEOUT => oldest,
-            _ => return None,
-        };
+    /// The version that the metadata group's leader proposes now, if any. The cluster uses `used`,
+    /// and all its members support `common`.
+    pub(crate) fn poll(&mut self, used: u8, common: Option<u8>, now: Mono) -> Option<u8> {
+        let version = common.unwrap_or_default().max(Versions::OURS.oldest);
         if version <= used || self.proposed_at.is_some_and(|at| now - at < RETRY_INTERVAL) {
             return None;
         }
@@ -69,17 +46,6 @@ pub(crate) fn offered_version(facts: &Facts) -> u8 {
     } else {
         facts.config.speaks
     }
-}
-
-/// Whether a peer that offers this version holds the cluster below the oldest one of this build.
-pub(crate) fn is_held_too_early(facts: &Facts, offer: u8) -> bool {
-    facts.routing.awaits_protocol() && offer < Versions::OURS.oldest
-}
-
-/// Whether a running member does that, or has yet to announce its offer, which then counts as 0.
-pub(crate) fn may_be_held_too_early(facts: &Facts) -> bool {
-    let mut announced = facts.metadata.members.keys().filter_map(|node| facts.announcement_of(*node));
-    announced.any(|announce| is_held_too_early(facts, announce.newest_protocol))
 }
 
 /// See `Core::may_raise_version`.
@@ -118,7 +84,6 @@ pub(crate) fn member_versions(facts: &Facts) -> impl Iterator<Item = Option<u8>>
 mod tests {
     use super::*;
 
-    const ME: NodeId = NodeId(1);
     const OLDEST: u8 = Versions::OURS.oldest;
 
     fn at(ms: u64) -> Mono {
@@ -127,7 +92,7 @@ mod tests {
 
     #[test]
     fn a_leader_needs_every_member_only_for_a_version_after_the_oldest() {
-        let poll = |used, common| VersionProposer::default().poll(ME, ME, used, common, at(0));
+        let poll = |used, common| VersionProposer::default().poll(used, common, at(0));
         assert_eq!(poll(Versions::FIRST, None), Some(OLDEST));
         assert_eq!(poll(OLDEST, None), None);
         assert_eq!(poll(OLDEST, Some(OLDEST)), None);
@@ -135,15 +100,9 @@ mod tests {
     }
 
     #[test]
-    fn a_follower_proposes_the_oldest_version_once_the_leader_has_stopped_raising_it() {
+    fn a_proposal_is_repeated_at_intervals() {
         let mut proposer = VersionProposer::default();
-        let mut poll = |leader, used, ms| proposer.poll(ME, NodeId(leader), used, Some(OLDEST + 1), at(ms));
-        assert_eq!(poll(2, 6, 0), None);
-        assert_eq!(poll(2, 7, 1_000), None, "the leader is raising it");
-        assert_eq!(poll(3, 7, 2_000), None, "the leader is new");
-        assert_eq!(poll(3, 7, 3_000), Some(OLDEST));
-        assert_eq!(poll(3, 7, 3_050), None);
-        assert_eq!(poll(3, 7, 3_100), Some(OLDEST));
-        assert_eq!([poll(3, OLDEST, 4_000), poll(3, OLDEST, 9_000)], [None, None]);
+        let proposals = [0, 50, 100].map(|ms| proposer.poll(Versions::FIRST, None, at(ms)));
+        assert_eq!(proposals, [Some(OLDEST), None, Some(OLDEST)]);
     }
 }

@@ -91,8 +91,8 @@ impl Write {
         }
     }
 
-    /// Whether an origin of protocol 15 replaces this write by its result on the value that it
-    /// sees: a plain change of the expiry, a removal of named members, or nothing.
+    /// Whether this is `EXPIRE … NX`, a `GETEX` or the removal of a range. What such a write changes
+    /// depends on the value that it finds.
     pub fn is_decided_by_origin(&self) -> bool {
         self.is_expire_nx()
             || matches!(
@@ -156,11 +156,6 @@ impl Write {
             Write::Key(KeyWrite::ExpireAt { at_ms, .. }) => Some(u64::try_from(*at_ms).unwrap_or(0)),
             _ => None,
         }
-    }
-
-    /// Whether this is an empty start of a document or of a top-level member.
-    pub fn is_empty_start(&self) -> bool {
-        matches!(self, Write::Json(JsonWrite::Edit { edit, .. }) if edit.is_empty_start())
     }
 
     /// Whether this tentative write is EXPIRE, PERSIST or GETEX.

@@ -38,7 +38,7 @@ use crate::blocking::WaitingStep;
 use crate::changed_keys::ChangedKeysStep;
 use crate::eviction::Victims;
 use crate::hlc::Timestamp;
-use crate::ids::{GroupId, Incarnation, LogIndex, NodeId, ReplicaId};
+use crate::ids::{GroupId, Incarnation, LogIndex, ReplicaId};
 use crate::lifetime::{Supplied, ValuesReport};
 use crate::log_entry::ClientRequestId;
 use crate::ops::{Read, Step, Write};
@@ -564,12 +564,8 @@ pub enum Message {
         /// The shard's group.
         group: GroupId,
     },
-    /// The peers that are persistently slow for the sender. Sent with each
-    /// announcement while there are any.
-    SlowPeers {
-        /// At most a minority of the members.
-        nodes: Vec<NodeId>,
-    },
+    /// Keeps the number of a message that no supported version has.
+    Retired(crate::versions::Retired),
     /// Follows `Usage`, for the disk space that new replicas need.
     ShardWeights {
         /// The shards in that report whose weight is greater than their memory.
@@ -617,9 +613,9 @@ pub enum Message {
     ReadBundle(ReadBundle),
     /// The reply to `ReadBundle`.
     BundleReply(BundleReply),
-    /// Takes the place of `SlowPeers`, from `Versions::HEALTH_REPORTS` on.
+    /// The sender's measurements and slow peers. Sent with each announcement.
     Health(HealthReport),
-    /// Followers ask their leader for read leases, from `Versions::READ_LEASES` on.
+    /// Followers ask their leader for read leases.
     LeasesWanted(LeaseRequests),
     /// The reply to `LeasesWanted`.
     LeasesGranted(LeaseGrants),

@@ -4,7 +4,6 @@ use serde::{Deserialize, Serialize};
 
 /// The injected faults that a node has on record.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub struct FaultsStatus {
     /// Whether the node was started with `--allow-faults`.
     pub allowed: bool,
@@ -34,7 +33,6 @@ pub struct LinkDelay {
 
 /// The worst entries of a node's two slow logs.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub struct WorstDelays {
     /// The longest execution.
     pub slowest_command: Option<Delay>,
@@ -59,7 +57,6 @@ pub struct Delay {
 
 /// The conflict file. The counters start at zero when the process starts.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub struct ConflictFileStatus {
     /// Its size.
     pub bytes: i64,
@@ -79,7 +76,6 @@ pub struct ConflictFileStatus {
 
 /// Records of the conflict file, by series.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
 pub struct RecordCounts {
     /// Those of lost writes.
     pub lost: u64,
@@ -89,7 +85,6 @@ pub struct RecordCounts {
 
 /// A node's process. Times are ages, so that a reader needs no synchronized clock.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub struct ProcessStatus {
     /// The time since its start.
     pub uptime_s: u64,
@@ -97,7 +92,7 @@ pub struct ProcessStatus {
     pub resident_bytes: Option<u64>,
     /// Open Redis and HTTP connections.
     pub clients: u64,
-    /// How close those are to their limit. Earlier releases omit it.
+    /// How close those are to their limit.
     pub connections: Option<ConnectionsStatus>,
     /// What has recently gone wrong.
     pub incidents: IncidentsStatus,
@@ -164,7 +159,6 @@ pub enum Storage {
 
 /// The limit on a node's client connections.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub struct ConnectionsStatus {
     /// The most clients that can connect.
     pub limit: u64,
@@ -176,7 +170,6 @@ pub struct ConnectionsStatus {
 
 /// What has recently gone wrong in a node's process.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub struct IncidentsStatus {
     /// The requests that have ended in the last two minutes.
     pub requests: u64,
@@ -200,13 +193,13 @@ pub struct IncidentsStatus {
 
 /// How well a node is protected. In JSON these are fields of the status itself.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub struct SecurityStatus {
-    /// Whether clients must log in. The earliest releases omit it.
+    /// Whether clients must log in.
     pub has_password: Option<bool>,
     /// Whether the client ports accept connections from other machines.
     pub exposed: bool,
     /// Whether those connections cannot be a user that has no password.
+    #[serde(default)]
     pub refuses_open_logins: bool,
     /// If clients need not log in here: the members that have a password.
     pub protected_peers: Vec<u64>,
@@ -234,7 +227,6 @@ pub struct CertificateStatus {
     /// The option that names it.
     pub option: String,
     /// When it expires, in seconds since the Unix epoch.
-    #[serde(default)]
     pub expires_at: i64,
     /// The seconds until then; negative afterwards.
     pub expires_in_s: i64,

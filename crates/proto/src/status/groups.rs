@@ -8,25 +8,21 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct ShardStatus {
     /// Its ID.
-    #[serde(default)]
     pub shard: u32,
     /// Its first hash slot.
-    #[serde(default)]
     pub first_slot: u16,
     /// Its last hash slot.
-    #[serde(default)]
     pub last_slot: u16,
     /// The nodes that replicate it.
     pub replicas: Vec<u64>,
     /// The nodes among them whose replica is a learner.
-    #[serde(default, rename = "followers")]
+    #[serde(rename = "followers")]
     pub learners: Vec<u64>,
     /// The nodes that are to replicate it, if that is changing.
     pub next: Option<Vec<u64>>,
     /// Its leader, if one is known.
     pub leader: Option<u64>,
     /// Whether this node's replica is being rebuilt. If so, `local` is empty.
-    #[serde(default)]
     pub rebuilding: bool,
     /// The local replica, if there is one.
     pub local: Option<GroupStatus>,
@@ -55,10 +51,8 @@ pub struct MetadataPlacement {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct GroupStatus {
     /// The group: 0 for the metadata group, otherwise the shard number plus one.
-    #[serde(default)]
     pub group: u32,
     /// Its term.
-    #[serde(default)]
     pub term: u64,
     /// Its leader, if one is known.
     pub leader: Option<u64>,
@@ -71,29 +65,20 @@ pub struct GroupStatus {
     /// The last applied entry.
     pub applied: u64,
     /// How many committed entries are not yet applied.
-    #[serde(default)]
     pub lag: u64,
     /// The last entry in the log.
-    #[serde(default)]
     pub last: u64,
     /// The term of that entry.
-    #[serde(default)]
     pub last_term: u64,
     /// The commit timestamp of the last applied entry, in milliseconds since the Unix epoch.
-    #[serde(default)]
     pub applied_at_ms: u64,
     /// The last entry that the durable snapshot contains.
-    #[serde(default)]
     pub snapshot: u64,
     /// Keys.
-    #[serde(default)]
     pub keys: u64,
     /// The memory of its data.
-    #[serde(default)]
     pub data_bytes: u64,
-    /// Their weight, which bounds the size of a snapshot. Earlier releases omit it, and report the
-    /// weight as `data_bytes`.
-    #[serde(default)]
+    /// Their weight, which bounds the size of a snapshot.
     pub weight_bytes: u64,
     /// The slot with most of its data, if the shard takes half of the node's memory limit.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -117,7 +102,6 @@ pub struct LargeSlot {
 
 /// The histories, request IDs and filters of one shard or of several.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub struct BookkeepingStatus {
     /// Their limits.
     pub quota: Quota,
@@ -149,7 +133,6 @@ impl BookkeepingStatus {
 
 /// A shard's table of request IDs.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub struct RequestIdStatus {
     /// Its memory, with the replies.
     pub bytes: u64,
@@ -169,15 +152,12 @@ pub struct TransferStatus {
     /// The node at the other end.
     pub peer: u64,
     /// Whether this node sends it.
-    #[serde(default)]
     pub outgoing: bool,
     /// Bytes transferred so far.
-    #[serde(default)]
     pub bytes: u64,
     /// The estimated total, if this node is the sender.
     pub of_bytes: Option<u64>,
     /// For how long it has been running, in milliseconds.
-    #[serde(default)]
     pub running_ms: u64,
     /// On the receiver: how many snapshots of this group it has begun in a row, including this one.
     pub attempt: Option<u32>,

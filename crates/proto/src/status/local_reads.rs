@@ -4,7 +4,6 @@ use serde::{Deserialize, Serialize};
 
 /// What a node has done as a holder of read leases, and as a leader that grants them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
 pub struct LocalReadsStatus {
     /// The shards for which it holds a lease.
     pub leases: u64,
@@ -18,7 +17,6 @@ pub struct LocalReadsStatus {
 
 /// Counts of reads, by the reason for which a follower did not serve them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
 pub struct ForwardedReads {
     /// It had no lease.
     pub no_lease: u64,
@@ -32,7 +30,6 @@ pub struct ForwardedReads {
 
 /// A node that asks for leases, as the leader sees it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
 pub struct HolderStatus {
     /// Its ID.
     pub node: u64,

@@ -3,20 +3,17 @@
 use serde::{Deserialize, Serialize};
 
 /// A member.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct NodeStatus {
     /// Its ID.
     pub id: u64,
     /// Its address for Redis clients.
-    #[serde(default)]
     pub resp: String,
     /// Its address for HTTP.
-    #[serde(default)]
     pub http: String,
     /// Its address for peers.
     pub peer: String,
     /// Its newest incarnation in the cluster metadata.
-    #[serde(default)]
     pub incarnation: u64,
     /// The newest protocol version that it offers, once it has announced one. While it holds an
     /// upgrade, that is the cluster's version.
@@ -26,35 +23,28 @@ pub struct NodeStatus {
     /// How long ago its last frame arrived, in milliseconds. 0 for the reporting node.
     pub heard_ms_ago: Option<u64>,
     /// The nodes from which it receives directly, and how long ago it last did, in milliseconds.
-    #[serde(default)]
     pub hears: Vec<(u64, u64)>,
     /// The node that relays frames from the reporting node to this one, if no direct link works.
     pub via: Option<u64>,
     /// The round trip from the reporting node, once it is measured and unless the node is silent.
     pub round_trip: Option<RoundTripStatus>,
     /// Whether a majority of the members reports it as slow, so that leaders avoid it.
-    #[serde(default)]
     pub slow: bool,
-    /// Why it is slow, and whether it still is. Earlier releases omit it.
+    /// Why it is slow, and whether it still is.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub slowness: Option<SlownessStatus>,
     /// How long its WAL takes for an fsync, in microseconds, if it has reported that.
     pub fsync_us: Option<u64>,
     /// Whether it counts as silent because it receives nothing from the reporting node, although
     /// its own frames arrive.
-    #[serde(default)]
     pub is_deaf: bool,
     /// Whether its direct link with the reporting node loses packets, or recently did.
-    #[serde(default)]
     pub is_link_lossy: bool,
     /// How many shards it leads, according to the reporting node.
-    #[serde(default)]
     pub leads: usize,
     /// How many groups have or are assigned a replica on it, including the metadata group.
-    #[serde(default)]
     pub replicas: usize,
     /// `no`, `drains` (its replicas are moving to other nodes), or `removed` (permanently).
-    #[serde(default)]
     pub leaving: String,
     /// The reachable member at its peer address, if it is silent. That member takes over its
     /// replicas.
@@ -63,16 +53,11 @@ pub struct NodeStatus {
     pub zone: Option<String>,
     /// Its region, if it has one.
     pub region: Option<String>,
-    /// Whether its region gets votes. Releases without regions omit it, and all their nodes may.
-    #[serde(default = "yes")]
+    /// Whether its region gets votes.
     pub may_vote: bool,
     /// How far its wall clock is ahead of a majority's, in milliseconds, if it counts as wrong.
     /// Negative if it is behind.
     pub clock_ahead_ms: Option<i64>,
-}
-
-fn yes() -> bool {
-    true
 }
 
 impl NodeStatus {
@@ -89,7 +74,6 @@ impl NodeStatus {
 
 /// Why a member counts as slow.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub struct SlownessStatus {
     /// `cpu`, `disk`, `packet-loss` or `round-trip`.
     pub cause: String,
@@ -99,7 +83,6 @@ pub struct SlownessStatus {
 
 /// The round trip to a peer, and the flow control that depends on it.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub struct RoundTripStatus {
     /// The shortest of the last seconds, in microseconds.
     pub min_us: u64,

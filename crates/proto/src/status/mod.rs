@@ -4,10 +4,11 @@
 //! A reader may be older or newer than the node, so these types follow three rules:
 //!
 //! * A released field keeps its name and type in JSON.
-//! * A new field is an `Option` or has a default. Unknown fields are skipped.
+//! * A field that the previous release lacks is an `Option` or has a default. Unknown fields are
+//!   skipped.
 //! * A state is a word and not an enum, so that a reader can show one that it does not know.
 //!
-//! `console` tests them with recorded replies of the releases.
+//! `console` tests them with a recorded reply of the previous release.
 
 mod driver;
 mod groups;
@@ -39,26 +40,21 @@ pub struct Status {
     /// The reporting node.
     pub node: u64,
     /// Its incarnation number.
-    #[serde(default)]
     pub incarnation: u64,
     /// The version of the program.
     pub version: String,
     /// The peer protocol version that the cluster uses.
-    #[serde(default)]
     pub protocol: u8,
-    /// The newest version that this node supports. Earlier releases omit it.
-    pub supported_protocol: Option<u8>,
+    /// The newest version that this node supports.
+    pub supported_protocol: u8,
     /// Whether it was started with `--hold-upgrade`.
-    #[serde(default)]
     pub holds_upgrade: bool,
     /// How many workers it runs.
-    #[serde(default)]
     pub cores: usize,
     /// Whether it is ready: it rebuilds no replica, takes none over, and has a leader for every
     /// group.
     pub ready: bool,
     /// Whether it is stopping.
-    #[serde(default)]
     pub stopping: bool,
     /// All members, as this node sees them.
     pub nodes: Vec<NodeStatus>,
@@ -67,55 +63,43 @@ pub struct Status {
     /// Its replica of the metadata group, if it has one.
     #[serde(rename = "directory")]
     pub metadata: Option<GroupStatus>,
-    /// Which nodes replicate the metadata group. The earliest releases omit it.
+    /// Which nodes replicate the metadata group.
     #[serde(rename = "directory_placement")]
-    pub metadata_placement: Option<MetadataPlacement>,
+    pub metadata_placement: MetadataPlacement,
     /// How many replicas this node is rebuilding from its peers.
-    #[serde(default)]
     pub rebuilding: usize,
     /// How many groups this node must vote in before it is ready, because it replaces another node
     /// or has joined a cluster that lacks voters.
-    #[serde(default)]
     pub taking_over: usize,
     /// In how many groups this node has yet to catch up since its start.
-    #[serde(default)]
     pub catching_up: usize,
     /// The unreachable members that may lack the latest change or deletion of a user.
-    #[serde(default)]
     pub outdated_users_on: Vec<u64>,
     /// Bytes of data, as the node counts them for its memory limit.
     pub data_bytes: u64,
     /// The parts of `data_bytes`.
-    #[serde(default)]
     pub memory: MemoryParts,
     /// The weight of the local replicas, by which the node plans its disk space.
-    #[serde(default)]
     pub weight_bytes: u64,
     /// The part of `data_bytes` for unresolved writes, hints, and the values that they renew.
-    #[serde(default)]
     pub unresolved_bytes: u64,
     /// The memory that this node allows for the bookkeeping of all shards. The smallest budget of
     /// all members applies.
-    #[serde(default)]
     pub bookkeeping_budget_bytes: u64,
     /// The bookkeeping of all local replicas, which is also part of `data_bytes`.
-    #[serde(default)]
     pub bookkeeping: BookkeepingStatus,
     /// Whether it serves causal requests from a cut.
-    #[serde(default)]
     pub stable_reads: StableReadsStatus,
     /// Its read leases.
-    #[serde(default)]
     pub local_reads: LocalReadsStatus,
     /// The cluster's stage of migration.
-    #[serde(default)]
     pub migration: Stage,
     /// Present if the cluster expects an archiver.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub archive: Option<ArchiveStatus>,
     /// How far the cluster's time is ahead of this node's wall clock, if they disagree. It is
     /// negative if the clock is ahead.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub time_ahead_ms: Option<i64>,
     /// The limit above which the node rejects writes that grow the data.
     pub memory_limit_bytes: Option<u64>,
@@ -124,70 +108,51 @@ pub struct Status {
     #[serde(default)]
     pub memory_limit_source: String,
     /// Whether the node expects to stay below that limit by evicting keys.
-    #[serde(default)]
     pub can_evict: bool,
     /// The size of the node's shards at their leaders. 0 if all nodes have the same limit and
     /// shards, or no limit.
-    #[serde(default)]
     pub needed_bytes: u64,
     /// Learners that accept no entries, because that size exceeds the limit.
-    #[serde(default)]
     pub paused_learners: u64,
     /// Keys of all local replicas.
-    #[serde(default)]
     pub keys: u64,
     /// Clients' requests in flight.
-    #[serde(default)]
     pub requests_under_way: usize,
     /// Tentative writes on this node that are not known to be resolved, including hints.
-    #[serde(default, rename = "undecided")]
+    #[serde(rename = "undecided")]
     pub unresolved: usize,
     /// Hints: those for shards of which this node has no replica.
-    #[serde(default)]
     pub hints: usize,
     /// Free bytes on the disk of the data directory, if known.
     pub disk_free_bytes: Option<u64>,
     /// `ok`, `low` (the node rejects writes that grow the data), `out` (it writes only votes), or
     /// `stalled` (the WAL's fsync is stalled, or was recently).
-    #[serde(default)]
     pub disk: String,
     /// This node's wall clock: `ok`, `wrong` (it differs from a majority, so the node transfers its
     /// leaderships), or `disputed` (the members' clocks differ, and no majority agrees).
-    #[serde(default)]
     pub clock: String,
     /// The write-ahead log.
-    #[serde(default)]
     pub log: LogStatus,
     /// How its disk and its CPU compare with their past.
-    #[serde(default)]
     pub health: HealthStatus,
     /// Transfers of snapshots.
-    #[serde(default)]
     pub transfers: Vec<TransferStatus>,
     /// Whether an operator has paused replica moves.
-    #[serde(default)]
     pub moves_paused: bool,
     /// How many voting replicas each shard should have.
-    #[serde(default)]
     pub replication_factor: usize,
     /// The regions of the setting `voter-regions` that have nodes, in the order in which leaders
     /// prefer them.
-    #[serde(default)]
     pub leader_regions: Vec<String>,
     /// The time after which a silent node counts as lost, in milliseconds.
-    #[serde(default)]
     pub replace_after_ms: u64,
     /// Injected faults. The driver fills in this field and all that follow.
-    #[serde(default)]
     pub faults: FaultsStatus,
     /// The worst recent entries of the slow logs.
-    #[serde(default)]
     pub delays: WorstDelays,
     /// The conflict file.
-    #[serde(default)]
     pub conflict_file: ConflictFileStatus,
     /// The node's process.
-    #[serde(default)]
     pub process: ProcessStatus,
     /// How well the node is protected.
     #[serde(flatten)]
@@ -256,7 +221,6 @@ impl Status {
 
 /// Whether a node serves causal requests from a cut.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub struct StableReadsStatus {
     /// `on`, or why not: `starting`, `unused`, `off`, `upgrading`, `lacks-shards` or `behind`.
     pub status: String,
@@ -277,7 +241,6 @@ pub struct StableReadsStatus {
 
 /// What a node has noticed about its own disk and CPU.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub struct HealthStatus {
     /// Whether it cannot apply entries, although a majority can. It is then not ready.
     pub is_stuck: bool,
@@ -293,7 +256,6 @@ pub struct HealthStatus {
 
 /// The write-ahead log.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub struct LogStatus {
     /// Batches since the node started.
     pub batches: u64,

@@ -204,7 +204,6 @@ fn is_regular(kind: MessageKind) -> bool {
             | MessageKind::StateDigests
             | MessageKind::QuotaReport
             | MessageKind::CausalUse
-            | MessageKind::SlowPeers
             | MessageKind::Health
             | MessageKind::LeasesWanted
             | MessageKind::LeasesGranted

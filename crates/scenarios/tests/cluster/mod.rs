@@ -104,8 +104,7 @@ pub(crate) struct Cluster {
     pub(crate) configure: fn(&mut Config),
     /// The setting `script-budget` of all nodes.
     pub(crate) script_budget: BudgetSetting,
-    /// Two messages of a peer are meant to stop a node: that it was removed, and that the peer
-    /// holds the cluster at an unsupported protocol. With this, they do not fail the test.
+    /// A peer that reports the removal of a node stops it. With this, that does not fail the test.
     pub(crate) allows_intended_stops: bool,
     pub(crate) inputs: VecDeque<(usize, Input)>,
     pub(crate) answers: BTreeMap<(usize, u64), Outcome>,
@@ -423,7 +422,6 @@ impl Cluster {
                 }
                 Output::WorkerBatch { to, batch } => self.enqueue(at, to, Input::WorkerBatch(batch)),
                 Output::Forgotten { .. } if self.allows_intended_stops => {}
-                Output::Fatal { message } if self.allows_intended_stops && self.names_holder(&message) => {}
                 Output::Fatal { message } | Output::Forgotten { message } => {
                     panic!("node {} failed: {message}", at + 1)
                 }
@@ -444,12 +442,6 @@ impl Cluster {
                 Output::Event(_) | Output::MembersChanged | Output::Stopped => {}
             }
         }
-    }
-
-    /// Whether this is the error of a node whose peer holds the cluster at an unsupported protocol.
-    fn names_holder(&self, message: &str) -> bool {
-        (1..=self.cores.len())
-            .any(|node| message == proto::versions::held_too_early(format_args!("node {node}")))
     }
 
     /// Partitions these nodes from the others, and heals any earlier partition. All nodes notice

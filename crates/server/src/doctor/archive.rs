@@ -5,7 +5,7 @@
 
 use super::Survey;
 use super::finding::{Finding, Kind};
-use proto::status::{ProcessStatus, Status};
+use proto::status::ProcessStatus;
 
 /// An idle cluster's archive advances once a minute, so this allows for a few missed objects. A new
 /// archiver has as long for its first base.
@@ -38,10 +38,12 @@ fn is_newly_restored(survey: &Survey) -> bool {
 }
 
 fn behind(survey: &Survey) -> Option<Finding> {
-    // Nodes of release 0.3.0 show only the restorable time.
-    let expects = |status: &&Status| status.archive.is_some() || status.process.restorable_age_s.is_some();
-    let processes: Vec<&ProcessStatus> =
-        survey.statuses.values().filter(expects).map(|status| &status.process).collect();
+    let processes: Vec<&ProcessStatus> = survey
+        .statuses
+        .values()
+        .filter(|status| status.archive.is_some())
+        .map(|status| &status.process)
+        .collect();
     let restorable_age_s = processes.iter().filter_map(|process| process.restorable_age_s).min();
     let archiver_age_s = processes.iter().filter_map(|process| process.archiver_age_s).max();
     let uptime_s = processes.iter().map(|process| process.uptime_s).max()?;

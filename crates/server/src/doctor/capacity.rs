@@ -6,7 +6,6 @@ use super::group_id::GroupId;
 use super::survey::Survey;
 use proto::ids::CoreId;
 use proto::status::{GroupStatus, LargeSlot, Status};
-use proto::versions::Versions;
 use worker::limits::{DISK_RESERVE_BYTES, MAX_HELD_BYTES};
 use worker::memory::LimitSource;
 use worker::siblings::Layout;
@@ -149,10 +148,6 @@ fn large_shard(status: &Status, limit_bytes: u64) -> Option<(String, &'static st
         }
         Some(LargeSlot { slot, .. }) => {
             (format!("{part} with slot {slot}"), "split that slot's hash tag or large key")
-        }
-        // An earlier release names no slot, and more shards would not divide one.
-        None if status.supported_protocol < Some(Versions::BALANCED_PLACEMENT) => {
-            (part, "spread its keys over more shards")
         }
         None => (part, "restore a backup with more --shards"),
     })

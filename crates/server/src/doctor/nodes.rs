@@ -54,7 +54,7 @@ fn presence(survey: &Survey, found: &mut Vec<Finding>) {
                 ));
             }
         } else if member.leaving == "removed" {
-            // Older versions may keep a removed node without replicas in the list.
+            // Stored metadata can list a removed node that has no replicas.
             if member.replicas > 0 {
                 found.push(Kind::NodeDown.finding(
                     [*id],

@@ -36,9 +36,8 @@ const CAUSES: [(&str, &str, &str); 7] = [
     ),
 ];
 
-/// A node of release 0.2.0 pauses instead of restarting, and has the cause in its status.
 fn obstacle(reads: &StableReadsStatus) -> &str {
-    reads.restart_cause.as_deref().unwrap_or(reads.status.trim_start_matches("paused-for-"))
+    reads.restart_cause.as_deref().unwrap_or(&reads.status)
 }
 
 pub(super) fn check(survey: &Survey) -> Vec<Finding> {

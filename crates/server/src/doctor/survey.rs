@@ -7,7 +7,6 @@
 use super::group_id::GroupId;
 use proto::status::Status;
 use std::collections::BTreeMap;
-use std::fmt::Display;
 use std::time::Duration;
 
 /// How long replicas get to apply what was committed when the first survey was taken.
@@ -108,27 +107,18 @@ impl Survey {
             voters: voters(&shard.replicas, &shard.learners),
             leader: shard.leader,
         });
-        shards.chain(self.metadata_group()).collect()
+        shards.chain([self.metadata_group()]).collect()
     }
 
-    fn metadata_group(&self) -> Option<Group> {
-        let placement = self.first().metadata_placement.as_ref()?;
+    fn metadata_group(&self) -> Group {
+        let placement = &self.first().metadata_placement;
         let voters = voters(&placement.replicas, &placement.learners);
-        Some(Group { id: GroupId::Metadata, voters, leader: placement.leader })
+        Group { id: GroupId::Metadata, voters, leader: placement.leader }
     }
 }
 
 fn parse(json: &[u8]) -> Result<Status, String> {
-    let cannot_parse = |why: &dyn Display| format!("the status cannot be parsed: {why}");
-    let status: Status = serde_json::from_slice(json).map_err(|error| cannot_parse(&error))?;
-    // The earliest releases omit these, and defaults would lead to false findings.
-    let missing = match &status {
-        Status { metadata_placement: None, .. } => "directory_placement",
-        Status { replication_factor: 0, .. } => "replication_factor",
-        _ if status.security.has_password.is_none() => "has_password",
-        _ => return Ok(status),
-    };
-    Err(cannot_parse(&format_args!("missing field `{missing}`")))
+    serde_json::from_slice(json).map_err(|error| format!("the status cannot be parsed: {error}"))
 }
 
 fn voters(replicas: &[u64], learners: &[u64]) -> Vec<u64> {

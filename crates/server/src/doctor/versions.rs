@@ -14,7 +14,7 @@ pub(super) fn mixed(survey: &Survey, found: &mut Vec<Finding>) {
         let mut views = own.into_iter().chain(survey.statuses.values());
         let offered = views.find_map(|status| status.member(member.id)?.newest_protocol);
         let protocol = match own {
-            Some(status) => status.supported_protocol.or(offered),
+            Some(status) => Some(status.supported_protocol),
             // It may hold the upgrade too, and then offers less than it supports.
             None if is_held => None,
             None => offered,
@@ -40,7 +40,7 @@ pub(super) fn mixed(survey: &Survey, found: &mut Vec<Finding>) {
 /// A note on the effect of `--hold-upgrade`, if any node has it.
 pub(super) fn hold(survey: &Survey) -> Option<Finding> {
     let holders = || survey.statuses.values().filter(|status| status.holds_upgrade);
-    let supported = holders().filter_map(|status| status.supported_protocol).max()?;
+    let supported = holders().map(|status| status.supported_protocol).max()?;
     let used = survey.statuses.values().map(|status| status.protocol).max()?;
     let nodes: Vec<u64> = holders().map(|status| status.node).collect();
     let list = node_list(&nodes);

@@ -58,7 +58,7 @@ use proof::Role;
 use proto::ids::{ClusterId, Incarnation, NodeId};
 use proto::limits::{MAX_NODES, MAX_RELAY_QUEUE_BYTES};
 use proto::time::Mono;
-use proto::versions::Versions;
+use proto::versions::{Versions, unfinished_upgrade};
 use resolver::Resolver;
 use resp::support::Throttle;
 use resp::{ClientPorts, Readiness};
@@ -133,8 +133,8 @@ pub(crate) enum LinkEvent {
         /// The member that should be here.
         node: NodeId,
     },
-    /// An authenticated peer reported that this node runs on a copy of its data directory. The node
-    /// must stop.
+    /// The node must stop: an authenticated peer reported that it runs on a copy of its data
+    /// directory, or it has met the previous release after `expect_full_stop`.
     Outdated(String),
     /// An authenticated peer reported that this node is no longer a member.
     Removed(String),
@@ -185,6 +185,8 @@ pub(crate) struct Links {
     members: MemberTable,
     /// Since when peers have been rejecting this node as a duplicate.
     duplicate_since: Option<Mono>,
+    /// Whether a member of the previous release stops this node.
+    expects_full_stop: bool,
     faults: Faults,
     security: LinkSecurity,
     outgoing: Vec<Option<Outgoing>>,
@@ -220,6 +222,7 @@ impl Links {
             me: LocalIdentity::default(),
             members: MemberTable::default(),
             duplicate_since: None,
+            expects_full_stop: false,
             faults,
             security,
             outgoing: Vec::new(),
@@ -248,8 +251,15 @@ impl Links {
         self.may_accept = true;
     }
 
+    /// Stops this node if it meets a member of the previous release, until its metadata has the
+    /// oldest protocol version of this build (`docs/internals/protocol.md`, *Versions*).
+    pub(crate) fn expect_full_stop(&mut self) {
+        self.expects_full_stop = true;
+    }
+
     /// Keeps a link to each member in the metadata, and to no other node.
     pub(crate) fn follow(&mut self, metadata: &MetadataState, now: Mono) {
+        self.expects_full_stop &= metadata.protocol() < Versions::OURS.oldest;
         self.members.set_newest(NodeId(metadata.next_node_id.0.saturating_sub(1)));
         self.set_members(metadata.members.values(), now);
     }
@@ -449,6 +459,9 @@ impl Links {
 
     /// Records an authenticated member. If it has a new address, this node connects there.
     fn record_member(&mut self, hello: &Hello, now: Mono) {
+        if self.expects_full_stop && hello.is_of_previous_release() {
+            self.events.push(LinkEvent::Outdated(unfinished_upgrade(format_args!("node {}", hello.node))));
+        }
         let Some(address) = self.members.heard(hello).filter(|_| hello.node != self.me.node) else { return };
         tracing::info!("node {} has moved to {address}", hello.node);
         let target = Target::Member(hello.node);

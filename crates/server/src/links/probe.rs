@@ -4,10 +4,10 @@
 //! probe sends no message, and works with nodes of earlier versions.
 
 use super::Links;
+use super::handshake::Hello;
 use metadata::Address;
 use metadata::bootstrap::Probe;
 use proto::time::Mono;
-use proto::versions::Versions;
 
 impl Links {
     /// The current state of the connection to an address. The first call opens it.
@@ -25,9 +25,9 @@ impl Links {
         }
     }
 
-    /// Whether the node at a probed address runs the previous release with `--hold-upgrade`.
-    pub(crate) fn holds_earlier_upgrade(&mut self, address: &Address, now: Mono) -> bool {
+    /// Whether the node at a probed address runs the previous release.
+    pub(crate) fn runs_previous_release(&mut self, address: &Address, now: Mono) -> bool {
         let hello = self.transient(address, now).and_then(|outgoing| outgoing.peer.as_ref());
-        hello.is_some_and(|hello| hello.initial_version() < Versions::OURS.oldest)
+        hello.is_some_and(Hello::is_of_previous_release)
     }
 }

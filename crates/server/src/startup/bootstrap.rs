@@ -21,7 +21,7 @@ use mio::{Interest, Token};
 use proto::ids::ClusterId;
 use proto::limits::MAX_BOOTSTRAP_ADDRESSES;
 use proto::time::Mono;
-use proto::versions::{Versions, held_too_early};
+use proto::versions::{Versions, unfinished_upgrade};
 use std::time::Duration;
 use storage::disk::{Disk, DiskError};
 
@@ -95,11 +95,6 @@ pub(crate) fn local_node(config: &Config, id: u128) -> BootstrapNode {
     BootstrapNode { id, peer, resp, http }
 }
 
-/// The peer protocol version that this node offers for a new cluster.
-pub(crate) fn offered_protocol(config: &Config) -> u8 {
-    if config.holds_upgrade { Versions::OURS.oldest } else { Versions::OURS.newest }
-}
-
 /// The result of bootstrap.
 pub(crate) enum BootstrapResult {
     /// This node is an initial member. The state machine keeps replying to the other ones.
@@ -122,7 +117,6 @@ pub(crate) fn run(
         join: config.join.clone(),
         replicas: config.wanted_replicas(),
         shards: config.wanted_shards(),
-        protocol: offered_protocol(config),
     };
     let me = local_node(config, data_dir_id(disk)?);
     let is_new = stored.is_none();
@@ -170,7 +164,9 @@ pub(crate) fn run(
 fn check_offers(runtime: &Runtime, set: &BootstrapSet) -> Result<(), ServerError> {
     let offer = |member: &BootstrapNode| runtime.bootstrap_versions.get(&member.id).copied();
     match set.members.iter().find(|member| offer(member).is_some_and(|offer| offer < Versions::OURS.oldest)) {
-        Some(holder) => Err(ServerError::new(held_too_early(format_args!("the node at {}", holder.peer)))),
+        Some(holder) => {
+            Err(ServerError::new(unfinished_upgrade(format_args!("the node at {}", holder.peer))))
+        }
         None => Ok(()),
     }
 }
@@ -240,8 +236,7 @@ pub(crate) fn before_serving<T>(
                     if versions.len() < MAX_BOOTSTRAP_ADDRESSES || versions.contains_key(&message.sender.id) {
                         versions.insert(message.sender.id, speaks);
                     }
-                    let message = BootstrapMessage { protocol: Some(speaks), ..*message };
-                    actions.extend(step(&mut runtime.links, now, Some(message))?)
+                    actions.extend(step(&mut runtime.links, now, Some(*message))?)
                 }
                 LinkEvent::Outdated(message) | LinkEvent::Removed(message) => {
                     return Err(ServerError::new(message));

@@ -151,7 +151,7 @@ fn join_cluster(
 ) -> Result<Membership, ServerError> {
     let Welcome { set, node, index, metadata } = bootstrap::join(runtime, config, disk, at)?;
     let state = metadata::MetadataState::decode(&metadata).map_err(cannot_start)?;
-    preflight::not_held(runtime, node, &state)?;
+    preflight::upgrade_finished(runtime, node, &state)?;
     open_node::check_admitted(config, &runtime.security, node, &state)?;
     // Store the metadata first: with an identity but no member list, the node could not find peers.
     storage::disk::run(disk, &metadata_copy::store_ops(index, &metadata)).map_err(cannot_start)?;
@@ -218,7 +218,7 @@ fn restart(
         let me = bootstrap::local_node(config, id);
         preflight::in_named_cluster(runtime, config, me, &identity, &stored.set, &metadata)?;
         preflight::moved(runtime, config, &identity, &metadata)?;
-        preflight::not_held(runtime, identity.node, &metadata)?;
+        preflight::upgrade_finished(runtime, identity.node, &metadata)?;
     }
     identity.incarnation = Incarnation(identity.incarnation.0 + 1);
     identity::store(disk, &identity).map_err(|error| ServerError::new(error.to_string()))?;
@@ -227,8 +227,7 @@ fn restart(
         let expect = set.members.len();
         let replicas = set.replicas;
         let shards = set.shards;
-        let protocol = bootstrap::offered_protocol(config);
-        let wanted = BootstrapOptions { expect, join: Vec::new(), replicas, shards, protocol };
+        let wanted = BootstrapOptions { expect, join: Vec::new(), replicas, shards };
         Box::new(BootstrapRound::new(me, wanted, bootstrap::proposed_identity(), Some(stored)))
     });
     Ok((identity, set, bootstrap))

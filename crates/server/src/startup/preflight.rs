@@ -8,7 +8,7 @@
 //! * A member whose peer address has changed checks that its original is not running at the old
 //!   one. The other members reject a single copy, but copies of all members accept each other.
 //!
-//! The last keeps it unchanged while the previous release holds an upgrade of its own.
+//! The last keeps it unchanged while the upgrade to the previous release is unfinished.
 
 use crate::config::Config;
 use crate::disk::DataDirDisk;
@@ -19,7 +19,7 @@ use crate::startup::bootstrap::{self, StartupAction, before_serving};
 use metadata::bootstrap::{BootstrapNode, BootstrapSet, JoinCheck, JoinCheckOutput, Probe};
 use metadata::{Address, Member, MetadataState};
 use proto::ids::NodeId;
-use proto::versions::{Versions, held_too_early};
+use proto::versions::{Versions, unfinished_upgrade};
 use storage::disk::{Disk, DiskError};
 use storage::identity::Identity;
 
@@ -144,9 +144,9 @@ pub(crate) fn moved(
     })
 }
 
-/// Fails if the cluster's protocol version is too old for this build, and a running member holds it
-/// there. `me` is this node.
-pub(crate) fn not_held(
+/// Fails if the protocol version of the metadata is too old for this build, and a member runs the
+/// previous release. The links watch for a member that starts later. `me` is this node.
+pub(crate) fn upgrade_finished(
     runtime: &mut Runtime,
     me: NodeId,
     metadata: &MetadataState,
@@ -155,15 +155,16 @@ pub(crate) fn not_held(
     if metadata.protocol() >= Versions::OURS.oldest || pending.is_empty() {
         return Ok(());
     }
+    runtime.links.expect_full_stop();
     hide_identity(runtime);
-    before_serving(runtime, "this node is checking whether an upgrade is held", false, |links, now, _| {
+    before_serving(runtime, "this node is checking the releases of its peers", false, |links, now, _| {
         for member in std::mem::take(&mut pending) {
             match links.probe(&member.peer, now) {
                 Probe::Pending => pending.push(member),
                 Probe::Member { cluster, node }
-                    if cluster == metadata.cluster && links.holds_earlier_upgrade(&member.peer, now) =>
+                    if cluster == metadata.cluster && links.runs_previous_release(&member.peer, now) =>
                 {
-                    return Err(ServerError::new(held_too_early(format_args!("node {node}"))));
+                    return Err(ServerError::new(unfinished_upgrade(format_args!("node {node}"))));
                 }
                 _ => {}
             }

@@ -126,8 +126,8 @@ excuses! {
     UndecidedHistory "undecided-history",
     /// An operation has no version for each key, so it was checked only for linearizability.
     NoVersion "no-version",
-    /// A write met one that the oracle could not interpret: one of protocol 15, one whose key
-    /// expired under a lock, or one whose result was excused.
+    /// A write met one that the oracle could not interpret: one whose key expired under a lock, or
+    /// one whose result was excused.
     UninterpretedWrite "uninterpreted-write",
     /// A client never learned whether its write of a private key or limiter took effect.
     UnknownOutcome "unknown-outcome",

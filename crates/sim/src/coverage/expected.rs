@@ -18,11 +18,6 @@ const LONG_SOAK_SEEDS: u64 = 300_000;
 const RAREST: &[(Family, &str, &str)] = &[
     (
         Family::Messages,
-        "slow-peers",
-        "only protocol 15 has it, and a peer must be slow before the upgrade; covered by the stories in `slow_nodes`",
-    ),
-    (
-        Family::Messages,
         "summaries-wanted",
         "a replica must move away while its origin has an unresolved renewal",
     ),
@@ -174,6 +169,7 @@ const UNREACHABLE: &[(Family, &str, &str)] = &[
     (Family::Messages, "read-index", "the library's own; never travels between nodes"),
     (Family::Messages, "read-index-response", "the library's own; never travels between nodes"),
     (Family::Messages, "transfer-leader", "the library's own; never travels between nodes"),
+    (Family::Messages, "retired", "it cannot be constructed"),
     (Family::Messages, "parcel", "only the aim `large-values` has large values"),
     (Family::Branches, "a large reply arrived in chunks", "as parcel"),
     (Family::Branches, "a write got a large value from an upload", "as parcel"),

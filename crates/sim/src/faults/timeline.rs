@@ -10,7 +10,6 @@
 use crate::world::World;
 use crate::world::schedule::{Instant, MILLISECOND, SECOND};
 use crate::world::wires::PIECE_NS;
-use proto::versions::Versions;
 use std::ops::Range;
 
 /// How long ready nodes may take to restore their links, replace a leader and deliver a backlog.
@@ -55,7 +54,6 @@ pub(crate) struct Timeline {
     nodes: Vec<Node>,
     faultless: Periods,
     rules_since: Option<Instant>,
-    parts_since: Option<Instant>,
     skew_ns: u64,
     travel_ns: u64,
 }
@@ -115,11 +113,6 @@ impl Timeline {
         self.rules_since.is_some_and(|since| since <= at)
     }
 
-    /// The same for the rule of parts, which an upgraded cluster gets later.
-    pub(crate) fn has_parts(&self, at: Instant) -> bool {
-        self.parts_since.is_some_and(|since| since <= at)
-    }
-
     /// Records the beginning of a fault, which may be too short for any observation.
     pub(super) fn interrupt(&mut self, now: Instant) {
         self.faultless.observe(now, false);
@@ -133,13 +126,7 @@ impl Timeline {
         let faultless = Periods(vec![Instant(0)..cut.start, cut.end..NEVER]);
         let mut nodes = vec![Node::default(); 3];
         nodes[2].isolated.0.push(cut);
-        Timeline {
-            nodes,
-            faultless,
-            rules_since: Some(Instant(0)),
-            parts_since: Some(Instant(0)),
-            ..Timeline::default()
-        }
+        Timeline { nodes, faultless, rules_since: Some(Instant(0)), ..Timeline::default() }
     }
 }
 
@@ -175,9 +162,6 @@ impl World {
             // Each shard gets its rules with a log entry.
             let at = now.after(timeline.travel_ns + 200 * MILLISECOND);
             timeline.rules_since.get_or_insert(at);
-            if cores().flatten().all(|it| it.first().routing().protocol() >= Versions::PARTS) {
-                timeline.parts_since.get_or_insert(at);
-            }
         }
         let walls = || self.machines.iter().map(|machine| machine.clocks.now(now).wall_ms);
         let skew_ms = walls().max().unwrap_or_default() - walls().min().unwrap_or_default();

@@ -24,11 +24,6 @@ pub enum Protocol {
 }
 
 impl Protocol {
-    /// The version that the nodes offer at bootstrap.
-    pub fn initial(self) -> u8 {
-        if self == Protocol::Newest { Versions::OURS.newest } else { Versions::OURS.oldest }
-    }
-
     /// Draws it. A node that joins or leaves would not take part in the upgrade.
     pub fn draw(random: &mut Random, params: &Params) -> Protocol {
         match random.below(10) {

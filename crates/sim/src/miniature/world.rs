@@ -166,7 +166,7 @@ impl Miniature {
         let key = key();
         let state = self.overlay(at);
         let found = state.get(&key).map(|item| item.to_item());
-        let mut trial = Trial::new(&key, state, Versions::PARTS);
+        let mut trial = Trial::new(&key, state);
         let absolute =
             |line: &String| write_of(line).and_then(|write| write.into_tentative(time.wall_ms())?.pop());
         let replies: Vec<Reply> =

@@ -73,7 +73,7 @@ impl Cluster {
                 CatchUpBudgets::scaled(config.snapshot_min_log_bytes, config.bootstrap_set.shards);
         });
         if let Some(set) = &mut world.ready_set {
-            set.pattern = Pattern::choose(nodes, set.replicas, protocol);
+            set.pattern = Pattern::choose(nodes, set.replicas);
         }
         Ok(Cluster {
             world,

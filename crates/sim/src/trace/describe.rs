@@ -152,7 +152,7 @@ fn message(message: &Message) -> String {
         | Message::Pong { .. }
         | Message::QuotaReport { .. }
         | Message::CausalUse { .. }
-        | Message::SlowPeers { .. }
+        | Message::Retired(_)
         | Message::Health(_)
         | Message::LeasesWanted(_)
         | Message::LeasesGranted(_)

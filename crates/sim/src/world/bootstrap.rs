@@ -51,7 +51,7 @@ pub fn ready_set(params: &Params) -> BootstrapSet {
         members: (0..params.initial_members()).map(initial_member).collect(),
         replicas: params.replicas as u32,
         shards: params.shards,
-        pattern: Pattern::choose(params.initial_members(), params.replicas as u32, params.protocol.initial()),
+        pattern: Pattern::choose(params.initial_members(), params.replicas as u32),
     }
 }
 
@@ -63,7 +63,6 @@ pub fn wanted(params: &Params, random: &mut Random) -> BootstrapOptions {
         join: (0..known).map(peer_address).collect(),
         replicas: params.replicas as u32,
         shards: params.shards,
-        protocol: params.protocol.initial(),
     }
 }
 

@@ -468,7 +468,6 @@ impl World {
     pub(crate) fn bootstrap_arrives(&mut self, to: usize, message: BootstrapMessage) {
         let Some(process) = &self.machines[to].process else { return };
         if let Program::Bootstrapping(_) = process.program {
-            let message = BootstrapMessage { protocol: Some(self.params.protocol.initial()), ..message };
             self.bootstrap_steps(to, BootstrapInput::Message(message));
         } else if let Some(mut answering) = self.stored_bootstrap_round(to) {
             // A bootstrapped node still replies to initial members that start late.

@@ -27,7 +27,7 @@ use super::{DelayedReplies, Pending, PendingReply, Tentative, TentativeContext};
 use crate::stable::Lens;
 use instruments::marks::{Mark, reached};
 use instruments::{Planted, impossible};
-use proto::error::{ErrorKind, Failure};
+use proto::error::Failure;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, NodeId};
 use proto::lifetime::Details;
@@ -40,7 +40,6 @@ use proto::session::Session;
 use proto::slots::slot_of;
 use proto::tentative::{Dot, Heard, NOTHING_LOGGED, Operation};
 use proto::timing::Execution;
-use proto::versions::{UPGRADE_INCOMPLETE, Versions};
 use proto::wire::SharedOperation;
 use shard::Committed;
 use shard::arbitration::strong_time;
@@ -181,9 +180,6 @@ impl Tentative {
             // request.
             return Err(if stored.is_some() { Failure::unknown() } else { rejection.failure() }.into());
         }
-        if ctx.facts.routing.protocol() < Versions::PARTS && action.writes().any(Write::is_empty_start) {
-            return Err(Failure::new(ErrorKind::Level, UPGRADE_INCOMPLETE).into());
-        }
         let parts = action.split(ctx.now_ms(machine), client.is_some())?;
         let is_ours = |part: &WeakAction| {
             part.key().is_some_and(|key| ctx.facts.routing.shard_of(slot_of(key)).group() == id)
@@ -226,8 +222,7 @@ impl Tentative {
             let mut views = shard.views(ctx, machine, self.origin, turn.withheld);
             let past = views.past_of(turn.lens, &[&key], reads.then_some(Viewer::Writer))?;
             let scene = Scene { lens: turn.lens, past: past.as_ref() };
-            let mut estimate =
-                views.estimate(scene, &key, part, client.as_ref(), ctx.facts.routing.protocol())?;
+            let mut estimate = views.estimate(scene, &key, part, client.as_ref())?;
             scene.join_own_writes(views.source, &key, &mut estimate.dots);
             let basis =
                 estimate.draft.as_ref().map(|it| Basis::of(it, scene.committed(views.source), turn.lens));

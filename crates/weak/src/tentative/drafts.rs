@@ -8,8 +8,6 @@
 //! * A command that the trial answers with an error is not logged.
 //! * An expiry in the past becomes a DEL.
 //! * A range of ranks that is no cap becomes a ZREM of the members that the origin saw.
-//!
-//! Until the cluster uses protocol 16, `released_drafts` decides what is logged.
 
 use super::at_cut::{Scene, Views};
 use super::overlays::Viewer;
@@ -27,7 +25,6 @@ use proto::ops::{
 use proto::reply::Reply;
 use proto::session::Session;
 use proto::tentative::Dots;
-use proto::versions::Versions;
 use shard::arbitration::{REPLY_IS_VALUE, is_there};
 use shard::query;
 use storage::state::{ItemRef, ShardState};
@@ -53,25 +50,24 @@ pub struct Draft {
 /// A trial in progress.
 #[derive(Debug)]
 pub struct Trial<'a> {
-    pub(super) key: &'a Bytes,
-    pub(super) state: ShardState,
+    key: &'a Bytes,
+    state: ShardState,
     found: Option<Found>,
-    pub(super) writes: Vec<Write>,
-    pub(super) until_ms: Option<u64>,
-    /// `None` until the cluster uses protocol 16.
-    renewal: Option<Renewal>,
-    pub(super) removes: bool,
-    pub(super) removes_range: bool,
+    writes: Vec<Write>,
+    until_ms: Option<u64>,
+    renewal: Renewal,
+    removes: bool,
+    removes_range: bool,
     /// Whether the logged writes produce another reply than the command.
-    pub(super) is_rewritten: bool,
+    is_rewritten: bool,
     /// Whether the reply is the key's string, which the writes leave as it is.
-    pub(super) returns_value: bool,
+    returns_value: bool,
     bytes_before: u64,
 }
 
 impl<'a> Trial<'a> {
-    /// Begins on a state that has the key's visible value, in a cluster that uses this protocol.
-    pub fn new(key: &'a Bytes, state: ShardState, protocol: u8) -> Trial<'a> {
+    /// Begins on a state that has the key's visible value.
+    pub fn new(key: &'a Bytes, state: ShardState) -> Trial<'a> {
         let found = state
             .get(key)
             .map(|item| Found { born_ms: item.past.born_ms(), expires_at_ms: item.expires_at_ms() });
@@ -84,7 +80,7 @@ impl<'a> Trial<'a> {
             found,
             writes: Vec::new(),
             until_ms,
-            renewal: first_renewal(protocol),
+            renewal: Renewal::None,
             removes: false,
             removes_range: false,
             is_rewritten: false,
@@ -128,7 +124,6 @@ impl<'a> Trial<'a> {
 
     /// Tries a write that has absolute times, and returns its reply.
     pub fn write(&mut self, write: Write) -> Reply {
-        let Some(renewal) = self.renewal else { return self.write_as_released(write) };
         let write = match self.logged_form(write) {
             Ok(write) => write,
             Err(reply) => return reply,
@@ -155,11 +150,11 @@ impl<'a> Trial<'a> {
             false => write,
         };
         self.is_rewritten |= is_due;
-        self.renewal = Some(match (logged.changes_only_expiry(), logged.is_expire_nx(), before) {
+        self.renewal = match (logged.changes_only_expiry(), logged.is_expire_nx(), before) {
             (true, false, Some(_)) => Renewal::Unconditional,
-            (true, true, Some(None)) => renewal.max(Renewal::Conditional),
-            _ => renewal,
-        });
+            (true, true, Some(None)) => self.renewal.max(Renewal::Conditional),
+            _ => self.renewal,
+        };
         let shortens = before
             .zip(after)
             .is_some_and(|(before, after)| after.unwrap_or(u64::MAX) < before.unwrap_or(u64::MAX));
@@ -176,11 +171,11 @@ impl<'a> Trial<'a> {
     }
 
     /// The key's expiry, if it exists.
-    pub(super) fn expiry(&self) -> Option<Option<u64>> {
+    fn expiry(&self) -> Option<Option<u64>> {
         self.state.get(self.key).map(ItemRef::expires_at_ms)
     }
 
-    pub(super) fn replaces_element(&self, write: &Write) -> bool {
+    fn replaces_element(&self, write: &Write) -> bool {
         match write.weak_semantics() {
             Some(WeakSemantics::AssignsElements(names) | WeakSemantics::ImprovesElements(names)) => {
                 names.iter().any(|name| is_there(&self.state, self.key, name))
@@ -208,7 +203,7 @@ impl<'a> Trial<'a> {
 
     /// Replaces the removal of a range by that of its members. `Err` has the reply if there is
     /// nothing to log.
-    pub(super) fn with_named_members(&self, write: Write) -> Result<Write, Reply> {
+    fn with_named_members(&self, write: Write) -> Result<Write, Reply> {
         let Write::SortedSet(SortedSetWrite::RemoveRange { key, range }) = write else { return Ok(write) };
         let query = RangeQuery { range, reverse: false, offset: 0, count: -1 };
         let members = match self.read(&Read::SortedSet(SortedSetRead::Range {
@@ -245,7 +240,7 @@ impl<'a> Trial<'a> {
             lifetime: Lifetime { until_ms: self.until_ms, renewed_by: None },
             found,
             removes: self.removes,
-            renewal: self.renewal,
+            renewal: Some(self.renewal),
             later_writes: if self.writes.is_empty() { Vec::new() } else { self.writes },
             reply,
             ..Details::default()
@@ -256,10 +251,10 @@ impl<'a> Trial<'a> {
 
 impl Draft {
     /// The draft of a SET without options, which needs no trial.
-    pub(super) fn of_plain_set(write: Write, protocol: u8) -> Draft {
+    pub(super) fn of_plain_set(write: Write) -> Draft {
         Draft {
             write,
-            details: Details { removes: true, renewal: first_renewal(protocol), ..Details::default() },
+            details: Details { removes: true, renewal: Some(Renewal::None), ..Details::default() },
             extra_bytes: 0,
             removes_range: false,
         }
@@ -274,10 +269,6 @@ impl Draft {
             removes_range: false,
         }
     }
-}
-
-fn first_renewal(protocol: u8) -> Option<Renewal> {
-    (protocol >= Versions::PARTS).then_some(Renewal::None)
 }
 
 /// The result of a write on the visible value of its key.
@@ -306,7 +297,6 @@ impl Views<'_> {
         key: &Bytes,
         action: WeakAction,
         client: Option<&ClientRequestId>,
-        protocol: u8,
     ) -> Result<Estimate, MissingDependency> {
         let source = self.source;
         let committed = scene.committed(self.source);
@@ -324,7 +314,7 @@ impl Views<'_> {
         };
         let state = match action {
             WeakAction::Command(write) if write.as_plain_set().is_some() => {
-                return Ok(Estimate { draft: Some(Draft::of_plain_set(write, protocol)), ..estimate });
+                return Ok(Estimate { draft: Some(Draft::of_plain_set(write)), ..estimate });
             }
             _ if !action.reply_depends_on_state() => {
                 ShardState::sparse(Timestamp::from_wall_ms(source.now_ms))
@@ -349,7 +339,7 @@ impl Views<'_> {
                 state?
             }
         };
-        let mut trial = Trial::new(key, state, protocol);
+        let mut trial = Trial::new(key, state);
         let reply = match action {
             WeakAction::Command(write) => trial.write(write),
             WeakAction::Transaction(steps) => trial.transaction(steps),

@@ -236,9 +236,8 @@ impl Tentative {
                 now_ms,
             };
             let mut views = Views { source, newest: overlays, stable: &mut Default::default() };
-            let estimate = views
-                .estimate(Scene::default(), &key, part, client, ctx.facts.routing.protocol())
-                .map_err(|_| Outcome::Failed(busy()))?;
+            let estimate =
+                views.estimate(Scene::default(), &key, part, client).map_err(|_| Outcome::Failed(busy()))?;
             if estimate.reply.is_error() {
                 return Err(Outcome::Done { reply: estimate.reply, certificate });
             }

@@ -53,7 +53,6 @@ mod overlays;
 mod own_watermark;
 mod pending_watermarks;
 mod propose;
-mod released_drafts;
 mod renewals;
 mod replicate;
 mod request_queue;

@@ -6,7 +6,6 @@ use metadata::state::MetadataState;
 use proto::ids::LogIndex;
 use proto::key_events::{self, KeyEvents};
 use proto::migration::Stage;
-use proto::versions::Versions;
 
 /// The copy, with the settings that every request needs in parsed form.
 pub struct LocalMetadata {
@@ -22,8 +21,7 @@ impl LocalMetadata {
     pub fn new(index: LogIndex, state: MetadataState) -> LocalMetadata {
         let letters = state.settings.get(key_events::SETTING);
         let key_events = letters.and_then(|letters| KeyEvents::parse(letters.as_bytes())).unwrap_or_default();
-        let has_read_leases =
-            state.local_reads() == LocalReadsMode::Auto && state.protocol() >= Versions::READ_LEASES;
+        let has_read_leases = state.local_reads() == LocalReadsMode::Auto;
         LocalMetadata { index, key_events, migration: state.migration(), has_read_leases, state }
     }
 

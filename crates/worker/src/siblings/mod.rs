@@ -109,7 +109,7 @@ impl Layout {
             | Message::Memory(_)
             | Message::QuotaReport { .. }
             | Message::CausalUse { .. }
-            | Message::SlowPeers { .. }
+            | Message::Retired(_)
             | Message::Health(_)
             | Message::ShardWeights { .. }
             | Message::Region(_)

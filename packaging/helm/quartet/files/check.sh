@@ -1,7 +1,7 @@
 #!/bin/sh
-# Fails if a member runs in the pod $NAME-$COUNT or a later one, or if this image is too old for the
-# cluster's data, and prints what to do. It changes nothing. The arguments are the login. Any image
-# that the chart supports must be able to run it.
+# Fails if a member runs in the pod $NAME-$COUNT or a later one, or if this image is too old or too
+# new for the cluster, and prints what to do. It changes nothing. The arguments are the login. Any
+# image that the chart supports must be able to run it.
 set -eu
 : "${NAME:?}" "${DOMAIN:?}" "${COUNT:?}" "${POD_NAMESPACE:?}"
 
@@ -36,6 +36,11 @@ protocol=$(printf '%s' "$status" | grep -oE '"protocol":[0-9]+' | cut -d: -f2)
 if [ "${protocol:-0}" -gt "$supported" ]; then
   reject "rejected: the upgrade to peer protocol $protocol is finished, so this image cannot open the cluster's data." \
     "Keep the newer image, or restore an earlier backup into a new release."
+fi
+running=$(printf '%s' "$status" | grep -oE '"supported_protocol":[0-9]+' | cut -d: -f2)
+if [ "${running:-0}" -lt "$supported" ] && [ "${protocol:-$supported}" -lt $((supported - 1)) ]; then
+  reject "rejected: the cluster uses peer protocol $protocol, and this image needs an upgrade to $((supported - 1)) before it." \
+    "Finish that upgrade first, with the image of the previous release and holdUpgrade=false."
 fi
 
 numbers=$(printf '%s' "$status" | grep -oE "\"(resp|http|peer)\":\"$NAME-[0-9]+\.$NAME-nodes\." |

@@ -307,7 +307,7 @@ fn span(ms: u64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quartet_client::Reply;
+    use proto::status::{GroupStatus, LogStatus, RoundTripStatus};
 
     #[test]
     fn faults_are_listed_by_node_pair() {
@@ -320,21 +320,40 @@ mod tests {
 
     /// The status of two nodes, of which the second is silent, with this many shards without a
     /// leader.
-    fn view(leaderless: usize) -> Status {
-        let shard = |id: usize, leader: &str, local: &str| {
-            format!(
-                r#"{{"shard":{id},"first_slot":0,"last_slot":16383,"replicas":[1,2],"leader":{leader},"local":{local}}}"#
-            )
+    fn view(leaderless: u32) -> Status {
+        let shard =
+            |shard| ShardStatus { shard, last_slot: 16383, replicas: vec![1, 2], ..ShardStatus::default() };
+        let local = GroupStatus { term: 3, committed: 9, applied: 9, keys: 4, ..GroupStatus::default() };
+        let mut shards = vec![ShardStatus { leader: Some(1), local: Some(local), ..shard(0) }];
+        shards.extend((1..=leaderless).map(shard));
+        let node = |id, host: &str, state: &str| NodeStatus {
+            id,
+            resp: format!("{host}:1"),
+            http: format!("{host}:2"),
+            peer: format!("{host}:3"),
+            state: state.to_owned(),
+            may_vote: true,
+            ..NodeStatus::default()
         };
-        let local = r#"{"term":3,"decided":9,"applied":9,"lag":0,"snapshot":0,"keys":4}"#;
-        let mut shards = vec![shard(0, "1", local)];
-        shards.extend((1..=leaderless).map(|id| shard(id, "null", "null")));
-        let json = r#"{"cluster":"00ff","node":1,"version":"0.1.0","ready":true,"data_bytes":2048,"memory_limit_bytes":null,
-            "log":{"syncs":7,"disk_bytes":4194304},
-            "nodes":[{"id":1,"resp":"a:1","http":"a:2","peer":"a:3","state":"up","heard_ms_ago":0,"hears":[[2,5400]],"leads":1},
-                     {"id":2,"resp":"b:1","http":"b:2","peer":"b:3","state":"silent","heard_ms_ago":5400,"round_trip":{"mean_us":70210},"hears":[[1,90]],"leads":0}],
-            "shards":["#.to_owned() + &shards.join(",") + "]}";
-        console::connect::parse_status(&Reply::bulk(json.into_bytes())).unwrap()
+        let first =
+            NodeStatus { heard_ms_ago: Some(0), hears: vec![(2, 5400)], leads: 1, ..node(1, "a", "up") };
+        let second = NodeStatus {
+            heard_ms_ago: Some(5400),
+            round_trip: Some(RoundTripStatus { mean_us: 70_210, ..RoundTripStatus::default() }),
+            hears: vec![(1, 90)],
+            ..node(2, "b", "silent")
+        };
+        Status {
+            cluster: "00ff".to_owned(),
+            node: 1,
+            version: "0.1.0".to_owned(),
+            ready: true,
+            data_bytes: 2048,
+            log: LogStatus { syncs: 7, disk_bytes: 4 << 20, ..LogStatus::default() },
+            nodes: vec![first, second],
+            shards,
+            ..Status::default()
+        }
     }
 
     #[test]

@@ -242,14 +242,14 @@ impl<T: Clone + Send + 'static> Calls<T> {
 mod tests {
     use super::*;
     use clap::{Args, FromArgMatches};
+    use proto::status::NodeStatus;
     use std::net::TcpListener;
 
     /// A cluster whose only node has this address.
     fn view_with(address: &str) -> Status {
-        let node = serde_json::json!({
-            "id": 1, "resp": address, "http": "", "peer": "", "state": "up", "hears": [], "leads": 0,
-        });
-        Status { nodes: vec![serde_json::from_value(node).unwrap()], ..Status::default() }
+        let node =
+            NodeStatus { id: 1, resp: address.to_owned(), state: "up".to_owned(), ..NodeStatus::default() };
+        Status { nodes: vec![node], ..Status::default() }
     }
 
     #[test]

@@ -19,10 +19,8 @@ impl BootstrapRound {
                 .is_some_and(|heard| matches!(&heard.view.stage, Stage::Seeking { choice } if *choice == ids))
         });
         if mine_to_propose && all_agree {
-            let offers = choice.iter().skip(1).map(|node| self.fresh(&node.peer)?.view.protocol);
-            let protocol = offers.map(Option::unwrap_or_default).fold(self.options.protocol, u8::min);
             let set = BootstrapSet {
-                pattern: Pattern::choose(choice.len(), self.options.replicas, protocol),
+                pattern: Pattern::choose(choice.len(), self.options.replicas),
                 cluster: self.identity.cluster,
                 token_key: self.identity.token_key,
                 members: choice,

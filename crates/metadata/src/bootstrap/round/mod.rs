@@ -48,8 +48,6 @@ pub struct BootstrapOptions {
     pub replicas: u32,
     /// Number of shards. 1 to `MAX_SHARDS`.
     pub shards: u32,
-    /// The peer protocol version that this node offers.
-    pub protocol: u8,
 }
 
 /// Random values that the driver generates at every start. The cluster adopts them if this node

@@ -95,7 +95,6 @@ impl BootstrapRound {
             heard: self.heard.values().map(|heard| (heard.view.sender.id, heard.view.round)).collect(),
             knows: self.heard.keys().cloned().collect(),
             stage,
-            protocol: None,
         }
     }
 }

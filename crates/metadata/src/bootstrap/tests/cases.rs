@@ -196,15 +196,15 @@ fn emptying_is_not_advised_while_an_unreachable_member_may_be_serving() {
 fn mismatched_options_are_logged_with_both_values() {
     for (options, words) in [
         (
-            BootstrapOptions { expect: 5, join: Vec::new(), replicas: 3, shards: 8, protocol: 15 },
+            BootstrapOptions { expect: 5, join: Vec::new(), replicas: 3, shards: 8 },
             "--bootstrap-expect 5, this node with 3",
         ),
         (
-            BootstrapOptions { expect: 3, join: Vec::new(), replicas: 5, shards: 8, protocol: 15 },
+            BootstrapOptions { expect: 3, join: Vec::new(), replicas: 5, shards: 8 },
             "--replicas 5, this node with 3",
         ),
         (
-            BootstrapOptions { expect: 3, join: Vec::new(), replicas: 3, shards: 9, protocol: 15 },
+            BootstrapOptions { expect: 3, join: Vec::new(), replicas: 3, shards: 9 },
             "--shards 9, this node with 8",
         ),
     ] {
@@ -263,10 +263,9 @@ fn an_address_conflict_is_logged() {
 }
 
 #[test]
-fn version_2_is_used_only_if_every_member_offers_it() {
-    for (outdated, version, protocol) in [(None, 2, 15), (Some(0), 1, 6), (Some(5), 1, 6)] {
-        let mut world = World::new(1, 6, 6);
-        world.outdated = outdated;
+fn version_2_is_used_only_if_two_shards_can_have_disjoint_nodes() {
+    for (nodes, version, protocol) in [(6, 2, 15), (5, 1, 6)] {
+        let mut world = World::new(1, nodes, nodes);
         world.start_all();
         for _ in 0..30 {
             world.tick();

@@ -35,7 +35,7 @@ impl SingleNode {
     fn new(stored: Option<BootstrapSet>) -> SingleNode {
         let join = vec![bootstrap_node(2).peer, bootstrap_node(3).peer];
         let drawn = ProposedIdentity { cluster: ClusterId([1; 16]), token_key: [1; 32] };
-        let wanted = BootstrapOptions { expect: 3, join, replicas: 3, shards: 8, protocol: 15 };
+        let wanted = BootstrapOptions { expect: 3, join, replicas: 3, shards: 8 };
         let stored = stored.map(|set| StoredBootstrap { set, bootstrapped: false });
         let bootstrap = BootstrapRound::new(bootstrap_node(1), wanted, drawn, stored);
         let mut single = SingleNode { bootstrap, now: Mono(0), round: 0, outputs: Vec::new() };
@@ -66,7 +66,6 @@ impl SingleNode {
 
     fn deliver_with_echo(&mut self, from: &BootstrapNode, stage: Stage, echo: Option<u64>) {
         let view = BootstrapMessage {
-            protocol: None,
             sender: from.clone(),
             expect: 3,
             replicas: 3,

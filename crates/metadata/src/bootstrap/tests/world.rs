@@ -52,8 +52,6 @@ pub(super) struct World {
     pub(super) wiped: BTreeSet<u128>,
     /// Aliases of node 0's address.
     pub(super) names_of_first: Vec<Address>,
-    /// A node that offers only protocol 14.
-    pub(super) outdated: Option<usize>,
 }
 
 pub(super) fn at(port: u16) -> Address {
@@ -113,7 +111,7 @@ impl World {
         World {
             random,
             now_ms: 5_000,
-            wanted: BootstrapOptions { expect, join: Vec::new(), replicas: 3, shards: 8, protocol: 15 },
+            wanted: BootstrapOptions { expect, join: Vec::new(), replicas: 3, shards: 8 },
             joins,
             nodes,
             wire: Vec::new(),
@@ -125,18 +123,12 @@ impl World {
             bootstrapped: Vec::new(),
             wiped: BTreeSet::new(),
             names_of_first: Vec::new(),
-            outdated: None,
         }
-    }
-
-    fn protocol_of(&self, at: usize) -> u8 {
-        if self.outdated == Some(at) { 14 } else { self.wanted.protocol }
     }
 
     pub(super) fn start(&mut self, at: usize) {
         let join = self.joins[at].clone();
-        let protocol = self.protocol_of(at);
-        let wanted = BootstrapOptions { join, protocol, ..self.wanted.clone() };
+        let wanted = BootstrapOptions { join, ..self.wanted.clone() };
         self.start_with(at, wanted);
     }
 
@@ -338,14 +330,7 @@ impl World {
         for (_, from, to, bytes) in due {
             let Some(to) = self.node_at(&to) else { continue };
             if !self.cut.contains(&(from, to)) {
-                let protocol = Some(self.protocol_of(from));
-                self.step(
-                    to,
-                    Input::Message(BootstrapMessage {
-                        protocol,
-                        ..BootstrapMessage::decode(&bytes).unwrap()
-                    }),
-                );
+                self.step(to, Input::Message(BootstrapMessage::decode(&bytes).unwrap()));
             }
         }
         for at in 0..self.nodes.len() {

@@ -5,6 +5,9 @@ mod sick_nodes;
 
 use super::finding::Kind;
 use super::*;
+use proto::status::{
+    GroupStatus, HolderStatus, NodeStatus, RequestIdStatus, ShardStatus, Status, TransferStatus,
+};
 use serde_json::{Value, json};
 
 const MIB: u64 = 1024 * 1024;
@@ -34,24 +37,28 @@ impl Cluster {
             };
             let shard = |voters: &[u64]| json!({ "replicas": voters, "leader": voters[0], "local": local(voters, 10 * MIB) });
             let held = shards.iter().filter(|voters| voters.contains(&node)).count() as u64;
-            json!({ "cluster": "c", "node": node, "version": "1.0", "ready": true, "disk": "ok",
+            json!({ "cluster": "c", "node": node, "version": "1.0", "supported_protocol": 13, "ready": true, "disk": "ok",
                 "nodes": (1..=nodes).map(member).collect::<Vec<_>>(), "shards": shards.map(shard),
                 "directory": local(metadata, 0), "replication_factor": 3, "has_password": false,
                 "directory_placement": { "replicas": metadata, "followers": [], "leader": metadata[0] },
                 "data_bytes": held * 10 * MIB, "disk_free_bytes": 1024 * MIB })
         };
-        Cluster((1..=nodes).map(status).collect())
+        Cluster((1..=nodes).map(status).collect()).all(|_| {})
     }
 
     /// Changes the status of one node.
     pub(crate) fn at(mut self, node: usize, change: impl FnOnce(&mut Value)) -> Cluster {
         change(&mut self.0[node - 1]);
+        complete(&mut self.0[node - 1]);
         self
     }
 
     /// Changes all statuses.
     fn all(mut self, change: impl Fn(&mut Value)) -> Cluster {
-        self.0.iter_mut().for_each(change);
+        for status in &mut self.0 {
+            change(status);
+            complete(status);
+        }
         self
     }
 
@@ -80,6 +87,48 @@ impl Cluster {
     #[track_caller]
     fn finds(&self, kinds: &[&str]) -> String {
         finds(&self.survey(), kinds)
+    }
+}
+
+/// Adds the fields that a test has left out.
+fn complete(status: &mut Value) {
+    let certificate = json!({ "expires_at": 0 });
+    let defaults = [
+        ("", json!(Status::default())),
+        ("nodes", json!(NodeStatus { may_vote: true, ..NodeStatus::default() })),
+        ("shards", json!(ShardStatus::default())),
+        ("shards/local", json!(GroupStatus::default())),
+        ("shards/local/request_ids", json!(RequestIdStatus::default())),
+        ("directory", json!(GroupStatus::default())),
+        ("transfers", json!(TransferStatus::default())),
+        ("local_reads/holders", json!(HolderStatus::default())),
+        ("certificates", certificate),
+    ];
+    for (path, defaults) in defaults {
+        add_defaults(status, path, &defaults);
+    }
+}
+
+/// Completes the objects at this path, which leads through all items of a list.
+fn add_defaults(value: &mut Value, path: &str, defaults: &Value) {
+    match value {
+        Value::Array(items) => {
+            for item in items {
+                add_defaults(item, path, defaults);
+            }
+        }
+        Value::Object(fields) if path.is_empty() => {
+            for (name, default) in defaults.as_object().into_iter().flatten() {
+                add_defaults(fields.entry(name).or_insert_with(|| default.clone()), "", default);
+            }
+        }
+        Value::Object(fields) => {
+            let (name, rest) = path.split_once('/').unwrap_or((path, ""));
+            if let Some(inner) = fields.get_mut(name) {
+                add_defaults(inner, rest, defaults);
+            }
+        }
+        _ => {}
     }
 }
 
@@ -345,8 +394,7 @@ fn more_nodes_are_not_advised_for_one_large_shard() {
             replica["data_bytes"] = json!(mib * MIB);
             replica["large_slot"] = slot;
         };
-        let cluster = Cluster::of(3).all(|status| status["supported_protocol"] = json!(15));
-        let text = cluster.at(2, full).finds(&["memory_full"]);
+        let text = Cluster::of(3).at(2, full).finds(&["memory_full"]);
         assert_eq!(text.contains("add nodes"), mib < 15, "{text}");
         text
     };
@@ -424,7 +472,7 @@ fn a_rolling_upgrade_shows_nothing_but_mixed_versions() {
     let numbers = Cluster::of(3).at(2, |status| status["version"] = json!("1.1"));
     assert_contains(&numbers.finds(&["mixed_versions"]), "1.1 (protocol 13) on node 2");
     for new in [1, 2] {
-        let cluster = Cluster::of(3).member(new, "newest_protocol", json!(14));
+        let cluster = Cluster::of(3).at(new, |status| status["supported_protocol"] = json!(14));
         assert_contains(&cluster.finds(&["mixed_versions"]), &format!("1.0 (protocol 14) on node {new}"));
     }
 }
@@ -576,7 +624,6 @@ fn causal_requests_without_stable_reads_get_a_note_and_no_finding() {
         "at node 2 can fail with BEHIND in a partition, because some shards",
     );
     assert_contains(&notes("off", true), "--stable-reads auto");
-    assert_contains(&notes("paused-for-stall", true), "having waited five seconds");
     let cause = worker::levels::RestartCause::Memory.name();
     let restarted = json!({ "status": "starting", "is_used": true, "restart_cause": cause });
     let cluster = Cluster::of(3).at(2, |status| status["stable_reads"] = restarted);
@@ -585,7 +632,7 @@ fn causal_requests_without_stable_reads_get_a_note_and_no_finding() {
 
 #[test]
 fn a_status_without_the_fields_that_the_checks_need_is_rejected() {
-    for field in ["directory_placement", "replication_factor", "has_password"] {
+    for field in ["directory_placement", "replication_factor", "disk"] {
         let mut status = Cluster::of(3).0.remove(0);
         status.as_object_mut().expect("an object").remove(field);
         let why = Survey::new(status.to_string().as_bytes()).expect_err("it is incomplete");
@@ -644,7 +691,10 @@ fn a_node_without_the_default_limit_is_a_finding_unless_the_operator_has_chosen_
 
 #[test]
 fn an_archive_is_behind_if_no_node_knows_a_recent_restorable_time() {
-    let stale = Cluster::of(3).all(|status| status["process"] = json!({ "restorable_age_s": 400 }));
+    let stale = Cluster::of(3).all(|status| {
+        status["archive"] = json!({});
+        status["process"] = json!({ "restorable_age_s": 400 });
+    });
     assert_contains(&stale.finds(&["archive_behind"]), "400 s old");
     stale.at(2, |status| status["process"]["restorable_age_s"] = json!(70)).finds(&[]);
 }

@@ -97,6 +97,11 @@ impl Hello {
         if self.holds_upgrade { self.speaks.oldest } else { self.speaks.newest }
     }
 
+    /// Whether the node supports a version that this build no longer has.
+    pub(crate) fn is_of_previous_release(&self) -> bool {
+        self.speaks.oldest < Versions::OURS.oldest
+    }
+
     fn encode(&self) -> Vec<u8> {
         let ClientPorts { standalone, sentinel } = &self.ports;
         postcard::to_vec(&(self, self.has_password, standalone, sentinel, self.holds_upgrade))
@@ -176,7 +181,7 @@ impl fmt::Display for HandshakeError {
                 let oldest = Versions::OURS.oldest;
                 write!(
                     f,
-                    "incompatible peer protocol: the older node supports up to version {version}, and the newer one needs {oldest}; either stop all nodes and start the newer release on all of them, or first upgrade node by node to release 0.3.0 (4c70e215), without --hold-upgrade, and wait until `quartet status --json` shows \"protocol\":{oldest}"
+                    "incompatible peer protocol: the older node supports up to version {version}, and the newer one needs {oldest}; either stop all nodes and start the newer release on all of them, or first upgrade node by node to release 0.4.0 (8c176bfe), without --hold-upgrade, and wait until `quartet status --json` shows \"protocol\":{oldest}"
                 )
             }
             HandshakeError::Version(version) => {

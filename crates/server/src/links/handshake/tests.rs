@@ -100,7 +100,7 @@ fn neighbouring_steps_of_a_rotation_connect() {
 #[test]
 fn an_older_release_is_rejected_with_both_ways_to_upgrade() {
     let names_both =
-        |text: &str| text.contains("stop all nodes") && text.contains("node by node to release 0.3.0");
+        |text: &str| text.contains("stop all nodes") && text.contains("node by node to release 0.4.0");
     let older = Versions { oldest: Versions::FIRST, newest: Versions::OURS.oldest - 1 };
     for secret in [None, Some("s")] {
         let mut sent = BytesMut::new();

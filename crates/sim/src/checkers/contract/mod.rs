@@ -46,7 +46,7 @@ pub(crate) fn violation(
     timeline: &Timeline,
     compacts: bool,
 ) -> Option<&'static str> {
-    if Excuse::NewCluster.applies(steps.first().is_some_and(|first| !timeline.has_parts(first.sent))) {
+    if Excuse::NewCluster.applies(steps.first().is_some_and(|first| !timeline.has_rules(first.sent))) {
         return None;
     }
     let is_explained = |excuses: &[Excuse], waived: &[&str]| {

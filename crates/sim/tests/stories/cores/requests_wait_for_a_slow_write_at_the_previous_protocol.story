@@ -1,7 +1,7 @@
 # The leader of `a` applies a slow write, and then its followers do. The causal writes wait at
 # another worker than their coordinator, and the other requests at the leader.
 # Failure: a request with the default deadline fails, or the pipeline is reordered.
-nodes 3 shards=3 cores=4 protocol=15 port=main
+nodes 3 shards=3 cores=4 protocol=16 port=main
 where a b
 2: INCR "slow:4s:{a}" [later]
 run 100ms

@@ -11,7 +11,6 @@ use proto::sequencer::HOME;
 use proto::time::Mono;
 use proto::two_phase::TwoPhaseStep;
 use proto::upload::Chunking;
-use proto::versions::Versions;
 
 impl Outbox {
     /// Sets which replies become parcels, in this incarnation of the node.
@@ -23,7 +22,7 @@ impl Outbox {
     /// travel whole.
     pub fn chunk_bytes_for(&self, bytes: usize) -> Option<usize> {
         let Chunking { whole_bytes, chunk_bytes } = self.offered.chunking();
-        (self.version >= Versions::LARGE_VALUES && bytes > whole_bytes).then_some(chunk_bytes)
+        (bytes > whole_bytes).then_some(chunk_bytes)
     }
 
     /// Queues a reply.
@@ -31,10 +30,8 @@ impl Outbox {
     pub fn answer(&mut self, to: CoordinatorId, mut message: Message) {
         if to.node() != self.me {
             replace_oversized_reply(&mut message);
-            if self.version >= Versions::LARGE_VALUES {
-                self.separate_large_replies(to, &mut message);
-                self.offered.offer_if_large(to, &mut message);
-            }
+            self.separate_large_replies(to, &mut message);
+            self.offered.offer_if_large(to, &mut message);
         }
         self.queue(to.node(), to.core(), message);
     }
@@ -95,7 +92,7 @@ impl Outbox {
     }
 }
 
-/// Replaces a reply above the limit by an error. Before protocol 16, it would not fit in a frame.
+/// Replaces a reply above the limit by an error.
 fn replace_oversized_reply(message: &mut Message) {
     if let Message::WriteReply { outcome, .. }
     | Message::ReadReply { outcome, .. }

@@ -61,7 +61,7 @@ pub(crate) fn weight_bytes(message: &Message) -> usize {
                 report.values.iter().map(|(key, _)| ValueSummary::weight_bytes(key)).sum()
             }
             Message::QuotaReport { shards, .. } => shards.len() * 40,
-            Message::SlowPeers { nodes } => nodes.len() * 2,
+            Message::Retired(retired) => match *retired {},
             Message::Health(report) => report.slow_peers.len() * 4 + report.outdated.len() * 2,
             Message::LeasesWanted(wanted) => wanted.requests.len() * 24,
             Message::Parcel(_, ParcelStep::Chunk { bytes, .. }) => bytes.len(),

@@ -13,6 +13,7 @@ use proto::ids::{CoordinatorId, Incarnation, LogIndex, ShardId, Slot, Term};
 use proto::limits::SLOT_COUNT;
 use proto::log_entry::{ChannelPosition, EntryAction, LogEntry};
 use proto::peer::SnapshotPoint;
+use proto::status::{MetadataPlacement, ProcessStatus, SecurityStatus, Status};
 use serde_json::json;
 use server::backup::archive::ObjectBuilder;
 use server::backup::{Manifest, ShardFile, checksum};
@@ -122,19 +123,28 @@ impl Node {
     /// The kinds of the findings and notes of `doctor`.
     pub(super) fn doctor(&self) -> Vec<String> {
         let age_s = |at_s: u64| (self.time_ms / 1_000).saturating_sub(at_s);
-        let status = json!({
-            "cluster": self.cluster, "node": 1, "version": "1", "ready": true, "nodes": [], "shards": [],
-            "data_bytes": 0, "replication_factor": 1, "has_password": true, "clock": "ok",
-            "directory_placement": { "replicas": [1], "followers": [], "leader": 1 },
-            "archive": self.expectation.status(self.clock_ms / 1_000),
-            "time_ahead_ms": self.time_ms - self.clock_ms,
-            "process": {
-                "uptime_s": self.clock_ms.saturating_sub(self.started_ms) / 1_000,
-                "restorable_age_s": self.reports.restorable_s().map(age_s),
-                "archiver_age_s": self.reports.first_call_s().map(age_s),
+        let status = Status {
+            node: 1,
+            ready: true,
+            replication_factor: 1,
+            clock: "ok".to_owned(),
+            metadata_placement: MetadataPlacement {
+                replicas: vec![1],
+                learners: Vec::new(),
+                leader: Some(1),
             },
-        });
-        let report = Survey::new(status.to_string().as_bytes()).unwrap().report();
+            archive: self.expectation.status(self.clock_ms / 1_000),
+            time_ahead_ms: Some((self.time_ms - self.clock_ms) as i64),
+            process: ProcessStatus {
+                uptime_s: self.clock_ms.saturating_sub(self.started_ms) / 1_000,
+                restorable_age_s: self.reports.restorable_s().map(age_s),
+                archiver_age_s: self.reports.first_call_s().map(age_s),
+                ..ProcessStatus::default()
+            },
+            security: SecurityStatus { has_password: Some(true), ..SecurityStatus::default() },
+            ..Status::default()
+        };
+        let report = Survey::new(json!(status).to_string().as_bytes()).unwrap().report();
         report.findings.into_iter().chain(report.notes).map(|finding| finding.kind).collect()
     }
 }
