@@ -33,6 +33,15 @@ def remove_password(trial: Trial) -> None:
     trial.node.environment.clear()
 
 
+def distrust_clock(trial: Trial) -> None:
+    trial.node.environment["QUARTET_TRUST_CLOCK"] = "false"
+
+
+def trusts_clock(trial: Trial) -> object:
+    """A physical machine is trusted without the option, too."""
+    return trial.is_changed and "clock_may_stop" not in trial.status()["process"]
+
+
 def pretend_kubernetes(trial: Trial) -> None:
     trial.node.environment["KUBERNETES_SERVICE_HOST"] = "unused"
 
@@ -190,6 +199,6 @@ CASES: dict[str, Case] = {
         lambda t: t.status()["protocol"] == PREVIOUS_PROTOCOL,
         use=lambda t: t.cluster.wait_for_protocol(PREVIOUS_PROTOCOL + 1, t.node),
     ),
-    "trust-clock": Case({"trust-clock": True}, lambda t: t.is_changed and "clock_may_stop" not in t.status()["process"]),
+    "trust-clock": Case({"trust-clock": True}, trusts_clock, prepare=distrust_clock),
     "allow-faults": Case({"allow-faults": True}, lambda t: t.status()["faults"]["allowed"]),
 }

@@ -29,7 +29,7 @@ def serves(node: Node) -> bool:
 def is_ready(node: Node) -> bool:
     try:
         return bool(node.status()["ready"])
-    except AssertionError:  # it has just exited
+    except (OSError, AssertionError):  # it does not serve yet, or has exited
         return False
 
 
