@@ -78,7 +78,7 @@ def expect_unfinished_upgrade(node: Node) -> None:
     expect(code != 0 and "finish that upgrade first" in last_line, node.process)
 
 
-def expect_refusal(cluster: Cluster, node: Node, new: Path) -> None:
+def expect_no_start(cluster: Cluster, node: Node, new: Path) -> None:
     """The new release leaves the node's data directory unchanged, and the node returns to the previous one."""
     old = node.binary
     cluster.stop(node)
@@ -96,7 +96,7 @@ def with_a_member_that_never_returned(stack: ExitStack, old: Path, new: Path) ->
     for node in early:
         node.start()
     cluster.wait_for_protocol(TOO_OLD, *early)
-    expect_refusal(cluster, early[0], new)
+    expect_no_start(cluster, early[0], new)
     late.start()
     cluster.wait_for_protocol(PREVIOUS_PROTOCOL)
     upgrade_each(cluster, new)
@@ -110,7 +110,7 @@ def with_a_holder_that_is_down(stack: ExitStack, old: Path, new: Path) -> None:
     send(cluster.holder, "INCR@eventual journaled")
     expect(cluster.holder.status()["undecided"] == 1, "the write has been resolved")
     cluster.holder.kill()
-    expect_refusal(cluster, cluster.majority[0], new)
+    expect_no_start(cluster, cluster.majority[0], new)
     cluster.wait_for_protocol(TOO_OLD, *cluster.majority)
     for node in cluster.majority:
         cluster.stop(node)
@@ -129,7 +129,7 @@ def with_a_running_holder(stack: ExitStack, old: Path, new: Path) -> None:
     cluster = HeldCluster(stack, old)
     chart_check.expect_too_new(new, cluster.holder)
     chart_check.expect_accepted(old, cluster.holder)
-    expect_refusal(cluster, cluster.nodes[0], new)
+    expect_no_start(cluster, cluster.nodes[0], new)
     cluster.wait_for_protocol(TOO_OLD)
 
     cluster.holder.environment.clear()
