@@ -1,5 +1,6 @@
 """What goes wrong without an error when levels are sent as raw commands."""
 
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -113,6 +114,16 @@ def test_a_weak_write_counts_once_if_an_attempt_is_resolved_much_later(connect_a
             db.incr(key)
     until(lambda: int(db.get(key)) > 1000)
     assert db.get(key) == b"1071"
+
+
+def test_a_write_is_not_resent_after_a_suspend_that_outlasts_its_request_id(connect, proxy, key, monkeypatch):
+    db, read = connect(proxy.port), time.clock_gettime
+    proxy.unanswered = None
+    monkeypatch.setattr(time, "clock_gettime", lambda clock: read(clock) + 600 * bool(proxy.unanswered))
+    proxy.lose_reply_to = b"INCR"
+    with pytest.raises(UnknownOutcomeError):
+        db.incr(key)
+    assert db.get(key) == b"1"
 
 
 def test_a_write_without_a_request_id_is_not_resent(connect, proxy, key):

@@ -30,6 +30,8 @@ export function call(context: Context, request: Request): Promise<Answer> {
 class Call {
   #maybeApplied = false;
   readonly #expiresAt = performance.now() + MAX_ID_AGE_MS;
+  /** Only the wall clock counts a suspend of the machine at so low a cost. */
+  readonly #expiresAtDate = Date.now() + MAX_ID_AGE_MS;
 
   constructor(
     private readonly context: Context,
@@ -39,11 +41,10 @@ class Call {
 
   async run(): Promise<Answer> {
     const { context, request } = this;
-    const isSafe = () => this.id !== undefined || !this.#maybeApplied;
     // Watches and locks stay at a node that works, instead of returning to a failed leader.
     const policy = {
       key: context.timeoutMs === undefined ? request.key : undefined,
-      isSafe,
+      isSafe: () => this.#canResend(),
       blocks: request.blocks,
     };
     const answer = await retry(context, (node, token) => this.#attempt(node, token), policy).catch(
@@ -53,6 +54,11 @@ class Call {
     );
     checked(answer.reply);
     return answer;
+  }
+
+  #canResend(): boolean {
+    if (!this.#maybeApplied) return true;
+    return this.id !== undefined && performance.now() < this.#expiresAt && Date.now() < this.#expiresAtDate;
   }
 
   async #attempt(node: Node, token: string): Promise<Answer> {
@@ -79,8 +85,7 @@ class Call {
     const [limits, isShared] = [limitsOf(this.context, blocks), !blocks && timeoutMs === undefined];
     const link = await (isShared ? node.shared() : node.take(limits));
     try {
-      if (this.#maybeApplied && performance.now() > this.#expiresAt)
-        throw new ConnectionError('the request ID has expired');
+      if (!this.#canResend()) throw new ConnectionError('the request ID has expired');
       if (!link.isOpen) throw new ConnectionError('the connection is closed');
       const [reply] = await link.exchange([command], limits);
       this.#maybeApplied ||=

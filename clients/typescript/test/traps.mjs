@@ -113,16 +113,18 @@ test('a weak write counts once if an attempt is resolved much later', async (key
   assert.equal(await db.get(key), '1071');
 });
 
-test('a write is not resent after its request ID may have expired', async (key) => {
-  const proxy = await startProxy();
-  const db = connect({ port: proxy.port });
-  proxy.loseReplyTo = 'incr';
-  const suspendedUntil = performance.now() + 600_000;
-  const now = performance.now.bind(performance);
-  mock.method(performance, 'now', () => (proxy.unanswered ? suspendedUntil : now()));
-  await assert.rejects(db.incr(key), UnknownOutcomeError).finally(() => mock.reset());
-  assert.equal(await db.get(key), '1');
-});
+// A stopped process sees both clocks advance, and a suspended machine only the wall clock.
+for (const [name, clock] of Object.entries({ monotonic: performance, wall: Date })) {
+  test(`a write is not resent after its request ID may have expired by the ${name} clock`, async (key) => {
+    const proxy = await startProxy();
+    const db = connect({ port: proxy.port });
+    proxy.loseReplyTo = 'incr';
+    const now = clock.now.bind(clock);
+    mock.method(clock, 'now', () => now() + (proxy.unanswered ? 600_000 : 0));
+    await assert.rejects(db.incr(key), UnknownOutcomeError).finally(() => mock.reset());
+    assert.equal(await db.get(key), '1');
+  });
+}
 
 testBoth('a write without a request ID is not resent', async (key, cluster) => {
   const proxy = await startProxy();

@@ -5,21 +5,20 @@ Once an attempt may have been applied, the call ends with the command's result o
 """
 
 import math
-import time
 from contextlib import nullcontext
 from typing import Any, NamedTuple
 
-from redis import RedisError
+from redis import RedisError, exceptions
 
+from .clock import since_boot
 from .command import Command
 from .context import Context
 from .errors import NETWORK_ERRORS, UnknownOutcomeError, rejects_request_id, unknown_outcome
-from .node import Link
 from .replies import Achieved, checked, parse_metadata
 from .request_ids import request_id
 
-# A node that has rejected META LINE is not sent it for this long.
-_OLD_NODE_S = 60.0
+# Shards remember request IDs for ten minutes, and the process may be suspended for longer.
+_MAX_ID_AGE_S = 480.0
 
 
 class Answer(NamedTuple):
@@ -38,6 +37,7 @@ class _Call:
         self._command = command
         self._id = identifier
         self._maybe_applied = False
+        self._id_expires_at = since_boot() + _MAX_ID_AGE_S
 
     async def run(self) -> Answer:
         # Watches and locks stay at a node that works, instead of returning to a failed leader.
@@ -54,7 +54,7 @@ class _Call:
         return answer
 
     def _can_resend(self) -> bool:
-        return self._id is not None or not self._maybe_applied
+        return not self._maybe_applied or (self._id is not None and since_boot() < self._id_expires_at)
 
     async def _attempt(self, node: str, token: str) -> Answer:
         pair = await self._exchange(node, token)
@@ -84,28 +84,13 @@ class _Call:
             timeout = timeout or link.node.transfer_timeout
         reply = None
         try:
-            reply = await self._send(link, options, timeout)
+            if not self._can_resend():
+                raise exceptions.ConnectionError("the request ID has expired")
+            await link.send([[b"WITH", command.key, *options, b"META", b"LINE", b"DO", *command.words]])
+            reply = await link.read(binary=command.is_binary, timeout=timeout)
         except NETWORK_ERRORS:
             self._maybe_applied = command.may_write
             raise
         finally:
             await link.release(reusable=reply is not None)
         return reply
-
-    async def _send(self, link: Link, options: list[str | int], timeout: float | None) -> Any:
-        command = self._command
-        head = [b"WITH", command.key, *options, b"META"]
-        if tries_line := link.node.lacks_line_until < time.monotonic():
-            await link.send([[*head, b"LINE", b"DO", *command.words]])
-            reply = await link.read(binary=command.is_binary, timeout=timeout)
-            if not _is_syntax_error(reply):
-                return reply
-        await link.send([[*head, b"DO", *command.words]])
-        reply = await link.read(binary=command.is_binary, timeout=timeout)
-        if tries_line and not _is_syntax_error(reply):
-            link.node.lacks_line_until = time.monotonic() + _OLD_NODE_S
-        return reply
-
-
-def _is_syntax_error(reply: object) -> bool:
-    return isinstance(reply, RedisError) and str(reply) == "syntax error"

@@ -1,6 +1,6 @@
 """A monotonic clock that also counts the time in which the machine is suspended.
 
-`time.monotonic` does not on Linux and macOS, but a lock expires meanwhile.
+`time.monotonic` does not on Linux and macOS, but locks and request IDs expire meanwhile.
 """
 
 import sys

@@ -27,7 +27,7 @@ _MAX_IDLE = 128
 class Node:
     def __init__(self, name: str, endpoint: Endpoint, driver: Driver, timeout: float) -> None:
         self.name = name
-        self.failed_at = self.heard_at = self.lacks_line_until = -math.inf
+        self.failed_at = self.heard_at = -math.inf
         self.reply_timeout = endpoint.reply_timeout
         self.transfer_timeout = endpoint.transfer_timeout
         self._endpoint, self._driver, self._timeout = endpoint, driver, timeout

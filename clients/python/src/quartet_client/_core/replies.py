@@ -7,8 +7,6 @@ from redis import ResponseError
 
 from .errors import typed
 
-_METADATA = ("level", "state", "node", "version", "as_of", "age_ms", "token")
-
 
 def text(word: object) -> str:
     return word.decode(errors="replace") if isinstance(word, bytes) else str(word)
@@ -46,13 +44,8 @@ class Achieved:
 
 
 def parse_metadata(reply: Any) -> tuple[Achieved, str | None]:
-    """Reads the metadata of `META LINE` or `META`. Returns it with the session token."""
-    if isinstance(reply, dict | list):
-        named = fields(reply)
-        words = ["-" if named[name] is None else text(named[name]) for name in _METADATA]
-    else:
-        words = text(reply).split(" ")
-    level, state, node, version, as_of, age_ms, token, *_ = words
+    """Reads the metadata of `META LINE`. Returns it with the session token."""
+    level, state, node, version, as_of, age_ms, token, *_ = text(reply).split(" ")
     age = None if age_ms == "-" else int(age_ms)
     achieved = Achieved(level, state == "tentative", int(version), int(as_of), age, int(node))
     return achieved, None if token == "-" else token
