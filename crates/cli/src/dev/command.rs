@@ -111,6 +111,8 @@ pub(crate) fn run(arguments: &Dev) -> Result<Exit, Failure> {
             .map_err(|error| Failure::bad_input(format!("cannot install signal handlers: {error}")))?;
     }
     let mut plan = plan(arguments)?;
+    // Not in `plan`, whose flags `--detach` also passes to its second `dev`.
+    plan.flags.extend(["--share-memory".into(), plan.nodes.to_string().into()]);
     if plan.has_certificates() && !arguments.tls {
         let dir = plan.certificates();
         output::eprint(format_args!("using TLS as before; to turn it off, remove {}", dir.display()));
@@ -191,7 +193,6 @@ pub(super) fn plan(arguments: &Dev) -> Result<Plan, Failure> {
     if let Some(limit) = arguments.memory_limit {
         plan.flags.extend(["--memory-limit".into(), limit.to_string().into()]);
     }
-    plan.flags.extend(["--share-memory".into(), plan.nodes.to_string().into()]);
     if let Some(units) = arguments.script_budget {
         plan.flags.extend(["--script-budget".into(), units.to_string().into()]);
     }
