@@ -10,7 +10,7 @@ use crate::connection::dispatch::{Dispatch, misrouted};
 use crate::connection::{Connection, ReplyMode, Session};
 use crate::node_wide::figures::Board;
 use crate::node_wide::figures::ListedClient;
-use crate::security::Security;
+use crate::security::{DENIED, Security};
 use crate::state::context::Context;
 use bytes::Bytes;
 use proto::acl::DEFAULT_USER;
@@ -182,6 +182,9 @@ fn hello(connection: &mut Connection, argv: &[Bytes], security: &Security, now: 
         return rejection;
     }
     if connection.session().account.is_none() {
+        if security.denies_anonymous(connection.peer()) {
+            return Reply::error(DENIED);
+        }
         return Reply::error(
             "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time",
         );
