@@ -193,7 +193,7 @@ pub(crate) fn share_usage(
     }
 }
 
-/// Adds the full nodes to each `OOM` among the outputs, and the remedy if nobody has set the limit.
+/// Adds the full nodes to each `OOM` among the outputs, and the remedy at the default limit.
 pub(crate) fn name_full_nodes(memory: &Memory, out: &mut [Output]) {
     let mut names = None;
     for output in out {

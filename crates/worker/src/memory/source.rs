@@ -1,9 +1,9 @@
 //! Which memory limit is in force at a node.
 //!
 //! The lower of the node's own limit and the cluster's `maxmemory` applies. If neither is set, the
-//! node has its *default limit*, unless it is *exempt* from that. Nobody has asked for keys to be
-//! evicted at the default limit, so the node chooses none, whatever the policy is. It still serves
-//! the eviction of other nodes.
+//! node has its *default limit*, unless it is *exempt* from that. The operator has not asked for
+//! keys to be evicted at the default limit, so the node chooses none, whatever the policy is. It
+//! still serves the eviction of other nodes.
 
 use crate::config::Config;
 
