@@ -158,8 +158,12 @@ fn every_user_learns_its_own_permissions_and_the_name_of_the_cluster() {
         json!({
             "user": "ann", "login": "password", "cluster": anonymous["cluster"], "cluster_name": "shop",
             "node": 1, "reports": ["/admin/nodes", "/admin/status"], "databases": [3],
+            "has_writable_keys": false,
         })
     );
+    assert_eq!(anonymous["has_writable_keys"], true);
+    assert_eq!(web::get(http, "/whoami?login=true").status, 401);
+    assert_eq!(get("/whoami?login=true", "ann:sesame").json()["user"], "ann");
     let process = &get("/admin/nodes", "ann:sesame").json()["nodes"][0]["process"];
     assert!(process["clients"].as_u64() >= Some(2) && process["backup_age_s"].is_null(), "{process}");
     // The login that a logout leaves in a browser is the same as none.

@@ -39,6 +39,7 @@ pub(super) fn describe(core: &Core, key: &Bytes) -> Value {
             "unresolved": unresolved.collect::<Vec<_>>(),
             "unresolved_count": count,
             "conflicts": conflicts[conflicts.len().saturating_sub(MAX_WRITES)..],
+            "conflict_count": conflicts.len(),
         })
     });
     json!({ "slot": location.slot, "shard": location.shard, "leader": location.leader, "replicas": location.replicas, "local": local })

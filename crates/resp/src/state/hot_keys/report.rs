@@ -91,9 +91,16 @@ impl Report {
         let int = |number: u64| Reply::Int(number as i64);
         let is_visible =
             |(key, _): &(Vec<u8>, u64)| rights.is_none_or(|it| it.may_read(Database::of(key), plain(key)));
-        let [times, bytes] = self.keys.map(|keys| {
-            let shown = heaviest_first(keys).filter(is_visible).take(count);
-            Reply::Array(shown.flat_map(|(key, sum)| [Reply::bulk(plain(&key).to_vec()), int(sum)]).collect())
+        let shown: [Vec<_>; 2] =
+            self.keys.map(|keys| heaviest_first(keys).filter(is_visible).take(count).collect());
+        let [times, bytes] = shown.each_ref().map(|keys| {
+            let pairs = keys.iter().flat_map(|(key, sum)| [Reply::bulk(plain(key).to_vec()), int(*sum)]);
+            Reply::Array(pairs.collect())
+        });
+        // Redis lacks these fields, so they are omitted while all keys are in database 0.
+        let has_databases = shown.iter().flatten().any(|(key, _)| Database::of(key) != Database::MAIN);
+        let [time_databases, byte_databases] = shown.each_ref().map(|keys| {
+            Reply::Array(keys.iter().map(|(key, _)| int(Database::of(key).number().into())).collect())
         });
         let has_slots = !slots.is_empty();
         let slots: Vec<u16> = if has_slots { slots.into_iter().collect() } else { (0..SLOT_COUNT).collect() };
@@ -117,6 +124,8 @@ impl Report {
             (by_bytes, "total-net-bytes", int(all[1])),
             (by_time, "by-cpu-time-us", times),
             (by_bytes, "by-net-bytes", bytes),
+            (by_time && has_databases, "by-cpu-time-us-databases", time_databases),
+            (by_bytes && has_databases, "by-net-bytes-databases", byte_databases),
         ];
         Reply::Map(
             fields.into_iter().filter(|it| it.0).map(|(_, name, value)| (Reply::bulk(name), value)).collect(),

@@ -23,6 +23,8 @@ use tokio::time::{Instant, timeout_at};
 
 pub(super) const REPLICAS: &str = "/admin/replicas/";
 const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
+/// Of each member's slow log, and of its wait log.
+const MAX_LOG_ENTRIES: usize = 20;
 
 pub(super) async fn members(caller: &Caller, route: Route) -> Result<Vec<NodeId>, Problem> {
     let not_ready =
@@ -145,21 +147,38 @@ pub(super) async fn activity(Extension(caller): Extension<Caller>, uri: Uri) -> 
     Ok(Json(json!({ "bounds_s": observe::tally::bounds_s().collect::<Vec<_>>(), "nodes": nodes })))
 }
 
-/// Returns the 20 newest entries of each member's slow log and wait log.
-#[utoipa::path(get, path = "/admin/slowlog", tag = "admin", responses(
-    (status = 200, description = "`nodes` has the `entries` and the `waits` of each member, or its `error`", body = serde_json::Value, content_type = "application/json"),
-    (status = 503, description = "The node is starting or stopping; code `not_ready`", body = Problem, content_type = "application/problem+json"),
-))]
-pub(super) async fn slow_log(Extension(caller): Extension<Caller>) -> Result<Json<Value>, Problem> {
+/// The entries of a slow log or wait log that a response shows, and how many the log has.
+fn log_excerpt(reply: &Reply, is_by_duration: bool) -> Value {
     let entry = |fields: &Value| {
         let mut entry = json!({ "id": fields[0], "time_s": fields[1], "duration_us": fields[2], "command": fields[3], "client": fields[4] });
-        fields.get(6).into_iter().for_each(|cause| entry["cause"] = cause.clone());
+        if let Some(cause) = fields.get(6) {
+            entry["cause"] = cause.clone();
+        }
         entry
     };
-    let read = |reply: &Reply| json!({ "entries": json_of(reply).as_array().into_iter().flatten().map(entry).collect::<Vec<_>>() });
+    let log = json_of(reply);
+    let mut all: Vec<&Value> = log.as_array().into_iter().flatten().collect();
+    if is_by_duration {
+        all.sort_by_key(|fields| std::cmp::Reverse(fields[2].as_u64()));
+    }
+    let entries: Vec<Value> = all.iter().copied().take(MAX_LOG_ENTRIES).map(entry).collect();
+    json!({ "entries": entries, "entry_count": all.len() })
+}
+
+/// Returns the 20 newest or slowest entries of each member's slow log and wait log.
+#[utoipa::path(get, path = "/admin/slowlog", tag = "admin",
+    params(("slowest" = Option<bool>, Query, description = "Return the slowest entries instead of the newest")),
+    responses(
+    (status = 200, description = "`nodes` has the `entries` and the `waits` of each member, with the lengths of its logs in `entry_count` and `wait_count`, or its `error`", body = serde_json::Value, content_type = "application/json"),
+    (status = 400, description = "The request is invalid; code `bad_parameter`", body = Problem, content_type = "application/problem+json"),
+    (status = 503, description = "The node is starting or stopping; code `not_ready`", body = Problem, content_type = "application/problem+json"),
+))]
+pub(super) async fn slow_log(Extension(caller): Extension<Caller>, uri: Uri) -> Result<Json<Value>, Problem> {
+    let is_by_duration = query::parsed(&uri, "slowest", "true or false")? == Some(true);
+    let read = |reply: &Reply| log_excerpt(reply, is_by_duration);
     let members = members(&caller, Route::Links).await?;
     let [slow, waits] =
-        [["SLOWLOG", "GET", "20"], ["QUARTET", "WAITS", "20"]].map(|words| words.map(Bytes::from));
+        [["SLOWLOG", "GET", "-1"], ["QUARTET", "WAITS", "-1"]].map(|words| words.map(Bytes::from));
     let (mut nodes, waits) = tokio::join!(
         ask(&caller, &members, &slow, Route::Links, read),
         ask(&caller, &members, &waits, Route::Links, read)
@@ -167,6 +186,7 @@ pub(super) async fn slow_log(Extension(caller): Extension<Caller>) -> Result<Jso
     // A node of the previous release has no wait log.
     for (node, waits) in nodes.iter_mut().zip(waits).filter(|(node, _)| node["entries"].is_array()) {
         node["waits"] = waits.get("entries").cloned().unwrap_or(json!([]));
+        node["wait_count"] = waits.get("entry_count").cloned().unwrap_or(json!(0));
     }
     Ok(Json(json!({ "nodes": nodes })))
 }
