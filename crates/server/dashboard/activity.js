@@ -3,7 +3,7 @@
 import { byOutcome } from './api.js';
 import { lineChart } from './chart.js';
 import { h } from './dom.js';
-import { duration, integer, rate } from './format.js';
+import { duration, integer, rate, time } from './format.js';
 import { measure, pastSamples } from './samples.js';
 import { badge, missingNodes } from './widgets.js';
 
@@ -29,8 +29,21 @@ function errorTotals() {
   for (const [code, added] of samples.flatMap((sample) => sample.values?.errors ?? [])) {
     if (added > 0) totals.set(code, (totals.get(code) ?? 0) + added);
   }
-  return totals.size > 0 && h('p.note', 'Errors in this period: ',
+  return totals.size > 0 && h('p.note', `Errors since ${time(samples[0].at)}: `,
     [...totals].map(([code, total]) => badge('bad', `${code.toUpperCase()} ${integer(total)}`)));
+}
+
+/**
+ * Names the nodes that answer now, but are missing from earlier samples. The histories of the nodes
+ * can begin one interval apart, so the first sample does not count.
+ * @param {Counters[]} counters
+ */
+function gaps(counters) {
+  return counters.map(({ node }) => {
+    const last = samples.slice(1).findLast(({ values }) => values && !values.nodes.includes(node));
+    return last && h('p.note', badge('warn', 'Incomplete'),
+      `Until ${time(last.at)}, the charts lack requests and errors of node ${node}, which was restarted, added or unreachable.`);
+  });
 }
 
 /** Whether polling has not begun, or has paused. @param {number} intervalMs */
@@ -58,8 +71,9 @@ export function showActivity(panel, activity, intervalMs) {
     const isIdle = samples.length > 1 && !samples.some((sample) => sample.values?.requests.some(Boolean));
     panel.show(
       h('div.charts', CHARTS.map((chart) => lineChart(chart, samples, pointer, draw))),
-      isIdle && h('p.note', 'No requests in this period.'),
+      isIdle && h('p.note', `No requests since ${time(samples[0].at)}.`),
       errorTotals(),
+      gaps(counters),
       missingNodes(missing));
   }
   draw(pointer);

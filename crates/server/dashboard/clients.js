@@ -1,9 +1,11 @@
 // The playground's two clients, their sessions, and the list of their requests.
 
 import { asFailure, request } from './api.js';
+import { fromText } from './bytes.js';
 import { byId, field, h, render } from './dom.js';
 import { duration } from './format.js';
 import { keyField, replicasPoll, watchKey } from './network.js';
+import { commandLine } from './quoting.js';
 import { members } from './status.js';
 import { text } from './text.js';
 import { LEVELS, badge, button, levelName, scroller, state } from './widgets.js';
@@ -34,7 +36,7 @@ export function exchangeRow({ client, level, command, outcome }) {
   return h('li.exchange',
     h('div', h('strong', client), ` at node ${outcome.node}`, ' ', levelName(level)),
     h('div.outcome',
-      text(command.join(' ')),
+      commandLine(command.map(fromText)),
       h('span', ' → '),
       code ? badge('bad', code) : h('b', text(Array.isArray(reply) ? `[${reply.join(', ')}]` : String(reply))),
       outcome.tentative && badge('warn', 'tentative'),
@@ -44,7 +46,8 @@ export function exchangeRow({ client, level, command, outcome }) {
 
 function showRequests() {
   render(byId('requests'), exchanges.length
-    ? scroller('Requests', h('ul', exchanges.map(exchangeRow)))
+    ? [scroller('Requests', h('ul', exchanges.map(exchangeRow))),
+      exchanges.length === MAX_REQUESTS && h('p.note', `Only the newest ${MAX_REQUESTS} requests are kept.`)]
     : state('No requests yet', 'Send one from a client, or start the tour.'));
 }
 

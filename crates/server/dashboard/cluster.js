@@ -4,16 +4,17 @@ import { activityPath, showActivity } from './activity.js';
 import { byOutcome, request } from './api.js';
 import { diagram } from './diagram.js';
 import { byId, h, render } from './dom.js';
+import { showFaults } from './faults.js';
 import { figures } from './figures.js';
 import { findings } from './findings.js';
-import { mayRead, mayViewCluster } from './identity.js';
+import { mayRead, mayUse, mayViewCluster } from './identity.js';
 import { memoryTable } from './memory.js';
 import { nodeTable } from './nodes.js';
 import { Poll } from './poll.js';
 import { shardPolls, shardsPanel, showShards } from './shards.js';
-import { slowLog } from './slowlog.js';
+import { slowLog, slowLogOrder, slowLogPath } from './slowlog.js';
 import { members, slowdown, status } from './status.js';
-import { Panel, state } from './widgets.js';
+import { Panel, missingNodes, state } from './widgets.js';
 
 const [health, links, nodes, activity, memory, slow] =
   ['findings', 'links', 'nodes', 'activity', 'memory', 'slowlog'].map((id) => new Panel(id));
@@ -53,7 +54,9 @@ function showNodes(latest) {
   const current = resources.filter(({ node }) =>
     members().some(({ id, state }) => id === node && ['up', 'stopping'].includes(state)));
   nodes.show(figures(status, current), nodeTable(status, current));
-  memory.show(memoryTable(current));
+  const missing = members().filter(({ id }) => !current.some(({ node }) => node === id));
+  memory.show(memoryTable(current),
+    current.length > 0 && missingNodes(missing.map(({ id }) => ({ node: id, error: 'it has not reported its memory' }))));
 }
 
 const resourcesPoll = new Poll(
@@ -69,7 +72,8 @@ const activityPoll = new Poll(
   activity,
   activityMs,
 );
-const slowLogPoll = new Poll(() => request('admin/slowlog'), (data) => slow.show(slowLog(data.nodes)), slow, slowly);
+const slowLogPoll = new Poll(() => request(slowLogPath()), (data) => slow.show(slowLog(data.nodes)), slow, slowly);
+slowLogOrder.addEventListener('change', () => slowLogPoll.refresh());
 
 const PARTS = [
   { name: 'health checks', report: 'doctor', panels: [health], polls: [healthPoll] },
@@ -83,6 +87,7 @@ function open() {
     for (const { element } of panels) element.closest('#cluster > *')?.toggleAttribute('hidden', !mayRead(report));
     polls.forEach((poll) => (mayRead(report) ? poll.start() : poll.stop()));
   }
+  byId('shard-label').hidden = !mayUse('shardReplicas');
   const withheld = PARTS.filter(({ report }) => !mayRead(report)).map(({ name }) => name);
   byId('withheld').hidden = withheld.length === 0;
   render(byId('withheld'), mayViewCluster()
@@ -100,6 +105,7 @@ export const cluster = {
       const states = latest.nodes.map((node) => node.state).join();
       if (nodeStates && states !== nodeStates) [healthPoll, resourcesPoll].forEach((poll) => poll.refresh());
       [nodeStates, hasStatus] = [states, true];
+      showFaults(latest);
       showHealth?.();
       links.show(diagram(latest));
       showNodes(resources);

@@ -1,6 +1,7 @@
 // The findings of the health checks, the most severe first, and then their notes.
 
 import { h } from './dom.js';
+import { safeAdvice } from './faults.js';
 import { time } from './format.js';
 import { addressOf, status } from './status.js';
 import { badge, scroller, sentence } from './widgets.js';
@@ -39,6 +40,6 @@ export function findings(found, notes, at) {
     all.length > 0 && scroller('Findings', h('ul', all.map((finding) =>
       h('li',
         badge(TONES[finding.severity] ?? 'info', notes.includes(finding) ? 'note' : finding.severity),
-        h('div', h('strong', sentence(finding.message)), h('p', sentence(finding.action)), hosts(finding)),
+        h('div', h('strong', sentence(finding.message)), h('p', sentence(safeAdvice(finding.action))), hosts(finding)),
         h('code.kind', finding.kind))))));
 }

@@ -27,10 +27,15 @@ export function duration(seconds) {
   return `${digits.format(seconds / size)} ${unit}`;
 }
 
-/** A span of time, rounded down: `90 min`, `47 h`, `2 d`. @param {number} seconds */
+/** A span of time: `90 s`, `2 min 5 s`, `83 min`, `3 h`, `2 d 5 h`. @param {number} seconds */
 export function age(seconds) {
-  const [size, unit] = UNITS.find(([size]) => size > 1 && seconds >= 2 * size) ?? [1, 's'];
-  return `${integer(Math.floor(seconds / size))} ${unit}`;
+  const index = UNITS.findIndex(([size]) => size > 1 && seconds >= 2 * size);
+  if (index < 0) return `${Math.floor(seconds)} s`;
+  const [[size, unit], [smaller, smallerUnit]] = UNITS.slice(index);
+  if (seconds >= 10 * size) return `${integer(Math.round(seconds / size))} ${unit}`;
+  const rounded = Math.round(seconds / smaller) * smaller;
+  const rest = (rounded % size) / smaller;
+  return `${Math.floor(rounded / size)} ${unit}${rest ? ` ${rest} ${smallerUnit}` : ''}`;
 }
 
 /** The local time, with the date unless it is today. @param {number} ms */

@@ -3,8 +3,8 @@
 import { connection, isClosed } from './api.js';
 import { byId, h, render } from './dom.js';
 import { time } from './format.js';
-import { identity, identityListeners, identityPoll, mayRead, mayViewCluster } from './identity.js';
-import { logOut } from './logout.js';
+import { identity, identityListeners, identityPoll, mayRead, mayUse, mayViewCluster } from './identity.js';
+import { logIn, logOut } from './login.js';
 import { listeners, members, status } from './status.js';
 import { text } from './text.js';
 import { badge, button } from './widgets.js';
@@ -13,6 +13,7 @@ const LOGINS = { password: 'Logged in with a password', certificate: 'Logged in 
   none: 'This user needs no password' };
 
 export function showHeader() {
+  if (isClosed()) return;
   const [id, name, node] = [(identity ?? status)?.cluster, identity?.cluster_name, (identity ?? status)?.node];
   const shortId = id?.slice(0, 8);
   // A restored backup has the name of the original, so the ID is always shown.
@@ -28,9 +29,13 @@ export function showHeader() {
   render(byId('user'), identity && [
     h('span', { title: LOGINS[identity.login] }, h('small', 'User '), text(identity.user)),
     identity.login === 'password' && button('Log out', logOut),
+    identity.login === 'none' && button('Log in', logIn),
   ]);
   byId('cluster-link').hidden = !mayViewCluster();
-  byId('playground-link').hidden = byId('across-label').hidden = !(mayRead('status') && status?.faults.allowed);
+  byId('lost-link').hidden = !mayRead('status');
+  const allowsFaults = mayRead('status') && status?.faults.allowed;
+  byId('playground-link').hidden = !(allowsFaults && mayUse('playground'));
+  byId('across-label').hidden = !(allowsFaults && mayUse('faults'));
 }
 
 function banner() {

@@ -3,18 +3,20 @@
 
 import { isClosed } from './api.js';
 import { cluster } from './cluster.js';
-import { commandConsole } from './console.js';
+import { commandConsole } from './console/view.js';
 import { byId } from './dom.js';
 import { showHeader, startHeader } from './header.js';
-import { identity, identityListeners, identityPoll, mayRead, mayViewCluster } from './identity.js';
+import { identityListeners, identityPoll, mayRead, mayViewCluster, permissions } from './identity.js';
 import { keys } from './keys/view.js';
+import { followUser } from './login.js';
+import { lostWrites } from './lost-writes/view.js';
 import { playground } from './playground.js';
 import { listeners, statusPoll } from './status.js';
 
-const VIEWS = [cluster, keys, commandConsole, playground];
+const VIEWS = [cluster, keys, lostWrites, commandConsole, playground];
 /** @type {View | undefined} */
 let current;
-let permissions = '';
+let routedWith = '';
 
 function route() {
   if (isClosed()) return;
@@ -32,17 +34,20 @@ function route() {
     showHeader();
     if (view.status) listeners.add(view.status);
   }
-  // The playground reports the denial.
-  if (!mayRead('status') && view !== playground) statusPoll.stop();
-  else statusPoll.start();
+  if (mayRead('status')) statusPoll.start();
+  else statusPoll.stop();
   view.open(query);
 }
 
+// A held key would press whatever gets the focus next, such as the button that opens a dialog again.
+addEventListener('keydown', (event) => event.key === 'Enter' && event.repeat && event.preventDefault());
+
+followUser();
 startHeader();
 identityListeners.add(() => {
-  const before = permissions;
-  permissions = JSON.stringify([identity?.user, identity?.reports, identity?.databases]);
-  if (permissions !== before) route();
+  if (permissions() === routedWith) return;
+  routedWith = permissions();
+  route();
 });
-addEventListener('hashchange', () => permissions && route());
+addEventListener('hashchange', () => routedWith && route());
 identityPoll.start();

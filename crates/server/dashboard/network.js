@@ -4,6 +4,7 @@ import { asFailure, byOutcome, request } from './api.js';
 import { fromText, toUrl } from './bytes.js';
 import { diagram, isCut as isDropped } from './diagram.js';
 import { byId, field, h, render } from './dom.js';
+import { inject } from './faults.js';
 import { Poll } from './poll.js';
 import { newestOf, replicaComparison, standing } from './replicas.js';
 import { members, slowdown, status, statusPoll } from './status.js';
@@ -32,11 +33,6 @@ export function watchKey(key) {
   keyField.value = key;
   latest = null;
   replicasPoll.refresh();
-}
-
-/** @param {'cut' | 'isolate' | 'heal'} fault @param {number[]} nodes */
-export async function inject(fault, ...nodes) {
-  await request('admin/faults', 'POST', { fault, nodes }).finally(() => statusPoll.refresh());
 }
 
 /** @param {() => Promise<void>} change */

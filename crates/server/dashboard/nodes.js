@@ -1,5 +1,6 @@
 // The table of nodes. A dash stands for a figure that a node has not reported.
 
+import { isIsolated } from './diagram.js';
 import { h } from './dom.js';
 import { bytes, duration, integer } from './format.js';
 import { addressOf, members } from './status.js';
@@ -65,6 +66,7 @@ export function nodeTable(status, resources) {
           // A long host name wraps at its dots.
           h('code.below', addressOf(node).split(/(?<=\.)/).map((part) => h('span', part)))],
         [condition(node),
+          isIsolated(status, node.id) && badge('warn', 'isolated by a fault'),
           node.id === status.node && status.undecided > 0 && badge('warn', `${integer(status.undecided)} unresolved`)],
         own ? [own.version, isMixed && h('small.below', `protocol ${node.newest_protocol ?? '–'}`)] : '–',
         ...usage(node, own),

@@ -1,7 +1,8 @@
-// The Playground view. It opens only if the node allows fault injection.
+// The Playground view. It opens only if the node allows fault injection, and the user may use it.
 
 import { showClients } from './clients.js';
 import { byId, h } from './dom.js';
+import { mayUse } from './identity.js';
 import { replicasPoll, showNetwork } from './network.js';
 import { showTour } from './tour.js';
 import { Panel, state } from './widgets.js';
@@ -24,9 +25,18 @@ showTour();
 export const playground = {
   id: 'playground',
   polls: [replicasPoll],
-  open: () => (isPolling = false),
+  open() {
+    isPolling = false;
+    if (mayUse('playground')) return;
+    setOpen(false);
+    closed.show(state('This user may not use the playground', [
+      'It needs ', h('code', '+quartet|status +quartet|fault +quartet|replica'), ', and reads and writes the keys ',
+      h('code', 'playground:*'), '.',
+    ]));
+  },
   status: {
     show({ faults }) {
+      if (!mayUse('playground')) return;
       setOpen(faults.allowed);
       closed.show(state('The playground is off', [
         'It cuts links between nodes, so it needs a test cluster with ', h('code', '--allow-faults'),

@@ -4,6 +4,8 @@
 // differs from it is highlighted.
 
 import { byOutcome } from './api.js';
+import { fromApi } from './bytes.js';
+import { MIN_COMPARED_BYTES, difference } from './difference.js';
 import { h } from './dom.js';
 import { bytes, count, integer, time } from './format.js';
 import { text } from './text.js';
@@ -44,20 +46,37 @@ export function hasConverged({ replicas }) {
   return missing.length === 0 && answers.every((replica) => standing(replica, newestOf(answers))[0] === 'good');
 }
 
-/** @param {string} label @param {Value | null} value @param {Value | null} reference */
-function valueBox(label, value, reference) {
+/** Whether a replica has reported only a part of a value. @param {Value} value */
+const isPartial = ({ type, items, length }) =>
+  items.flat().some(({ truncated }) => truncated) || (!TEXTS.includes(type) && items.length < length);
+
+/** Where a long text differs from the reference, if it does. @param {Value} value @param {Value | null} reference */
+function textDifference(value, reference) {
+  if (!TEXTS.includes(value.type) || reference?.type !== value.type) return null;
+  const [own, other] = [value, reference].map(({ items }) => fromApi(items[0][0]));
+  return own !== other && own.length >= MIN_COMPARED_BYTES ? difference(own, other) : null;
+}
+
+/** @param {string} label @param {Value | null} value @param {Value | null} reference @param {boolean} mayDiffer */
+function valueBox(label, value, reference, mayDiffer) {
   if (!value) return h('div.value', h(reference ? 'mark' : 'span', h('i', 'no such key')));
   const [own, expected] = [rowIds(value), new Set(rowIds(reference))];
   const isText = TEXTS.includes(value.type);
+  const excerpt = textDifference(value, reference);
   const rows = value.items.map((row, index) => {
-    const cells = row.map((cell) => h(expected.has(own[index]) ? 'span' : 'mark', text(cell)));
+    const cells = row.map((cell) => h(excerpt || expected.has(own[index]) ? 'span' : 'mark', text(cell)));
     if (isText) return cells;
     const [first, ...rest] = value.type === 'list' ? [h('small', index), ...cells] : cells;
     return h('tr', h('td', first), rest.length > 0 && h('td',
       rest.map((cell, at) => [at > 0 && (at % 2 ? h('small', ' = ') : h('br')), cell])));
   });
   const lacking = !isText && reference?.type === value.type ? reference.length - value.length : 0;
+  const unseenPart = own.every((id) => expected.has(id))
+    ? 'The part that is shown is the same. Any difference lies beyond it.'
+    : 'The rest is not compared.';
   return h('div.value',
+    excerpt,
+    mayDiffer && isPartial(value) && h('p.unseen-part', h('mark', unseenPart)),
     scroller(label, isText ? rows : h('table', h('tbody', rows))),
     !isText && rows.length < value.length && h('p.note', `The first ${rows.length} of ${integer(value.length)}`),
     lacking > 0 && h('p.note', h('mark', `${integer(lacking)} fewer than the newest replica`)));
@@ -72,13 +91,14 @@ function replicaCard(replica, newest, leader) {
   const size = visible && (TEXTS.includes(visible.type) ? bytes(visible.length) : count(visible.length, 'element'));
   return h(`li.replica.${tone}`,
     h('header', h('h3', `Node ${node}`), node === leader && h('small', 'leader'), badge(tone, label)),
-    valueBox(`Value on node ${node}`, visible, newest.committed),
+    valueBox(`Value on node ${node}`, visible, newest.committed, standing(replica, newest)[0] !== 'good'),
     unresolved.length > 0 && [
-      h('h4', count(replica.unresolved_count, 'unresolved write')),
+      h('h4', count(replica.unresolved_count, 'unresolved write'),
+        replica.unresolved_count > unresolved.length && `; the newest ${unresolved.length}`),
       scroller(`Unresolved writes on node ${node}`, h('ul', unresolved.map((write) =>
         h('li', text(write.write), h('small', ` ${write.operation}, ${time(write.taken_ms)}`))))),
       h('h4', 'Committed value'),
-      valueBox(`Committed value on node ${node}`, committed, newest.committed),
+      valueBox(`Committed value on node ${node}`, committed, newest.committed, committed?.version !== newest.committed?.version),
     ],
     facts([
       ['Type', visible ? `${visible.type}, ${size}` : '–'],
@@ -94,17 +114,30 @@ export function conflictsOf({ replicas }) {
   return [...new Map(all.map((entry) => [entry.operation, entry])).values()].sort((a, b) => b.decided_ms - a.decided_ms);
 }
 
-/** @param {Conflict[]} conflicts @param {(conflict: Conflict) => Child} [action] */
-export function conflictLog(conflicts, action) {
+/** How many records the replicas have, of which they report only the newest. @param {KeyReplicas} found */
+export const conflictCount = (found) =>
+  Math.max(conflictsOf(found).length, ...byOutcome(found.replicas)[0].map((replica) => replica.conflict_count ?? 0));
+
+/** @param {{ what: string }} winner */
+export const lostTo = ({ what }) => REASONS[what] ?? what;
+
+/** @param {KeyReplicas} found @param {Child} link to all records @param {(conflict: Conflict) => Child} [action] */
+export function conflictLog(found, link, action) {
+  const conflicts = conflictsOf(found);
+  const total = conflictCount(found);
   const rows = conflicts.map((entry) => [
     [text(entry.write), h('code.below', entry.operation)],
-    [REASONS[entry.superseded_by.what] ?? entry.superseded_by.what, h('code.below', entry.superseded_by.operation)],
+    [lostTo(entry.superseded_by), h('code.below', entry.superseded_by.operation)],
     time(entry.taken_ms),
     time(entry.decided_ms),
     ...(action ? [action(entry)] : []),
   ]);
   const columns = ['Superseded write', 'Lost to', 'Accepted', 'Resolved', ...(action ? [unseen('Actions')] : [])];
-  return rows.length > 0 && h('div.conflicts', h('h3', 'Conflict records'), table('Conflict records', columns, rows));
+  return rows.length > 0 && h('div.conflicts', h('h3', 'Conflict records'),
+    h('p.note', total > rows.length
+      ? [badge('warn', 'Incomplete'), `The newest ${rows.length} of ${integer(total)}. `]
+      : 'Replicas keep only recent records. ', link),
+    table('Conflict records', columns, rows));
 }
 
 /** The leader, if it has answered. @param {KeyReplicas} found */
@@ -137,5 +170,5 @@ export function replicaCards(found) {
 export const replicaComparison = (found) => [
   h('p.verdict', h('span', { role: 'status' }, verdict(found)), `Slot ${found.slot} in shard ${found.shard}`),
   replicaCards(found),
-  conflictLog(conflictsOf(found)),
+  conflictLog(found, h('a', { href: '#/lost' }, 'All lost writes')),
 ];

@@ -41,6 +41,7 @@ export function measure(earlier, later, bounds) {
     [...bounds, Infinity].map((_, index) => increase((node) => node.levels[level].buckets[index])));
   const codes = new Set(spans.flatMap(({ now }) => Object.keys(now.errors)));
   return {
+    nodes: spans.map(({ now }) => now.node),
     requests: LEVELS.map((level) => increase((node) => node.levels[level].requests, true)),
     failures: LEVELS.map((level) => increase((node) => node.levels[level].failures, true)),
     p50: histograms.map((buckets) => quantile(0.5, buckets, bounds)),

@@ -6,6 +6,7 @@
 import { byOutcome, request } from './api.js';
 import { field, h } from './dom.js';
 import { bytes, integer, time } from './format.js';
+import { mayUse } from './identity.js';
 import { Poll } from './poll.js';
 import { status } from './status.js';
 import { Panel, badge, facts, missingNodes, table } from './widgets.js';
@@ -13,7 +14,9 @@ import { Panel, badge, facts, missingNodes, table } from './widgets.js';
 const panel = new Panel('shard');
 const number = field('shard-number');
 
-export const selectedShard = () => status?.shards[number.valueAsNumber]?.shard ?? null;
+const chosen = () => (mayUse('shardReplicas') ? status?.shards[number.valueAsNumber] : undefined);
+
+export const selectedShard = () => chosen()?.shard ?? null;
 
 /** The hash slot of an ASCII key: CRC-16/XMODEM, as in Redis Cluster. @param {string} key */
 function slotOf(key) {
@@ -59,7 +62,7 @@ function details(shard, { leader, replicas }) {
 
 export const shardPoll = new Poll(
   async () => {
-    const shard = status?.shards[number.valueAsNumber];
+    const shard = chosen();
     return shard && details(shard, await request(`admin/replicas/?key=${keyIn(shard)}`));
   },
   (content) => panel.show(content),

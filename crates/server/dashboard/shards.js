@@ -2,6 +2,7 @@
 
 import { request } from './api.js';
 import { byId, field, h, render } from './dom.js';
+import { safeAdvice } from './faults.js';
 import { integer } from './format.js';
 import { Poll } from './poll.js';
 import { selectedShard, shardPoll } from './shard.js';
@@ -105,7 +106,7 @@ function moves({ now, next, blocked, paused }) {
   /** @type {[Tone, string, string[]][]} */
   const groups = [
     ['warn', 'paused', paused ? ['An operator has paused replica moves.'] : []],
-    ['warn', 'blocked', blocked],
+    ['warn', 'blocked', blocked.map(safeAdvice)],
     ['info', 'moving', now],
     ['plain', 'planned', next],
   ];

@@ -3,8 +3,9 @@
 import { asFailure, byOutcome } from './api.js';
 import { alice, bob, exchangeRow, record, useType } from './clients.js';
 import { byId, h, render } from './dom.js';
+import { inject } from './faults.js';
 import { LESSONS, SUMMARIES } from './lessons.js';
-import { inject, keyField, loadReplicas } from './network.js';
+import { keyField, loadReplicas } from './network.js';
 import { hasConverged } from './replicas.js';
 import { LEVELS, button, levelName, state } from './widgets.js';
 

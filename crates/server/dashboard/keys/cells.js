@@ -1,7 +1,7 @@
-// The short forms in which rows show names, values, types and expiries.
+// The short forms in which rows show names, values and types.
 
 import { h } from '../dom.js';
-import { age } from '../format.js';
+import { bytes } from '../format.js';
 import { beginning, shown } from '../text.js';
 import { MAX_CELL_BYTES } from './limits.js';
 
@@ -22,8 +22,9 @@ export const typeBadge = (type) => h('span.type', { 'data-type': type }, TYPE_NA
 /** @param {Bytes} data */
 export const cell = (data) => shown(beginning(data, MAX_CELL_BYTES), { size: data.length });
 
-/** @param {number} atMs */
-export function remaining(atMs) {
-  const left = atMs - Date.now();
-  return left > 0 ? `in ${age(Math.ceil(left / 1000))}` : 'expired';
+/** Long names tend to differ at their end, so it omits their middle. @param {Bytes} key @returns {Child} */
+export function keyName(key) {
+  if (key.length <= MAX_CELL_BYTES) return shown(key);
+  const end = key.slice(beginning(key, key.length - MAX_CELL_BYTES / 2).length);
+  return [shown(beginning(key, MAX_CELL_BYTES / 2)), h('small', ` … ${bytes(key.length)} in all … `), shown(end)];
 }

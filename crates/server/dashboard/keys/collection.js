@@ -1,6 +1,7 @@
 // The view of a collection: one page of it, or the results of a search within it, as a table.
 
 import { toLossless } from '../bytes.js';
+import { ticking } from '../countdown.js';
 import { h, render } from '../dom.js';
 import { integer } from '../format.js';
 import { button, failureState, state } from '../widgets.js';
@@ -36,14 +37,15 @@ export class CollectionView {
 
   /** @param {Subject} subject @param {Collection} collection */
   constructor(subject, collection) {
-    const { noun, start, orders, add } = collection;
+    const { noun, start, orders, add, search } = collection;
     const label = start?.label ?? `Find ${noun}s`;
     this.subject = subject;
     this.collection = collection;
     this.box = control('input.grow', { type: 'search', 'aria-label': label, pattern: start?.pattern,
       placeholder: start?.label ?? `${label} by prefix or pattern` });
     this.order = orders && control('select', { 'aria-label': 'Order' }, orders.map((name) => h('option', name)));
-    const form = h('form.row.toolbar', this.box, h('button.small', start ? 'Go' : 'Find'), this.order,
+    const form = h('form.row.toolbar',
+      subject.may(...search?.needs ?? []) && [this.box, h('button.small', start ? 'Go' : 'Find')], this.order,
       subject.may(...add.needs) &&
         button(`Add ${noun}`, () => addElement(subject, collection, () => this.#filter && this.#restart()), { class: 'small' }));
     form.addEventListener('submit', (event) => {
@@ -158,6 +160,8 @@ export class CollectionView {
         h('span.grow', !isComplete && progress(search, this.#length)),
         action && button(...action, { class: 'small' })),
       search.state === 'full' && h('p.note', 'The table can hold no more. Narrow the search.'),
+      search.state !== 'running' && !search.isCheap &&
+        h('p.note', 'Searched ', ticking('span', 'elapsed', search.startedAt), '. Later additions may be missing.'),
       search.failure && failureState(search.failure));
   }
 

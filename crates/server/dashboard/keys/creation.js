@@ -2,39 +2,57 @@
 
 import { h } from '../dom.js';
 import { TYPE_NAMES } from './cells.js';
+import { guardedAction } from './changes.js';
 import { Dialog } from './dialog.js';
-import { Attempts, Changed, conditional } from './edits.js';
+import { conditional } from './edits.js';
 import { choiceInput, expiryInput, nameInput, readAll } from './inputs.js';
+import { rightsOn } from './rights.js';
 import { TYPES } from './types.js';
+
+const EXISTS = 'a key with this name exists already';
 
 /** @param {Bytes} key @param {Command} first the command that creates it @param {string | undefined} ttlMs @returns {Edit} */
 function creation(key, first, ttlMs) {
   // This needs no permission for scripts.
-  if (first[0] === 'SET') return conditional([...first, 'NX', ...(ttlMs ? ['PX', ttlMs] : [])]);
-  return { guard: { read: ['EXISTS', key], expected: '0' }, writes: [first, ...(ttlMs ? [['PEXPIRE', key, ttlMs]] : [])] };
+  if (first[0] === 'SET') return conditional([...first, 'NX', ...(ttlMs ? ['PX', ttlMs] : [])], EXISTS);
+  return {
+    guards: [{ read: ['EXISTS', key], expected: '0', obstacle: EXISTS }],
+    writes: [first, ...(ttlMs ? [['PEXPIRE', key, ttlMs]] : [])],
+  };
 }
 
-/** @param {string} db @param {(key: Bytes) => void} onCreated */
-export function createKey(db, onCreated) {
+/** @param {Rights} may @param {string} type */
+const mayCreate = (may, type) => may(...TYPES[type].create.needs) && (type === 'string' || may('EVAL', 'EXISTS'));
+
+/** @param {Rights} may */
+export const creatableTypes = (may) => Object.keys(TYPES).filter((type) => mayCreate(may, type));
+
+/** @param {string} db @param {Rights} may on some keys @param {(key: Bytes) => void} onCreated */
+export function createKey(db, may, onCreated) {
   const name = nameInput('Name');
-  const type = choiceInput('Type', TYPE_NAMES);
+  const type = choiceInput('Type', Object.fromEntries(creatableTypes(may).map((id) => [id, TYPE_NAMES[id]])));
   const expiry = expiryInput();
-  const attempts = new Attempts();
   // Each type keeps what was typed for it.
-  const forms = new Map(Object.entries(TYPES).map(([id, { add }]) => [id, { add, inputs: add.inputs() }]));
-  const chosen = () => /** @type {{ add: Addition, inputs: Input[] }} */ (forms.get(type.read()[0]));
+  const forms = Object.fromEntries(Object.entries(TYPES).map(([id, { create }]) => [id, create.inputs()]));
   const content = h('div.stack');
-  const showForm = () => content.replaceChildren(...chosen().inputs.map(({ element }) => element));
+  const hasExpiry = () => type.read()[0] === 'string' || may('PEXPIRE');
+  function showForm() {
+    content.replaceChildren(...forms[type.read()[0]].map(({ element }) => element));
+    expiry.element.toggleAttribute('hidden', !hasExpiry());
+  }
   type.element.addEventListener('change', showForm);
   showForm();
-  new Dialog(`New key in database ${db}`, name.element, type.element, content, expiry.element).offer('Create', async () => {
-    const [key] = name.read();
+  const target = { db, key: '', refresh() {} };
+  const create = guardedAction(target, 'Create anyway', async () => {
+    const [[key], [id]] = [name.read(), type.read()];
     if (key === '') throw new Error('the key needs a name');
-    const { add, inputs } = chosen();
-    const [first] = add.edit(key, readAll(inputs)).writes;
-    await attempts.apply({ db, key, refresh() {} }, creation(key, first, expiry.read()[0])).catch((error) => {
-      throw error instanceof Changed ? new Error('a key with this name exists already, so nothing was written.') : error;
-    });
-    onCreated(key);
+    const edit = creation(key, TYPES[id].create.command(key, readAll(forms[id])), hasExpiry() ? expiry.read()[0] : undefined);
+    if (!mayCreate(await rightsOn(db, key), id)) throw new Error("this name is outside the user's key patterns. Choose another one.");
+    target.key = key;
+    return edit;
+  });
+  new Dialog(`New key in database ${db}`, name.element, type.element, content, expiry.element).offer('Create', async () => {
+    await create();
+    onCreated(target.key);
   });
 }

@@ -4,14 +4,17 @@
 // updates. The poll covers what a watch does not report: tentative writes, consumer groups, and
 // changes without a quorum.
 
-import { asFailure, failure } from '../api.js';
+import { asFailure } from '../api.js';
+import { ticking } from '../countdown.js';
 import { byId, h, render } from '../dom.js';
-import { bytes, time } from '../format.js';
+import { bytes } from '../format.js';
 import { Poll } from '../poll.js';
 import { badge, failureState, state } from '../widgets.js';
-import { cell, remaining, typeBadge } from './cells.js';
+import { addressWith } from './address.js';
+import { keyName, typeBadge } from './cells.js';
 import { keyActions } from './key-actions.js';
-import { Reader } from './redis.js';
+import { withEscapesDecoded } from './pattern.js';
+import { Reader, instantOf } from './redis.js';
 import { Replication } from './replication.js';
 import { rightsOn } from './rights.js';
 import { TYPES } from './types.js';
@@ -19,7 +22,6 @@ import { Watch } from './watch.js';
 
 const POLL_MS = 2000;
 const WATCHED_POLL_MS = 30_000;
-const CLOCK_MS = 1000;
 /** Whatever shows something of the selected key. */
 const PARTS = ['key-actions', 'key-facts', 'key-level', 'key-verdict', 'key-state', 'key', 'key-replicas', 'key-place'];
 
@@ -38,7 +40,6 @@ class SelectedKey {
   #shown = null;
   #replication = new Replication(this);
   #poll = new Poll(() => this.#load(), (show) => show(), this, () => this.#intervalMs());
-  #clock = new Poll(async () => {}, () => this.#showFacts(), this, () => CLOCK_MS);
 
   /** @param {string} db @param {Bytes} key @param {RowUpdate} updateRow */
   constructor(db, key, updateRow) {
@@ -47,13 +48,11 @@ class SelectedKey {
     this.updateRow = updateRow;
     render(byId('key-state'), h('div.state.loading', 'Loading…'));
     this.#poll.start();
-    this.#clock.start();
   }
 
   close() {
     this.#isClosed = true;
     this.#poll.stop();
-    this.#clock.stop();
     this.#watch?.close();
     this.#replication.stop();
     this.#shown?.view.close?.();
@@ -88,22 +87,27 @@ class SelectedKey {
   /** @param {Reader} reader @returns {Promise<Head>} */
   async #readHead(reader) {
     const { key, may } = this;
-    if (!may('TYPE')) throw failure(403, 'this user may not read the type of this key');
-    const optional = [['PEXPIRETIME', key], ['MEMORY', 'USAGE', key]].filter(([name]) => may(name));
+    const optional = [['PEXPIRETIME', key], ['PTTL', key], ['MEMORY', 'USAGE', key]].filter(([name]) => may(name));
     const [type, ...rest] = await reader.read(['TYPE', key], ...optional);
-    const replies = Object.fromEntries(optional.map(([name], index) => [name, Number(rest[index])]));
+    const replies = Object.fromEntries(optional.map(([name], index) => [name, rest[index]]));
     const { isTentative, level } = reader;
     // A read of a deleted key can report a version, but a guard sees none.
     const version = type === 'none' ? '0' : reader.version;
-    return { type, version, isTentative, isConfirmed: level !== 'eventual', expiresAt: replies.PEXPIRETIME, size: replies.MEMORY };
+    const expiry = may('PEXPIRETIME', 'PTTL') ? { at: instantOf(replies.PTTL), stored: String(replies.PEXPIRETIME) } : undefined;
+    return { type, version, isTentative, isConfirmed: level !== 'eventual', expiry, size: replies.MEMORY ?? undefined };
   }
 
   /** Resolves to the function that shows what it has read. */
   async #load() {
     if (!this.#hasRights) await this.#loadRights();
+    if (!this.may('TYPE')) {
+      this.#hasRights = false;
+      return () => render(byId('key-state'), state('This user may not read this key'), this.#otherReading());
+    }
     const reader = new Reader(this.db);
     const head = await this.#readHead(reader);
-    const view = this.#shown?.type === head.type ? this.#shown.view : TYPES[head.type]?.view(this);
+    const type = this.may(...TYPES[head.type]?.reads ?? []) ? TYPES[head.type] : undefined;
+    const view = type && this.#shown?.type === head.type ? this.#shown.view : type?.view(this);
     const showValue = await view?.load(reader, head).catch(async (error) => {
       // The key may have been replaced between the two reads.
       if (asFailure(error).status === 400 && (await this.#readHead(reader)).type !== head.type) this.#poll.refresh();
@@ -131,31 +135,30 @@ class SelectedKey {
 
   /** @param {Head} head */
   #showHead(head) {
-    const { type, size, expiresAt = -1 } = head;
+    const { type, size, expiry } = head;
     const exists = type !== 'none';
     render(byId('key-state'), !this.#shown && (exists
-      ? state('This type cannot be shown', 'Read the key in the console.')
-      : state('No such key', 'It appears here when it is created.')));
+      ? state(TYPES[type] ? 'This user may not read the value' : 'This type cannot be shown')
+      : [state('No such key', 'It appears here when it is created.'), this.#otherReading()]));
     render(byId('key-actions'), exists && keyActions(this, head));
     render(byId('key-level'),
       head.isConfirmed && this.#watch?.isLive && h('span.live', { title: 'Changes appear as they happen' }, 'Live'),
       !head.isConfirmed && badge('warn', 'Read at eventual: may be outdated'),
       head.isTentative && badge('warn', 'tentative'));
-    this.#showFacts();
+    render(byId('key-facts'), exists && [
+      typeBadge(type),
+      size !== undefined && h('span', `${bytes(size)} in memory`),
+      expiry && (expiry.at === null ? h('span', 'No expiry') : ticking('span', 'expiry', expiry.at)),
+    ]);
     // An unconfirmed read can miss a key that the search has found.
-    if (exists) this.updateRow(this, { name: this.key, type, size, expiresAt: expiresAt < 0 ? undefined : expiresAt });
+    if (exists) this.updateRow(this, { name: this.key, type, size, expiresAt: expiry?.at });
     else if (head.isConfirmed) this.updateRow(this, null);
   }
 
-  #showFacts() {
-    const { type = 'none', size, expiresAt } = this.head ?? {};
-    render(byId('key-facts'), type !== 'none' && [
-      typeBadge(type),
-      size !== undefined && h('span', `${bytes(size)} in memory`),
-      expiresAt !== undefined && (expiresAt < 0
-        ? h('span', 'No expiry')
-        : h('span', { title: time(expiresAt) }, expiresAt > Date.now() ? `Expires ${remaining(expiresAt)}` : 'Expired')),
-    ]);
+  /** A name with bytes that cannot be typed is opened through its escapes. */
+  #otherReading() {
+    const key = withEscapesDecoded(this.key);
+    return key !== this.key && h('p.centered', h('a', { href: addressWith({ key }) }, 'Read the backslashes as escapes'));
   }
 }
 
@@ -173,7 +176,7 @@ export function openDetail({ db, key }, updateRow) {
   closeDetail();
   for (const id of PARTS) byId(id).replaceChildren();
   byId('key-summary').hidden = byId('key-footer').hidden = key === undefined;
-  render(byId('key-name'), key === undefined ? 'Value' : cell(key));
+  render(byId('key-name'), key === undefined ? 'Value' : keyName(key));
   if (key === undefined) {
     render(byId('key-state'), state('No key is selected', 'Select a key to read it, edit it and compare its replicas.'));
     return;

@@ -1,21 +1,30 @@
 // A modal form. It stays open, with everything that was typed, until its action has succeeded.
+//
+// Invariant: a key that is held or pressed twice, or a double click, confirms nothing that appeared
+// after its first press. So the button that overrides a conflict never gets the focus by itself.
 
 import { asFailure } from '../api.js';
-import { byId, h, render } from '../dom.js';
+import { h, render } from '../dom.js';
 import { button, sentence } from '../widgets.js';
 
-/** An error with more to show than its message. */
-export class Notice extends Error {
-  /** @param {string} message @param {Child} detail */
-  constructor(message, detail) {
+/** An action was not applied, but the user can insist on it. */
+export class Conflict extends Error {
+  /** @param {string} message @param {string} label @param {() => Promise<void>} override @param {Child} [detail] */
+  constructor(message, label, override, detail) {
     super(message);
+    this.label = label;
+    this.override = override;
     this.detail = detail;
   }
 }
 
+/** @param {Event} event */
+const isSecondClick = (event) => event instanceof MouseEvent && event.detail > 1;
+
 export class Dialog {
   #isDirty = false;
   #isBusy = false;
+  #staysOpen = false;
   /** @type {(() => Promise<void>) | null} */
   #action = null;
   #alert = h('div', { role: 'alert' });
@@ -29,9 +38,16 @@ export class Dialog {
     const form = h('form.stack', { novalidate: '' },
       h('h2', { id: 'dialog-title' }, title), content, this.#alert, h('div.row.buttons', this.#cancel, this.#submit));
     form.addEventListener('input', () => (this.#isDirty = true));
-    form.addEventListener('submit', (event) => this.#run(event));
+    form.addEventListener('submit', (event) => {
+      event.preventDefault();
+      this.#run(this.#action);
+    });
+    this.#submit.addEventListener('click', (event) => isSecondClick(event) && event.preventDefault());
     this.#element.addEventListener('keydown', (event) => {
-      if (event.key === 'Enter' && (event.ctrlKey || event.metaKey)) this.#run(event);
+      if (event.key === 'Enter' && (event.ctrlKey || event.metaKey)) {
+        event.preventDefault();
+        if (!event.repeat) this.#run(this.#action);
+      }
       if (event.key === 'Escape' && this.#mustStay()) this.#keepOpen(event);
     });
     this.#element.addEventListener('cancel', () => this.close());
@@ -41,6 +57,7 @@ export class Dialog {
     this.#element.append(form);
     document.querySelector('main')?.append(this.#element);
     this.#element.showModal();
+    this.#alert.tabIndex = -1;
   }
 
   get isOpen() {
@@ -52,7 +69,8 @@ export class Dialog {
     this.#element.close();
     this.#element.remove();
     // The button that opened it may be gone.
-    if (document.activeElement === document.body) byId('key-name').focus({ preventScroll: true });
+    const heading = /** @type {HTMLElement | null} */ (document.querySelector('.view:not([hidden]) h2[tabindex]'));
+    if (document.activeElement === document.body) heading?.focus({ preventScroll: true });
   }
 
   /**
@@ -67,6 +85,15 @@ export class Dialog {
     this.#submit.removeAttribute('hidden');
   }
 
+  /** Keeps it open after the running action, to show the outcome. @param {boolean} keepsAction */
+  stay(keepsAction) {
+    this.#staysOpen = true;
+    this.#cancel.textContent = 'Close';
+    if (keepsAction) return;
+    this.#action = null;
+    this.#submit.setAttribute('hidden', '');
+  }
+
   /** Runs what loads the content, and shows its error. @param {() => Promise<void>} load */
   prepare(load) {
     load().catch((error) => this.#show(error));
@@ -77,7 +104,10 @@ export class Dialog {
     const { message, status } = asFailure(error);
     this.#alert.replaceChildren(h('div.banner.bad',
       h('p', status === 403 && h('strong', 'No permission. '), sentence(message)),
-      error instanceof Notice && error.detail));
+      error instanceof Conflict && [error.detail, h('p', h('button.destructive', {
+        type: 'button',
+        onclick: (/** @type {Event} */ event) => isSecondClick(event) || this.#run(error.override),
+      }, error.label))]));
     this.#alert.scrollIntoView({ block: 'nearest' });
   }
 
@@ -92,19 +122,21 @@ export class Dialog {
     if (!this.#isBusy) render(this.#alert, h('p.note', 'Choose Cancel to discard your changes.'));
   }
 
-  /** @param {Event} event */
-  async #run(event) {
-    event.preventDefault();
-    if (this.#isBusy || !this.#action) return;
+  /** @param {(() => Promise<void>) | null} action */
+  async #run(action) {
+    if (this.#isBusy || !action) return;
     this.#setBusy(true);
+    this.#staysOpen = false;
     this.#alert.replaceChildren();
     try {
-      await this.#action();
-      this.close();
+      await action();
+      if (!this.#staysOpen) this.close();
     } catch (error) {
       this.#show(error);
     }
     this.#setBusy(false);
+    // The button that had the focus may be gone.
+    if (this.isOpen && !this.#element.querySelector(':focus:not([hidden])')) this.#alert.focus();
   }
 
   /** A write cannot be cancelled, and its outcome must be seen. @param {boolean} isBusy */

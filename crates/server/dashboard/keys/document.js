@@ -5,7 +5,7 @@ import { fromText, toText } from '../bytes.js';
 import { h, render } from '../dom.js';
 import { bytes, integer } from '../format.js';
 import { button, sentence, state } from '../widgets.js';
-import { cell } from './cells.js';
+import { cell, keyName } from './cells.js';
 import { replaceValue } from './changes.js';
 import { control, jsonInput } from './inputs.js';
 import { MAX_EDITED_BYTES } from './limits.js';
@@ -77,7 +77,7 @@ export class DocumentView {
     const data = length === 1 ? matches.slice(1, -1) : matches;
     this.#viewer.element.removeAttribute('hidden');
     this.#viewer.show({ data, isDocument: true });
-    render(this.#viewer.actions, length === 1 && this.subject.may('EVAL', 'JSON.SET') &&
+    render(this.#viewer.actions, length === 1 && this.subject.may('EVAL', 'JSON.GET', 'JSON.SET') &&
       button('Edit', () => this.#edit(path, data), { class: 'small' }));
     return render(this.#note, length > 1 && h('p.note', `${integer(length)} matches. To edit one, select it alone.`));
   }
@@ -85,14 +85,14 @@ export class DocumentView {
   /** @param {Bytes} path @param {Bytes} seen */
   #edit(path, seen) {
     const { key } = this.subject;
-    const title = ['Edit ', cell(key), path !== '$' && [' at ', cell(path)]];
+    const title = ['Edit ', keyName(key), path !== '$' && [' at ', cell(path)]];
     replaceValue(this.subject, title, seen, jsonInput, (old, json) => ({
-      guard: {
+      guards: [{
         read: ['JSON.GET', key, path],
         expected: `[${old}]`,
         // A path that now has several matches must not replace them all.
         currentOf: (matches) => (JSON.parse(toText(matches) ?? '[]').length === 1 ? matches.slice(1, -1) : null),
-      },
+      }],
       writes: [['JSON.SET', key, path, json]],
     }));
   }

@@ -6,8 +6,9 @@ import { identity } from '../identity.js';
 import { Poll } from '../poll.js';
 import { state } from '../widgets.js';
 import { addressOf, addressWith, isTree } from './address.js';
+import { deleteKeys } from './bulk-deletion.js';
 import { TYPE_NAMES } from './cells.js';
-import { literalOf, patternIn } from './pattern.js';
+import { hidesItsText, patternIn, patternOf } from './pattern.js';
 import { Tree } from './tree.js';
 import { TreeFocus } from './tree-focus.js';
 import { treeRows } from './tree-rows.js';
@@ -23,18 +24,50 @@ const list = new TreeFocus(byId('key-list'));
 let query;
 /** @type {Tree | null} */
 let tree = null;
+/** The search for the pattern, once it has found nothing and its literal text has been tried. @type {Tree | null} */
+let emptyTree = null;
 let renewalMs = 0;
+let mayDelete = false;
 
 /** @param {KeyQuery} some */
 const searchOf = (some) => addressOf({ ...some, key: undefined });
 
+const mayList = () => identity?.databases.includes(Number(query.db)) ?? true;
+
+/** @param {KeyQuery} searched @param {Set<Bytes>} opened */
+function start(searched, opened) {
+  tree = new Tree(searched, opened, show);
+  if (query.key !== undefined) tree.reveal(query.key);
+  tree.start();
+}
+
+/** Tries the literal text of a pattern without a match, and returns to the pattern if that has none either. */
+function tryLiteralText() {
+  if (!tree?.hasFoundNothing || !hidesItsText(query.match)) return;
+  if (emptyTree) {
+    tree = emptyTree;
+    return;
+  }
+  emptyTree = tree;
+  start({ ...query, match: patternOf(query.match) }, tree.opened);
+}
+
 function show() {
-  list.show(tree
-    ? treeRows(tree, query)
+  tryLiteralText();
+  const shown = tree;
+  /** @param {Bytes} prefix */
+  const remove = (prefix) => shown && deleteKeys(shown.query, prefix, () => tree && searchAgain());
+  list.show(shown
+    ? treeRows(shown, query, { refresh: searchAgain, remove: mayDelete ? remove : undefined })
     : state('This user may not list keys', 'Enter the name of a key, and open it as an exact key.'));
 }
 
-/** It also counts the expiries down. */
+/** @param {boolean} isAllowed */
+export function allowDeletion(isAllowed) {
+  mayDelete = isAllowed;
+  show();
+}
+
 const renewalPoll = new Poll(async () => {
   const started = performance.now();
   await tree?.renew();
@@ -44,9 +77,8 @@ const renewalPoll = new Poll(async () => {
 /** @param {Set<Bytes>} opened */
 function search(opened) {
   tree?.stop();
-  tree = identity?.databases.length === 0 ? null : new Tree(query, opened, show);
-  if (query.key !== undefined) tree?.reveal(query.key);
-  tree?.start();
+  tree = emptyTree = null;
+  if (mayList()) start(query, opened);
   show();
 }
 
@@ -60,7 +92,7 @@ export const updateRow = ({ db, key }, entry) => db === query.db && tree?.replac
 export function openFinder(next) {
   const isNewKey = next.key !== query?.key;
   query = next;
-  if (tree && identity?.databases.length !== 0 && searchOf(tree.query) === searchOf(query)) {
+  if (tree && mayList() && searchOf((emptyTree ?? tree).query) === searchOf(query)) {
     if (isNewKey && query.key !== undefined) tree.reveal(query.key);
     tree.update();
     return;
@@ -95,5 +127,5 @@ render(database, Array.from({ length: DATABASES }, (_, index) => h('option', { v
 byId('search').addEventListener('submit', submit);
 for (const control of [type, database, asTree]) control.addEventListener('change', submit);
 byId('exact').addEventListener('click', () => {
-  location.hash = addressWith({ key: literalOf(patternIn(pattern)) });
+  location.hash = addressWith({ key: patternIn(pattern) });
 });

@@ -32,6 +32,15 @@ export const JSON_PAGE_LINES = 1000;
 export const MAX_JSON_INDENT = 32;
 /** The largest value that can be edited, and the largest document that loads without a request. */
 export const MAX_EDITED_BYTES = 1024 * KIB;
+/** One request of a download. */
+export const DOWNLOAD_CHUNK_BYTES = 4096 * KIB;
+/** The count of a bulk deletion ends after the page that reaches this many keys, or bytes of their names. */
+export const MAX_DELETED_KEYS = 100_000;
+export const MAX_DELETED_NAME_BYTES = 32_768 * KIB;
+/** The keys that one request of it deletes. */
+export const DELETION_BATCH_KEYS = 200;
+/** What a tooltip shows of a key's name. */
+export const MAX_TOOLTIP_BYTES = 1000;
 /** The fields of a new stream entry. */
 export const MAX_NEW_FIELDS = 32;
 /** The groups of a stream, and the consumers of a group, that are listed. */

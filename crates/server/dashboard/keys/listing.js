@@ -7,7 +7,7 @@ import { fromApi, toUrl } from '../bytes.js';
 import { isTree } from './address.js';
 import { MAX_ROWS } from './limits.js';
 import { parsePattern } from './pattern.js';
-import { LADDER } from './redis.js';
+import { LADDER, instantOf } from './redis.js';
 
 export const DELIMITER = ':';
 
@@ -37,20 +37,32 @@ export class Listing {
     const limit = Math.min(MAX_ROWS, missing + this.#prefixes.size);
     const path = `${this.path}&limit=${limit}&cursor=${cursor}`;
     // Behind a load balancer, a node of an earlier version may reject the extras.
-    /** @type {KeyPage} */
-    const page = await request(path + this.extras)
-      .catch((error) => (asFailure(error).status === 400 ? request(path) : Promise.reject(error)));
-    this.isRestricted ||= page.restricted === true;
-    this.mayBeOutdated ||= page.level === 'eventual';
+    const page = await this.#read(path + this.extras)
+      .catch((error) => (asFailure(error).status === 400 ? this.#read(path) : Promise.reject(error)));
     const prefixes = (page.prefixes ?? []).map(({ prefix, keys }) => ({ name: fromApi(prefix), keys }));
     prefixes.forEach(({ name }) => this.#prefixes.add(name));
     const keys = page.keys.map(({ key, type, memory_bytes: size, ttl_ms: ttl = -1 }) =>
-      ({ name: fromApi(key), type, size, expiresAt: ttl < 0 ? undefined : Date.now() + ttl }));
+      ({ name: fromApi(key), type, size, expiresAt: instantOf(ttl) }));
     return {
       found: [...prefixes, ...keys].map((entry) => [entryId('keys' in entry, entry.name), entry]),
       cursor: page.cursor ?? '0',
       examined: page.examined ?? 0,
     };
+  }
+
+  /** One page of the names alone, including those below longer prefixes. @param {string} cursor */
+  async names(cursor) {
+    const page = await this.#read(`${this.path}&limit=${MAX_ROWS}&cursor=${cursor}`);
+    return { names: page.keys.map(({ key }) => fromApi(key)), cursor: page.cursor ?? '0', examined: page.examined ?? 0 };
+  }
+
+  /** @param {string} path */
+  async #read(path) {
+    /** @type {KeyPage} */
+    const page = await request(path);
+    this.isRestricted ||= page.restricted === true;
+    this.mayBeOutdated ||= page.level === 'eventual';
+    return page;
   }
 
   /** @param {Entry} entry */

@@ -3,6 +3,7 @@
 
 import { fromHex, fromText, hex, toLossless } from '../bytes.js';
 import { HIDDEN_IN_LINE } from '../text.js';
+import { NOTATIONS } from './notations.js';
 
 const SPECIAL = /[*?[\]\\]/g;
 const ESCAPE = /\\(?:x([\da-fA-F]{2})|([^]))/g;
@@ -13,12 +14,24 @@ const LITERAL = /^(?:\\[^]?|[^*?[\\])*/;
 const quoted = (data) => data.replace(SPECIAL, '\\$&');
 
 /** The bytes that a pattern spells, with its wildcards as they are. @param {Bytes} pattern @returns {Bytes} */
-export const literalOf = (pattern) => pattern.replace(ESCAPE, (_, digits, byte) => byte ?? fromHex(digits));
+const literalOf = (pattern) => pattern.replace(ESCAPE, (_, digits, byte) => byte ?? fromHex(digits));
 
 /** A pattern for this prefix that can be shown in a field. @param {Bytes} prefix @returns {Bytes} */
 export const patternOf = (prefix) => (HIDDEN_IN_LINE.test(toLossless(prefix))
   ? quoted(prefix).replace(/[^ -~]/g, (byte) => `\\x${hex(byte.charCodeAt(0))}`)
   : quoted(prefix));
+
+/** Whether a pattern can miss the key that has its text as its name. @param {Bytes} pattern */
+export const hidesItsText = (pattern) => /[[\\]/.test(pattern);
+
+/** The name that the page would print as this text, if there is another one. @param {Bytes} text @returns {Bytes} */
+export function withEscapesDecoded(text) {
+  try {
+    return NOTATIONS.Escaped.read(toLossless(text));
+  } catch {
+    return text;
+  }
+}
 
 /** @param {HTMLInputElement} input @returns {Bytes} */
 export const patternIn = (input) => fromText(input.value);

@@ -5,10 +5,11 @@ import { toUrl } from '../bytes.js';
 import { byId, field, h, render } from '../dom.js';
 import { count } from '../format.js';
 import { mayRead } from '../identity.js';
+import { repeatButton } from '../lost-writes/repeat.js';
+import { lostWritesAddress } from '../lost-writes/view.js';
 import { Poll } from '../poll.js';
-import { answersAgree, conflictLog, conflictsOf, leaderOf, newestOf, replicaCards, verdict } from '../replicas.js';
-import { badge, button, failureState, missingNodes } from '../widgets.js';
-import { repeatWrite } from './lost-writes.js';
+import { answersAgree, conflictCount, conflictLog, leaderOf, newestOf, replicaCards, verdict } from '../replicas.js';
+import { badge, failureState, missingNodes } from '../widgets.js';
 
 const POLL_MS = 2000;
 const across = field('across');
@@ -16,8 +17,6 @@ const across = field('across');
 export class Replication {
   /** What the most advanced replica had applied at the previous poll. */
   #previouslyApplied = Infinity;
-  /** The IDs of the lost writes that have been repeated from this view. @type {Set<string>} */
-  #repeated = new Set();
   #poll = new Poll(() => this.#load(), (found) => this.#show(found), this, () => POLL_MS);
 
   /** @param {Subject} subject */
@@ -61,10 +60,12 @@ export class Replication {
 
   /** @param {Conflict} conflict @param {KeyReplicas} found */
   #repeatButton(conflict, found) {
-    const onRepeated = () => this.#repeated.add(conflict.operation);
-    return this.#repeated.has(conflict.operation)
-      ? badge('good', 'repeated')
-      : button('Repeat', () => repeatWrite(this.subject, conflict, found, onRepeated), { class: 'small' });
+    const { subject } = this;
+    const [command] = conflict.write.split(/[ ;]/);
+    if (!mayRead('status') || !subject.may('EVAL', 'DESCRIBE', 'CONFLICTS', command)) return null;
+    const { operation, taken_ms: takenMs } = conflict;
+    const write = { db: subject.db, key: subject.key, operation, takenMs, replicas: found.replicas.map(({ node }) => node) };
+    return repeatButton(write, () => subject.refresh(), () => subject.head?.version);
   }
 
   /** @param {KeyReplicas} found */
@@ -72,17 +73,17 @@ export class Replication {
     const [answers, missing] = byOutcome(found.replicas);
     const isChanging = !answersAgree(found) && missing.length === 0 && this.#areKeepingUp(answers);
     const differ = !answersAgree(found) && !isChanging;
-    const conflicts = conflictsOf(found);
-    const mayRepeat = mayRead('status') && this.subject.may('EVAL', 'DESCRIBE');
+    const lost = conflictCount(found);
     this.#previouslyApplied = newestOf(answers)?.applied ?? Infinity;
     render(byId('key-verdict'),
       isChanging ? badge('info', 'The replicas are applying a change') : verdict(found),
       leaderOf(found) === null && badge('info', 'unconfirmed'),
-      conflicts.length > 0 && badge('warn', count(conflicts.length, 'lost write')));
+      lost > 0 && badge('warn', count(lost, 'lost write')));
     render(byId('key-replicas'),
       h('div', differ && h('div.part', h('h3', 'Replicas'), replicaCards({ ...found, replicas: answers }))),
       h('div', missingNodes(missing)),
-      conflictLog(conflicts, mayRepeat ? (conflict) => this.#repeatButton(conflict, found) : undefined));
+      conflictLog(found, mayRead('status') && h('a', { href: lostWritesAddress(this.subject) }, 'All lost writes of this key'),
+        (conflict) => this.#repeatButton(conflict, found)));
     render(byId('key-place'), `Slot ${found.slot} in shard ${found.shard}, on node${found.replicas.length > 1 ? 's' : ''} `,
       found.replicas.map(({ node }) => (node === found.leader ? `${node} (leader)` : node)).join(', '));
   }

@@ -19,6 +19,7 @@ export class Search {
   /** @type {Failure | null} */
   failure = null;
   examined = 0;
+  startedAt = Date.now();
   #cursor = '0';
   #bytes = 0;
   #requests = 0;

@@ -22,11 +22,18 @@ function idCell(id) {
   return [h('span.number', id), ms >= EARLIEST_TIME_MS && ms < LATEST_TIME_MS && h('span.below', time(ms))];
 }
 
+const entryInputs = () =>
+  [pairsInput(), wordInput('ID', '*', /^(\*|\d+(-(\d+|\*))?)$/, 'the ID must be * for the next one, or like 1700000000000-0')];
+
+/** @param {Bytes[]} words */
+const idFirst = (words) => [words[words.length - 1], ...words.slice(0, -1)];
+
 /** @type {Collection} */
 export const STREAM = {
   noun: 'entry',
   plural: 'entries',
   lengthCommand: 'XLEN',
+  reads: ['XLEN', 'XRANGE', 'XREVRANGE'],
   // The second order is that of the IDs. One further entry tells where the next page begins.
   async page(reader, key, { position, size, isReversed: isAscending }) {
     const range = isAscending ? ['XRANGE', key, position || '-', '+'] : ['XREVRANGE', key, position || '+', '-'];
@@ -43,10 +50,11 @@ export const STREAM = {
     fields.length > MAX_CELL_FIELDS && h('small', count(fields.length - MAX_CELL_FIELDS, 'more field')),
   ]],
   show: showEntry,
+  create: { needs: ['XADD'], inputs: entryInputs, command: (key, words) => ['XADD', key, ...idFirst(words)] },
   add: {
     needs: ['XADD'],
-    inputs: () => [pairsInput(), wordInput('ID', '*', /^(\*|\d+(-(\d+|\*))?)$/, 'the ID must be * for the next one, or like 1700000000000-0')],
-    edit: (key, words) => ({ writes: [['XADD', key, words[words.length - 1], ...words.slice(0, -1)]] }),
+    inputs: entryInputs,
+    edit: (key, words) => conditional(['XADD', key, 'NOMKSTREAM', ...idFirst(words)], 'the key no longer exists'),
   },
   remove: { needs: ['XDEL'], edit: (key, { id }) => conditional(['XDEL', key, id]) },
 };

@@ -1,15 +1,15 @@
 // The view of a string. A long one is read in pages.
 
 import { h, render } from '../dom.js';
-import { count, integer } from '../format.js';
 import { button } from '../widgets.js';
-import { cell } from './cells.js';
+import { BytePages } from './byte-pages.js';
+import { keyName } from './cells.js';
 import { replaceValue, showTooLarge } from './changes.js';
 import { Dialog } from './dialog.js';
+import { downloadString } from './download.js';
 import { Changed } from './edits.js';
 import { valueInput } from './inputs.js';
 import { MAX_EDITED_BYTES, STRING_PAGE_BYTES } from './limits.js';
-import { Pages } from './pages.js';
 import { Reader } from './redis.js';
 import { Viewer } from './viewer.js';
 
@@ -24,9 +24,8 @@ const replacement = (key, old, data) => ({
 /** @implements {ValueView} */
 export class StringView {
   #viewer = new Viewer();
-  #footer = h('div');
-  #pages = new Pages(() => this.subject.refresh());
-  element = h('div', this.#viewer.element, this.#footer);
+  #pages = new BytePages(() => this.subject.refresh());
+  element = h('div', this.#viewer.element, this.#pages.element);
 
   /** @param {Subject} subject */
   constructor(subject) {
@@ -36,10 +35,10 @@ export class StringView {
   /** @param {Reader} reader @returns {Promise<() => void>} */
   async load(reader) {
     const { key, may } = this.subject;
-    const offset = Number(this.#pages.position);
+    const { offset } = this.#pages;
     const [size, data] = await reader.read(['STRLEN', key], ['GETRANGE', key, offset, offset + STRING_PAGE_BYTES - 1]);
     if (offset > 0 && data === '') {
-      this.#pages.reset();
+      this.#pages.offset = 0;
       return this.load(reader);
     }
     const end = offset + data.length;
@@ -47,16 +46,15 @@ export class StringView {
     const isWhole = offset === 0 && (data.length < STRING_PAGE_BYTES || size <= end);
     return () => {
       this.#viewer.show({ data, offset, size: isWhole ? end : size });
-      render(this.#viewer.actions, may('SET') &&
-        button('Edit', () => (isWhole ? this.#edit(data) : this.#editLong(size)), { class: 'small' }));
-      render(this.#footer, this.#pages.footer(
-        isWhole ? count(end, 'byte') : `Bytes ${integer(offset + 1)}–${integer(end)} of ${integer(size)}`,
-        !isWhole && end < size ? String(end) : null));
+      render(this.#viewer.actions,
+        !isWhole && button('Download', () => downloadString(this.subject), { class: 'small' }),
+        may('SET') && button('Edit', () => (isWhole ? this.#edit(data) : this.#editLong(size)), { class: 'small' }));
+      this.#pages.show(offset, end, isWhole ? end : size);
     };
   }
 
   #title() {
-    return ['Edit ', cell(this.subject.key)];
+    return ['Edit ', keyName(this.subject.key)];
   }
 
   /** @param {Bytes} seen */

@@ -81,6 +81,7 @@ export class TreeFocus {
       End: () => move(rows.length),
       ArrowRight: () => (expanded === 'false' ? row.click() : expanded && move(index + 1)),
       ArrowLeft: () => (expanded === 'true' ? row.click() : toParent()),
+      Delete: () => row.querySelector('button')?.click(),
       Enter: () => row.click(),
       ' ': () => row.click(),
     };

@@ -2,10 +2,11 @@
 //
 // Each branch is a search of its own. A plain list is a tree whose root has no prefixes.
 
+import { mayRun } from '../commands.js';
 import { MAX_OPEN_BRANCHES } from './limits.js';
 import { DELIMITER, Listing, entryId } from './listing.js';
 import { parsePattern } from './pattern.js';
-import { Reader, mayRun } from './redis.js';
+import { Reader } from './redis.js';
 import { Search } from './search.js';
 
 /** These failures do not go away by themselves. */
@@ -32,6 +33,16 @@ export class Tree {
 
   get root() {
     return /** @type {Search<Entry>} */ (this.#branches.get(this.prefix));
+  }
+
+  /** When the oldest search began that is not repeated, if there is one. */
+  get listedAt() {
+    const resting = [...this.#branches.values()].filter(({ state, isCheap }) => state !== 'running' && !isCheap);
+    return resting.length > 0 ? Math.min(...resting.map(({ startedAt }) => startedAt)) : null;
+  }
+
+  get hasFoundNothing() {
+    return this.root.state === 'complete' && this.root.results.size === 0;
   }
 
   start() {
@@ -84,14 +95,30 @@ export class Tree {
     if (results) this.onChange();
   }
 
-  /** Repeats the searches that cost little, and continues those that have failed. */
+  /** Repeats the searches that cost little, checks the keys of the others, and continues those that have failed. */
   async renew() {
     for (const [prefix, branch] of [...this.#branches]) {
       if (branch.failure && !LASTING_STATUSES.includes(branch.failure.status)) await branch.run(this.update);
-      if (!branch.isCheap) continue;
+      if (!branch.isCheap) {
+        await this.#dropDeleted(branch);
+        continue;
+      }
       const next = new Search(new Listing(this.query, prefix));
       await next.run();
       if (next.state !== 'failed' && this.#branches.get(prefix) === branch) this.#branches.set(prefix, next);
+    }
+  }
+
+  /** A row has a type only if the user may read that. @param {Search<Entry>} branch */
+  async #dropDeleted({ results, state }) {
+    const names = [...results.values()].filter(({ type }) => type).map(({ name }) => name);
+    if (names.length === 0 || state === 'running') return;
+    const reader = new Reader(this.query.db);
+    const types = await reader.read(...names.map((name) => ['TYPE', name]));
+    // An unconfirmed read can miss a key that the search has found.
+    if (reader.level === 'eventual') return;
+    for (const [index, name] of names.entries()) {
+      if (types[index] === 'none' && results.delete(entryId(false, name))) this.#uncount(name);
     }
   }
 

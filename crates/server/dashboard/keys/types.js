@@ -8,21 +8,24 @@ import { STREAM, StreamView } from './stream.js';
 import { StringView } from './string.js';
 
 /** @param {Collection} collection @returns {DataType} */
-const tabular = (collection) => ({ view: (subject) => new CollectionView(subject, collection), add: collection.add });
+const tabular = (collection) =>
+  ({ reads: collection.reads, view: (subject) => new CollectionView(subject, collection), create: collection.create });
 
 /** By the reply to TYPE. @type {Record<string, DataType>} */
 export const TYPES = {
   string: {
+    reads: ['STRLEN', 'GETRANGE'],
     view: (subject) => new StringView(subject),
-    add: { needs: ['SET'], inputs: () => [valueInput('Value')], edit: (key, [value]) => ({ writes: [['SET', key, value]] }) },
+    create: { needs: ['SET'], inputs: () => [valueInput('Value')], command: (key, [value]) => ['SET', key, value] },
   },
   hash: tabular(HASH),
   list: tabular(LIST),
   set: tabular(SET),
   zset: tabular(SORTED_SET),
-  stream: { view: (subject) => new StreamView(subject), add: STREAM.add },
+  stream: { ...tabular(STREAM), view: (subject) => new StreamView(subject) },
   'ReJSON-RL': {
+    reads: ['JSON.DEBUG', 'JSON.GET'],
     view: (subject) => new DocumentView(subject),
-    add: { needs: ['JSON.SET'], inputs: () => [jsonInput('{}')], edit: (key, [json]) => ({ writes: [['JSON.SET', key, '$', json]] }) },
+    create: { needs: ['JSON.SET'], inputs: () => [jsonInput('{}')], command: (key, [json]) => ['JSON.SET', key, '$', json] },
   },
 };

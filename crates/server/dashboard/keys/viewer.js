@@ -3,8 +3,10 @@
 import { toLossless, toText } from '../bytes.js';
 import { h, render } from '../dom.js';
 import { integer } from '../format.js';
-import { HIDDEN_IN_LINES, beginning, shown } from '../text.js';
+import { HIDDEN_IN_LINES, shown } from '../text.js';
 import { button } from '../widgets.js';
+import { BytePages } from './byte-pages.js';
+import { blobOf, save } from './download.js';
 import { colored, indented, isJson } from './json.js';
 import { JSON_PAGE_LINES, STRING_PAGE_BYTES } from './limits.js';
 import { hexBytes, hexLines, isBinary } from './notations.js';
@@ -28,16 +30,21 @@ export class Viewer {
   /** Where the owner adds its own buttons. */
   actions = h('div.row');
   #formats = h('div.segments', { role: 'group', 'aria-label': 'Format' });
-  #copy = h('span');
+  #copy = h('span.row');
   #box = h('div.viewer', { tabindex: 0, role: 'group', 'aria-label': 'Value' });
   #footer = h('div');
   #lines = new Pages(() => this.#draw());
+  #bytes = new BytePages(() => {
+    this.#draw();
+    this.#box.scrollTo(0, 0);
+  });
   /** The format that the user has chosen. */
   #chosen = '';
   /** @type {Viewed | null} */
   #value = null;
 
-  element = h('div', h('div.row.toolbar', this.#formats, h('span.grow'), this.#copy, this.actions), this.#box, this.#footer);
+  element = h('div', h('div.row.toolbar', this.#formats, h('span.grow'), this.#copy, this.actions), this.#box,
+    this.#footer, this.#bytes.element);
 
   /** @param {Viewed} value */
   show(value) {
@@ -58,13 +65,19 @@ export class Viewer {
       button(name, () => this.#choose(name), { 'aria-pressed': String(name === format) })));
     // Pages without TLS have no clipboard.
     const copied = isWhole && navigator.clipboard ? toText(data) : null;
-    render(this.#copy, copied !== null && button('Copy', () => this.#copyText(copied), { class: 'small' }));
+    const isLong = data.length > STRING_PAGE_BYTES;
+    render(this.#copy, copied !== null && button('Copy', () => this.#copyText(copied), { class: 'small' }),
+      isLong && button('Download', () => save('value', [blobOf(data)]), { class: 'small' }));
+    this.#bytes.element.toggleAttribute('hidden', !isLong || format === 'JSON');
     if (format === 'JSON') return this.#drawJson(data);
-    const start = beginning(data, STRING_PAGE_BYTES);
+    if (!isLong || this.#bytes.offset >= data.length) this.#bytes.offset = 0;
+    const first = this.#bytes.offset;
+    const page = data.slice(first, first + STRING_PAGE_BYTES);
     render(this.#box, format === 'Hex' && data
-      ? h('pre', hexDump(start, offset))
-      : shown(start, { hidden: HIDDEN_IN_LINES }));
-    render(this.#footer, start !== data && h('p.note', `The first ${integer(start.length)} of ${integer(data.length)} bytes`));
+      ? h('pre', hexDump(page, offset + first))
+      : shown(page, { hidden: HIDDEN_IN_LINES }));
+    render(this.#footer);
+    this.#bytes.show(first, first + page.length, data.length);
   }
 
   /** @param {Bytes} data */

@@ -178,6 +178,7 @@ fn router(handoff: Handoff, settings: Settings, streams: Arc<EventStreams>) -> R
         .fallback(unknown_path)
         .method_not_allowed_fallback(wrong_method)
         .layer(DefaultBodyLimit::disable()) // `uploads` reads bodies itself, within its own limit
+        .layer(from_fn(dashboard::explain_login))
         .layer(from_fn(access::require_tls))
         .layer(map_response(forbid_caching))
         .with_state(app)
