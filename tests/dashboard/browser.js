@@ -95,4 +95,12 @@ async function audit(page, name) {
   assert.deepStrictEqual(found, [], `axe-core on ${name}: ${found.join('\n')}`);
 }
 
-module.exports = { audit, editResponses, open, openPage, press, see, seeRow, withBrowser };
+/** The same in a narrow and a wide window. */
+async function auditWidths(page, name) {
+  for (const width of [400, 1280]) {
+    await page.setViewportSize({ width, height: 900 });
+    await audit(page, `${name}-${width}`);
+  }
+}
+
+module.exports = { audit, auditWidths, editResponses, open, openPage, press, see, seeRow, withBrowser };

@@ -80,7 +80,8 @@ class Cluster {
   /** A Redis client at a node's standalone port, which has all databases. */
   redis(id) {
     const [host, port] = (this.nodes[id - 1].standalone ?? this.nodes[id - 1].resp).split(':');
-    const client = new Redis({ host, port: Number(port), password: this.password });
+    const tls = this.scheme === 'https' ? { ca: fs.readFileSync(path.join(this.data, 'tls/ca.crt')) } : undefined;
+    const client = new Redis({ host, port: Number(port), password: this.password, tls });
     client.on('error', () => {});
     this.#clients.push(client);
     return client;

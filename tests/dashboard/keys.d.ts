@@ -21,7 +21,14 @@ interface Entry {
   keys?: number;
   type?: string;
   size?: number;
-  expiresAt?: number;
+  /** On the browser's clock. */
+  expiresAt?: number | null;
+}
+
+interface ListActions {
+  refresh(): void;
+  /** Absent if the user may delete no key. */
+  remove?(prefix: Bytes): void;
 }
 
 interface SearchStep<T> {
@@ -49,18 +56,28 @@ interface Head {
   /** Whether it was read at `linearizable`. */
   isConfirmed: boolean;
   isTentative: boolean;
-  /** Negative without an expiry. */
-  expiresAt?: number;
+  expiry?: Expiry;
   size?: number;
 }
 
-/** The selected key. */
-interface Subject {
+interface Expiry {
+  /** On the browser's clock; null without an expiry. */
+  at: number | null;
+  /** The reply to PEXPIRETIME. */
+  stored: string;
+}
+
+/** The key of an edit. */
+interface Target {
   db: string;
   key: Bytes;
+  refresh(): void;
+}
+
+/** The selected key. */
+interface Subject extends Target {
   may: Rights;
   head: Head | null;
-  refresh(): void;
 }
 
 type RowUpdate = (subject: Subject, entry: Entry | null) => void;
@@ -80,18 +97,24 @@ interface Viewed {
   isDocument?: boolean;
 }
 
+/** Without `obstacle` and `doubt`, another reply is a new value, which the user can choose to replace. */
 interface Guard {
   read: Command;
-  expected: Bytes;
+  expected: Bytes | null;
+  /** Why another reply makes the edit impossible. */
+  obstacle?: string;
+  /** What another reply means, if the user can insist on the edit. */
+  doubt?: string;
   /** Turns another reply into the value that is there now, or null for none. */
   currentOf?(reply: Bytes): Bytes | null;
 }
 
-/** Without a guard, it has one write, and `check` throws if its reply means that nothing happened. */
+/** Without guards, it has one write, and `check` throws if its reply means that nothing happened. */
 interface Edit {
-  guard?: Guard;
+  guards?: Guard[];
   writes: Command[];
   check?(reply: any): void;
+  onApplied?(): void;
 }
 
 interface Input {
@@ -109,8 +132,20 @@ interface Notation {
 interface Row {
   id: Bytes;
   value: Bytes;
-  expiresAt?: number;
+  expiresAt?: number | null;
+  /** The size of a value that is too long to be loaded. */
+  unloadedBytes?: number;
+  /** That of the key, where the value alone does not identify the element. */
+  version?: string;
+  neighbors?: Row[];
   fields?: [name: Bytes, value: Bytes][];
+}
+
+/** The first content of a new key. */
+interface Creation {
+  needs: string[];
+  inputs(): Input[];
+  command(key: Bytes, words: Bytes[]): Command;
 }
 
 interface Addition {
@@ -124,6 +159,7 @@ type Recheck = (reader: Reader, key: Bytes, ids: Bytes[]) => Promise<(Bytes | nu
 
 interface Scan {
   command: string;
+  needs: string[];
   rowsOf(flat: Bytes[]): Row[];
   recheck: Recheck;
 }
@@ -132,6 +168,8 @@ interface Collection {
   noun: string;
   plural?: string;
   lengthCommand: string;
+  /** The commands that its view needs. */
+  reads: string[];
   /** `position` is empty for the first page, and `isReversed` stands for the second of `orders`. */
   page(
     reader: Reader,
@@ -154,12 +192,36 @@ interface Collection {
   contentOf?(row: Row): Bytes;
   /** Opens a row in a dialog of its own instead. */
   show?(row: Row): void;
+  create: Creation;
   add: Addition;
   change?: { needs: string[]; input(value: Bytes): Input; edit(key: Bytes, row: Row, value: Bytes): Edit };
   remove: { needs: string[]; edit(key: Bytes, row: Row): Edit };
 }
 
 interface DataType {
+  reads: string[];
   view(subject: Subject): ValueView;
-  add: Addition;
+  create: Creation;
+}
+
+/** A superseded write, and where to look for its record. */
+interface LostWrite {
+  db: string;
+  key: Bytes;
+  operation: string;
+  takenMs: number;
+  /** Of the page of the conflict file that has it. */
+  cursor?: string;
+  /** The nodes of its key. */
+  replicas?: number[];
+}
+
+interface LostRow extends LostWrite {
+  id: string;
+  reason: string;
+  winner: { what: string } | null;
+  /** Its first commands. */
+  lines: Element[];
+  isCut: boolean;
+  mayRepeat: boolean;
 }

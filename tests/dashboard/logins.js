@@ -1,9 +1,21 @@
 // A suite of soak.js: what each kind of user sees, and the logout.
 'use strict';
 const assert = require('node:assert');
-const { audit, open, openPage, press, see, seeRow } = require('./browser.js');
+const { once } = require('node:events');
+const { audit, auditWidths, open, openPage, press, see, seeRow } = require('./browser.js');
+const { type } = require('./console.js');
 const { item, seeKey } = require('./keys/steps.js');
 const { test } = require('./report.js');
+
+/** Runs a step that must open the password prompt, and cancels that. */
+async function cancelPrompt(page, step) {
+  const session = await page.context().newCDPSession(page);
+  session.on('Fetch.requestPaused', ({ requestId }) => session.send('Fetch.continueRequest', { requestId }).catch(() => {}));
+  const cancelled = once(session, 'Fetch.authRequired').then(([{ requestId }]) =>
+    session.send('Fetch.continueWithAuth', { requestId, authChallengeResponse: { response: 'CancelAuth' } }));
+  await session.send('Fetch.enable', { handleAuthRequests: true });
+  await Promise.all([cancelled, step()]);
+}
 
 async function applicationUsers(redis, as) {
   const page = await as('shop', 'sesame');
@@ -38,7 +50,7 @@ async function applicationUsers(redis, as) {
     assert.strictEqual(await search('secret'), absent);
     await audit(page, 'hidden-keys');
     await press(page, 'Open as exact key');
-    await see(page, '#key-state', 'No permission');
+    await see(page, '#key-state', 'This user may not read this key');
   });
 
   await test('the key list omits what the commands of the user do not return', async () => {
@@ -77,15 +89,89 @@ async function logout(cluster, browser, redis) {
     await see(page, '#logout', 'Logged out');
     assert.strictEqual(await page.locator('#nodes').count(), 0);
     await audit(page, 'logged-out');
-    // A headless browser has no prompt.
-    const failed = page.waitForEvent('requestfailed');
-    await press(page, 'Log in');
-    assert.match((await failed).failure().errorText, /INVALID_AUTH_CREDENTIALS/);
+    await cancelPrompt(page, () => press(page, 'Log in'));
     assert.deepStrictEqual(await redis.acl('LOG'), []);
     const next = await page.context().newPage();
     await next.goto(withLogin('third:sesame'));
     await see(next, '#user', 'third');
     await page.context().close();
+  });
+}
+
+async function changesOfUser(cluster, browser) {
+  const withLogin = (login) => cluster.url(1).replace('//', `//${login}@`);
+  const admin = `default:${encodeURIComponent(cluster.password)}`;
+
+  /** Opens two tabs as the administrator, and leaves a secret in the first. */
+  async function twoTabs() {
+    const first = await openPage(browser, withLogin(admin));
+    await first.goto(`${cluster.url(1)}#/console`);
+    await type(first, 'ECHO topsecret', 'topsecret');
+    const second = await first.context().newPage();
+    await second.goto(cluster.url(1));
+    return [first, second];
+  }
+
+  async function assertEmptyConsole(page) {
+    await see(page, '#user', 'shop');
+    await open(page, 'Console');
+    await page.getByLabel('Command', { exact: true }).press('ArrowUp');
+    assert.strictEqual(await page.getByLabel('Command', { exact: true }).inputValue(), '');
+    assert.doesNotMatch(await page.content(), /topsecret/);
+    await page.context().close();
+  }
+
+  await test('a logout empties every tab, and the next user finds no replies and no history', async () => {
+    const [first, second] = await twoTabs();
+    await press(second, 'Log out');
+    await see(second, '#logout', 'Logged out');
+    await see(first, '#logout', 'Log out was chosen in another tab');
+    assert.doesNotMatch(await first.content(), /topsecret/);
+    await second.goto(withLogin('shop:sesame'));
+    await press(first, 'Log in');
+    await assertEmptyConsole(first);
+  });
+
+  await test('a change of user without a logout empties the page too', async () => {
+    const [first] = await twoTabs();
+    await first.context().setExtraHTTPHeaders({ Authorization: `Basic ${btoa('shop:sesame')}` });
+    await first.route('**/*', (route) => route.continue());
+    await assertEmptyConsole(first);
+  });
+
+  await test('a cancelled prompt leads to a page, and other clients still get JSON', async () => {
+    const page = await openPage(browser, `${cluster.url(1)}healthz`);
+    await cancelPrompt(page, () => page.goto(cluster.url(1)));
+    await see(page, 'h1', 'Login required');
+    await auditWidths(page, 'login-required');
+    await page.context().close();
+    assert.strictEqual((await (await fetch(cluster.url(1))).json()).code, 'unauthorized');
+  });
+}
+
+/** The cluster has no password. */
+async function openLogins(cluster, browser) {
+  await cluster.redis(1).acl('SETUSER', 'shop', 'on', '>sesame', '~shop:*', '+@read');
+
+  await test('another user can log in and out while the default one is open', async () => {
+    const page = await openPage(browser, cluster.url(1), { httpCredentials: { username: 'shop', password: 'sesame' } });
+    const other = await page.context().newPage();
+    await other.goto(cluster.url(1));
+    for (const tab of [page, other]) await see(tab, '#user', 'default');
+    await auditWidths(page, 'open-login');
+    await press(page, 'Log in');
+    for (const tab of [page, other]) await see(tab, '#user', 'shop');
+    await press(page, 'Log out');
+    await press(page, 'Reload');
+    await see(page, '#user', 'default');
+  });
+
+  await test('a cancelled login leaves the page as it was', async () => {
+    const page = await openPage(browser, `${cluster.url(1)}#/console`);
+    await type(page, 'ECHO kept', 'kept');
+    await cancelPrompt(page, () => press(page, 'Log in'));
+    await type(page, 'ACL WHOAMI', 'default');
+    await see(page, '#replies', 'kept');
   });
 }
 
@@ -105,6 +191,7 @@ async function logins(cluster, browser) {
 
   await applicationUsers(redis, as);
   await logout(cluster, browser, redis);
+  await changesOfUser(cluster, browser);
 
   const page = await as('monitor', 'sesame');
   await test('each panel has its own permission', async () => {
@@ -115,10 +202,9 @@ async function logins(cluster, browser) {
     await audit(page, 'monitor');
     await redis.acl('SETUSER', 'monitor', '+quartet|doctor');
     await see(page, '#findings h2', 'All health checks pass');
-    await open(page, 'Playground');
-    await see(page, '#play-replicas', 'No permission');
-    await press(page, 'Isolate node 2');
-    await see(page, '#fault-error', 'No permission');
+    assert(await page.locator('#playground-link').isHidden());
+    await page.evaluate('location.hash = "#/playground"');
+    await see(page, '#closed', 'This user may not use the playground');
     await open(page, 'Cluster');
   });
 
@@ -132,4 +218,4 @@ async function logins(cluster, browser) {
   });
 }
 
-module.exports = { logins };
+module.exports = { logins, openLogins };

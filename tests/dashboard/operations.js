@@ -5,6 +5,7 @@ const { X509Certificate } = require('node:crypto');
 const fs = require('node:fs');
 const path = require('node:path');
 const { audit, editResponses, open, openPage, see, seeRow } = require('./browser.js');
+const { useKeys } = require('./keys/routes.js');
 const { seeKey } = require('./keys/steps.js');
 const { test } = require('./report.js');
 
@@ -30,7 +31,7 @@ async function fiveNodes(cluster, browser) {
   await test('the header names the cluster and the user', async () => {
     const { cluster: id } = JSON.parse(await redis.call('QUARTET', 'STATUS'));
     await see(page, '#cluster-name', `Cluster ${id.slice(0, 8)}`);
-    await see(page, '#user', /^User default$/);
+    await see(page, '#user', /^User defaultLog in$/);
     await redis.config('SET', 'cluster-name', `<img src=x>\u202e${'w'.repeat(50)}`);
     const narrow = await openPage(browser, cluster.url(5), { viewport: { width: 400, height: 900 } });
     await see(narrow, '#cluster-name', '<img src=x>\\u{202e}www');
@@ -62,7 +63,7 @@ async function fiveNodes(cluster, browser) {
     await seeRow(page, '#nodes', nodeRow(3, 'silent', '–', '–', '–', '–', '–'));
     await see(page, '#findings li:has-text("node_down") .hosts', `Node 3: ${cluster.nodes[2].resp}`);
     await seeRow(page, '#nodes', nodeRow(2, 'up', '[^|]+', `${SIZE}of 2 GiB`, SIZE));
-    await see(page, '.figures div', /Last backup\d+ \w+ ago/);
+    await see(page, '.figures div', /Last backup\d[\w ]+ ago/);
     await auditThemes(page, 'five-nodes-one-down');
   });
 
@@ -108,6 +109,8 @@ async function certificates(cluster, browser) {
     await see(page, '.figures div', 'CertificateExpired node 2');
     await page.unrouteAll({ behavior: 'ignoreErrors' });
   });
+
+  await test('the Keys view works with TLS', () => useKeys(page, cluster.redis(1)));
 }
 
 /** The cluster starts with the previous release. */

@@ -1,4 +1,4 @@
-// The dashboard's test in CI: all four views, on a three-node cluster with a partition.
+// The dashboard's test in CI: the main views, on a three-node cluster with a partition.
 'use strict';
 const assert = require('node:assert');
 const fs = require('node:fs');
@@ -6,6 +6,7 @@ const http = require('node:http');
 const path = require('node:path');
 const { audit, editResponses, openPage, press, see, seeRow, withBrowser } = require('./browser.js');
 const { Cluster } = require('./cluster.js');
+const { consoleView } = require('./console.js');
 const { concurrency } = require('./keys/concurrency.js');
 const { editing, exactBytes } = require('./keys/editing.js');
 const { finding } = require('./keys/finding.js');
@@ -66,7 +67,7 @@ async function memoryAndWaits(page, redis) {
     };
     const waits = Object.keys(names).map((cause) =>
       ({ time_s: 1_800_000_000, duration_us: 20_000, command: ['GET', cause], client: '127.0.0.1:50000', cause }));
-    await editResponses(page, '**/admin/slowlog', ({ nodes }) => {
+    await editResponses(page, '**/admin/slowlog?*', ({ nodes }) => {
       for (const log of nodes) log.waits = log.node === 1 ? waits : [];
     });
     await page.reload();
@@ -88,37 +89,6 @@ async function memoryAndWaits(page, redis) {
 async function keysView(page, redis) {
   await redis.flushall();
   for (const part of [finding, editing, exactBytes, concurrency]) await part(page, redis);
-}
-
-async function consoleView(page, redis) {
-  const type = async (line, expected) => {
-    await page.getByLabel('Command', { exact: true }).fill(line);
-    await page.keyboard.press('Enter');
-    await see(page, '#replies .exchange:first-child .reply', expected);
-  };
-  await test('the console runs commands at the chosen level, and shows their replies as text', async () => {
-    await page.getByRole('link', { name: 'Console' }).click();
-    await type(`HGETALL "odd:${MARKUP}"`, `<b>field</b>${MARKUP}`);
-    await type('KEYS odd:*', 'odd:\\xff\\x00%+&');
-    await type('INCRBY large 9007199254740993', '(integer) 9007199254740993');
-    await type('INFO server', 'redis_version');
-    assert.match(await page.locator('#replies .reply .data').first().innerText(), /^# Server\nredis_version:[\d.]+\n/);
-    await type('ECHO "a\\rb\\nc"', 'a\\rb c');
-    await type('LLEN large', 'WRONGTYPE');
-    await type('SET "open 1', 'a quote must be closed');
-    await page.locator('#level').selectOption('causal');
-    await type('HINCRBY cart:8 apples 2', 'causal(integer) 2');
-    assert.strictEqual(await page.locator('main :is(img, script, .data b)').count(), 0);
-  });
-
-  await test('the hot keys include those of another node', async () => {
-    await press(page, 'Track for a minute');
-    await see(page, '#hot-keys button', 'Stop tracking');
-    await redis.set(MARKUP, 'x'.repeat(5000));
-    await press(page, 'Stop tracking');
-    await see(page, '#hot-keys td', MARKUP);
-    await audit(page, 'console');
-  });
 }
 
 async function otherOrigin(browser, target, redis) {

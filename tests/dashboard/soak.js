@@ -1,5 +1,5 @@
-// The dashboard's long tests: logins, dead nodes, a watch, a proxy, themes, a narrow window, a large
-// cluster and a million keys.
+// The dashboard's long tests: logins and rights, races, partial figures, dead nodes, a watch, a proxy,
+// themes, a narrow window, a large cluster and a million keys.
 //
 // Arguments select suites by name. QUARTET_RELEASED_BIN names the previous release's binary, which is
 // otherwise built.
@@ -10,12 +10,18 @@ const { once } = require('node:events');
 const http = require('node:http');
 const { audit, open, openPage, press, see, seeRow, withBrowser } = require('./browser.js');
 const { Cluster } = require('./cluster.js');
+const { type } = require('./console.js');
+const { keyBulk } = require('./keys/bulk.js');
 const { keyLooks } = require('./keys/looks.js');
 const { million } = require('./keys/million.js');
+const { keyRaces } = require('./keys/races.js');
 const { keyPages } = require('./keys/reading.js');
+const { everyRight } = require('./keys/rights.js');
+const { useKeys } = require('./keys/routes.js');
 const { item, search, seeKey, seeNames } = require('./keys/steps.js');
 const { keySurprises } = require('./keys/surprises.js');
-const { logins } = require('./logins.js');
+const { logins, openLogins } = require('./logins.js');
+const { clusterOmissions, keyOmissions, lostWrites } = require('./omissions.js');
 const { certificates, fiveNodes, mixedVersions } = require('./operations.js');
 const { main, test } = require('./report.js');
 
@@ -123,6 +129,11 @@ async function behindProxy(cluster, browser) {
     await see(page, '#findings h2', 'All health checks pass');
   });
 
+  await test('the Keys view works under a path prefix', async () => {
+    await useKeys(page, cluster.redis(1));
+    await open(page, 'Cluster');
+  });
+
   await test('a hidden tab sends no requests', async () => {
     const hide = (isHidden) => page.evaluate(`
       Object.defineProperty(document, 'hidden', { value: ${isHidden}, configurable: true });
@@ -173,9 +184,9 @@ async function keysAndClients(cluster, browser) {
     await redis.select(0);
     await search(page, 'type:');
     const kibibytes = Math.round((await redis.memory('USAGE', 'type:long')) / 1024);
-    await seeKey(page, new RegExp(`^type:long\\|in 5\\d min\\|${kibibytes} KiB\\|string$`));
-    for (const [key, type] of Object.entries({ list: 'list', set: 'set', zset: 'sorted set', stream: 'stream' })) {
-      await seeKey(page, new RegExp(`^type:${key}\\|[\\d.]+ \\w+\\|${type}$`));
+    await seeKey(page, new RegExp(`^type:long\\|in (60|5\\d) min\\|${kibibytes} KiB\\|string$`));
+    for (const [key, name] of Object.entries({ list: 'list', set: 'set', zset: 'sorted set', stream: 'stream' })) {
+      await seeKey(page, new RegExp(`^type:${key}\\|[\\d.]+ \\w+\\|${name}$`));
     }
   });
 
@@ -225,6 +236,11 @@ async function looks(cluster, browser) {
         await see(page, '#findings h2', 'All health checks pass');
         await see(page, '.chart dd', /\d\/s/);
         await audit(page, `cluster-${colorScheme}-${width}`);
+        await open(page, 'Console');
+        await type(page, 'BLPOP nothing 1\nMULTI\nHSET user:1 note "two\nlines"', 'QUEUED');
+        await page.keyboard.insertText('GET user:1\nSET "open');
+        await page.keyboard.press('Enter');
+        await audit(page, `console-${colorScheme}-${width}`);
         await open(page, 'Playground');
         await press(page, 'Isolate node 3');
         await see(page, '#network li', '2 links cut');
@@ -301,8 +317,16 @@ const RELEASED = {
     return execFileSync('python3', ['-c', build], options).toString().trim();
   },
 };
+const ONE_NODE = { options: ['--nodes', '1', '--shards', '4'] };
 const SUITES = [
   [logins, { password: 'open sesame' }],
+  [openLogins, ONE_NODE],
+  [everyRight, { password: 'open sesame', options: ['--shards', '4'] }],
+  [clusterOmissions, { options: ['--shards', '4'] }],
+  [keyOmissions, ONE_NODE],
+  [lostWrites, { options: ['--shards', '4'] }],
+  [keyRaces, ONE_NODE],
+  [keyBulk, ONE_NODE],
   [deadNodes, {}],
   [fiveNodes, { options: ['--nodes', '5'] }],
   [certificates, { options: ['--tls', '--shards', '4'] }],

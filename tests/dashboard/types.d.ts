@@ -23,6 +23,7 @@ interface Identity {
   node: number;
   reports: string[];
   databases: number[];
+  has_writable_keys?: boolean;
 }
 
 interface Resources {
@@ -127,7 +128,9 @@ interface Counters {
 interface SlowLog {
   node: number;
   entries: SlowEntry[];
+  entry_count?: number;
   waits?: SlowEntry[];
+  wait_count?: number;
 }
 
 interface SlowEntry {
@@ -170,6 +173,7 @@ interface Replica {
   unresolved: { write: string; operation: string; taken_ms: number }[];
   unresolved_count: number;
   conflicts: Conflict[];
+  conflict_count?: number;
 }
 
 interface Value {
@@ -188,8 +192,27 @@ interface Conflict {
   superseded_by: { what: string; operation: string | null };
 }
 
+interface ConflictRecord {
+  id: string;
+  db: number;
+  key: ApiText;
+  operation: string;
+  reason: string;
+  superseded_by: { what: string } | null;
+  taken_ms: number;
+  commands: ApiText[][];
+}
+
+interface CommandOutcome {
+  result?: unknown;
+  error?: string;
+}
+
 interface ConflictPage {
-  records: { operation: string; reason: string; commands: ApiText[][] }[];
+  records: ConflictRecord[];
+  hidden: number;
+  errors: string[];
+  has_dropped: boolean;
   cursor: string | null;
 }
 
@@ -226,6 +249,16 @@ interface View {
   status?: StatusListener;
 }
 
+/** It has a `status` from the page itself, the `outcomes` of a transaction, or a `result`. */
+interface ConsoleReply {
+  status?: string;
+  outcomes?: CommandOutcome[];
+  result?: unknown;
+  level?: string | null;
+  isTentative?: boolean;
+  hasNotWaited?: boolean;
+}
+
 interface DiagramControls {
   link(a: number, b: number, isCut: boolean): void;
   node(id: number, isIsolated: boolean): void;
@@ -233,7 +266,11 @@ interface DiagramControls {
 }
 
 /** One value per consistency level. A latency is null without requests. */
-type Measures = Record<Chart['measure'], (number | null)[]> & { errors: [code: string, added: number][] };
+type Measures = Record<Chart['measure'], (number | null)[]> & {
+  errors: [code: string, added: number][];
+  /** The nodes that it covers. */
+  nodes: number[];
+};
 
 interface Sample {
   at: number;

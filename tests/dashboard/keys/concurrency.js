@@ -4,44 +4,45 @@
 const assert = require('node:assert');
 const { see, seeRow } = require('../browser.js');
 const { test } = require('../report.js');
+const { insist } = require('./races.js');
 const { fail, fieldOf, fill, finish, press, showKey, visit } = require('./steps.js');
 
 /** @import { Page, Redis } from './steps.js' */
 
-/**
- * Each case has the commands that create the key, that change it while the dialog is open, and that
- * read the result. `kept` is the result after the first attempt, and `forced` after the second.
- */
-const RACES = [
-  { create: 'SET K old', open: 'Edit', type: { Value: 'mine' }, change: 'SET K theirs', read: 'GET K', kept: 'theirs', forced: 'mine' },
-  { create: 'HSET K f old', open: 'Edit field f', type: { Value: 'mine' }, change: 'HSET K f theirs', read: 'HVALS K', kept: 'theirs', forced: 'mine' },
-  { create: 'HSET K f old', open: 'Delete field f', change: 'HSET K f theirs', read: 'HVALS K', kept: 'theirs', forced: '' },
-  { create: 'RPUSH K old', open: 'Delete element 0', change: 'LPUSH K theirs', read: 'LRANGE K 0 -1', kept: 'theirs,old', forced: 'old' },
-  { create: 'ZADD K 1 m', open: 'Edit member m', type: { Score: '3' }, change: 'ZADD K 2 m', read: 'ZSCORE K m', kept: '2', forced: '3' },
-  { create: 'JSON.SET K $ [1]', open: 'Edit', type: { JSON: '[3]' }, change: 'JSON.SET K $ [2]', read: 'JSON.GET K', kept: '[2]', forced: '[3]' },
-];
-
-/** @param {Page} page @param {Redis} redis */
+/** The suite `keyRaces` of soak.js does this for every kind of edit. @param {Page} page @param {Redis} redis */
 async function concurrency(page, redis) {
-  await test('an edit does not replace a concurrent change unless it is confirmed', async () => {
-    for (const [index, { create, open, type = {}, change, read, kept, forced }] of RACES.entries()) {
-      /** @param {string} line */
-      const run = async (line) => {
-        const [name, ...words] = line.replace('K', `race:${index}`).split(' ');
-        return String(await redis.call(name, ...words));
-      };
-      const label = open.startsWith('Edit') ? 'Save' : 'Delete';
-      await run(create);
-      await showKey(page, `race:${index}`);
-      await press(page, open);
-      await fill(page, type);
-      await run(change);
-      await fail(page, label, 'Another client has changed it');
-      await see(page, 'dialog .viewer', /theirs|2/);
-      assert.strictEqual(await run(read), kept, open);
-      await finish(page, label);
-      assert.strictEqual(await run(read), forced, open);
-    }
+  await test('only a button of its own overwrites a concurrent change', async () => {
+    await redis.zadd('race:scores', 1, 'm');
+    await showKey(page, 'race:scores');
+    await press(page, 'Edit member m');
+    await fill(page, { Score: '3' });
+    await redis.zadd('race:scores', 2, 'm');
+    await insist(page);
+    await see(page, 'dialog .viewer', '2');
+    assert.strictEqual(await redis.zscore('race:scores', 'm'), '2');
+    await finish(page, 'Overwrite');
+    assert.strictEqual(await redis.zscore('race:scores', 'm'), '3');
+  });
+
+  await test('a list that has moved loses no other element', async () => {
+    await redis.rpush('race:queue', 'a', 'b', 'c', 'd');
+    await showKey(page, 'race:queue');
+    await press(page, 'Delete element 1');
+    await redis.lpop('race:queue');
+    await fail(page, 'Delete', 'The list has moved');
+    await fail(page, 'Delete', 'The list has moved');
+    assert.deepStrictEqual(await redis.lrange('race:queue', 0, -1), ['b', 'c', 'd']);
+    await finish(page, 'Cancel');
+  });
+
+  await test('adding a field does not create an expired hash again', async () => {
+    await redis.hset('race:session', 'f', 'v');
+    await showKey(page, 'race:session');
+    await press(page, 'Add field');
+    await redis.pexpireat('race:session', 1);
+    await fail(page, 'Add', 'no longer exists');
+    assert.strictEqual(await redis.exists('race:session'), 0);
+    await finish(page, 'Cancel');
   });
 
   await test('an edit does not bring back what was deleted, and keeps what was typed', async () => {
@@ -59,12 +60,12 @@ async function concurrency(page, redis) {
   await test('a changed expiry is not replaced, nor a changed key deleted, without a second question', async () => {
     await press(page, 'Set expiry');
     await redis.expire('race:set', 5000);
-    await fail(page, 'Save', /The key now expires in 8\d min/);
+    await fail(page, 'Save', /It is now:Expires in 8\d min/);
     assert(await redis.ttl('race:set') > 0);
     await finish(page, 'Cancel');
     await press(page, 'Delete key');
     await redis.sadd('race:set', 'new');
-    await fail(page, 'Delete', 'it was not deleted');
+    await fail(page, 'Delete', 'changed the key, so nothing was written');
     assert.strictEqual(await redis.exists('race:set'), 1);
     await finish(page, 'Delete anyway');
     assert.strictEqual(await redis.exists('race:set'), 0);

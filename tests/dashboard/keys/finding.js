@@ -67,7 +67,22 @@ async function finding(page, redis) {
     assert.strictEqual(await page.locator('main :is(img, script, .data b, #key-card .replica)').count(), 0);
     await page.getByLabel('Prefix or pattern').fill('odd:\\xff\\x00%+&');
     await press(page, 'Open as exact key');
+    await page.getByRole('link', { name: 'Read the backslashes as escapes' }).click();
     await see(page, '#key .viewer', 'a\\u{202e}b\\r');
+  });
+
+  await test('an exact key is taken byte for byte, and a pattern without a match as literal text', async () => {
+    await redis.mset('App\\Models\\User:1', 'meant', 'AppModelsUser:1', 'other', 'items[0]', 'v');
+    await search(page, 'App\\Models\\User:1');
+    await press(page, 'Open as exact key');
+    await see(page, '#key .viewer', 'meant');
+    await page.getByRole('link', { name: 'Search for the literal text' }).click();
+    await seeNames(page, ['App\\Models\\User:1']);
+    await search(page, 'items[0]');
+    await seeNames(page, ['items[0]']);
+    await see(page, '#key-list', 'it was searched as literal text');
+    await search(page, 'items[1]');
+    await see(page, '#key-list', 'No key in this database matches');
   });
 }
 

@@ -4,7 +4,8 @@
 const assert = require('node:assert');
 const { audit, editResponses, openPage, see, seeRow } = require('../browser.js');
 const { test } = require('../report.js');
-const { fail, finish, press, raw, writeSurely } = require('./steps.js');
+const { insist } = require('./races.js');
+const { finish, press, raw, writeSurely } = require('./steps.js');
 
 /** @import { Browser, Cluster } from './steps.js' */
 
@@ -37,11 +38,13 @@ async function partition(cluster, browser) {
     await see(page, '#key-verdict', '3 replicas agree1 lost write');
     await seeRow(page, '.elements', /^note\|ring twice\|/);
     await press(page, 'Repeat');
-    await see(page, 'dialog .commands', 'HSET order note leave at the door');
+    await see(page, 'dialog .buttons', 'Repeat');
+    await see(page, 'dialog .commands', 'HSET order note "leave at the door');
     await writeSurely(majority, 'HSET', 'order', 'paid', 'yes');
-    await fail(page, 'Repeat', 'The key has changed');
+    await insist(page);
+    await see(page, 'dialog .banner', 'The key has changed');
     assert.strictEqual(await majority.hget('order', 'note'), 'ring twice');
-    await finish(page, 'Repeat');
+    await finish(page, 'Repeat anyway');
     assert.deepStrictEqual(await majority.hgetBuffer('order', 'note'), LOST);
     await see(page, '#key-replicas .conflicts', 'repeated');
   });

@@ -28,7 +28,7 @@ async function permissions(cluster, browser) {
       assert.strictEqual(await page.locator('#key-card').getByRole('button', { name: /Edit|Add|Delete|expiry/ }).count(), 0);
     }
     await visit(page, 'key=secret');
-    await see(page, '#key-state', 'No permission');
+    await see(page, '#key-state', 'This user may not read this key');
     assert.deepStrictEqual(await redis.acl('LOG'), []);
   });
 
@@ -39,8 +39,9 @@ async function permissions(cluster, browser) {
     assert.strictEqual(await redis.get('shop:draft:1'), 'new');
     await press(page, 'New key');
     await fill(page, { Name: 'shop:other' });
-    await fail(page, 'Create', 'No permission');
+    await fail(page, 'Create', "outside the user's key patterns");
     assert.strictEqual(await redis.exists('shop:other'), 0);
+    assert.deepStrictEqual(await redis.acl('LOG'), []);
     assert.deepStrictEqual(page.problems, []);
     await page.context().close();
   });

@@ -79,7 +79,7 @@ async function collections(page, redis) {
     await showKey(page, 'jobs');
     await nextPage(page);
     assert.deepStrictEqual(await cells(page, 2), times(50, (index) => `job ${100 + index}`));
-    await page.getByLabel('Order').selectOption('Tail first');
+    await page.getByLabel('Order', { exact: true }).selectOption('Tail first');
     await see(page, '.elements tr:first-child', '149job 149');
     await nextPage(page);
     assert.deepStrictEqual(await cells(page, 1), times(50, (index) => `${49 - index}`));
@@ -88,7 +88,7 @@ async function collections(page, redis) {
     await see(page, '#key .pager', '8 of 150 elements');
     await redis.zadd('scores', ...times(150, (index) => [index / 2, `player ${index}`]).flat());
     await showKey(page, 'scores');
-    await page.getByLabel('Order').selectOption('Highest first');
+    await page.getByLabel('Order', { exact: true }).selectOption('Highest first');
     await see(page, '.elements tr:first-child', '74.5player 149');
     await nextPage(page);
     assert.deepStrictEqual(await cells(page, 2), times(50, (index) => `player ${49 - index}`));

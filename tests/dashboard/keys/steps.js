@@ -89,4 +89,16 @@ async function edit(page, opener, values, label) {
 const writeSurely = (redis, name, key, ...rest) =>
   redis.call('WITH', key, 'linearizable', 'DEADLINE', 60_000, 'DO', name, key, ...rest);
 
-module.exports = { MARKUP, edit, fail, fieldOf, fill, finish, item, press, raw, search, seeKey, seeNames, showKey, times, visit, writeSurely };
+/** Runs commands that are joined by `; `, in which `K` is the key. @param {Redis} redis @param {string} key @param {string} lines */
+async function runLines(redis, key, lines) {
+  let reply;
+  for (const line of lines.split('; ')) {
+    const [name, ...words] = line.split(' ').map((word) => (word === 'K' ? key : word));
+    reply = await redis.call(name, ...words);
+  }
+  return String(reply);
+}
+
+module.exports = {
+  MARKUP, edit, fail, fieldOf, fill, finish, item, press, raw, runLines, search, seeKey, seeNames, showKey, times, visit, writeSurely,
+};

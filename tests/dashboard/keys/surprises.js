@@ -59,7 +59,7 @@ async function untruths(page, redis) {
   await test('the results of a search in a sorted set are in the order that the view names', async () => {
     await redis.zadd('scores', 'inf', 'a1', '-inf', 'a2', 10, 'a3', 9, 'a4', 'inf', 'a5', 0, 'b');
     await showKey(page, 'scores');
-    await page.getByLabel('Order').selectOption('Highest first');
+    await page.getByLabel('Order', { exact: true }).selectOption('Highest first');
     await page.getByLabel('Find members').fill('a');
     await press(page, 'Find');
     await see(page, '#key .pager', /^5 of 6 members$/);
