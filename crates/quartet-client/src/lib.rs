@@ -41,7 +41,8 @@
 //! Both clients are drivers of [`core`], which implements these rules without sockets or clocks.
 //! Tests and the simulator run it in virtual time.
 //!
-//! The client does not support `WATCH`, pipelining, or levels for commands without a key.
+//! The client does not support `WATCH`, or levels for commands without a key. Its only pipeline
+//! is [`blocking::Client::read_page`].
 
 pub mod answer;
 pub mod blocking;

@@ -32,7 +32,7 @@ pub use watch::Watch;
 
 use crate::answer::{Answer, Ttl};
 use crate::connector::{Connector, is_logged_in, maybe_sent};
-use crate::core::{Attempt, Call, Command, Core, Failed, Step};
+use crate::core::{Attempt, Call, Command, Core, Failed, Page, Step};
 use crate::error::Error;
 use crate::operations;
 use crate::options::{Options, SetOptions};
@@ -405,7 +405,30 @@ impl Client {
         self.run(command)
     }
 
+    /// Sends reads to one node as one pipeline, and returns the result of each. They are
+    /// linearizable, whatever the level and session of this handle.
+    ///
+    /// The reads of one key run in order. If any read must be retried, all are, so the results come
+    /// from one pipeline. Keep a page to a few megabytes, because it has the deadline of one
+    /// operation.
+    ///
+    /// # Errors
+    /// `Invalid` if a command may write. Otherwise no node has answered all reads in time.
+    pub fn read_page(&self, commands: Vec<Command>) -> Result<Vec<Result<Answer, Error>>, Error> {
+        if commands.is_empty() {
+            return Ok(Vec::new());
+        }
+        let mut page = Page::new(commands)?;
+        self.drive(page.placeholder()?, Some(&mut page))?;
+        Ok(page.into_results())
+    }
+
     fn run(&self, command: Command) -> Result<Answer, Error> {
+        self.drive(command, None)
+    }
+
+    /// Runs the call of a command, which may be the placeholder of a page.
+    fn drive(&self, command: Command, mut page: Option<&mut Page>) -> Result<Answer, Error> {
         let shared = &*self.shared;
         let terms = self.settings.terms();
         let deadline = self.settings.deadline;
@@ -421,10 +444,17 @@ impl Client {
                     return result;
                 }
                 Step::Wait(until) => std::thread::sleep(until - shared.now()),
-                Step::Attempt(attempt) => {
+                Step::Attempt(mut attempt) => {
+                    if let Some(page) = &page {
+                        let left = (!running.call.is_patient()).then(|| attempt.until - shared.now());
+                        page.fill(&mut attempt, left);
+                    }
                     let timing = Timing::of(&running.call, &attempt, &shared.options, shared.created_at);
                     let is_new = running.call.needs_new_connection();
-                    let outcome = shared.attempt(&attempt, self.state, timing, is_new);
+                    let mut outcome = shared.attempt(&attempt, self.state, timing, is_new);
+                    if let Some(page) = &mut page {
+                        outcome = outcome.map(|replies| page.answered(replies));
+                    }
                     let mut core = locked(&shared.core);
                     match outcome {
                         Ok(replies) => running.call.answered(shared.now(), core.routing(), replies),
