@@ -1,6 +1,6 @@
 //! The process as the frontends see it: its clocks, resources, audit log, certificates and files.
 
-use crate::backup::rdb_export::Selection;
+use crate::backup::exported_keys::Selection;
 use crate::backup::rdb_jobs::RdbJobs;
 use crate::config::Config;
 use crate::conflicts;

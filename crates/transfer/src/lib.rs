@@ -5,7 +5,7 @@
 //!
 //! * This crate is a client. It reaches a cluster only through commands, and links no node.
 //! * A large collection is transferred in parts, and `limits` bounds what waits to be written.
-//! * Every command can be killed and run again.
+//! * Every command can be killed and run again. `import` writes a key whole or not at all.
 
 pub mod export;
 pub mod import;

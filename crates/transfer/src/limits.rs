@@ -3,6 +3,26 @@
 /// Bytes that `quartet import` has read and not yet written. At this limit it pauses reading. A
 /// single part of a key can exceed it.
 pub(crate) const MAX_IMPORT_WAITING_BYTES: usize = 64 * 1024 * 1024;
+/// The keys and parts that wait for one thread of `quartet import`.
+pub(crate) const MAX_IMPORT_LANE_JOBS: usize = 1_024;
+/// A batch of `quartet import` ends with the key that gives it this many commands.
+pub(crate) const MAX_IMPORT_BATCH_COMMANDS: usize = 256;
+/// The same in bytes.
+pub(crate) const MAX_IMPORT_BATCH_BYTES: usize = 64 * 1024;
+/// The largest collection that `quartet import` writes with one request. A larger one is built
+/// under a temporary name.
+pub(crate) const MAX_IMPORT_WHOLE_KEY_BYTES: usize = 4 * 1024 * 1024;
+/// The time after its last write at which such a temporary key expires.
+pub(crate) const MAX_IMPORT_PAUSE_MS: u64 = 600_000;
+/// The keys that an export without a snapshot reads with one pipeline.
+pub(crate) const MAX_EXPORT_PAGE_KEYS: usize = 256;
+/// The memory of the values that it dumps with one pipeline. A larger value is read in parts, and
+/// its lines beyond this size wait in a temporary file.
+pub(crate) const MAX_EXPORT_PAGE_BYTES: u64 = 1024 * 1024;
+/// How often it reads a changing key in parts before it gives up.
+pub(crate) const MAX_EXPORT_PASSES: usize = 4;
+/// How often it dumps that key after each of these passes.
+pub(crate) const MAX_EXPORT_DUMPS: usize = 10;
 /// Skipped items that `quartet import` lists at the end. It only counts the rest.
 pub(crate) const MAX_IMPORT_REMARKS: usize = 1_000;
 /// Entries of one stream that `quartet import` holds in memory until it has read the stream's

@@ -20,7 +20,10 @@ pub(crate) struct Export {
     /// Export only this database [default: all]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(0..=15))]
     pub(crate) db: Option<u8>,
-    /// Write an RDB file for Redis or Valkey, with the data of one point in time
+    /// Write to this file, and replace it only when the export is complete [default: stdout]
+    #[arg(long, value_name = "FILE")]
+    pub(crate) output: Option<PathBuf>,
+    /// Write an RDB file for Redis or Valkey instead of JSON lines
     #[arg(long)]
     pub(crate) rdb: bool,
     /// The server that loads it, such as redis-8.8 or valkey-9.1; some hashes and streams need it

@@ -152,7 +152,7 @@ pub(super) const MIGRATE: &str = "Examples:
 Every command can be interrupted and run again.";
 
 pub(super) const EXPORT: &str = "Examples:
-  quartet export > all.jsonl
+  quartet export --output all.jsonl
       Export all databases and function libraries for `quartet import`. Each
       key is one line, and a large collection is several.
   set -o pipefail; quartet export user: order: | gzip > some.jsonl.gz
@@ -160,9 +160,9 @@ pub(super) const EXPORT: &str = "Examples:
   quartet export | jq -r 'select(.type == \"hash\") | .key'
       List the keys of all hashes.
   quartet export --rdb --for valkey-9.1 > dump.rdb
-      Write the data of one point in time as a file that Valkey loads.
+      Write a file that Valkey loads.
 
-JSON lines are not a point-in-time snapshot: each key is read at a different time.";
+An export has the data of one point in time. If the user may not take a backup, JSON lines have each key as of a different time.";
 
 pub(super) const IMPORT: &str = "Examples:
   quartet import all.jsonl
@@ -176,7 +176,7 @@ pub(super) const IMPORT: &str = "Examples:
   quartet import --from-redis redis://localhost:6379
       Import all keys of a running Redis or Valkey server.
 
-Existing keys are replaced. Anything that cannot be imported is listed at the end. The exit code is then 2 for invalid input, or 3 for data that Quartet does not support. After a failure, run the same import again.";
+Existing keys are replaced, each atomically. Anything that cannot be imported is listed at the end. The exit code is then 2 for invalid input, or 3 for data that Quartet does not support. After a failure, run the same import again.";
 
 pub(super) const CAS: &str = "Examples:
   quartet cas lock free taken

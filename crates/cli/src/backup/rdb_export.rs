@@ -5,26 +5,21 @@ use crate::arguments::Export;
 use console::terminal::exit::{Exit, Failure};
 use console::terminal::progress::{Progress, and_libraries, keys};
 use console::terminal::time;
-use server::backup::rdb_export::{ExportError, Exported, RdbExport, Selection};
-use std::io::{self, IsTerminal};
-use std::os::unix::ffi::OsStrExt;
+use server::backup::rdb_export::{ExportError, Exported, RdbExport};
+use std::fs::File;
+use std::io::IsTerminal;
 use transfer::quoted;
 
-pub(crate) fn run(arguments: &Export) -> Result<Exit, Failure> {
+/// Unless this fails, the file is valid.
+pub(crate) fn run(arguments: &Export, file: &File) -> Result<Exit, Failure> {
     let mut progress = Progress::new(true);
-    let Export { prefixes, db, version, slots, from, access, .. } = arguments;
-    if io::stdout().is_terminal() {
+    let Export { version, from, access, .. } = arguments;
+    if file.is_terminal() {
         return Err(Failure::bad_input(
             "an RDB file is binary; redirect it, as in `quartet export --rdb > dump.rdb`",
         ));
     }
-    let has_libraries = prefixes.is_empty() && (db.is_none() || slots.is_some());
-    let mut selection =
-        Selection { database: *db, slots: slots.clone(), has_libraries, ..Selection::default() };
-    if !prefixes.is_empty() {
-        selection.prefixes = prefixes.iter().map(|prefix| prefix.as_bytes().to_vec()).collect();
-    }
-    let export = || RdbExport::new(io::stdout().lock(), version.unwrap_or_default(), selection);
+    let export = || RdbExport::new(file, version.unwrap_or_default(), arguments.selection());
     let show = |done: Exported| progress.show(format_args!("{} exported", keys(done.keys)));
     let done = match from {
         Some(location) => {
@@ -45,10 +40,10 @@ pub(crate) fn run(arguments: &Export) -> Result<Exit, Failure> {
         time::utc(at)
     ));
     if unresolved > 0 {
-        let why = format!(
-            "the file is valid, but lacks {unresolved} causal or eventual writes that were unresolved at that time; stop the writers and export again"
-        );
-        return Err(Failure::new(Exit::Rejected, why));
+        progress.eprint(format_args!(
+            "quartet: the file is valid, but lacks {unresolved} causal or eventual writes that were unresolved at that time; stop the writers and export again"
+        ));
+        return Ok(Exit::Rejected);
     }
     Ok(Exit::Done)
 }

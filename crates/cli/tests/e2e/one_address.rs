@@ -64,7 +64,7 @@ fn administrative_commands_work_through_one_node() {
 
     import_keys(&cluster);
     assert_eq!(run_ok(&cluster, &["keys"]).lines().count(), 60);
-    assert_eq!(run_ok(&cluster, &["export"]).lines().count(), 60);
+    assert_eq!(run_ok(&cluster, &["export"]).matches("\"key\"").count(), 60);
     assert_eq!(cluster.client(FOREIGN..FOREIGN + 1).execute(&["DBSIZE"]), Ok(Reply::Int(0)));
     until("wait reaches all nodes", || {
         !stderr(&run_admin(&cluster, &["wait", "--settled"])).contains("unreachable")

@@ -167,6 +167,17 @@ fn an_export_of_all_types_imports_to_an_identical_cluster() {
     assert!(lines.lines().count() > 19, "a large collection has several lines");
     assert!(lines.contains(r#""key":"text","type":"string","expires_at_ms":null,"value":"grüße""#));
 
+    // A user that may not take a snapshot gets the same keys.
+    ask(&old, "ACL SETUSER ann on >sesame ~* +@all -@admin");
+    let mut scan = Command::new(QUARTET);
+    scan.args(["export", "--at", &from.node(1).resp, "--user", "ann"]).env("QUARTET_REQUIREPASS", "sesame");
+    let scanned = run(&mut scan, b"");
+    expect_exit(&scanned, 0);
+    assert!(stderr(&scanned).contains("read at different times"), "{}", stderr(&scanned));
+    expect_exit(&to.quartet_with_input(&["import", "--keep-existing"], &scanned.stdout), 0);
+    answer_alike(asks(&old), asks(&new));
+    ask(&new, "FLUSHALL");
+
     // The import replaces existing keys, whatever their type.
     new.execute(&["SADD", "text", "another type"]).expect("written");
     new.execute(&["RPUSH", "list", "before"]).expect("written");

@@ -3,7 +3,7 @@
 
 use crate::support::TIMEOUT;
 use crate::support::harness::{QUARTET, TestCluster, expect_exit, stderr, stdout};
-use crate::support::stored::{WEAK_ARCHIVE, comparable, unpack};
+use crate::support::stored::{PARTS_ARCHIVE, WEAK_ARCHIVE, comparable, unpack};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use quartet_client::blocking::{Client, Connection};
@@ -93,10 +93,14 @@ fn earlier_exports_are_imported_and_options_choose_the_databases() {
     assert!(counters.concat().contains("\"last-generated-id\":\"3-1\""), "3-1 is pending: {counters:?}");
 
     ask(&client, "FLUSHALL");
-    // The first two have databases, the second has ranges, and the third has documents.
-    let weak = unpack(WEAK_ARCHIVE);
-    let with_documents = weak.path().join("export.jsonl").display().to_string();
-    for export in [stored("export-e636056.jsonl"), stored("export-c26d711.jsonl"), with_documents] {
+    // The first two have databases, the second has ranges, and the third has documents. Only the
+    // last has a first and a last line.
+    let archives = [WEAK_ARCHIVE, PARTS_ARCHIVE].map(unpack);
+    let [with_documents, of_0_4] =
+        archives.each_ref().map(|dir| dir.path().join("export.jsonl").display().to_string());
+    let [with_databases, with_ranges, newest] =
+        ["export-e636056.jsonl", "export-c26d711.jsonl", "export-format-1.jsonl"].map(stored);
+    for export in [with_databases, with_ranges, with_documents, of_0_4, newest] {
         ask(&client, "FUNCTION FLUSH");
         expect_exit(&cluster.quartet(&["import", &export]), 0);
         assert_eq!(exported(&cluster, &[]), comparable(&std::fs::read_to_string(&export).expect("a file")));
@@ -161,10 +165,11 @@ fn long_stream(cluster: &TestCluster) {
         assert_eq!(ask(&client.in_database(7), question), ask(&client, question), "{question}");
     }
     let lines: Vec<&[u8]> = lines.split_inclusive(|byte| *byte == b'\n').collect();
-    for kept in [1, lines.len() - 2, lines.len() - 1] {
+    for kept in [2, lines.len() - 2] {
         let cut = cluster.quartet_with_input(&["import", "--into-db", "8"], &lines[..kept].concat());
         expect_exit(&cut, 2);
         assert!(stderr(&cut).contains("\"events\": the key is incomplete"), "{}", stderr(&cut));
+        assert_eq!(ask(&client.in_database(8), "DBSIZE"), Reply::Int(0));
     }
 }
 

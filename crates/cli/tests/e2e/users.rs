@@ -303,7 +303,7 @@ fn an_export_has_the_databases_that_its_user_may_read() {
     export.args(["export", "--at", &format!("redis://ann@{}", cluster.node(1).resp)]);
     let output = run(export.env("QUARTET_REQUIREPASS", "sesame"), b"");
     expect_exit(&output, 0);
-    assert_eq!(stdout(&output).lines().count(), 2);
+    assert_eq!(stdout(&output).matches("\"key\"").count(), 2);
     assert!(stderr(&output).contains("may not read databases 1, 3"), "{}", stderr(&output));
 }
 

@@ -5,11 +5,13 @@
 //! directory from it. That node is a new cluster with a new id, which other nodes then join.
 //!
 //! [`Files`] locates the files. `source` fetches them from each `member` of a running cluster.
-//! `rdb_export` converts them to an RDB file, and `rdb_jobs` does that for `SYNC`.
+//! `exported_keys` reads their keys, `rdb_export` converts those to an RDB file, and `rdb_jobs`
+//! does that for `SYNC`.
 //! `versions` decides which releases can read a backup. A restore can also take its shards from an
 //! `archive`, or from `stopped` nodes, and keep only a `selection` of the keys.
 
 pub mod archive;
+pub mod exported_keys;
 pub mod member;
 mod new_cluster;
 pub mod rdb_export;

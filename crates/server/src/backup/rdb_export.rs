@@ -1,54 +1,20 @@
 //! Converts a backup to an RDB file, for `export --rdb` and `SYNC`.
 //!
-//! Invariants: one slot is in memory at a time, and from a running cluster, one shard is on disk. A
-//! file gets its end and checksum only if it is complete.
+//! Invariant: a file gets its end and checksum only if it is complete.
 
-use super::source::{Place, Source, SourceError};
-use super::{Files, ReadOnly, ShardFile, described};
-use proto::database::{Database, LIBRARIES, plain};
+use super::Files;
+use super::exported_keys::{Entry, Selection};
+use super::source::{Source, SourceError};
+use proto::database::Database;
 use proto::hlc::Timestamp;
-use proto::ids::LogIndex;
-use proto::slots::slot_of;
 use rdb::file::{FileWriter, Server};
 use rdb::output::ValueType;
 use rdb::{BackLength, Dialect};
 use shard::dump;
-use std::fs::File;
 use std::io::{BufWriter, Write};
-use std::ops::RangeInclusive;
 use std::path::Path;
-use storage::snapshot;
-use storage::state::{Collection, Hash, ItemRef};
 
 const BUFFER_BYTES: usize = 256 * 1024;
-
-/// What a file contains.
-#[derive(Clone, Debug)]
-pub struct Selection {
-    /// Only the keys with one of these prefixes.
-    pub prefixes: Vec<Vec<u8>>,
-    /// Only this database.
-    pub database: Option<u8>,
-    /// Only these slots, for a primary of a Redis Cluster.
-    pub slots: Option<RangeInclusive<u16>>,
-    /// Whether it has the function libraries.
-    pub has_libraries: bool,
-}
-
-impl Default for Selection {
-    fn default() -> Selection {
-        Selection { prefixes: vec![Vec::new()], database: None, slots: None, has_libraries: true }
-    }
-}
-
-impl Selection {
-    fn needs_shard(&self, slots: RangeInclusive<u16>) -> bool {
-        let overlaps =
-            |only: &RangeInclusive<u16>| only.start() <= slots.end() && slots.start() <= only.end();
-        Database::numbered().filter_map(Database::slot).any(|slot| slots.contains(&slot.0))
-            || !self.prefixes.is_empty() && self.slots.as_ref().is_none_or(overlaps)
-    }
-}
 
 /// Why a file is incomplete.
 #[derive(Debug)]
@@ -110,13 +76,10 @@ impl<W: Write> RdbExport<W> {
         let manifest = source.manifest();
         self.done.at = Timestamp(manifest.at);
         self.done.unresolved = manifest.undecided;
-        for shard in source.shards() {
-            if self.selection.needs_shard(shard.first_slot..=shard.last_slot) {
-                let fetched = source.fetch(shard.shard, Place::Unnamed(scratch), |_| progress(self.done));
-                let (shard, file) = fetched.map_err(ExportError::Io)?;
-                self.add_shard(&shard, &file)?;
-            }
-        }
+        self.selection.clone().visit_cluster(source, scratch, ExportError::Io, &mut |entry| {
+            progress(self.done);
+            self.add(entry)
+        })?;
         self.end()
     }
 
@@ -132,11 +95,14 @@ impl<W: Write> RdbExport<W> {
         let manifest = super::versions::supported_manifest(from).map_err(failed)?;
         self.done.at = Timestamp(manifest.at);
         self.done.unresolved = manifest.undecided;
+        let selection = self.selection.clone();
         for shard in &manifest.shards {
-            if self.selection.needs_shard(shard.first_slot..=shard.last_slot) {
+            if selection.needs_shard(shard.first_slot..=shard.last_slot) {
                 let dir = from.dir_with(shard).map_err(failed)?;
                 let file = shard.compare_checksum(&dir).and_then(|()| shard.open(&dir));
-                self.add_shard(shard, &file.map_err(|why| failed(format!("{}: {why}", from.place(shard))))?)?;
+                let file = file.map_err(|why| failed(format!("{}: {why}", from.place(shard))))?;
+                selection
+                    .visit_shard(shard, &file, self.done.at, ExportError::Io, &mut |entry| self.add(entry))?;
                 progress(self.done);
             }
         }
@@ -147,42 +113,19 @@ impl<W: Write> RdbExport<W> {
         self.file.end().map(|()| self.done).map_err(|error| cannot_write(&error))
     }
 
-    fn add_shard(&mut self, shard: &ShardFile, file: &File) -> Result<(), ExportError> {
-        let mut added = Ok(());
-        snapshot::visit_slots(&mut ReadOnly(file), shard.group(), LogIndex(shard.index), &mut |slot| {
-            if added.is_ok() {
-                added = slot.iter().try_for_each(|(key, item)| self.add_key(key, item));
-            }
-        })
-        .map_err(|error| failed(format!("shard {}: {}", shard.shard, described(error))))?;
-        added
-    }
-
-    fn add_key(&mut self, stored: &[u8], item: ItemRef<'_>) -> Result<(), ExportError> {
-        let Selection { prefixes, database: only, slots, has_libraries } = &self.selection;
-        let database = Database::of(stored);
-        let key = plain(stored);
-        let value = item.value.open();
-        if database == Database::SCRIPTS {
-            for library in Hash::of(&value)
-                .filter(|_| *has_libraries && key == LIBRARIES)
-                .into_iter()
-                .flat_map(Hash::iter)
-            {
-                self.file.library(library.value.as_slice());
+    fn add(&mut self, entry: Entry<'_>) -> Result<(), ExportError> {
+        let (database, key, item) = match entry {
+            Entry::Key(database, key, item) => (database, key, item),
+            Entry::Library(source) => {
+                self.file.library(source);
                 self.done.libraries += 1;
+                return Ok(());
             }
-            return Ok(());
+        };
+        if self.selection.slots.is_some() && database != Database::MAIN {
+            return Err(ExportError::Numbered(database.number()));
         }
-        let is_selected = only.is_none_or(|only| only == database.number())
-            && prefixes.iter().any(|prefix| key.starts_with(prefix))
-            && item.expires_at_ms().is_none_or(|at_ms| at_ms > self.done.at.wall_ms());
-        match slots {
-            _ if !is_selected => return Ok(()),
-            Some(_) if database != Database::MAIN => return Err(ExportError::Numbered(database.number())),
-            Some(slots) if !slots.contains(&slot_of(key).0) => return Ok(()),
-            _ => {}
-        }
+        let value = item.value.open();
         let dialect = self.server.version.field_expiries();
         let kind = dump::type_of(&value, dialect.unwrap_or(Dialect::Redis));
         if kind == ValueType::RedisExpiringHash && dialect.is_none() {

@@ -3,8 +3,9 @@
 //! The thread reads the shards as `quartet backup` does, by relayed commands. Its files are in the
 //! data directory and have no names, so they disappear with the job or the process.
 
+use super::exported_keys::Selection;
 use super::member::Link;
-use super::rdb_export::{ExportError, RdbExport, Selection};
+use super::rdb_export::{ExportError, RdbExport};
 use super::source::{Source, SourceError};
 use crate::disk::free_bytes;
 use crate::limits::MAX_RDB_TRANSFERS;

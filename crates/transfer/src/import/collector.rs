@@ -3,7 +3,7 @@
 use super::item::{ImportItem, Sink, Subject};
 use crate::parts::groups::{self, Group};
 use crate::parts::{Content, Kind, Part, ranges};
-use console::terminal::exit::Failure;
+use console::terminal::exit::{Exit, Failure};
 use proto::limits::{MAX_FIELD_EXPIRY_MS, MAX_IMPORT_PACKED_BYTES};
 use proto::stream_id::StreamId;
 use quartet_client::Bytes;
@@ -50,6 +50,8 @@ pub(super) struct Collector<'a, 'b> {
     flat: Vec<Bytes>,
     bytes: usize,
     number: u64,
+    /// Whether elements above the limits of a command are skipped.
+    has_limits: bool,
     too_long: u64,
     /// The expiries of the fields in `flat`.
     expiries: Vec<(Bytes, u64)>,
@@ -66,11 +68,17 @@ impl<'a, 'b> Collector<'a, 'b> {
             flat: Vec::new(),
             bytes: 0,
             number: 0,
+            has_limits: true,
             too_long: 0,
             expiries: Vec::new(),
             groups: Vec::new(),
             counters: None,
         }
+    }
+
+    /// A collector that keeps elements of any length.
+    pub(super) fn unlimited(owner: KeyInfo, kind: Kind, sink: &'a mut Sink<'b>) -> Collector<'a, 'b> {
+        Collector { has_limits: false, ..Collector::new(Some(owner), kind, sink) }
     }
 
     fn emit(&mut self) -> Result<(), Failure> {
@@ -80,8 +88,7 @@ impl<'a, 'b> Collector<'a, 'b> {
         }
         self.bytes = 0;
         let Some(content) = Content::of_flat(self.kind, std::mem::take(&mut self.flat)) else {
-            let left =
-                owner.subject().skipped("a score is not a number, so the remaining members were skipped");
+            let left = owner.subject().incomplete(Exit::Rejected, "skipped: a score is not a number");
             self.owner = None;
             return (self.sink)(left);
         };
@@ -118,7 +125,7 @@ impl Elements for Collector<'_, '_> {
         }
         let texts = [Some(first), second];
         let whole = texts.iter().flatten().zip(self.kind.element_limits()).all(|(text, limit)| match text {
-            Text::Whole(bytes) => bytes.len() <= limit,
+            Text::Whole(bytes) => bytes.len() <= limit || !self.has_limits,
             Text::TooLong(_) => false,
         });
         if !whole {
@@ -138,7 +145,7 @@ impl Elements for Collector<'_, '_> {
         if self.owner.is_none() {
             return Ok(());
         }
-        if !super::commands::entry_fits(&pieces) {
+        if self.has_limits && !super::commands::entry_fits(&pieces) {
             self.too_long += 1;
             return Ok(());
         }
@@ -169,11 +176,11 @@ impl Elements for Collector<'_, '_> {
     }
 
     fn skip_packed(&mut self, bytes: u64) -> Result<(), Failure> {
-        let Some(owner) = &self.owner else { return Ok(()) };
+        let Some(owner) = self.owner.take() else { return Ok(()) };
         let why = format!(
-            "skipped a packed block of {bytes} bytes (the limit is {MAX_IMPORT_PACKED_BYTES}); import from the running server with --from-redis"
+            "skipped: it has a packed block of {bytes} bytes (the limit is {MAX_IMPORT_PACKED_BYTES}); import from the running server with --from-redis"
         );
-        (self.sink)(owner.subject().skipped(&why))
+        (self.sink)(owner.subject().incomplete(Exit::Rejected, &why))
     }
 
     fn expiry(&mut self, field: Bytes, at_ms: u64) {

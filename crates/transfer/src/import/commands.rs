@@ -2,8 +2,8 @@
 //!
 //! XCLAIM makes an entry pending only if the stream has it, but a pending entry may have been
 //! deleted. So groups are written first, into the empty stream (`stream_order`): each pending ID is
-//! added as a placeholder and claimed, and then the stream is emptied and its last ID reset. That
-//! is one atomic step, so no reader sees a placeholder.
+//! added as a placeholder and claimed, and then the stream is emptied and its last ID reset. A
+//! migration runs that as one atomic step, so no reader sees a placeholder.
 
 use crate::parts::{Content, Kind, groups};
 use proto::limits::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
@@ -13,7 +13,7 @@ use rdb::{Counters, Pending};
 /// The approximate maximum size of one command, in bytes and in arguments.
 const COMMAND_BYTES: usize = 1024 * 1024;
 const COMMAND_WORDS: usize = 16_384;
-/// Pending entries of one step, which must fit the smallest `script-budget`.
+/// Pending entries of one step.
 const STEP_PENDING: usize = 32;
 
 /// Commands that must take effect together.

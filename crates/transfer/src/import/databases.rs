@@ -27,7 +27,7 @@ impl Databases {
         Databases { only, into, first: None, has_imported: false, skipped: None }
     }
 
-    /// The target database of a part; `None` if it is not imported.
+    /// The target database of a key, given its first part; `None` if it is not imported.
     pub(super) fn target(&mut self, part: &Part, report: &mut Report) -> Option<u8> {
         let first = *self.first.get_or_insert(part.database);
         let target = match (self.only, self.into) {
@@ -39,7 +39,7 @@ impl Databases {
             }
         };
         self.has_imported |= target.is_some();
-        if target.is_none() && part.number == 1 {
+        if target.is_none() {
             match &mut self.skipped {
                 Some((database, keys)) if *database == part.database => *keys += 1,
                 _ => {

@@ -1,7 +1,7 @@
 //! Opens the file, directory or pipe of an import, and recognizes its format by its first bytes.
 //!
-//! An AOF may begin with a whole RDB file, its preamble. A regular file is read once to check it,
-//! which also shows whether commands follow. For a pipe the preamble's own declaration decides.
+//! A regular file is read once to check it, also if it is stdin. For an RDB file, that also shows
+//! whether it is the preamble of an AOF. For a pipe the preamble's own declaration decides.
 
 use super::aof::{self, manifest};
 use super::item::{ImportItem, Issue, Sink};
@@ -11,9 +11,12 @@ use console::terminal::exit::Failure;
 use console::terminal::progress::{self, Progress};
 use proto::printable::redact_url;
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, Cursor, Read, Seek};
+use std::io::{self, BufRead, BufReader, Cursor, Read, Seek, SeekFrom};
+use std::os::fd::AsFd;
 use std::path::Path;
 
+/// Its name in messages.
+const STDIN: &str = "stdin";
 const BUFFER_BYTES: usize = 256 * 1024;
 /// A preamble declares itself within this many bytes.
 const DECLARATION_BYTES: usize = 1024;
@@ -44,7 +47,9 @@ impl Input {
         report: &mut Report,
     ) -> Result<Input, Failure> {
         let Some(path) = path.filter(|path| *path != Path::new("-")) else {
-            return Input::of_pipe(BufReader::with_capacity(BUFFER_BYTES, io::stdin()));
+            let stdin = io::stdin().as_fd().try_clone_to_owned();
+            let stdin = stdin.map_err(|error| read_error(Path::new(STDIN), &error))?;
+            return Input::of_file(stdin.into(), Path::new(STDIN), progress);
         };
         if path.is_dir() || manifest::is_manifest(path) {
             let files = manifest::files(path)?;
@@ -66,18 +71,27 @@ impl Input {
                 name(&manifest)
             )));
         }
+        Input::of_file(File::open(path).map_err(|error| read_error(path, &error))?, path, progress)
+    }
+
+    /// Checks a file from its position on, unless it is a pipe.
+    fn of_file(file: File, path: &Path, progress: &mut Progress) -> Result<Input, Failure> {
         let read_error = |error| read_error(path, &error);
-        let mut file = File::open(path).map_err(read_error)?;
-        let mut head = Vec::new();
-        // A pipe can be read only once.
-        if file.metadata().map_err(read_error)?.is_file() {
-            read_up_to(&mut file, rdb::HEAD_BYTES, &mut head)?;
-            file.rewind().map_err(read_error)?;
-        }
-        if !rdb::is_rdb(&head) {
+        if !file.metadata().map_err(read_error)?.is_file() {
             return Input::of_pipe(buffered(file));
         }
         let mut from = BufReader::with_capacity(BUFFER_BYTES, file);
+        let start = SeekFrom::Start(from.stream_position().map_err(read_error)?);
+        let mut head = Vec::new();
+        read_up_to(&mut from, rdb::HEAD_BYTES, &mut head)?;
+        from.seek(start).map_err(read_error)?;
+        if !rdb::is_rdb(&head) {
+            if !aof::is_commands(&head) {
+                lines::check(&mut from).map_err(|failure| nothing_imported(&name(path), failure))?;
+                from.seek(start).map_err(read_error)?;
+            }
+            return Input::of_pipe(from);
+        }
         let mut count = 0;
         rdb::read(&mut from, None, &mut |found| {
             count += u64::from(matches!(found, ImportItem::Part(part) if part.number == 1));
@@ -86,7 +100,7 @@ impl Input {
         })
         .map_err(|failure| nothing_imported(&name(path), failure))?;
         let trailer = trailer(&mut from)?;
-        from.rewind().map_err(read_error)?;
+        from.seek(start).map_err(read_error)?;
         Ok(match trailer {
             Trailer::Commands => Input::Aof(vec![(name(path), Box::new(from))]),
             Trailer::Nothing | Trailer::Unknown => Input::Rdb(Box::new(from)),
@@ -127,8 +141,9 @@ impl Input {
             }
             Input::Aof(files) => {
                 let mut replay = aof::Replay::default();
-                for (name, from) in files {
-                    aof::read(&name, from, &mut replay, sink)
+                let count = files.len();
+                for (index, (name, from)) in files.into_iter().enumerate() {
+                    aof::read(&name, from, index + 1 == count, &mut replay, sink)
                         .map_err(|failure| nothing_imported(&name, failure))?;
                 }
                 replay.finish(sink)

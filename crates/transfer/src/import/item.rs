@@ -27,6 +27,8 @@ pub(crate) struct Issue {
     pub(crate) text: String,
     /// The key or module that it is about.
     pub(crate) name: Option<Bytes>,
+    /// The database of that key, if the parts of it that were emitted must not be written.
+    pub(crate) incomplete_in: Option<u64>,
 }
 
 /// The key that an issue is about.
@@ -51,7 +53,13 @@ impl<'a> Subject<'a> {
             exit,
             text: format!("{line}{}{database}: {why}", quoted(self.key)),
             name: Some(Bytes::copy_from_slice(self.key)),
+            incomplete_in: None,
         }
+    }
+
+    /// The key cannot be completed, so its parts so far are void.
+    pub(crate) fn incomplete(self, exit: Exit, why: &str) -> ImportItem {
+        ImportItem::Issue(Issue { incomplete_in: Some(self.database), ..self.issue(exit, why) })
     }
 
     /// The key, or some of it, was not imported.
@@ -77,6 +85,11 @@ impl<'a> Subject<'a> {
 }
 
 impl Issue {
+    /// The database and the name of the key whose parts it makes void.
+    pub(crate) fn incomplete_key(&self) -> Option<(u64, &Bytes)> {
+        self.incomplete_in.zip(self.name.as_ref())
+    }
+
     /// Its text for a command that leaves nothing out, and therefore stops.
     pub(crate) fn obstacle(&self) -> String {
         let name_ends = self
@@ -93,16 +106,16 @@ impl Issue {
 
     /// Something that the user should know, and that does not change the exit code.
     pub(crate) fn notice(text: String) -> Issue {
-        Issue { exit: Exit::Done, text, name: None }
+        Issue { exit: Exit::Done, text, name: None, incomplete_in: None }
     }
 
     /// Input that the user has to correct.
     pub(crate) fn invalid(text: String) -> Issue {
-        Issue { exit: Exit::BadInput, text, name: None }
+        Issue { exit: Exit::BadInput, text, name: None, incomplete_in: None }
     }
 
     /// Data that Quartet does not support or could not read.
     pub(crate) fn unsupported(text: String) -> Issue {
-        Issue { exit: Exit::Rejected, text, name: None }
+        Issue { exit: Exit::Rejected, text, name: None, incomplete_in: None }
     }
 }

@@ -1,22 +1,25 @@
 //! Reads a running Redis or Valkey server: its function libraries, and then each database. It runs
 //! SCAN, pipelines requests for the type, expiry and length of the keys, and then reads the values.
 //!
-//! The server keeps serving meanwhile. A key that is written during the read may have parts of both
-//! states. SCAN may return a key twice; it is then written twice.
+//! The server keeps serving meanwhile, so each key is read at another time. For an import, a value
+//! that needs several requests is read twice, and if it has changed, once more with `DUMP`. SCAN
+//! may return a key twice; it is then written twice.
 
 use super::address::Address;
 use super::collector::KeyInfo;
 use super::connection::{Connection, RequestError};
 use super::item::{ImportItem, Issue, Sink, Subject};
+use super::rdb;
 use crate::limits::MAX_IMPORT_DATABASES;
 use crate::parts::pages::{Pages, expiries, expiries_request};
-use crate::parts::{Kind, ReadError, groups, is_unknown_command, libraries, now_ms, words};
+use crate::parts::{Content, Kind, ReadError, groups, is_unknown_command, libraries, now_ms, words};
 use console::connect::parse_status;
 use console::connect::reply::text_of;
 use console::terminal::exit::{Exit, Failure};
 use proto::limits::{MAX_STRING_BYTES, MAX_VALUE_BYTES};
 use quartet_client::{Bytes, Reply};
 use std::collections::HashMap;
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
 
 /// The COUNT of each SCAN.
@@ -34,6 +37,8 @@ pub(crate) struct LiveSource {
     /// Whether the server may support PEXPIRETIME, as Redis does since 7.0. Older servers report
     /// only the remaining TTL, which is a millisecond or two less exact.
     has_expiry_times: bool,
+    /// Whether a value must be from one moment. A comparison detects changes by itself.
+    detects_changes: bool,
     /// The replies to requests that were sent ahead in a pipeline. Each is used once, and only
     /// within one call of `small_values`.
     prefetched: HashMap<Vec<Bytes>, Reply>,
@@ -63,6 +68,7 @@ impl LiveSource {
             reads_all,
             has_expiring_fields: true,
             has_expiry_times: true,
+            detects_changes: false,
             prefetched: HashMap::new(),
         })
     }
@@ -87,6 +93,7 @@ impl LiveSource {
     }
 
     pub(super) fn read(&mut self, sink: &mut Sink<'_>) -> Result<(), Failure> {
+        self.detects_changes = true;
         let is_shard = self.info(b"cluster")?.is_ok_and(|info| info.contains("cluster_enabled:1"));
         if is_shard && self.cluster()?.is_none() {
             let text = "the server is one node of a cluster and has only its own keys; import each primary";
@@ -318,54 +325,108 @@ impl LiveSource {
         sink: &mut Sink<'_>,
     ) -> Result<(), Failure> {
         let owner = KeyInfo { database: self.server.database(), key: key.clone(), expires_at_ms };
+        if !self.detects_changes {
+            return self.parts(&owner, kind, sink).map(drop);
+        }
+        let mut first = DefaultHasher::new();
+        let requests = self.parts(&owner, kind, &mut |found| {
+            hash_elements(&found, &mut first);
+            sink(found)
+        })?;
+        // The groups and counters of a stream must not be ahead of its entries.
+        if requests.is_none_or(|requests| requests == 1 && kind != Kind::Stream) {
+            return Ok(());
+        }
+        let mut second = DefaultHasher::new();
+        let requests = self.parts(&owner, kind, &mut |found| {
+            hash_elements(&found, &mut second);
+            Ok(())
+        })?;
+        if requests.is_some() && first.finish() == second.finish() { Ok(()) } else { self.dump(&owner, sink) }
+    }
+
+    /// Replaces the parts of a key that has changed with those of one moment.
+    fn dump(&mut self, owner: &KeyInfo, sink: &mut Sink<'_>) -> Result<(), Failure> {
+        let mut items = Vec::new();
+        let is_decoded = match self.try_send(words(&[b"DUMP", &owner.key])) {
+            Err(RequestError::Connection(failure)) => return Err(failure),
+            Ok(Reply::Nil) => {
+                return sink(owner.subject().incomplete(Exit::Done, "deleted while it was read"));
+            }
+            Ok(Reply::Bulk(payload)) => {
+                let mut collect = |found| {
+                    items.push(found);
+                    Ok(())
+                };
+                rdb::read_payload(&payload, owner.clone(), &mut collect).is_ok()
+            }
+            Ok(_) | Err(RequestError::TooLong) => false,
+        };
+        if !is_decoded {
+            let why = "skipped: it changed while it was read, and DUMP cannot copy it; stop its writers and import again, or use `quartet migrate`";
+            return sink(owner.subject().incomplete(Exit::Rejected, why));
+        }
+        sink(
+            owner.subject().incomplete(Exit::Done, "changed while it was read, so it was read again at once"),
+        )?;
+        items.into_iter().try_for_each(sink)
+    }
+
+    /// Emits the parts of a key. Returns the number of requests for its elements, or `None` if the
+    /// key is incomplete.
+    fn parts(&mut self, owner: &KeyInfo, kind: Kind, sink: &mut Sink<'_>) -> Result<Option<u64>, Failure> {
+        let key = &owner.key;
         let mut pages = Pages::of(key.clone(), kind);
         let mut number = 0;
-        let mut expiries_error = None;
+        let mut requests = 0;
         while let Some(request) = pages.request() {
+            requests += 1;
             let reply = match self.try_send(request) {
                 Ok(reply) => reply,
                 Err(RequestError::Connection(failure)) => return Err(failure),
                 Err(RequestError::TooLong) => {
-                    let why = "an element is too long to read, so it and the following elements were skipped";
-                    return sink(owner.subject().skipped(why));
+                    let why = "skipped: an element is too long to read; import an RDB file instead";
+                    return sink(owner.subject().incomplete(Exit::Rejected, why)).map(|()| None);
                 }
             };
             let content = match pages.process_reply(reply) {
                 Ok(Some(content)) => content,
                 Ok(None) => continue,
-                Err(why) => return sink(read_error(&owner, "its value", &why)),
+                Err(why) => return sink(read_error(owner, "its value", &why)).map(|()| None),
             };
-            let expiries = match expiries(key, &content, |request| self.query_field_expiries(request)) {
-                Ok(expiries) => expiries,
+            let expiries = expiries(key, &content, |request| self.query_field_expiries(request));
+            number += 1;
+            sink(owner.part(number, content))?;
+            match expiries {
+                Ok(None) => {}
+                Ok(Some(expiries)) => {
+                    number += 1;
+                    sink(owner.part(number, expiries))?;
+                }
                 Err(ReadError::Failed(failure)) => return Err(failure),
                 Err(ReadError::Rejected(why)) => {
-                    expiries_error = Some(why);
-                    None
+                    return sink(read_error(owner, "the expiries of its fields", &why)).map(|()| None);
                 }
-            };
-            for content in [content].into_iter().chain(expiries) {
-                number += 1;
-                sink(owner.part(number, content))?;
             }
         }
-        if let Some(why) = expiries_error {
-            sink(read_error(&owner, "the expiries of its fields", &why))?;
-        }
         if kind != Kind::Stream {
-            return Ok(());
+            return Ok(Some(requests));
         }
         let state = match groups::read(key, &mut |request| self.send(request)) {
             Ok(state) => state,
             Err(ReadError::Failed(failure)) => return Err(failure),
             Err(ReadError::Rejected(why)) => {
-                return sink(read_error(&owner, "its consumer groups and last ID", &why));
+                return sink(read_error(owner, "its consumer groups and last ID", &why)).map(|()| None);
             }
         };
         for content in state.contents {
             number += 1;
             sink(owner.part(number, content))?;
         }
-        if state.has_producers { sink(owner.subject().has_producers()) } else { Ok(()) }
+        if state.has_producers {
+            sink(owner.subject().has_producers())?;
+        }
+        Ok(Some(requests))
     }
 
     /// Queries field expiries, unless the server has already rejected the command as unknown.
@@ -376,6 +437,25 @@ impl LiveSource {
         let reply = self.send(request)?;
         self.has_expiring_fields = !matches!(&reply, Reply::Error(text) if is_unknown_command(text));
         Ok(reply)
+    }
+}
+
+/// Adds the elements of a part to a hash that does not depend on where the parts end.
+fn hash_elements(found: &ImportItem, hasher: &mut DefaultHasher) {
+    let ImportItem::Part(part) = found else { return };
+    match &part.content {
+        Content::String(value) | Content::Document(value) => value.hash(hasher),
+        Content::List(all) | Content::Set(all) => Hash::hash_slice(all, hasher),
+        Content::Hash(all) => Hash::hash_slice(all, hasher),
+        Content::Stream(all) => Hash::hash_slice(all, hasher),
+        Content::Ranges(all) => Hash::hash_slice(all, hasher),
+        Content::SortedSet(all) => {
+            for (member, score) in all {
+                (member, score.get().to_bits()).hash(hasher);
+            }
+        }
+        // Idle times differ in each read, and these parts depend on the ends of the others.
+        Content::Groups(_) | Content::Counters(_) | Content::Expiries(_) => {}
     }
 }
 
@@ -398,7 +478,10 @@ fn read_error(owner: &KeyInfo, what: &str, error: &str) -> ImportItem {
         _ if error.starts_with("WRONGTYPE") => "it changed while it was read, so import again",
         _ => "import again, or from an RDB file",
     };
-    owner.subject().skipped(&format!("{what} could not be read ({error}); {next}"))
+    owner.subject().incomplete(
+        Exit::Rejected,
+        &format!("{what} could not be read ({error}), so the key was skipped; {next}"),
+    )
 }
 
 /// Parses a SCAN reply into the next cursor and the keys.
@@ -426,7 +509,7 @@ pub(crate) fn page(reply: Reply) -> Result<(Bytes, Vec<Bytes>), Failure> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::parts::{Content, Part};
+    use crate::parts::Part;
     use bytes::BytesMut;
     use proto::resp::{RequestDecoder, Version, encode};
     use std::io::{Read, Write};

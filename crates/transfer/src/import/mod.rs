@@ -1,30 +1,40 @@
 //! `import`: writes keys and function libraries to the cluster, from the output of `export`, an RDB
 //! file, an AOF, or a running Redis or Valkey server.
 //!
-//! * Sources: `lines`, `rdb`, `aof`, and `live` with `connection` and `address`. `input` detects
-//!   the file format. Each source emits an `item` at a time; `collector` builds the parts.
-//! * `databases` chooses the target of each key, and `stream_order` reorders the parts of streams.
-//! * `writers` write the keys in parallel, with `commands`. `report` counts them, and lists the
+//! * Sources: `lines` with their `completeness`, `rdb`, `aof` with its `values`, and `live` with
+//!   `connection` and `address`. `input` detects the file format. Each source emits an `item` at a
+//!   time; `collector` builds the parts.
+//! * `databases` chooses the target of each key. `keys` joins its parts, and `stream_order`
+//!   reorders those of streams.
+//! * `writers` write the keys in parallel. Each `lane` turns them into `commands`, and sends those
+//!   to the `target` in a `batch`, or for a `staged` key. `report` counts the keys, and lists the
 //!   data that could not be imported.
 //!
-//! Invariants: an RDB file or AOF is read completely before its first key is written, unless it is
-//! an RDB file in a pipe. Data that cannot be imported is reported, and the import continues. An
-//! import can be repeated, because it replaces every key.
+//! Invariants: a regular file is checked to its end before its first key is written, and an AOF is
+//! read completely. A key is written whole or not at all, apart from elements that are too long.
+//! Data that cannot be imported is reported, and the import continues. An import can be repeated.
 
 pub(crate) mod address;
 pub(crate) mod aof;
 mod arguments;
+mod batch;
 pub(crate) mod collector;
 pub(crate) mod commands;
+mod completeness;
 pub(crate) mod connection;
 mod databases;
 mod input;
 pub(crate) mod item;
+mod keys;
+mod lane;
 mod lines;
 pub(crate) mod live;
 pub(crate) mod rdb;
 mod report;
+mod staged;
 pub(crate) mod stream_order;
+mod target;
+pub(crate) mod values;
 mod writers;
 
 pub use arguments::Import;
@@ -38,12 +48,13 @@ use console::terminal::progress::{self, Progress};
 use databases::Databases;
 use input::Input;
 use item::{ImportItem, Issue, Sink};
+use keys::OpenKey;
 use live::LiveSource;
-use quartet_client::Bytes;
+use proto::commands::number::parse_u64;
 use quartet_client::blocking::Client;
 use quartet_client::core::{Access, Command};
+use quartet_client::{Bytes, Reply};
 use report::Report;
-use stream_order::StreamOrder;
 use writers::Writers;
 
 /// The source of the keys.
@@ -67,7 +78,9 @@ pub fn run(arguments: &Import) -> Result<Exit, Failure> {
     };
     let writers = Writers::start(&client, arguments.keep_existing);
     let mut databases = Databases::new(only, arguments.into_db);
-    let mut order = StreamOrder::default();
+    let clock_offset_ms = clock_offset_ms(&client);
+    let mut send = |key: &_, job| writers.send(key, job);
+    let mut open: Option<OpenKey> = None;
     let mut count = 0;
     let mut sink = |found: ImportItem| {
         let part: Part = match found {
@@ -76,29 +89,47 @@ pub fn run(arguments: &Import) -> Result<Exit, Failure> {
                 return load(&client, source, arguments.keep_existing, &mut report);
             }
             ImportItem::Issue(issue) => {
+                let is_void =
+                    |key: &mut OpenKey| issue.incomplete_key().is_some_and(|(db, name)| key.is(db, name));
+                let void = open.take_if(is_void);
                 report.add(issue);
-                return Ok(());
+                return void.map_or(Ok(()), |key| key.abandon(&mut send));
             }
         };
-        let Some(database) = databases.target(&part, &mut report) else { return Ok(()) };
-        let is_first = part.number == 1;
-        if part.expires_at_ms.is_some_and(|at| at <= now_ms()) {
-            report.expired += u64::from(is_first);
-            return Ok(());
+        if part.number == 1 {
+            if let Some(previous) = open.take() {
+                previous.complete(&mut send)?;
+            }
+            let Some(database) = databases.target(&part, &mut report) else { return Ok(()) };
+            if part.expires_at_ms.is_some_and(|at| at <= now_ms().saturating_add_signed(clock_offset_ms)) {
+                report.expired += 1;
+                return Ok(());
+            }
+            count += 1;
+            progress.show(format_args!("{} read", progress::keys(count)));
+            open = Some(OpenKey::new(&part, database));
         }
-        count += u64::from(is_first);
-        progress.show(format_args!("{} read", progress::keys(count)));
-        order.add(Part { database: u64::from(database), ..part }, &mut |part| writers.write(part))
+        open.as_mut().map_or(Ok(()), |key| key.add(part, &mut send))
     };
     let read = match source {
         Source::Input(input) => input.read(only, &mut sink),
         Source::Live(mut live) => live.read(&mut sink),
     };
-    let read = read.and_then(|()| order.finish(&mut |part| writers.write(part)));
+    // After an error, the last key may lack parts. Its lane then discards it.
+    let read = read.and_then(|()| open.map_or(Ok(()), |key| key.complete(&mut send)));
     databases.finish(&mut report);
     let (written, end) = writers.end();
     report.join(written);
     report.print(&mut progress, read.and(end))
+}
+
+/// How far the time by which the cluster's keys expire is ahead of this machine's clock. It is 0
+/// if the user may not run `TIME`.
+fn clock_offset_ms(client: &Client) -> i64 {
+    let Ok(Reply::Array(time)) = client.execute(&["TIME"]) else { return 0 };
+    let [Reply::Bulk(seconds), Reply::Bulk(micros)] = &time[..] else { return 0 };
+    let Some((seconds, micros)) = parse_u64(seconds).zip(parse_u64(micros)) else { return 0 };
+    (seconds * 1_000 + micros / 1_000).cast_signed() - now_ms().cast_signed()
 }
 
 fn connect(address: &Address, arguments: &Import) -> Result<LiveSource, Failure> {
@@ -130,7 +161,7 @@ fn load(client: &Client, source: Bytes, keeps_existing: bool, report: &mut Repor
         {
             report.kept += 1;
         }
-        Err(error) if writers::is_fatal(&error) => return Err(error.into()),
+        Err(error) if target::is_fatal(&error) => return Err(error.into()),
         Err(error) => {
             report.add(Issue::unsupported(format!("skipped function library {name}: {}", error.message)))
         }

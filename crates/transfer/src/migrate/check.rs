@@ -24,7 +24,6 @@ use proto::commands::{alternative_to, lookup};
 use proto::hlc::Timestamp;
 use proto::limits::{MAX_KEY_BYTES, MAX_LARGE_VALUE_BYTES};
 use proto::ops::Step;
-use proto::versions::Versions;
 use quartet_client::{Bytes, Reply};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -53,8 +52,6 @@ struct Report {
     /// Those about keys that are not listed.
     more_problems: u64,
     has_key_problems: bool,
-    /// Whether a hash has a value that needs `Versions::LARGE_VALUES`.
-    has_large_values: bool,
     advice: BTreeSet<String>,
     keys: u64,
     /// For each database: the cluster's memory for the keys that were read in full, and the
@@ -276,7 +273,6 @@ impl Report {
 
     /// Notes the problems of an item, and returns the memory that it needs.
     fn inspect_item(&mut self, item: ImportItem) -> u64 {
-        self.has_large_values |= matches!(&item, ImportItem::Part(part) if part.content.has_large_value());
         match item {
             ImportItem::Part(part) => match memory_of(&part) {
                 Ok(bytes) => return bytes,
@@ -350,10 +346,6 @@ impl Report {
                 size(share),
                 size(limit)
             ));
-        }
-        if self.has_large_values && view.protocol < Versions::LARGE_VALUES {
-            let why = "a hash has a value above 8 MiB, the limit until the cluster's upgrade is complete";
-            self.problems.insert(why.to_owned());
         }
         if !view.migration.is_migrating() && super::target::Target::open(access)?.has_keys()? {
             self.problems.insert("the cluster is not empty".to_owned());

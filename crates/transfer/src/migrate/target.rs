@@ -14,7 +14,6 @@ use console::terminal::output;
 use proto::commands::long_arguments::long_bytes;
 use proto::limits::MAX_DEADLINE_MS;
 use proto::migration::Stage;
-use proto::versions::UPGRADE_INCOMPLETE;
 use quartet_client::blocking::Connection;
 use quartet_client::{Bytes, Connector, Error, ErrorKind, Reply};
 use std::collections::VecDeque;
@@ -211,14 +210,6 @@ impl Target {
             Err(error) if error.kind == ErrorKind::Refused => {
                 self.discard();
                 Executed::Rejected(error.message)
-            }
-            // As with a node of the previous release, a repair can still copy a string in ranges.
-            Err(error) if !self.transfer_time.is_zero() && error.message.ends_with(UPGRADE_INCOMPLETE) => {
-                self.discard();
-                Executed::Rejected(
-                    "ERR a value is longer than 8 MiB, the limit until the cluster's upgrade is complete"
-                        .to_owned(),
-                )
             }
             Err(error) => return self.retry_after(error).map(|()| Executed::Unknown),
         };

@@ -229,6 +229,17 @@ pub(crate) fn read_marked(line: &[u8]) -> Result<(Line, bool), String> {
     Ok((Line::Part(Part { database, key, number, expires_at_ms, content, line: None }), read.more))
 }
 
+/// Whether a line that cannot be parsed begins as `export` would begin another line of this key.
+pub(crate) fn continues(line: &[u8], database: u64, key: &Bytes) -> bool {
+    let name = if is_text(key) { "key" } else { "key_base64" };
+    let mut start = format!("{{\"{name}\":{},", serde_json::Value::from(shown(key, is_text(key))));
+    if database > 0 {
+        start.push_str(&format!("\"db\":{database},"));
+    }
+    start.push_str("\"type\"");
+    line.starts_with(start.as_bytes())
+}
+
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct InputLine {

@@ -2,14 +2,16 @@
 //!
 //! * `line` has the JSON form of a part. `pages` reads a key part by part from any server that uses
 //!   the Redis protocol. `groups` has the consumer groups and counters of a stream, and `libraries`
-//!   the function libraries. `ranges` divides a long string.
+//!   the function libraries. `ranges` divides a long string. `marker` has the first and the last
+//!   line of an export.
 //!
 //! A large collection is transferred in several parts, so it is never in memory as a whole. The
-//! first part replaces the key's value, and the others add to it.
+//! first part begins the key's value, and the others add to it.
 
 pub(crate) mod groups;
 pub(crate) mod libraries;
 pub(crate) mod line;
+pub(crate) mod marker;
 pub(crate) mod pages;
 pub(crate) mod ranges;
 
@@ -230,16 +232,6 @@ impl Content {
         }
     }
 
-    /// Whether one command would store a value of it that needs `Versions::LARGE_VALUES`.
-    pub(crate) fn has_large_value(&self) -> bool {
-        match self {
-            Content::String(value) => is_large(value),
-            Content::Hash(pairs) => pairs.iter().any(|(_, value)| is_large(value)),
-            Content::Ranges(ranges) => ranges.iter().any(|(_, bytes)| is_large(bytes)),
-            _ => false,
-        }
-    }
-
     /// About how many bytes it occupies.
     pub(crate) fn weight_bytes(&self) -> usize {
         const PER_ELEMENT: usize = 64;
@@ -257,12 +249,6 @@ impl Content {
         };
         content + PER_ELEMENT * self.len()
     }
-}
-
-/// Whether a string or the value of a field is above the limit of earlier versions, and within the
-/// current one.
-pub(crate) fn is_large(value: &[u8]) -> bool {
-    (MAX_VALUE_BYTES + 1..=MAX_LARGE_VALUE_BYTES).contains(&value.len())
 }
 
 /// A field of a reply that is a map, or a list of alternating names and values.

@@ -1,9 +1,9 @@
 //! Strings and values of fields of 64 MiB in `export`, `import` and `migrate`.
 
-use super::large_values::{SMALLEST, assert_returns, noise, write};
+use super::large_values::{assert_returns, noise, write};
 use super::ways::import;
 use super::{connect, start};
-use crate::support::harness::{QUARTET, TestCluster, expect_exit, run, stderr, stdout};
+use crate::support::harness::{QUARTET, TestCluster, expect_exit, run, stderr};
 use crate::support::process::Process;
 use crate::support::socket::{Socket, until};
 use crate::transfer::{PASSWORD, Redis};
@@ -14,7 +14,6 @@ use quartet_client::{Bytes, Reply};
 use std::process::{Command, Output, Stdio};
 
 const FIELD_LIMIT: &str = "a value longer than 67108864 bytes";
-const UPGRADE: &str = "the limit until the cluster's upgrade is complete";
 
 /// Writes a string and a hash whose names end in `number`.
 fn fill(socket: &mut Socket, number: usize, size: usize) {
@@ -143,30 +142,4 @@ fn a_migration_copies_streams_and_verifies_64_mib() {
     write(&mut source.socket, "HSET K f ?", "beyond", &noise(0, EDGE + 1));
     assert_eq!(follower.exit_code(), Some(3));
     assert!(follower.log().any(|line| line.contains("\"beyond\"") && line.contains(FIELD_LIMIT)));
-}
-
-#[test]
-#[ignore = "soak: needs redis-server"]
-fn before_the_upgrade_is_complete_strings_are_copied_and_large_fields_are_named() {
-    let cluster = TestCluster::with_flags(1, &["--hold-upgrade"]);
-    let socket = &mut socket(&cluster);
-    let mut source = Source::start();
-    fill(&mut source.socket, 0, SMALLEST);
-    let output = cluster.quartet(&["import", "--from-redis", &source.url, "--deadline", "80s"]);
-    expect_exit(&output, 3);
-    assert!(stderr(&output).contains(UPGRADE), "{}", stderr(&output));
-    assert_returns(socket, "GET K", "string0", &noise(0, SMALLEST));
-    assert_eq!(socket.text("HKEYS hash0"), "small");
-    socket.ok("FLUSHALL");
-
-    let output = source.migrate(&cluster, "check");
-    expect_exit(&output, 3);
-    assert!(stdout(&output).contains(UPGRADE), "{}", stdout(&output));
-    source.socket.ok("FLUSHALL");
-    let mut follower = source.follow(&cluster);
-    write(&mut source.socket, "SET K ?", "string", &noise(1, SMALLEST));
-    until("the string is repaired", || socket.call("GET string") == Reply::Bulk(noise(1, SMALLEST)));
-    write(&mut source.socket, "HSET K f ?", "hash", &noise(1, SMALLEST));
-    assert_eq!(follower.exit_code(), Some(3));
-    assert!(follower.log().any(|line| line.contains(UPGRADE)));
 }

@@ -4,7 +4,8 @@
 //! `rewrite`, `numbers`, `streams` and `combine` handle the forms that a node does not accept.
 //! `manifest` lists the files of a multi-part AOF.
 //!
-//! As in Redis, a truncated last command or transaction is not applied. It is reported.
+//! As in Redis, a truncated last command or transaction is not applied. It is reported. In any file
+//! but the last it is an error, because later commands would change incomplete keys.
 
 pub(super) mod manifest;
 pub(crate) mod numbers;
@@ -13,7 +14,6 @@ mod rewrite;
 pub(crate) mod streams;
 #[cfg(test)]
 mod tests;
-mod values;
 
 pub(super) use replay::Replay;
 
@@ -42,6 +42,7 @@ pub(super) fn is_commands(start: &[u8]) -> bool {
 pub(super) fn read(
     name: &str,
     mut from: impl BufRead,
+    is_last: bool,
     replay: &mut Replay,
     sink: &mut Sink<'_>,
 ) -> Result<(), Failure> {
@@ -96,6 +97,9 @@ pub(super) fn read(
         }
     };
     let Some(at) = cut_at else { return Ok(()) };
+    if !is_last {
+        return Err(damaged(at, "the file is truncated, and is not the last one"));
+    }
     sink(ImportItem::Issue(Issue::invalid(format!(
         "{name} ends inside the command or transaction at byte {at}, which was not applied"
     ))))

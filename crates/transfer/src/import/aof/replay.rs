@@ -4,12 +4,12 @@
 //! INCR would count twice in a second import, and a key whose expiry a later command extends would
 //! already be gone. Here time is frozen, so nothing expires, as when Redis loads an AOF.
 
+use super::rewrite;
 use super::streams::{self, Trimming};
-use super::{rewrite, values};
 use crate::import::collector::KeyInfo;
 use crate::import::item::{ImportItem, Sink, Subject};
 use crate::import::stream_order::StreamOrder;
-use crate::import::{commands, rdb};
+use crate::import::{commands, rdb, values};
 use crate::limits::MAX_IMPORT_DATABASES;
 use crate::parts::{Part, libraries, now_ms, words};
 use console::terminal::exit::{Exit, Failure};
@@ -36,6 +36,8 @@ pub(in crate::import) struct Replay {
     libraries: BTreeMap<Vec<u8>, Bytes>,
     /// The names of the streams that had records of idempotent producers, in any database.
     with_producers: BTreeSet<Vec<u8>>,
+    /// The keys whose values could not be read completely, with their databases.
+    incomplete: BTreeSet<(u64, Bytes)>,
 }
 
 pub(super) fn is(word: &Bytes, name: &str) -> bool {
@@ -60,7 +62,10 @@ impl Replay {
                 self.libraries.insert(libraries::name(&source).to_vec(), source);
                 Ok(())
             }
-            ImportItem::Issue(_) => sink(found),
+            ImportItem::Issue(issue) => {
+                self.incomplete.extend(issue.incomplete_key().map(|(database, key)| (database, key.clone())));
+                sink(ImportItem::Issue(issue))
+            }
         })?;
         order.finish(&mut |part| self.store(part, sink))?;
         Ok(result)
@@ -200,6 +205,11 @@ impl Replay {
         for (database, state) in self.databases {
             for (_, slot) in state.freeze() {
                 for (key, item) in slot.iter() {
+                    if !self.incomplete.is_empty()
+                        && self.incomplete.contains(&(database, key.to_vec().into()))
+                    {
+                        continue;
+                    }
                     values::emit(database, key, item, sink)?;
                     if Stream::of(&item.value.open()).is_some() && self.with_producers.contains(key) {
                         sink(Subject::new(database, &Bytes::copy_from_slice(key)).has_producers())?;

@@ -1,7 +1,7 @@
-//! Turns a key of a replayed AOF into parts.
+//! Turns a stored key into parts: one of a replayed AOF, or of the snapshot of an export.
 
-use crate::import::collector::{Collector, KeyInfo};
-use crate::import::item::Sink;
+use super::collector::{Collector, KeyInfo};
+use super::item::Sink;
 use crate::parts::{Content, Kind};
 use console::terminal::exit::Failure;
 use proto::limits::MAX_VALUE_BYTES;
@@ -13,7 +13,8 @@ fn text(piece: Piece<'_>) -> Text {
     Text::Whole(piece.to_bytes())
 }
 
-pub(super) fn emit(database: u64, key: &[u8], item: ItemRef<'_>, sink: &mut Sink<'_>) -> Result<(), Failure> {
+/// Emits all its elements, also those that no command can write.
+pub(crate) fn emit(database: u64, key: &[u8], item: ItemRef<'_>, sink: &mut Sink<'_>) -> Result<(), Failure> {
     let expires_at_ms = item.expires_at_ms().map(|at| at.min(i64::MAX.unsigned_abs()));
     let owner = KeyInfo { database, key: Bytes::copy_from_slice(key), expires_at_ms };
     let mut collector;
@@ -29,15 +30,15 @@ pub(super) fn emit(database: u64, key: &[u8], item: ItemRef<'_>, sink: &mut Sink
             return sink(owner.part(1, Content::Document(document.view().to_bytes())));
         }
         Value::List(list) => {
-            collector = Collector::new(Some(owner), Kind::List, sink);
+            collector = Collector::unlimited(owner, Kind::List, sink);
             list.iter().try_for_each(|element| collector.add(text(element), None))?;
         }
         Value::Set(set) => {
-            collector = Collector::new(Some(owner), Kind::Set, sink);
+            collector = Collector::unlimited(owner, Kind::Set, sink);
             set.iter().try_for_each(|member| collector.add(text(member), None))?;
         }
         Value::Hash(hash) => {
-            collector = Collector::new(Some(owner), Kind::Hash, sink);
+            collector = Collector::unlimited(owner, Kind::Hash, sink);
             for field in hash.iter() {
                 if let Some(at_ms) = hash.expiry_ms(field.name.as_slice()) {
                     collector.expiry(field.name.to_bytes(), at_ms);
@@ -46,13 +47,13 @@ pub(super) fn emit(database: u64, key: &[u8], item: ItemRef<'_>, sink: &mut Sink
             }
         }
         Value::SortedSet(sorted) => {
-            collector = Collector::new(Some(owner), Kind::SortedSet, sink);
+            collector = Collector::unlimited(owner, Kind::SortedSet, sink);
             for ranked in sorted.iter() {
                 collector.add(text(ranked.name), Some(Text::Whole(ranked.score.to_string().into())))?;
             }
         }
         Value::Stream(stream) => {
-            collector = Collector::new(Some(owner), Kind::Stream, sink);
+            collector = Collector::unlimited(owner, Kind::Stream, sink);
             for entry in stream.iter() {
                 collector.add_entry(entry.id, entry.pieces().map(Piece::to_bytes).collect())?;
             }
