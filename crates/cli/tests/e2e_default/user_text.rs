@@ -77,8 +77,9 @@ fn keys_and_values_are_escaped_for_people_and_unchanged_for_programs() {
     let shown = on_terminal(at, "export a");
     assert_escaped(&shown, r"\u009b\u202ez");
     let value =
-        |lines: &str| serde_json::from_str::<serde_json::Value>(lines.lines().nth(1).unwrap()).unwrap();
-    assert_eq!(value(&shown), value(&exported));
+        |lines: &str| serde_json::from_str::<serde_json::Value>(lines.lines().next().unwrap()).unwrap();
+    let key_line = |export: &str| value(export.lines().nth(1).unwrap());
+    assert_eq!(key_line(&shown), key_line(&exported));
 
     let request = format!("1, 1, {CONTROLS} ::: {CONTROLS}\n1, 2, {CONTROLS}\n{CONTROLS}\n");
     assert_escaped(&printed(&cluster.quartet_with_input(&["run", "-"], request.as_bytes())), ESCAPED);
