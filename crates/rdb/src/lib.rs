@@ -169,8 +169,8 @@ pub fn read<R: BufRead, E: Elements>(
     }
 }
 
-/// Reads a [`Kind::ExpiringSet`]. It adds only the members without an expiry, and returns the number
-/// of the others, which would become permanent.
+/// Reads a [`Kind::ExpiringSet`]. It adds only the members without an expiry, and returns the
+/// number of the others, which would become permanent.
 ///
 /// # Errors
 /// Those of the bytes, and of `to`.

@@ -55,7 +55,7 @@ fn failure_of(error: ExportError) -> Failure {
             quoted(&key)
         ),
         ExportError::AmbiguousLength(key, bytes) => format!(
-            "the stream {} has an element of {bytes} bytes, whose encoding changed in Redis 8.8 and Valkey 9.1; name the server with its minor version, as in --for redis-8.6 or --for valkey-9.1",
+            "the stream {} has an element of {bytes} bytes, which some releases of Redis and Valkey encode differently; name the server with its full version, as in --for redis-8.8.5 or --for valkey-9.1.0",
             quoted(&key)
         ),
         ExportError::Numbered(database) => {

@@ -1,8 +1,8 @@
 //! The elements of typed arrays (RFC 8746), in which Redis stores arrays of uniform numbers.
 //!
 //! Such an array is a tag for the type of its elements, and a byte string with those in
-//! little-endian order. A double holds each float exactly. Redis prints fewer digits, such as `250.3`
-//! for 250.25 in 16 bits, but computes and compares with the exact value.
+//! little-endian order. A double holds each float exactly. Redis prints fewer digits, such as
+//! `250.3` for 250.25 in 16 bits, but computes and compares with the exact value.
 
 use super::half::Half;
 use proto::json::Number;

@@ -122,7 +122,7 @@ fn write(permit: &Arc<Permit>, members: &[NodeId], selection: &Selection) -> Res
             Err(ExportError::FieldExpiry(_)) => server.version = FileVersion::Redis74,
             Err(ExportError::AmbiguousLength(_, bytes)) => {
                 tracing::warn!(
-                    "the RDB file for SYNC has a stream element of {bytes} bytes, which Redis 8.8, Valkey 9.1 and later cannot read in this encoding; for those servers, use `quartet export --rdb --for SERVER`"
+                    "the RDB file for SYNC has a stream element of {bytes} bytes, which Redis 8.8.0 to 8.8.4 and 8.10.0 to 8.10.3, and Valkey 8.0.8 and 9.1.0 to 9.1.2, cannot read in this encoding; for those servers, use `quartet export --rdb --for SERVER`"
                 );
                 server.back_length = Some(BackLength::Long);
             }

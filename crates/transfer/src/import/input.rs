@@ -93,7 +93,7 @@ impl Input {
             return Input::of_pipe(from);
         }
         let mut count = 0;
-        rdb::read(&mut from, None, &mut |found| {
+        let has_commands = rdb::check(&mut from, &mut |found| {
             count += u64::from(matches!(found, ImportItem::Part(part) if part.number == 1));
             progress.show(format_args!("{} checked", progress::keys(count)));
             Ok(())
@@ -101,9 +101,10 @@ impl Input {
         .map_err(|failure| nothing_imported(&name(path), failure))?;
         let trailer = trailer(&mut from)?;
         from.seek(start).map_err(read_error)?;
-        Ok(match trailer {
-            Trailer::Commands => Input::Aof(vec![(name(path), Box::new(from))]),
-            Trailer::Nothing | Trailer::Unknown => Input::Rdb(Box::new(from)),
+        Ok(if has_commands || trailer == Trailer::Commands {
+            Input::Aof(vec![(name(path), Box::new(from))])
+        } else {
+            Input::Rdb(Box::new(from))
         })
     }
 

@@ -5,6 +5,8 @@
 //! that needs several requests is read twice, and if it has changed, once more with `DUMP`. SCAN
 //! may return a key twice; it is then written twice.
 
+mod dumps;
+
 use super::address::Address;
 use super::collector::KeyInfo;
 use super::connection::{Connection, RequestError};
@@ -12,7 +14,7 @@ use super::item::{ImportItem, Issue, Sink, Subject};
 use super::rdb;
 use crate::limits::MAX_IMPORT_DATABASES;
 use crate::parts::pages::{Pages, expiries, expiries_request};
-use crate::parts::{Content, Kind, ReadError, groups, is_unknown_command, libraries, now_ms, words};
+use crate::parts::{Content, Kind, Part, ReadError, groups, is_unknown_command, libraries, now_ms, words};
 use console::connect::parse_status;
 use console::connect::reply::text_of;
 use console::terminal::exit::{Exit, Failure};
@@ -34,6 +36,8 @@ pub(crate) struct LiveSource {
     reads_all: bool,
     /// Whether the server may support hash field expiry, as Redis does since 7.4.
     has_expiring_fields: bool,
+    /// Whether the members of its sets may expire, as in Redis since 8.12.
+    has_expiring_members: bool,
     /// Whether the server may support PEXPIRETIME, as Redis does since 7.0. Older servers report
     /// only the remaining TTL, which is a millisecond or two less exact.
     has_expiry_times: bool,
@@ -67,6 +71,7 @@ impl LiveSource {
             server,
             reads_all,
             has_expiring_fields: true,
+            has_expiring_members: true,
             has_expiry_times: true,
             detects_changes: false,
             prefetched: HashMap::new(),
@@ -98,6 +103,10 @@ impl LiveSource {
         if is_shard && self.cluster()?.is_none() {
             let text = "the server is one node of a cluster and has only its own keys; import each primary";
             sink(ImportItem::Issue(Issue::notice(text.to_owned())))?;
+        }
+        let is_counted = |line: &str| line.strip_prefix("blessed_keys:").is_some_and(|count| count != "0");
+        if self.info(b"stats")?.is_ok_and(|info| info.lines().any(is_counted)) {
+            sink(ImportItem::Issue(rdb::protected_keys()))?;
         }
         self.libraries(sink)?;
         self.database(sink)?;
@@ -226,6 +235,10 @@ impl LiveSource {
             match (Kind::named(&name), length) {
                 // The key was deleted after the scan.
                 (None, _) if name == "none" => {}
+                (None, _) if name == "bitmap" => {
+                    let database = self.server.database();
+                    self.bitmap(&KeyInfo { database, key: key.clone(), expires_at_ms }, sink)?
+                }
                 (None, _) => sink(subject.unsupported_type(&name))?,
                 (Some(kind), []) => small.push((key, kind, expires_at_ms)),
                 (Some(Kind::String), [Reply::Int(length)]) => {
@@ -269,20 +282,29 @@ impl LiveSource {
         read
     }
 
-    /// Requests the first part of each key, and then its field expiries or stream metadata.
+    /// Requests the first part of each key, and then what that part shows to be needed too.
     fn prefetch(&mut self, keys: &[(&Bytes, Kind, Option<u64>)]) -> Result<(), RequestError> {
         let first: Vec<Vec<Bytes>> =
             keys.iter().filter_map(|&(key, kind, _)| Pages::of(key.clone(), kind).request()).collect();
         let replies = self.server.send_all(&first)?;
         let mut second = Vec::new();
         for (&(key, kind, _), reply) in keys.iter().zip(&replies) {
-            if kind == Kind::Stream {
-                second.extend(groups::requests(key));
-            } else if kind == Kind::Hash
-                && self.has_expiring_fields
-                && let Ok(Some(part)) = Pages::of(key.clone(), kind).process_reply(reply.clone())
-            {
-                second.extend(expiries_request(key, &part));
+            let part = || Pages::of(key.clone(), kind).process_reply(reply.clone()).ok().flatten();
+            match kind {
+                Kind::Stream => second.extend(groups::requests(key)),
+                Kind::Hash if self.has_expiring_fields => {
+                    second.extend(part().and_then(|part| expiries_request(key, &part)))
+                }
+                Kind::Set
+                    if self.has_expiring_members
+                        && let Some(Content::Set(members)) = part() =>
+                {
+                    second.push(member_expiries_request(key, &members))
+                }
+                Kind::Document if matches!(reply, Reply::Bulk(text) if dumps::may_lack_digits(text)) => {
+                    second.push(dumps::request(key))
+                }
+                _ => {}
             }
         }
         self.prefetched.extend(first.into_iter().zip(replies));
@@ -347,24 +369,12 @@ impl LiveSource {
 
     /// Replaces the parts of a key that has changed with those of one moment.
     fn dump(&mut self, owner: &KeyInfo, sink: &mut Sink<'_>) -> Result<(), Failure> {
-        let mut items = Vec::new();
-        let is_decoded = match self.try_send(words(&[b"DUMP", &owner.key])) {
-            Err(RequestError::Connection(failure)) => return Err(failure),
-            Ok(Reply::Nil) => {
-                return sink(owner.subject().incomplete(Exit::Done, "deleted while it was read"));
-            }
-            Ok(Reply::Bulk(payload)) => {
-                let mut collect = |found| {
-                    items.push(found);
-                    Ok(())
-                };
-                rdb::read_payload(&payload, owner.clone(), &mut collect).is_ok()
-            }
-            Ok(_) | Err(RequestError::TooLong) => false,
-        };
-        if !is_decoded {
+        let Ok(items) = self.decoded_dump(owner)? else {
             let why = "skipped: it changed while it was read, and DUMP cannot copy it; stop its writers and import again, or use `quartet migrate`";
             return sink(owner.subject().incomplete(Exit::Rejected, why));
+        };
+        if items.is_empty() {
+            return sink(owner.subject().incomplete(Exit::Done, "deleted while it was read"));
         }
         sink(
             owner.subject().incomplete(Exit::Done, "changed while it was read, so it was read again at once"),
@@ -379,6 +389,7 @@ impl LiveSource {
         let mut pages = Pages::of(key.clone(), kind);
         let mut number = 0;
         let mut requests = 0;
+        let mut expiring_members = 0;
         while let Some(request) = pages.request() {
             requests += 1;
             let reply = match self.try_send(request) {
@@ -390,6 +401,19 @@ impl LiveSource {
                 }
             };
             let content = match pages.process_reply(reply) {
+                Ok(Some(Content::Document(text))) if dumps::may_lack_digits(&text) => {
+                    return self.exact_document(owner, text, sink).map(|()| Some(requests));
+                }
+                Ok(Some(Content::Set(members))) if self.has_expiring_members => {
+                    match self.lasting_members(key, members, &mut expiring_members)? {
+                        Ok(lasting) if lasting.is_empty() => continue,
+                        Ok(lasting) => Content::Set(lasting),
+                        Err(why) => {
+                            return sink(read_error(owner, "the expiries of its members", &why))
+                                .map(|()| None);
+                        }
+                    }
+                }
                 Ok(Some(content)) => content,
                 Ok(None) => continue,
                 Err(why) => return sink(read_error(owner, "its value", &why)).map(|()| None),
@@ -409,6 +433,9 @@ impl LiveSource {
                 }
             }
         }
+        if expiring_members > 0 {
+            sink(rdb::expiring_members(owner.subject(), expiring_members))?;
+        }
         if kind != Kind::Stream {
             return Ok(Some(requests));
         }
@@ -427,6 +454,84 @@ impl LiveSource {
             sink(owner.subject().has_producers())?;
         }
         Ok(Some(requests))
+    }
+
+    /// Removes the members that expire, and counts them. The inner error is the server's.
+    fn lasting_members(
+        &mut self,
+        key: &Bytes,
+        members: Vec<Bytes>,
+        expiring: &mut u64,
+    ) -> Result<Result<Vec<Bytes>, String>, Failure> {
+        let request = member_expiries_request(key, &members);
+        let times = match self.send(request)? {
+            Reply::Array(times) if times.len() == members.len() => times,
+            // A node of Quartet gives the second error.
+            Reply::Error(text) if is_unknown_command(&text) || text.starts_with("ERR not supported") => {
+                self.has_expiring_members = false;
+                return Ok(Ok(members));
+            }
+            Reply::Error(text) => return Ok(Err(text)),
+            _ => return Ok(Err("unexpected reply to SPEXPIRETIME".to_owned())),
+        };
+        *expiring += times.iter().filter(|time| matches!(time, Reply::Int(0..))).count() as u64;
+        // A member that has been removed since it was read has -2, and must not become permanent.
+        let lasting = members.into_iter().zip(times).filter(|(_, time)| *time == Reply::Int(-1));
+        Ok(Ok(lasting.map(|(member, _)| member).collect()))
+    }
+
+    /// Sends `DUMP`, and decodes the reply. The inner error says why that has failed.
+    fn decoded_dump(&mut self, owner: &KeyInfo) -> Result<Result<Vec<ImportItem>, String>, Failure> {
+        match self.try_send(dumps::request(&owner.key)) {
+            Ok(reply) => Ok(dumps::decode(reply, owner)),
+            Err(RequestError::TooLong) => Ok(Err("its DUMP is too long".to_owned())),
+            Err(RequestError::Connection(failure)) => Err(failure),
+        }
+    }
+
+    /// Emits a document with all digits of its floats, given the reply to `JSON.GET`.
+    fn exact_document(
+        &mut self,
+        owner: &KeyInfo,
+        printed: Bytes,
+        sink: &mut Sink<'_>,
+    ) -> Result<(), Failure> {
+        let why = match self.decoded_dump(owner)?.as_deref() {
+            Ok([]) => return Ok(()),
+            Ok([.., ImportItem::Part(Part { content: Content::Document(exact), .. })]) => {
+                // Otherwise the document has changed, and a comparison must find a difference.
+                let is_usable = self.detects_changes || dumps::is_printed_form(&printed, exact);
+                return sink(
+                    owner.part(1, Content::Document(if is_usable { exact.clone() } else { printed })),
+                );
+            }
+            Ok([.., ImportItem::Issue(_)]) => "Quartet cannot decode its DUMP, or it is too large".to_owned(),
+            Ok(_) => "it has changed its type".to_owned(),
+            Err(why) => why.clone(),
+        };
+        sink(owner.part(1, Content::Document(printed)))?;
+        sink(owner.subject().skipped(&format!(
+            "imported without the digits that JSON.GET may omit from the floats of an array, which need DUMP ({why})"
+        )))
+    }
+
+    /// Emits a bitmap of Redis 8.12 as a string. The commands for strings reject it.
+    fn bitmap(&mut self, owner: &KeyInfo, sink: &mut Sink<'_>) -> Result<(), Failure> {
+        let summary = dumps::bit_summary_requests(&owner.key);
+        let before = self.server.send_all(&summary)?;
+        let items = match self.decoded_dump(owner)? {
+            Ok(items) => items,
+            Err(why) => return sink(read_error(owner, "its value", &why)),
+        };
+        let is_decoded = matches!(items.last(), Some(ImportItem::Part(_)));
+        if is_decoded
+            && !before.iter().any(Reply::is_error)
+            && before != dumps::bit_summary(&items)
+            && before == self.server.send_all(&summary)?
+        {
+            return sink(read_error(owner, "its value", "DUMP has other bits than BITCOUNT and BITPOS"));
+        }
+        items.into_iter().try_for_each(sink)
     }
 
     /// Queries field expiries, unless the server has already rejected the command as unknown.
@@ -457,6 +562,10 @@ fn hash_elements(found: &ImportItem, hasher: &mut DefaultHasher) {
         // Idle times differ in each read, and these parts depend on the ends of the others.
         Content::Groups(_) | Content::Counters(_) | Content::Expiries(_) => {}
     }
+}
+
+fn member_expiries_request(key: &Bytes, members: &[Bytes]) -> Vec<Bytes> {
+    [&words(&[b"SPEXPIRETIME", key, b"MEMBERS", members.len().to_string().as_bytes()])[..], members].concat()
 }
 
 /// Whether a reply shows that a command is missing or denied, and not just that it has failed now.
@@ -509,7 +618,6 @@ pub(crate) fn page(reply: Reply) -> Result<(Bytes, Vec<Bytes>), Failure> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::parts::Part;
     use bytes::BytesMut;
     use proto::resp::{RequestDecoder, Version, encode};
     use std::io::{Read, Write};
@@ -629,6 +737,71 @@ mod tests {
         });
         assert_eq!(parts.len(), 2, "{parts:?}");
         assert!(issues[0].starts_with("\"h\" in database 2: the expiries of its fields"), "{issues:?}");
+    }
+
+    fn payload(value: &[u8]) -> Reply {
+        Reply::bulk([value, b"\x11\0", &[0; 8]].concat())
+    }
+
+    /// The content of the key `x`, and the issues.
+    fn read_x(reply_to: fn(&str) -> Reply) -> (Vec<Content>, Vec<String>) {
+        let (parts, issues) = read(reply_to);
+        (parts.into_iter().filter(|part| part.key == "x").map(|part| part.content).collect(), issues)
+    }
+
+    fn with_short_float(request: &str) -> Reply {
+        match request {
+            "TYPE x" => Reply::Status("ReJSON-RL".to_owned()),
+            "JSON.GET x" => Reply::bulk("[250.3]"),
+            "DUMP x" => payload(b"\x07\x81\x45\xe2\x52\x38\xdf\x91\x2c\x04\x05\x05\xd8\x54\x42\xd2\x5b\0"),
+            _ => reply_to(request),
+        }
+    }
+
+    #[test]
+    fn a_document_gets_its_exact_floats_or_is_listed() {
+        assert_eq!(read_x(with_short_float), (vec![Content::Document("[250.25]".into())], Vec::new()));
+        let (contents, issues) = read_x(|request| match request {
+            "DUMP x" => Reply::error("NOPERM no permission"),
+            _ => with_short_float(request),
+        });
+        assert_eq!(contents, [Content::Document("[250.3]".into())]);
+        assert!(
+            issues[0].contains("imported without the digits") && issues[0].contains("NOPERM"),
+            "{issues:?}"
+        );
+    }
+
+    #[test]
+    fn the_members_of_a_set_that_expire_are_left_out_and_listed() {
+        let (contents, issues) = read_x(|request| match request {
+            "TYPE x" => Reply::Status("set".to_owned()),
+            "SSCAN x 0 COUNT 256" => Reply::Array(vec![Reply::bulk("0"), texts(&["a", "b", "gone"])]),
+            "SPEXPIRETIME x MEMBERS 3 a b gone" => Reply::Array([-1, 5_000, -2].map(Reply::Int).into()),
+            _ => reply_to(request),
+        });
+        assert_eq!(contents, [Content::Set(vec!["a".into()])]);
+        assert!(issues[0].contains("skipped 1 members that expire"), "{issues:?}");
+    }
+
+    fn with_bitmap(request: &str) -> Reply {
+        match request {
+            "TYPE x" => Reply::Status("bitmap".to_owned()),
+            "BITCOUNT x" => Reply::Int(1),
+            "BITPOS x 1" => Reply::Int(9),
+            "DUMP x" => payload(
+                b"\x21\x03\x1e\x01\0\0\0\0\0\0\0\0\0\0\0\x3a\x30\0\0\x01\0\0\0\0\0\0\0\x10\0\0\0\x09\0",
+            ),
+            _ => reply_to(request),
+        }
+    }
+
+    #[test]
+    fn a_bitmap_is_read_as_a_string_if_the_bit_commands_agree() {
+        assert_eq!(read_x(with_bitmap), (vec![Content::String("\0\x40\0".into())], Vec::new()));
+        let (contents, issues) =
+            read_x(|request| if request == "BITPOS x 1" { Reply::Int(14) } else { with_bitmap(request) });
+        assert!(contents.is_empty() && issues[0].contains("other bits"), "{issues:?}");
     }
 
     #[test]

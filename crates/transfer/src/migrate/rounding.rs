@@ -1,8 +1,8 @@
 //! Finds the writes of documents after which Redis may hold other numbers than the cluster.
 //!
 //! * Redis packs an array of floats into 16 or 32 bits each if that is exact, or if `FPHA` asks for
-//!   it. It then rounds, which Quartet does not. Which type an array has is invisible, so every edit
-//!   of an array's numbers counts.
+//!   it. It then rounds, which Quartet does not. Which type an array has is invisible, so every
+//!   edit of an array's numbers counts.
 //! * It may parse a number with many digits or an exponent as a neighbour of the nearest double.
 //!
 //! The copy must have the numbers that Redis holds, so these writes lead to a repair.

@@ -7,7 +7,7 @@
 use super::rounding;
 use super::slots::Slots;
 use super::stream::Command;
-use crate::import::aof::{numbers, streams::Trimming};
+use crate::import::aof::{bitmaps, numbers, streams::Trimming};
 use crate::import::collector::KeyInfo;
 use crate::parts::{now_ms, quoted};
 use proto::commands::long_arguments::{check_arguments, check_length};
@@ -107,7 +107,7 @@ impl<'a> Filter<'a> {
     }
 
     fn translate_whole(self, database: u64, words: Vec<Bytes>, is_too_large: bool) -> Result<Action, String> {
-        let mut words = numbers::plain(words);
+        let mut words = bitmaps::plain(numbers::plain(words));
         self.action(database, &mut words, is_too_large).map_err(|why| failure_of(database, &words, &why))
     }
 
@@ -378,6 +378,7 @@ mod tests {
             (0, "BF.ADD a 1", "Repair"),
             (0, "ZMOVE tmp:1 a MIN", "Repair"),
             (0, "SADDEX a PXAT 5 MEMBERS 1 m", "Repair"),
+            (0, "BITROAROP OR a b c", "BITOP OR a b c"),
             (0, "BLESS SET a NO-EVICT", "Nothing"),
             (0, "JSON.SET a $.b 1", "JSON.SET a $.b 1"),
             (0, "JSON.NUMINCRBY a .b 1", "JSON.NUMINCRBY a .b 1"),

@@ -1,12 +1,13 @@
 //! Reads the files of an append-only file (AOF): an optional RDB preamble, and then commands.
 //!
 //! `replay` applies them to an in-memory copy of the data, and only the result is imported.
-//! `rewrite`, `numbers`, `streams` and `combine` handle the forms that a node does not accept.
+//! `rewrite`, `numbers`, `streams` and `bitmaps` handle the forms that a node does not accept.
 //! `manifest` lists the files of a multi-part AOF.
 //!
 //! As in Redis, a truncated last command or transaction is not applied. It is reported. In any file
 //! but the last it is an error, because later commands would change incomplete keys.
 
+pub(crate) mod bitmaps;
 pub(super) mod manifest;
 pub(crate) mod numbers;
 mod replay;
@@ -19,12 +20,13 @@ pub(super) use replay::Replay;
 
 use super::input::read_up_to;
 use super::item::{ImportItem, Issue, Sink};
-use super::rdb;
+use super::rdb::{self, Inline, RdbFile, Stop};
 use crate::parts::quoted;
 use bytes::{Buf, Bytes, BytesMut};
 use console::terminal::exit::Failure;
 use proto::limits::MAX_INLINE_BYTES;
 use proto::resp::{ProtocolError, RequestDecoder};
+use replay::is;
 use std::io::{BufRead, Cursor, Read};
 
 /// The read size.
@@ -50,8 +52,7 @@ pub(super) fn read(
     read_up_to(&mut from, rdb::HEAD_BYTES, &mut head)?;
     let has_preamble = rdb::is_rdb(&head);
     let mut from = Read::chain(Cursor::new(head), from);
-    let end =
-        if has_preamble { replay.load(sink, |load| rdb::read(&mut from, None, load))?.bytes } else { 0 };
+    let end = if has_preamble { preamble(name, &mut from, replay, sink)? } else { 0 };
     let mut commands = Commands { from, buffer: BytesMut::new(), end };
     let mut database = 0;
     // Where the open transaction begins, and its commands.
@@ -83,16 +84,11 @@ pub(super) fn read(
             Some(_) => transaction.take().map(|(_, queued)| queued).unwrap_or_default(),
         };
         for (at, words) in due {
-            let words = numbers::plain(words);
             if words[0].eq_ignore_ascii_case(b"select") {
                 let number = words.get(1).and_then(|number| proto::commands::number::parse_u64(number));
                 database = number.ok_or_else(|| damaged(at, "SELECT has no valid database"))?;
-            } else if let Err(why) = replay.run(database, &words, sink) {
-                let shown: Vec<String> = words.iter().take(2).map(|word| quoted(word)).collect();
-                sink(ImportItem::Issue(Issue::unsupported(format!(
-                    "{name}, byte {at}: {} in database {database} was not applied, so its key may be missing or out of date ({why}); import an RDB file instead",
-                    shown.join(" ")
-                ))))?;
+            } else {
+                run(name, Inline { at, database, words }, replay, sink)?;
             }
         }
     };
@@ -102,6 +98,36 @@ pub(super) fn read(
     }
     sink(ImportItem::Issue(Issue::invalid(format!(
         "{name} ends inside the command or transaction at byte {at}, which was not applied"
+    ))))
+}
+
+/// Replays an RDB file with the commands between its keys, and returns its length.
+fn preamble(
+    name: &str,
+    from: impl BufRead,
+    replay: &mut Replay,
+    sink: &mut Sink<'_>,
+) -> Result<u64, Failure> {
+    let mut file = RdbFile::open(from, None, sink)?;
+    loop {
+        match replay.load(sink, |load| file.read(load))? {
+            Stop::End(summary) => return Ok(summary.bytes),
+            // Nothing is imported unless the file is complete, so its transactions are too.
+            Stop::Command(Inline { words, .. }) if is(&words[0], "multi") || is(&words[0], "exec") => {}
+            Stop::Command(command) => run(name, command, replay, sink)?,
+        }
+    }
+}
+
+/// Applies a command, or reports why it cannot be applied.
+fn run(name: &str, command: Inline, replay: &mut Replay, sink: &mut Sink<'_>) -> Result<(), Failure> {
+    let Inline { at, database, words } = command;
+    let words = bitmaps::plain(numbers::plain(words));
+    let Err(why) = replay.run(database, &words, sink) else { return Ok(()) };
+    let shown: Vec<String> = words.iter().take(2).map(|word| quoted(word)).collect();
+    sink(ImportItem::Issue(Issue::unsupported(format!(
+        "{name}, byte {at}: {} in database {database} was not applied, so its key may be missing or out of date ({why}); import an RDB file instead",
+        shown.join(" ")
     ))))
 }
 

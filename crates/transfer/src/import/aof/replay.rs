@@ -36,6 +36,8 @@ pub(in crate::import) struct Replay {
     libraries: BTreeMap<Vec<u8>, Bytes>,
     /// The names of the streams that had records of idempotent producers, in any database.
     with_producers: BTreeSet<Vec<u8>>,
+    /// Whether a command has protected a key from eviction.
+    has_protected_keys: bool,
     /// The keys whose values could not be read completely, with their databases.
     incomplete: BTreeSet<(u64, Bytes)>,
 }
@@ -98,6 +100,7 @@ impl Replay {
             (b"ping" | b"publish" | b"spublish" | b"script", _) => {}
             // These change only the encoding of a HyperLogLog, and the limits of XADD IDMP.
             (b"pfdebug" | b"xcfgset", _) => {}
+            (b"bless", [verb, ..]) => self.has_protected_keys |= is(verb, "set"),
             (b"xidmprecord", [key, ..]) => drop(self.with_producers.insert(key.to_vec())),
             (b"xadd" | b"xtrim", [key, ..]) => self.add_or_trim(database, key, Trimming::of(command))?,
             (b"flushall", _) => self.databases.clear(),
@@ -201,6 +204,9 @@ impl Replay {
 
     /// Emits all libraries and keys.
     pub(in crate::import) fn finish(self, sink: &mut Sink<'_>) -> Result<(), Failure> {
+        if self.has_protected_keys {
+            sink(ImportItem::Issue(rdb::protected_keys()))?;
+        }
         self.libraries.into_values().try_for_each(|source| sink(ImportItem::Library(source)))?;
         for (database, state) in self.databases {
             for (_, slot) in state.freeze() {

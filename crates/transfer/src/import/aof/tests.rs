@@ -203,3 +203,24 @@ fn a_newer_incremental_file_that_the_manifest_omits_is_listed() {
     write("a.10.incr.aof", &aof("SET k w"));
     assert_eq!(exit(), Exit::Rejected);
 }
+
+#[test]
+fn the_bitmap_commands_of_redis_8_12_apply_to_strings() {
+    let commands = "BITCONVERT a; SETBIT a 1 1; BITCONVERT a; BITROAROP OR b a; BLESS SET b NO-EVICT";
+    let (lines, issues) = piped(&aof(commands)).unwrap();
+    assert_eq!(lines, piped(&aof("SET a @; SET b @")).unwrap().0);
+    assert!(matches!(&issues[..], [(Exit::Done, text)] if text.contains("NO-EVICT")), "{issues:?}");
+}
+
+#[test]
+fn commands_between_the_keys_of_an_rdb_file_apply_in_their_place() {
+    let inline = |command: &str| [&b"\xf2"[..], &aof(command)].concat();
+    let commands = ["MULTI", "INCR a", "EXEC"].map(inline).concat();
+    let later = [&b"\xfe\x02\0\x01a\x015"[..], &inline("RENAME a b"), b"\0\x01a\x017\xff", &[0; 8]].concat();
+    let mut file = tempfile::NamedTempFile::new().unwrap();
+    std::io::Write::write_all(&mut file, &[&b"VALKEY081\0\x01a\x011"[..], &commands, &later].concat())
+        .unwrap();
+    let mut progress = console::terminal::progress::Progress::new(false);
+    let input = Input::open(Some(file.path()), &mut progress, &mut Default::default()).unwrap();
+    assert_eq!(read(input).unwrap(), piped(&aof("SET a 2; SELECT 2; SET b 5; SET a 7")).unwrap());
+}

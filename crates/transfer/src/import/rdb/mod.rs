@@ -10,12 +10,14 @@ mod inline;
 mod tests;
 mod values;
 
+pub(crate) use inline::Inline;
+pub(super) use values::expiring_members;
+
 use super::collector::KeyInfo;
 use super::item::{ImportItem, Issue, Sink};
 use crate::parts::quoted;
 use compression::Source;
 use console::terminal::exit::Failure;
-use inline::Inline;
 use proto::commands::number::parse_u64;
 use proto::limits::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
 use rdb::foreign::{self, KEY_METADATA};
@@ -133,6 +135,16 @@ pub(crate) fn read(
             inline::ADVICE
         ))),
     }
+}
+
+/// Reads a file like [`read`], and returns whether it has commands. Those are not applied.
+pub(super) fn check(from: impl BufRead, sink: &mut Sink<'_>) -> Result<bool, Failure> {
+    let mut file = RdbFile::open(from, None, sink)?;
+    let mut has_commands = false;
+    while let Stop::Command(_) = file.read(sink)? {
+        has_commands = true;
+    }
+    Ok(has_commands)
 }
 
 /// The notice for keys that `BLESS` protects from eviction. Their data is complete.

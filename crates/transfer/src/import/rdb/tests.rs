@@ -5,7 +5,8 @@
 //! 7.0. `generate.py` writes the files of Redis 8.8 and Valkey 9.1.
 //!
 //! `redis-8.12.rdb` was assembled too, with bitmaps that CRoaring has serialized. The compressed
-//! files of Valkey 9.2 are the file of 9.1 with the later header, in frames from liblz4 and libzstd.
+//! files of Valkey 9.2 are the file of 9.1 with the later header, in frames from liblz4 and
+//! libzstd.
 
 use super::*;
 use crate::parts::{Content, Part, libraries, line};
