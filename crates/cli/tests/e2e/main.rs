@@ -43,6 +43,7 @@ mod members;
 mod memory;
 mod monitoring;
 mod one_address;
+mod open_node;
 mod overload;
 mod oversized_elements;
 mod packaging;

@@ -121,10 +121,10 @@ pub(crate) fn run(
     let me = local_node(config, data_dir_id(disk)?);
     let is_new = stored.is_none();
     let mut bootstrap = BootstrapRound::new(me, wanted, proposed_identity(), stored);
-    let refusal = if is_new { open_node::check_new_cluster(config, &runtime.security) } else { Ok(()) };
+    let may_bootstrap = if is_new { open_node::check_new_cluster(config, &runtime.security) } else { Ok(()) };
     if config.join.is_empty() {
-        refusal.clone()?;
-    } else if refusal.is_err() {
+        may_bootstrap.clone()?;
+    } else if may_bootstrap.is_err() {
         tracing::warn!(
             "this node listens beyond loopback without a password, so it can only join a cluster that stores one; to bootstrap a cluster, set --requirepass-file"
         );
@@ -139,7 +139,7 @@ pub(crate) fn run(
             actions.push(match output {
                 Output::Send { to, message } => StartupAction::Send(to, message),
                 Output::Store(set) => {
-                    refusal.clone()?;
+                    may_bootstrap.clone()?;
                     replace(disk, BOOTSTRAP_FILE, &set.encode())
                         .map_err(|error| unreadable(BOOTSTRAP_FILE, error))?;
                     bootstrap.step(now, Input::Stored);

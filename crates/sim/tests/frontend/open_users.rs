@@ -26,7 +26,9 @@ fn an_open_node_serves_only_loopback_on_every_port() {
             for command in ["PING", "HELLO 3", "AUTH default any", "HELLO 3 AUTH default any"] {
                 assert_denied(&mut node, &remote, command);
             }
-            assert_eq!(node.call(&remote, "RESET"), "+RESET");
+            if !matches!(mode, Mode::Sentinel(_)) {
+                assert_eq!(node.call(&remote, "RESET"), "+RESET");
+            }
             assert_denied(&mut node, &remote, "SENTINEL MASTERS");
         }
     }

@@ -66,7 +66,7 @@ fn without_port(text: &str) -> &str {
     }
 }
 
-/// The client addresses that proxies have reported. `None` stands for one that is hidden or invalid.
+/// The client addresses that proxies have reported. `None` is a hidden or invalid one.
 pub(super) fn forwarded_for(headers: &HeaderMap) -> Vec<Option<IpAddr>> {
     let address = |text: &str| {
         let text = text.trim().trim_matches('"');
