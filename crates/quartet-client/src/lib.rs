@@ -46,6 +46,7 @@
 
 pub mod answer;
 pub mod blocking;
+mod boot_clock;
 mod connector;
 pub mod core;
 mod error;

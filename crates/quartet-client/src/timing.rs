@@ -28,9 +28,10 @@ impl Timing {
         Timing { until, latest: until, pause: Duration::ZERO, silence: Duration::MAX }
     }
 
-    /// The limits of a call's current attempt. Its clock has started at `epoch`.
-    pub(crate) fn of(call: &Call, attempt: &Attempt, options: &Options, epoch: Instant) -> Timing {
-        let instant = |time: Mono| epoch + (time - Mono(0));
+    /// The limits of a call's current attempt. `now` is the time on its clock.
+    pub(crate) fn of(call: &Call, attempt: &Attempt, options: &Options, now: Mono) -> Timing {
+        let began = Instant::now();
+        let instant = |time: Mono| began + (time - now);
         Timing {
             until: instant(attempt.until),
             latest: instant(call.latest_end()),

@@ -1,8 +1,9 @@
 //! Locks of the blocking client: it runs the commands of `crate::lock`.
 
 use super::Client;
+use crate::boot_clock;
 use crate::error::Error;
-use crate::lock::{Claim, LockOptions, Next, boot_clock};
+use crate::lock::{Claim, LockOptions, Next};
 use proto::level::Level;
 use std::time::{Duration, Instant};
 

@@ -31,6 +31,7 @@ pub use pinned_session::{PinnedSession, Place};
 pub use watch::Watch;
 
 use crate::answer::{Answer, Ttl};
+use crate::boot_clock;
 use crate::connector::{Connector, is_logged_in, maybe_sent};
 use crate::core::{Attempt, Call, Command, Core, Failed, Page, Step};
 use crate::error::Error;
@@ -78,7 +79,8 @@ struct Shared {
     idle: Mutex<HashMap<Endpoint, Vec<Connection>>>,
     options: Options,
     connector: Connector,
-    created_at: Instant,
+    /// By `boot_clock`, so that no call outlasts its request ID in a suspend.
+    created_at: Duration,
 }
 
 impl Client {
@@ -131,8 +133,13 @@ impl Client {
         let connector = connector.or_password(options.password.as_deref());
         let core = Mutex::new(Core::new(&addresses, crate::name::random_name()?)?);
         let settings = Settings::new(options.deadline);
-        let shared =
-            Shared { core, idle: Mutex::new(HashMap::new()), options, connector, created_at: Instant::now() };
+        let shared = Shared {
+            core,
+            idle: Mutex::new(HashMap::new()),
+            options,
+            connector,
+            created_at: boot_clock::now(),
+        };
         Ok(Client { shared: Arc::new(shared), settings, state: ConnectionState::default() })
     }
 
@@ -449,7 +456,7 @@ impl Client {
                         let left = (!running.call.is_patient()).then(|| attempt.until - shared.now());
                         page.fill(&mut attempt, left);
                     }
-                    let timing = Timing::of(&running.call, &attempt, &shared.options, shared.created_at);
+                    let timing = Timing::of(&running.call, &attempt, &shared.options, shared.now());
                     let is_new = running.call.needs_new_connection();
                     let mut outcome = shared.attempt(&attempt, self.state, timing, is_new);
                     if let Some(page) = &mut page {
@@ -480,7 +487,7 @@ impl Drop for Running<'_> {
 
 impl Shared {
     fn now(&self) -> Mono {
-        Mono(0) + self.created_at.elapsed()
+        Mono(0) + (boot_clock::now() - self.created_at)
     }
 
     fn attempt(

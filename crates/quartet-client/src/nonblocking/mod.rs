@@ -30,6 +30,7 @@ pub use lock::Lock;
 pub use watch::Watch;
 
 use crate::answer::{Answer, Ttl};
+use crate::boot_clock;
 use crate::connector::{Connector, is_logged_in, maybe_sent};
 use crate::core::{Attempt, Call, Command, Core, Failed, Step};
 use crate::error::Error;
@@ -65,7 +66,8 @@ struct Shared {
     idle: Mutex<HashMap<Arc<str>, Vec<Connection>>>,
     options: Options,
     connector: Connector,
-    created_at: Instant,
+    /// By `boot_clock`, so that no call outlasts its request ID in a suspend.
+    created_at: Duration,
 }
 
 impl Client {
@@ -118,8 +120,13 @@ impl Client {
         let connector = connector.or_password(options.password.as_deref());
         let core = Mutex::new(Core::new(&addresses, crate::name::random_name()?)?);
         let settings = Settings::new(options.deadline);
-        let shared =
-            Shared { core, idle: Mutex::new(HashMap::new()), options, connector, created_at: Instant::now() };
+        let shared = Shared {
+            core,
+            idle: Mutex::new(HashMap::new()),
+            options,
+            connector,
+            created_at: boot_clock::now(),
+        };
         Ok(Client { shared: Arc::new(shared), settings })
     }
 
@@ -389,7 +396,7 @@ impl Client {
                 }
                 Step::Wait(until) => tokio::time::sleep(until - shared.now()).await,
                 Step::Attempt(attempt) => {
-                    let timing = Timing::of(&running.call, &attempt, &shared.options, shared.created_at);
+                    let timing = Timing::of(&running.call, &attempt, &shared.options, shared.now());
                     let outcome = shared.attempt(&attempt, timing, running.call.needs_new_connection()).await;
                     let mut core = locked(&shared.core);
                     match outcome {
@@ -416,7 +423,7 @@ impl Drop for Running<'_> {
 
 impl Shared {
     fn now(&self) -> Mono {
-        Mono(0) + self.created_at.elapsed()
+        Mono(0) + (boot_clock::now() - self.created_at)
     }
 
     /// Runs an attempt, but gives it up if its node stops responding.

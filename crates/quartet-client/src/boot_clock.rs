@@ -1,5 +1,5 @@
 //! A monotonic clock that also counts the time in which the machine is suspended. `Instant` does
-//! not on Linux and macOS, but a lock expires meanwhile.
+//! not on Linux and macOS, but locks and request IDs expire meanwhile.
 
 use std::time::Duration;
 

@@ -6,9 +6,8 @@
 //!
 //! Waiters queue at the key's leader, with BSETNX.
 
-pub(crate) mod boot_clock;
-
 use crate::answer::Answer;
+use crate::boot_clock;
 use crate::core::{Access, Command};
 use crate::error::{Error, ErrorKind};
 use crate::operations;
