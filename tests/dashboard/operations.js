@@ -15,7 +15,7 @@ const DISK = `${SIZE}fsync [\\d.,]+ ms`;
 
 /** A row of the node table: node, state, and then version, memory, process size, disk and clients. */
 const nodeRow = (id, state, ...cells) => new RegExp([`^Node ${id}[^|]*`, `${state}[^|]*`, ...cells, ''].join('\\|'));
-const complete = (id, clients = '\\d+') => nodeRow(id, 'up', '\\d[^|]+', SIZE, SIZE, DISK, clients);
+const complete = (id, clients = '\\d+') => nodeRow(id, 'up', '\\d[^|]+', `${SIZE}of ${SIZE}`, SIZE, DISK, clients);
 
 async function auditThemes(page, name) {
   for (const colorScheme of ['dark', 'light']) {
@@ -124,7 +124,7 @@ async function mixedVersions(cluster, browser) {
 
   await test('a node of the previous release is shown with its protocol and its figures', async () => {
     await seeRow(page, '#nodes', complete(1));
-    await seeRow(page, '#nodes', nodeRow(2, 'up', '[\\d.]+protocol \\d+', SIZE, SIZE, SIZE, '\\d+'));
+    await seeRow(page, '#nodes', nodeRow(2, 'up', '[\\d.]+protocol \\d+', SIZE, SIZE, DISK, '\\d+'));
     await redis.config('SET', 'cluster-name', 'upgrading');
     await see(page, '#cluster-name', 'upgrading');
     await audit(page, 'mixed-versions');
