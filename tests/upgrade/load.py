@@ -47,6 +47,12 @@ def increment(name: str, number: int) -> Command:
     return ["WITH", name, "linearizable", "ID", f"{name}:{number}", "DO", "INCR", name]
 
 
+def retain_first_request_id(wire: Connection) -> None:
+    """A shard forgets a client ten minutes after its last write, and a test on a busy machine takes longer."""
+    number = wire.run(["INCR", "{first}writes"]) + 1
+    wire.run(["WITH", "{first}other", "linearizable", "ID", f"first:{number}", "DO", "INCR", "{first}other"])
+
+
 def check_first_request_id(wire: Connection) -> None:
     reply = wire.run(increment("first", 1))
     expect(reply == 1, f"a request ID from before the upgrade was applied again: {reply}")

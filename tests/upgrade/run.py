@@ -49,6 +49,8 @@ def run_phase(phase: str, cluster: ProxiedCluster, clients: list[load.Client]) -
         with node.connect() as wire:
             load.check_first_request_id(wire)
             security.check_user(wire)
+    with cluster.nodes[0].connect() as wire:
+        load.retain_first_request_id(wire)
     failures = sum(len(client.failures) for client in clients)
     print(f"{phase}: {sum(counts())} operations so far, {failures} failed", flush=True)
 

@@ -22,8 +22,7 @@ fn wait_for_protocol(cluster: &ManualCluster, node: u16, version: u8) {
     });
 }
 
-/// The kind and the nodes of each note of `doctor`, except the one that depends on the container in
-/// which this test runs.
+/// The kind and the nodes of each note of `doctor` about an upgrade.
 fn notes(cluster: &ManualCluster) -> Value {
     let report = stdout(&cluster.quartet(0, &["doctor", "--json", "--deadline", "60s"]));
     assert!(!report.contains("mixed_versions"), "{report}");
@@ -32,7 +31,7 @@ fn notes(cluster: &ManualCluster) -> Value {
         .as_array()
         .into_iter()
         .flatten()
-        .filter(|note| note["kind"] != "memory_unlimited")
+        .filter(|note| note["kind"] == "upgrade_held" || note["kind"] == "upgrade_not_held")
         .map(|note| json!([note["kind"], note["nodes"]]))
         .collect()
 }

@@ -74,17 +74,17 @@ pub(super) fn parsed(reply: &Reply) -> Value {
     serde_json::from_slice(text).unwrap_or_default()
 }
 
-/// The fields of a status that describe the node itself. Those that its version lacks are null.
+/// The fields of a status that describe the node itself.
 #[derive(Deserialize, Serialize)]
 struct Resources {
     version: String,
     data_bytes: u64,
     memory_limit_bytes: Option<u64>,
-    disk: Option<String>,
+    disk: String,
     disk_free_bytes: Option<u64>,
-    certificates: Option<Value>,
-    process: Option<Value>,
-    memory: Option<Value>,
+    certificates: Value,
+    process: Value,
+    memory: Value,
     #[serde(rename(deserialize = "shards"), deserialize_with = "largest_shards")]
     largest_shards: Vec<ShardSize>,
 }
@@ -105,7 +105,6 @@ fn largest_shards<'de, D: serde::Deserializer<'de>>(input: D) -> Result<Vec<Shar
     }
     #[derive(Deserialize)]
     struct Replica {
-        #[serde(default)]
         data_bytes: u64,
     }
     let size = |Shard { shard, local }| Some(ShardSize { shard, data_bytes: local?.data_bytes });
@@ -117,7 +116,7 @@ fn largest_shards<'de, D: serde::Deserializer<'de>>(input: D) -> Result<Vec<Shar
 
 /// Returns each member's version, memory, disk, clients, certificates and latest backup.
 #[utoipa::path(get, path = "/admin/nodes", tag = "admin", responses(
-    (status = 200, description = "`nodes` has `version`, `data_bytes`, `memory_limit_bytes`, `disk`, `disk_free_bytes`, `certificates`, `process` and `memory` from the status of each member and its three `largest_shards`, or its `error`. `process` has `uptime_s`, `resident_bytes`, `clients`, `backup_age_s` and perhaps `restorable_age_s`, and is null for a member of an earlier version", body = serde_json::Value, content_type = "application/json"),
+    (status = 200, description = "`nodes` has `version`, `data_bytes`, `memory_limit_bytes`, `disk`, `disk_free_bytes`, `certificates`, `process` and `memory` from the status of each member and its three `largest_shards`, or its `error`. `process` has `uptime_s`, `resident_bytes`, `clients`, `backup_age_s` and perhaps `restorable_age_s`", body = serde_json::Value, content_type = "application/json"),
     (status = 503, description = "The node is starting or stopping; code `not_ready`", body = Problem, content_type = "application/problem+json"),
 ))]
 pub(super) async fn nodes(Extension(caller): Extension<Caller>) -> Result<Json<Value>, Problem> {
@@ -183,7 +182,6 @@ pub(super) async fn slow_log(Extension(caller): Extension<Caller>, uri: Uri) -> 
         ask(&caller, &members, &slow, Route::Links, read),
         ask(&caller, &members, &waits, Route::Links, read)
     );
-    // A node of the previous release has no wait log.
     for (node, waits) in nodes.iter_mut().zip(waits).filter(|(node, _)| node["entries"].is_array()) {
         node["waits"] = waits.get("entries").cloned().unwrap_or(json!([]));
         node["wait_count"] = waits.get("entry_count").cloned().unwrap_or(json!(0));
