@@ -220,7 +220,7 @@ fn commands_between_the_keys_of_an_rdb_file_apply_in_their_place() {
     let mut file = tempfile::NamedTempFile::new().unwrap();
     std::io::Write::write_all(&mut file, &[&b"VALKEY081\0\x01a\x011"[..], &commands, &later].concat())
         .unwrap();
-    let mut progress = console::terminal::progress::Progress::new(false);
+    let mut progress = Progress::new(false);
     let input = Input::open(Some(file.path()), &mut progress, &mut Default::default()).unwrap();
     assert_eq!(read(input).unwrap(), piped(&aof("SET a 2; SELECT 2; SET b 5; SET a 7")).unwrap());
 }
