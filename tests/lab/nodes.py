@@ -25,6 +25,8 @@ from .waiting import eventually
 DEADLINE_MS = 60_000
 # `quartet dev` also listens up to this far above its first port.
 DEV_PORT_SPAN = 464
+# The options of `Node.ports`.
+PORT_OPTIONS = ("resp-port", "http-port", "peer-port")
 DEV_ATTEMPTS, DEV_START_LIMIT_S = 5, 120
 
 
@@ -58,7 +60,7 @@ class Node:
         self.at, self.http_at, self.peer_at = (f"{self.host.address}:{port}" for port in self.ports)
 
     def command(self) -> list[object]:
-        ports = (f"--{name}-port={port}" for name, port in zip(("resp", "http", "peer"), self.ports, strict=True))
+        ports = (f"--{name}={port}" for name, port in zip(PORT_OPTIONS, self.ports, strict=True))
         return [*self.wrapper, self.binary, "start", f"--data={self.data}", f"--listen={self.host.address}", *ports, *self.options]
 
     def start(self, binary: Path | None = None, **environment: str) -> None:

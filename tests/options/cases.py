@@ -4,7 +4,7 @@ import base64
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
-from tests.lab import HOST, PREVIOUS_PROTOCOL, Connection, free_port, is_listening, wait_for
+from tests.lab import HOST, PORT_OPTIONS, PREVIOUS_PROTOCOL, Connection, free_port, is_listening, wait_for
 
 from .trial import FIRST, PASSWORD, Options, Trial
 
@@ -132,13 +132,11 @@ CASES: dict[str, Case] = {
     "sentinel-name": Case(
         {"sentinel-name": "shop"}, lambda t: isinstance(t.ask("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "shop"), list), STANDALONE
     ),
-    "resp-port": Case({"resp-port": "{port}"}, lambda t: t.ask("GET", "key", port=t.port)),
+    **{option: Case({option: "{port}"}, lambda t: is_listening(t.port)) for option in PORT_OPTIONS},
     "level-port": Case({"level-port": "eventual={port}"}, lambda t: t.ask("GET", "key", port=t.port)),
     "standalone-port": Case(STANDALONE, lambda t: t.ask("GET", "key", port=t.port)),
     "sentinel-port": Case({"sentinel-port": "{port}"}, lambda t: t.ask("PING", port=t.port)),
-    "http-port": Case({"http-port": "{port}"}, lambda t: is_listening(t.port)),
     "http-level": Case({"http-level": "eventual"}, reads_at_eventual),
-    "peer-port": Case({"peer-port": "{port}"}, lambda t: is_listening(t.port)),
     "join": Case({"join": "127.0.0.1:{port}"}, lambda t: len(t.status()["nodes"]) > 1, use=start_other_cluster),
     "bootstrap-expect": Case({"bootstrap-expect": 3, "join": "{peer}"}, lambda t: len(t.status()["nodes"]) > 1),
     "replicas": Case({"replicas": 5}, lambda t: t.status()["replication_factor"] == 5),

@@ -48,8 +48,8 @@ def outcome_of(case: Case, trial: Trial) -> str:
 
     trial.is_changed = True
     if not trial.start(case.change):
-        expect("--" in trial.node.log.read_text().splitlines()[-1], f"the refusal names no option: {trial.node.process}")
-        expect(trial.start(dict.fromkeys(case.change)) and trial.ask("GET", "key") == b"value", "the refusal has lost data")
+        expect("--" in trial.node.log.read_text().splitlines()[-1], f"the error names no option: {trial.node.process}")
+        expect(trial.start(dict.fromkeys(case.change)) and trial.ask("GET", "key") == b"value", "the failed start has lost data")
         return REFUSED
     after = trial.status()
     expect(after["has_password"] == before["has_password"], "the node no longer asks for its password")

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from tests.lab import HOST, Cluster, Connection, Error, Host, Node, eventually, expect, free_port, memory_directory, output
-from tests.lab import quartet_binary, wait_for
+from tests.lab import PORT_OPTIONS, quartet_binary, wait_for
 
 PASSWORD = "sesame"
 # The contents of the files `first` and `second`.
@@ -51,7 +51,7 @@ class Trial:
         self.node.kill()
         self.options |= changes
         options = {name: self._expand(value) for name, value in self.options.items() if value is not None}
-        defaults = zip(("resp-port", "http-port", "peer-port"), self.node.ports, strict=True)
+        defaults = zip(PORT_OPTIONS, self.node.ports, strict=True)
         ports = [int(options.pop(name, port)) for name, port in defaults]
         host, data = Host(options.pop("listen", HOST)), Path(options.pop("data", self.node.data))
         words = [f"--{name}" if value == "True" else f"--{name}={value}" for name, value in options.items()]

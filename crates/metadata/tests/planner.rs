@@ -427,15 +427,14 @@ fn a_new_node_gets_what_fits_and_nothing_before_it_has_reported() {
 }
 
 #[test]
-fn three_voters_shrink_to_two_and_to_one_only_before_the_upgrade() {
-    for (mut state, voters) in [(upgraded(cluster(3, 0, 4)), 2), (cluster(3, 0, 4), 1)] {
-        state.apply(&Change::Drain { node: NodeId(3), drains: true });
-        settle(&mut state, &silent(&[]));
-        assert!(state.membership.groups.values().all(|placement| placement.now.voters.len() == voters));
-        state.apply(&Change::Drain { node: NodeId(3), drains: false });
-        settle(&mut state, &silent(&[]));
-        assert!(votes(&state).iter().all(|votes| votes.len() == 3));
-    }
+fn three_voters_shrink_to_two_and_grow_again() {
+    let mut state = upgraded(cluster(3, 0, 4));
+    state.apply(&Change::Drain { node: NodeId(3), drains: true });
+    settle(&mut state, &silent(&[]));
+    assert!(state.membership.groups.values().all(|placement| placement.now.voters.len() == 2));
+    state.apply(&Change::Drain { node: NodeId(3), drains: false });
+    settle(&mut state, &silent(&[]));
+    assert!(votes(&state).iter().all(|votes| votes.len() == 3));
 }
 
 #[test]

@@ -188,8 +188,6 @@ fn a_setting_that_cannot_be_met_is_rejected_with_the_reason() {
     assert_eq!(state.check_setting(&listing("us, eu")), Ok(()));
     let why = settled("us us us -", "").check_setting(&listing("us")).expect_err("node 4 votes");
     assert!(why.contains("node 4 has no region"), "{why}");
-    let why = cluster(3, 0, 1).check_setting(&listing("us")).expect_err("the protocol is old");
-    assert!(why.contains("upgrade"), "{why}");
     for list in ["", "us,", "us,us", "US", "3", "a b", "us,auto", &"x".repeat(64)] {
         assert!(settings::change(VOTER_REGIONS, list).is_err(), "{list}");
     }

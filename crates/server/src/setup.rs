@@ -1,4 +1,4 @@
-//! Finds out which precautions for production this node has. `doctor::precautions` judges them.
+//! Finds out which precautions for production this node has. `doctor::precautions` reports them.
 
 use crate::config::Config;
 use crate::os::{cgroup, memory};

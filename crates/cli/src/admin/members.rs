@@ -219,9 +219,14 @@ mod tests {
     fn found(name: &str, prefers_running: bool) -> Result<u64, String> {
         let node = |id: u64, host: &str, port: u16, state: &str| {
             let at = |above: u16| format!("{host}:{}", port + above);
-            serde_json::from_value(serde_json::json!({ "id": id, "resp": at(0), "http": at(100),
-                "peer": at(200), "state": state, "heard_ms_ago": 1, "hears": [], "leads": 0 }))
-            .expect("a member")
+            NodeStatus {
+                id,
+                resp: at(0),
+                http: at(100),
+                peer: at(200),
+                state: state.to_owned(),
+                ..NodeStatus::default()
+            }
         };
         let nodes = [
             node(1, "10.0.0.7", 7001, "up"),

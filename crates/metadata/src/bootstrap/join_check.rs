@@ -2,8 +2,8 @@
 //!
 //! Such a node was restored from a backup, or was first started without `--join`. If the nodes of
 //! `--join` have data too, each would accept writes on its own. So the node serves only when every
-//! address of `--join` has a node without data. For a restored node, a refused connection is enough,
-//! because the machines of its new cluster may not be ready yet.
+//! address of `--join` has a node without data. For a restored node, a refused connection is
+//! enough, because the machines of its new cluster may not be ready yet.
 //!
 //! A node listens before it probes, and keeps listening. So of two such nodes that list each
 //! other, the later one cannot find the earlier one's port closed, and at most one of them passes.

@@ -91,8 +91,8 @@ impl Write {
         }
     }
 
-    /// Whether this is `EXPIRE … NX`, a `GETEX` or the removal of a range. What such a write changes
-    /// depends on the value that it finds.
+    /// Whether this is `EXPIRE … NX`, a `GETEX` or the removal of a range. What such a write
+    /// changes depends on the value that it finds.
     pub fn is_decided_by_origin(&self) -> bool {
         self.is_expire_nx()
             || matches!(

@@ -104,7 +104,7 @@ pub(super) const ALL: &[Precaution] = &[
         kind: Kind::UserWithoutPassword,
         // `open_to_network` reports an open `default`.
         is_missing: |_, status, setup| setup.open_users > 0 && !is_open(status),
-        message: "an enabled user has `nopass`, so whoever knows its name can log in",
+        message: "an enabled user has `nopass`, so its name is enough to log in",
         action: "find it with ACL LIST, and give it a password or disable it",
     },
     Precaution {
