@@ -22,6 +22,8 @@ use server::backup::source::Source;
 use std::collections::BTreeSet;
 use transfer::export::{Destination, LineExport};
 
+const ONLY_READABLE_KEYS: &str = "the export has only the keys that this user may read";
+
 pub(crate) fn run(arguments: &Export, to: &mut Destination<'_>) -> Result<Exit, Failure> {
     let mut export = LineExport::begin(to)?;
     let selection = arguments.selection();
@@ -40,6 +42,8 @@ pub(crate) fn run(arguments: &Export, to: &mut Destination<'_>) -> Result<Exit, 
         return export.end(&format!("as of {}", time::utc(Timestamp(manifest.at))));
     }
     export.scan(&arguments.access, &selection.prefixes, selection.database, selection.has_libraries)?;
+    // Such a user may not read its own rules either.
+    export.note(format_args!("{ONLY_READABLE_KEYS}"));
     export.end(
         "each whole, but read at different times; for one point in time, grant this user +quartet|backup and the rules of `status`",
     )
@@ -119,7 +123,7 @@ fn write_snapshot(
         selection.prefixes.iter().all(|prefix| user.rights.may_read_prefix(*database, prefix))
     };
     if !allowed.iter().all(reads_all) {
-        export.note(format_args!("the export has only the keys that this user may read"));
+        export.note(format_args!("{ONLY_READABLE_KEYS}"));
     }
     Ok(())
 }

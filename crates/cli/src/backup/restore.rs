@@ -49,6 +49,10 @@ fn report_size(restored: &Restored, selection: &Selection, progress: &mut Progre
         progress
             .eprint(format_args!("left out {left_out}; the restored data needs about {needed} of memory"));
     }
+    if restored.left_out_keys == 0 && !selection.without_prefixes.is_empty() {
+        progress
+            .eprint(format_args!("warning: no key begins with a --without-prefix, which is not a pattern"));
+    }
     if !restored.manifest.settings.contains_key(proto::eviction::MAXMEMORY)
         && let Some(limit_bytes) = server::automatic_memory_limit_bytes()
         && restored.data_bytes >= limit_bytes
@@ -182,7 +186,7 @@ fn report(restored: &Restored, origin: &str, data: &Path, progress: &mut Progres
     }
     if !manifest.users.contains_key(proto::acl::DEFAULT_USER) {
         progress.eprint(format_args!(
-            "{}the new cluster has no password for the user `default`; add --requirepass-file, or any client can connect",
+            "{}the new cluster has no password for the user `default`; add --requirepass-file, or its nodes serve only their own machine",
             if manifest.users.is_empty() { "" } else { "warning: " }
         ));
     }

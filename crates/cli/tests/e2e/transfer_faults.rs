@@ -6,6 +6,7 @@ use crate::support::socket::{Socket, eventually};
 use quartet_client::Reply;
 use rustix::process::Signal;
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::Write;
 use std::process::{Command, Output, Stdio};
@@ -124,12 +125,62 @@ fn a_restricted_user_exports_its_keys_and_each_from_one_moment() {
         let exported = under_load(&cluster, load, || succeed(&cluster, Some(user), &["export"], b""));
         assert!(stderr(&exported).contains("2 keys exported"), "{}", stderr(&exported));
         assert!(stderr(&exported).contains(promise), "{}", stderr(&exported));
+        assert!(stderr(&exported).contains("only the keys that this user may read"), "{}", stderr(&exported));
         succeed(&cluster, None, &["import", "--into-db", "1"], &exported.stdout);
         socket.ok("SELECT 1");
         assert_is_rotation(&numbers(socket, "LRANGE jobs 0 -1"));
         let round = numbers(socket, "HGET job:lease round")[0];
         assert_eq!(socket.call("PEXPIRETIME job:lease"), Reply::Int(4_102_444_800_000 + round));
         socket.ok("FLUSHDB");
+    }
+}
+
+#[test]
+#[ignore = "ci: starts processes"]
+fn both_kinds_of_export_have_the_same_line_for_each_type() {
+    let cluster = start();
+    let socket = &mut cluster.socket(1);
+    let document = |bytes| json!({ "text": "ü".repeat(bytes), "numbers": [1.0, 0.1, -0.0, 1e300, u64::MAX] });
+    for (key, bytes) in [("short", 1), ("long", 50_000), ("huge", 2_500_000)] {
+        assert!(!socket.call_words(&["JSON.SET", key, "$", &document(bytes).to_string()]).is_error());
+    }
+    let others = [
+        "JSON.SET scalar $ 7",
+        "PEXPIREAT scalar 4102444800000",
+        "SET string 7",
+        "PFADD counter a b",
+        "RPUSH list a",
+        "SADD set a",
+        "HSET hash a b",
+        "ZADD sorted 0.1 a",
+        "XADD stream 1-1 a b",
+    ];
+    for line in others {
+        assert!(!socket.call(line).is_error(), "{line}");
+    }
+    socket.ok(&format!("ACL SETUSER reader on >sesame %R~* {READER}"));
+    let [snapshot, scan] = [None, Some("reader")].map(|user| {
+        let exported = stdout(&succeed(&cluster, user, &["export"], b""));
+        exported.lines().map(str::to_owned).collect::<BTreeSet<String>>()
+    });
+    assert_eq!(snapshot.iter().filter(|line| line.contains(r#""type":"ReJSON-RL""#)).count(), 4);
+    let different: Vec<String> =
+        snapshot.symmetric_difference(&scan).map(|line| line.chars().take(200).collect()).collect();
+    assert_eq!(different, [""; 0]);
+}
+
+#[test]
+#[ignore = "ci: starts processes"]
+fn an_import_names_a_compressed_input_and_a_forbidden_temporary_key() {
+    let cluster = start();
+    cluster.socket(1).ok("ACL SETUSER exact on >sesame ~app:list +@all -@admin");
+    let list = large_list().concat();
+    for (input, cause) in
+        [(&b"\x1f\x8b\x08\0"[..], "`gzip -d`"), (list.as_bytes(), "app:list:quartet-import:")]
+    {
+        let output = run(&mut command(&cluster, Some("exact"), &["import"]), input);
+        expect_exit(&output, 2);
+        assert!(stderr(&output).contains(cause), "{}", stderr(&output));
     }
 }
 

@@ -238,11 +238,13 @@ fn describe(key: &Bytes) -> Result<Command, Error> {
 /// `None` if the key is absent.
 fn summary(key: &Bytes, answer: Result<Answer, Error>) -> Result<Option<Summary>, Failure> {
     let parse = |fields: &Reply| {
+        let kind = Kind::named(std::str::from_utf8(&field(fields, "type")?).ok()?)?;
         Some(Summary {
-            kind: Kind::named(std::str::from_utf8(&field(fields, "type")?).ok()?)?,
+            kind,
             version: parse_u64(&field(fields, "version")?)?,
             expires_at_ms: field(fields, "expires_at_ms").and_then(|at| parse_u64(&at)),
-            short_string: field(fields, "value"),
+            // A short document has this field too.
+            short_string: if kind == Kind::String { field(fields, "value") } else { None },
         })
     };
     let found = match answer?.reply {

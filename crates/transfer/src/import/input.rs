@@ -22,6 +22,9 @@ const BUFFER_BYTES: usize = 256 * 1024;
 const DECLARATION_BYTES: usize = 1024;
 /// `redis-cli --rdb -` leaves the transfer's end mark, this many hex digits, after the file.
 const MARK_BYTES: usize = 40;
+/// The first bytes that these programs write.
+const COMPRESSORS: [(&[u8], &str); 4] =
+    [(b"\x1f\x8b", "gzip"), (b"\x28\xb5\x2f\xfd", "zstd"), (b"\xfd7zXZ", "xz"), (b"BZh", "bzip2")];
 
 /// An input whose format is known.
 pub(super) enum Input {
@@ -85,6 +88,7 @@ impl Input {
         let mut head = Vec::new();
         read_up_to(&mut from, rdb::HEAD_BYTES, &mut head)?;
         from.seek(start).map_err(read_error)?;
+        reject_compressed(&head)?;
         if !rdb::is_rdb(&head) {
             if !aof::is_commands(&head) {
                 lines::check(&mut from).map_err(|failure| nothing_imported(&name(path), failure))?;
@@ -112,6 +116,7 @@ impl Input {
     pub(super) fn of_pipe(mut from: impl BufRead + 'static) -> Result<Input, Failure> {
         let mut head = Vec::new();
         read_up_to(&mut from, rdb::HEAD_BYTES, &mut head)?;
+        reject_compressed(&head)?;
         let is_rdb = rdb::is_rdb(&head);
         if is_rdb {
             read_up_to(&mut from, DECLARATION_BYTES, &mut head)?;
@@ -150,6 +155,15 @@ impl Input {
                 replay.finish(sink)
             }
         }
+    }
+}
+
+fn reject_compressed(head: &[u8]) -> Result<(), Failure> {
+    match COMPRESSORS.iter().find(|(magic, _)| head.starts_with(magic)) {
+        Some((_, program)) => Err(Failure::bad_input(format!(
+            "the input is compressed, and nothing was imported; decompress it with `{program} -d`"
+        ))),
+        None => Ok(()),
     }
 }
 

@@ -11,7 +11,7 @@
 use super::keys::Key;
 use super::target::{self, Written, denies, expire, key_position, word};
 use crate::limits::MAX_IMPORT_PAUSE_MS;
-use crate::parts::Kind;
+use crate::parts::{Kind, quoted};
 use proto::slots::slot_of;
 use quartet_client::blocking::Client;
 use quartet_client::core::{Access, Command};
@@ -88,7 +88,7 @@ impl StagedKey {
         }
         let check_at = commands.len();
         commands.extend([self.renewal(Some("XX")), self.renewal(None)]);
-        let replies = self.run(commands)?;
+        let replies = self.run(commands).map_err(|error| self.explain(error))?;
         first_error(&replies)?;
         if replies[check_at] == Reply::Int(0) { Err(lost()) } else { Ok(()) }
     }
@@ -140,6 +140,17 @@ impl StagedKey {
             reply => reply,
         };
         commands.into_iter().map(write).collect()
+    }
+
+    /// The user may be allowed to write the key, but not its temporary name.
+    fn explain(&self, mut error: Error) -> Error {
+        if error.message.starts_with("NOPERM") && error.message.contains("key") {
+            error.message += &format!(
+                "; it is built as {}, which the user's key patterns must cover",
+                quoted(&self.temporary)
+            );
+        }
+        error
     }
 
     fn renewal(&self, condition: Option<&'static str>) -> Vec<Bytes> {
