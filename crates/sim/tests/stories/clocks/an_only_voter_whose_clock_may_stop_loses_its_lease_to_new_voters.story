@@ -8,14 +8,14 @@ setting replicas 3
 await moves
 run 700ms quietly
 1: GET k
+voters
 run 230ms quietly
 voters
 isolate 1
 1: WITH k linearizable DEADLINE 20 DO GET k
 ---
 1: SET k old → OK
-2 is assigned a replica
-3 is assigned a replica
 1: GET k → "old"
+the metadata group is at 1 2 3; shards: 1 at 1
 the metadata group is at 1 2 3; shards: 1 at 1, 1 at 2, 1 at 3
 1: WITH k linearizable DEADLINE 20 DO GET k → NOQUORUM

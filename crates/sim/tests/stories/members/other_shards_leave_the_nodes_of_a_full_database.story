@@ -8,8 +8,8 @@ voters
 1: MSET a 1 b 2 c 3 d 4 k 5
 ---
 1.fill: SELECT 1 → OK
-6 is assigned a replica shard 2
 5 is assigned a replica shard 5
+6 is assigned a replica shard 2
 4 is assigned a replica shard 3
 4 is assigned a replica shard 7
 the metadata group is at 1 2 3 4 5; shards: 1 at 1, 1 at 2, 1 at 3, 7 at 4, 7 at 5, 7 at 6
