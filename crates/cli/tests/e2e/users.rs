@@ -139,8 +139,11 @@ fn a_node_without_the_password_says_so_and_cannot_open_the_others() {
     let _nodes = [Process(protected.expect("it starts")), cluster.join(1, 0)];
     cluster.until(1, "a link to the other node", |status| status["protected_peers"][0] == 1);
     assert_eq!(web::metric(&cluster.address(1, 100), "quartet_finding{kind=\"password_missing\"}"), 1.0);
-    // This stores `nopass`, and returns once the other node has it.
-    Socket::connect(&cluster.address(1, 0)).ok("ACL SETUSER default -flushall");
+    // This stores `nopass`. A node that has only just joined may return UNKNOWN, and OK means that
+    // the other node has the change.
+    until("the change is in force", || {
+        Socket::connect(&cluster.address(1, 0)).call("ACL SETUSER default -flushall") == Reply::OK
+    });
     assert!(Socket::connect(&cluster.address(0, 0)).error("PING").starts_with("NOAUTH"));
 }
 
