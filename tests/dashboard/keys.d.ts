@@ -202,6 +202,7 @@ interface DataType {
   reads: string[];
   view(subject: Subject): ValueView;
   create: Creation;
+  collection?: Collection;
 }
 
 /** A superseded write, and where to look for its record. */

@@ -71,6 +71,26 @@ async function concurrency(page, redis) {
     assert.strictEqual(await redis.exists('race:set'), 0);
   });
 
+  await test('a changed key is shown as it is now before it can be deleted anyway', async () => {
+    await redis.hset('race:doomed', 'a', '1');
+    await showKey(page, 'race:doomed');
+    await press(page, 'Delete key');
+    await redis.hset('race:doomed', 'a', '9');
+    await fail(page, 'Delete', 'It is now this hash');
+    await seeRow(page, 'dialog', /^a\|9$/);
+    await redis.multi().del('race:doomed').rpush('race:doomed', ...'abcdefghijkl').exec();
+    await fail(page, 'Delete anyway', /again.*It is now this list.*Showing 10 of 12 elements/);
+    await see(page, 'dialog p', 'deletes the whole list');
+    await redis.del('race:doomed');
+    await redis.call('JSON.SET', 'race:doomed', '$', '{"a":1}');
+    await fail(page, 'Delete', 'It is now this JSON:{"a":1}');
+    await redis.set('race:doomed', 'busy');
+    await fail(page, 'Delete anyway', 'It is now this string:busy');
+    await redis.set('race:doomed', 'busier');
+    await finish(page, 'Delete whatever it holds');
+    assert.strictEqual(await redis.exists('race:doomed'), 0);
+  });
+
   await test('an edit whose response is lost applies once when it is tried again', async () => {
     await redis.rpush('race:list', 'first');
     await showKey(page, 'race:list');

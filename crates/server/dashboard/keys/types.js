@@ -9,7 +9,7 @@ import { StringView } from './string.js';
 
 /** @param {Collection} collection @returns {DataType} */
 const tabular = (collection) =>
-  ({ reads: collection.reads, view: (subject) => new CollectionView(subject, collection), create: collection.create });
+  ({ reads: collection.reads, view: (subject) => new CollectionView(subject, collection), create: collection.create, collection });
 
 /** By the reply to TYPE. @type {Record<string, DataType>} */
 export const TYPES = {
