@@ -57,6 +57,37 @@ async function transactions(page, redis) {
     }
     assert.strictEqual(await redis.get('bal'), '70');
   });
+
+  await test('an aborted transaction says so, and what to do', async () => {
+    await type(page, 'MULTI\nINCR bal\nSET bal\nEXEC', 'Not run');
+    await see(page, '#transaction', /Transaction aborted.*Run DISCARD/);
+    await type(page, 'DISCARD', 'OK');
+  });
+
+  await test('wrong arguments abort a transaction, and those of EXEC also end it', async () => {
+    await type(page, 'MULTI\nDEL bal\nEXEC x', /EXECABORT.*wrong number of arguments for 'exec'/);
+    await type(page, 'EXEC', 'EXEC without MULTI');
+    for (const line of ['multi x', 'discard x', 'select', 'select 1 2']) {
+      const error = `wrong number of arguments for '${line.split(' ')[0]}'`;
+      await type(page, line, error);
+      await type(page, `MULTI\nDEL bal\n${line}`, error);
+      await type(page, 'EXEC', 'EXECABORT');
+    }
+    assert.strictEqual(await redis.get('bal'), '70');
+  });
+}
+
+async function reloads(page) {
+  await test('a reload asks before it drops a transaction, says that it has, and keeps the database', async () => {
+    await type(page, 'SELECT 2\nMULTI\nSET dropped 1', 'QUEUED');
+    const [question] = await Promise.all([page.waitForEvent('dialog'), page.evaluate('setTimeout(() => location.reload())')]);
+    await question.accept();
+    await see(page, '#transaction', 'dropped the open transaction');
+    assert.strictEqual(await page.locator('#console-database').inputValue(), '2');
+    await type(page, 'EXISTS dropped', '(integer) 0');
+    await see(page, '#replies .exchange', '2> EXISTS');
+    await type(page, 'SELECT 0', 'OK');
+  });
 }
 
 async function inputs(page, redis) {
@@ -77,6 +108,10 @@ async function inputs(page, redis) {
     assert.strictEqual(await page.locator('#console-database').inputValue(), '2');
     await page.locator('#console-database').selectOption('0');
     await type(page, 'GET keepme', 'kept');
+  });
+
+  await test('the error of a line does not deny that the earlier ones have run', async () => {
+    await type(page, 'SET ran 1\nWATCH ran', /WATCH is not available.*; this command was not run$/);
   });
 
   await test('quotes work as in redis-cli, and the line that is shown can be run again', async () => {
@@ -111,7 +146,7 @@ async function hotKeys(page, redis) {
 }
 
 async function consoleView(page, redis) {
-  for (const part of [replies, transactions, inputs, hotKeys]) await part(page, redis);
+  for (const part of [replies, transactions, reloads, inputs, hotKeys]) await part(page, redis);
 }
 
 module.exports = { consoleView, type };

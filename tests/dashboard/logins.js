@@ -88,7 +88,10 @@ async function logout(cluster, browser, redis) {
     await press(page, 'Try again');
     await see(page, '#logout', 'Logged out');
     assert.strictEqual(await page.locator('#nodes').count(), 0);
-    await audit(page, 'logged-out');
+    await auditWidths(page, 'logged-out');
+    await page.setViewportSize({ width: 400, height: 900 });
+    const [brand, header] = await Promise.all(['.brand', '.top'].map((selector) => page.locator(selector).boundingBox()));
+    assert(header.height < brand.height + 2, 'the header must have one row');
     await cancelPrompt(page, () => press(page, 'Log in'));
     assert.deepStrictEqual(await redis.acl('LOG'), []);
     const next = await page.context().newPage();
@@ -107,6 +110,10 @@ async function changesOfUser(cluster, browser) {
     const first = await openPage(browser, withLogin(admin));
     await first.goto(`${cluster.url(1)}#/console`);
     await type(first, 'ECHO topsecret', 'topsecret');
+    await type(first, 'SELECT 2\nMULTI', 'OK');
+    await see(first, '#transaction', 'In a transaction');
+    // A question would let the user keep the page.
+    first.on('dialog', (question) => question.dismiss());
     const second = await first.context().newPage();
     await second.goto(cluster.url(1));
     return [first, second];
@@ -118,6 +125,8 @@ async function changesOfUser(cluster, browser) {
     await page.getByLabel('Command', { exact: true }).press('ArrowUp');
     assert.strictEqual(await page.getByLabel('Command', { exact: true }).inputValue(), '');
     assert.doesNotMatch(await page.content(), /topsecret/);
+    assert.strictEqual(await page.locator('#console-database').inputValue(), '0');
+    assert.strictEqual(await page.locator('#transaction').textContent(), '');
     await page.context().close();
   }
 

@@ -12,6 +12,8 @@ export const DATABASES = 16;
 /** The commands of one transaction, and of one input. */
 export const MAX_COMMANDS = 500;
 const BLOCKING = /^(bl|br|bz|bsetnx)/;
+/** The number of words of each command that the page handles. */
+const WORD_COUNTS = new Map([['multi', 1], ['exec', 1], ['discard', 1], ['select', 2]]);
 
 /** Over HTTP, a command that would wait returns at once. @param {string} name @param {Bytes[]} words @param {unknown} result */
 function hasNotWaited(name, words, result) {
@@ -35,30 +37,47 @@ export class Session {
     return this.#transaction?.commands.length ?? null;
   }
 
+  /** Whether a transaction is open that can only be discarded. */
+  get isAborted() {
+    return this.#transaction?.hasFailed ?? false;
+  }
+
   /** Rejects with the command's error. @param {Bytes[]} words @param {string} level @returns {Promise<ConsoleReply>} */
   async run(words, level) {
     const [name, ownLevel] = words[0].toLowerCase().split(/@(.*)/);
-    if (name === 'multi') return this.#begin(ownLevel ?? level, words);
-    if (words.length === 1 && (name === 'exec' || name === 'discard') && !ownLevel) return this.#end(name);
+    this.#checkWordCount(name, words);
+    if (name === 'multi') return this.#begin(ownLevel ?? level);
+    if ((name === 'exec' || name === 'discard') && !ownLevel) return this.#end(name);
     if (this.#transaction) return this.#queue(this.#transaction, words);
-    if (name === 'select') return this.#select(words);
+    if (name === 'select') return this.select(words[1]);
     const { json, served } = await this.#send(level, (headers) => run(words, this.#db, headers));
     return { ...served, result: json.result, hasNotWaited: hasNotWaited(name, words, json.result) };
   }
 
-  /** @param {Bytes[]} words */
-  #select([, number, ...rest]) {
-    if (rest.length > 0 || !/^(0|[1-9]\d*)$/.test(number) || Number(number) >= DATABASES) {
+  /** @param {Bytes} number */
+  select(number) {
+    if (!/^(0|[1-9]\d*)$/.test(number) || Number(number) >= DATABASES) {
       throw new Error(`ERR SELECT takes one number from 0 to ${DATABASES - 1}`);
     }
     this.#db = number;
     return { status: 'OK' };
   }
 
-  /** @param {string} level @param {Bytes[]} words */
-  #begin(level, words) {
+  /** As in Redis, this error aborts a transaction, and that of EXEC also ends it. @param {string} name @param {Bytes[]} words */
+  #checkWordCount(name, words) {
+    if (!WORD_COUNTS.has(name) || WORD_COUNTS.get(name) === words.length) return;
+    const reason = `wrong number of arguments for '${name}' command`;
+    if (name === 'exec') {
+      this.#transaction = null;
+      throw new Error(`EXECABORT Transaction discarded because of: ${reason}`);
+    }
+    if (this.#transaction) this.#transaction.hasFailed = true;
+    throw new Error(`ERR ${reason}`);
+  }
+
+  /** @param {string} level */
+  #begin(level) {
     if (this.#transaction) throw new Error('ERR MULTI calls can not be nested');
-    if (words.length > 1) throw new Error("ERR wrong number of arguments for 'multi' command");
     this.#transaction = { commands: [], level, hasFailed: false };
     return { status: 'OK' };
   }

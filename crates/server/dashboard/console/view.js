@@ -2,10 +2,14 @@
 //
 // Each line of an input is a command. A later line may rely on an earlier one, so the first error
 // ends the input.
+//
+// A reload ends the session. The tab remembers its database, and whether a transaction was open, for
+// the same user only.
 
-import { asFailure } from '../api.js';
+import { asFailure, connection, isClosed } from '../api.js';
 import { byId, field, h, render } from '../dom.js';
 import { count, integer } from '../format.js';
+import { identity, identityListeners } from '../identity.js';
 import { commandLine, parseCommands } from '../quoting.js';
 import { LEVELS, badge, sentence } from '../widgets.js';
 import { History } from './history.js';
@@ -15,6 +19,10 @@ import { DATABASES, MAX_COMMANDS, Session } from './session.js';
 
 /** What is repeated of one argument. */
 const MAX_ECHOED_BYTES = 4096;
+/** Two clusters can share an origin behind a proxy. */
+const STORED = `quartet-console ${location.pathname}`;
+/** The node means its request, which is only one line of an input. */
+const NOTHING_RUN = /; nothing was run$/;
 
 const [line, level, database] = [field('line'), field('level'), field('console-database')];
 const inputs = new History(line);
@@ -22,6 +30,43 @@ const session = new Session();
 /** Commands run in turn, because each needs the session of the one before. */
 let queue = Promise.resolve();
 let unfinishedInputs = 0;
+/** Once the user has acted in this page, the session of the previous one no longer matters. */
+let mayRestore = true;
+
+/** @param {(storage: Storage) => void} use */
+function withStorage(use) {
+  try {
+    use(sessionStorage);
+  } catch {
+    // The browser blocks storage, so a reloaded page starts like a new one.
+  }
+}
+
+function rememberSession() {
+  mayRestore = false;
+  const remembered = { user: identity?.user, db: session.db, hadTransaction: session.queued !== null };
+  withStorage((storage) => (isClosed() ? storage.removeItem(STORED) : storage.setItem(STORED, JSON.stringify(remembered))));
+}
+
+function restoreSession() {
+  if (!mayRestore || !identity) return;
+  withStorage((storage) => {
+    const remembered = JSON.parse(storage.getItem(STORED) ?? 'null');
+    if (!remembered || remembered.user !== identity?.user) return;
+    database.value = remembered.db;
+    session.select(remembered.db);
+    render(byId('transaction'), remembered.hadTransaction && h('p.note', badge('warn', 'No transaction'),
+      sentence('loading this page has dropped the open transaction. Commands apply at once until the next `MULTI`.')));
+  });
+  rememberSession();
+}
+
+/** @param {number} queued */
+const transactionNote = (queued) => (session.isAborted
+  ? h('p.note', badge('bad', 'Transaction aborted'),
+    sentence('a command was rejected, so `EXEC` would run nothing. Run `DISCARD`, and start again with `MULTI`.'))
+  : h('p.note', badge('info', 'In a transaction'),
+    sentence(`${count(queued, 'command')} queued. \`EXEC\` runs them, and \`DISCARD\` drops them.`)));
 
 function showSession() {
   const { db, queued } = session;
@@ -29,8 +74,7 @@ function showSession() {
   // The database must not change below commands that are waiting.
   database.disabled = queued !== null || unfinishedInputs > 0;
   level.disabled = queued !== null;
-  render(byId('transaction'), queued !== null && h('p.note', badge('info', 'In a transaction'),
-    sentence(`${count(queued, 'command')} queued. \`EXEC\` runs them, and \`DISCARD\` drops them.`)));
+  render(byId('transaction'), queued !== null && transactionNote(queued));
 }
 
 /** @param {Bytes[]} words */
@@ -60,9 +104,10 @@ async function runInput(entries, consistency) {
       render(outcome, replyOf(reply));
       hasFailed = reply.outcomes?.some(({ error }) => error) ?? false;
     } catch (error) {
-      render(outcome, errorReply(asFailure(error).message));
+      render(outcome, errorReply(asFailure(error).message.replace(NOTHING_RUN, '; this command was not run')));
       hasFailed = true;
     }
+    rememberSession();
   }
   unfinishedInputs -= 1;
   showSession();
@@ -87,6 +132,7 @@ function submit(event) {
   const entries = readInput().map(addEntry);
   if (entries.length === 0) return;
   const consistency = level.value;
+  mayRestore = false;
   inputs.add();
   unfinishedInputs += 1;
   showSession();
@@ -97,7 +143,16 @@ byId('command').addEventListener('submit', submit);
 line.addEventListener('keydown', (event) => {
   if (event.key === 'Enter' && !event.shiftKey && !event.isComposing) submit(event);
 });
-database.addEventListener('change', () => session.run(['SELECT', database.value], level.value));
+database.addEventListener('change', () => {
+  session.select(database.value);
+  rememberSession();
+});
+identityListeners.add(restoreSession);
+connection.addEventListener('change', () => isClosed() && rememberSession());
+addEventListener('beforeunload', (event) => {
+  // Nothing may hold up a change of user.
+  if (!isClosed() && (session.queued !== null || unfinishedInputs > 0)) event.preventDefault();
+});
 render(level, LEVELS.map((name) => h('option', name)));
 render(database, Array.from({ length: DATABASES }, (_, index) => h('option', index)));
 
