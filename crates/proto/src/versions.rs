@@ -39,6 +39,9 @@ pub struct Versions {
 impl Versions {
     /// The versions of this build. The oldest is the newest of the previous release.
     pub const OURS: Versions = Versions { oldest: 16, newest: 17 };
+    /// The first version in which a success means that a request was applied, and an error that
+    /// nothing was, also at a limit, with a request ID and at an expiry.
+    pub const EXACT_REPLIES: u8 = 17;
 
     // Every peer supports the following versions. Logs may have entries from before them, and those
     // keep their effect.

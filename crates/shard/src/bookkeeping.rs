@@ -89,6 +89,9 @@ impl ShardMachine {
             if version >= proto::versions::Versions::LARGE_VALUES {
                 self.state.allow_large_values();
             }
+            if version >= proto::versions::Versions::EXACT_REPLIES {
+                self.state.use_exact_replies();
+            }
         }
     }
 

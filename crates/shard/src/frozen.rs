@@ -281,6 +281,9 @@ impl StateMachine {
         if decoded.arbitration.rules() >= Versions::LARGE_VALUES {
             state.allow_large_values();
         }
+        if decoded.arbitration.rules() >= Versions::EXACT_REPLIES {
+            state.use_exact_replies();
+        }
         state.advance(decoded.last);
         let old = std::mem::replace(&mut shard.state, state);
         shard.state.lazy_free().absorb(&mut old.into_lazy_free());

@@ -210,6 +210,11 @@ impl Arbitration {
         self.rules >= Versions::PARTS
     }
 
+    /// Whether the shard follows the rules of `Versions::EXACT_REPLIES`.
+    pub fn has_exact_replies(&self) -> bool {
+        self.rules >= Versions::EXACT_REPLIES
+    }
+
     /// `seed` is that of the shard's filters.
     pub(super) fn set_rules(&mut self, version: u8, seed: u64, at: Timestamp) {
         if !self.mixes_levels() && version >= Versions::MIXED_LEVELS {

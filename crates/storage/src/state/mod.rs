@@ -188,6 +188,8 @@ enum Kinds {
     Later,
     /// See [`ShardState::allow_large_values`].
     Large,
+    /// See [`ShardState::use_exact_replies`].
+    Exact,
 }
 
 /// The data of one shard: a range of slots.
@@ -253,12 +255,22 @@ impl ShardState {
 
     /// Also lets it keep large values in one piece, and lets commands return them.
     pub fn allow_large_values(&mut self) {
-        self.kinds = Kinds::Large;
+        self.kinds = self.kinds.max(Kinds::Large);
     }
 
     /// Whether [`ShardState::allow_large_values`] was called.
     pub fn allows_large_values(&self) -> bool {
-        self.kinds == Kinds::Large
+        self.kinds >= Kinds::Large
+    }
+
+    /// Also makes commands follow the rules of `Versions::EXACT_REPLIES`.
+    pub fn use_exact_replies(&mut self) {
+        self.kinds = Kinds::Exact;
+    }
+
+    /// Whether [`ShardState::use_exact_replies`] was called.
+    pub fn has_exact_replies(&self) -> bool {
+        self.kinds >= Kinds::Exact
     }
 
     /// Makes writes produce the same kinds of items as in another state.
