@@ -206,7 +206,10 @@ pub fn lua_scripts(bytes: &[u8]) {
     let mut scripts = LuaScripts::new(Default::default(), Some(server::fuzz_entry::thread_cpu_time));
     let (result, budget) = run(&mut scripts, &source);
     assert_ne!(budget.exceeded, Some(Exceeded::CpuTime), "work that is not counted: {source}");
-    assert_eq!(result.as_ref().err(), budget.error().as_ref(), "{source}");
+    assert_eq!(result.is_err(), budget.exceeded.is_some(), "{source}");
+    if budget.exceeded != Some(Exceeded::Other) {
+        assert_eq!(result.as_ref().err(), budget.error().as_ref(), "{source}");
+    }
     if let Ok(reply) = result {
         assert!(
             !matches!(&reply, Reply::Error(text) if text.contains("Error compiling")),

@@ -15,6 +15,9 @@ use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::Command;
 
+/// The environment variable with which a test scales the limits down (`proto::scaling`).
+const SMALL_LIMITS: &str = "TEST_SMALL_LIMITS";
+
 /// `peer-protocol`. A version number does not tell which data directories a build can open.
 pub(crate) fn print_protocol() -> Result<Exit, Failure> {
     output::print_bytes(format!("{}\n", Versions::OURS.newest).as_bytes()).map(|()| Exit::Done)
@@ -29,6 +32,9 @@ pub(crate) fn run(arguments: &Start) -> Result<Exit, Failure> {
     secret::warn_if_empty(arguments.cluster_secret_file.as_deref(), CLUSTER_SECRET);
     for warning in &arguments.sources.warnings {
         output::eprint(format_args!("quartet: {warning}"));
+    }
+    if std::env::var_os(SMALL_LIMITS).is_some() && !proto::scaling::scale_down() {
+        return Err(Failure::bad_input(format!("only a build for tests supports {SMALL_LIMITS}; unset it")));
     }
     let config = config(arguments)?;
     config.check().map_err(|error| Failure::bad_input(arguments.sources.locate(&error.to_string())))?;

@@ -14,6 +14,7 @@ use proto::glob::Pattern;
 use proto::limits::{MAX_COLLECTION_REPLY_BYTES, MAX_POPPED_BYTES};
 use proto::ops::{ElementScan, SetOperation};
 use proto::reply::Reply;
+use proto::scaling::Limit;
 use std::borrow::Cow;
 use storage::state::{Collection, Item, ItemRef, Piece, ShardState, Stream};
 
@@ -98,8 +99,8 @@ pub(crate) fn names_in<'a>(replies: impl Iterator<Item = &'a Reply>) -> Vec<byte
         .collect()
 }
 
-pub(crate) fn too_large(max_bytes: usize) -> Reply {
-    Reply::error(format!(
+pub(crate) fn too_large(limit: Limit, max_bytes: usize) -> Reply {
+    limit.abort(format!(
         "ERR the answer would be larger than {max_bytes} bytes; ask for a part, with a range, a count or a scan"
     ))
 }
@@ -108,15 +109,17 @@ pub(crate) fn too_large(max_bytes: usize) -> Reply {
 pub(crate) fn within<T>(
     answers: impl Iterator<Item = T>,
     weight_bytes: impl Fn(&T) -> usize,
+    limit: Limit,
     max_bytes: usize,
 ) -> Result<Vec<T>, Reply> {
+    let max_bytes = limit.of(max_bytes);
     let expected = answers.size_hint().0.min(MAX_RESERVED_ANSWERS);
     let mut all = Vec::with_capacity(expected);
     let mut bytes = 0;
     for answer in answers {
         bytes += weight_bytes(&answer);
         if bytes > max_bytes {
-            return Err(too_large(max_bytes));
+            return Err(too_large(limit, max_bytes));
         }
         all.push(answer);
     }
@@ -129,33 +132,33 @@ pub(crate) fn weight_of_pair((first, second): &(Reply, Reply)) -> usize {
 
 /// Collects the replies, unless they are too large together.
 pub(crate) fn bounded(replies: impl Iterator<Item = Reply>) -> Result<Vec<Reply>, Reply> {
-    within(replies, Reply::weight_bytes, MAX_COLLECTION_REPLY_BYTES)
+    within(replies, Reply::weight_bytes, Limit::CollectionReply, MAX_COLLECTION_REPLY_BYTES)
 }
 
 /// The same for replies that come in pairs.
 pub(crate) fn bounded_pairs(
     pairs: impl Iterator<Item = (Reply, Reply)>,
 ) -> Result<Vec<(Reply, Reply)>, Reply> {
-    within(pairs, weight_of_pair, MAX_COLLECTION_REPLY_BYTES)
+    within(pairs, weight_of_pair, Limit::CollectionReply, MAX_COLLECTION_REPLY_BYTES)
 }
 
 /// The same for popped elements. Replies to writes are replicated state and are included in
 /// snapshots.
 pub(crate) fn bounded_pops(replies: impl Iterator<Item = Reply>) -> Result<Vec<Reply>, Reply> {
-    within(replies, Reply::weight_bytes, MAX_POPPED_BYTES)
+    within(replies, Reply::weight_bytes, Limit::Popped, MAX_POPPED_BYTES)
 }
 
 /// The same in pairs.
 pub(crate) fn bounded_popped_pairs(
     pairs: impl Iterator<Item = (Reply, Reply)>,
 ) -> Result<Vec<(Reply, Reply)>, Reply> {
-    within(pairs, weight_of_pair, MAX_POPPED_BYTES)
+    within(pairs, weight_of_pair, Limit::Popped, MAX_POPPED_BYTES)
 }
 
 /// Rejects a pop of so many elements that the reply must exceed the limit, without reading them.
 pub(crate) fn check_pop_size(elements: usize) -> Result<(), Reply> {
     let least_bytes = elements.saturating_mul(Reply::Nil.weight_bytes());
-    if least_bytes > MAX_POPPED_BYTES { Err(too_large(MAX_POPPED_BYTES)) } else { Ok(()) }
+    if least_bytes > MAX_POPPED_BYTES { Err(too_large(Limit::Popped, MAX_POPPED_BYTES)) } else { Ok(()) }
 }
 
 /// Rejects a combination of collections of these sizes if it would take too long. The result
@@ -168,10 +171,10 @@ pub(crate) fn check_combination_size(sizes: &[usize], operation: SetOperation) -
         SetOperation::Intersection => smallest.saturating_mul(sizes.len()),
         SetOperation::Difference => first.saturating_mul(sizes.len()),
     };
-    if elements <= MAX_COMBINED_ELEMENTS {
+    if elements <= Limit::Combined.of(MAX_COMBINED_ELEMENTS) {
         return Ok(());
     }
-    Err(Reply::error(format!(
+    Err(Limit::Combined.abort(format!(
         "ERR this would look at {elements} elements, and one command may at {MAX_COMBINED_ELEMENTS}; combine fewer or smaller ones, or scan them"
     )))
 }
@@ -205,7 +208,8 @@ pub(crate) fn scan<'a, E>(
     let matching = found
         .into_iter()
         .filter(|element| pattern.as_ref().is_none_or(|pattern| pattern.matches(name(element).as_slice())));
-    let shown = within(matching.flat_map(show), Reply::weight_bytes, max_reply_bytes)?;
+    let shown =
+        within(matching.flat_map(show), Reply::weight_bytes, Limit::CollectionReply, max_reply_bytes)?;
     Ok(Reply::Array(vec![Reply::bulk(next.unwrap_or(0).to_string()), Reply::Array(shown)]))
 }
 

@@ -15,8 +15,9 @@
 //! No match on an enum has a default case, so an operation that one of them omits does not compile.
 //!
 //! The crate is deterministic, and knows nothing about logs, replicas or consistency levels.
-//! Errors that Redis also has use its exact text. Replies are replicated state, so a released
-//! operation must keep its effect and its error texts (`proto::ops::Flag`).
+//! Errors that Redis also has use its exact text, and all others are a `Reply::Abort` ([`aborts`]).
+//! Replies are replicated state, so a released operation must keep its effect and its error texts
+//! (`proto::ops::Flag`).
 
 #![deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
 
@@ -69,6 +70,7 @@ macro_rules! for_type {
     };
 }
 
+pub mod aborts;
 mod apply;
 mod bitmaps;
 mod collection;

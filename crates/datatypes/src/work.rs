@@ -29,6 +29,7 @@ use proto::ops::{
     BitOperation, BitRange, GeoQuery, RangeQuery, Read, SetOperation, SortQuery, Step, Trim, Write,
 };
 use proto::reply::Reply;
+use proto::scaling::Limit;
 use storage::state::{CHUNK_BYTES, Hash, ShardState, Stream};
 
 /// An element that is looked up in a collection, or whose distance is computed.
@@ -173,8 +174,8 @@ impl Combined {
 /// The error for this much work, if it exceeds the limit.
 #[inline]
 pub fn rejection(work: u64) -> Option<Reply> {
-    (work > MAX_COMMAND_WORK).then(|| {
-        Reply::error(format!(
+    (work > Limit::Work.of(MAX_COMMAND_WORK as usize) as u64).then(|| {
+        Limit::Work.abort(format!(
             "ERR this command or transaction would need about {} s of CPU time, and the limit is {} s; nothing was applied: split it, or use fewer or smaller values",
             work.div_ceil(1_000_000_000),
             MAX_COMMAND_WORK / 1_000_000_000

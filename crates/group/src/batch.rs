@@ -313,8 +313,10 @@ impl Group {
             .and_then(|held| held.share);
         let smallest = Share::one_of(SLOT_COUNT.into());
         let vote = shard.vote(share.unwrap_or(smallest), ctx.facts.config.execution_clock);
-        if let Some(vote) = vote.filter(|vote| share.is_some() || !vote.is_truncated) {
-            let (to, message) = vote_message(self.id, part, Ok(Box::new(vote)));
+        if let Some(vote) =
+            vote.filter(|vote| share.is_some() || !vote.as_ref().is_ok_and(|it| it.is_truncated))
+        {
+            let (to, message) = vote_message(self.id, part, vote.map(Box::new));
             ctx.outbox.send_vote(to, message);
         }
     }

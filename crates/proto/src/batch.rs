@@ -148,7 +148,7 @@ pub struct Vote {
     pub resolved_by: Timestamp,
 }
 
-/// Why a shard's leader did not log a part.
+/// Why a shard's leader did not log a part, or does not vote for it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum PartRejection {
     /// The shard has the outcome of this batch, whose ID is not smaller.
@@ -162,6 +162,9 @@ pub enum PartRejection {
     /// The shard has the part of a transaction without a sequencer, which may be waiting for the
     /// batch's locks in another shard.
     Busy,
+    /// The part is logged, but one of its steps exceeds a limit. This is the error for the client.
+    /// Only a shard that follows the rules of `Versions::EXACT_REPLIES` sends it.
+    Aborted(Reply),
 }
 
 /// The entry of the home shard that commits a batch.

@@ -29,7 +29,7 @@ pub enum ErrorKind {
     /// is not applied now, but may have been applied earlier.
     Expired,
     /// The deadline passed after the write was sent to a leader. It may have been applied, may
-    /// still be applied, or may never be.
+    /// still be applied, or may never be. Or its reply could not be delivered.
     Unknown,
     /// The node is stopping, or the connection is gone.
     Closed,
@@ -73,6 +73,18 @@ impl Failure {
     /// The write would grow the data, and the disk is nearly full.
     pub fn disk_full() -> Failure {
         Failure::new(ErrorKind::DiskFull, stored_errors::DISK_FULL)
+    }
+
+    /// The reply to a write exceeds this limit, and is dropped.
+    pub fn undeliverable(limit_bytes: usize) -> Failure {
+        Failure::reply_dropped(&format!("it is larger than {limit_bytes} bytes"))
+    }
+
+    /// The reply to a write is dropped for this reason. It would have shown what was applied.
+    pub fn reply_dropped(why: &str) -> Failure {
+        let advice =
+            "the write may have been applied; read before you retry, or use a request ID (WITH … ID)";
+        Failure::new(ErrorKind::Unknown, format!("the reply was dropped, because {why}; {advice}"))
     }
 
     /// The write may or may not have been applied.

@@ -41,6 +41,7 @@ pub mod quota;
 pub mod reply;
 pub mod resp;
 pub mod returned;
+pub mod scaling;
 pub mod score;
 pub mod script;
 pub mod script_calls;

@@ -80,6 +80,8 @@ pub const VALUE_CHUNK_BYTES: usize = 1024 * 1024;
 
 /// Commands between MULTI and EXEC. All their bytes together may be those of one command.
 pub const MAX_TRANSACTION_COMMANDS: usize = 65_536;
+/// Bytes of the replies of one transaction (`Reply::weight_bytes`). A node forwards no larger reply.
+pub const MAX_TRANSACTION_REPLY_BYTES: usize = 120 * 1024 * 1024;
 /// Bytes of the write commands and published messages of a script, or of all scripts of one MULTI.
 pub const MAX_SCRIPT_EFFECT_BYTES: usize = 24 * 1024 * 1024;
 /// Bytes of the reply of a script, or of a MULTI that contains one (`Reply::weight_bytes`).
@@ -101,7 +103,7 @@ pub const MAX_SCRIPT_BUDGET: u64 = 50 * DEFAULT_SCRIPT_BUDGET;
 /// CPU time of a script in milliseconds, for the work that cannot be counted in units. A budget
 /// above the default raises it in proportion.
 pub const MAX_SCRIPT_CPU_MS: u64 = 4_800;
-/// The longest status, error or big number that a script returns. Longer ones are truncated.
+/// The longest status or big number that a script returns. A longer error is truncated.
 pub const MAX_SCRIPT_LINE_BYTES: usize = 16 * 1024;
 
 // The log entry of a script fits a peer frame. An encoded reply is at most twice its weight.

@@ -25,7 +25,9 @@ impl Replies for Reply {
         match self {
             Reply::Nil | Reply::NilArray | Reply::Int(_) | Reply::Double(_) | Reply::Bool(_) => true,
             Reply::Simple(text) => text.len() <= MAX_LINE_BYTES,
-            Reply::Status(text) | Reply::Error(text) | Reply::BigNumber(text) => text.len() <= MAX_LINE_BYTES,
+            Reply::Status(text) | Reply::Error(text) | Reply::Abort(text) | Reply::BigNumber(text) => {
+                text.len() <= MAX_LINE_BYTES
+            }
             Reply::Verbatim(_, text) => "txt:".len() + text.len() <= MAX_COMMAND_BYTES,
             Reply::Bulk(bytes) => bytes.len() <= MAX_COMMAND_BYTES,
             Reply::Array(items) | Reply::Set(items) | Reply::Push(items) => items.iter().all(Reply::fit),
@@ -37,12 +39,12 @@ impl Replies for Reply {
 
     fn shorten(&mut self) {
         match self {
-            Reply::Error(text) => *text = shortened_line(text).to_owned(),
+            Reply::Error(text) | Reply::Abort(text) => *text = shortened_line(text).to_owned(),
             Reply::Array(items) | Reply::Set(items) | Reply::Push(items) => {
                 items.iter_mut().for_each(Reply::shorten);
             }
             other if other.fit() => {}
-            other => *other = Reply::too_large(MAX_COMMAND_BYTES),
+            other => *other = Reply::undeliverable(MAX_COMMAND_BYTES),
         }
     }
 }

@@ -7,6 +7,7 @@
 //! Between nodes and in the dedup table, a reply is encoded as RESP3 (`resp::encode_for_peer`).
 //! That codec is bounded and does not recurse, so hostile input cannot overflow the stack.
 
+use crate::error::Failure;
 use bytes::Bytes;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -23,6 +24,9 @@ pub enum Reply {
     Status(String),
     /// An error: its first word is the code that clients match on.
     Error(String),
+    /// An error that Redis would not return, such as that of a limit. The command has had no
+    /// effect, and neither may its transaction or script. It is encoded like [`Reply::Error`].
+    Abort(String),
     /// An integer.
     Int(i64),
     /// Bytes.
@@ -69,16 +73,36 @@ impl Reply {
         Reply::error("WRONGTYPE Operation against a key holding the wrong kind of value")
     }
 
-    /// The error in place of a reply that exceeds this limit.
+    /// The error in place of a reply that exceeds this limit, after its command has run.
+    pub fn undeliverable(limit_bytes: usize) -> Reply {
+        Reply::error(format!("UNKNOWN {}", Failure::undeliverable(limit_bytes).message))
+    }
+
+    /// The error for a read whose reply exceeds this limit.
     pub fn too_large(limit_bytes: usize) -> Reply {
         Reply::error(format!(
-            "ERR the command ran, but its reply is larger than {limit_bytes} bytes; ask for fewer keys or elements at once"
+            "ERR the reply is larger than {limit_bytes} bytes; ask for fewer keys or elements at once"
         ))
     }
 
     /// Whether this is an error reply.
     pub fn is_error(&self) -> bool {
-        matches!(self, Reply::Error(_))
+        matches!(self, Reply::Error(_) | Reply::Abort(_))
+    }
+
+    /// Whether this error discards its whole transaction or script.
+    pub fn is_abort(&self) -> bool {
+        matches!(self, Reply::Abort(_))
+    }
+
+    /// Converts a [`Reply::Abort`] to the reply of the `whole` that it discards, a transaction or
+    /// a script.
+    #[must_use]
+    pub fn discarding(self, whole: &str) -> Reply {
+        match self {
+            Reply::Abort(text) => Reply::Error(format!("{text}; the {whole} had no effect")),
+            other => other,
+        }
     }
 
     /// The approximate size in bytes, for limits: the payload, plus a small constant for each
@@ -94,9 +118,11 @@ impl Reply {
         match self {
             Reply::Nil | Reply::NilArray | Reply::Int(_) | Reply::Double(_) | Reply::Bool(_) => 0,
             Reply::Simple(text) => text.len(),
-            Reply::Status(text) | Reply::Error(text) | Reply::Verbatim(_, text) | Reply::BigNumber(text) => {
-                text.len()
-            }
+            Reply::Status(text)
+            | Reply::Error(text)
+            | Reply::Abort(text)
+            | Reply::Verbatim(_, text)
+            | Reply::BigNumber(text) => text.len(),
             Reply::Bulk(bytes) => bytes.len(),
             Reply::Array(items) | Reply::Set(items) | Reply::Push(items) => {
                 items.iter().map(Reply::weight_bytes).sum()

@@ -14,6 +14,7 @@ use crate::limits::{
 use crate::ops::{Step, Watch};
 use crate::reply::Reply;
 use crate::resp::Version;
+use crate::scaling::Limit;
 use crate::script_calls::Detail;
 use crate::script_header::{ALLOW_OOM, Header};
 use bytes::Bytes;
@@ -197,6 +198,8 @@ pub enum Exceeded {
     /// The result would be discarded: the program lacks a key, or its inputs must be confirmed
     /// first.
     Stopped,
+    /// A command or a library function has met a limit. The interpreter has its error.
+    Other,
 }
 
 /// The work that the scripts of one program may do together. The interpreter charges for Lua, and
@@ -245,7 +248,8 @@ impl Budget {
     pub fn error(&self) -> Option<Reply> {
         const RAISE: &str = "do less in one script, or raise script-budget";
         const SPLIT: &str = "do less in one script";
-        let (what, advice) = match self.exceeded? {
+        let exceeded = self.exceeded?;
+        let (what, advice) = match exceeded {
             Exceeded::Work => (format!("script exceeded its budget of {} work units", self.limit), RAISE),
             Exceeded::CpuTime => {
                 (format!("script exceeded its budget of {} ms of CPU time", self.cpu_limit_ms()), RAISE)
@@ -262,12 +266,22 @@ impl Budget {
             Exceeded::Growth => {
                 (format!("a script grows the data by at most {MAX_SCRIPT_GROWTH_BYTES} bytes"), SPLIT)
             }
+            Exceeded::Other => ("script exceeded a limit".to_owned(), SPLIT),
             Exceeded::Stopped => ("script was stopped".to_owned(), "retry it"),
             Exceeded::Keys => {
                 (format!("a script uses at most {MAX_SCRIPT_KEY_BYTES} bytes of key names"), SPLIT)
             }
         };
-        Some(Reply::error(format!("ERR {what}; nothing was applied: {advice}")))
+        let text = format!("ERR {what}; nothing was applied: {advice}");
+        Some(Reply::Error(match exceeded {
+            Exceeded::Work => Limit::ScriptBudget.marked(text),
+            Exceeded::Memory => Limit::ScriptMemory.marked(text),
+            Exceeded::Reply => Limit::ScriptReply.marked(text),
+            Exceeded::Effects => Limit::ScriptEffects.marked(text),
+            Exceeded::Growth => Limit::ScriptGrowth.marked(text),
+            Exceeded::Keys => Limit::ScriptKeys.marked(text),
+            Exceeded::CpuTime | Exceeded::Stopped | Exceeded::Other => text,
+        }))
     }
 }
 

@@ -118,7 +118,7 @@ impl Recorder {
             Some((.., count)) => *count += 1,
             None => self.calls.counts.push((name, ending, 1)),
         }
-        if let Reply::Error(text) = reply {
+        if let Reply::Error(text) | Reply::Abort(text) = reply {
             self.count_last_error();
             self.last_error = Some(text.clone());
         }

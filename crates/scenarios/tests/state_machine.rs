@@ -105,7 +105,7 @@ fn show(reply: &Reply) -> String {
     match reply {
         Reply::Nil | Reply::NilArray => "nil".to_owned(),
         Reply::Simple(text) => (*text).to_owned(),
-        Reply::Status(text) | Reply::Error(text) => text.clone(),
+        Reply::Status(text) | Reply::Error(text) | Reply::Abort(text) => text.clone(),
         Reply::Int(number) => number.to_string(),
         Reply::Bulk(bytes) => format!("\"{}\"", bytes.escape_ascii()),
         Reply::Array(items) => format!("[{}]", items.iter().map(show).collect::<Vec<_>>().join(", ")),

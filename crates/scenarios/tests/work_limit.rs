@@ -21,7 +21,10 @@ fn with_large_value(shards: u32) -> Cluster {
 
 #[track_caller]
 fn assert_rejected(reply: &Reply) {
-    assert!(matches!(reply, Reply::Error(text) if text.contains("of CPU time")), "{reply:?}");
+    assert!(
+        matches!(reply, Reply::Error(text) | Reply::Abort(text) if text.contains("of CPU time")),
+        "{reply:?}"
+    );
 }
 
 #[test]

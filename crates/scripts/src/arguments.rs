@@ -15,6 +15,7 @@ use mlua::{Error, FromLua, Function, Lua, MultiValue, Thread, Value};
 use proto::limits::MAX_COMMAND_BYTES;
 use proto::reply::Reply;
 use proto::resp::Version;
+use proto::scaling::Limit;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// A longer string is copied only after it was charged.
@@ -116,10 +117,11 @@ pub(crate) fn of(arguments: &mut Arguments, meter: &Meter) -> mlua::Result<Resul
         let word = match word {
             Word::Missing => break,
             Word::Copied(bytes) => bytes,
-            Word::Other(Value::String(text)) if total_bytes + text.as_bytes().len() > MAX_COMMAND_BYTES => {
-                return Ok(Err(Reply::error(format!(
-                    "ERR a command cannot be longer than {MAX_COMMAND_BYTES} bytes"
-                ))));
+            Word::Other(Value::String(text))
+                if total_bytes + text.as_bytes().len() > Limit::ScriptCommand.of(MAX_COMMAND_BYTES) =>
+            {
+                return Ok(Err(Limit::ScriptCommand
+                    .abort(format!("ERR a command cannot be longer than {MAX_COMMAND_BYTES} bytes"))));
             }
             Word::Other(Value::String(text)) => Bytes::copy_from_slice(&text.as_bytes()),
             Word::Other(value) => match as_number(&value) {

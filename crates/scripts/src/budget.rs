@@ -8,8 +8,11 @@
 //!
 //! Once a limit is exceeded, every further charge fails. That is why a script cannot catch it.
 
+use crate::limits::MAX_SCRIPT_VALUE_NESTING;
 use mlua::{Error, Lua, LuaString};
 use proto::limits::MAX_SCRIPT_MEMORY_BYTES;
+use proto::reply::Reply;
+use proto::scaling::Limit;
 use proto::script::{Budget, Exceeded};
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
@@ -48,6 +51,8 @@ pub(crate) struct Meter {
 #[derive(Debug)]
 struct Limits {
     budget: Budget,
+    /// The error, if the budget has `Exceeded::Other`.
+    abort: Option<Reply>,
     /// `None` if a check is due.
     next_cpu_check: Option<Instant>,
 }
@@ -55,7 +60,7 @@ struct Limits {
 impl Meter {
     /// A meter without a limit on work, for setting the interpreter up.
     pub(crate) fn new(cpu_clock: CpuClock) -> Meter {
-        let limits = Limits { budget: Budget::new(u64::MAX), next_cpu_check: None };
+        let limits = Limits { budget: Budget::new(u64::MAX), abort: None, next_cpu_check: None };
         Meter {
             used: 0.into(),
             is_charging: true.into(),
@@ -125,7 +130,7 @@ impl Meter {
 
     /// Fails if any limit is exceeded.
     pub(crate) fn check(&self) -> mlua::Result<()> {
-        let Limits { budget, next_cpu_check } = &mut *self.limits();
+        let Limits { budget, next_cpu_check, .. } = &mut *self.limits();
         if self.is_charging.load(Relaxed) {
             budget.used = 0;
             budget.spend(self.used.load(Relaxed));
@@ -156,6 +161,28 @@ impl Meter {
         exceeded()
     }
 
+    /// Ends the script with this error, which Redis would not have raised.
+    pub(crate) fn abort(&self, error: Reply) -> Error {
+        self.limits().abort.get_or_insert(error);
+        self.exceed(Exceeded::Other)
+    }
+
+    /// Ends the script if a library function would convert a table within this many others.
+    pub(crate) fn check_nesting(&self, depth: usize) -> mlua::Result<()> {
+        if depth < Limit::ScriptValueDepth.of(MAX_SCRIPT_VALUE_NESTING) {
+            return Ok(());
+        }
+        let text = format!("ERR a value is nested more than {MAX_SCRIPT_VALUE_NESTING} levels deep");
+        Err(self.abort(Limit::ScriptValueDepth.abort(text).discarding("script")))
+    }
+
+    /// The error of the limit that has ended the script, if any.
+    pub(crate) fn take_error(&self) -> Option<Reply> {
+        let budget = self.get();
+        let abort = self.limits().abort.take();
+        if budget.exceeded == Some(Exceeded::Other) && abort.is_some() { abort } else { budget.error() }
+    }
+
     /// An empty reservation of memory outside the Lua heap.
     pub(crate) fn reservation(&self) -> Reservation<'_> {
         Reservation { meter: self, bytes: 0 }
@@ -183,7 +210,7 @@ impl Reservation<'_> {
     #[inline]
     pub(crate) fn grow(&mut self, bytes: usize) -> mlua::Result<()> {
         let all = self.meter.reserved_bytes.load(Relaxed).saturating_add(bytes);
-        if all > MAX_SCRIPT_MEMORY_BYTES {
+        if all > Limit::ScriptMemory.of(MAX_SCRIPT_MEMORY_BYTES) {
             return Err(self.meter.exceed(Exceeded::Memory));
         }
         self.meter.reserved_bytes.store(all, Relaxed);

@@ -91,7 +91,7 @@ impl Machine {
             self.meter.exceed(Exceeded::Memory);
         }
         *data.budget() = self.meter.get();
-        match (data.budget().error(), result) {
+        match (self.meter.take_error(), result) {
             (Some(error), _) => (Err(error), None),
             (None, Err(error)) => (Err(crate::internal_error(&error)), None),
             (None, Ok(reply)) => {

@@ -3,7 +3,6 @@
 
 use crate::budget::{Buffer, Meter, VALUE_UNITS};
 use crate::calls::{Call, Exports, MAX_VALUES, as_number};
-use crate::limits::MAX_SCRIPT_VALUE_NESTING;
 use mlua::{Error, Lua, MultiValue, Table, Value};
 use rmp::{Marker, encode};
 use std::sync::Arc;
@@ -174,9 +173,7 @@ impl<'a> Reader<'a> {
     }
 
     fn table(&mut self, count: u64, has_keys: bool, depth: usize) -> mlua::Result<Value> {
-        if depth >= MAX_SCRIPT_VALUE_NESTING {
-            return Err(Error::runtime("Too many nested data structures in input."));
-        }
+        self.call.meter.check_nesting(depth)?;
         let table = self.call.lua.create_table()?;
         for index in 1..=count {
             let key = if has_keys { self.value(depth + 1)? } else { Value::Number(index as f64) };

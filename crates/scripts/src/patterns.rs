@@ -9,6 +9,7 @@
 use crate::budget::{Meter, Reservation};
 use crate::limits::MAX_SCRIPT_PATTERN_ITEMS;
 use mlua::Error;
+use proto::scaling::Limit;
 use std::ops::Range;
 
 const MAX_CAPTURES: usize = 32;
@@ -129,8 +130,9 @@ impl<'a> Pattern<'a> {
         let mut pattern =
             Pattern { items, captures: Vec::new(), choices: Vec::new(), meter, memory: meter.reservation() };
         while !rest.is_empty() {
-            if pattern.items.len() == MAX_SCRIPT_PATTERN_ITEMS {
-                return Err(Error::runtime("pattern too complex"));
+            if pattern.items.len() == Limit::ScriptPattern.of(MAX_SCRIPT_PATTERN_ITEMS) {
+                let error = Limit::ScriptPattern.abort("ERR pattern too complex");
+                return Err(meter.abort(error.discarding("script")));
             }
             pattern.memory.grow(size_of::<Item>() + size_of::<Choice>())?;
             let (item, after) = pattern.item(rest).unwrap_or_else(|error| (Item::Malformed(error), &[]));

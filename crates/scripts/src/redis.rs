@@ -90,6 +90,7 @@ impl Session {
             Err(error) => error,
         };
         match reply {
+            Reply::Abort(_) => Err(meter.abort(reply.discarding("script"))),
             Reply::Error(text) if !is_protected => Err(errors::reply(text)),
             reply if fills_stack => spare.convert(lua, reply, self.version()),
             reply => ToLua { lua, meter, version: self.version() }.value(reply),

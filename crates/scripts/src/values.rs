@@ -8,6 +8,7 @@ use mlua::{IntoLua, Lua, Table, Value};
 use proto::limits::{MAX_NESTING, MAX_SCRIPT_LINE_BYTES, MAX_SCRIPT_REPLY_BYTES};
 use proto::reply::Reply;
 use proto::resp::Version;
+use proto::scaling::Limit;
 use proto::score::shortest_text;
 use proto::script::Exceeded;
 
@@ -28,7 +29,7 @@ impl ToLua<'_> {
             Reply::Bulk(bytes) => self.lua.create_string(&bytes).map(Value::String),
             Reply::Simple(text) => self.typed("ok", text),
             Reply::Status(text) => self.typed("ok", text),
-            Reply::Error(text) => self.typed("err", text),
+            Reply::Error(text) | Reply::Abort(text) => self.typed("err", text),
             Reply::Array(items) | Reply::Push(items) => self.array(items.len(), items),
             Reply::Nil | Reply::NilArray => Ok(if is_resp2 { Value::Boolean(false) } else { Value::Nil }),
             Reply::Bool(truth) if is_resp2 => Ok(Value::Number(truth.into())),
@@ -97,8 +98,10 @@ impl FromLua<'_> {
             Value::Number(_) => Reply::Int(i64::MIN),
             Value::String(text) => Reply::Bulk(self.bytes(&text.as_bytes())?.into()),
             // One level is left for the array of EXEC.
-            Value::Table(_) if depth + 1 >= MAX_NESTING => {
-                Reply::Error(self.line(b"ERR reached lua stack limit")?)
+            Value::Table(_) if depth + 1 >= Limit::ScriptReplyDepth.of(MAX_NESTING) => {
+                // Redis has this error for a table that contains itself.
+                let error = Limit::ScriptReplyDepth.marked("ERR reached lua stack limit");
+                return Err(self.meter.abort(Reply::Error(error)));
             }
             Value::Table(table) => match self.scalar(table)? {
                 Some(reply) => reply,
@@ -110,7 +113,7 @@ impl FromLua<'_> {
 
     fn add(&mut self, bytes: usize) -> mlua::Result<()> {
         self.weight_bytes += bytes;
-        if self.weight_bytes > MAX_SCRIPT_REPLY_BYTES {
+        if self.weight_bytes > Limit::ScriptReply.of(MAX_SCRIPT_REPLY_BYTES) {
             return Err(self.meter.exceed(Exceeded::Reply));
         }
         self.meter.value(bytes)
@@ -125,17 +128,26 @@ impl FromLua<'_> {
         self.add(line.len()).map(|()| line)
     }
 
+    /// Like `line`, for a result that would be wrong if it were truncated.
+    fn whole_line(&mut self, bytes: &[u8]) -> mlua::Result<String> {
+        if bytes.len() > Limit::ScriptLine.of(MAX_SCRIPT_LINE_BYTES) {
+            let text = format!("ERR a status or big number has at most {MAX_SCRIPT_LINE_BYTES} bytes");
+            return Err(self.meter.abort(Limit::ScriptLine.abort(text).discarding("script")));
+        }
+        self.line(bytes)
+    }
+
     /// The reply if the table represents a single value.
     fn scalar(&mut self, table: &Table) -> mlua::Result<Option<Reply>> {
         self.meter.spend(100)?;
         Ok(Some(if let Value::String(text) = table.raw_get("err")? {
             Reply::Error(self.line(&text.as_bytes())?)
         } else if let Value::String(text) = table.raw_get("ok")? {
-            Reply::Status(self.line(&text.as_bytes())?)
+            Reply::Status(self.whole_line(&text.as_bytes())?)
         } else if let Some(number) = as_number(&table.raw_get("double")?) {
             Reply::Double(number)
         } else if let Value::String(digits) = table.raw_get("big_number")? {
-            Reply::BigNumber(self.line(&digits.as_bytes())?)
+            Reply::BigNumber(self.whole_line(&digits.as_bytes())?)
         } else if let Value::Table(verbatim) = table.raw_get("verbatim_string")?
             && let (Value::String(format), Value::String(text)) =
                 (verbatim.raw_get("format")?, verbatim.raw_get("string")?)

@@ -131,9 +131,11 @@ impl Batch {
             }
             _ => Reply::NilArray,
         };
-        let lacks_replies = self.executed[index] && self.exceeds_reply_limit();
-        let fits = reply.weight_bytes() <= MAX_FORWARDED_REPLY_BYTES && !lacks_replies;
-        let outcome = plain(if fits { reply } else { Reply::too_large(MAX_FORWARDED_REPLY_BYTES) });
+        let outcome = if reply.weight_bytes() <= MAX_FORWARDED_REPLY_BYTES {
+            plain(reply)
+        } else {
+            Outcome::Failed(Failure::undeliverable(MAX_FORWARDED_REPLY_BYTES))
+        };
         (SequencerReply { number, outcome, dots, written, keys: Vec::new() }, execution)
     }
 

@@ -20,7 +20,7 @@ use proto::hlc::Timestamp;
 use proto::ids::{CoreId, GroupId, NodeId};
 use proto::peer::Message;
 use proto::sequencer::{BatchMessage, ChunkId, Excerpt, FetchedItem, HOME, ItemDigest};
-use proto::shipped::{Answer, Answers, Calls, CallsWanted};
+use proto::shipped::{Answer, Answers, CallResult, Calls, CallsWanted};
 use proto::time::Mono;
 use proto::versions::Versions;
 use shard::ShardMachine;
@@ -308,8 +308,9 @@ fn answer(shard: &ShardMachine, target: &Calls, time: Timestamp, config: &Config
             break;
         }
         let result = sandbox.call(target.key.as_ref(), call, config.value_chunk_bytes);
-        let Some(result) = result.filter(|result| all_bytes + result.weight_bytes() <= MAX_BATCH_BYTES)
-        else {
+        // A message would turn an abort into an ordinary error. The sequencer meets it on its copy.
+        let fits = |it: &CallResult| !it.reply.is_abort() && all_bytes + it.weight_bytes() <= MAX_BATCH_BYTES;
+        let Some(result) = result.filter(fits) else {
             return Answer::Results { version, bytes, results, needs_copy: true };
         };
         all_bytes += result.weight_bytes();

@@ -29,6 +29,7 @@ use group::scripts::{Ran, Sandbox, Source};
 use instruments::marks::{Mark, reached};
 use proto::ops::keys_of_step;
 use proto::returned::ReturnReason;
+use proto::scaling::Limit;
 use proto::script::{Part, Program};
 use proto::sequencer::CrossShardRequest;
 use shard::limits::MAX_TRANSFERRED_BYTES;
@@ -173,7 +174,9 @@ impl Batch {
                 // A placeholder may have led there.
                 Some(_) if loader.is_void => {}
                 Some(Obstacle::ShardUnavailable) => queued.give_back(ReturnReason::Unavailable),
-                Some(Obstacle::ValueTooLarge) => queued.reply(too_large(MAX_TRANSFERRED_BYTES)),
+                Some(Obstacle::ValueTooLarge) => {
+                    queued.reply(too_large(Limit::MovedValues, MAX_TRANSFERRED_BYTES))
+                }
                 None => {
                     ran.transaction.writes().for_each(|write| self.run.watched.note(write));
                     self.run.results.insert(index, ran);

@@ -9,7 +9,9 @@
 
 use crate::batch::Batch;
 use crate::parts::Participant;
-use proto::batch::{PartRejection, Share, Vote};
+use proto::batch::{PartRejection, Share};
+use proto::reply::Reply;
+use proto::scaling::Limit;
 use shard::limits::MAX_BATCH_REPLY_BYTES;
 
 impl Participant {
@@ -31,8 +33,7 @@ impl Participant {
 impl Batch {
     /// Grants larger shares to the parts that have exceeded theirs. Returns whether any got one.
     pub(crate) fn enlarge_shares(&mut self) -> bool {
-        let votes = self.participants.values().filter_map(Participant::vote);
-        let has_room = votes.map(Vote::weight_bytes).sum::<usize>() <= MAX_BATCH_REPLY_BYTES;
+        let has_room = self.has_room_for_replies();
         let for_work = self.enlarge_shares_where(Participant::has_too_much_work);
         let for_replies = has_room && self.enlarge_shares_where(Participant::is_truncated);
         for_work || for_replies
@@ -50,8 +51,14 @@ impl Batch {
         has_granted
     }
 
-    /// Whether replies are missing because the parts together exceed the limit.
+    fn has_room_for_replies(&self) -> bool {
+        let votes = self.participants.values().filter_map(Participant::vote);
+        let bytes: usize = votes.flat_map(|vote| &vote.replies).map(Reply::weight_bytes).sum();
+        bytes < Limit::TransactionReply.of(MAX_BATCH_REPLY_BYTES)
+    }
+
+    /// Whether the votes lack replies, or have more than a client can get.
     pub(crate) fn exceeds_reply_limit(&self) -> bool {
-        self.participants.values().any(|known| known.is_truncated() && known.part.share != Share::WHOLE)
+        self.participants.values().any(Participant::is_truncated) || !self.has_room_for_replies()
     }
 }

@@ -11,6 +11,7 @@ use crate::parts::Participant;
 use crate::queue::{Queue, Queued};
 use crate::{SequencerContext, group_of};
 use bytes::Bytes;
+use datatypes::aborts;
 use datatypes::grows;
 use instruments::Planted;
 use instruments::marks::{Mark, reached};
@@ -72,9 +73,13 @@ impl Batch {
             !self.run.needs_locks,
         ];
         let has_larger_shares = self.enlarge_shares();
-        let is_truncated = self.participants.values().any(Participant::is_truncated);
+        let lacks_room = !has_larger_shares && self.exceeds_reply_limit();
         let is_shared = self.requests.iter().filter(|queued| queued.is_live()).count() > 1;
-        let stands = stands.iter().all(|holds| *holds) && !has_larger_shares && !(is_truncated && is_shared);
+        let is_confirmed = stands.iter().all(|holds| *holds);
+        if is_confirmed && lacks_room && !is_shared {
+            self.abort_only_request(aborts::replies_too_large());
+        }
+        let stands = is_confirmed && !has_larger_shares && !lacks_room;
         let stands = stands && !self.fail_lost_uploads(ctx);
         if stands && self.participants.values().any(Participant::needs_chunks) {
             return if self.send_chunks(ctx) { Progress::Moved } else { Progress::Aborts(self.id) };
@@ -85,14 +90,15 @@ impl Batch {
             return Progress::Moved;
         }
         reached(Mark::BatchRanAgain);
-        let mut is_too_much = is_truncated && !has_larger_shares;
+        let mut is_too_much = lacks_room;
         for (group, rejection) in rejections {
             match rejection {
                 PartRejection::OutOfMemory => self.fail_writers(group, &Failure::out_of_memory(), ctx),
                 PartRejection::DiskFull => self.fail_writers(group, &Failure::disk_full(), ctx),
                 PartRejection::TooMuchWork(_) if has_larger_shares => {}
                 PartRejection::TooMuchWork(error) if !is_shared => self.reply_to_all(&error),
-                PartRejection::TooMuchWork(_) => is_too_much = true,
+                PartRejection::Aborted(error) if !is_shared => self.abort_only_request(error),
+                PartRejection::TooMuchWork(_) | PartRejection::Aborted(_) => is_too_much = true,
                 PartRejection::Outdated(_) | PartRejection::Busy => {}
             }
         }
@@ -280,6 +286,16 @@ impl Batch {
             }
         }
         is_any
+    }
+
+    /// Ends the only live request with the error of a limit, unless a watched key has changed.
+    fn abort_only_request(&mut self, error: Reply) {
+        // A message turns an abort into an ordinary error.
+        let error = if let Reply::Error(text) = error { Reply::Abort(text) } else { error };
+        let error = error.discarding("request");
+        for queued in self.requests.iter_mut().filter(|queued| !queued.is_watch_broken) {
+            queued.reply(error.clone());
+        }
     }
 
     fn reply_to_all(&mut self, error: &Reply) {

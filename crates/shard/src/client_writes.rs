@@ -2,13 +2,14 @@
 //!
 //! The commands between MULTI and EXEC, or the writes of a script, are atomic: they form one entry
 //! and share its commit timestamp. Each follows the rules for strong writes
-//! (`arbitration::strong`), as if it were alone.
+//! (`arbitration::strong`), as if it were alone. A transaction that would exceed a limit has no
+//! effect (`transaction_limits`).
 
 use crate::dedup::ChannelOrder;
+use crate::legacy::transaction_replies;
 use crate::{Applied, ShardMachine, arbitration, query, uploads};
 use bytes::Bytes;
 use datatypes::replay_cost;
-use datatypes::reply_limits::ReplyLimits;
 use instruments::Planted;
 use instruments::marks::{Mark, reached};
 use proto::error::{ErrorKind, Failure};
@@ -146,13 +147,19 @@ impl ShardMachine {
         if !self.are_as_they_were(&transaction.watches, dots) {
             return done(Reply::NilArray, version, at);
         }
+        if transaction.script.is_none()
+            && let Some(error) = self.exceeded_limit(at, &transaction.steps)
+        {
+            // The error tells something about the keys.
+            dots.join(&self.arbitration.all_dots());
+            return done(error.discarding("transaction"), version, at);
+        }
         self.published.extend(transaction.publications().cloned());
         if let Some(script) = &transaction.script {
             version = self.apply_script(at, transaction, script, dots);
             return done(script.reply.clone(), version, at);
         }
         let mut replies = Vec::with_capacity(transaction.steps.len());
-        let max_bytes = ReplyLimits::of(&self.state).hash;
         let mut bytes = 0;
         for step in &transaction.steps {
             let reply = match step {
@@ -162,9 +169,9 @@ impl ShardMachine {
                     applied.reply
                 }
                 Step::Publish(_) => Reply::Int(0),
-                Step::Read(_) if bytes >= max_bytes => Reply::error(format!(
-                    "ERR the answers of this transaction have more than {max_bytes} bytes already; read this on its own"
-                )),
+                Step::Read(_) if let Some(error) = transaction_replies::omitted_read(&self.state, bytes) => {
+                    error
+                }
                 Step::Read(read) => {
                     let answered = query::answer(&*self, at.wall_ms(), read);
                     self.state.charge(replay_cost::of_read(&self.state, read, &answered.reply));
@@ -173,6 +180,7 @@ impl ShardMachine {
                     answered.reply
                 }
             };
+            debug_assert!(!reply.is_abort() || !self.state.has_exact_replies(), "unforeseen: {reply:?}");
             bytes += reply.weight_bytes();
             replies.push(reply);
         }

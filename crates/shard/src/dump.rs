@@ -1,10 +1,11 @@
 //! Encodes a value in Redis's serialization format, for `DUMP` and for RDB files.
 
 use bytes::Bytes;
+use datatypes::aborts::dump_too_large;
 use proto::command::Command;
 use proto::commands::check_key;
 use proto::database::Database;
-use proto::limits::{MAX_LARGE_COMMAND_BYTES, MAX_LARGE_VALUE_BYTES};
+use proto::limits::MAX_LARGE_VALUE_BYTES;
 use proto::ops::{ItemPart, KeyRead, Read};
 use proto::reply::Reply;
 use proto::slots::slot_of;
@@ -30,26 +31,22 @@ pub fn read(database: Database, key: &Bytes) -> Result<Command, Reply> {
     })
 }
 
-fn too_large() -> Reply {
-    Reply::error(format!(
-        "ERR the value is larger than {MAX_LARGE_COMMAND_BYTES} bytes, the limit of DUMP; copy it with `quartet export`"
-    ))
-}
-
 /// Converts the reply of [`read`] to that of DUMP.
 pub fn dumped(reply: Reply) -> Reply {
     let mut items = match reply {
         Reply::Array(items) => items,
         // DUMP uses the read of cross-shard commands, and has its limit.
-        Reply::Error(text) if text.starts_with("ERR these values are in several shards") => {
-            return too_large();
+        Reply::Error(text) | Reply::Abort(text)
+            if text.starts_with("ERR these values are in several shards") =>
+        {
+            return dump_too_large();
         }
         other => return other,
     };
     match items.pop() {
         Some(Reply::Array(mut parts)) => match parts.pop() {
             Some(Reply::Bulk(item)) => match decode_item(&item) {
-                Ok(item) => payload(&item.value).map_or_else(too_large, Reply::bulk),
+                Ok(item) => payload(&item.value).map_or_else(dump_too_large, Reply::bulk),
                 Err(error) => Reply::error(format!("ERR cannot decode the value: {error}")),
             },
             _ => Reply::Nil,

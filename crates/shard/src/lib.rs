@@ -48,6 +48,7 @@ mod safe_time;
 mod sizes;
 pub mod split;
 mod table_parts;
+mod transaction_limits;
 pub mod uploads;
 
 pub use access_table::{AccessTable, access_hash};
@@ -62,6 +63,7 @@ pub use origin_filters::{OriginFilters, earliest_attempt, speaks_for};
 pub use origins::Origins;
 pub use rebuilds::{Rebuild, Rebuilds};
 pub use sizes::room_for_upload;
+pub use transaction_limits::may_be_rejected;
 
 use arbitration::{Arbitration, Verdict};
 use batch::Batches;

@@ -1,6 +1,6 @@
-//! The release binary cannot contain a planted bug.
+//! The release binary cannot contain a planted bug, or scale its limits down.
 //!
-//! Planted bugs are behind the feature `planted`. Cargo unifies the features of everything that it
+//! Both of these are behind the feature `planted`. Cargo unifies the features of everything that it
 //! builds together, but uses dev-dependencies only for the tests of their own package. So nothing
 //! may enable it except a dev-dependency of a package whose tests plant bugs, and the product's
 //! outer crates must not declare it.
@@ -12,7 +12,7 @@ use crate::workspace::Package;
 
 const FEATURE: &str = "planted";
 /// Crates that may have the feature.
-const HOMES: &[&str] = &["instruments", "node", "sim"];
+const HOMES: &[&str] = &["proto", "instruments", "node", "sim"];
 /// Packages whose tests plant bugs.
 const PLANTERS: &[&str] = &["shard", "scenarios", "sim"];
 

@@ -6,9 +6,11 @@ use quartet_client::Reply;
 pub fn text_of(reply: &Reply) -> Option<String> {
     match reply {
         Reply::Bulk(bytes) => Some(String::from_utf8_lossy(bytes).into_owned()),
-        Reply::Status(text) | Reply::Verbatim(_, text) | Reply::BigNumber(text) | Reply::Error(text) => {
-            Some(text.clone())
-        }
+        Reply::Status(text)
+        | Reply::Verbatim(_, text)
+        | Reply::BigNumber(text)
+        | Reply::Error(text)
+        | Reply::Abort(text) => Some(text.clone()),
         Reply::Simple(text) => Some((*text).to_owned()),
         Reply::Int(number) => Some(number.to_string()),
         _ => None,

@@ -84,6 +84,10 @@ pub(super) fn of_transaction(
         let how = split(command, routing, seed.wrapping_add(nth), &mut steps)?;
         replies.push((how, steps.len() - before));
     }
+    // Among the steps of a batch, such a read could not be told from one outside a transaction.
+    if steps.iter().any(|(_, step)| step.drains_streams()) {
+        return program(command, seed).map(of_program);
+    }
     Ok(of_steps(
         StepReplies { commands: replies, is_transaction: true, counted_keys: 0 },
         watches.clone(),
@@ -150,6 +154,12 @@ pub(crate) fn of_plan(command: &Command, (gather, mut operations): Plan) -> Resu
         Some((_, Operation::Read(read))) => of_program(program(Step::Read(read))),
         Some((_, Operation::Write(write))) => of_program(program(Step::Write(write))),
         Some((_, Operation::Atomic(EntryAction::Run(program)))) => of_program(*program),
+        Some((_, Operation::Atomic(EntryAction::Atomic(transaction))))
+            if transaction.steps.iter().any(Step::drains_streams) =>
+        {
+            let parts = transaction.steps.into_iter().map(Part::Step).collect();
+            of_program(Program { watches: transaction.watches, parts, is_transaction: true })
+        }
         Some((group, Operation::Atomic(EntryAction::Atomic(transaction)))) => {
             let steps = transaction.steps.into_iter().map(|step| (group, step)).collect();
             plan_of(gather, CrossShardRequest::Steps { watches: transaction.watches, steps })

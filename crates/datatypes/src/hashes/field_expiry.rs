@@ -12,6 +12,7 @@ use crate::writer::Writer;
 use bytes::Bytes;
 use proto::ops::{ExpireCondition, Presence, SetExpiry, TtlUnit};
 use proto::reply::Reply;
+use proto::scaling::Limit;
 use storage::state::Hash;
 
 const NO_FIELD: i64 = -2;
@@ -147,8 +148,12 @@ pub(super) fn get(
     let time = Time::of(state);
     let old = look::<Hash>(state, key)?;
     let value = |field: &Bytes| old.as_ref().and_then(|hash| hash.get(field)).map_or(Reply::Nil, bulk);
-    let mut values =
-        within(fields.iter().map(value), Reply::weight_bytes, ReplyLimits::of(state).old_fields)?;
+    let mut values = within(
+        fields.iter().map(value),
+        Reply::weight_bytes,
+        Limit::OldFields,
+        ReplyLimits::of(state).old_fields,
+    )?;
     Ok(state.edit(key, &[event_of(time, expiry)], |hash: &mut Hash| {
         let mut is_changed = false;
         for (field, value) in fields.iter().zip(&mut values) {

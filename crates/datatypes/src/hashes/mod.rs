@@ -15,6 +15,7 @@ use bytes::Bytes;
 use proto::commands::number::parse_i64;
 use proto::ops::{ElementScan, HashRead, HashWrite, Presence, SetExpiry};
 use proto::reply::Reply;
+use proto::scaling::Limit;
 use storage::state::{Hash, Pair, Piece, ShardState};
 
 const SET: Event = Event::hash("hset");
@@ -55,13 +56,17 @@ fn answer(state: &ShardState, now_ms: u64, read: &HashRead) -> Result<Reply, Rep
     let all = || hash.unwrap_or(&absent).iter();
     let one = |field: &Bytes| hash.and_then(|hash| hash.get(field));
     let max_bytes = ReplyLimits::of(state).hash;
-    let bounded = |replies: &mut dyn Iterator<Item = Reply>| within(replies, Reply::weight_bytes, max_bytes);
+    let bounded = |replies: &mut dyn Iterator<Item = Reply>| {
+        within(replies, Reply::weight_bytes, Limit::HashReply, max_bytes)
+    };
     match read {
         HashRead::Get { field, .. } => Ok(one(field).map_or(Reply::Nil, bulk)),
         HashRead::MGet { fields, .. } => {
             bounded(&mut fields.iter().map(|field| one(field).map_or(Reply::Nil, bulk))).map(Reply::Array)
         }
-        HashRead::GetAll { .. } => within(all().map(shown), weight_of_pair, max_bytes).map(Reply::Map),
+        HashRead::GetAll { .. } => {
+            within(all().map(shown), weight_of_pair, Limit::HashReply, max_bytes).map(Reply::Map)
+        }
         HashRead::Keys { .. } => bounded(&mut all().map(|field| bulk(field.name))).map(Reply::Array),
         HashRead::Values { .. } => bounded(&mut all().map(|field| bulk(field.value))).map(Reply::Array),
         HashRead::Len { .. } => Ok(count(hash.map_or(0, Hash::len))),
@@ -82,7 +87,7 @@ fn answer(state: &ShardState, now_ms: u64, read: &HashRead) -> Result<Reply, Rep
             let drawn =
                 SeededRandom::new(*seed).indices(*count, hash.len()).filter_map(|index| hash.at(index));
             if *with_values {
-                within(drawn.map(shown), weight_of_pair, max_bytes).map(Reply::Pairs)
+                within(drawn.map(shown), weight_of_pair, Limit::HashReply, max_bytes).map(Reply::Pairs)
             } else {
                 bounded(&mut drawn.map(|field| bulk(field.name))).map(Reply::Array)
             }

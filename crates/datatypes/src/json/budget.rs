@@ -8,6 +8,7 @@ use super::node::Node;
 use crate::limits::{MAX_JSON_MATCHES, MAX_JSON_SCANNED_BYTES};
 use proto::limits::MAX_JSON_DEPTH;
 use proto::reply::Reply;
+use proto::scaling::Limit;
 
 /// Visiting a value counts as scanning this many bytes more.
 const VISIT_BYTES: usize = 8;
@@ -20,12 +21,12 @@ pub(super) struct Budget {
 
 impl Budget {
     pub(super) fn new() -> Budget {
-        Budget { left_bytes: MAX_JSON_SCANNED_BYTES }
+        Budget { left_bytes: Limit::JsonScanned.of(MAX_JSON_SCANNED_BYTES) }
     }
 
     /// What the command has scanned so far.
     pub(super) fn spent_bytes(&self) -> usize {
-        MAX_JSON_SCANNED_BYTES - self.left_bytes
+        Limit::JsonScanned.of(MAX_JSON_SCANNED_BYTES) - self.left_bytes
     }
 
     #[inline]
@@ -50,8 +51,8 @@ impl Budget {
     /// Adds a value to a list of matches.
     #[inline]
     pub(super) fn keep<'a>(&mut self, matches: &mut Vec<Node<'a>>, node: Node<'a>) -> Result<(), Reply> {
-        if matches.len() == MAX_JSON_MATCHES {
-            return Err(Reply::error(format!(
+        if matches.len() == Limit::JsonMatches.of(MAX_JSON_MATCHES) {
+            return Err(Limit::JsonMatches.abort(format!(
                 "ERR the path matches more than {MAX_JSON_MATCHES} values; nothing was changed: use a more specific path, or a slice"
             )));
         }
@@ -62,7 +63,7 @@ impl Budget {
 
 #[cold]
 fn exhausted() -> Reply {
-    Reply::error(format!(
+    Limit::JsonScanned.abort(format!(
         "ERR the command would scan more than {} MiB of JSON; nothing was changed: use fewer or more specific paths",
         MAX_JSON_SCANNED_BYTES >> 20
     ))

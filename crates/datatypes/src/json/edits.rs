@@ -15,6 +15,7 @@ use proto::json::{Number, Path, PathStep, Segment, unescape};
 use proto::limits::{MAX_JSON_DEPTH, MAX_POPPED_BYTES, MAX_VALUE_BYTES};
 use proto::ops::{JsonChange, JsonEdit, Presence};
 use proto::reply::Reply;
+use proto::scaling::Limit;
 
 /// The reply, and the new text if the document has changed.
 pub(super) type Edited<R = Reply> = (R, Option<Vec<u8>>);
@@ -49,7 +50,11 @@ pub(super) fn edit(text: Option<&[u8]>, edit: &JsonEdit, budget: &mut Budget) ->
 
 /// Checks that a value of this height fits where this many containers surround it.
 fn check_depth(depth: usize, height: usize) -> Result<(), Reply> {
-    if depth + height > MAX_JSON_DEPTH { Err(SizeLimit::DocumentDepth.error()) } else { Ok(()) }
+    if depth + height > Limit::DocumentDepth.of(MAX_JSON_DEPTH) {
+        Err(SizeLimit::DocumentDepth.error())
+    } else {
+        Ok(())
+    }
 }
 
 /// The reply of SET and MERGE.
@@ -120,7 +125,7 @@ fn merge(text: Option<&[u8]>, path: &Path, patch: &[u8], budget: &mut Budget) ->
         check_depth(node.depth(), height)?;
         let result = merged(Some(node), patch, budget)?;
         bytes += result.len();
-        if bytes > MAX_VALUE_BYTES {
+        if bytes > Limit::Document.of(MAX_VALUE_BYTES) {
             return Err(SizeLimit::Document.error());
         }
         splices.replace(node, result);
@@ -269,8 +274,8 @@ impl<'a> Editor<'a> {
             let index = nearest_index(index, budget.count(array)?);
             let Some(element) = array.children().nth(index) else { return Ok(Reply::Nil) };
             popped_bytes += element.text().len();
-            if popped_bytes > MAX_POPPED_BYTES {
-                return Err(too_large(MAX_POPPED_BYTES));
+            if popped_bytes > Limit::Popped.of(MAX_POPPED_BYTES) {
+                return Err(too_large(Limit::Popped, MAX_POPPED_BYTES));
             }
             splices.remove(element, element);
             Ok(bulk(element.text()))

@@ -38,6 +38,7 @@ use proto::json::Path;
 use proto::limits::MAX_POPPED_BYTES;
 use proto::ops::{JsonChange, JsonEdit, JsonWrite, Presence};
 use proto::reply::Reply;
+use proto::scaling::Limit;
 use std::collections::BTreeMap;
 use storage::state::{Document, DocumentRef, Item, ItemRef, ShardState, Value};
 
@@ -80,8 +81,8 @@ fn apply_edit(
     }
     let (reply, changed) = edits::edit(text, edit, budget)?;
     // Replicas keep the reply of a write.
-    if reply.weight_bytes() > MAX_POPPED_BYTES {
-        return Err(too_large(MAX_POPPED_BYTES));
+    if reply.weight_bytes() > Limit::Popped.of(MAX_POPPED_BYTES) {
+        return Err(too_large(Limit::Popped, MAX_POPPED_BYTES));
     }
     if let Some(text) = changed {
         store(state, key, text, event_of(&edit.change));

@@ -5,6 +5,7 @@ use crate::collection::too_large;
 use proto::limits::MAX_STRING_REPLY_BYTES;
 use proto::ops::JsonFormat;
 use proto::reply::Reply;
+use proto::scaling::Limit;
 
 /// The text of a reply so far.
 #[derive(Default)]
@@ -12,8 +13,8 @@ pub(super) struct Printer(Vec<u8>);
 
 impl Printer {
     pub(super) fn put(&mut self, text: &[u8]) -> Result<(), Reply> {
-        if self.0.len() + text.len() > MAX_STRING_REPLY_BYTES {
-            return Err(too_large(MAX_STRING_REPLY_BYTES));
+        if self.0.len() + text.len() > Limit::JsonReply.of(MAX_STRING_REPLY_BYTES) {
+            return Err(too_large(Limit::JsonReply, MAX_STRING_REPLY_BYTES));
         }
         self.0.extend_from_slice(text);
         Ok(())

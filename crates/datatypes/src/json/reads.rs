@@ -17,6 +17,7 @@ use proto::json::{Path, unescape};
 use proto::limits::MAX_COLLECTION_REPLY_BYTES;
 use proto::ops::{JsonFormat, JsonProperty, JsonRead};
 use proto::reply::Reply;
+use proto::scaling::Limit;
 use std::collections::BTreeSet;
 use storage::state::{DocumentRef, ShardState};
 
@@ -53,8 +54,8 @@ impl Reader {
     /// Counts a part of the reply, without its elements.
     fn counted(&mut self, reply: Reply) -> Result<Reply, Reply> {
         self.reply_bytes += if let Reply::Array(_) = reply { &Reply::Nil } else { &reply }.weight_bytes();
-        if self.reply_bytes > MAX_COLLECTION_REPLY_BYTES {
-            Err(too_large(MAX_COLLECTION_REPLY_BYTES))
+        if self.reply_bytes > Limit::CollectionReply.of(MAX_COLLECTION_REPLY_BYTES) {
+            Err(too_large(Limit::CollectionReply, MAX_COLLECTION_REPLY_BYTES))
         } else {
             Ok(reply)
         }

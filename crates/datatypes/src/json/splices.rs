@@ -8,6 +8,7 @@ use super::node::Node;
 use proto::commands::SizeLimit;
 use proto::limits::MAX_VALUE_BYTES;
 use proto::reply::Reply;
+use proto::scaling::Limit;
 use std::borrow::Cow;
 use std::cmp::Reverse;
 use std::ops::Range;
@@ -54,7 +55,7 @@ impl<'a> Splices<'a> {
         self.0.dedup_by(|later, kept| later.range == kept.range || later.range.start < kept.range.end);
         let added: usize = self.0.iter().filter_map(|splice| splice.text.as_ref()).map(|it| it.len()).sum();
         let len = text.len() + added - self.0.iter().map(|splice| splice.range.len()).sum::<usize>();
-        if len > MAX_VALUE_BYTES.max(text.len()) {
+        if len > Limit::Document.of(MAX_VALUE_BYTES).max(text.len()) {
             return Err(SizeLimit::Document.error());
         }
         let mut out = Vec::with_capacity(len);

@@ -61,7 +61,7 @@ fn shown(reply: &Reply) -> String {
         Reply::Int(number) => format!(":{number}"),
         Reply::Double(number) => format!(",{number}"),
         Reply::Simple(text) => format!("+{text}"),
-        Reply::Error(text) => text.clone(),
+        Reply::Error(text) | Reply::Abort(text) => text.clone(),
         Reply::Bulk(text) => String::from_utf8_lossy(text).into_owned(),
         Reply::Array(all) => format!("({})", all.iter().map(shown).collect::<Vec<_>>().join(" ")),
         other => panic!("{other:?}"),

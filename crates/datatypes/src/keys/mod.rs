@@ -18,6 +18,7 @@ use proto::database::Database;
 use proto::limits::MAX_COPIED_BYTES;
 use proto::ops::{Creation, ItemPart, KeyRead, KeyWrite, single_key};
 use proto::reply::Reply;
+use proto::scaling::Limit;
 use proto::sequencer::Excerpt;
 use proto::slots::slot_of;
 use proto::watch::ItemSummary;
@@ -180,8 +181,8 @@ fn describe(state: &ShardState, keys: &[Bytes]) -> Reply {
 }
 
 /// The error for a cross-shard command whose values are too large to transfer.
-pub fn too_large(limit_bytes: usize) -> Reply {
-    Reply::error(format!(
+pub fn too_large(limit: Limit, limit_bytes: usize) -> Reply {
+    limit.abort(format!(
         "ERR these values are in several shards and have more than {limit_bytes} bytes together; give the keys one {{hash tag}}"
     ))
 }
@@ -201,7 +202,7 @@ fn items(state: &ShardState, keys: &[Bytes], part: &ItemPart) -> Reply {
                 let held =
                     if *part == ItemPart::Whole { state.bytes_of(key).unwrap_or(0) as usize } else { 0 };
                 let Some(rest) = left.checked_sub(held) else {
-                    return too_large(max_bytes);
+                    return too_large(Limit::Dump, max_bytes);
                 };
                 left = rest;
                 Reply::Bulk(encode_item(key, &part_of(item, part)))

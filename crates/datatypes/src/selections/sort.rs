@@ -11,6 +11,7 @@ use proto::database::Database;
 use proto::limits::{MAX_COLLECTION_REPLY_BYTES, MAX_KEY_BYTES, MAX_VALUE_BYTES};
 use proto::ops::{SetOperation, SortQuery};
 use proto::reply::Reply;
+use proto::scaling::Limit;
 use proto::slots::slot_of;
 use std::borrow::Cow;
 use std::cmp::Ordering;
@@ -101,9 +102,11 @@ impl<'a> Named<'a> {
         }
         *copied_bytes += text.len();
         if *copied_bytes > MAX_COLLECTION_REPLY_BYTES {
-            return Err(too_large(MAX_COLLECTION_REPLY_BYTES));
+            return Err(too_large(Limit::CollectionReply, MAX_COLLECTION_REPLY_BYTES));
         }
-        text.to_bytes(MAX_VALUE_BYTES).map(Named::Copy).ok_or_else(|| too_large(MAX_VALUE_BYTES))
+        text.to_bytes(MAX_VALUE_BYTES)
+            .map(Named::Copy)
+            .ok_or_else(|| too_large(Limit::StringReply, MAX_VALUE_BYTES))
     }
 
     /// The bytes of a value that is [`Named::joined`].

@@ -9,6 +9,7 @@ use crate::writer::Writer;
 use proto::limits::MAX_POPPED_BYTES;
 use proto::ops::{ClaimOptions, Delivered, Deliveries, Flag};
 use proto::reply::Reply;
+use proto::scaling::Limit;
 use proto::stream_id::StreamId;
 use std::collections::BTreeMap;
 use storage::state::EntryView;
@@ -62,8 +63,8 @@ pub(super) fn claim(
             pending.map_or(is_revised.into(), |(_, times)| times) + u64::from(!options.only_ids.is_on());
         let reply = claimed(entry, options.only_ids);
         bytes += reply.weight_bytes();
-        if bytes > MAX_POPPED_BYTES {
-            return Err(Reply::error("ERR the answer would be too large; claim fewer entries at once"));
+        if bytes > Limit::Popped.of(MAX_POPPED_BYTES) {
+            return Err(Limit::Popped.abort("ERR the answer would be too large; claim fewer entries at once"));
         }
         replies.push(reply);
         taken.insert(*id, options.deliveries.unwrap_or(times));

@@ -5,6 +5,7 @@
 
 mod claims;
 pub(crate) mod cost;
+pub(crate) mod draining;
 pub(crate) mod footprint;
 mod groups;
 mod info;
@@ -127,10 +128,15 @@ pub(crate) fn as_many_as_fit<'a>(
     let mut bytes = 0;
     let fits = |entry: &EntryView<'_>| {
         let is_first = bytes == 0;
-        bytes += entry.content_bytes() * 5 + 64;
+        bytes += counted_bytes(entry);
         is_first || bytes <= max_bytes
     };
     entries.take_while(fits).collect()
+}
+
+/// An upper bound on the weight of an entry in a reply.
+fn counted_bytes(entry: &EntryView<'_>) -> usize {
+    entry.content_bytes() * 5 + 64
 }
 
 /// The result of an edit that can change only groups.

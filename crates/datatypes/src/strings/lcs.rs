@@ -3,11 +3,13 @@
 
 use crate::limits::MAX_LCS_CELLS;
 use proto::reply::Reply;
+use proto::scaling::Limit;
 
 /// The error for strings of these lengths, if their table would be too large.
 pub(super) fn rejection(first: usize, second: usize) -> Option<Reply> {
-    ((first + 1).saturating_mul(second + 1) > MAX_LCS_CELLS)
-        .then(|| Reply::error("ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len"))
+    ((first + 1).saturating_mul(second + 1) > Limit::Lcs.of(MAX_LCS_CELLS)).then(|| {
+        Limit::Lcs.abort("ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len")
+    })
 }
 
 /// The reply for strings without a [`rejection`].

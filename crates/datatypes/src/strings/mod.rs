@@ -15,6 +15,7 @@ use bytes::Bytes;
 use proto::limits::MAX_COLLECTION_REPLY_BYTES;
 use proto::ops::{Condition, SetExpiry, StringRead, StringWrite};
 use proto::reply::Reply;
+use proto::scaling::Limit;
 use std::ops::Range;
 use storage::state::{CHUNK_BYTES, ItemRef, ShardState, TextRef};
 use xxhash_rust::xxh3::{Xxh3, xxh3_64};
@@ -27,8 +28,8 @@ pub(crate) fn apply(state: &mut Writer<'_>, write: &StringWrite) -> Reply {
     let old_bytes = ReplyLimits::of(state).old_string;
     if let Some(old) = reads_a_string(write).and_then(|key| state.get(key)) {
         let Some(text) = old.value.text() else { return Reply::wrong_type() };
-        if text.len() > old_bytes && returns_string(write) {
-            return too_large(old_bytes);
+        if returns_string(write) && text.len() > Limit::OldString.of(old_bytes) {
+            return too_large(Limit::OldString, old_bytes);
         }
     }
     match write {
@@ -160,7 +161,7 @@ fn holds_string_or_nothing(state: &ShardState, key: &[u8]) -> bool {
 }
 
 pub(crate) fn read(state: &ShardState, read: &StringRead) -> Reply {
-    let max_bytes = ReplyLimits::of(state).string;
+    let max_bytes = Limit::StringReply.of(ReplyLimits::of(state).string);
     match read {
         StringRead::Get { key }
         | StringRead::StrLen { key }
@@ -182,7 +183,7 @@ pub(crate) fn read(state: &ShardState, read: &StringRead) -> Reply {
             let content = content_of(state, key);
             let range = range(content.len(), *start, *end);
             if range.len() > max_bytes {
-                return too_large(max_bytes);
+                return too_large(Limit::StringReply, max_bytes);
             }
             Reply::Bulk(content.slice(range).into_owned().into())
         }
@@ -209,11 +210,11 @@ fn values(state: &ShardState, keys: &[Bytes]) -> Result<Reply, Reply> {
         let chunked_bytes =
             item.map(content).filter(|text| text.as_slice().is_none()).map_or(0, TextRef::len);
         if chunked_bytes > max_bytes {
-            return Err(too_large(max_bytes));
+            return Err(too_large(Limit::StringReply, max_bytes));
         }
         copied_bytes += chunked_bytes;
         if copied_bytes > MAX_COLLECTION_REPLY_BYTES {
-            return Err(too_large(MAX_COLLECTION_REPLY_BYTES));
+            return Err(too_large(Limit::CollectionReply, MAX_COLLECTION_REPLY_BYTES));
         }
         replies.push(bulk_or_nil(item, max_bytes));
     }
@@ -269,7 +270,7 @@ pub(crate) fn integer_in(text: TextRef<'_>) -> Option<i64> {
 /// The bytes of a string; nil for another type, as in MGET.
 fn bulk(item: ItemRef<'_>, max_bytes: usize) -> Reply {
     let Some(text) = item.value.text() else { return Reply::Nil };
-    text.to_bytes(max_bytes).map_or_else(|| too_large(max_bytes), Reply::Bulk)
+    text.to_bytes(max_bytes).map_or_else(|| too_large(Limit::StringReply, max_bytes), Reply::Bulk)
 }
 
 fn bulk_or_nil(item: Option<ItemRef<'_>>, max_bytes: usize) -> Reply {

@@ -65,7 +65,7 @@ impl<'a, 'b> ScriptData<'a, 'b> {
 
     fn run_command(&mut self, mut command: Command) -> Reply {
         if command.protocol() > self.run.sandbox.protocol {
-            return Reply::error(format!("TRYAGAIN {UPGRADE_INCOMPLETE}"));
+            return Reply::Abort(format!("TRYAGAIN {UPGRADE_INCOMPLETE}"));
         }
         if !self.run.has(command.slots()) {
             self.run.is_elsewhere = true;
@@ -161,7 +161,7 @@ fn to_script_error(rejection: Reply) -> Reply {
         Reply::Error(text) if text.starts_with("ERR wrong number of arguments") => {
             Reply::error("ERR Wrong number of args calling Redis command from script")
         }
-        Reply::Error(text) if text.starts_with(UNSUPPORTED) => with_alternative(NOT_ALLOWED, &rejection),
+        Reply::Abort(text) if text.starts_with(UNSUPPORTED) => with_alternative(NOT_ALLOWED, &rejection),
         _ => rejection,
     }
 }
@@ -169,9 +169,7 @@ fn to_script_error(rejection: Reply) -> Reply {
 /// Appends the explanation of an unsupported command to Redis's error.
 fn with_alternative(error: &'static str, rejection: &Reply) -> Reply {
     match rejection {
-        Reply::Error(text) if text.starts_with(UNSUPPORTED) => {
-            Reply::error(format!("{error}: {}", text.trim_start_matches("ERR ")))
-        }
+        Reply::Abort(text) => Reply::Abort(format!("{error}: {}", text.trim_start_matches("ERR "))),
         _ => Reply::error(error),
     }
 }
@@ -198,7 +196,7 @@ impl Data for ScriptData<'_, '_> {
                     recorder.call((row.name, argv, database), Ending::Rejected, &reply);
                 }
                 // The driver serves this command.
-                Reply::Error(text) if text.ends_with(NODE_COMMAND) => {}
+                Reply::Abort(text) if text.ends_with(NODE_COMMAND) => {}
                 _ => recorder.call((row.name, argv, database), Ending::of(&reply), &reply),
             }
         }

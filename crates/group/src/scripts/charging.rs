@@ -10,6 +10,7 @@ use proto::limits::{
 };
 use proto::ops::{Read, SelectionRead, Step};
 use proto::reply::Reply;
+use proto::scaling::Limit;
 use proto::script::Exceeded;
 use shard::limits::MAX_TRANSFERRED_BYTES;
 use storage::state::Value;
@@ -18,10 +19,10 @@ impl Run<'_> {
     /// Takes the reply of one part, or returns the error of the limit that was exceeded.
     pub(super) fn admit(&mut self, reply: Reply) -> Result<Reply, Reply> {
         self.reply_bytes += reply.weight_bytes();
-        if self.reply_bytes > MAX_SCRIPT_REPLY_BYTES {
+        if self.reply_bytes > Limit::ScriptReply.of(MAX_SCRIPT_REPLY_BYTES) {
             self.budget.exceed(Exceeded::Reply);
         }
-        if self.key_bytes > MAX_SCRIPT_KEY_BYTES {
+        if self.key_bytes > Limit::ScriptKeys.of(MAX_SCRIPT_KEY_BYTES) {
             self.budget.exceed(Exceeded::Keys);
         }
         self.budget.error().map_or(Ok(reply), Err)
@@ -46,8 +47,8 @@ impl Run<'_> {
         let cost = script_cost::estimate(&self.sandbox.state, &step);
         self.budget.spend(cost.units);
         for (is_exceeded, limit) in [
-            (self.effect_bytes > MAX_SCRIPT_EFFECT_BYTES, Exceeded::Effects),
-            (self.key_bytes > MAX_SCRIPT_KEY_BYTES, Exceeded::Keys),
+            (self.effect_bytes > Limit::ScriptEffects.of(MAX_SCRIPT_EFFECT_BYTES), Exceeded::Effects),
+            (self.key_bytes > Limit::ScriptKeys.of(MAX_SCRIPT_KEY_BYTES), Exceeded::Keys),
             (cost.reply_bytes > MAX_SCRIPT_MEMORY_BYTES as u64, Exceeded::Memory),
         ] {
             if is_exceeded {
@@ -62,7 +63,7 @@ impl Run<'_> {
         let reply = self.execute(step);
         self.budget.spend(self.shipped_units);
         self.budget.spend(cost.afterwards(&reply, self.grown_bytes.abs_diff(before)));
-        if self.grown_bytes > MAX_SCRIPT_GROWTH_BYTES as i64 {
+        if self.grown_bytes > Limit::ScriptGrowth.of(MAX_SCRIPT_GROWTH_BYTES as usize) as i64 {
             self.budget.exceed(Exceeded::Growth);
         }
         reply
@@ -89,12 +90,15 @@ impl Run<'_> {
 
     /// The error if the program has passed too much between shards.
     pub(super) fn check_split_bytes(&mut self) -> Option<Reply> {
-        let limits = [(self.staged_bytes, MAX_TRANSFERRED_BYTES), (self.split_bytes, MAX_SPLIT_WRITE_BYTES)];
-        limits.into_iter().find(|(bytes, limit)| bytes > limit).map(|(_, limit)| self.exceed(limit))
+        if self.staged_bytes > Limit::MovedValues.of(MAX_TRANSFERRED_BYTES) {
+            return Some(self.exceed(Limit::MovedValues, MAX_TRANSFERRED_BYTES));
+        }
+        (self.split_bytes > Limit::SplitWrites.of(MAX_SPLIT_WRITE_BYTES))
+            .then(|| self.exceed(Limit::SplitWrites, MAX_SPLIT_WRITE_BYTES))
     }
 
     /// Rejects the program, because it passes more than this between shards. Returns the error.
-    pub(super) fn exceed(&mut self, limit_bytes: usize) -> Reply {
-        too_large(*self.exceeded_bytes.get_or_insert(limit_bytes))
+    pub(super) fn exceed(&mut self, limit: Limit, limit_bytes: usize) -> Reply {
+        self.exceeded.get_or_insert_with(|| too_large(limit, limit_bytes)).clone()
     }
 }

@@ -10,7 +10,7 @@
 //! run there (`shipped`).
 //!
 //! The scripts of one program share one budget, whose limits keep the entry within a peer frame. A
-//! program that exceeds a limit has no effect.
+//! program that exceeds a limit has no effect, whether in a script or in another command.
 //!
 //! See `proto::script::Interpreter` for the language, and `datatypes::script_cost` for the cost of
 //! commands.
@@ -32,14 +32,15 @@ pub use originals::{Originals, Source};
 use crate::limits::MAX_SCRIPT_GROWTH_AT_LIMIT_BYTES;
 use bytes::Bytes;
 use calls::ScriptData;
-use datatypes::keys::too_large;
-use datatypes::work;
+use datatypes::{aborts, work};
 use loaded_keys::LoadedKeys;
 use maps::SmallMap;
 use proto::hlc::Timestamp;
+use proto::limits::MAX_SCRIPT_BUDGET;
 use proto::log_entry::EntryAction;
-use proto::ops::{ScriptResult, Step, Transaction, Write, keys_of_write};
+use proto::ops::{ScriptResult, Step, Transaction, Write, keys_of_step, keys_of_write};
 use proto::reply::Reply;
+use proto::scaling::Limit;
 use proto::script::{Budget, Exceeded, Interpreter, Part, Program};
 use proto::script_calls::Recorder;
 use shard::split::Cause;
@@ -195,7 +196,17 @@ impl Sandbox {
 
     /// Applies a batch entry without a script, so that later scripts see its writes.
     pub(super) fn follow(&mut self, shard: &ShardState, action: &EntryAction) {
-        self.entries += 1;
+        self.entries = self.entries.saturating_add(1);
+        if let EntryAction::Atomic(transaction) = action {
+            for step in &transaction.steps {
+                self.load(shard, keys_of_step(step).as_deref(), Access::Read);
+            }
+            // Only the shard will find out whether it takes effect.
+            if shard::may_be_rejected(&self.state, &transaction.steps) {
+                self.entries = usize::MAX;
+                return;
+            }
+        }
         let mut apply = |write: &Write| {
             self.load(shard, keys_of_write(write).as_deref(), Access::Write);
             self.write(write);
@@ -225,6 +236,7 @@ impl Sandbox {
         source: Source<'a>,
     ) -> Ran {
         self.entries += 1;
+        let units = interpreter.as_ref().map_or(0, |interpreter| interpreter.budget_units());
         let mut run = Run {
             sandbox: self,
             source,
@@ -236,12 +248,12 @@ impl Sandbox {
             placeholders: 0,
             known_replies: 0,
             shipped_units: 0,
-            exceeded_bytes: None,
+            exceeded: None,
             staged_bytes: 0,
             split_bytes: 0,
             causes: Vec::new(),
             steps: Vec::new(),
-            budget: Budget::new(interpreter.as_ref().map_or(0, |interpreter| interpreter.budget_units())),
+            budget: Budget::new(units.min(Limit::ScriptBudget.of(MAX_SCRIPT_BUDGET as usize) as u64)),
             work: 0,
             effect_bytes: 0,
             reply_bytes: 0,
@@ -262,7 +274,11 @@ impl Sandbox {
                 let reply = match (part, &mut *interpreter) {
                     (Part::Step(step), _) => {
                         let reply = run.run_step(step.clone());
-                        work::rejection(run.work).map_or(Ok(reply), Err)?
+                        let reply = work::rejection(run.work).unwrap_or(reply);
+                        if reply.is_abort() {
+                            return Err(reply);
+                        }
+                        reply
                     }
                     (Part::Script(script), Some(interpreter)) => {
                         let work = run.work;
@@ -282,10 +298,14 @@ impl Sandbox {
                         return Err(Reply::error("ERR scripting is not enabled on this node"));
                     }
                 };
-                if let Some(limit) = run.exceeded_bytes {
-                    return Err(too_large(limit));
+                if let Some(error) = run.exceeded.take() {
+                    return Err(error);
                 }
-                if has_script { run.admit(reply) } else { Ok(reply) }
+                if has_script {
+                    return run.admit(reply);
+                }
+                run.reply_bytes += reply.weight_bytes();
+                aborts::of_replies(run.reply_bytes + Reply::Nil.weight_bytes()).map_or(Ok(reply), Err)
             })
             .collect();
         run.sandbox.units = run.sandbox.units.saturating_add(run.budget.used);
@@ -312,6 +332,8 @@ impl Sandbox {
                 // new one.
                 run.sandbox.entries = usize::MAX;
                 rejected_after = looked_at;
+                let rejection =
+                    rejection.discarding(if program.is_transaction { "transaction" } else { "command" });
                 (Vec::new(), ScriptResult { reply: rejection, looked_at: Vec::new() })
             }
         };
@@ -348,8 +370,8 @@ struct Run<'a> {
     known_replies: u64,
     /// The work units of shipped calls that the budget has not been charged.
     shipped_units: u64,
-    /// The limit on data that passes between shards, if a command has exceeded one.
-    exceeded_bytes: Option<usize>,
+    /// The error, if a command has exceeded a limit on data that passes between shards.
+    exceeded: Option<Reply>,
     /// The writes that store the results of cross-shard commands.
     split_bytes: usize,
     /// The values for which these writes have placeholders.

@@ -35,7 +35,7 @@ pub(crate) fn reply(row: &Row, argv: &[Bytes], time_ms: u64) -> Reply {
         ("command|getkeysandflags", _) => command_getkeysandflags(rest),
         ("command|list", _) => command_list(rest),
         (name, _) if let Some(container) = name.strip_suffix("|help") => help(container),
-        (name, _) => Reply::error(format!("ERR '{name}' is not allowed from script: {NODE_COMMAND}")),
+        (name, _) => Reply::Abort(format!("ERR '{name}' is not allowed from script: {NODE_COMMAND}")),
     }
 }
 

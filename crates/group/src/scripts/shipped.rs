@@ -2,7 +2,7 @@
 
 use super::Sandbox;
 use bytes::Bytes;
-use datatypes::{script_cost, work};
+use datatypes::{aborts, script_cost, work};
 use proto::hlc::Timestamp;
 use proto::ops::{Step, keys_of_step};
 use proto::shipped::{Call, CallResult};
@@ -34,7 +34,8 @@ impl Sandbox {
         let cost = script_cost::estimate(&self.state, &call.step);
         let work = work::of_step(&self.state, &call.step);
         let mut effects = Vec::new();
-        let reply = match (work::rejection(work), &call.step) {
+        let abort = work::rejection(work).or_else(|| aborts::foresee(&self.state, &call.step));
+        let reply = match (abort, &call.step) {
             (Some(error), _) => error,
             (None, Step::Read(read)) => query::read(&self.state, self.at.wall_ms(), read).reply,
             (None, Step::Write(write)) if others.is_empty() => self.write(write),

@@ -4,11 +4,12 @@
 use super::{Access, Originals, Run, Source};
 use crate::limits::MAX_PLACEHOLDERS;
 use bytes::Bytes;
-use datatypes::work;
+use datatypes::{aborts, work};
 use proto::ids::Slot;
 use proto::limits::{MAX_SCRIPT_GROWTH_BYTES, SLOT_COUNT};
 use proto::ops::{NewId, Step, StreamWrite, Write, keys_of_read, keys_of_step, keys_of_write};
 use proto::reply::Reply;
+use proto::scaling::Limit;
 use proto::script::Exceeded;
 use proto::stream_id::StreamId;
 use proto::watch::ItemSummary;
@@ -142,7 +143,7 @@ impl Run<'_> {
         // The budget is checked between commands, so each command needs a limit of its own.
         let work = work::of_step(&self.sandbox.state, &step);
         self.work = self.work.saturating_add(work);
-        if let Some(error) = work::rejection(work) {
+        if let Some(error) = work::rejection(work).or_else(|| aborts::foresee(&self.sandbox.state, &step)) {
             return error;
         }
         let write = match step {
@@ -160,7 +161,7 @@ impl Run<'_> {
         let fills_too_much =
             datatypes::growth::filled_bytes(&self.sandbox.state, &write) > MAX_SCRIPT_GROWTH_BYTES;
         let reply = match self.source.originals().filter(|originals| spans_shards(&write, *originals)) {
-            Some(_) if fills_too_much => self.exceed(MAX_SCRIPT_GROWTH_BYTES as usize),
+            Some(_) if fills_too_much => self.exceed(Limit::ScriptGrowth, MAX_SCRIPT_GROWTH_BYTES as usize),
             Some(originals) => self.execute_split(&write, originals.chunk_bytes()),
             None if fills_too_much => {
                 self.budget.exceed(Exceeded::Growth);

@@ -8,6 +8,7 @@ use proto::database::Database;
 use proto::limits::MAX_SCRIPT_KEY_BYTES;
 use proto::ops::{KeyWrite, SortQuery, Step, Write};
 use proto::reply::Reply;
+use proto::scaling::Limit;
 use proto::script::Exceeded;
 
 impl Run<'_> {
@@ -21,7 +22,7 @@ impl Run<'_> {
         };
         let names: Option<Vec<Bytes>> =
             sort::named_keys(&self.sandbox.state, key, query).map(counted).collect();
-        let names = names.ok_or_else(|| self.exceed(MAX_SCRIPT_KEY_BYTES))?;
+        let names = names.ok_or_else(|| self.exceed(Limit::ScriptKeys, MAX_SCRIPT_KEY_BYTES))?;
         self.look_at_values(&names);
         Ok(())
     }

@@ -7,6 +7,7 @@ use crate::glob;
 use crate::level::Level;
 use crate::limits::MAX_DESCRIBED_COMMANDS;
 use crate::reply::Reply;
+use crate::scaling::Limit;
 use bytes::Bytes;
 use std::sync::LazyLock;
 
@@ -31,10 +32,9 @@ fn named(name: &Bytes) -> Option<(&'static Row, Bytes)> {
 
 /// The error for too many names. A description is up to a thousand times as large as its name.
 fn rejection(names: &[Bytes]) -> Option<Reply> {
-    (names.len() > MAX_DESCRIBED_COMMANDS).then(|| {
-        Reply::error(format!(
-            "ERR more than {MAX_DESCRIBED_COMMANDS} command names; name none to describe all"
-        ))
+    (names.len() > Limit::DescribedCommands.of(MAX_DESCRIBED_COMMANDS)).then(|| {
+        Limit::DescribedCommands
+            .abort(format!("ERR more than {MAX_DESCRIBED_COMMANDS} command names; name none to describe all"))
     })
 }
 

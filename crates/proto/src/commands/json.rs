@@ -10,6 +10,7 @@ use crate::ops::{
     JsonChange, JsonEdit, JsonFormat, JsonProperty, JsonRead, JsonWrite, Presence, Read, Step, Write,
 };
 use crate::reply::Reply;
+use crate::scaling::Limit;
 use bytes::Bytes;
 
 type ParseResult = Result<Command, Reply>;
@@ -163,7 +164,11 @@ impl Paths {
     fn parse(&mut self, text: &Bytes) -> Result<Path, Reply> {
         let path = Path::parse(text)?;
         self.bytes += path.allocated_bytes();
-        if self.bytes > MAX_PARSED_PATH_BYTES { Err(SizeLimit::ParsedPaths.error()) } else { Ok(path) }
+        if self.bytes > Limit::ParsedPaths.of(MAX_PARSED_PATH_BYTES) {
+            Err(SizeLimit::ParsedPaths.error())
+        } else {
+            Ok(path)
+        }
     }
 }
 

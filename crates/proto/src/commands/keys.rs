@@ -10,6 +10,7 @@ use crate::ids::Slot;
 use crate::limits::{MAX_PATTERN_BYTES, MAX_SCAN_COUNT, SLOT_COUNT};
 use crate::ops::{ExpireCondition, ItemPart, KeyRead, KeyWrite, Read, Step, TtlUnit, TypeFilter, Write};
 use crate::reply::Reply;
+use crate::scaling::Limit;
 use bytes::Bytes;
 
 type ParseResult = Result<Command, Reply>;
@@ -388,8 +389,8 @@ fn move_key(_: &Row, argv: &[Bytes]) -> ParseResult {
 }
 
 fn bounded_pattern(argument: &Bytes) -> Result<Bytes, Reply> {
-    if argument.len() > MAX_PATTERN_BYTES {
-        return Err(Reply::error(format!("ERR pattern is longer than {MAX_PATTERN_BYTES} bytes")));
+    if argument.len() > Limit::Pattern.of(MAX_PATTERN_BYTES) {
+        return Err(super::SizeLimit::Pattern.error());
     }
     Ok(argument.clone())
 }

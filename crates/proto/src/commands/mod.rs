@@ -84,6 +84,7 @@ use crate::command::{Command, Request};
 use crate::database::{Database, TAG_BYTES};
 use crate::limits::{MAX_KEY_BYTES, MAX_KEYS_PER_COMMAND};
 use crate::reply::Reply;
+use crate::scaling::Limit;
 use bytes::Bytes;
 
 /// Parses arguments whose count has already been checked against the arity.
@@ -301,12 +302,13 @@ pub fn parse_with_any_elements(argv: &[Bytes]) -> Result<Command, Reply> {
 #[inline]
 pub fn check_key(key: &[u8], database: Database) -> Result<(), Reply> {
     let longest = if database == Database::MAIN { MAX_KEY_BYTES } else { MAX_KEY_BYTES - TAG_BYTES };
-    if key.len() > longest {
+    if key.len() > Limit::Key.of(longest) {
         return Err(if database == Database::MAIN { SizeLimit::Key } else { SizeLimit::TaggedKey }.error());
     }
     if Database::of(key) != Database::MAIN {
-        return Err(Reply::error(
-            "ERR the first five bytes of this key are reserved for another database; use SELECT to access it",
+        return Err(Reply::Abort(
+            "ERR the first five bytes of this key are reserved for another database; use SELECT to access it"
+                .to_owned(),
         ));
     }
     Ok(())
@@ -336,7 +338,7 @@ fn parse_arguments(row: &Row, argv: &[Bytes], database: Database) -> Result<Comm
     for &at in &positions {
         check_key(&argv[at], database)?;
     }
-    if positions.len() > MAX_KEYS_PER_COMMAND {
+    if positions.len() > Limit::Keys.of(MAX_KEYS_PER_COMMAND) {
         return Err(SizeLimit::Keys.error());
     }
     // A shard channel is listed as a key for cluster clients, but belongs to no database.

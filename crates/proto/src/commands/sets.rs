@@ -8,6 +8,7 @@ use crate::command::Command;
 use crate::limits::{MAX_PATTERN_BYTES, MAX_SCAN_COUNT};
 use crate::ops::{ElementScan, Read, SetOperation, SetRead, SetWrite, Step, Write};
 use crate::reply::Reply;
+use crate::scaling::Limit;
 use bytes::Bytes;
 
 type ParseResult = Result<Command, Reply>;
@@ -166,8 +167,8 @@ pub(super) fn element_scan(argv: &[Bytes]) -> Result<ElementScan, Reply> {
                 count => u32::try_from(count).unwrap_or(u32::MAX).min(MAX_SCAN_COUNT),
             };
         } else if is(word, "MATCH") {
-            if argument.len() > MAX_PATTERN_BYTES {
-                return Err(Reply::error(format!("ERR pattern is longer than {MAX_PATTERN_BYTES} bytes")));
+            if argument.len() > Limit::Pattern.of(MAX_PATTERN_BYTES) {
+                return Err(super::SizeLimit::Pattern.error());
             }
             pattern = Some(argument.clone());
         } else {

@@ -1,17 +1,18 @@
 //! The limits on what a command may store, and their errors.
 //!
 //! Redis has none of these limits, so an application does not expect its command to fail by one.
-//! Unlike an invalid option, such an error therefore aborts the transaction of the command.
+//! Unlike an invalid option, such an error therefore aborts the command's transaction or script.
 
 use super::long_arguments::TooLong;
 use crate::database::TAG_BYTES;
 use crate::json::JsonError;
 use crate::limits::{
     MAX_JSON_DEPTH, MAX_KEY_BYTES, MAX_KEYS_PER_COMMAND, MAX_LARGE_VALUE_BYTES, MAX_PARSED_PATH_BYTES,
-    MAX_SCRIPT_EFFECT_BYTES, MAX_VALUE_BYTES,
+    MAX_PATTERN_BYTES, MAX_SCRIPT_EFFECT_BYTES, MAX_VALUE_BYTES,
 };
 use crate::ops::{HashWrite, ListWrite, SetWrite, SortedSetWrite, Write};
 use crate::reply::Reply;
+use crate::scaling::Limit;
 use bytes::Bytes;
 
 /// A limit that is checked before a command runs.
@@ -47,31 +48,15 @@ pub enum SizeLimit {
     JsonPath,
     /// The memory of all parsed paths of a command or transaction.
     ParsedPaths,
+    /// The length of a glob pattern.
+    Pattern,
 }
 
 impl SizeLimit {
-    const ALL: [SizeLimit; 15] = [
-        Self::Key,
-        Self::TaggedKey,
-        Self::Keys,
-        Self::Element,
-        Self::FieldValue,
-        Self::StreamEntry,
-        Self::ConsumerName,
-        Self::RestoredString,
-        Self::RestoredValue,
-        Self::Library,
-        Self::Libraries,
-        Self::Document,
-        Self::DocumentDepth,
-        Self::JsonPath,
-        Self::ParsedPaths,
-    ];
-
     /// The reply to a command that exceeds it.
     #[cold]
     pub fn error(self) -> Reply {
-        Reply::error(match self {
+        let text = match self {
             Self::Key => format!("ERR key is longer than {MAX_KEY_BYTES} bytes"),
             Self::TaggedKey => format!("ERR key is longer than {} bytes", MAX_KEY_BYTES - TAG_BYTES),
             Self::Keys => format!("ERR more than {MAX_KEYS_PER_COMMAND} keys in one command"),
@@ -107,17 +92,30 @@ impl SizeLimit {
                     "ERR the document would be nested more than {MAX_JSON_DEPTH} levels deep; nothing was changed"
                 )
             }
+            Self::Pattern => format!("ERR pattern is longer than {MAX_PATTERN_BYTES} bytes"),
             Self::JsonPath => format!("ERR {}", JsonError::PathTooLong),
             Self::ParsedPaths => format!(
                 "ERR the JSON paths take more than {} MiB of memory when they are parsed; send fewer or shorter ones at a time",
                 MAX_PARSED_PATH_BYTES >> 20
             ),
-        })
-    }
-
-    /// The reverse of [`SizeLimit::error`].
-    pub fn of(reply: &Reply) -> Option<SizeLimit> {
-        Self::ALL.into_iter().find(|limit| reply.is_error() && limit.error() == *reply)
+        };
+        let scaled = match self {
+            Self::Key | Self::TaggedKey => Limit::Key,
+            Self::Keys => Limit::Keys,
+            Self::Element => Limit::Element,
+            Self::StreamEntry => Limit::StreamEntry,
+            Self::ConsumerName => Limit::ConsumerName,
+            Self::RestoredValue => Limit::RestoredValue,
+            Self::Document => Limit::Document,
+            Self::DocumentDepth => Limit::DocumentDepth,
+            Self::JsonPath => Limit::JsonPath,
+            Self::ParsedPaths => Limit::ParsedPaths,
+            Self::Pattern => Limit::Pattern,
+            Self::FieldValue | Self::RestoredString | Self::Library | Self::Libraries => {
+                return Reply::Abort(text);
+            }
+        };
+        scaled.abort(text)
     }
 }
 
@@ -125,7 +123,7 @@ impl SizeLimit {
 /// may be longer: a script can write a longer string, and remove an element of any size.
 #[deny(clippy::wildcard_enum_match_arm)]
 pub(super) fn adds_oversized_element(write: &Write) -> bool {
-    let is_long = |element: &Bytes| element.len() > MAX_VALUE_BYTES;
+    let is_long = |element: &Bytes| element.len() > Limit::Element.of(MAX_VALUE_BYTES);
     match write {
         Write::Hash(write) => match write {
             HashWrite::Set { fields, .. }

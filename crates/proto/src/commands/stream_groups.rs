@@ -7,6 +7,7 @@ use crate::command::Command;
 use crate::limits::MAX_KEY_BYTES;
 use crate::ops::{ClaimOptions, Delivered, Deliveries, Flag, Read, Step, StreamRead, StreamWrite, Write};
 use crate::reply::Reply;
+use crate::scaling::Limit;
 use crate::stream_id::StreamId;
 use bytes::Bytes;
 
@@ -108,7 +109,7 @@ pub(super) const ROWS: &[Row] = &[
 
 /// The name of a group or a consumer.
 fn name(argument: &Bytes) -> Result<Bytes, Reply> {
-    if argument.len() <= MAX_KEY_BYTES {
+    if argument.len() <= Limit::ConsumerName.of(MAX_KEY_BYTES) {
         return Ok(argument.clone());
     }
     Err(SizeLimit::ConsumerName.error())

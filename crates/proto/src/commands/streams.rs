@@ -11,6 +11,7 @@ use crate::ops::{
     TrimStrategy, Write,
 };
 use crate::reply::Reply;
+use crate::scaling::Limit;
 use crate::slots::slot_of;
 use crate::stream_id::StreamId;
 use bytes::Bytes;
@@ -236,7 +237,7 @@ fn xadd(row: &Row, argv: &[Bytes]) -> ParseResult {
     if new == NewId::Given(StreamId::ZERO) {
         return Err(Reply::error("ERR The ID specified in XADD must be greater than 0-0"));
     }
-    if pairs.iter().map(|piece| piece.len() + 4).sum::<usize>() > MAX_VALUE_BYTES {
+    if pairs.iter().map(|piece| piece.len() + 4).sum::<usize>() > Limit::StreamEntry.of(MAX_VALUE_BYTES) {
         return Err(SizeLimit::StreamEntry.error());
     }
     let fields = pairs.as_chunks::<2>().0.iter().map(|[name, value]| (name.clone(), value.clone())).collect();
@@ -486,7 +487,7 @@ mod tests {
 
     fn error_of(line: &str) -> String {
         match parse(line) {
-            Err(Reply::Error(text)) => text,
+            Err(Reply::Error(text) | Reply::Abort(text)) => text,
             other => panic!("{line}: {other:?}"),
         }
     }

@@ -9,7 +9,7 @@ fn argv(line: &str) -> Vec<Bytes> {
 
 fn error_of(line: &str) -> String {
     match parse_request(&argv(line)) {
-        Err(Reply::Error(text)) => text,
+        Err(Reply::Error(text) | Reply::Abort(text)) => text,
         other => panic!("{line}: {other:?}"),
     }
 }
@@ -191,11 +191,11 @@ fn keys_of_one_slot_go_to_one_shard_and_others_are_scattered_or_go_across() {
 fn keys_are_bounded() {
     let long = Bytes::from(vec![b'k'; MAX_KEY_BYTES + 1]);
     assert!(
-        matches!(parse(&[Bytes::from("get"), long]), Err(Reply::Error(text)) if text.starts_with("ERR key is longer"))
+        matches!(parse(&[Bytes::from("get"), long]), Err(Reply::Abort(text)) if text.starts_with("ERR key is longer"))
     );
     let many = vec![Bytes::from("k"); MAX_KEYS_PER_COMMAND + 2];
     let mget = [vec![Bytes::from("mget")], many].concat();
-    assert!(matches!(parse(&mget), Err(Reply::Error(text)) if text.starts_with("ERR more than")));
+    assert!(matches!(parse(&mget), Err(Reply::Abort(text)) if text.starts_with("ERR more than")));
 }
 
 #[test]
@@ -312,7 +312,7 @@ fn movable_keys_are_found() {
     assert!(error_of("WITH c linearizable DO zunion 2 {t}a {t}b").starts_with("ERR the key after WITH"));
     let long = Bytes::from(vec![b'k'; MAX_KEY_BYTES + 1]);
     let zunion = [argv("zunion 1"), vec![long]].concat();
-    assert!(matches!(parse(&zunion), Err(Reply::Error(text)) if text.starts_with("ERR key is longer")));
+    assert!(matches!(parse(&zunion), Err(Reply::Abort(text)) if text.starts_with("ERR key is longer")));
 }
 
 #[test]

@@ -165,7 +165,7 @@ pub fn unknown_option(command: &str, word: &[u8]) -> Reply {
 
 /// The error for a command or option that is missing.
 pub fn not_supported(what: &str, alternative: &str) -> Reply {
-    Reply::error(format!("ERR not supported yet: {what}; {alternative}"))
+    Reply::Abort(format!("ERR not supported yet: {what}; {alternative}"))
 }
 
 fn rejection(name: &str) -> Option<Reply> {

@@ -7,6 +7,7 @@
 use super::text::scalar_at;
 use super::{Comparison, JsonError, Operand, Origin, Path, PathStep, Segment, Selector, Term};
 use crate::limits::{MAX_JSON_DEPTH, MAX_JSON_PATH_BYTES};
+use crate::scaling::Limit;
 use bytes::Bytes;
 
 /// Longer operators come first, because each shorter one is a prefix.
@@ -29,7 +30,7 @@ impl Path {
     /// # Errors
     /// If it is malformed or too long, or uses an unsupported feature.
     pub fn parse(text: &Bytes) -> Parsed<Path> {
-        if text.len() > MAX_JSON_PATH_BYTES {
+        if text.len() > Limit::JsonPath.of(MAX_JSON_PATH_BYTES) {
             return Err(JsonError::PathTooLong);
         }
         let input =

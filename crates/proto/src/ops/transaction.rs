@@ -3,7 +3,7 @@
 //! A client's transaction replies with the results of its steps. A script runs once, on the shard
 //! leader, and its entry holds the script's writes and reply.
 
-use super::{Read, SelectionRead, SelectionWrite, SortQuery, Write};
+use super::{Read, SelectionRead, SelectionWrite, SortQuery, StreamRead, StreamWrite, Write};
 use crate::hlc::Timestamp;
 use crate::reply::Reply;
 use crate::subscribers::Publication;
@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 pub struct Transaction {
     /// If one of these keys is not as it was, nothing happens, and the reply is nil.
     pub watches: Vec<Watch>,
-    /// In order. An error of one does not stop the others.
+    /// In order. An error of one does not stop the others, but a [`Reply::Abort`] discards all.
     pub steps: Vec<Step>,
     /// If a script made the steps.
     pub script: Option<ScriptResult>,
@@ -70,6 +70,15 @@ impl Step {
             }
             _ => None,
         }
+    }
+
+    /// Whether it is an XREAD or XREADGROUP without COUNT, which asks for all entries.
+    pub fn drains_streams(&self) -> bool {
+        matches!(
+            self,
+            Step::Read(Read::Stream(StreamRead::Read { count: 0, .. }))
+                | Step::Write(Write::Stream(StreamWrite::ReadGroup { count: 0, .. }))
+        )
     }
 
     /// Its write, if it is one.

@@ -57,8 +57,8 @@ fn put(reply: &Reply, dialect: Dialect, out: &mut BytesMut) {
         Reply::NilArray => out.put_slice(b"*-1\r\n"),
         Reply::Status(text) => line(b'+', text, out),
         // State digests cover this form.
-        Reply::Error(text) if dialect == Dialect::Peer => line(b'-', text, out),
-        Reply::Error(text) => line(b'-', shortened_line(text), out),
+        Reply::Error(text) | Reply::Abort(text) if dialect == Dialect::Peer => line(b'-', text, out),
+        Reply::Error(text) | Reply::Abort(text) => line(b'-', shortened_line(text), out),
         Reply::Array(items) => sequence(b'*', items, dialect, out),
         Reply::Push(items) => sequence(if resp2 { b'*' } else { b'>' }, items, dialect, out),
         Reply::Set(items) => sequence(if resp2 { b'*' } else { b'~' }, items, dialect, out),

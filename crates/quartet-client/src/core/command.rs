@@ -251,7 +251,7 @@ impl Command {
         // The parser finds a long key or field.
         if self.sends_large_value()
             && resolve(&self.words).is_ok_and(|row| matches!(row.family, Family::Data(_)))
-            && let Err(Reply::Error(why)) = parse_request(&self.words)
+            && let Err(Reply::Error(why) | Reply::Abort(why)) = parse_request(&self.words)
         {
             return Err(Error::invalid(why));
         }

@@ -63,7 +63,8 @@ pub(crate) fn is_deferred(row: &Row, argv: &[Bytes], risk: Risk, follows_deferre
     }
 }
 
-fn changes_the_node(row: &Row, argv: &[Bytes]) -> bool {
+/// Whether a command has an effect that `rollback` cannot undo.
+pub(crate) fn changes_the_node(row: &Row, argv: &[Bytes]) -> bool {
     use ConnectionCommand::{ClientKill, ClientPause, ClientUnblock, ClientUnpause};
     use ServerCommand::{ConfigResetStat, ConfigSet, LatencyReset, SlowlogReset};
     match row.family {

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use node::Core;
 use proto::command::Command;
 use proto::commands::long_arguments::long_bytes;
-use proto::commands::{PayloadCommand, SizeLimit, parse_in};
+use proto::commands::{PayloadCommand, parse_in};
 use proto::database::Database;
 use proto::hlc::Timestamp;
 use proto::ops::{Creation, KeyWrite, Watch, Write};
@@ -70,7 +70,7 @@ pub(crate) fn plan(connection: &Connection, command: PayloadCommand, argv: &[Byt
 fn plan_in_transaction(database: Database, argv: &[Bytes], protocol: u8) -> Planned {
     let is_long = long_bytes(argv) > 0;
     match restore::parse(database, argv, restore::MAX_REPLICATED_BYTES) {
-        Ok(Restore { commands: Err(error), .. }) if SizeLimit::of(&error).is_some() => return Err(error),
+        Ok(Restore { commands: Err(error), .. }) if error.is_abort() => return Err(error),
         Ok(Restore { commands: Ok(commands), .. }) => {
             if let Some(command) = as_creation(database.stored(&argv[1]), commands, protocol) {
                 return Ok((command, ReplyTransform::Restored));

@@ -19,6 +19,13 @@ pub(crate) struct Pause {
     includes_reads: bool,
 }
 
+/// The error for a CLIENT PAUSE that is too long.
+pub(crate) fn exceeded_limit(argv: &[Bytes]) -> Option<Reply> {
+    let ms = u64::try_from(parse_i64(&argv[2])?).ok()?;
+    (ms > MAX_CLIENT_PAUSE_MS)
+        .then(|| Reply::Abort(format!("ERR timeout is longer than {MAX_CLIENT_PAUSE_MS} ms")))
+}
+
 impl Pause {
     /// Whether it has not ended yet.
     #[inline]
@@ -37,10 +44,8 @@ impl Pause {
         let ms = match parse_i64(&argv[2]).map(u64::try_from) {
             None => return Reply::error("ERR timeout is not an integer or out of range"),
             Some(Err(_)) => return Reply::error("ERR timeout is negative"),
-            Some(Ok(ms @ ..=MAX_CLIENT_PAUSE_MS)) => ms,
-            Some(Ok(_)) => {
-                return Reply::error(format!("ERR timeout is longer than {MAX_CLIENT_PAUSE_MS} ms"));
-            }
+            Some(Ok(_)) if let Some(error) = exceeded_limit(argv) => return error,
+            Some(Ok(ms)) => ms,
         };
         self.includes_reads = includes_reads || self.includes_reads && self.is_active(now);
         self.until = self.until.max(now + Duration::from_millis(ms));

@@ -16,6 +16,7 @@ use proto::commands::{ConnectionCommand, Family, Row, SubscriptionCommand};
 use proto::ids::ConnectionId;
 use proto::reply::Reply;
 use proto::resp::Version;
+use proto::scaling::Limit;
 use proto::subscribers::Subscription;
 use proto::time::{Mono, Now};
 use std::collections::BTreeMap;
@@ -50,10 +51,8 @@ pub(crate) fn subscribe(
     if named.is_empty() {
         named.extend(connection.session().subscriptions.of_kind(kind).iter().cloned());
     }
-    if is_on && connection.session().subscriptions.len() + named.len() > MAX_SUBSCRIPTIONS {
-        return Err(Reply::error(format!(
-            "ERR a client can have at most {MAX_SUBSCRIPTIONS} subscriptions; use a pattern"
-        )));
+    if is_on {
+        check_room(connection, named.len())?;
     }
     let mut replies = Vec::new();
     for subscription in named {
@@ -68,6 +67,25 @@ pub(crate) fn subscribe(
         replies.push(confirmation(connection, row, Reply::Nil));
     }
     Ok(replies)
+}
+
+/// The channels or patterns that a command subscribes to.
+pub(crate) fn added_subscriptions(row: &Row, argv: &[Bytes]) -> usize {
+    use SubscriptionCommand::{PSubscribe, SSubscribe, Subscribe};
+    if matches!(row.family, Family::Subscription(Subscribe | PSubscribe | SSubscribe)) {
+        argv.len() - 1
+    } else {
+        0
+    }
+}
+
+/// Checks that a client may have this many more subscriptions.
+pub(crate) fn check_room(connection: &Connection, added: usize) -> Result<(), Reply> {
+    if connection.session().subscriptions.len() + added <= Limit::Subscriptions.of(MAX_SUBSCRIPTIONS) {
+        return Ok(());
+    }
+    let text = format!("ERR a client can have at most {MAX_SUBSCRIPTIONS} subscriptions; use a pattern");
+    Err(Limit::Subscriptions.abort(text))
 }
 
 /// The indexes of the connections whose messages wait behind a blocking command, and until when.

@@ -4,12 +4,12 @@
 //! As in Redis, a command that cannot be queued aborts the transaction, and EXEC applies nothing. A
 //! command with invalid options is queued, and its error is one of the replies. An error that Redis
 //! does not have aborts the transaction instead, because no client expects the other commands to
-//! run: a `SizeLimit`, an unsupported option, a reserved key, and a misplaced or invalid level.
+//! run: any `Reply::Abort`, and a misplaced or invalid level.
 
 use super::deferred::{DeferredExec, Risk, is_deferred};
-use super::functions;
 use super::queued_scripts::QueuedScripts;
 use super::rollback::Uncommitted;
+use super::{functions, pause};
 use crate::connection::Connection;
 use crate::connection::dispatch::Dispatch;
 use crate::connection::pipeline::ReplyTransform;
@@ -26,11 +26,10 @@ use proto::limits::{
 use proto::ops::{KeyWrite, Watch, Write};
 use proto::outcome::Outcome;
 use proto::reply::Reply;
+use proto::scaling::Limit;
 use proto::time::Now;
 
 const NOT_ALLOWED: &str = "ERR Command not allowed inside a transaction";
-/// How the errors begin for arguments that Redis accepts, apart from those of a `SizeLimit`.
-const UNSUPPORTED_ARGUMENTS: [&str; 2] = ["ERR not supported yet:", "ERR the first five bytes of this key"];
 
 /// A command between MULTI and EXEC.
 #[derive(Debug)]
@@ -297,25 +296,28 @@ impl Transaction {
         if let Queued::Data(command) = &queued {
             queue.path_bytes += command.path_bytes();
         }
-        if queue.path_bytes > MAX_PARSED_PATH_BYTES {
+        if queue.path_bytes > Limit::ParsedPaths.of(MAX_PARSED_PATH_BYTES) {
             queue.is_broken = true;
             return SizeLimit::ParsedPaths.error();
         }
         let rejection = match &queued {
-            _ if queue.bytes - queue.large_bytes > MAX_COMMAND_BYTES => {
-                Some(format!("ERR a transaction can have at most {MAX_COMMAND_BYTES} bytes"))
-            }
+            _ if queue.bytes - queue.large_bytes > Limit::TransactionBytes.of(MAX_COMMAND_BYTES) => Some(
+                Limit::TransactionBytes
+                    .marked(format!("ERR a transaction can have at most {MAX_COMMAND_BYTES} bytes")),
+            ),
             _ if queue.bytes > MAX_LARGE_COMMAND_BYTES => Some(format!(
                 "ERR a transaction can have at most {MAX_LARGE_COMMAND_BYTES} bytes with its large values"
             )),
-            _ if queue.commands.len() >= MAX_TRANSACTION_COMMANDS => {
-                Some(format!("ERR a transaction can have at most {MAX_TRANSACTION_COMMANDS} commands"))
+            _ if queue.commands.len() >= Limit::TransactionCommands.of(MAX_TRANSACTION_COMMANDS) => {
+                let text = format!("ERR a transaction can have at most {MAX_TRANSACTION_COMMANDS} commands");
+                Some(Limit::TransactionCommands.marked(text))
             }
-            Queued::Known(error @ Reply::Error(text)) if SizeLimit::of(error).is_some() => Some(text.clone()),
-            Queued::Known(Reply::Error(text))
-                if UNSUPPORTED_ARGUMENTS.iter().any(|it| text.starts_with(it)) =>
+            Queued::Known(Reply::Abort(text)) => Some(text.clone()),
+            // It runs after the commit, which would be too late for this error.
+            Queued::Own(Row { family: Family::Connection(ConnectionCommand::ClientPause), .. }, argv)
+                if let Some(Reply::Abort(text)) = pause::exceeded_limit(argv) =>
             {
-                Some(text.clone())
+                Some(text)
             }
             Queued::Own(row, _) if !is_allowed(row) => Some(NOT_ALLOWED.to_owned()),
             Queued::Data(Command::Script(_) | Command::ToSubscribers(_)) => None,

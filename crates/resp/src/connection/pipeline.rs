@@ -20,7 +20,7 @@ use observe::metrics::OutcomeClass;
 use proto::acl::Rights;
 use proto::commands::{Meta, Row, table};
 use proto::database::Database;
-use proto::error::ErrorKind;
+use proto::error::{ErrorKind, Failure};
 use proto::ids::{NodeId, RequestId, Slot};
 use proto::level::Level;
 use proto::limits::{MAX_ARGUMENT_BYTES, MAX_VALUE_BYTES};
@@ -414,7 +414,7 @@ impl Pipeline {
         started: Mono,
         out: &mut ReplyBuffer,
     ) -> usize {
-        let (weight, large_bytes) = admit(&mut reply, &self.large_replies, || true);
+        let (weight, large_bytes) = admit(&mut reply, &self.large_replies, || true).unwrap_or_default();
         match self.waiting.back_mut() {
             None => {
                 let before_bytes = out.len_bytes();
@@ -492,7 +492,11 @@ impl Pipeline {
         };
         if let Outcome::Done { reply, .. } = &mut outcome {
             let only_reads = || table()[pending.row].flags.contains(&"readonly");
-            let (weight, large_bytes) = admit(reply, &self.large_replies, only_reads);
+            let (weight, large_bytes) =
+                admit(reply, &self.large_replies, only_reads).unwrap_or_else(|failure| {
+                    outcome = Outcome::Failed(failure);
+                    (0, 0)
+                });
             pending.large_bytes = large_bytes as u32;
             self.held_large_bytes += large_bytes;
             self.held_reply_bytes += weight;
@@ -584,23 +588,32 @@ impl Pipeline {
     }
 }
 
-/// Counts the large values of a reply, or replaces it with an error if there is no room. Returns
-/// its weight, and the part of that in those values.
+/// Counts the large values of a reply. Returns its weight, and the part of that in those values. If
+/// there is no room, a read gets an error instead, and the outcome of any other command is unknown.
 #[inline]
-fn admit(reply: &mut Reply, large: &LargeReplies, only_reads: impl FnOnce() -> bool) -> (usize, usize) {
+fn admit(
+    reply: &mut Reply,
+    large: &LargeReplies,
+    only_reads: impl FnOnce() -> bool,
+) -> Result<(usize, usize), Failure> {
     const WHY: &str = "too many large values are on their way to clients";
     let weight = reply.weight_bytes();
-    *reply = match weight {
-        ..=MAX_VALUE_BYTES => return (weight, 0),
-        // Its values are still shared, and encoding would copy each one as often as it occurs.
-        _ if weight > MAX_NODE_REPLY_BYTES => Reply::too_large(MAX_NODE_REPLY_BYTES),
-        _ => match large.share_in(reply) {
-            Some(large_bytes) => return (weight, large_bytes),
-            None if only_reads() => Reply::error(format!("TRYAGAIN {WHY}; retry in a moment")),
-            None => Reply::error(format!("ERR the command ran, but its reply was dropped: {WHY}")),
-        },
+    if weight <= MAX_VALUE_BYTES {
+        return Ok((weight, 0));
+    }
+    // Its values are still shared, and encoding would copy each one as often as it occurs.
+    let (error, failure) = if weight > MAX_NODE_REPLY_BYTES {
+        (Reply::too_large(MAX_NODE_REPLY_BYTES), Failure::undeliverable(MAX_NODE_REPLY_BYTES))
+    } else if let Some(large_bytes) = large.share_in(reply) {
+        return Ok((weight, large_bytes));
+    } else {
+        (Reply::error(format!("TRYAGAIN {WHY}; retry in a moment")), Failure::reply_dropped(WHY))
     };
-    (reply.weight_bytes(), 0)
+    if !only_reads() {
+        return Err(failure);
+    }
+    *reply = error;
+    Ok((reply.weight_bytes(), 0))
 }
 
 #[cfg(test)]
@@ -664,7 +677,7 @@ mod tests {
         let values = vec![Reply::bulk(vec![0; 1 << 20]); MAX_NODE_REPLY_BYTES >> 20];
         pipeline.complete(request, done(Reply::Array(values)), Achieved::default(), Mono(9));
         pipeline.pop(&mut out);
-        assert!(out.len_bytes() < 1_000 && text(&mut out).contains("reply is larger"));
+        assert!(out.len_bytes() < 1_000 && text(&mut out).contains("is larger than"));
         assert_eq!(pipeline.held_reply_bytes, 0);
     }
 
@@ -673,7 +686,7 @@ mod tests {
         let zeros = Bytes::from(vec![0; proto::limits::MAX_LARGE_VALUE_BYTES]);
         let large = LargeReplies::default();
         let _held: Vec<_> = (1..100).map_while(|start| large.share(&zeros.slice(start..))).collect();
-        for (name, error) in [("get", "-TRYAGAIN too many"), ("getdel", "-ERR the command ran")] {
+        for (name, error) in [("get", "-TRYAGAIN too many"), ("getdel", "-UNKNOWN the reply was dropped")] {
             let mut pipeline = Pipeline::new(large.clone());
             let mut out = ReplyBuffer::default();
             let row = crate::row_number(proto::commands::lookup(name.as_bytes()).unwrap());

@@ -57,7 +57,7 @@ impl ReplyBuffer {
     /// Counts a reply if it is an error.
     #[inline]
     pub(super) fn count_error(&mut self, reply: &Reply) {
-        if let Reply::Error(text) = reply {
+        if let Reply::Error(text) | Reply::Abort(text) = reply {
             self.errors.count(text, 1);
         }
     }

@@ -4,7 +4,7 @@
 use crate::access::audit::Audited;
 use crate::access::exec_aborted;
 use crate::calls::InnerCalls;
-use crate::commands::deferred::{DeferredCommand, DeferredExec};
+use crate::commands::deferred::{DeferredCommand, DeferredExec, changes_the_node};
 use crate::commands::own_replies::OwnReplies;
 use crate::commands::rollback::{Checkpoint, RolledBack, Uncommitted};
 use crate::commands::transactions::{Executable, Queued, QueuedLine, Transaction};
@@ -126,7 +126,10 @@ impl RespFrontend {
             deferred,
             scripts_after_flush,
             own_replies,
-        } = self.prepare(connection, commands, core, others, now);
+        } = match self.prepare(connection, commands, core, others, now) {
+            Ok(prepared) => prepared,
+            Err(error) => return self.roll_back(connection, checkpoint, error),
+        };
         let mut exec = DeferredExec {
             meta,
             commands: deferred,
@@ -172,16 +175,7 @@ impl RespFrontend {
         let checkpoint = checkpoint.filter(|checkpoint| checkpoint.is_needed(connection.session()));
         let request = match submitted {
             Ok(request) => request,
-            Err(rejection) => {
-                if let Some(checkpoint) = checkpoint {
-                    self.rollbacks.restore(
-                        connection,
-                        checkpoint,
-                        &mut self.shared.tracking(&mut self.queues),
-                    );
-                }
-                return Dispatch::Reply(rejection);
-            }
+            Err(rejection) => return self.roll_back(connection, checkpoint, rejection),
         };
         connection.pipeline_mut().count_queued(queued_bytes);
         if is_deferred || checkpoint.is_some() {
@@ -200,7 +194,21 @@ impl RespFrontend {
         }
     }
 
-    /// Runs the queued commands of the frontend, and collects those of the core.
+    /// Ends a transaction with this error, before the core has got it.
+    fn roll_back(
+        &mut self,
+        connection: &mut Connection,
+        checkpoint: Option<Checkpoint>,
+        error: Reply,
+    ) -> Dispatch {
+        if let Some(checkpoint) = checkpoint {
+            self.rollbacks.restore(connection, checkpoint, &mut self.shared.tracking(&mut self.queues));
+        }
+        Dispatch::Reply(error)
+    }
+
+    /// Runs the queued commands of the frontend, and collects those of the core. An error is the
+    /// reply of EXEC.
     fn prepare(
         &mut self,
         connection: &mut Connection,
@@ -208,7 +216,13 @@ impl RespFrontend {
         core: &mut Core,
         others: &mut [Sibling<'_>],
         now: Now,
-    ) -> Prepared {
+    ) -> Result<Prepared, Reply> {
+        let added = |queued: &Queued| match queued {
+            Queued::Own(row, argv) | Queued::Deferred(row, argv) => pubsub::added_subscriptions(row, argv),
+            _ => 0,
+        };
+        pubsub::check_room(connection, queue.iter().map(added).sum())
+            .map_err(|it| it.discarding("transaction"))?;
         let mut prepared = Prepared::default();
         let Prepared {
             commands,
@@ -220,16 +234,6 @@ impl RespFrontend {
             own_replies,
         } = &mut prepared;
         for (queued, at) in queue.into_iter().zip(0..) {
-            let is_own = match &queued {
-                Queued::Data(Command::ToSubscribers(request)) => {
-                    !matches!(request, ToSubscribers::Publish(_))
-                }
-                other => matches!(other, Queued::Own(..)),
-            };
-            if is_own && let Some(rejection) = own_replies.rejection() {
-                known.push((at, rejection));
-                continue;
-            }
             match queued {
                 Queued::Data(Command::ToSubscribers(request)) => {
                     let reply = core.subscriber_counts().reply(&request);
@@ -237,7 +241,7 @@ impl RespFrontend {
                         commands.push(Command::ToSubscribers(request));
                         transforms.push((at, ReplyTransform::Replace(reply)));
                     } else {
-                        known.push((at, own_replies.counted(reply)));
+                        known.push((at, own_replies.admit(reply)?));
                     }
                 }
                 Queued::Data(command) => {
@@ -272,7 +276,10 @@ impl RespFrontend {
                     self.shared.statistics.end_round(); // they lack the effects of the commands before it
                     let dispatch =
                         self.run_queued(connection, (row, &argv), confirmations, core, others, now);
-                    known.push((at, own_replies.counted(connection.reply_in_exec(dispatch))));
+                    if changes_the_node(row, &argv) {
+                        own_replies.note_effect();
+                    }
+                    known.push((at, own_replies.admit(connection.reply_in_exec(dispatch))?));
                 }
                 Queued::Deferred(row, argv) => {
                     known.push((at, Reply::Nil));
@@ -280,7 +287,7 @@ impl RespFrontend {
                 }
             }
         }
-        prepared
+        Ok(prepared)
     }
 
     /// Runs a queued command that needs no other node.
@@ -322,11 +329,8 @@ impl RespFrontend {
                 self.shared.scripts.keep_everywhere(&source, &mut self.outbox, core, now);
             }
         }
+        exec.own_replies.note_effect();
         while let Some((at, row, argv)) = exec.next_command() {
-            if let Some(rejection) = exec.own_replies.rejection() {
-                exec.set(at, rejection);
-                continue;
-            }
             let audited = Audited::of(connection, row, &argv).filter(|_| self.shared.security.audit.is_on());
             let dispatch = self.run_deferred(connection, &mut exec, (row, &argv), core, others, now);
             audited.into_iter().for_each(|audited| self.audits.dispatched(connection, audited, &dispatch));
@@ -335,8 +339,10 @@ impl RespFrontend {
                 exec.calls.queued.get_mut(at).into_iter().for_each(|line| line.is_counted = true);
                 return connection.defer(exec);
             }
-            let reply = exec.own_replies.counted(connection.reply_in_exec(dispatch));
-            exec.set(at, reply);
+            match exec.own_replies.admit(connection.reply_in_exec(dispatch)) {
+                Ok(reply) => exec.set(at, reply),
+                Err(unknown) => exec.reply = unknown,
+            }
         }
         if connection.session().replies == ReplyMode::SkipNext && exec.meta.is_silent {
             connection.session_mut().replies = ReplyMode::On;
@@ -344,7 +350,7 @@ impl RespFrontend {
         let DeferredExec { meta, reply, confirmations, calls, .. } = *exec;
         calls.record(connection, &reply, &*self.shared.host, &mut self.shared.statistics, &mut self.monitors);
         let reply = if reply.weight_bytes() > MAX_NODE_REPLY_BYTES {
-            Reply::too_large(MAX_NODE_REPLY_BYTES)
+            Reply::undeliverable(MAX_NODE_REPLY_BYTES)
         } else {
             reply
         };

@@ -157,7 +157,7 @@ impl Record {
         match reply {
             Reply::Error(text) if text.starts_with("UNKNOWN") => self.ended("unknown"),
             // A nil array is an EXEC whose watched key has changed.
-            Reply::Error(_) | Reply::NilArray => self.ended("failed"),
+            Reply::Error(_) | Reply::Abort(_) | Reply::NilArray => self.ended("failed"),
             Reply::Array(changes) if self.command == "quartet|users" => {
                 let name = |change: &Reply| match change {
                     Reply::Bulk(line) => {

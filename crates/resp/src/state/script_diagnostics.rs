@@ -34,7 +34,7 @@ impl Data for Calls<'_> {
     fn call(&mut self, argv: &[Bytes], version: Version) -> Reply {
         // The core checks the user's permissions before it returns this error.
         let reply = self.data.call(argv, version);
-        if !matches!(&reply, Reply::Error(text) if text.ends_with(NODE_COMMAND)) {
+        if !matches!(&reply, Reply::Abort(text) if text.ends_with(NODE_COMMAND)) {
             return reply;
         }
         let reply = match resolve(argv).map(|row| row.family) {

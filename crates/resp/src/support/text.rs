@@ -58,7 +58,7 @@ fn simple_json(reply: &Reply) -> Value {
         Reply::Int(number) => (*number).into(),
         Reply::Bulk(bytes) => String::from_utf8_lossy(bytes).into(),
         Reply::Simple(text) => (*text).into(),
-        Reply::Status(text) | Reply::Error(text) => text.as_str().into(),
+        Reply::Status(text) | Reply::Error(text) | Reply::Abort(text) => text.as_str().into(),
         Reply::Array(replies) => replies.iter().map(simple_json).collect(),
         _ => Value::Null,
     }

@@ -1,6 +1,6 @@
 //! A top-level member of a JSON document is arbitrated like a field of a hash.
 
-use super::offline::{AWAY, HOME, cut_off, heal};
+use super::offline::{AWAY, HOME, cut_off, heal, weak_transaction};
 use crate::cluster::{Cluster, text};
 use proto::conflict_record::Loss;
 use proto::reply::Reply;
@@ -54,6 +54,19 @@ fn members_counters_and_arrays_of_both_sides_are_kept() {
 }
 
 #[test]
+fn a_weak_transaction_that_exceeds_a_limit_in_the_log_loses_whole() {
+    let cluster = &mut with_cart();
+    let half = format!("\"{}\"", "x".repeat(proto::limits::MAX_VALUE_BYTES / 2));
+    let lines = ["JSON.NUMINCRBY cart $.sum.n 1", &format!("JSON.SET cart $.away {half}")];
+    assert!(matches!(weak_transaction(cluster, AWAY, &lines), Reply::Array(_)));
+    run(cluster, HOME, &format!("JSON.SET cart $.home {half}"));
+    heal(cluster);
+    assert_eq!(cluster.call(HOME, "JSON.GET cart $.sum.n"), text("[0]"));
+    let (_, record) = cluster.conflicts.last().expect("the loss is recorded");
+    assert!(matches!(&record.loss, Loss::Superseded(lost, SupersedeReason::Rejected) if lost.len() == 2));
+}
+
+#[test]
 fn a_merge_at_the_root_writes_only_the_members_that_it_names() {
     let cluster = &mut with_cart();
     run(cluster, AWAY, "JSON.SET@causal cart $.note 2; JSON.SET@causal cart $.old 2");
@@ -88,7 +101,10 @@ fn a_weak_write_checks_its_path_and_type_at_its_origin() {
         ("JSON.DEL@causal plain", "WRONGTYPE Operation"),
     ] {
         let reply = cluster.call(AWAY, line);
-        assert!(matches!(&reply, Reply::Error(text) if text.starts_with(error)), "{line}: {reply:?}");
+        assert!(
+            matches!(&reply, Reply::Error(text) | Reply::Abort(text) if text.starts_with(error)),
+            "{line}: {reply:?}"
+        );
     }
     assert_eq!(cluster.call(AWAY, "JSON.DEL@causal cart"), Reply::Int(1));
     heal(cluster);

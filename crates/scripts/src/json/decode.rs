@@ -1,6 +1,6 @@
 //! `cjson.decode`. It builds Lua values as it reads, so they count against the memory limit.
 
-use super::{IS_ARRAY, ON, Options, depth_limit};
+use super::{IS_ARRAY, ON, Options};
 use crate::budget::VALUE_UNITS;
 use crate::calls::Call;
 use mlua::{Error, LuaString, Table, Value};
@@ -62,15 +62,14 @@ impl Decoder<'_> {
 
     fn value(&mut self, first: Token, depth: usize) -> mlua::Result<Value> {
         self.call.meter.spend(VALUE_UNITS)?;
+        if matches!(first, Token::Sign(b'[' | b'{')) && depth < self.options.decode_depth as usize {
+            self.call.meter.check_nesting(depth)?;
+        }
         match first {
             Token::Scalar(value) => Ok(value),
-            Token::Sign(b'[' | b'{') if depth >= depth_limit(self.options.decode_depth) => {
-                Err(Error::runtime(format!(
-                    "Found too many nested data structures ({}) at character {}",
-                    depth + 1,
-                    self.at
-                )))
-            }
+            Token::Sign(b'[' | b'{') if depth >= self.options.decode_depth as usize => Err(Error::runtime(
+                format!("Found too many nested data structures ({}) at character {}", depth + 1, self.at),
+            )),
             Token::Sign(b'[') => self.array(depth + 1).map(Value::Table),
             Token::Sign(b'{') => self.object(depth + 1).map(Value::Table),
             other => Err(self.expected("value", &other)),

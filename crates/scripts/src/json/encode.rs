@@ -1,6 +1,6 @@
 //! `cjson.encode`. An empty table is an object, and a number has at most 14 digits.
 
-use super::{IS_ARRAY, OFF, ON, Options, depth_limit};
+use super::{IS_ARRAY, OFF, ON, Options};
 use crate::budget::{Buffer, Meter, VALUE_UNITS};
 use crate::calls::{Call, as_number, type_name};
 use mlua::{Error, LuaString, Table, Value};
@@ -27,12 +27,15 @@ fn cannot(value: &Value, why: &str) -> Error {
 impl Encoder<'_> {
     fn value(&mut self, value: &Value, depth: usize) -> mlua::Result<()> {
         self.meter.spend(VALUE_UNITS / 2)?;
+        if matches!(value, Value::Table(_)) && depth < self.options.encode_depth as usize {
+            self.meter.check_nesting(depth)?;
+        }
         match value {
             Value::Boolean(truth) => self.out.put(if *truth { b"true" } else { b"false" }),
             Value::Integer(number) => self.number(*number as f64),
             Value::Number(number) => self.number(*number),
             Value::String(text) => self.string(&text.as_bytes()),
-            Value::Table(_) if depth >= depth_limit(self.options.encode_depth) => {
+            Value::Table(_) if depth >= self.options.encode_depth as usize => {
                 Err(Error::runtime(format!("Cannot serialise, excessive nesting ({})", depth + 1)))
             }
             Value::Table(table) => match self.array_length(table)? {

@@ -148,8 +148,3 @@ fn switch(call: &Call<'_>, setting: &mut usize, names: &[&str]) -> mlua::Result<
     }
     if *setting > ON { names[*setting].into_lua(call.lua) } else { Ok(Value::Boolean(*setting == ON)) }
 }
-
-/// The depth that a setting allows. The stack bounds it, whatever the script has set.
-fn depth_limit(setting: i64) -> usize {
-    (setting as usize).min(MAX_SCRIPT_VALUE_NESTING)
-}

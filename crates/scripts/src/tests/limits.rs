@@ -136,9 +136,22 @@ fn recursion_ends_with_an_error() {
     deep("local function f() return string.gsub('a', 'a', f) end f()", "stack overflow");
     deep("local function f() return 1 + f() end f()", "stack overflow");
     deep("local function f() coroutine.wrap(f)() end f()", "stack overflow");
-    deep("cjson.encode_max_depth(1e9) local t = {} t.t = t cjson.encode(t)", "excessive nesting (1001)");
-    deep("cjson.decode_max_depth(1e9) cjson.decode(string.rep('[', 1e6))", "too many nested");
-    deep("cmsgpack.unpack(string.rep('\\145', 1e6))", "Too many nested");
+}
+
+#[test]
+fn a_value_that_is_nested_too_deeply_discards_the_script() {
+    let all = || {
+        for source in [
+            "cjson.encode_max_depth(1e9) local t = {} t.t = t pcall(cjson.encode, t)",
+            "cjson.decode_max_depth(1e9) pcall(cjson.decode, string.rep('[', 1e6))",
+            r"pcall(cmsgpack.unpack, string.rep('\145', 1e6))",
+        ] {
+            is_discarded(source, "nested more than 1000 levels");
+        }
+        is_discarded("local t = {} t[1] = t return t", "reached lua stack limit");
+    };
+    let thread = std::thread::Builder::new().stack_size(8 << 20).spawn(all);
+    thread.expect("a thread").join().expect("it fails as expected");
 }
 
 #[test]
@@ -162,7 +175,7 @@ fn the_memory_limit_applies_before_allocation() {
         &["pcall(function() local s = 'x' while true do s = s .. s end end)"],
     );
     all_exceed(Exceeded::Reply, DEFAULT_SCRIPT_BUDGET, &[&format!("{shared} return t")]);
-    fails(&format!("{shared} redis.call('SET', unpack(t))"), "a command cannot be longer than");
+    is_discarded(&format!("{shared} redis.pcall('SET', unpack(t))"), "a command cannot be longer than");
     fails("cmsgpack.unpack('\\221\\255\\255\\255\\255')", "Missing bytes");
 }
 

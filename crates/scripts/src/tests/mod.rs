@@ -81,6 +81,13 @@ fn text(text: &'static str) -> Reply {
     Reply::bulk(text)
 }
 
+/// Checks that a script ends without effect.
+#[track_caller]
+fn is_discarded(source: &str, expected: &str) {
+    let result = run_with(&mut LuaScripts::default(), source, &[]);
+    assert!(matches!(&result, Err(Reply::Error(text)) if text.contains(expected)), "{result:?}");
+}
+
 #[track_caller]
 fn fails(source: &str, expected: &str) {
     match run(source) {

@@ -83,7 +83,7 @@ fn agree_after(prologue: &str, rounds: usize) {
 fn a_long_pattern_needs_no_deep_stack() {
     let source = "return {string.find(string.rep('a', 400000), string.rep('a?', 400000))}";
     assert_eq!(run(source), Reply::Array(vec![Reply::Int(1), Reply::Int(400_000)]));
-    fails("return string.find('a', string.rep('a?', 600000))", "pattern too complex");
+    is_discarded("return string.find('a', string.rep('a?', 600000))", "pattern too complex");
 }
 
 #[test]

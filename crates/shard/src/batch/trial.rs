@@ -12,16 +12,18 @@ use crate::limits::{MAX_BATCH_REPLY_BYTES, MAX_VOTE_REPLY_BYTES};
 use crate::{ShardMachine, arbitration, query};
 use bytes::Bytes;
 use datatypes::Report;
+use datatypes::aborts;
 use datatypes::footprint::footprint;
 use instruments::Planted;
 use instruments::marks::{Mark, reached};
-use proto::batch::{Effect, Share, Vote};
+use proto::batch::{Effect, PartRejection, Share, Vote};
 use proto::database::Database;
 use proto::hlc::Timestamp;
 use proto::ops::{
     HashRead, KeyRead, KeyWrite, Read, Step, StringWrite, Watch, Write, keys_of_read, keys_of_write,
 };
 use proto::reply::Reply;
+use proto::scaling::Limit;
 use proto::tentative::Dots;
 use proto::timing::ExecutionClock;
 use proto::watch::ItemSummary;
@@ -130,8 +132,8 @@ fn is_flushed(flush: &Write, key: &[u8]) -> bool {
 }
 
 impl ShardMachine {
-    /// The vote for the part that waits.
-    pub fn vote(&self, share: Share, clock: ExecutionClock) -> Option<Vote> {
+    /// The vote for the part that waits, or the limit that one of its steps exceeds.
+    pub fn vote(&self, share: Share, clock: ExecutionClock) -> Option<Result<Vote, PartRejection>> {
         let prepared = self.batches.prepared()?;
         let part = &prepared.part;
         let is_live = |item: &ItemRef<'_>| {
@@ -156,10 +158,12 @@ impl ShardMachine {
         }
         if vote.needs_chunks || part.watches.is_empty() && part.steps.iter().all(always_returns_ok) {
             vote.replies = vec![Reply::OK; part.steps.len()];
-        } else if !part.steps.is_empty() || !part.effects.is_empty() {
-            self.run_steps(prepared, share, &mut vote, clock);
+        } else if (!part.steps.is_empty() || !part.effects.is_empty())
+            && let Err(error) = self.run_steps(prepared, share, &mut vote, clock)
+        {
+            return Some(Err(PartRejection::Aborted(error)));
         }
-        Some(vote)
+        Some(Ok(vote))
     }
 
     /// The earliest time at which the part may run. A key's remaining time to live must not be
@@ -177,8 +181,16 @@ impl ShardMachine {
         prepared.part.steps.iter().filter_map(written_ms).fold(prepared.earliest_ms, u64::max)
     }
 
-    fn run_steps(&self, prepared: &PreparedPart, share: Share, vote: &mut Vote, clock: ExecutionClock) {
-        let most_bytes = MAX_VOTE_REPLY_BYTES.min(MAX_BATCH_REPLY_BYTES / share.parts());
+    fn run_steps(
+        &self,
+        prepared: &PreparedPart,
+        share: Share,
+        vote: &mut Vote,
+        clock: ExecutionClock,
+    ) -> Result<(), Reply> {
+        let batch_bytes = Limit::TransactionReply.of(MAX_BATCH_REPLY_BYTES);
+        let most_bytes = MAX_VOTE_REPLY_BYTES.min(batch_bytes / share.parts());
+        let is_exact = self.state.has_exact_replies();
         let mut trial = Trial::new(self, prepared);
         let mut bytes = 0;
         for effect in &prepared.part.effects {
@@ -186,6 +198,9 @@ impl ShardMachine {
         }
         vote.replies.reserve_exact(prepared.part.steps.len());
         for step in &prepared.part.steps {
+            if is_exact && let Some(error) = aborts::of_dump(&trial.scratch, step) {
+                return Err(error);
+            }
             let timer = clock.start();
             let mut reply = match step {
                 Step::Write(write) => Some(trial.write(write)),
@@ -193,6 +208,9 @@ impl ShardMachine {
                 Step::Publish(_) => Some(Reply::Int(0)),
             };
             vote.executions.push(timer.stop());
+            if let Some(error) = reply.take_if(|reply| is_exact && reply.is_abort()) {
+                return Err(error);
+            }
             if let (Some(keys), Some(reply)) = (step.described_keys(), &mut reply) {
                 let version = |item: Option<ItemRef<'_>>| item.map(|item| item.version);
                 let is_written = |key: &Bytes| {
@@ -203,7 +221,8 @@ impl ShardMachine {
             let fits = |reply: &Reply| is_small(reply) || bytes + reply.weight_bytes() <= most_bytes;
             let reply = reply.filter(fits).unwrap_or_else(|| {
                 vote.is_truncated = true;
-                Reply::too_large(most_bytes)
+                // Only a sequencer of protocol 16 commits such a vote.
+                Reply::undeliverable(most_bytes)
             });
             bytes += reply.weight_bytes();
             vote.replies.push(reply);
@@ -215,6 +234,7 @@ impl ShardMachine {
         };
         let unwritten = (0..).zip(&prepared.part.watches).filter(|(_, watch)| is_unwritten(&watch.key));
         vote.unwritten_watches = unwritten.map(|(index, _)| index).collect();
+        Ok(())
     }
 
     /// Whether a watched key has changed, or has expired by the batch's time.

@@ -1,4 +1,5 @@
-//! Code that only applies the entries of protocol 13 and earlier.
+//! Code that only applies the entries of earlier protocols. `transaction_replies` is for protocol 16
+//! and earlier, and the rest of this header is about 13 and earlier.
 //!
 //! No node proposes such entries, but a log may still have them, and they keep their effect. The
 //! simulator does not reach this code. `tests/released_entries.rs` and
@@ -9,4 +10,5 @@
 //! writes without details (`arbitration`).
 
 pub(crate) mod changes;
+pub(crate) mod transaction_replies;
 pub(crate) mod two_phase;

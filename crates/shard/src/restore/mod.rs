@@ -19,6 +19,7 @@ use proto::limits::{
 };
 use proto::ops::{KeyWrite, Write};
 use proto::reply::Reply;
+use proto::scaling::Limit;
 use proto::slots::slot_of;
 use proto::stream_id::StreamId;
 use rdb::document::{SharedStrings, Unreadable};
@@ -187,7 +188,8 @@ fn commands(
     let none = || Reply::error("ERR Bad data format");
     let (&byte, rest) = value.split_first().ok_or_else(none)?;
     let mut input = Input::new(rest);
-    let unsupported = |what: &str| bad(Damaged(format!("Quartet does not support {what}")));
+    let unsupported =
+        |what: &str| Reply::Abort(format!("ERR Bad data format: Quartet does not support {what}"));
     let kind = match format.kind_of(byte) {
         Some(kind) => kind,
         None if (format.dialect, byte) == (Dialect::Redis, rdb::foreign::KEY_METADATA) => {
@@ -201,6 +203,7 @@ fn commands(
     // A long payload is meant for large values. Its other elements must fit in an ordinary command.
     let max_bytes =
         if payload.len() > MAX_VALUE_BYTES { max_bytes.min(MAX_COMMAND_BYTES) } else { max_bytes };
+    let max_bytes = Limit::RestoredValue.of(max_bytes);
     let mut builder = ValueBuilder {
         kind,
         key,
@@ -302,7 +305,9 @@ mod tests {
         };
         assert_eq!(restore(4, b"\x82\x01\xf5"), Ok(restore(3, b"[1,true]").expect("it is text")));
         assert_eq!(restore(4, &[0x81; 200]), Err(SizeLimit::DocumentDepth.error()));
-        let Err(Reply::Error(error)) = restore(6, b"1") else { panic!("it is accepted") };
+        let Err(Reply::Error(error) | Reply::Abort(error)) = restore(6, b"1") else {
+            panic!("it is accepted")
+        };
         assert!(error.contains("encoding 6") && error.contains("--from-redis"), "{error}");
     }
 
@@ -331,7 +336,9 @@ mod tests {
             (b"\x17\0", 81, "type pathhash"),
             (b"\xf3\x01meta\0\0\x01v", 17, "the metadata"),
         ] {
-            let Err(Reply::Error(error)) = restore(value, version) else { panic!("{cause} is accepted") };
+            let Err(Reply::Error(error) | Reply::Abort(error)) = restore(value, version) else {
+                panic!("{cause} is accepted")
+            };
             assert!(error.starts_with("ERR Bad data format: ") && error.contains(cause), "{error}");
         }
     }
@@ -347,7 +354,9 @@ mod tests {
             )
         };
         assert!(restore(MAX_LARGE_VALUE_BYTES).is_ok());
-        let Err(Reply::Error(error)) = restore(MAX_LARGE_VALUE_BYTES + 1) else { panic!("it is accepted") };
+        let Err(Reply::Error(error) | Reply::Abort(error)) = restore(MAX_LARGE_VALUE_BYTES + 1) else {
+            panic!("it is accepted")
+        };
         assert!(error.contains("longer than 67108864 bytes, the limit of RESTORE"), "{error}");
     }
 }

@@ -17,7 +17,7 @@ pub(super) fn reply(reply: &Reply) -> String {
     match reply {
         Reply::Nil | Reply::NilArray => "nothing".to_owned(),
         Reply::Simple(text) => (*text).to_owned(),
-        Reply::Status(text) | Reply::Error(text) => text.clone(),
+        Reply::Status(text) | Reply::Error(text) | Reply::Abort(text) => text.clone(),
         Reply::Int(number) => number.to_string(),
         Reply::Bulk(bytes) => format!("\"{}\"", bytes.escape_ascii()),
         Reply::Array(items) => match Superseded::read(reply).filter(|_| !items.is_empty()) {

@@ -347,9 +347,9 @@ fn may_be_expiry(words: &[Bytes]) -> bool {
     ["del", "unlink", "hdel"].iter().any(|name| words[0].eq_ignore_ascii_case(name.as_bytes()))
 }
 
-/// Another feed may have deleted a library, and no reply is needed.
+/// Another feed may have deleted a library.
 fn is_failure(reply: &Reply) -> bool {
-    matches!(reply, Reply::Error(text) if text != "ERR Library not found" && !text.starts_with("ERR the command ran"))
+    matches!(reply, Reply::Error(text) if text != "ERR Library not found")
 }
 
 fn not_applied(why: &str) -> Failure {

@@ -13,7 +13,7 @@ use super::at_cut::{Scene, Views};
 use super::overlays::Viewer;
 use super::weak_requests::MissingDependency;
 use bytes::Bytes;
-use datatypes::work;
+use datatypes::{aborts, work};
 use proto::hlc::Timestamp;
 use proto::lifetime::{Details, Found, Lifetime, Renewal};
 use proto::limits::{MAX_COLLECTION_REPLY_BYTES, MAX_COMMAND_BYTES};
@@ -23,6 +23,7 @@ use proto::ops::{
     Write,
 };
 use proto::reply::Reply;
+use proto::scaling::Limit;
 use proto::session::Session;
 use proto::tentative::Dots;
 use shard::arbitration::{REPLY_IS_VALUE, is_there};
@@ -90,6 +91,14 @@ impl<'a> Trial<'a> {
     /// Tries the commands of a transaction, and returns its reply. That is an error if the whole
     /// transaction exceeds a limit.
     pub fn transaction(&mut self, steps: Vec<Step>) -> Reply {
+        let reply = self.steps(steps);
+        if reply.is_abort() {
+            self.writes.clear();
+        }
+        reply.discarding("transaction")
+    }
+
+    fn steps(&mut self, steps: Vec<Step>) -> Reply {
         if let Some(error) = work::rejection(work::of_steps(&self.state, &steps)) {
             return error;
         }
@@ -98,16 +107,22 @@ impl<'a> Trial<'a> {
         let mut write_bytes = 0;
         for step in steps {
             let logged = self.writes.len();
+            if let Some(error) = aborts::foresee(&self.state, &step) {
+                return error;
+            }
             let reply = match step {
                 Step::Write(write) => self.write(write),
                 Step::Read(read) => self.read(&read),
                 Step::Publish(_) => Reply::Int(0),
             };
+            if reply.is_abort() {
+                return reply;
+            }
             reply_bytes += reply.weight_bytes();
             write_bytes += self.writes.get(logged).map_or(0, Write::weight_bytes);
-            if reply_bytes + write_bytes > MAX_TRANSACTION_BYTES {
-                return Reply::error(format!(
-                    "ERR at a weak level, the writes and replies of a transaction may not exceed {MAX_TRANSACTION_BYTES} bytes; nothing was applied: split it, or use linearizable or sequential"
+            if reply_bytes + write_bytes > Limit::WeakTransaction.of(MAX_TRANSACTION_BYTES) {
+                return Limit::WeakTransaction.abort(format!(
+                    "ERR at a weak level, the writes and replies of a transaction may not exceed {MAX_TRANSACTION_BYTES} bytes; split it, or use linearizable or sequential"
                 ));
             }
             replies.push(reply);
@@ -218,8 +233,8 @@ impl<'a> Trial<'a> {
         let members =
             members.into_iter().filter_map(|it| if let Reply::Bulk(name) = it { Some(name) } else { None });
         let write = Write::SortedSet(SortedSetWrite::Remove { key, members: members.collect() });
-        if write.weight_bytes() > MAX_COMMAND_BYTES {
-            return Err(Reply::error(format!(
+        if write.weight_bytes() > Limit::WeakRemoval.of(MAX_COMMAND_BYTES) {
+            return Err(Limit::WeakRemoval.abort(format!(
                 "ERR at a weak level, the removed members may not exceed {MAX_COMMAND_BYTES} bytes; nothing was applied: remove a smaller range, or use linearizable or sequential"
             )));
         }

@@ -272,7 +272,7 @@ pub(super) fn unexpected(reply: Reply) -> Problem {
         Reply::Error(text) if text.starts_with("READONLY") => {
             Problem::new(StatusCode::CONFLICT, "read_only", text)
         }
-        Reply::Error(text) => Problem::bad_request("refused", text),
+        Reply::Error(text) | Reply::Abort(text) => Problem::bad_request("refused", text),
         other => Problem::new(
             StatusCode::INTERNAL_SERVER_ERROR,
             "internal",

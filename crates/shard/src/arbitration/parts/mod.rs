@@ -20,6 +20,7 @@
 
 mod contents;
 mod lifetimes;
+mod limits;
 mod recording;
 mod rivals;
 mod run;
@@ -128,6 +129,9 @@ impl<'a> Resolver<'a> {
             Ok(trial) => trial,
             Err(why) => return Resolution::superseded(operation.writes(), why),
         };
+        if contest.exceeds_limit(value, trial.as_ref()) {
+            return Resolution::superseded(operation.writes(), SupersedeReason::Rejected);
+        }
         let is_restored = copy.is_some();
         copy.into_iter().for_each(|copy| self.restore(copy, lifetime));
         let additions =

@@ -229,7 +229,7 @@ impl Replay {
 
 fn text(reply: Reply) -> String {
     match reply {
-        Reply::Error(text) => quartet_client::core::without_arguments(&text).to_owned(),
+        Reply::Error(text) | Reply::Abort(text) => quartet_client::core::without_arguments(&text).to_owned(),
         other => format!("{other:?}"),
     }
 }

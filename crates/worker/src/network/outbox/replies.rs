@@ -3,6 +3,7 @@
 use super::{Outbox, weight_bytes};
 use crate::limits::MAX_FORWARDED_REPLY_BYTES;
 use crate::network::parcels::Offered;
+use proto::error::Failure;
 use proto::ids::{CoordinatorId, Incarnation, NodeId};
 use proto::outcome::Outcome;
 use proto::peer::{Message, ParcelId, ParcelStep};
@@ -94,12 +95,17 @@ impl Outbox {
 
 /// Replaces a reply above the limit by an error.
 fn replace_oversized_reply(message: &mut Message) {
+    let is_read = matches!(message, Message::ReadReply { .. });
     if let Message::WriteReply { outcome, .. }
     | Message::ReadReply { outcome, .. }
     | Message::TwoPhase { step: TwoPhaseStep::Answered { outcome: Some(outcome), .. }, .. } = message
         && let Outcome::Done { reply, .. } = outcome
         && reply.weight_bytes() > MAX_FORWARDED_REPLY_BYTES
     {
-        *reply = Reply::too_large(MAX_FORWARDED_REPLY_BYTES);
+        if is_read {
+            *reply = Reply::too_large(MAX_FORWARDED_REPLY_BYTES);
+        } else {
+            *outcome = Outcome::Failed(Failure::undeliverable(MAX_FORWARDED_REPLY_BYTES));
+        }
     }
 }

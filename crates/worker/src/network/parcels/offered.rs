@@ -158,13 +158,8 @@ impl Offered {
 /// Replaces the outcome of a request whose reply finds no room.
 fn reject(request: Awaited, outcome: &mut Outcome) {
     const WHY: &str = "too many large replies are on their way from the shard's node";
-    match (request, outcome) {
-        (Awaited::Read(_), outcome) => {
-            *outcome = Outcome::Failed(Failure::new(ErrorKind::Retry, format!("{WHY}; retry in a moment")));
-        }
-        (_, Outcome::Done { reply, .. }) => {
-            *reply = Reply::error(format!("ERR the command ran, but its reply was dropped: {WHY}"));
-        }
-        (_, Outcome::Failed(_)) => {}
-    }
+    *outcome = Outcome::Failed(match request {
+        Awaited::Read(_) => Failure::new(ErrorKind::Retry, format!("{WHY}; retry in a moment")),
+        _ => Failure::reply_dropped(WHY),
+    });
 }

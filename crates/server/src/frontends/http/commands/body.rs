@@ -129,6 +129,21 @@ impl Commands {
         self.lines.iter().map(|line| line.as_ref().err().map(String::as_str))
     }
 
+    /// For each command, whether it may change data. In a transaction, whether any command may.
+    pub(super) fn writes(&self, shape: Shape) -> Vec<bool> {
+        let may_write = |line: &Result<Vec<Bytes>, String>| {
+            let row = line.as_ref().ok().and_then(|argv| resolve(argv).ok());
+            row.is_some_and(|row| {
+                !row.flags.contains(&"readonly") && !matches!(row.family, Family::Connection(_))
+            })
+        };
+        let mut writes: Vec<bool> = self.lines.iter().map(may_write).collect();
+        if shape == Shape::Transaction && writes.contains(&true) {
+            writes.fill(true);
+        }
+        writes
+    }
+
     /// The commands that have no error.
     pub(super) fn valid(&self) -> impl Iterator<Item = &[Bytes]> {
         self.lines.iter().flatten().map(Vec::as_slice)

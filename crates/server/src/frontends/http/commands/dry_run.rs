@@ -22,7 +22,7 @@ pub(super) fn body(user: &User, commands: &Commands, database: Database) -> Vec<
 
 fn check(user: &User, argv: &[Bytes], database: Database) -> Result<(), String> {
     let row = resolve(argv).map_err(|reply| match reply {
-        Reply::Error(text) => text.to_string(),
+        Reply::Error(text) | Reply::Abort(text) => text.to_string(),
         _ => "ERR unknown command".to_owned(),
     })?;
     user.rights.check(row, argv, database).map_err(|denial| format!("NOPERM {}", denial.message(user.name())))

@@ -149,8 +149,8 @@ async fn respond(
         (session, _) => send(session.clone()).await,
     };
     let mut replies = result.map_err(|failure| Problem::from_failure(&failure))?;
-    let body =
-        results::body(&mut replies, shape, commands.errors(), encoding).and_then(|body| hold(caller, body));
+    let body = results::body(&mut replies, shape, commands.errors(), &commands.writes(shape), encoding)
+        .and_then(|body| hold(caller, body));
     let response = body.map(|body| ([(header::CONTENT_TYPE, encoding.media_type())], body)).into_response();
     Ok(match replies.served {
         Some((certificate, achieved)) => ResponseMeta { certificate, achieved }.add_to(response, false),

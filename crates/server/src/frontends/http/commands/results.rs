@@ -9,8 +9,8 @@ use proto::reply::Reply;
 use proto::resp::{ReplyDecoder, Version, encode};
 use resp::Replies;
 
-const NOT_TEXT: &str =
-    "ERR the command has run, but its reply is not UTF-8; send the header Upstash-Encoding: base64";
+const NOT_TEXT: &str = "ERR the reply is not UTF-8; send the header Upstash-Encoding: base64";
+const WRITTEN_NOT_TEXT: &str = "UNKNOWN a write may have been applied, but the reply is not UTF-8; send the header Upstash-Encoding: base64";
 const NOT_RUN: &str = "TRYAGAIN this command was not run: the earlier replies are too large, the node is stopping, or the user was deleted";
 const INTERRUPTED: &str = "UNKNOWN this command may have run, but its reply was dropped because the replies are too large; request less at once";
 
@@ -31,11 +31,12 @@ impl Encoding {
 }
 
 /// The body of the response. `errors` has an element for each command: its error if it was not
-/// sent.
+/// sent. So has `writes`: whether it may have changed data, or its transaction may have.
 pub(super) fn body<'a>(
     replies: &mut Replies,
     shape: Shape,
     errors: impl ExactSizeIterator<Item = Option<&'a str>>,
+    writes: &[bool],
     encoding: Encoding,
 ) -> Result<Vec<u8>, Problem> {
     let count = errors.len();
@@ -57,10 +58,13 @@ pub(super) fn body<'a>(
             });
             out = encoded.into();
         }
-        Shape::Single => put_result(&next(), encoding, &mut out).map_err(problem)?,
-        Shape::Pipeline | Shape::DryRun => {
-            put_all(errors.map(|error| error.map_or_else(&mut next, Reply::error)), encoding, &mut out)
-        }
+        Shape::Single => put_result(&next(), writes.contains(&true), encoding, &mut out).map_err(problem)?,
+        Shape::Pipeline | Shape::DryRun => put_all(
+            errors.map(|error| error.map_or_else(&mut next, Reply::error)),
+            writes,
+            encoding,
+            &mut out,
+        ),
         Shape::Transaction => {
             // The replies of MULTI and of queueing have the cause of an abort.
             for _ in 0..=count {
@@ -69,7 +73,7 @@ pub(super) fn body<'a>(
                 }
             }
             match next() {
-                Reply::Array(replies) => put_all(replies.into_iter(), encoding, &mut out),
+                Reply::Array(replies) => put_all(replies.into_iter(), writes, encoding, &mut out),
                 Reply::Error(text) => return Err(problem(&text)),
                 _ => return Err(problem("ERR this Idempotency-Key was used for another request")),
             }
@@ -98,15 +102,15 @@ fn problem(error: &str) -> Problem {
         _ if error.starts_with("ERR expired: ") => (StatusCode::CONFLICT, "expired"),
         _ => (StatusCode::BAD_REQUEST, "refused"),
     };
-    Problem { maybe_applied: code == "unknown" || error == NOT_TEXT, ..Problem::new(status, code, error) }
+    Problem { maybe_applied: code == "unknown", ..Problem::new(status, code, error) }
 }
 
-fn put_all(replies: impl Iterator<Item = Reply>, encoding: Encoding, out: &mut Vec<u8>) {
+fn put_all(replies: impl Iterator<Item = Reply>, writes: &[bool], encoding: Encoding, out: &mut Vec<u8>) {
     out.push(b'[');
     for (at, reply) in replies.enumerate() {
         out.extend((at > 0).then_some(b','));
         let start = out.len();
-        if let Err(error) = put_result(&reply, encoding, out) {
+        if let Err(error) = put_result(&reply, writes.get(at) != Some(&false), encoding, out) {
             out.truncate(start);
             put_json(&serde_json::json!({ "error": error }), out);
         }
@@ -114,12 +118,19 @@ fn put_all(replies: impl Iterator<Item = Reply>, encoding: Encoding, out: &mut V
     out.push(b']');
 }
 
-fn put_result<'a>(reply: &'a Reply, encoding: Encoding, out: &mut Vec<u8>) -> Result<(), &'a str> {
+fn put_result<'a>(
+    reply: &'a Reply,
+    writes: bool,
+    encoding: Encoding,
+    out: &mut Vec<u8>,
+) -> Result<(), &'a str> {
     out.extend_from_slice(br#"{"result":"#);
     match reply {
         Reply::Error(text) => return Err(text),
         _ if *reply == Reply::OK => put_json(&"OK", out),
-        _ => put_value(reply, encoding, out)?,
+        _ => {
+            put_value(reply, encoding, out).map_err(|error| if writes { WRITTEN_NOT_TEXT } else { error })?
+        }
     }
     out.push(b'}');
     Ok(())
@@ -166,7 +177,8 @@ mod tests {
     fn pipeline(encoded: &[u8], count: usize, encoding: Encoding) -> serde_json::Value {
         let mut replies = Replies { encoded: encoded.into(), is_interrupted: false, served: None };
         serde_json::from_slice(
-            &body(&mut replies, Shape::Pipeline, std::iter::repeat_n(None, count), encoding).unwrap(),
+            &body(&mut replies, Shape::Pipeline, std::iter::repeat_n(None, count), &[false, true], encoding)
+                .unwrap(),
         )
         .unwrap()
     }
@@ -189,7 +201,7 @@ mod tests {
             let mut replies =
                 Replies { encoded: b":1\r\n$1\r\nv\r\n"[..].into(), is_interrupted: false, served: None };
             let errors = [None, Some("ERR bad"), None].into_iter();
-            String::from_utf8(body(&mut replies, Shape::Pipeline, errors, encoding).unwrap()).unwrap()
+            String::from_utf8(body(&mut replies, Shape::Pipeline, errors, &[], encoding).unwrap()).unwrap()
         };
         assert_eq!(response(Encoding::Text), r#"[{"result":1},{"error":"ERR bad"},{"result":"v"}]"#);
         assert_eq!(response(Encoding::Resp2), ":1\r\n-ERR bad\r\n$1\r\nv\r\n");
@@ -202,5 +214,7 @@ mod tests {
             results,
             serde_json::json!([{ "error": NOT_TEXT }, { "result": 1 }, { "error": NOT_RUN }])
         );
+        let results = pipeline(b":1\r\n$1\r\n\xff\r\n", 2, Encoding::Text);
+        assert_eq!(results, serde_json::json!([{ "result": 1 }, { "error": WRITTEN_NOT_TEXT }]));
     }
 }
