@@ -57,12 +57,13 @@ export function tokenWithoutStrandedWrites(error: unknown): string | undefined {
   return /that only an unreachable node has; .* session token ([\w-]+)$/.exec(error.message)?.[1];
 }
 
-/** Whether the node applied nothing because this write cannot have a request ID. */
+/** Whether the node applied nothing because this write cannot have a request ID, or this one. */
 export function rejectsRequestId(reply: unknown): boolean {
   // A script's error comes with metadata.
   const error: unknown = Array.isArray(reply) ? reply[0] : reply;
   return (
     matches(error, /^ERR (ID requires|a (causal or eventual )?write with a request ID)/) ||
+    matches(error, /^TRYAGAIN a write with a request ID/) ||
     matches(error, /^ERR this script uses a key of another shard/)
   );
 }

@@ -38,6 +38,8 @@ pub struct AppliedEntry {
     pub has_reply: bool,
     /// Whether a filter of its shard can match by mistake after it.
     pub has_short_hashes: bool,
+    /// The same for the request ID of its tentative write.
+    pub has_short_ids: bool,
     /// Histories up to this time may have been compacted.
     pub compacted: Timestamp,
     /// Histories up to this time may have been compacted or dropped.
@@ -110,6 +112,7 @@ impl AppliedEntry {
             keys: keys.into_iter().map(|key| KeyAfterEntry::read(shard, key, committed)).collect(),
             has_reply: AppliedEntry::finds_reply(shard, entry),
             has_short_hashes: shard.has_short_hashes(),
+            has_short_ids: record.decision.is_some_and(|it| shard.has_short_ids(it.dot.origin)),
             compacted: shard.arbitration().compacted(),
             horizon: shard.arbitration().horizon(),
             is_aborted: has_watches

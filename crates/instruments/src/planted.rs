@@ -57,6 +57,8 @@ planted! {
     DedupNotInSnapshot,
     /// The state machine applies a retried idempotent write again.
     RepeatAppliedAgain,
+    /// A tentative write whose request ID a different write has used counts as its retry.
+    ReusedIdTakenForRetry,
     /// At its start a replica applies all entries of its log, committed or not. It applies them
     /// once more when they are committed.
     AppliedAtRecovery,

@@ -180,7 +180,7 @@ mod tests {
                 previous: number - 1,
                 acknowledged: 0,
             },
-            client: client.map(|number| ClientRequestId { client: Bytes::from_static(b"me"), number }),
+            client: client.map(|number| ClientRequestId::new("me", number)),
             action: EntryAction::Apply(write),
         }
     }

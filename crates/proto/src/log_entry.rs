@@ -22,6 +22,9 @@ use crate::upload::UploadStep;
 use crate::watch::Scope;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use std::cmp::Ordering;
+use std::num::NonZeroU64;
+use std::sync::Arc;
 
 /// The position of a forwarded write in its write channel: the ordered sequence of all strong
 /// writes from one coordinator to one shard.
@@ -55,13 +58,65 @@ impl ChannelPosition {
 }
 
 /// The request ID that a client gave to an idempotent write, so that it can retry safely (`WITH …
-/// ID client:n`).
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+/// ID client:n`). IDs are compared by name and number alone.
+#[derive(Clone, Debug)]
 pub struct ClientRequestId {
     /// The client's name. It must be unique for as long as the client retries writes.
-    pub client: Bytes,
+    pub client: Arc<[u8]>,
     /// The client's sequence number for the write, increasing from 1.
     pub number: u64,
+    /// The write that it was sent with.
+    pub fingerprint: Option<Fingerprint>,
+}
+
+impl ClientRequestId {
+    /// An ID without a fingerprint.
+    pub fn new(client: impl AsRef<[u8]>, number: u64) -> ClientRequestId {
+        ClientRequestId { client: client.as_ref().into(), number, fingerprint: None }
+    }
+
+    /// Whether it is known to belong to another write than the one with this fingerprint.
+    pub fn differs_from(&self, fingerprint: Option<Fingerprint>) -> bool {
+        self.fingerprint.zip(fingerprint).is_some_and(|(own, other)| own != other)
+    }
+}
+
+impl PartialEq for ClientRequestId {
+    fn eq(&self, other: &Self) -> bool {
+        self.number == other.number && self.client == other.client
+    }
+}
+
+impl Eq for ClientRequestId {}
+
+impl PartialOrd for ClientRequestId {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl Ord for ClientRequestId {
+    fn cmp(&self, other: &Self) -> Ordering {
+        (&self.client, self.number).cmp(&(&other.client, other.number))
+    }
+}
+
+/// A hash of the write that a client has sent, which tells a retry from another write with the same
+/// request ID. IDs have one from `Versions::EXACT_REPLIES` on. An ID without one matches every
+/// write, so a retry that spans that upgrade is still recognized.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Fingerprint(NonZeroU64);
+
+impl Fingerprint {
+    /// `None` for 0, which is the stored form of no fingerprint.
+    pub fn from_bits(bits: u64) -> Option<Fingerprint> {
+        NonZeroU64::new(bits).map(Fingerprint)
+    }
+
+    /// Its stored form.
+    pub fn bits(self) -> u64 {
+        self.0.get()
+    }
 }
 
 /// The action of a write entry. Every action consumes the entry's number in the write channel. Only

@@ -13,6 +13,11 @@ pub const OUT_OF_MEMORY: &str =
 pub const DISK_FULL: &str = "the disk of the shard's leader is nearly full and this write would grow the data; nothing was applied: make space on the file system of its data folder, or delete keys";
 /// The request ID of an idempotent write is no longer retained.
 pub const REQUEST_ID_EXPIRED: &str = "this number is older than the 64 newest of its client, so it is not known any more whether it was applied; it is not applied now";
+/// The request ID has another fingerprint. Clients match the first three words.
+pub const REQUEST_ID_REUSED: &str =
+    "request ID reused: a different write has used it; nothing was applied; use a new ID for each write";
+/// The request ID matches a shortened hash, so it may be new. Clients match the first six words.
+pub const REQUEST_ID_UNCERTAIN: &str = "a write with a request ID cannot be told from earlier ones, because the memory limit leaves too little room for IDs; this attempt was not applied; use a new ID unless an earlier attempt may have been applied, or raise --memory-limit";
 /// The dedup table is full.
 pub const TOO_MANY_CLIENTS: &str = "this shard remembers as many numbered clients as it can; use fewer client names, or wait until old ones are forgotten (10 minutes)";
 /// A cross-shard transaction was aborted before this part was applied.

@@ -62,6 +62,8 @@ pub enum SupersededBy {
     Value,
     /// The value has expired, and the origin had not seen that it got an expiry.
     Expiry,
+    /// A different write has used its request ID.
+    RequestId,
 }
 
 impl From<SupersedeReason> for SupersededBy {
@@ -72,6 +74,7 @@ impl From<SupersedeReason> for SupersededBy {
             SupersedeReason::Floor(at) => SupersededBy::Floor { at },
             SupersedeReason::Rejected => SupersededBy::Value,
             SupersedeReason::MissedExpiry => SupersededBy::Expiry,
+            SupersedeReason::ReusedId => SupersededBy::RequestId,
         }
     }
 }
@@ -85,6 +88,7 @@ impl SupersededBy {
             SupersededBy::Floor { .. } => "floor",
             SupersededBy::Value => "value",
             SupersededBy::Expiry => "expiry",
+            SupersededBy::RequestId => "request id",
         }
     }
 
@@ -102,7 +106,7 @@ impl SupersededBy {
             SupersededBy::StrongWrite { at }
             | SupersededBy::NewerWrite { at, .. }
             | SupersededBy::Floor { at } => Some(*at),
-            SupersededBy::Value | SupersededBy::Expiry => None,
+            SupersededBy::Value | SupersededBy::Expiry | SupersededBy::RequestId => None,
         }
     }
 }
@@ -121,6 +125,7 @@ impl fmt::Display for SupersededBy {
                 f.write_str("what the key held when it was decided: the command answers an error there")
             }
             SupersededBy::Expiry => f.write_str("an expiry of the key that it had not seen"),
+            SupersededBy::RequestId => f.write_str("a different write with the same request ID"),
         }
     }
 }
@@ -171,6 +176,7 @@ impl Superseded {
             "floor" => SupersededBy::Floor { at: time("by time")? },
             "value" => SupersededBy::Value,
             "expiry" => SupersededBy::Expiry,
+            "request id" => SupersededBy::RequestId,
             _ => return None,
         };
         Some(Superseded {
@@ -229,6 +235,7 @@ mod tests {
             SupersededBy::Floor { at: Timestamp(u64::MAX) },
             SupersededBy::Value,
             SupersededBy::Expiry,
+            SupersededBy::RequestId,
         ] {
             let superseded = Superseded {
                 key: Bytes::from_static(b"k\xff"),

@@ -400,6 +400,8 @@ pub enum SupersedeReason {
     Rejected,
     /// The value has expired, and the origin had not seen that it got an expiry.
     MissedExpiry,
+    /// A different write has used its request ID.
+    ReusedId,
 }
 
 /// The number in the dot of a reply that reflects unresolved writes, if the command itself logged

@@ -13,7 +13,7 @@ use proto::eviction::Victims;
 use proto::hlc::Timestamp;
 use proto::ids::{ClusterId, CoordinatorId, GroupId, Incarnation, NodeId, ReplicaId};
 use proto::lifetime::{Details, Found, Lifetime, Supplied, ValueCopy};
-use proto::log_entry::{ChannelPosition, ClientRequestId, EntryAction, LogEntry};
+use proto::log_entry::{ChannelPosition, ClientRequestId, EntryAction, Fingerprint, LogEntry};
 use proto::ops::{
     AddOptions, Aggregate, Combination, Condition, End, ExpireCondition, HashWrite, KeyRead, KeyWrite,
     ListWrite, NameBound, Range, RangeQuery, Read, ScoreBound, ScoreEnd, ScriptResult, SetExpiry,
@@ -202,7 +202,7 @@ fn operation() -> Operation {
         held: [dot(1, 7), dot(2, 9)].into_iter().collect(),
         dep_hlc: at(1_699_999_999_500),
         dots: [dot(3, 1)].into_iter().collect(),
-        client: Some(ClientRequestId { client: b("me"), number: 8 }),
+        client: Some(ClientRequestId::new(b("me"), 8)),
         details: None,
         write: Write::String(StringWrite::IncrBy { key: b("k"), delta: 1 }),
     }
@@ -286,7 +286,9 @@ fn samples() -> Vec<(String, LogEntry)> {
         acknowledged: 990,
     };
     let write = |client, action| LogEntry::Write { proposed, position, client, action };
-    let client = Some(ClientRequestId { client: b("cart-7"), number: 41 });
+    let client = Some(ClientRequestId::new(b("cart-7"), 41));
+    let fingerprint = Fingerprint::from_bits(0x0123_4567_89ab_cdef);
+    let with_fingerprint = Some(ClientRequestId { fingerprint, ..ClientRequestId::new("cart-7", 41) });
     let mut all: Vec<(String, LogEntry)> = writes()
         .into_iter()
         .map(|(name, operation)| (name.to_owned(), write(None, EntryAction::Apply(operation))))
@@ -297,6 +299,7 @@ fn samples() -> Vec<(String, LogEntry)> {
     let others = [
         ("empty", LogEntry::Empty { proposed }),
         ("numbered", write(client, EntryAction::Nothing)),
+        ("numbered with a fingerprint", write(with_fingerprint, EntryAction::Nothing)),
         ("refused for memory", write(None, EntryAction::RejectOutOfMemory)),
         ("refused for disk", write(None, EntryAction::RejectDiskFull)),
         ("directory", LogEntry::Metadata { proposed, change: b("change") }),

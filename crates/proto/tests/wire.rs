@@ -7,7 +7,7 @@ use proto::error::Failure;
 use proto::frame::Frame;
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, GroupId, Incarnation, LogIndex, NodeId, ReplicaId, Term};
-use proto::log_entry::{ChannelPosition, ClientRequestId, EntryAction, LogEntry};
+use proto::log_entry::{ChannelPosition, ClientRequestId, EntryAction, Fingerprint, LogEntry};
 use proto::ops::{Read, Write};
 use proto::outcome::{Certificate, Lookups, Outcome, State};
 use proto::peer::{
@@ -63,7 +63,8 @@ fn samples([a, b, c, d, e]: [u64; 5]) -> (Vec<Message>, Vec<LogEntry>) {
         previous: d,
         acknowledged: e,
     };
-    let client = (a % 2 == 0).then(|| ClientRequestId { client: "me".into(), number: e });
+    let client = (a % 2 == 0)
+        .then(|| ClientRequestId { fingerprint: Fingerprint::from_bits(d), ..ClientRequestId::new("me", e) });
     let dots = if b % 2 == 0 { Dots::NONE } else { Dots::from_iter([dot]) };
     let mut messages = Vec::new();
     let mut entries = vec![LogEntry::Empty { proposed }];
@@ -276,7 +277,7 @@ fn forward(
         previous: number,
         acknowledged,
     };
-    let client = (client % 2 == 0).then(|| ClientRequestId { client: "me".into(), number });
+    let client = (client % 2 == 0).then(|| ClientRequestId::new("me", number));
     let action = EntryAction::Apply(writes().swap_remove(number as usize % 8));
     let forward = ForwardedWrite {
         position,

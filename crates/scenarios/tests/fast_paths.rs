@@ -126,7 +126,7 @@ impl Run {
             6..9 if matches!(body.command, Command::Write { .. }) => {
                 // Many of these IDs are repeated or outdated.
                 let number = 1 + self.cluster.next_request / 50 + self.below(3);
-                body.client = Some(ClientRequestId { client: "client".into(), number });
+                body.client = Some(ClientRequestId::new("client", number));
             }
             _ => {}
         }

@@ -63,7 +63,7 @@ fn run_scripts(clients: &[Option<u64>]) -> (Vec<Reply>, u64) {
     let begun_ms = cluster.now.wall_ms;
     let mut sent = Vec::new();
     for (connection, client) in (10..).zip(clients) {
-        let client = client.map(|name| ClientRequestId { client: name.to_string().into(), number: 1 });
+        let client = client.map(|name| ClientRequestId::new(name.to_string(), 1));
         let body = Request { client, ..Request::new(script("k", "GET k;SET k ?;INCRBY k 0")) };
         sent.push(cluster.send_by(0, ConnectionId(connection), body));
     }

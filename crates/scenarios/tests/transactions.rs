@@ -193,7 +193,7 @@ fn scripts_lose_no_update_and_write_all_or_nothing() {
 fn a_script_sees_what_the_entries_before_it_will_do_and_no_more() {
     let mut cluster = started(3, 1);
     let numbered = |number| Request {
-        client: Some(ClientRequestId { client: Bytes::from_static(b"till"), number }),
+        client: Some(ClientRequestId::new("till", number)),
         ..Request::new(parse(&words("INCR n")).expect("a command"))
     };
     let first = cluster.send_request(0, numbered(1));

@@ -17,6 +17,7 @@ const REASONS = {
   'newer write': 'A newer tentative write',
   floor: 'A possible write of the key or use of its request ID, which the shard no longer records exactly',
   expiry: 'An expiry that it had not seen',
+  'request id': 'A different write with the same request ID',
   value: 'The value, on which the command failed',
 };
 

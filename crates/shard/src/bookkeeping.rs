@@ -55,6 +55,12 @@ impl ShardMachine {
         self.filters.is_shortened() || self.dedup.ids.filter().is_shortened()
     }
 
+    /// The same for the filters that can have the request ID of this origin's write. A hint that no
+    /// promise covers is looked up among the clients.
+    pub fn has_short_ids(&self, origin: Origin) -> bool {
+        self.filters.has_short_ids(origin) || origin.is_hints() && self.dedup.ids.filter().is_shortened()
+    }
+
     /// The memory of the filters that promises of listed origins release.
     pub fn origin_filter_bytes(&self) -> u64 {
         self.filters.listed_bytes()

@@ -263,11 +263,15 @@ impl OriginFilters {
         (matches || after >= row.promise).then_some(matches)
     }
 
+    /// Whether this origin's filter of request IDs has lost bits of its hashes.
+    pub(super) fn has_short_ids(&self, origin: Origin) -> bool {
+        let row = if origin.is_hints() { Some(&self.hints) } else { self.row(origin) };
+        row.is_some_and(|row| row.ids.is_shortened())
+    }
+
     /// Whether this write's request ID matches a filter that has all 64 bits of its hashes.
     pub(super) fn is_used(&self, operation: &Operation, id: &ClientRequestId) -> bool {
-        let origin = operation.dot.origin;
-        let row = if origin.is_hints() { Some(&self.hints) } else { self.row(origin) };
-        row.is_some_and(|row| !row.ids.is_shortened()) && self.may_be_used(operation, id) == Some(true)
+        !self.has_short_ids(operation.dot.origin) && self.may_be_used(operation, id) == Some(true)
     }
 
     /// About how much memory the filters occupy.

@@ -578,13 +578,13 @@ fn folded_dots_leave_the_keys_and_their_time_is_seen() {
 #[test]
 fn an_idempotent_write_takes_effect_once_at_any_level() {
     let mut shard = Shard::new();
-    let client = Some(ClientRequestId { client: key("c"), number: 1 });
+    let client = Some(ClientRequestId::new(key("c"), 1));
     shard.commit(&Operation { client: client.clone(), ..operation(1, 1, 1, "INCR n") });
     let again = Operation { client: client.clone(), ..operation(2, 1, 2, "INCR n") };
     assert!(shard.shown(&[&again], &get("n")).state == State::Committed);
     assert_eq!(shard.commit(&again), Verdict::Applied);
     assert_eq!(shard.get("n").as_deref(), Some("1"));
-    let one = ClientRequestId { client: key("c"), number: 2 };
+    let one = ClientRequestId::new(key("c"), 2);
     let two = 3;
     let first = Operation { predecessor: 1, client: Some(one.clone()), ..operation(1, 2, two, "INCR n") };
     let second = Operation { predecessor: 1, client: Some(one), ..operation(2, 2, 4, "INCR n") };

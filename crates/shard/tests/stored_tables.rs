@@ -36,7 +36,7 @@ pub(crate) fn write(text: &str) -> Write {
 }
 
 fn client(number: u64) -> Option<ClientRequestId> {
-    Some(ClientRequestId { client: Bytes::from_static(b"cart-7"), number })
+    Some(ClientRequestId::new("cart-7", number))
 }
 
 pub(crate) fn dot(node: u64, number: u64) -> Dot {
@@ -70,7 +70,13 @@ impl Life {
         self.weak_with(None, dot, time, text)
     }
 
-    fn weak_with(&mut self, client: Option<ClientRequestId>, dot: Dot, time: u64, text: &str) -> Verdict {
+    pub(crate) fn weak_with(
+        &mut self,
+        client: Option<ClientRequestId>,
+        dot: Dot,
+        time: u64,
+        text: &str,
+    ) -> Verdict {
         let operation = Operation {
             seen: Timestamp(time / 2),
             dots: [Dot { number: 3, ..self::dot(8, 3) }].into_iter().collect(),
@@ -229,7 +235,7 @@ fn the_encoding_of_a_history_of_changes_is_unchanged() {
 }
 
 pub(crate) fn id(name: &str, number: u64) -> Option<ClientRequestId> {
-    Some(ClientRequestId { client: Bytes::copy_from_slice(name.as_bytes()), number })
+    Some(ClientRequestId::new(name, number))
 }
 
 fn error(outcome: Outcome) -> Option<ErrorKind> {

@@ -185,6 +185,7 @@ fn superseded_by(by: &Value) -> Option<SupersededBy> {
         "floor" => SupersededBy::Floor { at: time(&by["at"])? },
         "value" => SupersededBy::Value,
         "expiry" => SupersededBy::Expiry,
+        "request id" => SupersededBy::RequestId,
         _ => return None,
     })
 }

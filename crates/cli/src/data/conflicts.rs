@@ -68,7 +68,7 @@ pub(crate) fn winner(by: &SupersededBy) -> String {
             )
         }
         SupersededBy::Expiry => "an expiry that it had not seen".to_owned(),
-        SupersededBy::Value => by.to_string(),
+        SupersededBy::Value | SupersededBy::RequestId => by.to_string(),
     }
 }
 

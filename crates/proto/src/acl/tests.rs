@@ -175,11 +175,11 @@ fn a_script_error_yields_its_denial() {
 #[test]
 fn request_ids_of_different_users_never_collide() {
     let scoped = |user: &str, client: &str| {
-        let mut id = ClientRequestId { client: Bytes::from(client.to_owned()), number: 1 };
+        let mut id = ClientRequestId::new(client, 1);
         scope_request_id(user, &mut id);
         id.client
     };
-    assert_eq!(scoped(DEFAULT_USER, "c"), "c");
+    assert_eq!(*scoped(DEFAULT_USER, "c"), *b"c");
     assert_ne!(scoped("a", "bc"), scoped("ab", "c"));
     assert!(scoped("a", "c").len() > MAX_CLIENT_NAME_BYTES);
 }

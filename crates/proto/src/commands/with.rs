@@ -114,7 +114,7 @@ pub fn parse_request_id(argument: &Bytes) -> Result<ClientRequestId, Reply> {
     let number = colon.and_then(|colon| parse_u64(&argument[colon + 1..])).filter(|&number| number > 0);
     match (colon, number) {
         (Some(colon @ 1..=MAX_CLIENT_NAME_BYTES), Some(number)) => {
-            Ok(ClientRequestId { client: argument.slice(..colon), number })
+            Ok(ClientRequestId::new(&argument[..colon], number))
         }
         _ => Err(Reply::error(format!(
             "ERR ID must be client:number, with a name of 1 to {MAX_CLIENT_NAME_BYTES} bytes and a positive number"

@@ -67,7 +67,10 @@ pub(crate) fn skip_write_header(entry: &[u8]) -> Option<&[u8]> {
     })?;
     input.rest = &input.rest[last + 1..];
     if !input.skip(0) {
-        input.skip(1).then(|| input.slice().zip(input.take::<u64>()))??;
+        let (_name, number) = input.skip(1).then(|| input.slice().zip(input.take::<u64>()))??;
+        if number == super::request_ids::EXTENDED {
+            input.take::<u64>().and(input.take::<u64>())?;
+        }
     }
     Some(input.rest)
 }

@@ -8,6 +8,7 @@
 mod entries;
 mod message_runs;
 mod messages;
+mod request_ids;
 mod shared_operation;
 mod values;
 

@@ -3,7 +3,7 @@
 use super::{Reader, Wire, put_derived, put_slice, wire_struct};
 use crate::hlc::Timestamp;
 use crate::ids::{CoordinatorId, GroupId, Incarnation, LogIndex, NodeId, ReplicaId, Term};
-use crate::log_entry::{ChannelPosition, ClientRequestId, EntryAction};
+use crate::log_entry::{ChannelPosition, EntryAction};
 use crate::ops::{Condition, Read, SetExpiry, StringRead, StringWrite, Write};
 use crate::outcome::{Certificate, Lookups, Outcome};
 use crate::reply::Reply;
@@ -136,7 +136,6 @@ wire_struct!(Incarnation { 0 });
 wire_struct!(LogIndex { 0 });
 wire_struct!(Term { 0 });
 wire_struct!(ChannelPosition { coordinator, incarnation, number, previous, acknowledged });
-wire_struct!(ClientRequestId { client, number });
 wire_struct!(Certificate { version, as_of, served_by; skipped execution });
 wire_struct!(Lookups { hits, misses });
 wire_struct!(Origin { node, core, incarnation });

@@ -211,7 +211,7 @@ impl Call {
         match classify(reply, self.command.wrapped()) {
             Verdict::Final(answer) => self.end = Some(Ok(answer)),
             // Only the node knows which shards a write needs, and which step of a ladder applies.
-            Verdict::Refused(message) | Verdict::Error(_, message)
+            Verdict::Refused(message) | Verdict::Error(_, message) | Verdict::Retry(message)
                 if self.command.needs_request_id() && !self.maybe_applied && rejects_request_id(&message) =>
             {
                 self.command.forgo_request_id();
@@ -485,6 +485,23 @@ mod tests {
         assert!(!command_line(&attempt(&mut core, &mut call, &mut now)).contains(" ID "));
         call.failed(now, core.routing(), Failed::Broken, "reset");
         assert_eq!(end(&mut core, &mut call, now).unwrap_err().kind, ErrorKind::Unknown);
+    }
+
+    #[test]
+    fn request_id_that_cannot_be_checked_is_kept_only_after_an_unknown_outcome() {
+        let uncertain = Reply::error(format!("TRYAGAIN {}", proto::stored_errors::REQUEST_ID_UNCERTAIN));
+        for is_resent in [false, true] {
+            let mut core = core();
+            let mut now = Mono(0);
+            let mut call = begin(&mut core, "INCR k");
+            if is_resent {
+                attempt(&mut core, &mut call, &mut now);
+                call.failed(now, core.routing(), Failed::Broken, "reset");
+            }
+            let rejected = attempt(&mut core, &mut call, &mut now);
+            answer(&mut core, &mut call, now, &rejected, uncertain.clone());
+            assert_eq!(command_line(&attempt(&mut core, &mut call, &mut now)).contains(" ID "), is_resent);
+        }
     }
 
     #[test]

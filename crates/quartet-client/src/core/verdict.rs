@@ -78,10 +78,12 @@ fn classify_error(text: String) -> Verdict {
     }
 }
 
-/// Whether the node applied nothing because this write cannot have a request ID.
+/// Whether the node applied nothing because this write cannot have a request ID, or because the
+/// shard cannot check this one.
 pub(crate) fn rejects_request_id(message: &str) -> bool {
-    const PREFIXES: [&str; 3] = [
+    const PREFIXES: [&str; 4] = [
         "ERR a write with a request ID",
+        "TRYAGAIN a write with a request ID",
         "ERR a causal or eventual write with a request ID",
         "ERR this script uses a key of another shard",
     ];
@@ -90,7 +92,8 @@ pub(crate) fn rejects_request_id(message: &str) -> bool {
 
 /// Whether an `ERR` message describes an invalid request rather than the state of the data.
 fn is_invalid_request(rest: &str) -> bool {
-    const PREFIXES: [&str; 18] = [
+    const PREFIXES: [&str; 19] = [
+        "request ID reused",
         "unknown command",
         "unknown subcommand",
         "wrong number of arguments",
@@ -135,6 +138,7 @@ mod tests {
         assert!(matches!(error("CLUSTERDOWN no leader"), Verdict::Elsewhere(_)));
         assert!(matches!(error("TRYAGAIN busy"), Verdict::Retry(_)));
         assert!(matches!(error("ERR expired: long ago"), Verdict::Error(ErrorKind::Unknown, _)));
+        assert!(matches!(error("ERR request ID reused: by another"), Verdict::Error(ErrorKind::Invalid, _)));
         assert!(matches!(error("BEHIND try again"), Verdict::Behind(_)));
         assert!(matches!(
             error("ERR this session token is of another cluster"),

@@ -10,6 +10,7 @@ use crate::connection::pipeline::{Pending, ReplyTransform};
 use crate::connection::replies::class_of;
 use crate::connection::{Awaited, Connection, ParsedCommand, replies};
 use crate::runs::{self, Series};
+use crate::support::add_fingerprint;
 use crate::{RespFrontend, admission, row_number};
 use bytes::Bytes;
 use node::Core;
@@ -297,6 +298,7 @@ impl RespFrontend {
         if let Some(account) = &connection.session().account {
             account.sign(&mut parsed.request);
         }
+        add_fingerprint(&mut parsed.request, core);
         prepare(&mut parsed.request, connection, &table()[meta.row], core);
         let shape = replies::ReplyShape { meta: parsed.meta, level_chosen: parsed.request.level_chosen };
         let since = match parsed.request.deadline_ms {

@@ -4,6 +4,7 @@
 mod age;
 pub mod backups;
 pub mod cluster_changes;
+mod fingerprints;
 mod text;
 mod throttle;
 mod voters;
@@ -13,6 +14,7 @@ pub use crate::commands::admin::check_relayed_size;
 pub use crate::commands::cluster_settings::cluster_name;
 pub use crate::connection::replies::{class_of, error_reply};
 pub use age::known_age_ms;
+pub use fingerprints::add_fingerprint;
 pub use text::{Text, json_of};
 pub use throttle::Throttle;
 pub use voters::Voters;

@@ -45,7 +45,7 @@ pub(super) fn check(survey: &Survey, found: &mut Vec<Finding>) {
     report(
         highest(|rates| rates.clients),
         NOTABLE_FOR_CLIENTS,
-        "the writes with a new request ID fail with `ERR expired`",
+        "the writes with a new request ID fail with `TRYAGAIN`",
         "use fewer client names, with increasing numbers",
     );
     check_files(survey, found);

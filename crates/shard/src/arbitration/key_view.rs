@@ -204,6 +204,7 @@ impl KeyView {
                 dot => Some(FirstAttempt::InOverlay(dot)),
             },
             (Attempt::Duplicate | Attempt::ProbablyDuplicate, _) => unseen_attempt(shard.shard, operation),
+            (Attempt::Reused, _) => None,
         };
         if let Some(first) = first {
             self.history.note_retry(&self.key, first, operation.dot);

@@ -37,11 +37,13 @@ pub(super) enum Attempt {
     /// The shard cannot tell its ID from one that was used. It is superseded, so that a false match
     /// appears in the conflict log.
     ProbablyDuplicate,
+    /// A different write came first with its ID. It is superseded.
+    Reused,
 }
 
 impl Attempt {
     fn is_duplicate(self) -> bool {
-        matches!(self, Attempt::Duplicate | Attempt::ProbablyDuplicate)
+        matches!(self, Attempt::Duplicate | Attempt::ProbablyDuplicate | Attempt::Reused)
     }
 }
 
@@ -57,6 +59,8 @@ pub(super) fn attempt_of(shard: &ShardMachine, operation: &Operation) -> Attempt
     }
     match shard.dedup.ids.state_of(id) {
         IdState::Replied(_) | IdState::Applied => Attempt::Duplicate,
+        IdState::Reused if shard.arbitration.planted.is(Planted::ReusedIdTakenForRetry) => Attempt::Duplicate,
+        IdState::Reused => Attempt::Reused,
         IdState::New if shard.quota().is_none() => Attempt::First,
         _ if shard.quota().is_none() => Attempt::Untracked,
         state => match shard.filters.may_be_used(operation, id).unwrap_or(state != IdState::New) {
@@ -97,7 +101,7 @@ pub(crate) fn is_first_attempt(shard: &ShardMachine, operation: &Operation) -> b
 /// What the log would do with a write that has this lifetime, if it came next, at this time.
 pub fn forecast(shard: &ShardMachine, at: Timestamp, operation: &Operation, lifetime: Lifetime) -> Forecast {
     match attempt_of(shard, operation) {
-        Attempt::Duplicate | Attempt::ProbablyDuplicate => Forecast::NoEffect,
+        Attempt::Duplicate | Attempt::ProbablyDuplicate | Attempt::Reused => Forecast::NoEffect,
         _ => copies::forecast((&shard.state, &shard.arbitration, &shard.filters), at, operation, lifetime),
     }
 }
@@ -159,6 +163,7 @@ pub(crate) fn resolve(
             reached(Mark::IdFilterSupersedes);
             Resolution::superseded(operation.writes(), SupersedeReason::Floor(at))
         }
+        Attempt::Reused => Resolution::superseded(operation.writes(), SupersedeReason::ReusedId),
         Attempt::First | Attempt::Untracked => {
             let scene = (&mut shard.state, &mut shard.arbitration, &shard.filters);
             rule(

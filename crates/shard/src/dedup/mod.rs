@@ -18,6 +18,7 @@
 //! State digests cover the stored replies, including their error texts. Changing such a text would
 //! make replicas of different releases diverge.
 
+mod fingerprints;
 mod independent_replies;
 mod request_ids;
 

@@ -6,13 +6,17 @@
 //! 1. Over the quota, the oldest replies are dropped. Their numbers stay in the windows.
 //! 2. If the windows need half of the quota, the longest idle clients are replaced by a filter.
 //!
-//! So a full table rejects no write, and a retry whose reply is gone gets `Expired`. An attempt
-//! that an origin has accepted can arrive much later, so a number that leaves the table also goes
-//! to `origin_filters`.
+//! A retry whose reply is gone gets `Expired`. A match of a shortened hash proves nothing, so that
+//! attempt gets `Retry`; a full table rejects no other write. An attempt that an origin has
+//! accepted can arrive much later, so a number that leaves the table also goes to `origin_filters`.
+//!
+//! A number keeps its fingerprint while it is in the window, and another write with it is
+//! rejected. Entries of protocol 16 and earlier have no fingerprints, and get neither error.
 //!
 //! Until its first `LogEntry::Quota`, a shard follows the rules of protocol 13: a full table
 //! rejects new IDs, and a dropped reply leaves the window.
 
+use super::fingerprints::Fingerprints;
 use super::weight;
 use crate::filter::{Filter, Name};
 use crate::limits::{
@@ -23,7 +27,7 @@ use bytes::Bytes;
 use instruments::marks::{Mark, reached};
 use proto::error::{ErrorKind, Failure};
 use proto::hlc::Timestamp;
-use proto::log_entry::ClientRequestId;
+use proto::log_entry::{ClientRequestId, Fingerprint};
 use proto::outcome::Outcome;
 use proto::quota::Quota;
 use proto::stored_errors;
@@ -53,6 +57,8 @@ pub(crate) enum IdState<'a> {
     Replied(&'a Outcome),
     /// It was used, and its reply was dropped or its attempt had no effect.
     Applied,
+    /// It was used by a different write.
+    Reused,
     /// It was applied, unless it only shares a hash with an ID that was.
     ProbablyApplied,
     /// It is below its client's window, so it is not known whether it was applied.
@@ -83,6 +89,9 @@ pub struct RequestIds {
     /// Derived: the numbers in all windows.
     #[serde(skip)]
     numbers: u64,
+    /// Derived: the memory that is counted for all fingerprints.
+    #[serde(skip)]
+    fingerprint_bytes: u64,
     /// Not replicated: the replies that the quota has displaced since `take_dropped_replies`.
     #[serde(skip)]
     dropped_replies: u64,
@@ -105,6 +114,8 @@ struct Client {
     /// The numbers in the window that have no reply, in ascending order.
     #[serde(skip)]
     dropped: Vec<u64>,
+    #[serde(skip)]
+    fingerprints: Fingerprints,
 }
 
 /// The snapshot encoding of what a table has gained with its quota.
@@ -112,8 +123,9 @@ struct Client {
 pub(crate) struct StoredQuotaState {
     quota: Quota,
     seed: u64,
-    /// `Client::dropped` of each client, in the order of their names.
-    dropped: Vec<Vec<u64>>,
+    /// `Client::dropped` of each client, in the order of their names. If any client has a
+    /// fingerprint, the fingerprints of each follow in the same order.
+    lists: Vec<Vec<u64>>,
 }
 
 fn time_of(outcome: &Outcome) -> Timestamp {
@@ -136,6 +148,10 @@ impl Client {
         self.replies.len() + self.dropped.len()
     }
 
+    fn has(&self, number: u64) -> bool {
+        self.place_of(number).is_ok() || self.dropped.binary_search(&number).is_ok()
+    }
+
     /// Whether both lists ascend, and no number is in both.
     fn is_ordered(&self) -> bool {
         self.replies.iter().is_sorted_by(|one, next| one.0 < next.0)
@@ -147,8 +163,11 @@ impl Client {
 impl RequestIds {
     /// Looks up an ID.
     pub(crate) fn state_of(&self, id: &ClientRequestId) -> IdState<'_> {
-        let client = self.clients.get(&id.client);
+        let client = self.clients.get(&*id.client);
         if let Some(client) = client {
+            if id.differs_from(client.fingerprints.of(id.number)) {
+                return IdState::Reused;
+            }
             if let Ok(place) = client.place_of(id.number) {
                 return IdState::Replied(&client.replies[place].1);
             }
@@ -175,6 +194,11 @@ impl RequestIds {
         }
     }
 
+    /// Whether only shortened hashes can speak against an ID that is not in its client's window.
+    fn may_be_mistaken(&self, id: &ClientRequestId) -> bool {
+        self.filter.is_shortened() && self.clients.get(&*id.client).is_none_or(|it| id.number >= it.kept_from)
+    }
+
     fn lacks_room(&self, for_new_client: bool) -> bool {
         self.quota.is_none()
             && (self.reply_bytes >= MAX_IDEMPOTENT_REPLY_BYTES
@@ -187,6 +211,12 @@ impl RequestIds {
         let failure = match self.state_of(id) {
             IdState::New => return None,
             IdState::Replied(outcome) => return Some(outcome.clone()),
+            IdState::Reused => Failure::new(ErrorKind::Invalid, stored_errors::REQUEST_ID_REUSED),
+            IdState::ProbablyApplied | IdState::BelowWindow
+                if id.fingerprint.is_some() && self.may_be_mistaken(id) =>
+            {
+                Failure::new(ErrorKind::Retry, stored_errors::REQUEST_ID_UNCERTAIN)
+            }
             IdState::Applied | IdState::ProbablyApplied | IdState::BelowWindow => {
                 Failure::new(ErrorKind::Expired, stored_errors::REQUEST_ID_EXPIRED)
             }
@@ -201,13 +231,15 @@ impl RequestIds {
         let Some(quota) = self.quota else { return false };
         let writes = earlier.len() as u64 + 1;
         let stays_empty = self.filter.is_empty()
-            && self.counted_client_bytes() + writes * (CLIENT_BYTES + NUMBER_BYTES) <= quota.reply_bytes / 2;
+            && self.counted_client_bytes()
+                + writes * (CLIENT_BYTES + NUMBER_BYTES + Fingerprints::FIRST_BYTES)
+                <= quota.reply_bytes / 2;
         let may_shorten = !stays_empty
             && (self.filter.is_shortened()
                 || self.filter.bytes() + writes * FILTER_BYTES_PER_WRITE > quota.filter_bytes / 2);
         // The window passes a number only if more than a window of numbers are higher.
         let higher = earlier.range(id..).take_while(|other| other.client == id.client);
-        let stored = self.clients.get(&id.client).into_iter().flat_map(Client::numbers);
+        let stored = self.clients.get(&*id.client).into_iter().flat_map(Client::numbers);
         let higher = higher.map(|other| other.number).chain(stored.filter(|number| *number > id.number));
         self.state_of(id) == IdState::New
             && !earlier.contains(id)
@@ -218,7 +250,7 @@ impl RequestIds {
     /// Records the outcome of an idempotent write at commit timestamp `at`.
     pub(crate) fn remember(&mut self, id: &ClientRequestId, outcome: Outcome, at: Timestamp) {
         self.with_client(&id.client, at, |table, name, client| {
-            table.add(name, client, id.number, Some(outcome));
+            table.add(name, client, id.number, id.fingerprint, Some(outcome));
         });
         self.enforce_quota(at);
     }
@@ -226,14 +258,16 @@ impl RequestIds {
     /// Records that a weak attempt without effect has used this ID at commit timestamp `at`.
     pub(crate) fn consume(&mut self, id: &ClientRequestId, at: Timestamp) {
         if self.quota.is_some() {
-            self.with_client(&id.client, at, |table, name, client| table.add(name, client, id.number, None));
+            self.with_client(&id.client, at, |table, name, client| {
+                table.add(name, client, id.number, id.fingerprint, None)
+            });
             self.enforce_quota(at);
         }
     }
 
     fn depart(&mut self, name: &Bytes, number: u64, used_by: Timestamp) {
         if self.quota.is_some() {
-            self.departed.push((ClientRequestId { client: name.clone(), number }, used_by));
+            self.departed.push((ClientRequestId::new(name, number), used_by));
         }
     }
 
@@ -256,12 +290,21 @@ impl RequestIds {
         self.by_age.remove(&(client.last, name.clone()));
         self.by_age.insert((at, name.clone()));
         client.last = at;
+        self.fingerprint_bytes -= client.fingerprints.bytes();
         change(self, &name, &mut client);
         self.trim(&name, &mut client);
+        self.fingerprint_bytes += client.fingerprints.bytes();
         self.clients.insert(name, client);
     }
 
-    fn add(&mut self, name: &Bytes, client: &mut Client, number: u64, outcome: Option<Outcome>) {
+    fn add(
+        &mut self,
+        name: &Bytes,
+        client: &mut Client,
+        number: u64,
+        fingerprint: Option<Fingerprint>,
+        outcome: Option<Outcome>,
+    ) {
         let (Err(place), Err(dropped_place)) =
             (client.place_of(number), client.dropped.binary_search(&number))
         else {
@@ -269,6 +312,12 @@ impl RequestIds {
             return;
         };
         self.numbers += 1;
+        // Only a table with a quota can store fingerprints.
+        if let Some(fingerprint) = fingerprint
+            && self.quota.is_some()
+        {
+            client.fingerprints.insert(number, fingerprint);
+        }
         let Some(outcome) = outcome else { return client.dropped.insert(dropped_place, number) };
         let bytes = weight(&outcome);
         client.reply_bytes = client.reply_bytes.saturating_add(bytes);
@@ -291,6 +340,7 @@ impl RequestIds {
                 self.drop_reply(name, client, 0);
             }
             let lowest = client.dropped.remove(0);
+            client.fingerprints.remove(lowest);
             client.kept_from = client.kept_from.max(lowest.saturating_add(1));
             self.depart(name, lowest, client.last);
             self.numbers -= 1;
@@ -315,6 +365,7 @@ impl RequestIds {
         let (name, client) = self.clients.remove_entry(&self.by_age.pop_first()?.1)?;
         self.reply_bytes = self.reply_bytes.saturating_sub(client.reply_bytes);
         self.numbers -= client.len() as u64;
+        self.fingerprint_bytes -= client.fingerprints.bytes();
         for (number, outcome) in &client.replies {
             self.by_reply_age.remove(&(time_of(outcome), name.clone(), *number));
         }
@@ -361,7 +412,7 @@ impl RequestIds {
     }
 
     fn counted_client_bytes(&self) -> u64 {
-        self.clients.len() as u64 * CLIENT_BYTES + self.numbers * NUMBER_BYTES
+        self.clients.len() as u64 * CLIENT_BYTES + self.numbers * NUMBER_BYTES + self.fingerprint_bytes
     }
 
     /// Sets the quota at commit timestamp `at`. Only the first `seed` counts.
@@ -403,11 +454,12 @@ impl RequestIds {
             let last = self.clients.get(name).map_or(known.last, |client| client.last.max(known.last));
             self.with_client(name, last, |table, name, client| {
                 client.kept_from = client.kept_from.max(known.kept_from);
-                known
-                    .replies
-                    .iter()
-                    .for_each(|(n, outcome)| table.add(name, client, *n, Some(outcome.clone())));
-                known.dropped.iter().for_each(|number| table.add(name, client, *number, None));
+                for (number, outcome) in &known.replies {
+                    table.add(name, client, *number, known.fingerprints.of(*number), Some(outcome.clone()));
+                }
+                for number in &known.dropped {
+                    table.add(name, client, *number, known.fingerprints.of(*number), None);
+                }
             });
         }
         self.filter.join(&other.filter);
@@ -443,17 +495,32 @@ impl RequestIds {
     /// What a snapshot needs beside the serialized fields and the filter; `None` without a quota.
     pub(crate) fn stored_quota_state(&self) -> Option<StoredQuotaState> {
         let quota = self.quota?;
-        let dropped = self.clients.values().map(|client| client.dropped.clone()).collect();
-        Some(StoredQuotaState { quota, seed: self.seed, dropped })
+        let mut lists: Vec<_> = self.clients.values().map(|client| client.dropped.clone()).collect();
+        if self.fingerprint_bytes > 0 {
+            lists.extend(self.clients.values().map(|client| client.fingerprints.stored()));
+        }
+        Some(StoredQuotaState { quota, seed: self.seed, lists })
     }
 
     /// Completes a table that was just deserialized. Returns `false` if the parts do not fit.
     pub(crate) fn restore(&mut self, stored: Option<(StoredQuotaState, Filter)>) -> bool {
-        if let Some((StoredQuotaState { quota, seed, dropped }, mut filter)) = stored {
-            if dropped.len() != self.clients.len() || !filter.restore() {
+        if let Some((StoredQuotaState { quota, seed, lists }, mut filter)) = stored {
+            if ![self.clients.len(), 2 * self.clients.len()].contains(&lists.len()) || !filter.restore() {
                 return false;
             }
-            self.clients.values_mut().zip(dropped).for_each(|(client, dropped)| client.dropped = dropped);
+            let mut lists = lists.into_iter();
+            for (client, dropped) in self.clients.values_mut().zip(&mut lists) {
+                client.dropped = dropped;
+            }
+            for (client, stored) in self.clients.values_mut().zip(lists) {
+                match Fingerprints::restore(&stored) {
+                    Some(fingerprints) if fingerprints.numbers().all(|number| client.has(number)) => {
+                        self.fingerprint_bytes += fingerprints.bytes();
+                        client.fingerprints = fingerprints;
+                    }
+                    _ => return false,
+                }
+            }
             self.quota = Some(quota);
             self.seed = seed;
             self.filter = filter;
@@ -522,6 +589,10 @@ impl RequestIds {
             assert!(self.by_age.contains(&(client.last, name.clone())), "a client would never be dropped");
             assert!(client.len() <= MAX_REPLIES_PER_CLIENT, "a client's window is too wide");
             assert!(client.dropped.is_sorted(), "a client's numbers are out of order");
+            assert!(
+                client.fingerprints.numbers().all(|it| client.has(it)),
+                "a fingerprint outlives its number"
+            );
             let mut previous = None;
             let mut of_client = 0;
             for (number, outcome) in &client.replies {
@@ -540,6 +611,11 @@ impl RequestIds {
         assert_eq!(self.by_reply_age.len(), replies, "the index has a reply that was dropped");
         assert_eq!(self.reply_bytes, bytes, "the request IDs have miscounted their replies");
         assert_eq!(self.numbers, numbers as u64, "the request IDs have miscounted their numbers");
+        let fingerprint_bytes: u64 = self.clients.values().map(|client| client.fingerprints.bytes()).sum();
+        assert_eq!(
+            self.fingerprint_bytes, fingerprint_bytes,
+            "the request IDs have miscounted their fingerprints"
+        );
         if let Some(quota) = self.quota {
             assert!(self.table_bytes() <= quota.reply_bytes || replies <= 1, "replies exceed their quota");
             let fit = self.counted_client_bytes() <= quota.reply_bytes / 2;
@@ -559,7 +635,7 @@ mod tests {
     const LARGE: Quota = Quota::of_budget(128 << 20);
 
     fn id(name: impl ToString, number: u64) -> ClientRequestId {
-        ClientRequestId { client: name.to_string().into(), number }
+        ClientRequestId::new(name.to_string(), number)
     }
 
     fn ms(ms: u64) -> Timestamp {

@@ -27,7 +27,7 @@ fn accepted(node: u64, time: u64, command: &str) -> Operation {
 }
 
 fn attempt(node: u64, time: u64, command: &str) -> Operation {
-    let client = Some(ClientRequestId { client: "client".into(), number: 1 });
+    let client = Some(ClientRequestId::new("client", 1));
     Operation { client, ..accepted(node, time, command) }
 }
 

@@ -28,7 +28,7 @@ use std::collections::BTreeMap;
 pub type Verdicts = [u64; NAMES.len()];
 
 /// The verdicts on a tentative write.
-pub const NAMES: [&str; 13] = [
+pub const NAMES: [&str; 14] = [
     "applied",
     "superseded by strong",
     "superseded by newer",
@@ -42,6 +42,7 @@ pub const NAMES: [&str; 13] = [
     "expired",
     "superseded by a missed expiry",
     "lacking a copy",
+    "superseded for a reused ID",
 ];
 
 /// All verdicts so far.
@@ -177,6 +178,7 @@ fn number_of(verdict: Verdict) -> usize {
         Verdict::Expired => 10,
         Verdict::Superseded(SupersedeReason::MissedExpiry) => 11,
         Verdict::LacksCopy => 12,
+        Verdict::Superseded(SupersedeReason::ReusedId) => 13,
     }
 }
 

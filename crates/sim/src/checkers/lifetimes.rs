@@ -437,6 +437,8 @@ impl Lifetimes {
         if matches!(decoded, Some(LogEntry::Quota { .. })) {
             self.quotas += u32::from(!std::mem::replace(&mut shard.ids.has_quota, true));
         }
+        let mut may_mistake_id = false;
+        let mut is_reused = false;
         let (attempt, writes): (Attempt, Vec<&Write>) = match (&decoded, entry.decision) {
             _ if self.is_incomplete => return Ok(()),
             (Some(LogEntry::Write { client, action, .. }), _) if entry.fresh => {
@@ -454,6 +456,11 @@ impl Lifetimes {
                 let attempt = shard.ids.tentative(operation, verdict, at);
                 if attempt == Attempt::Duplicate {
                     records.require(dot);
+                }
+                if let Some(id) = &operation.client {
+                    let is_missed_by_hint = dot.origin.is_hints() && shard.ids.is_below_window(id);
+                    may_mistake_id = entry.has_short_ids || is_missed_by_hint;
+                    is_reused = shard.ids.is_reused(id);
                 }
                 (attempt, operation.writes().collect())
             }
@@ -477,14 +484,15 @@ impl Lifetimes {
                 self.resolved.insert(dot, resolved);
                 key.writes.push(dot);
                 let checked = match attempt {
+                    _ if verdict == Verdict::Superseded(SupersedeReason::ReusedId) && !is_reused => {
+                        require(false, ONCE, "no other write has used its ID")
+                    }
                     Attempt::Duplicate => {
                         require(change.before == change.after, ONCE, "a retry has an effect")
                     }
-                    Attempt::Mistaken => require(
-                        Excuse::MistakenId.applies(had_short_hashes || dot.origin.is_hints()),
-                        ONCE,
-                        "its ID was not used",
-                    ),
+                    Attempt::Mistaken => {
+                        require(Excuse::MistakenId.applies(may_mistake_id), ONCE, "its ID was not used")
+                    }
                     Attempt::First => key
                         .check_returns(operation, &change)
                         .and_then(|()| key.check_verdict(operation, verdict, &change)),

@@ -57,7 +57,7 @@ mod tests {
             let dot = Dot { origin: Origin::first_of(NodeId(node)), number };
             let delete = Write::Key(KeyWrite::Del { keys: vec!["k".into()] });
             let operation = Operation {
-                client: Some(ClientRequestId { client: "c".into(), number: request }),
+                client: Some(ClientRequestId::new("c", request)),
                 details: Some(Box::new(Details { heard: Some(Heard::default()), ..Details::default() })),
                 ..Operation::new(dot, number - 1, Timestamp(time), delete)
             };

@@ -4,6 +4,7 @@ use proto::hlc::Timestamp;
 use proto::log_entry::ClientRequestId;
 use proto::tentative::{Operation, SupersedeReason};
 use shard::arbitration::Verdict;
+use shard::limits::MAX_REPLIES_PER_CLIENT;
 use std::collections::BTreeSet;
 
 /// What a resolved tentative write is, according to its request ID.
@@ -34,6 +35,17 @@ impl UsedIds {
     /// Records a strong write that took effect. Returns whether its ID was new.
     pub(super) fn strong(&mut self, id: &ClientRequestId) -> bool {
         self.used.insert(id.clone())
+    }
+
+    /// Whether a different write was the first with this ID.
+    pub(super) fn is_reused(&self, id: &ClientRequestId) -> bool {
+        self.used.get(id).is_some_and(|first| id.differs_from(first.fingerprint))
+    }
+
+    /// Whether its client has used so many higher numbers that the shard has dropped one of them.
+    pub(super) fn is_below_window(&self, id: &ClientRequestId) -> bool {
+        let higher = self.used.range(id..).take_while(|other| other.client == id.client);
+        higher.take(MAX_REPLIES_PER_CLIENT + 1).count() > MAX_REPLIES_PER_CLIENT
     }
 
     /// Records a tentative write that was resolved at this time.

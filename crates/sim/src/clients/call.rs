@@ -239,10 +239,10 @@ impl Call {
         if let Some(token) = &self.token {
             argv.extend([Bytes::from_static(b"AFTER"), token.clone()]);
         }
-        if let Some(ClientRequestId { client, number }) = &self.id {
+        if let Some(ClientRequestId { client, number, .. }) = &self.id {
             argv.extend([
                 Bytes::from_static(b"ID"),
-                [client, format!(":{number}").as_bytes()].concat().into(),
+                [&client[..], format!(":{number}").as_bytes()].concat().into(),
             ]);
         }
         argv.extend(words(if self.wants_meta { "META DO" } else { "DO" }));
@@ -300,7 +300,7 @@ mod tests {
     #[test]
     fn a_transaction_with_a_request_id_is_one_command() {
         let mut call = Call::transaction([Call::new("INCR k"), Call::new("EXPIRE k 9")]);
-        call.id = Some(ClientRequestId { client: "web".into(), number: 7 });
+        call.id = Some(ClientRequestId::new("web", 7));
         assert_eq!(on_wire(&[call]), "WITH k linearizable ID web:7 DO MULTI 2 INCR k 3 EXPIRE k 9");
     }
 }

@@ -213,8 +213,7 @@ impl Client {
         self.current = self.random.index(self.pool.len());
         for call in calls.iter_mut().filter(|call| self.style.retries && can_have_id(call)) {
             self.count += 1;
-            call.id =
-                Some(ClientRequestId { client: format!("task{}", self.number).into(), number: self.count });
+            call.id = Some(ClientRequestId::new(format!("task{}", self.number), self.count));
         }
         let mut results = Vec::new();
         for pipeline in calls.chunks(if self.style.pipelines { usize::MAX } else { 1 }) {

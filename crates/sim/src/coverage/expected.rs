@@ -56,6 +56,7 @@ const RARE: &[(Family, &str, &str)] = &[
     (Family::Messages, "chunk-wanted", "few worlds transfer values in chunks"),
     (Family::Messages, "chunk", "as chunk-wanted"),
     (Family::Verdicts, "repeated", "a leader must drop a tentative write that waits for a silent sequencer"),
+    (Family::Verdicts, "superseded for a reused ID", "two nodes must not know of each other's use of an ID"),
     (Family::Verdicts, "too early", "as repeated"),
     (Family::Verdicts, "lacking a copy", "a value must expire between a write's proposal and its entry"),
     (Family::Branches, "the log refuses a write whose entry lacks a copy", "as lacking a copy"),

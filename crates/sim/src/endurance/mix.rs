@@ -235,7 +235,7 @@ impl Retries {
     pub(super) async fn increment(&self, app: &mut App, key: &str, numbers: &[u64], repeats: bool) {
         let mut calls = vec![Call::new(format!("INCR {key}")); numbers.len()];
         for (call, &number) in calls.iter_mut().zip(numbers) {
-            call.id = Some(ClientRequestId { client: format!("app{}", app.client.number()).into(), number });
+            call.id = Some(ClientRequestId::new(format!("app{}", app.client.number()), number));
         }
         for (result, call) in app.pipeline(calls.clone()).await.into_iter().zip(calls) {
             match repeats || result.is_err() {

@@ -8,6 +8,7 @@ use proto::log_entry::{EntryAction, LogEntry};
 use proto::ops::{HashWrite, KeyWrite, ListWrite, SetWrite, StringWrite, Write};
 use proto::outcome::{Achieved, Outcome, State};
 use proto::reply::Reply;
+use proto::stored_errors::REQUEST_ID_REUSED;
 use proto::superseded::{Superseded, SupersededBy};
 use proto::tentative::{Dot, Origin};
 
@@ -55,6 +56,9 @@ pub(super) fn answer(
 ) -> String {
     let (value, certificate) = match outcome {
         Outcome::Done { reply, certificate } => (self::reply(reply), certificate),
+        Outcome::Failed(failure) if failure.message.ends_with(REQUEST_ID_REUSED) => {
+            return "REUSED".to_owned();
+        }
         Outcome::Failed(failure) => return kind(failure.kind).to_owned(),
     };
     let mut notes = Vec::new();
@@ -193,6 +197,7 @@ fn conflict(lost: &Superseded) -> String {
         SupersededBy::NewerWrite { operation, .. } => format!("the newer {}", short(operation)),
         SupersededBy::Floor { .. } => "the gc floor, which is above what it had seen".to_owned(),
         SupersededBy::Expiry => "an expiry that it had not seen".to_owned(),
+        SupersededBy::RequestId => "a different write with its request ID".to_owned(),
         SupersededBy::Value => "the key's current value".to_owned(),
     };
     format!("{} {} lost to {by}", short(&lost.operation), lost.write)

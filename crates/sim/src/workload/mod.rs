@@ -293,7 +293,7 @@ impl Workload {
                 false => client.request_ids.next(client.in_flight.values().filter_map(weak_number)),
             };
             let prefix = if self.params.starts_after_disaster { "later-" } else { "" };
-            ClientRequestId { client: Bytes::from(format!("{prefix}{name:06}-{index}")), number }
+            ClientRequestId::new(format!("{prefix}{name:06}-{index}"), number)
         });
         let name = format!("{index}.{}", client.lives);
         let session = match client.connection {

@@ -17,7 +17,8 @@
 //!
 //! A retry of an applied request gets the stored reply. If it asks for more copies than a commit
 //! guarantees, it is also accepted as a further attempt. That has no effect, but its copies are
-//! counted. A retry of one of this origin's unresolved writes is marked as a repeat too.
+//! counted. A retry of one of this origin's unresolved writes is marked as a repeat too. A write
+//! is rejected if a different one has its request ID, in the log or among the unresolved writes.
 
 use super::at_cut::Scene;
 use super::drafts::{Draft, Estimate, combine_replies};
@@ -27,7 +28,7 @@ use super::{DelayedReplies, Pending, PendingReply, Tentative, TentativeContext};
 use crate::stable::Lens;
 use instruments::marks::{Mark, reached};
 use instruments::{Planted, impossible};
-use proto::error::Failure;
+use proto::error::{ErrorKind, Failure};
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, NodeId};
 use proto::lifetime::Details;
@@ -38,6 +39,7 @@ use proto::peer::RejectReason;
 use proto::reply::Reply;
 use proto::session::Session;
 use proto::slots::slot_of;
+use proto::stored_errors;
 use proto::tentative::{Dot, Heard, NOTHING_LOGGED, Operation};
 use proto::timing::Execution;
 use proto::wire::SharedOperation;
@@ -172,6 +174,9 @@ impl Tentative {
             }
             Some(known) => {
                 return Err(NotAccepted::Rejected(served_by(known, ctx.outbox.me(), Execution::default())));
+            }
+            None if client.as_ref().is_some_and(|id| shard.holdings.is_reused(id)) => {
+                return Err(reused_id().into());
             }
             None => None,
         };
@@ -373,6 +378,11 @@ pub(super) fn reject(ctx: &mut TentativeContext<'_>, request: &WeakRequest, outc
         session.see(certificate.version.max(certificate.as_of));
     }
     ctx.outbox.answer(request.coordinator, request.answer(outcome, session, None));
+}
+
+/// A different write has used the request ID.
+pub(super) fn reused_id() -> Failure {
+    Failure::new(ErrorKind::Invalid, stored_errors::REQUEST_ID_REUSED)
 }
 
 /// Whether a write loses to a strong write of its key that it has not seen.

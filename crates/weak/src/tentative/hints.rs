@@ -18,7 +18,7 @@
 //! `coordinator::tentative` determines when a write becomes a hint. A write that a replica may have
 //! never becomes one.
 
-use super::accept::reject;
+use super::accept::{reject, reused_id};
 use super::at_cut::{Scene, Views};
 use super::drafts::{Draft, combine_replies};
 use super::journal::Journal;
@@ -219,6 +219,9 @@ impl Tentative {
         let parts = action.split(now_ms, client.is_some()).map_err(Outcome::Failed)?;
         let certificate = Certificate { served_by: ctx.outbox.me(), ..Certificate::default() };
         let ShardHints { holdings, overlays, .. } = self.hints.shards.entry(id).or_default();
+        if client.is_some_and(|id| holdings.is_reused(id)) {
+            return Err(Outcome::Failed(reused_id()));
+        }
         let mut replies = Vec::with_capacity(parts.len());
         let mut drafts = Vec::new();
         let kept = KeptValues::default();

@@ -90,7 +90,7 @@ def token_without_stranded_writes(error: object) -> str | None:
 
 
 def rejects_request_id(reply: object) -> bool:
-    """Whether the node applied nothing because this write cannot have a request ID."""
+    """Whether the node applied nothing because this write cannot have a request ID, or this one."""
     prefixes = (
         "ID requires",
         "a write with a request ID",

@@ -61,7 +61,7 @@ pub(super) struct SupersededBy {
     /// the shard no longer has exact records of what the write had not seen, and its key may have
     /// been written or its request ID used. `value`: the command fails on the value that the key
     /// had when the write was resolved. `expiry`: the key has expired by an expiry that the write
-    /// had not seen
+    /// had not seen. `request id`: a different write has used its request ID
     what: String,
     /// The ID of the newer write
     operation: Option<String>,

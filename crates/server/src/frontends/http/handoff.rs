@@ -378,6 +378,7 @@ impl Calls {
             };
             return drop(responder.send((outcome, Achieved::default())));
         }
+        resp::support::add_fingerprint(&mut request, core);
         self.request_count += 1;
         let connection = foreign_connection(self.request_count);
         let level = request.ladder.strongest();

@@ -98,6 +98,7 @@ pub(super) async fn get(
         (status = 412, description = "The precondition failed; code `precondition_failed`", body = Problem, content_type = "application/problem+json"),
         (status = 413, description = "The value is longer than 64 MiB; code `value_too_long`", body = Problem, content_type = "application/problem+json"),
         (status = 415, description = "The body has a Content-Encoding; code `content_coding`", body = Problem, content_type = "application/problem+json"),
+        (status = 422, description = "A different write has used the idempotency key; code `reused`", body = Problem, content_type = "application/problem+json"),
         (status = 503, description = "Nothing was applied; code `no_quorum` or `busy`", body = Problem, content_type = "application/problem+json"),
         (status = 504, description = "The write may or may not have been applied; code `unknown`", body = Problem, content_type = "application/problem+json"),
         (status = 507, description = "The memory limit is reached, code `out_of_memory`; or the disk is nearly full, code `disk_full`", body = Problem, content_type = "application/problem+json"),
@@ -143,6 +144,7 @@ pub(super) async fn put(
         (status = 404, description = "The key does not exist at the requested level; code `not_found`", body = Problem, content_type = "application/problem+json"),
         (status = 409, description = "The idempotency key is too old to determine whether the write was applied; code `expired`", body = Problem, content_type = "application/problem+json"),
         (status = 412, description = "The precondition failed; code `precondition_failed`", body = Problem, content_type = "application/problem+json"),
+        (status = 422, description = "A different write has used the idempotency key; code `reused`", body = Problem, content_type = "application/problem+json"),
         (status = 503, description = "Nothing was applied; code `no_quorum` or `busy`", body = Problem, content_type = "application/problem+json"),
         (status = 504, description = "The write may or may not have been applied; code `unknown`", body = Problem, content_type = "application/problem+json"),
     ))]

@@ -212,7 +212,7 @@ fn nodes(text: &str) -> Result<u8, Problem> {
 fn idempotency_key(text: String) -> Result<ClientRequestId, Problem> {
     let text = Bytes::from(text);
     if is_quoted(&text) && text.len() <= MAX_CLIENT_NAME_BYTES {
-        return Ok(ClientRequestId { client: text, number: 1 });
+        return Ok(ClientRequestId::new(text, 1));
     }
     parse_request_id(&text).map_err(|_| {
         Problem::bad_request(
@@ -358,9 +358,9 @@ mod tests {
             read(&[("idempotency-key", text)], "/k").map(|options| options.client.expect("it was given"))
         };
         let uuid = "\"8e03978e-40d5-43e8-bc93-6894a57f9324\"";
-        assert_eq!(of(uuid), Ok(ClientRequestId { client: uuid.into(), number: 1 }));
+        assert_eq!(of(uuid), Ok(ClientRequestId::new(uuid, 1)));
         assert_eq!(of("\"a:7\"").map(|number| number.number), Ok(1));
-        assert_eq!(of("a+b:7"), Ok(ClientRequestId { client: "a+b".into(), number: 7 }));
+        assert_eq!(of("a+b:7"), Ok(ClientRequestId::new("a+b", 7)));
         assert!(of(r#""\"\\""#).is_ok());
         let long: &'static str = format!("\"{}\"", "x".repeat(MAX_CLIENT_NAME_BYTES - 1)).leak();
         for bad in

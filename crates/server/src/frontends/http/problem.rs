@@ -5,6 +5,7 @@ use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use proto::error::{ErrorKind, Failure};
 use proto::session::BadToken;
+use proto::stored_errors::REQUEST_ID_REUSED;
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -59,6 +60,9 @@ impl Problem {
     pub(super) fn from_failure(failure: &Failure) -> Problem {
         let (status, code) = match failure.kind {
             ErrorKind::Invalid if is_bad_token(failure) => (StatusCode::BAD_REQUEST, "bad_session"),
+            ErrorKind::Invalid if failure.message == REQUEST_ID_REUSED => {
+                (StatusCode::UNPROCESSABLE_ENTITY, "reused")
+            }
             ErrorKind::Invalid => (StatusCode::BAD_REQUEST, "invalid"),
             ErrorKind::Level => (StatusCode::BAD_REQUEST, "level"),
             ErrorKind::NoQuorum => (StatusCode::SERVICE_UNAVAILABLE, "no_quorum"),

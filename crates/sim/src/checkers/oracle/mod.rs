@@ -290,8 +290,9 @@ impl Shard {
                 let first = first.filter(|first| entry.has_reply && operation.seen < *first);
                 self.key(key).retries.extend(first.map(|first| (first, operation.dot)));
                 // A shard that has only a filter of the IDs cannot be sure, and says so.
-                let record =
-                    if is_probable_duplicate(verdict, entry.at) { Record::Rival } else { Record::Duplicate };
+                let is_lost = is_probable_duplicate(verdict, entry.at)
+                    || verdict == Verdict::Superseded(SupersedeReason::ReusedId);
+                let record = if is_lost { Record::Rival } else { Record::Duplicate };
                 Outcome { value: before.clone(), records: [record].into() }
             }
             Attempt::Mistaken => return Ok(false),

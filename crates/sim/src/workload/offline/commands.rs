@@ -44,7 +44,7 @@ impl Source {
     }
 
     pub(super) fn new_id(&mut self, client: &str) -> ClientRequestId {
-        ClientRequestId { client: client.to_owned().into(), number: self.next_number() }
+        ClientRequestId::new(client, self.next_number())
     }
 
     pub(super) fn weak_level(&mut self) -> Level {

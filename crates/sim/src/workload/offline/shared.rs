@@ -3,7 +3,8 @@
 //! * Several origins extend and renew a *cart* (`checkers::renewals`).
 //! * A *limiter* gets INCR and then PEXPIRE, or both in a transaction. None may stay permanent.
 //! * A *session* gets any command at any level. Half of them have request IDs, and are sent again
-//!   to any node, also after the ID has left its client's window.
+//!   to any node, also after the ID has left its client's window. A careless client gives one ID
+//!   to several of them.
 
 use super::commands::{Source, ValueType};
 use super::elements::{KEY_PREFIX, elements_in};
@@ -15,6 +16,7 @@ use crate::world::cores::Node;
 use crate::world::{World, number_of};
 use proto::ids::GroupId;
 use proto::level::Level;
+use proto::log_entry::ClientRequestId;
 use proto::reply::Reply;
 use proto::tentative::{Dot, Origin};
 use shard::limits::MAX_REPLIES_PER_CLIENT;
@@ -24,6 +26,9 @@ use std::collections::BTreeSet;
 const GENERATION_TURNS: u64 = 250;
 /// How often a limiter's PEXPIRE is tried.
 const EXPIRY_TRIES: u32 = 100;
+/// The name of the client that reuses request IDs, and how many numbers it takes for one.
+const CARELESS: &str = "careless";
+const NUMBERS_PER_REUSED_ID: u64 = 16;
 
 /// A kind of shared key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,6 +57,8 @@ pub(super) enum SharedRequest {
     Renewal(String),
     Hit(String),
     Expiry(OwedExpiry),
+    /// Another write may have its request ID.
+    Careless,
     Other,
 }
 
@@ -104,7 +111,11 @@ impl SharedKeys {
             }
             SharedKind::Session => {
                 let calls = self.draw_session(source, named("session"));
-                calls.into_iter().map(|call| (call, SharedRequest::Other)).collect()
+                let with_purpose = |call: Call| {
+                    let is_careless = call.id.as_ref().is_some_and(|id| *id.client == *CARELESS.as_bytes());
+                    (call, if is_careless { SharedRequest::Careless } else { SharedRequest::Other })
+                };
+                calls.into_iter().map(with_purpose).collect()
             }
         }
     }
@@ -125,7 +136,11 @@ impl SharedKeys {
             } else {
                 key.clone()
             };
-            call.id = Some(source.new_id(&name));
+            call.id = Some(if source.random.chance(1, 4) {
+                ClientRequestId::new(CARELESS, 1 + source.next_number() / NUMBERS_PER_REUSED_ID)
+            } else {
+                source.new_id(&name)
+            });
             self.retries.push((key, call.clone()));
         }
         vec![call]

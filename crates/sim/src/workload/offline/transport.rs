@@ -1,6 +1,7 @@
 //! Sends the requests of these clients, and matches their replies. Each pipeline has a connection
 //! of its own.
 
+use super::shared::SharedRequest;
 use super::{OfflineClients, Purpose};
 use crate::clients::call::Call;
 use crate::clients::sockets::{Owner, Response, SocketId};
@@ -11,6 +12,7 @@ use proto::ids::NodeId;
 use proto::level::Level;
 use proto::outcome::Outcome;
 use proto::reply::Reply;
+use proto::stored_errors::REQUEST_ID_REUSED;
 use proto::tentative::Dot;
 
 const DEADLINE_MS: u64 = 500;
@@ -99,8 +101,10 @@ impl World {
         let invalid =
             || Failure::safety("replies are valid", format!("connection {} got {outcome:?}", socket.0));
         let mut waiting = pending.requests.iter_mut().filter(|(_, ended)| ended.is_none());
-        waiting.next().expect("each call has one response").1 =
-            Some(Ended::of(response).ok_or_else(invalid)?);
+        let (purpose, ended) = waiting.next().expect("each call has one response");
+        let is_reused = matches!(purpose, Purpose::Shared(SharedRequest::Careless))
+            && matches!(outcome, Outcome::Failed(failure) if failure.message.ends_with(REQUEST_ID_REUSED));
+        *ended = Some(if is_reused { Ended::Rejected } else { Ended::of(response).ok_or_else(invalid)? });
         if waiting.next().is_none() {
             self.end_offline_pipeline(*socket);
         }

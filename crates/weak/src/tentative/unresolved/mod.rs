@@ -21,6 +21,7 @@ use maps::SmallMap;
 use proto::hlc::Timestamp;
 use proto::ids::{LogIndex, NodeId};
 use proto::lifetime::Lifetime;
+use proto::log_entry::ClientRequestId;
 use proto::ops::{BitmapWrite, Write, single_key};
 use proto::tentative::{Dot, Dots, Operation, Origin};
 use proto::time::Mono;
@@ -534,10 +535,24 @@ impl Unresolved {
 
     /// Whether a write's origin knows of an earlier attempt, so that this one has no effect.
     pub(super) fn is_retry(&self, write: &Operation) -> bool {
-        let is_attempt = |dot| self.get(dot).is_some_and(|held| held.operation.client == write.client);
-        write.client.is_some()
-            && (write.details.as_ref().is_some_and(|details| details.is_repeat)
-                || self.retries.earlier(write).any(is_attempt))
+        let Some(id) = &write.client else { return false };
+        let is_attempt = |other: &Operation| {
+            other.client.as_ref().is_some_and(|other| other == id && !id.differs_from(other.fingerprint))
+                && single_key(&other.write) == single_key(&write.write)
+        };
+        write.details.as_ref().is_some_and(|details| details.is_repeat)
+            || self
+                .retries
+                .earlier(write)
+                .filter_map(|dot| self.get(dot))
+                .any(|held| is_attempt(&held.operation))
+    }
+
+    /// Whether a different write has this request ID, and no attempt of the same write does.
+    pub(super) fn is_reused(&self, id: &ClientRequestId) -> bool {
+        let held = self.retries.with_hash_of(id).filter_map(|dot| self.get(dot)?.operation.client.as_ref());
+        let mut users = held.filter(|other| *other == id).peekable();
+        users.peek().is_some() && users.all(|other| id.differs_from(other.fingerprint))
     }
 
     fn in_order<'a>(&'a self, writes: impl Iterator<Item = &'a UnresolvedWrite>) -> Vec<OverlayWrite<'a>> {

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use utoipa::IntoParams;
 use utoipa::openapi::path::ParameterIn;
 
-const ERRORS: [(&str, &str); 10] = [
+const ERRORS: [(&str, &str); 11] = [
     ("400", "The request is invalid, or its command or transaction has failed"),
     ("401", "The user or password is missing or wrong"),
     ("403", "The user may not do this, or a page of another site has sent it"),
@@ -13,6 +13,7 @@ const ERRORS: [(&str, &str); 10] = [
     ("409", "The idempotency key is too old"),
     ("413", "The body exceeds 96 MiB, a stored string or field value 64 MiB, or another argument 8 MiB"),
     ("415", "The Content-Type is not application/json"),
+    ("422", "A different write has used the idempotency key; code `reused`"),
     ("503", "Nothing was applied; code `no_quorum`, `behind` or `busy`"),
     ("504", "The command may or may not have been applied"),
     ("507", "The memory limit is reached, or the disk is nearly full"),

@@ -7,6 +7,7 @@ use base64::Engine;
 use bytes::BytesMut;
 use proto::reply::Reply;
 use proto::resp::{ReplyDecoder, Version, encode};
+use proto::stored_errors::REQUEST_ID_REUSED;
 use resp::Replies;
 
 const NOT_TEXT: &str = "ERR the reply is not UTF-8; send the header Upstash-Encoding: base64";
@@ -75,7 +76,7 @@ pub(super) fn body<'a>(
             match next() {
                 Reply::Array(replies) => put_all(replies.into_iter(), writes, encoding, &mut out),
                 Reply::Error(text) => return Err(problem(&text)),
-                _ => return Err(problem("ERR this Idempotency-Key was used for another request")),
+                _ => return Err(problem(&format!("ERR {REQUEST_ID_REUSED}"))),
             }
         }
     }
@@ -100,6 +101,7 @@ fn problem(error: &str) -> Problem {
         "DISKFULL" => (StatusCode::INSUFFICIENT_STORAGE, "disk_full"),
         "UNKNOWN" => (StatusCode::GATEWAY_TIMEOUT, "unknown"),
         _ if error.starts_with("ERR expired: ") => (StatusCode::CONFLICT, "expired"),
+        _ if error.starts_with("ERR request ID reused: ") => (StatusCode::UNPROCESSABLE_ENTITY, "reused"),
         _ => (StatusCode::BAD_REQUEST, "refused"),
     };
     Problem { maybe_applied: code == "unknown", ..Problem::new(status, code, error) }

@@ -1,0 +1,88 @@
+//! Computes the fingerprint of a write with a request ID.
+//!
+//! It is a hash of the parsed command, before the node revises it, seeds it or gives it absolute
+//! times. So the attempts of a write agree, whichever node, protocol and options they use.
+//!
+//! Invariant: all releases that can share a cluster compute the same fingerprint.
+
+use node::Core;
+use postcard::ser_flavors::Flavor;
+use proto::command::{Command, Request};
+use proto::log_entry::Fingerprint;
+use proto::resp::Version;
+use proto::script::Script;
+use proto::script_header::{CALL_OPTION, Header};
+use proto::versions::Versions;
+use serde::Serialize;
+use std::convert::Infallible;
+use xxhash_rust::xxh3::Xxh3Default;
+
+/// Gives the ID of a request, if it has one, the fingerprint of its command. Call this before the
+/// command is revised.
+#[inline]
+pub fn add_fingerprint(request: &mut Request, core: &Core) {
+    if let Some(id) = &mut request.client
+        && core.routing().protocol() >= Versions::EXACT_REPLIES
+    {
+        id.fingerprint = Some(fingerprint_of(&request.command));
+    }
+}
+
+#[inline(never)]
+fn fingerprint_of(command: &Command) -> Fingerprint {
+    let mut command = command.clone();
+    command.reply_in(Version::Resp2);
+    let mut hasher = Hasher(Xxh3Default::new());
+    hasher.add_command(command);
+    Fingerprint::from_bits(hasher.0.digest().max(1)).expect("it is not 0")
+}
+
+/// Hashes the encodings of values without copying them.
+struct Hasher(Xxh3Default);
+
+impl Hasher {
+    fn add(&mut self, value: &impl Serialize) {
+        postcard::serialize_with_flavor(value, self).expect("hashing cannot fail");
+    }
+
+    fn add_command(&mut self, command: Command) {
+        match command {
+            Command::Transaction { commands, .. } => {
+                self.add(&("transaction", commands.len()));
+                for command in commands {
+                    self.add_command(command);
+                }
+            }
+            Command::Script(script) => self.add_script(&script),
+            other => self.add(&("command", other.into_step())),
+        }
+    }
+
+    /// A function counts by its name, because its library may be replaced between two attempts.
+    fn add_script(&mut self, script: &Script) {
+        match Header::of(&script.source).as_ref().and_then(|header| header.option(CALL_OPTION)) {
+            Some(name) => self.add(&("function", name)),
+            None => self.add(&("script", &script.source)),
+        }
+        self.add(&(script.database, &script.keys, &script.arguments));
+    }
+}
+
+impl Flavor for &mut Hasher {
+    type Output = ();
+    type PushError = Infallible;
+    type FinalizeError = Infallible;
+
+    fn try_push(&mut self, byte: u8) -> Result<(), Infallible> {
+        self.try_extend(&[byte])
+    }
+
+    fn try_extend(&mut self, bytes: &[u8]) -> Result<(), Infallible> {
+        self.0.update(bytes);
+        Ok(())
+    }
+
+    fn finalize(self) -> Result<(), Infallible> {
+        Ok(())
+    }
+}
