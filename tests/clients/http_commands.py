@@ -49,6 +49,8 @@ def test_an_idempotency_key_applies_a_write_once(cluster):
     for node in range(3):
         both = post(cluster, [["INCR", "command:once"], ["INCR", "{command:once}other"]], "/multi-exec", node, Idempotency_Key='"second"')
         same(both.json, [{"result": 2}, {"result": 1}])
+    same(post(cluster, ["DECR", "command:once"], Idempotency_Key='"first"').problem(), "reused")
+    same(post(cluster, [["INCR", "command:once"]], "/multi-exec", Idempotency_Key='"second"').problem(), "reused")
     same(post(cluster, [["INCR", "command:once"]] * 2, "/pipeline", Idempotency_Key='"third"').problem(), "bad_idempotency_key")
 
 

@@ -118,6 +118,8 @@ def test_a_write_with_a_string_of_its_own_is_applied_once(cluster):
     answered(cluster, 1, 200, "PUT", path, b"two")
     # The answer is the first one's, and nothing is written.
     same(answered(cluster, 2, 201, "PUT", path, b"one", **number).etag, first)
+    refused(cluster, 422, "reused", "PUT", path, b"three", **number)
+    refused(cluster, 422, "reused", "DELETE", path, **number)
     same(answered(cluster, 0, 200, "GET", path).body, b"two")
 
 

@@ -45,10 +45,11 @@ def write(node: Node, client: int, count: int, interval_s: float, level: str) ->
                 kept.append((sent, key))
                 while kept[0][0] < sent - RETRY_AGE_S:
                     kept.popleft()
-                # The node does not compare the bodies of attempts, so a second effect would show.
-                request("PUT", b"again", kept[0][1])
+                # A second effect of the retry would overwrite this value.
+                request("PUT", b"later")
+                request("PUT", b"new", kept[0][1])
                 if time.monotonic() < kept[0][0] + RETENTION_S:
-                    outcomes["retried" if request("GET")[1] == b"new" else "applied twice"] += 1
+                    outcomes["retried" if request("GET")[1] == b"later" else "applied twice"] += 1
     return outcomes
 
 

@@ -109,7 +109,7 @@ export class Attempts {
 
   /** @param {string} db @param {Command} command */
   async #send(db, command) {
-    const request = JSON.stringify(command);
+    const request = JSON.stringify([db, command]);
     const id = this.#unresolved.get(request) ?? randomId();
     try {
       const reply = await send(db, command, { consistency: 'linearizable', 'idempotency-key': `"${id}"` });
