@@ -36,12 +36,12 @@ pub struct AppliedEntry {
     pub keys: Vec<KeyAfterEntry>,
     /// Whether its shard has a reply for the request ID of its tentative write.
     pub has_reply: bool,
-    /// Whether a filter of its shard can match by mistake after it.
-    pub has_short_hashes: bool,
-    /// The same for the request ID of its tentative write.
+    /// Whether a filter can match the request ID of its tentative write by mistake.
     pub has_short_ids: bool,
     /// Histories up to this time may have been compacted.
     pub compacted: Timestamp,
+    /// Compacted writes up to this time may have lost their exact times.
+    pub undated: Timestamp,
     /// Histories up to this time may have been compacted or dropped.
     pub horizon: Timestamp,
     /// Its time, and the commit time of its writes, which is earlier for a cross-shard request.
@@ -111,9 +111,9 @@ impl AppliedEntry {
         AppliedEntry {
             keys: keys.into_iter().map(|key| KeyAfterEntry::read(shard, key, committed)).collect(),
             has_reply: AppliedEntry::finds_reply(shard, entry),
-            has_short_hashes: shard.has_short_hashes(),
             has_short_ids: record.decision.is_some_and(|it| shard.has_short_ids(it.dot.origin)),
             compacted: shard.arbitration().compacted(),
+            undated: shard.filters().undated().min(shard.arbitration().compacted()),
             horizon: shard.arbitration().horizon(),
             is_aborted: has_watches
                 && matches!(

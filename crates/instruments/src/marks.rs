@@ -201,6 +201,7 @@ marks! {
     SessionForgetsDots: "a session without causal requests stops waiting for its dots",
     WeakFollowsOtherOrigin: "a weak write follows an earlier one of its node at another origin",
     ValueNotRestored: "an origin records a renewed value that the log has not restored",
+    ExpiredValueRecorded: "the log records an expired value with changes that its renewal lacks",
     OriginOfCopySilent: "a leader proposes writes without their copies, because their origin is silent",
     OverlayExtended: "a request uses the cached overlay of its key",
     LifetimeMoved: "a new expiry moves the lifetime of an unresolved write",

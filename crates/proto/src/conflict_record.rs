@@ -47,6 +47,15 @@ pub enum Loss {
     /// The write renewed a value that had expired in the log. This encoded item has what the key
     /// lacks of it. Only the write's origin makes this record.
     NotRestored(Bytes),
+    /// This encoded item has expired in the log, with changes that an origin had not seen. Every
+    /// replica makes this record, from protocol 17 on.
+    ExpiredValue {
+        /// The value.
+        item: Bytes,
+        /// Whether the record's write has renewed it. Otherwise the shard could not wait for the
+        /// record's origin, and the record has no write.
+        was_renewed: bool,
+    },
 }
 
 impl Loss {
@@ -57,6 +66,7 @@ impl Loss {
             Loss::Expired(_) | Loss::Duplicate(_) => true,
             Loss::Superseded(writes, _) => matches!(writes[..], [Write::Key(KeyWrite::ExpireAt { .. })]),
             Loss::LateExpiry(_) | Loss::NotRestored(_) => false,
+            Loss::ExpiredValue { was_renewed, .. } => !was_renewed,
         }
     }
 }

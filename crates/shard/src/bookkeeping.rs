@@ -19,6 +19,9 @@ use proto::quota::{FalseMatchRates, Quota};
 use proto::tentative::{Origin, Watermark};
 use serde::{Deserialize, Serialize};
 
+/// When the filters are full, the expired values keep this fraction of their quota.
+const EXPIRED_VALUES_SHARE: u64 = 8;
+
 /// A shard's quota.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AppliedQuota {
@@ -50,26 +53,23 @@ impl ShardMachine {
         }
     }
 
-    /// Whether the hashes in a filter were shortened, so that false matches are to be expected.
-    pub fn has_short_hashes(&self) -> bool {
-        self.filters.is_shortened() || self.dedup.ids.filter().is_shortened()
-    }
-
-    /// The same for the filters that can have the request ID of this origin's write. A hint that no
-    /// promise covers is looked up among the clients.
+    /// Whether the hashes were shortened in a filter that can have the request ID of this origin's
+    /// write. A hint that no promise covers is looked up among the clients.
     pub fn has_short_ids(&self, origin: Origin) -> bool {
         self.filters.has_short_ids(origin) || origin.is_hints() && self.dedup.ids.filter().is_shortened()
     }
 
     /// The memory of the filters that promises of listed origins release.
     pub fn origin_filter_bytes(&self) -> u64 {
-        self.filters.listed_bytes()
+        self.filters.listed_bytes() + self.arbitration.expired_values.bytes()
     }
 
     #[inline]
     fn filter_bytes(&self) -> u64 {
         let ids = self.dedup.ids.filter();
-        self.filters.bytes() + if ids.is_empty() { 0 } else { ids.bytes() }
+        self.filters.bytes()
+            + self.arbitration.expired_values.bytes()
+            + if ids.is_empty() { 0 } else { ids.bytes() }
     }
 
     /// Applies a `LogEntry::Quota`.
@@ -97,6 +97,7 @@ impl ShardMachine {
             }
             if version >= proto::versions::Versions::EXACT_REPLIES {
                 self.state.use_exact_replies();
+                self.filters.begin_summary(self.arbitration.compacted());
             }
         }
     }
@@ -135,7 +136,8 @@ impl ShardMachine {
         hints: Timestamp,
         watermarks: &[Watermark],
     ) {
-        self.filters.advance(promises, hints);
+        self.filters.advance(promises, hints, self.state.last());
+        self.arbitration.expired_values.release(&self.filters);
         self.arbitration.raise_floor(self.floor_with(&[]), watermarks);
     }
 
@@ -190,6 +192,14 @@ impl ShardMachine {
             self.arbitration.compact_oldest(&mut self.state, &mut self.filters);
         }
         while self.filter_bytes() > quota.filter_bytes {
+            let values = &mut self.arbitration.expired_values;
+            if values.bytes() > quota.filter_bytes / EXPIRED_VALUES_SHARE {
+                self.tally.conflict_records.extend(values.drop_oldest(&self.filters, self.state.last()));
+                continue;
+            }
+            if self.filters.undate(quota.filter_bytes) {
+                continue;
+            }
             match (self.filters.shrinkable_bytes(), self.dedup.ids.shrinkable_bytes()) {
                 (0, 0) => break,
                 (of_origins, of_clients) if of_origins >= of_clients => self.filters.shrink(),

@@ -6,14 +6,14 @@
 //! slots pass through the pieces of which files and transfers consist, and indexes are rebuilt as
 //! after a restart. A state that differs is not installed.
 
-use crate::arbitration::{Arbitration, LaterParts, MixedParts, StoredParts};
+use crate::arbitration::{Arbitration, ExpiredValues, LaterParts, MixedParts, StoredParts};
 use crate::batch::Batches;
 use crate::bookkeeping::AppliedQuota;
 use crate::change_history::{Account, ChangeHistory, StoredChangeHistory};
 use crate::dedup::{DedupTable, StoredQuotaState};
 use crate::filter::Filter;
 use crate::legacy::two_phase::TwoPhase;
-use crate::origin_filters::{OriginFilters, Rows};
+use crate::origin_filters::{OriginFilters, Rows, Summary};
 use crate::origins::Origins;
 use crate::rebuilds::Rebuilds;
 use crate::table_parts::Parts;
@@ -42,7 +42,7 @@ const MAX_COUNTED_BYTES: u64 = 1 << 44;
 /// origins, the transactions without a sequencer, the batches, the history of changes, the staged
 /// values, what the shard has gained with its quota, its filters, its stage of migration, the
 /// version of its rules, the filters for hints, what arbitration has gained with the rules of
-/// protocols 15 and 16, and its uploads.
+/// protocols 15 and 16, its uploads, and its summary with its expired values.
 /// Trailing parts that a shard does not use are omitted, so earlier tables end before them.
 #[derive(Deserialize)]
 struct ShardTables {
@@ -72,13 +72,17 @@ impl ShardTables {
         let (migration, rest) = optional::<Stage>(rest)?;
         let ((rules, of_hints, mixed), rest) = optional::<(u8, Option<Rows>, MixedParts<'_>)>(rest)?;
         let (parts, rest) = optional::<(Timestamp, Vec<StoredParts>)>(rest)?;
-        let (uploads, _) = optional::<Uploads>(rest)?;
+        let (uploads, rest) = optional::<Uploads>(rest)?;
+        let ((summary, expired_values), _) = optional::<(Option<Summary>, ExpiredValues)>(rest)?;
+        self.arbitration.expired_values = expired_values;
         (self.dedup.ids.restore(Some((ids, of_clients)))
             && self.arbitration.restore(later)
             && self.arbitration.restore_mixed(rules, filters.seed(), mixed)
             && self.arbitration.restore_parts(parts)
             && uploads.are_valid()
-            && filters.restore(of_hints.unwrap_or_default()))
+            && self.arbitration.expired_values.restore()
+            && summary.is_some() == self.arbitration.has_exact_replies()
+            && filters.restore(of_hints.unwrap_or_default(), summary))
         .then_some((quota, filters, accounts, migration, uploads))
     }
 }
@@ -211,7 +215,12 @@ impl StateMachine {
             }
             if arbitration.has_parts() {
                 parts.push(&arbitration.stored_parts(), true);
-                uploads.iter().for_each(|uploads| parts.push(uploads, !uploads.is_empty()));
+                let no_uploads = Uploads::default();
+                let uploads = uploads.unwrap_or(&no_uploads);
+                parts.push(uploads, !uploads.is_empty());
+            }
+            if arbitration.has_exact_replies() && with_filters {
+                parts.push(&(filters.summary(), &arbitration.expired_values), true);
             }
         }
         parts.finish()
@@ -348,6 +357,9 @@ impl StateMachine {
                 let mut summary = Vec::new();
                 shard.filters.summarize(&mut summary);
                 shard.dedup.ids.filter().summarize(&mut summary);
+                if shard.arbitration.has_exact_replies() {
+                    shard.arbitration.expired_values.summarize(&mut summary);
+                }
                 hash.update(&encode(&summary));
             }
             if !shard.uploads.is_empty() {

@@ -47,6 +47,17 @@ pub const MAX_MARKED_MEMBERS: usize = 4_096;
 /// A weak deletion or range removal that has concurrent writes is superseded if it would have to
 /// compare more elements than this with them. This is part of the log's semantics.
 pub(crate) const MAX_COMPARED_ELEMENTS: usize = 262_144;
+/// When the filters are full, a summary keeps the exact times of at most this many milliseconds of
+/// writes after an origin's promise, and of as many of the newest. This is part of the log's
+/// semantics.
+pub(crate) const DATED_SPAN_MS: u64 = 30_000;
+/// An origin may still have heard of a commit this long after it has missed a round of promises. A
+/// promise that lags by more counts as that of an absent origin. This is part of the log's
+/// semantics.
+pub(crate) const SILENCE_MARGIN_MS: u64 = 10_000;
+/// An expired value that a shard holds for an origin that may have renewed it. No larger value can
+/// be restored. This is part of the log's semantics.
+pub(crate) const MAX_HELD_VALUE_BYTES: usize = 32 * 1024 * 1024;
 /// Superseded writes in the conflict log of one shard. Beyond that it drops the oldest.
 pub const MAX_CONFLICTS: usize = 1_024;
 /// Bytes of the superseded writes in the conflict log of one shard. Beyond that it drops the

@@ -192,8 +192,8 @@ fn many(invocation: &Invocation) -> u8 {
     }
     let seeds = (0..count)
         .map(|offset| from.wrapping_add(offset))
-        .filter(|seed| !passed.contains(seed))
-        .take_while(|_| budget.is_none_or(|budget| began.elapsed() < budget));
+        .take_while(|_| budget.is_none_or(|budget| began.elapsed() < budget))
+        .filter(|seed| !passed.contains(seed) && invocation.options.selects(*seed));
     let mut summary = Summary::default();
     let mut gravest = None;
     let mut failed = Vec::new();

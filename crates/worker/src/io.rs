@@ -305,7 +305,7 @@ pub fn record_weight_bytes(record: &ConflictRecord) -> usize {
         Loss::Superseded(writes, _) | Loss::Expired(writes) | Loss::Duplicate(writes) => {
             writes.iter().map(Write::weight_bytes).sum()
         }
-        Loss::LateExpiry(item) | Loss::NotRestored(item) => item.len(),
+        Loss::LateExpiry(item) | Loss::NotRestored(item) | Loss::ExpiredValue { item, .. } => item.len(),
     };
     size_of::<ConflictRecord>() + record.key.len() + content_bytes
 }

@@ -19,6 +19,7 @@ mod returns;
 mod shipped_calls;
 mod stable;
 mod stored_transactions;
+mod summaries;
 mod timing;
 
 use crate::cluster::Cluster;

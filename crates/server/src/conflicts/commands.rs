@@ -28,7 +28,9 @@ pub(crate) fn of(record: &ConflictRecord) -> Option<Vec<Words>> {
         Loss::Superseded(writes, _) | Loss::Expired(writes) | Loss::Duplicate(writes) => {
             writes.iter().map(repeating).collect::<Option<_>>()?
         }
-        Loss::LateExpiry(item) | Loss::NotRestored(item) => restoring(item)?,
+        Loss::LateExpiry(item) | Loss::NotRestored(item) | Loss::ExpiredValue { item, .. } => {
+            restoring(item)?
+        }
     };
     let key = Bytes::copy_from_slice(plain(&record.key));
     let with_key = |(name, arguments): Command| [vec![name.into(), key.clone()], arguments].concat();

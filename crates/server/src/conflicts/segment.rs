@@ -90,6 +90,9 @@ impl Stored {
         let loss = match &record.loss {
             Loss::LateExpiry(_) => &Loss::LateExpiry(Bytes::new()),
             Loss::NotRestored(_) => &Loss::NotRestored(Bytes::new()),
+            &Loss::ExpiredValue { was_renewed, .. } => {
+                &Loss::ExpiredValue { item: Bytes::new(), was_renewed }
+            }
             writes => writes,
         };
         let identity = encoded(&(&record.key, record.dot, record.time, loss));

@@ -12,6 +12,7 @@ use super::overlay::Fate;
 use super::parts::PartTimes;
 use super::resolver::Context;
 use super::retries::Retries;
+use crate::filter::{Author, Dated};
 use crate::origin_filters::{OriginFilters, Trace};
 use bytes::Bytes;
 use instruments::Planted;
@@ -45,7 +46,13 @@ pub(super) struct Known {
 }
 
 impl Known {
-    pub(super) fn of(state: &ShardState, arbitration: &Arbitration, key: &[u8], origin: Origin) -> Known {
+    pub(super) fn of(
+        state: &ShardState,
+        arbitration: &Arbitration,
+        filters: &OriginFilters,
+        key: &[u8],
+        origin: Origin,
+    ) -> Known {
         let (implied, mut deleted);
         deleted = Timestamp::ZERO;
         let history = match arbitration.keys.get(key) {
@@ -60,6 +67,11 @@ impl Known {
         };
         let is_partial = history.later.coverage.is_partial;
         let forgotten = history.later.forgotten;
+        let mut parts = history.parts.unwrap_or_else(|| arbitration.estimated_parts(history, state, key));
+        if parts.deleted == PartTimes::DELETION_IN_SUMMARY {
+            let deletions = filters.dated(origin, key, Trace::Deletion).map(|dated| dated.at);
+            parts.deleted = deletions.fold(arbitration.flush_of(key), Timestamp::max);
+        }
         Known {
             strong: history.strong,
             winner: history.winner,
@@ -67,7 +79,7 @@ impl Known {
             deleted,
             is_partial,
             forgotten,
-            parts: history.parts.unwrap_or_else(|| arbitration.estimated_parts(history, state, key)),
+            parts,
             by_others: history.written_weakly_by_others(origin),
             reads_filters: is_partial,
         }
@@ -132,43 +144,94 @@ impl Contest<'_> {
     }
 
     /// The same for a write that is not blind, without the flushes of databases.
-    pub(super) fn forgotten_whole(&self) -> Option<SupersedeReason> {
+    fn forgotten_whole(&self) -> Option<SupersedeReason> {
+        self.below_floor().or_else(|| self.compacted_rival(Trace::Whole, self.operation.time))
+    }
+
+    /// Why a write loses if histories that it does not follow may have been dropped.
+    pub(super) fn below_floor(&self) -> Option<SupersedeReason> {
         let gc_floor = self.arbitration.gc_floor;
         let is_below = self.follows() < gc_floor && !self.arbitration.planted.is(Planted::FloorNotEnforced);
-        is_below.then_some(SupersedeReason::Floor(gc_floor)).or_else(|| self.compacted(&[Trace::Whole]))
+        is_below.then_some(SupersedeReason::Floor(gc_floor))
     }
 
-    /// Whether a compacted history of the key may have had such a write of others after `seen`.
-    pub(super) fn is_in_filter(&self, traces: &[Trace<'_>], seen: Timestamp) -> bool {
+    /// Whether the key can have had a compacted write after this time.
+    fn may_be_compacted_after(&self, time: Timestamp) -> bool {
         self.known.reads_filters
-            && seen < self.arbitration.compacted
-            && self.place.has_writes_after(seen)
+            && time < self.arbitration.compacted
+            && self.place.has_writes_after(time)
             && !self.arbitration.planted.is(Planted::FilterNotRead)
-            && self.filters.may_be_written(self.operation.dot.origin, self.key, traces, seen)
     }
 
-    /// Why a write loses to such a compacted write. Blind hints have no filters, and a write that
-    /// has taken effect can match only what came after it.
-    pub(super) fn compacted(&self, traces: &[Trace<'_>]) -> Option<SupersedeReason> {
-        if self.is_blind_hint()
-            || matches!(self.place, Context::Overlay { fate, .. } if fate != Fate::NoEffectYet)
-        {
+    /// The compacted writes of others that have this trace and their exact time, if that is later.
+    pub(super) fn dated_after(&self, trace: Trace<'_>, time: Timestamp) -> impl Iterator<Item = Dated> {
+        let origin = self.operation.dot.origin;
+        let all = self.may_be_compacted_after(time).then(|| self.filters.dated(origin, self.key, trace));
+        all.into_iter().flatten().filter(move |dated| dated.at > time)
+    }
+
+    /// The commit time of the latest strong write among those, or zero.
+    pub(super) fn dated_strong_after(&self, trace: Trace<'_>, time: Timestamp) -> Timestamp {
+        let strong = self.dated_after(trace, time).filter(|dated| dated.author == Author::Strong);
+        strong.map(|dated| self.arbitration.commit_time(dated.at)).max().unwrap_or_default()
+    }
+
+    /// Whether such a write that has lost its time may be later than this.
+    pub(super) fn is_undated_after(&self, trace: Trace<'_>, time: Timestamp) -> bool {
+        self.may_be_compacted_after(time)
+            && self.filters.may_be_undated(self.operation.dot.origin, self.key, trace, time)
+    }
+
+    /// Whether a compacted history of the key may have had such a write of others after this time.
+    pub(super) fn is_in_summary(&self, trace: Trace<'_>, time: Timestamp) -> bool {
+        self.dated_after(trace, time).next().is_some() || self.is_undated_after(trace, time)
+    }
+
+    /// The write follows the commits up to this time, and is newer than the weak ones among them.
+    /// The rest of its millisecond may have had a newer weak write, which must still win.
+    fn supersedes_up_to(&self) -> Timestamp {
+        self.follows().min(self.heard().max(self.operation.time))
+    }
+
+    /// Why a write loses to a compacted write with this trace that it does not follow.
+    pub(super) fn compacted(&self, trace: Trace<'_>) -> Option<SupersedeReason> {
+        self.compacted_rival(trace, self.supersedes_up_to())
+    }
+
+    /// The same if a weak write counts only when it was resolved after `weak_after`. Blind hints
+    /// have no filters, and a write that has taken effect can match only what came after it.
+    pub(super) fn compacted_rival(&self, trace: Trace<'_>, weak_after: Timestamp) -> Option<SupersedeReason> {
+        if self.is_blind_hint() || self.has_taken_effect() {
             return None;
         }
-        // The rest of its millisecond may have had a newer weak write, which must still win.
-        let follows = self.follows().min(self.heard().max(self.operation.time));
-        (self.is_in_filter(traces, follows) && !self.follows_compacted(follows)).then(|| {
-            self.place.reached(Mark::FilterSupersedes);
-            SupersedeReason::Floor(self.arbitration.horizon())
-        })
+        let superseded = self.supersedes_up_to();
+        let is_rival = |dated: Dated| match dated.author {
+            Author::Strong => self.arbitration.commit_time(dated.at) > self.follows(),
+            Author::Origin(_) | Author::Unknown => dated.at > weak_after,
+        };
+        let has_rival = self.dated_after(trace, superseded).any(is_rival) || self.may_miss(trace, superseded);
+        has_rival.then(|| self.lost_to_summary())
     }
 
-    /// Whether the write follows all compacted writes of its key. A filter has only one time for
-    /// many keys, but the key's version has dated them, unless one changed nothing.
-    fn follows_compacted(&self, follows: Timestamp) -> bool {
-        self.arbitration.mixes_levels()
-            && self.known.forgotten.max(self.arbitration.mixed_since) <= follows
-            && !self.is_in_filter(&[Trace::Undated], follows)
+    /// Whether an overlay replays the write although the log has applied it.
+    pub(super) fn has_taken_effect(&self) -> bool {
+        matches!(self.place, Context::Overlay { fate, .. } if fate != Fate::NoEffectYet)
+    }
+
+    pub(super) fn lost_to_summary(&self) -> SupersedeReason {
+        self.place.reached(Mark::FilterSupersedes);
+        SupersedeReason::Floor(self.arbitration.horizon())
+    }
+
+    /// Whether a filter may have a write with this trace after a time. It has only one time for
+    /// many keys, but the key's version still dates all writes, unless one changed nothing.
+    pub(super) fn may_miss(&self, trace: Trace<'_>, after: Timestamp) -> bool {
+        let is_dated_by_version = || {
+            self.arbitration.mixes_levels()
+                && self.known.forgotten.max(self.arbitration.mixed_since) <= after
+                && !self.is_in_summary(Trace::Unversioned, after)
+        };
+        self.is_undated_after(trace, after) && !is_dated_by_version()
     }
 
     /// Why a write loses if it does not follow the strong write at this time.

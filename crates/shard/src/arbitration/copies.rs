@@ -5,20 +5,23 @@
 //! * A write that missed its value's expiry does not create a permanent key.
 //! * If the value has expired in the log but not at the origin, the write starts from a copy. No
 //!   copy undoes a strong write or a removal.
+//! * What a renewal does not bring back of the value that expired in the log is recorded.
 
 use super::contest::{Contest, Known};
 use super::overlay::Fate;
 use super::resolver::{Context, Resolution, Resolver};
-use super::{Arbitration, Verdict};
+use super::{Arbitration, KeptValue, Verdict};
+use crate::filter::Author;
 use crate::origin_filters::{OriginFilters, Trace};
+use bytes::Bytes;
 use instruments::Planted;
 use instruments::marks::Mark;
 use proto::conflict_record::Loss;
 use proto::hlc::Timestamp;
-use proto::lifetime::{Lifetime, ValueCopy};
+use proto::lifetime::{Lifetime, Supplied, ValueCopy};
 use proto::ops::single_key;
 use proto::tentative::{Operation, Stamp};
-use storage::state::{Item, ItemRef, Past, ShardState};
+use storage::state::{Item, ItemRef, Past, ShardState, decode_item, decode_logged_item, encode_item};
 
 /// The answer when a write needs a copy of its value.
 pub enum Supply {
@@ -49,7 +52,7 @@ pub(super) fn forecast(
     lifetime: Lifetime,
 ) -> Forecast {
     let Some(key) = single_key(&operation.write) else { return Forecast::NoEffect };
-    let known = Known::of(state, arbitration, key, operation.dot.origin);
+    let known = Known::of(state, arbitration, filters, key, operation.dot.origin);
     let contest = Contest {
         state,
         arbitration,
@@ -97,11 +100,21 @@ impl Contest<'_> {
     /// When the value began for clients. That of a batch is born at the outcome, after the reply.
     pub(super) fn began_ms(&self, item: ItemRef<'_>) -> u64 {
         let born_ms = item.past.born_ms();
-        // A compacted history has no strong time, but the version is that of its last write. The
-        // released rules ignore that.
+        // The item of a compacted history has the time of its last change, which may be that write.
+        // The released rules ignore that.
         let uses_version = item.past.is_compacted() && self.operation.has_parts();
-        let written = if uses_version { item.version } else { self.known.strong };
+        let written = match self.compacted_strong_after(Timestamp::ZERO) {
+            Some(compacted) => compacted.max(self.known.strong),
+            None if uses_version => item.version,
+            None => self.known.strong,
+        };
         if born_ms == written.wall_ms() { self.arbitration.commit_time(written).wall_ms() } else { born_ms }
+    }
+
+    /// The entry of the latest strong write in the summary, if it is known to be later than this.
+    fn compacted_strong_after(&self, time: Timestamp) -> Option<Timestamp> {
+        let mut writes = self.dated_after(Trace::Part, time);
+        writes.find(|dated| dated.author == Author::Strong).map(|dated| dated.at)
     }
 
     /// A change of the expiry counts as of the write that set its lifetime. That time comes from a
@@ -131,9 +144,25 @@ impl Contest<'_> {
         let latest = known.strong.max(arbitration.gc_floor).max(arbitration.flush_of_database(self.key));
         // Once the log has resolved a write, the filters no longer cover the time that it had seen.
         let is_proven = matches!(self.place, Context::Overlay { fate: Fate::ContinuedItsValue, .. });
+        let is_outdated =
+            || self.compacted_strong_after(seen).is_some() || self.is_in_summary(Trace::Removal, seen);
         arbitration.planted.is(Planted::CopyOverStrongWrite)
-            || latest.max(unattributed) <= seen
-                && (is_proven || !self.is_in_filter(&[Trace::Whole, Trace::Part], seen))
+            || latest.max(unattributed) <= seen && (is_proven || !is_outdated())
+    }
+
+    /// Whether the key has certainly had a strong write after this time.
+    pub(super) fn is_certainly_written_after(&self, time: Timestamp) -> bool {
+        self.known.strong.max(self.arbitration.flush_of_database(self.key)) > time
+            || self.compacted_strong_after(time).is_some()
+    }
+
+    /// The encoded value of the write's copy, if only what the shard has forgotten keeps it out.
+    pub(super) fn doubted_copy(&self, lifetime: Lifetime) -> Option<Bytes> {
+        let Some(Supplied::Value(copy)) = &self.operation.details.as_ref()?.copy else { return None };
+        if !self.operation.has_parts() || !self.may_lack_copy_by_mistake(lifetime, copy.as_of) {
+            return None;
+        }
+        Some(encode_item(self.key, &decode_logged_item(&copy.item).ok()?))
     }
 
     pub(super) fn may_restore(&self, copy: &ValueCopy<Item>) -> bool {
@@ -155,10 +184,42 @@ impl Resolver<'_> {
         Resolution::without_effect(Verdict::Expired, Loss::Expired(operation.writes().cloned().collect()))
     }
 
+    /// Takes the expired value that the write has renewed, if it has changes of others that the
+    /// write has not brought back. Call it after the write.
+    pub(super) fn take_unrestored_value(&mut self, lifetime: Lifetime) -> Option<Bytes> {
+        let operation = self.operation;
+        if self.arbitration.expired_values.bytes() == 0 || lifetime.is_over_at(self.contest().now_ms()) {
+            return None;
+        }
+        let id = (self.key.clone(), operation.found()?.born_ms);
+        let version = self.arbitration.expired_values.get(&id)?.version;
+        let contest = self.contest();
+        let origin = operation.dot.origin;
+        let written =
+            contest.history().map_or(self.known.strong, |history| history.written_by_others(origin));
+        let is_lacking = version > self.has_seen
+            && (written > self.has_seen || contest.is_in_summary(Trace::Part, self.has_seen));
+        let is_back = contest.item().is_some_and(|item| item.past.born_ms() == id.1);
+        if !is_lacking && !is_back {
+            return None;
+        }
+        let held = self.arbitration.expired_values.remove(&id)?;
+        if !is_lacking {
+            return None;
+        }
+        let item = decode_item(&held.item).ok()?;
+        if KeptValue::was_deleted_in(self.state, self.arbitration, self.key, &item, operation) {
+            return None;
+        }
+        self.place.reached(Mark::ExpiredValueRecorded);
+        Some(held.item)
+    }
+
     /// Stores a copy as the key's value. Its readers depend on what the copy depends on.
     pub(super) fn restore(&mut self, copy: ValueCopy<Item>, lifetime: Lifetime) {
         self.place.reached(Mark::ValueRestored);
-        let ValueCopy { item, mut dots, folded, .. } = copy;
+        let ValueCopy { item, as_of, mut dots, folded, .. } = copy;
+        self.has_seen = self.has_seen.max(as_of);
         let mut restored = Item::new(item.value, self.place.at(), lifetime.until_ms);
         restored.past = Past::born_at(item.past.born_ms());
         self.state.put_with_past(self.key, restored);

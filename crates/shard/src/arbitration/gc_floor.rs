@@ -5,16 +5,14 @@
 //! once a watermark covers it, which means that it is resolved on every shard. The latest of those
 //! times is kept, first in the history and then in the key's slot.
 //!
-//! A shard with a quota replaces excess histories by hashes. Without one, it raises the gc floor
-//! past them, as protocol 13 does.
+//! A shard with a quota compacts excess histories (`compaction`). Without one, it raises the gc
+//! floor past them, as protocol 13 does.
 //!
 //! To bound its cost, one entry processes a limited number of histories. The next entry continues
 //! from there.
 
-use super::key_histories::{KeyHistory, Name};
 use super::{Arbitration, MARK_BYTES};
 use crate::limits::MAX_KEY_HISTORIES;
-use crate::origin_filters::{OriginFilters, Trace};
 use instruments::impossible;
 use instruments::marks::{Mark, reached};
 use proto::hlc::Timestamp;
@@ -53,7 +51,7 @@ impl Arbitration {
     }
 
     /// Drops the oldest queued history if the gc floor has passed it. Returns whether it has.
-    fn drop_queued(&mut self) -> bool {
+    pub(super) fn drop_queued(&mut self) -> bool {
         let Some((key, history)) = self.keys.pop_queued(self.gc_floor) else { return false };
         self.watched.note_dropped(&key, history.modified_at());
         true
@@ -104,47 +102,6 @@ impl Arbitration {
         }
     }
 
-    /// Replaces the oldest history by hashes in the filters of the origins that may not have seen
-    /// it. A history with many strong marks goes in several steps.
-    pub(crate) fn compact_oldest(&mut self, state: &mut ShardState, filters: &mut OriginFilters) {
-        if self.drop_queued() {
-            return;
-        }
-        let key = self.keys.oldest().expect("only histories use their quota");
-        let history = self.keys.get(&key).expect("it was just listed");
-        reached(Mark::HistoryCompacted);
-        // A busy key is never the oldest, but its old marks must not displace newer histories.
-        let has_older_run = |(_, it): &(&Name, &KeyHistory)| {
-            it.elements.oldest_run().is_some_and(|newest| newest <= history.resolved_at)
-        };
-        let candidates = [Some((&key, history)), self.keys.newest_queued()];
-        let with_run = candidates.into_iter().flatten().find(has_older_run).map(|(key, _)| key.clone());
-        if let Some(key) = with_run {
-            return self.compact_run(&key, filters);
-        }
-        history.leave_traces(&key, filters);
-        let version = || state.stored(&key).map_or_else(|| state.version_of(&key), |item| item.version);
-        if self.mixes_levels() && history.last_write() > version() {
-            filters.forget(&key, Trace::Undated, &|origin| history.written_by_others(origin));
-        }
-        self.compacted = self.compacted.max(history.resolved_at);
-        state.change_past(&key, |past| past.with_compacted(true));
-        self.forget(&key);
-    }
-
-    /// Moves the oldest run of a key's strong marks into the filters.
-    fn compact_run(&mut self, key: &[u8], filters: &mut OriginFilters) {
-        self.keys.change_in_place(key, |history| {
-            let Some(run) = history.elements.take_oldest_run() else { return impossible() };
-            for &(hash, at) in run.marks.iter() {
-                filters.forget(key, Trace::HashedStrongElement(hash), &|_| at);
-            }
-            history.later.coverage.is_partial = true;
-            history.later.forgotten = history.later.forgotten.max(run.newest);
-            self.compacted = self.compacted.max(run.newest);
-        });
-    }
-
     /// Drops the oldest histories while there are too many, and raises the gc floor to them. So an
     /// assignment that had not seen them is superseded.
     pub(crate) fn bound_histories(&mut self) {
@@ -167,7 +124,7 @@ impl Arbitration {
     }
 
     /// Drops one history. Its slot keeps what readers of the key depend on.
-    fn forget(&mut self, key: &[u8]) {
+    pub(super) fn forget(&mut self, key: &[u8]) {
         let Some(history) = self.keys.take(key) else { return impossible() };
         self.slots.keep(key, &history.dots, history.folded);
         self.watched.note_dropped(key, history.modified_at());
@@ -183,6 +140,7 @@ impl Arbitration {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::arbitration::key_histories::KeyHistory;
     use proto::ids::NodeId;
     use proto::tentative::{Dot, Dots, Origin};
 

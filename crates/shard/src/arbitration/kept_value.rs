@@ -288,7 +288,7 @@ impl KeptValue {
         let is_only_writer = |Dot { origin, number }| {
             number >= shard.arbitration.resolved_number(origin)
                 && !shard.arbitration.planted.is(Planted::CompactionFreezesValues)
-                && !shard.filters.may_be_written(origin, key, &[Trace::Whole, Trace::Part], self.as_of)
+                && !shard.filters.may_be_written(origin, key, Trace::Part, self.as_of)
         };
         shard.arbitration.compacted <= self.as_of || self.includes.iter().any(is_only_writer)
     }
@@ -296,11 +296,20 @@ impl KeptValue {
     /// Whether the item that a renewal has found is certainly gone because a strong write has
     /// deleted its key.
     pub fn was_deleted(shard: &ShardMachine, key: &[u8], item: &Item, renewal: &Operation) -> bool {
-        let arbitration = &shard.arbitration;
+        KeptValue::was_deleted_in(&shard.state, &shard.arbitration, key, item, renewal)
+    }
+
+    pub(super) fn was_deleted_in(
+        state: &ShardState,
+        arbitration: &Arbitration,
+        key: &[u8],
+        item: &Item,
+        renewal: &Operation,
+    ) -> bool {
         if arbitration.flushed.max(arbitration.flush_of_database(key)) > renewal.seen {
             return true;
         }
-        let history = arbitration.keys.get(key).filter(|_| shard.state.stored(key).is_none());
+        let history = arbitration.keys.get(key).filter(|_| state.stored(key).is_none());
         let Some(history) = history.filter(|it| it.whole > renewal.seen) else { return false };
         // Taking the last element of a later value leaves the same history as a deletion.
         let may_be_emptied = match item.value {

@@ -5,7 +5,7 @@
 
 use super::key_histories::{KeyHistory, Winner};
 use super::retries::Retries;
-use crate::origin_filters::{OriginFilters, Trace};
+use crate::filter::Author;
 use proto::hlc::Timestamp;
 use proto::tentative::{Dot, Dots, Operation, Origin};
 use serde::{Deserialize, Serialize};
@@ -156,30 +156,22 @@ impl KeyHistory {
         }
     }
 
-    /// Records in each origin's filters the writes that it did not make.
-    pub(super) fn leave_traces(&self, key: &[u8], filters: &mut OriginFilters) {
-        let of_other =
-            |dot: Dot, at: Timestamp, origin: Origin| if dot.origin == origin { Timestamp::ZERO } else { at };
-        let won = |winner: Option<Winner>, origin| {
-            winner.map_or(Timestamp::ZERO, |it| of_other(it.dot, it.at, origin))
-        };
-        let whole = |origin| self.whole.max(self.unattributed()).max(won(self.whole_winner, origin));
-        let part = |origin| {
-            Some(self.written_by_others(origin)).filter(|at| *at > whole(origin)).unwrap_or_default()
-        };
-        filters.forget(key, Trace::Whole, &whole);
-        filters.forget(key, Trace::Part, &part);
-        filters.forget(key, Trace::Timed, &|_| self.later.timed);
-        for &(hash, at) in self.elements.hashed().flat_map(|marks| marks.iter()) {
-            filters.forget(key, Trace::HashedStrongElement(hash), &|_| at);
-        }
-        for (name, element) in self.elements.iter() {
-            let added = |origin| element.adds.iter().map(move |(dot, at)| of_other(*dot, *at, origin));
-            filters.forget(key, Trace::StrongElement(name), &|_| element.strong);
-            filters.forget(key, Trace::WeakElement(name), &|origin| {
-                added(origin).fold(won(element.winner, origin), Timestamp::max)
-            });
-        }
+    /// The author and time of the latest tentative write, and the latest time of other origins.
+    pub(super) fn weak_authors(&self) -> impl Iterator<Item = (Author, Timestamp)> {
+        let latest = self.later.weak.as_ref().and_then(|weak| Some((weak.latest?, weak.of_others)));
+        latest.into_iter().flat_map(|((origin, at), of_others)| {
+            [(Author::Origin(origin), at), (Author::Unknown, of_others)]
+        })
+    }
+
+    /// The origins that have removed something, each with a time by which it has.
+    pub(super) fn removers(&self) -> impl Iterator<Item = (Origin, Timestamp)> {
+        self.later.weak.iter().flat_map(|weak| {
+            weak.removed.iter().map(|dot| match weak.latest {
+                Some((origin, at)) if origin == dot.origin => (origin, at),
+                _ => (dot.origin, weak.of_others),
+            })
+        })
     }
 
     /// The latest write of the key, whether or not it changed anything.

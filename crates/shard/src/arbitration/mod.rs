@@ -13,7 +13,8 @@
 //! * the commit times of recent batches (`commit_times`);
 //! * the gc floor (`gc_floor`): histories below it can be dropped, and an assignment whose origin
 //!   had seen less is superseded;
-//! * the time up to which histories were *compacted*: replaced by hashes in the origins' filters;
+//! * the time up to which histories were *compacted*: replaced by a summary (`compaction`);
+//! * the expired values that an origin may have renewed (`expired_values`);
 //! * the most recently superseded writes (`conflicts`), for operators.
 //!
 //! `resolving` checks a write's order and request ID, and `retries` links the attempts of one
@@ -23,19 +24,19 @@
 //! to a value that may have to be restored. `watched` remembers dropped histories for `WATCH`,
 //! outside the replicated state.
 //!
-//! One approximation is conservative: a compacted write of another origin counts as newer than any
-//! other write of its key or element.
+//! One approximation is conservative: a compacted weak write counts as made when it was resolved.
 //!
 //! `weak::tentative` holds the unresolved writes, and `weak::tentative::gc_floor` collects the
 //! promises that raise the gc floor.
 
 mod commit_times;
+mod compaction;
 mod conflicts;
 mod contest;
 mod copies;
 mod element_marks;
 mod elements;
-
+mod expired_values;
 mod gc_floor;
 mod history_queue;
 mod kept_value;
@@ -59,6 +60,7 @@ pub use conflicts::Conflict;
 pub use conflicts::format_writes;
 pub use copies::{Forecast, Supply};
 pub use elements::is_there;
+pub(crate) use expired_values::ExpiredValues;
 pub use kept_value::KeptValue;
 pub use key_view::KeyView;
 pub(crate) use parts::StoredParts;
@@ -166,6 +168,8 @@ pub struct Arbitration {
     /// In a copy of an earlier state: the table of that time, whose rows may have been dropped.
     #[serde(skip)]
     earlier_commit_times: CommitTimes,
+    #[serde(skip)]
+    pub(crate) expired_values: ExpiredValues,
     /// Local to this replica.
     #[serde(skip)]
     watched: Watched,
@@ -388,7 +392,7 @@ impl Arbitration {
 
     /// About how many bytes of memory it occupies.
     pub fn bytes(&self) -> u64 {
-        self.history_bytes() + self.conflicts.bytes() as u64
+        self.history_bytes() + self.conflicts.bytes() as u64 + self.expired_values.bytes()
     }
 
     /// The part of that which counts toward the quota.

@@ -116,7 +116,7 @@ pub(super) fn rule(
     if operation.has_parts() {
         arbitration.adopt_parts(state, key);
     }
-    let known = Known::of(state, arbitration, key, operation.dot.origin);
+    let known = Known::of(state, arbitration, filters, key, operation.dot.origin);
     let removes = match &operation.details {
         Some(details) => details.removes,
         None => !operation.write.is_effect(),
@@ -131,12 +131,23 @@ pub(super) fn rule(
         known,
         removes,
         is_stored: false,
+        has_seen: operation.seen,
         report,
     };
-    match lifetime {
+    let records_values = matches!(place, Context::Log(_)) && resolver.arbitration.has_exact_replies();
+    let recorded = if records_values { lifetime } else { None };
+    let doubted = recorded.and_then(|lifetime| resolver.contest().doubted_copy(lifetime));
+    let mut resolution = match lifetime {
         Some(lifetime) if operation.has_parts() => resolver.resolve_by_parts(lifetime, copy),
         _ => resolver.resolve_as_released(lifetime, copy),
+    };
+    if let Some(lifetime) = recorded
+        && resolution.verdict.is_final()
+        && let Some(item) = resolver.take_unrestored_value(lifetime).or(doubted)
+    {
+        resolution.losses.push(Loss::ExpiredValue { item, was_renewed: true });
     }
+    resolution
 }
 
 /// One write, and the state that it changes.
@@ -152,6 +163,8 @@ pub(super) struct Resolver<'a> {
     pub(super) removes: bool,
     /// Whether the key is known to be present.
     pub(super) is_stored: bool,
+    /// The time of the latest state that the write, or the copy that it has restored, is based on.
+    pub(super) has_seen: Timestamp,
     pub(super) report: &'a mut Report,
 }
 

@@ -6,10 +6,14 @@
 //! keep the first promise in bounded memory.
 //!
 //! Hashes cannot be removed one by one, so a filter has *generations*. New hashes enter the open
-//! one. It is sealed when the sealed ones have all been dropped.
+//! one. It is sealed when the sealed ones have all been dropped. A generation has only one time, so
+//! what needs its own time is kept in `dates` first.
 
+mod dates;
 mod hash_set;
 mod rice;
+
+pub(crate) use dates::{Author, Dated, Dates, Subject};
 
 use hash_set::HashSet;
 use proto::hlc::Timestamp;
@@ -33,7 +37,7 @@ impl Name<'_> {
         Name { bytes, number, kind: 0 }
     }
 
-    fn hash(self, seed: u64) -> u64 {
+    pub(crate) fn hash(self, seed: u64) -> u64 {
         let both = u128::from(xxh3_64_with_seed(self.bytes, seed)) << 64 | u128::from(self.number);
         xxh3_64_with_seed(&both.to_le_bytes(), seed.wrapping_add(u64::from(self.kind)))
     }

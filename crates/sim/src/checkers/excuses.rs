@@ -45,8 +45,9 @@ macro_rules! excuses {
 }
 
 excuses! {
-    /// A key lost a write or a value after its shard had shortened its hashes.
-    FalseMatch "false-match" = CONSISTENCY => "a *false match* can take one key or request ID for another",
+    /// A key lost a write or a value, after its shard had given up the exact times of writes that
+    /// may be later.
+    FalseMatch "false-match" = CONSISTENCY => "A *false match* then takes one key for another",
     /// A first attempt was taken for a retry.
     MistakenId "mistaken-id" = CONSISTENCY => "A false match supersedes or rejects a first attempt",
     /// A renewed value above 16 KiB was recorded instead of restored.
@@ -57,12 +58,8 @@ excuses! {
     /// A renewed value was recorded, because its origin had missed a removal.
     MissedRemoval "missed-removal" = CONSISTENCY =>
         "or if the node had missed the removal of an element or a shortened expiry",
-    /// A renewed value was recorded, because an unseen write of another origin was compacted.
-    CompactedRival "compacted-rival" = CONSISTENCY =>
-        "After bookkeeping is summarized, an assignment loses to an unseen write of the same key or field",
-    /// The same for a write that its origin had seen, because filters keep only coarse times.
-    RecentRival "recent-rival" = CONSISTENCY =>
-        "summarized, a write by others in the last second before the partition counts as unseen",
+    /// A write or a renewed value lost to an unseen weak write of another node that was compacted.
+    CompactedRival "compacted-rival" = CONSISTENCY => "A summarized weak write counts as made when it was resolved",
     /// The first writes of a private key had expired in the log, and its origin lost its replica.
     FirstWritesExpired "first-writes-expired" = CONSISTENCY =>
         "they can remain only in the conflict file: when the node's replica moves away",
@@ -75,9 +72,9 @@ excuses! {
     NewEstimate "new-estimate" = CONSISTENCY => "a weak write gets a new estimate while it is unresolved",
     /// A renewed value had expired all the same when its origin learned the verdict.
     RenewalExpired "renewal-expired" = CONSISTENCY => "A write expires with the value that it changed",
-    /// The product skipped more of a write than the oracle, after it had compacted a history.
-    Summarized "summarized" = CONSISTENCY =>
-        "After bookkeeping is summarized, an assignment loses to an unseen write of the same key or field",
+    /// The product recorded more of a write than the oracle. Its key is written through several
+    /// nodes, and has a compacted write that it does not follow.
+    Summarized "summarized" = CONSISTENCY => "loses to a summarized write that it does not follow in a few more cases",
     /// A weak write lost to a batch that it followed, whose commit time its shard had no room for.
     CommitTimeDropped "commit-time-dropped" = LIMITS => "Any other batch counts from when the shard applied it",
     /// Another origin accepted a write of a private key or the expiry of a limiter.
@@ -129,6 +126,8 @@ excuses! {
     /// A write met one that the oracle could not interpret: one whose key expired under a lock, or
     /// one whose result was excused.
     UninterpretedWrite "uninterpreted-write",
+    /// A write met a history that was compacted under protocol 16 or earlier.
+    ReleasedSummary "released-summary",
     /// A client never learned whether its write of a private key or limiter took effect.
     UnknownOutcome "unknown-outcome",
     /// A reply did not show which attempt of a write took effect, so its order was not checked.

@@ -95,7 +95,6 @@ struct Key {
 struct Shard {
     place: (LogIndex, u32),
     ids: UsedIds,
-    had_short_hashes: bool,
 }
 
 /// The model of all shards.
@@ -431,8 +430,6 @@ impl Lifetimes {
         }
         self.is_incomplete |= entry.index.0 > shard.place.0.0 + 1;
         shard.place = entry.place();
-        let had_short_hashes = shard.had_short_hashes;
-        shard.had_short_hashes |= entry.has_short_hashes;
         let decoded = postcard::from_bytes::<LogEntry>(data).ok();
         if matches!(decoded, Some(LogEntry::Quota { .. })) {
             self.quotas += u32::from(!std::mem::replace(&mut shard.ids.has_quota, true));
@@ -476,7 +473,6 @@ impl Lifetimes {
             (Some(LogEntry::Tentative { operation, .. }), Some(Decision { verdict, dot, .. })) => {
                 let resolved = Resolved {
                     attempt,
-                    had_short_hashes,
                     found_absent: change.before.is_none(),
                     contents: change.after.clone(),
                     ..Resolved::of(operation, entry)

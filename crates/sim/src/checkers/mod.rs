@@ -101,6 +101,8 @@ pub struct Checkers {
     pub(crate) records: records::Records,
     pub(crate) users: users::UserHistory,
     pub(crate) writes: watches::CommittedWrites,
+    /// Whether some shard has given up the exact time of a compacted write.
+    pub(crate) has_undated_writes: bool,
     pub(crate) watched_changes: u64,
     pub(crate) replayed_shards: u64,
     availability: Option<availability::Availability>,
@@ -147,6 +149,7 @@ impl Checkers {
             records: records::Records::default(),
             users: users::UserHistory::default(),
             writes: watches::CommittedWrites::default(),
+            has_undated_writes: false,
             watched_changes: 0,
             replayed_shards: 0,
             availability: None,
@@ -249,6 +252,7 @@ impl Checkers {
         for mut entry in applied {
             self.changed_keys.extend(entry.keys.iter().map(|it| it.key.clone()));
             self.changed_keys.drain(..self.changed_keys.len().saturating_sub(CHANGED_KEYS));
+            self.has_undated_writes |= entry.undated > proto::hlc::Timestamp::ZERO;
             self.records.applied(node, &entry);
             self.oracle.applied(&entry)?;
             self.lifetimes.applied(&mut entry, &mut self.records)?;

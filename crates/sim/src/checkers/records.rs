@@ -66,14 +66,14 @@ impl Records {
             Loss::Superseded(writes, _) | Loss::Expired(writes) | Loss::Duplicate(writes) => {
                 writes.iter().flat_map(elements_of).collect()
             }
-            Loss::LateExpiry(item) | Loss::NotRestored(item) => {
+            Loss::LateExpiry(item) | Loss::NotRestored(item) | Loss::ExpiredValue { item, .. } => {
                 elements_of_item(&record.key, &decode_item(item).expect("a record has a valid item"))
             }
         };
         self.elements.extend(&elements);
         if matches!(record.loss, Loss::NotRestored(_)) {
             self.values.insert(record.key.clone());
-        } else {
+        } else if !matches!(record.loss, Loss::ExpiredValue { was_renewed: false, .. }) {
             let write = self.writes.entry(record.dot).or_default();
             write.recorded_mask |= 1 << node;
             write.is_due = true;

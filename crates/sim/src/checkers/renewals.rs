@@ -100,13 +100,12 @@ impl Renewal {
         // This write should have restored them.
         let first = earlier().find(|it| it.at > since && is_own(it)).unwrap_or(resolved);
         let unseen = || earlier().filter(|it| it.at > first.seen && !is_own(it));
-        let is_recent_rival = |it: &Resolved| {
-            !is_own(it) && it.at <= first.seen && first.seen.wall_ms() < it.at.wall_ms() + 1_000
-        };
         Excuse::KeyCreatedAgain.applies(earlier().any(is_rival))
             || Excuse::MissedRemoval.applies(unseen().any(|it| it.removes))
-            || Excuse::CompactedRival.applies(unseen().any(|it| it.at <= resolved.compacted))
-            || Excuse::RecentRival.applies(first.seen < first.compacted && earlier().any(is_recent_rival))
-            || Excuse::FalseMatch.applies(resolved.had_short_hashes)
+            || Excuse::CompactedRival.applies(
+                unseen().any(|it| it.at <= resolved.compacted)
+                    && earlier().any(|it| it.removes && !is_own(it)),
+            )
+            || Excuse::FalseMatch.applies(first.seen < first.undated)
     }
 }

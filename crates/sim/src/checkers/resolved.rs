@@ -41,8 +41,8 @@ pub(super) struct Resolved {
     pub(super) copy: Supply,
     /// Histories up to this time may have been compacted.
     pub(super) compacted: Timestamp,
-    /// Whether a filter could match by mistake when it was resolved.
-    pub(super) had_short_hashes: bool,
+    /// Compacted writes up to this time may have lost their exact times.
+    pub(super) undated: Timestamp,
     /// Whether its key was absent before its entry.
     pub(super) found_absent: bool,
     /// Its key after its entry.
@@ -71,7 +71,7 @@ impl Resolved {
                 Some(Supplied::Value(copy)) => Supply::AsOf(copy.as_of.wall_ms()),
             },
             compacted: entry.compacted,
-            had_short_hashes: false,
+            undated: entry.undated,
             found_absent: true,
             contents: None,
         }

@@ -83,7 +83,7 @@ impl PrivateKey {
         let has_expired_write = || lifetimes.writes_of(key).any(|it| it.verdict == Verdict::Expired);
         if Excuse::LargeValue.applies(differs && lacked_large_copy && records.has_value_of(key))
             || Excuse::FirstWritesExpired.applies(differs && self.lost_replica && has_expired_write())
-            || Excuse::FalseMatch.applies(differs && lifetimes.writes_of(key).any(|it| it.had_short_hashes))
+            || Excuse::FalseMatch.applies(differs && lifetimes.writes_of(key).any(|it| it.seen < it.undated))
         {
             return Ok(());
         }

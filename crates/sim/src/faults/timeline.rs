@@ -54,11 +54,17 @@ pub(crate) struct Timeline {
     nodes: Vec<Node>,
     faultless: Periods,
     rules_since: Option<Instant>,
+    has_undated_writes: bool,
     skew_ns: u64,
     travel_ns: u64,
 }
 
 impl Timeline {
+    /// Whether some shard has had too little memory for the times of its compacted writes.
+    pub(crate) fn has_undated_writes(&self) -> bool {
+        self.has_undated_writes
+    }
+
     /// Whether the cluster was healthy all this time.
     pub(crate) fn is_healthy(&self, from: Instant, to: Instant) -> bool {
         self.healthy().any(|period| period.start <= from && to < period.end)
@@ -158,6 +164,7 @@ impl World {
             && cores().all(|core| core.is_some_and(|it| it.is_ready()))
             && self.wires.backlog_ns() <= PIECE_NS;
         timeline.faultless.observe(now, is_faultless);
+        timeline.has_undated_writes = self.checkers.has_undated_writes;
         if cores().all(|node| node.is_some_and(|it| it.is_ready())) {
             // Each shard gets its rules with a log entry.
             let at = now.after(timeline.travel_ns + 200 * MILLISECOND);

@@ -13,14 +13,16 @@ use std::collections::BTreeSet;
 /// A program. It returns what is wrong, if anything.
 type Program = fn(&mut Run) -> Result<(), &'static str>;
 
+pub(super) const NEWEST: &str = "the newest weak assignment of each element stays";
+
 /// The programs, each with what it expects.
-pub(super) const PROGRAMS: [(&str, Program); 15] = [
+pub(super) const PROGRAMS: [(&str, Program); 16] = [
     ("any commands at any levels give the oracle's results", anything),
     ("requests in turn end as on one server", in_turn),
     ("what only one side has touched ends as that side left it", uncontested),
     ("the changes of all nodes count", add_up),
     ("a transaction is never torn", atomic),
-    ("the newest weak assignment of each element stays", newest),
+    (NEWEST, newest),
     ("a removal spares what another side has added", add_wins),
     ("no weak assignment or expiry undoes a strong write", strong_stays),
     ("no key ends up permanent if its creators give it an expiry", expires),
@@ -30,6 +32,7 @@ pub(super) const PROGRAMS: [(&str, Program); 15] = [
     ("a hit does not count in a later window", window),
     ("an expiry that found no key does not end a later one", miss),
     ("a value that an isolated node renews has all its additions", renewed),
+    ("a renewed value has what the majority has added, or it is recorded", renewed_beside_additions),
 ];
 
 const CHANGES: &str = "INCR; DECR; APPEND; RPUSH ; LPUSH ; LTRIM; HINCRBY; SADD; ZINCRBY; ZADD GT; ZADD LT; JSON.ARRAPPEND; JSON.NUMINCRBY; JSON.STRAPPEND";
@@ -412,6 +415,25 @@ fn miss(run: &mut Run) -> Result<(), &'static str> {
     let is_strong = run.random.chance(1, 2);
     run.send(0, vec![creation], is_strong);
     require(run.heal(20) == run.redis(&[]), "the key differs")
+}
+
+/// The copy of the renewing node lacks the additions, as it does after a snapshot.
+fn renewed_beside_additions(run: &mut Run) -> Result<(), &'static str> {
+    run.begin(&[HASH, SET, LIST], &[Some(25)], false);
+    let addition = match run.family {
+        HASH => "HSET K tea 1",
+        SET => "SADD K tea",
+        _ => "RPUSH K tea",
+    };
+    for node in shuffled(run, [0, 2]) {
+        let line = run.fill(if node == 0 { addition } else { "PEXPIRE K TTL" });
+        let is_strong = node == 0 && run.random.chance(1, 2);
+        run.send(node, vec![line], is_strong);
+    }
+    let pause = *run.random.pick(&[0, 12, 40]);
+    let has_tea = |value: &Picture| format!("{value:?}").contains("tea");
+    let is_there = run.heal(pause).as_ref().is_some_and(has_tea);
+    require(is_there || run.world.recorded_values().iter().any(has_tea), "the addition is gone")
 }
 
 /// Even beside a strong write on the majority.

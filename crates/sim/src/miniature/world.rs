@@ -9,6 +9,7 @@ use crate::checkers::oracle::{self, Oracle, Picture, Weak, expire, picture};
 use bytes::Bytes;
 use group::AppliedEntry;
 use instruments::Planted;
+use proto::conflict_record::Loss;
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, GroupId, Incarnation, LogIndex, NodeId, ShardId, Term};
 use proto::lifetime::{Details, Supplied, ValueCopy};
@@ -23,7 +24,7 @@ use shard::arbitration::overlay::{Fate, OverlayWrite};
 use shard::arbitration::{KeyView, Supply, attached_copy};
 use shard::{ShardMachine, StateMachine};
 use std::cell::Cell;
-use storage::state::{Item, ShardState, encode_item};
+use storage::state::{Item, ShardState, decode_item, encode_item};
 use weak::{Renewals, Trial};
 
 /// The key of every world.
@@ -42,6 +43,8 @@ struct Node {
     held: Vec<Operation>,
     sent: usize,
     numbered: u64,
+    /// The number of its strong writes.
+    written: u64,
     renewals: Renewals,
 }
 
@@ -54,7 +57,6 @@ pub(super) struct Miniature {
     log: Vec<(LogEntry, AppliedEntry)>,
     leader: StateMachine,
     oracle: Oracle,
-    written: u64,
     /// What has happened, to explain a failure.
     pub(super) story: Vec<String>,
     /// The first difference from the oracle.
@@ -69,13 +71,22 @@ fn group() -> GroupId {
     ShardId(0).group()
 }
 
+fn origin_of(node: usize) -> Origin {
+    Origin::first_of(NodeId(node as u64 + 1))
+}
+
 fn shard(machine: &StateMachine) -> &ShardMachine {
     machine.as_shard().expect("it was created as a shard")
 }
 
 impl Miniature {
-    pub(super) fn new(planted: Planted) -> Miniature {
-        let machine = || StateMachine::shard(slot_of(KEY.as_bytes()), 1).with_planted(planted);
+    pub(super) fn new(planted: Planted, quota: Quota) -> Miniature {
+        let machine = || {
+            let members = (0..3).map(|node| origin_of(node).node).collect();
+            StateMachine::shard(slot_of(KEY.as_bytes()), 1)
+                .with_planted(planted)
+                .with_initial_members(members)
+        };
         let node = |()| Node {
             replica: machine(),
             oracle: Oracle::default(),
@@ -84,6 +95,7 @@ impl Miniature {
             held: Vec::new(),
             sent: 0,
             numbered: 0,
+            written: 0,
             renewals: Renewals::default(),
         };
         let mut world = Miniature {
@@ -93,12 +105,11 @@ impl Miniature {
             log: Vec::new(),
             leader: machine(),
             oracle: Oracle::default(),
-            written: 0,
             story: Vec::new(),
             difference: None,
         };
-        world.append(|proposed| LogEntry::Quota { proposed, quota: Quota::of_budget(1 << 20), seed: 7 });
-        world.append(|proposed| LogEntry::Rules { proposed, version: Versions::PARTS });
+        world.append(|proposed| LogEntry::Quota { proposed, quota, seed: 7 });
+        world.append(|proposed| LogEntry::Rules { proposed, version: Versions::EXACT_REPLIES });
         world.settle([0, 1, 2]);
         world
     }
@@ -133,9 +144,10 @@ impl Miniature {
     /// Drops the histories that no write needs, and replaces the leader's state by its snapshot.
     pub(super) fn forget(&mut self) {
         let oldest = |node: &Node| node.held.get(node.sent).map_or(node.replica.last(), |write| write.seen);
-        let gc_floor = self.nodes.iter().map(oldest).min().unwrap_or_default();
-        self.append(|proposed| LogEntry::GcFloor { proposed, gc_floor, watermarks: Vec::new() });
-        self.story.push(format!("{}: the floor is {}", self.now_ms, gc_floor.wall_ms()));
+        let promises: Vec<_> = (0..3).map(origin_of).zip(self.nodes.iter().map(oldest)).collect();
+        self.story.push(format!("{}: the promises are {promises:?}", self.now_ms));
+        let hints = Timestamp::ZERO;
+        self.append(|proposed| LogEntry::Promises { proposed, promises, hints, watermarks: Vec::new() });
         if let Err(why) = self.leader.reload() {
             self.difference.get_or_insert(why);
         }
@@ -146,12 +158,12 @@ impl Miniature {
         self.deliver(node, usize::MAX);
         let steps = lines.iter().filter_map(|line| write_of(line)).map(Step::Write).collect();
         let action = EntryAction::Atomic(Box::new(Transaction { steps, ..Transaction::default() }));
-        let previous = self.written;
-        self.written += 1;
+        let previous = self.nodes[node].written;
+        self.nodes[node].written += 1;
         let position = ChannelPosition {
-            coordinator: CoordinatorId(9),
+            coordinator: CoordinatorId(origin_of(node).node.0),
             incarnation: Incarnation(1),
-            number: self.written,
+            number: previous + 1,
             previous,
             acknowledged: previous,
         };
@@ -185,7 +197,7 @@ impl Miniature {
             seen.wall_ms()
         ));
         let Some(draft) = trial.finish(None) else { return acknowledged };
-        let origin = Origin::first_of(NodeId(at as u64 + 1));
+        let origin = origin_of(at);
         let mut includes = shard(&node.replica).resolved().clone();
         includes.add(Dot { origin, number: node.numbered });
         let copy = |item: Item| ValueCopy {
@@ -235,7 +247,14 @@ impl Miniature {
         let view =
             |writes| KeyView::new(shard(&node.replica).into(), &key, self.now_ms, writes, &supply).scratch();
         let mut reference = node.oracle.key_at(group(), &key, now);
-        for (at, &OverlayWrite { operation, lifetime, .. }) in writes.iter().enumerate() {
+        // The oracle's checks of the log cover the writes to which a summary may make a difference.
+        let replica = shard(&node.replica);
+        let compacted = replica.arbitration().compacted();
+        let is_exact = compacted == Timestamp::ZERO
+            || !reference.is_shared_with_others(origin_of(at))
+                && replica.filters().undated() == Timestamp::ZERO;
+        let compared = if is_exact { &writes[..] } else { &[] };
+        for (at, &OverlayWrite { operation, lifetime, .. }) in compared.iter().enumerate() {
             let state = view(&writes[..=at]);
             // An origin that had no usable copy of a value is not asked for it again.
             let copy = match attached_copy(operation) {
@@ -294,6 +313,15 @@ impl Miniature {
             self.log.iter().map(|(_, record)| record.losses.len()).sum(),
             self.log.iter().filter(is_skipped).count(),
         )
+    }
+
+    /// The expired values that the log has recorded.
+    pub(super) fn recorded_values(&self) -> Vec<Picture> {
+        let value = |loss: &Loss| match loss {
+            Loss::ExpiredValue { item, .. } => decode_item(item).ok().as_ref().map(Picture::of),
+            _ => None,
+        };
+        self.log.iter().flat_map(|(_, record)| &record.losses).filter_map(value).collect()
     }
 
     /// Appends up to this many of a node's writes to the log.

@@ -59,6 +59,9 @@ struct Arguments {
     /// Run worlds of this kind, instead of the seed's choice
     #[arg(long)]
     aim: Option<Aim>,
+    /// Skip the seeds whose worlds have the usual budget for bookkeeping; --seeds counts them too
+    #[arg(long, conflicts_with_all = ["seed", "case"])]
+    small_budgets: bool,
     /// Run this endurance case, or "all" one after another, instead of random worlds
     #[arg(long, value_name = "NAME", value_parser = cases)]
     #[arg(conflicts_with_all = ["aim", "cores", "shrink", "progress"])]
@@ -185,6 +188,7 @@ impl Invocation {
                 filter: Filter { node: arguments.node, group, from_ns, to_ns: arguments.to },
                 max_cores: arguments.cores.map(|cores| cores.clamp(1, proto::limits::MAX_CORES.into()) as u8),
                 aim: arguments.aim,
+                only_small_budgets: arguments.small_budgets,
                 endurance: None,
                 #[cfg(feature = "planted")]
                 planted: arguments.planted.unwrap_or_default(),

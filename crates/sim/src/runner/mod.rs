@@ -125,6 +125,8 @@ pub struct Options {
     pub max_cores: Option<u8>,
     /// Overrides the aim.
     pub aim: Option<Aim>,
+    /// Whether a batch runs only the seeds whose worlds have a small budget for bookkeeping.
+    pub only_small_budgets: bool,
     /// The endurance case to run instead of the seed's world.
     pub endurance: Option<Endurance>,
     /// The bug that is planted.
@@ -139,7 +141,17 @@ impl Options {
         let is_planted = self.planted != instruments::Planted::Nothing;
         #[cfg(not(feature = "planted"))]
         let is_planted = false;
-        self.aim.is_none() && self.endurance.is_none() && self.max_cores.is_none() && !is_planted
+        let is_selective = self.aim.is_some() || self.only_small_budgets;
+        !is_selective && self.endurance.is_none() && self.max_cores.is_none() && !is_planted
+    }
+
+    /// Whether a batch runs this seed.
+    pub fn selects(&self, seed: u64) -> bool {
+        !self.only_small_budgets || self.params(seed).budget_per_shard_bytes.is_some()
+    }
+
+    fn params(&self, seed: u64) -> Params {
+        Params::aimed(seed, self.aim.unwrap_or_else(|| Aim::of(seed)))
     }
 
     /// The command-line arguments that select these worlds and cores, each after a space.
@@ -165,7 +177,7 @@ pub fn run_with_overrides(seed: u64, overrides: &Overrides, options: Options) ->
     if let Some(endurance) = options.endurance {
         return run_with(endurance.params(seed), options);
     }
-    let mut params = Params::aimed(seed, options.aim.unwrap_or_else(|| Aim::of(seed)));
+    let mut params = options.params(seed);
     params.max_cores = options.max_cores.unwrap_or(params.max_cores);
     overrides.apply(&mut params);
     run_with(params, options)

@@ -87,7 +87,7 @@ impl Record {
             Loss::Expired(_) => ("expired", None),
             Loss::Duplicate(_) => ("duplicate", None),
             Loss::LateExpiry(_) => ("late expiry", None),
-            Loss::NotRestored(_) => ("not restored", None),
+            Loss::NotRestored(_) | Loss::ExpiredValue { .. } => ("not restored", None),
         };
         Some(Record {
             id: format!("{id:016x}"),
@@ -198,6 +198,7 @@ fn may_read(caller: &Caller, record: &ConflictRecord) -> bool {
         let rights = &caller.account.user.rights;
         resolve(&words).is_ok_and(|row| rights.check(row, &words, Database::of(&record.key)).is_ok())
     };
-    let has_value = matches!(record.loss, Loss::LateExpiry(_) | Loss::NotRestored(_));
+    let has_value =
+        matches!(record.loss, Loss::LateExpiry(_) | Loss::NotRestored(_) | Loss::ExpiredValue { .. });
     caller.account.is_unrestricted || may_run("CONFLICTS") && (!has_value || may_run("DUMP"))
 }

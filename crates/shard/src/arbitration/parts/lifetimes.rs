@@ -6,6 +6,7 @@
 use super::run::Run;
 use crate::arbitration::contest::Contest;
 use crate::arbitration::copies::Forecast;
+use crate::origin_filters::Trace;
 use instruments::Planted;
 use instruments::marks::Mark;
 use proto::hlc::Timestamp;
@@ -108,13 +109,50 @@ impl Contest<'_> {
     pub(super) fn doubt_about_birth(&self) -> Option<SupersedeReason> {
         let born_ms = self.item()?.past.born_ms();
         let committed = self.arbitration.commit_times.earliest_applied_in(born_ms)?;
-        let may_be_creator = self.known.is_partial && self.known.forgotten >= committed;
+        let may_be_creator =
+            self.known.is_partial && self.known.forgotten.min(self.filters.undated()) >= committed;
         (may_be_creator && committed <= self.follows())
             .then(|| SupersedeReason::Floor(self.arbitration.horizon()))
     }
 
     /// The expiry after a run. Call it before the write changes the key's history.
     pub(super) fn ending(&self, run: &Run<'_>, before: Before, lifetime: Lifetime) -> Ending {
+        let ending = self.ending_by_rules(run, before, lifetime);
+        let is_moved = run.assigns_expiry() && lifetime.renewed_by.is_some();
+        let is_inherited =
+            run.exists && !is_moved && ending.lost.is_none() && ending.deadline != run.deadline;
+        if is_inherited && self.may_inherit_by_mistake(before) {
+            return Ending { lost: Some((run.deadline, self.lost_to_summary())), ..ending };
+        }
+        ending
+    }
+
+    /// Whether the write may follow all writes of its key, and so inherit no expiry, although the
+    /// summary can no longer show that.
+    fn may_inherit_by_mistake(&self, before: Before) -> bool {
+        let seen = self.operation.seen;
+        let may_be_afresh =
+            before.born_ms.is_none() && self.operation.found().is_some() && seen < self.follows();
+        self.arbitration.has_exact_replies()
+            && (before.existed || may_be_afresh)
+            && seen < self.filters.undated()
+            && self.is_in_summary(Trace::Part, seen)
+    }
+
+    /// Whether a write would start from its copy, if it were not for what the shard has forgotten.
+    pub(in crate::arbitration) fn may_lack_copy_by_mistake(
+        &self,
+        lifetime: Lifetime,
+        as_of: Timestamp,
+    ) -> bool {
+        let as_of = as_of.min(self.operation.seen);
+        matches!(self.start(lifetime), Start::Restoring | Start::Inheriting)
+            && self.operation.may_need_copy(&lifetime)
+            && !self.is_certainly_written_after(as_of)
+            && !self.may_restore_after(as_of)
+    }
+
+    fn ending_by_rules(&self, run: &Run<'_>, before: Before, lifetime: Lifetime) -> Ending {
         let inherits = before.start != Start::AsItIs;
         if !run.exists {
             // Only elements that were put back can remain, and they keep their expiry.
@@ -137,10 +175,8 @@ impl Contest<'_> {
             return Ending { deadline, lost: None };
         }
         let own = if inherits || lifetime.renewed_by.is_some() { lifetime.until_ms } else { run.deadline };
-        let rival = || {
-            self.rival_of_expiry(lifetime, before.is_open)
-                .or_else(|| self.later_value(own?, run, before.began_ms))
-        };
+        let rival =
+            || self.rival_of_expiry(lifetime, before.is_open).or_else(|| self.later_value(own?, run, before));
         match before.existed.then(rival).flatten() {
             Some(why) => Ending { deadline: before.deadline, lost: Some((own, why)) },
             None => Ending { deadline: own, lost: None },
@@ -154,12 +190,14 @@ impl Contest<'_> {
     }
 
     /// Why a deadline that has passed loses: the value was created or strongly written after it.
-    fn later_value(&self, deadline: u64, run: &Run<'_>, began_ms: u64) -> Option<SupersedeReason> {
+    fn later_value(&self, deadline: u64, run: &Run<'_>, before: Before) -> Option<SupersedeReason> {
         let end_ms =
             self.end_ms(deadline).filter(|_| !self.arbitration.planted.is(Planted::LateExpiryApplies))?;
         let strong = self.known.strong;
+        let began_ms = before.began_ms;
         let why = match self.known.winner {
             _ if self.arbitration.commit_time(strong).wall_ms() >= end_ms => SupersedeReason::Strong(strong),
+            _ if self.is_compacted_strongly_from(end_ms, before.is_open) => self.lost_to_summary(),
             _ if began_ms < end_ms || run.replaces_key() => return None,
             Some(winner) => SupersedeReason::Newer { dot: winner.dot, at: winner.at },
             None => SupersedeReason::Floor(Timestamp::from_wall_ms(began_ms)),
@@ -168,10 +206,31 @@ impl Contest<'_> {
         Some(why)
     }
 
+    /// Whether a compacted write from this millisecond on may have been strong. An item that
+    /// `is_open` has had no strong change since its birth.
+    fn is_compacted_strongly_from(&self, ms: u64, is_open: bool) -> bool {
+        let earlier = last_before(ms);
+        self.arbitration.has_exact_replies()
+            && !self.has_taken_effect()
+            && (self.dated_strong_after(Trace::Part, earlier) > earlier
+                || !is_open && self.may_miss(Trace::Part, earlier))
+    }
+
     /// Whether this deadline, which has passed, removes what others have written after it.
     pub(super) fn ends_later_writes(&self, deadline: u64) -> bool {
+        let Some(end_ms) = self.end_ms(deadline) else { return false };
         let origin = self.operation.dot.origin;
         let written = self.history().map_or(self.known.strong, |history| history.written_by_others(origin));
-        self.end_ms(deadline).is_some_and(|end_ms| written.max(self.known.forgotten).wall_ms() >= end_ms)
+        let was_compacted = if self.arbitration.has_exact_replies() {
+            self.is_in_summary(Trace::Part, last_before(end_ms))
+        } else {
+            self.known.forgotten.wall_ms() >= end_ms
+        };
+        written.wall_ms() >= end_ms || was_compacted
     }
+}
+
+/// The last timestamp before a millisecond.
+fn last_before(ms: u64) -> Timestamp {
+    Timestamp(Timestamp::from_wall_ms(ms).0.saturating_sub(1))
 }

@@ -34,33 +34,28 @@ impl Contest<'_> {
     pub(super) fn rival_of_element(&self, name: &[u8]) -> Option<SupersedeReason> {
         self.mark(name)
             .and_then(|mark| self.unseen(mark.strong).or_else(|| self.newer(mark.winner)))
-            .or_else(|| self.compacted_element(name))
+            .or_else(|| self.compacted_rival(Trace::Element(name), self.operation.time))
     }
 
-    pub(super) fn compacted_element(&self, name: &[u8]) -> Option<SupersedeReason> {
-        self.compacted(&[Trace::StrongElement(name), Trace::WeakElement(name)])
-    }
-
-    /// A compacted write that may have written any part.
-    pub(super) fn compacted_part(&self) -> Option<SupersedeReason> {
-        self.compacted(&[Trace::Part])
-    }
-
-    /// Whether a rival has overwritten this element.
+    /// Whether a rival has certainly overwritten this element.
     pub(super) fn is_overwritten(&self, name: &[u8]) -> bool {
-        self.mark(name).is_some_and(|mark| {
+        let is_on_record = self.mark(name).is_some_and(|mark| {
             let detail = mark.detail();
             self.unseen(detail.overwritten).or_else(|| self.newer(detail.overwriter)).is_some()
-        })
+        });
+        is_on_record || self.dated_strong_after(Trace::Overwritten(name), self.follows()) > self.follows()
     }
 
     /// A rival that has a claim on the expiry. A write whose deadline was replaced by a renewal
     /// competes with the stamp of that. If the item `is_open`, no forgotten write has a claim.
     pub(super) fn rival_of_expiry(&self, lifetime: Lifetime, is_open: bool) -> Option<SupersedeReason> {
-        let newer = || self.newer_than(self.known.expiry_winner?, self.expiry_stamp(lifetime));
-        let forgotten =
-            || (!is_open).then(|| self.forgotten_whole().or_else(|| self.compacted_part())).flatten();
-        self.unseen(self.known.parts.expiry).or_else(newer).or_else(forgotten)
+        let stamp = self.expiry_stamp(lifetime);
+        let newer = || self.newer_than(self.known.expiry_winner?, stamp);
+        let rival = self.unseen(self.known.parts.expiry).or_else(newer);
+        if is_open {
+            return rival;
+        }
+        rival.or_else(|| self.below_floor()).or_else(|| self.compacted_rival(Trace::Expiry, stamp.0))
     }
 
     /// An addition of a present member that neither this write nor an earlier one follows (rule 4).
@@ -80,7 +75,10 @@ impl Contest<'_> {
             }
             None => self.unseen(self.strong_addition(name)).or_else(|| self.unrecorded()),
         };
-        recorded.or_else(|| self.compacted(&[Trace::Whole])).or_else(|| self.compacted_element(name))
+        // No weak write of the whole value adds a member.
+        recorded
+            .or_else(|| self.compacted_rival(Trace::Whole, Timestamp(u64::MAX)))
+            .or_else(|| self.compacted_rival(Trace::Element(name), self.follows()))
     }
 
     /// The strong write that has added a present member, or zero.
@@ -96,12 +94,20 @@ impl Contest<'_> {
         self.known.by_others <= self.follows()
             && self.unseen(self.known.strong).is_none()
             && self.unrecorded().is_none()
-            && self.compacted_part().is_none()
+            && self.compacted_rival(Trace::Part, self.follows()).is_none()
     }
 
     /// Whether any part of the key may have a rival.
     pub(super) fn may_have_rivals(&self) -> bool {
         let mut winners = [self.known.winner, self.known.expiry_winner].into_iter().flatten();
-        !self.follows_all() || winners.any(|winner| winner.supersedes(self.operation.stamp()).is_some())
+        !self.follows_all()
+            || winners.any(|winner| winner.supersedes(self.operation.stamp()).is_some())
+            || self.compacted(Trace::Part).is_some()
+    }
+
+    /// Whether a write of the whole value or of a range must be compared with each element.
+    /// Protocol 16 does that for every key whose history was compacted.
+    pub(super) fn compares_elements(&self) -> bool {
+        self.may_have_rivals() || self.known.is_partial && !self.arbitration.has_exact_replies()
     }
 }

@@ -20,23 +20,25 @@ pub(in crate::arbitration) struct PartTimes {
     /// The write that has deleted or emptied the key. Zero if the key exists or has expired.
     pub(in crate::arbitration) deleted: Timestamp,
     /// The newest write of elements that may have neither overwritten nor changed them.
-    pub(super) opaque: Timestamp,
+    pub(in crate::arbitration) opaque: Timestamp,
 }
 
 impl PartTimes {
     /// The memory that is counted for them.
     pub(in crate::arbitration) const BYTES: usize = 32;
+    /// As the value of `deleted`, this says that only the summary can tell. No write is that early.
+    pub(in crate::arbitration) const DELETION_IN_SUMMARY: Timestamp = Timestamp(1);
 }
 
 /// The times of an element that only the rule of parts needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::arbitration) struct MarkDetail {
     /// The newest strong write that has overwritten it.
-    pub(super) overwritten: Timestamp,
+    pub(in crate::arbitration) overwritten: Timestamp,
     /// The newest tentative write that has overwritten it since then.
-    pub(super) overwriter: Option<Winner>,
+    pub(in crate::arbitration) overwriter: Option<Winner>,
     /// The strong addition that still protects the member.
-    pub(super) added: Timestamp,
+    pub(in crate::arbitration) added: Timestamp,
 }
 
 impl MarkDetail {
@@ -86,14 +88,16 @@ pub(super) fn has_written_expiry(version: Timestamp, past: Past) -> bool {
 
 impl Arbitration {
     /// The last flush that has included a key.
-    fn flush_of(&self, key: &[u8]) -> Timestamp {
+    pub(in crate::arbitration) fn flush_of(&self, key: &[u8]) -> Timestamp {
         self.flushed.max(self.flush_of_database(key))
     }
 
     /// The times of an absent key without a history.
     pub(in crate::arbitration) fn parts_of_absent(&self, key: &[u8]) -> PartTimes {
         let flushed = self.flush_of(key);
-        PartTimes { expiry: flushed, deleted: flushed, opaque: Timestamp::ZERO }
+        let may_be_compacted = self.has_exact_replies() && self.compacted > self.gc_floor;
+        let deleted = if may_be_compacted { PartTimes::DELETION_IN_SUMMARY } else { flushed };
+        PartTimes { expiry: flushed, deleted, opaque: Timestamp::ZERO }
     }
 
     /// The times of an item without a history, unless the released rules have written it.

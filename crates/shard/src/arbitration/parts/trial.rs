@@ -11,6 +11,7 @@ use super::written::{Role, Written, role, written};
 use crate::arbitration::contest::Contest;
 use crate::arbitration::elements::{is_there, part};
 use crate::limits::MAX_COMPARED_ELEMENTS;
+use crate::origin_filters::Trace;
 use bytes::Bytes;
 use datatypes::Report;
 use instruments::Planted;
@@ -55,9 +56,7 @@ impl Contest<'_> {
                         may_lose = may_lose || self.unfollowed_addition(name).is_some() && may_be_there(name)
                     });
                 }
-                (_, Written::Key | Written::Value | Written::Removed) => {
-                    may_lose = self.may_have_rivals() || self.known.is_partial
-                }
+                (_, Written::Key | Written::Value | Written::Removed) => may_lose = self.compares_elements(),
             }
             may_lose
         })
@@ -82,9 +81,11 @@ impl Contest<'_> {
         let mut undone: Kept = undone.map(|(name, why)| (name.clone(), *why)).collect();
         for (step, name, why) in self.spared_members(&run, &old, &new) {
             // A member that another node has added weakly is spared in every order, so nothing is
-            // lost.
-            if matches!(step.written, Written::Elements(..)) && !matches!(why, SupersedeReason::Newer { .. })
-            {
+            // lost. A summary can spare one by mistake.
+            let is_named = matches!(step.written, Written::Elements(..));
+            let is_doubtful =
+                matches!(why, SupersedeReason::Floor(_)) && self.arbitration.has_exact_replies();
+            if is_doubtful || is_named && !matches!(why, SupersedeReason::Newer { .. }) {
                 undone.entry(name.clone()).or_insert(why);
             }
             kept.entry(name.clone()).or_insert(why);
@@ -131,8 +132,10 @@ impl Contest<'_> {
     fn rival_of_replacement(&self, run: &Run<'_>, lifetime: Lifetime) -> Option<SupersedeReason> {
         let revives = run.exists && self.item().is_none() && self.known.parts.deleted == Default::default();
         let yields_to_expiry = revives || self.arbitration.planted.is(Planted::RenewalSupersedesValue);
+        // Under protocol 16, it loses to a compacted write of any part.
+        let yields_to_any = !self.arbitration.has_exact_replies();
         self.rival_of_whole()
-            .or_else(|| self.compacted_part())
+            .or_else(|| yields_to_any.then(|| self.compacted(Trace::Part)).flatten())
             .or_else(|| yields_to_expiry.then(|| self.rival_of_expiry(lifetime, false)).flatten())
     }
 
@@ -143,7 +146,7 @@ impl Contest<'_> {
         old: &Contents<'_>,
         new: &Contents<'_>,
     ) -> Result<Kept, SupersedeReason> {
-        let may_compare_all = run.assigns_whole() && (self.may_have_rivals() || self.known.is_partial);
+        let may_compare_all = run.assigns_whole() && self.compares_elements();
         if run.is_incomplete || may_compare_all && old.len() > MAX_COMPARED_ELEMENTS {
             return Err(SupersedeReason::Rejected);
         }
@@ -191,14 +194,14 @@ impl Contest<'_> {
         }
         let is_unclear = self
             .rival_of_whole()
-            .or_else(|| self.compacted_part())
+            .or_else(|| self.compacted(Trace::Opaque))
             .or_else(|| self.unseen(self.known.parts.opaque))
             .is_some();
         let removed = run.names(Role::Removes).filter(|name| self.rival_of_element(name).is_some());
         let misses_a_part = kept.keys().chain(removed).any(|name| !self.is_overwritten(name));
         let mut changed = run.names(Role::Changes).filter(|name| !kept.contains_key(*name));
-        let changes_too_late =
-            changed.any(|name| self.is_overwritten(name) || self.compacted_element(name).is_some());
+        let changes_too_late = changed
+            .any(|name| self.is_overwritten(name) || self.compacted(Trace::Overwritten(name)).is_some());
         let is_torn = is_unclear || misses_a_part || changes_too_late;
         self.place.reached(if is_torn { Mark::TransactionSkipped } else { Mark::TransactionLosesElements });
         is_torn.then_some(why)

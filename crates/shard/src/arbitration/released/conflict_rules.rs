@@ -33,9 +33,7 @@ impl Contest<'_> {
 
     /// Why a write of the whole key loses to a strong write.
     pub(super) fn strong_wins(&self) -> Option<SupersedeReason> {
-        self.unrecorded()
-            .or_else(|| self.compacted(&[Trace::Part]))
-            .or_else(|| self.unseen(self.known.strong))
+        self.unrecorded().or_else(|| self.compacted(Trace::Part)).or_else(|| self.unseen(self.known.strong))
     }
 
     /// Why an assignment of the whole key loses.
@@ -45,9 +43,8 @@ impl Contest<'_> {
 
     /// Why a write of an element loses. Unless it `yields_to_newer`, only a strong write can win.
     pub(super) fn element_loses(&self, name: &[u8], yields_to_newer: bool) -> Option<SupersedeReason> {
-        let traces = [Trace::StrongElement(name), Trace::WeakElement(name)];
-        self.recorded_rival(name, yields_to_newer)
-            .or_else(|| self.compacted(&traces[..1 + usize::from(yields_to_newer)]))
+        let trace = if yields_to_newer { Trace::Element(name) } else { Trace::StrongElement(name) };
+        self.recorded_rival(name, yields_to_newer).or_else(|| self.compacted(trace))
     }
 
     fn recorded_rival(&self, name: &[u8], yields_to_newer: bool) -> Option<SupersedeReason> {
@@ -70,8 +67,7 @@ impl Contest<'_> {
         if !is_there(self.state, self.key, name) || self.arbitration.planted.is(Planted::RemovalTakesUnseen) {
             return None;
         }
-        let compacted =
-            || self.compacted(&[Trace::Whole, Trace::StrongElement(name), Trace::WeakElement(name)]);
+        let compacted = || self.compacted(Trace::Whole).or_else(|| self.compacted(Trace::Element(name)));
         let Some(element) = self.history().and_then(|history| history.elements.get(name)) else {
             // No record remains of the write that added the member.
             let horizon = self.arbitration.horizon();

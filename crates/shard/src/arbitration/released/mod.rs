@@ -8,3 +8,6 @@ mod conflict_rules;
 mod expiry_rules;
 mod rules;
 mod strong;
+mod traces;
+
+pub(super) use traces::leave_traces;

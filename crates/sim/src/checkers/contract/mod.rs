@@ -35,7 +35,7 @@ const EXCEPTIONS: [Excuse; 8] = [
     Excuse::LastOriginLost,
     Excuse::ReplicaState,
     Excuse::CompactedRival,
-    Excuse::RecentRival,
+    Excuse::FalseMatch,
 ];
 
 /// The invariant that these requests and the final value of their key violate, if any. Only the
@@ -157,14 +157,16 @@ impl Search<'_> {
         let can_win = !self.steps[other].is_weak()
             || !self.is_newer(at, other)
             || matches!(self.steps[at].action, Action::Remove(_));
-        can_win && !self.follows(at, other)
+        let may_seem_newer = self.promises.may_seem_newer(&self.steps[other], &self.steps[at]);
+        (can_win || may_seem_newer) && !self.follows(at, other)
+            || self.promises.may_match_falsely(&self.steps[at], &self.steps[other])
     }
 
     fn may_lose(&self, at: usize, other: usize) -> bool {
         let step = &self.steps[at];
         let rival = &self.steps[other];
         step.competes_with(rival) && self.may_be_rival(at, other)
-            || self.promises.may_lose_to_compacted(step, rival, self.follows(at, other))
+            || self.promises.may_match_falsely(step, rival)
     }
 
     fn must_lose(&self, at: usize, done: &[usize]) -> bool {

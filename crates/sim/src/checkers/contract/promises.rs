@@ -105,16 +105,21 @@ impl Promises<'_> {
             })
     }
 
-    /// Whether a weak write may lose to a write of others whose exact time was compacted away.
-    pub(super) fn may_lose_to_compacted(self, weak: &Step, other: &Step, follows: bool) -> bool {
+    /// Whether an older weak write of another node may count as newer, because it was compacted.
+    pub(super) fn may_seem_newer(self, other: &Step, weak: &Step) -> bool {
+        self.compacts && self.allows(Excuse::CompactedRival) && other.is_weak() && other.origin != weak.origin
+    }
+
+    /// Whether a weak write may lose to a write of others whose exact time a shard has given up.
+    pub(super) fn may_match_falsely(self, weak: &Step, other: &Step) -> bool {
         let timeline = self.timeline;
         let spread_ns = self.timeline.spread_ns();
         let overlaps = match (weak.action.scope(), other.action.scope()) {
             (Scope::Element(_), _) => weak.competes_with(other),
             (_, theirs) => theirs != Scope::Nothing && !weak.action.is_effect(),
         };
-        self.compacts
-            && self.allows(if follows { Excuse::RecentRival } else { Excuse::CompactedRival })
+        timeline.has_undated_writes()
+            && self.allows(Excuse::FalseMatch)
             && overlaps
             && (other.origin.is_none() || other.origin != weak.origin)
             && !timeline.was_healthy_for(COMPACTED_NS + spread_ns, other.ended, weak.sent)

@@ -9,8 +9,9 @@ use super::values::{Picture, element, names};
 use crate::checkers::precedence::{follows, holds};
 use bytes::Bytes;
 use proto::hlc::Timestamp;
+use proto::ids::NodeId;
 use proto::lifetime::{Lifetime, ValueCopy};
-use proto::tentative::{Dot, Operation, Stamp};
+use proto::tentative::{Dot, Operation, Origin, Stamp};
 use std::collections::{BTreeMap, BTreeSet};
 use storage::state::Item;
 
@@ -82,6 +83,8 @@ pub(crate) struct Key {
     additions: BTreeMap<Bytes, Vec<Author>>,
     /// When each first attempt was resolved, with a retry of it.
     pub(super) retries: Vec<(Timestamp, Dot)>,
+    /// The nodes through which it was written. The log does not name those of batches.
+    pub(super) nodes: BTreeSet<Option<NodeId>>,
 }
 
 fn elements(parts: &BTreeSet<Part>) -> impl Iterator<Item = &Bytes> {
@@ -149,6 +152,19 @@ impl Key {
             key.past.iter_mut().map(|it| &mut it.author).chain(key.additions.values_mut().flatten());
         authors.filter(|it| is_between(it)).for_each(|it| it.committed = it.applied);
         Some(key)
+    }
+
+    /// Whether the key was written through another node than that of this origin.
+    pub(crate) fn is_shared_with_others(&self, origin: Origin) -> bool {
+        self.nodes.iter().any(|node| *node != Some(origin.node))
+    }
+
+    /// Whether it has had a write that is later than `after`, not later than `compacted`, and not of
+    /// this origin.
+    pub(super) fn has_compacted_write(&self, origin: Origin, after: Timestamp, compacted: Timestamp) -> bool {
+        let mut others =
+            self.past.iter().filter(|it| it.author.stamp.is_none_or(|(_, dot)| dot.origin != origin));
+        others.any(|it| after < it.author.applied && it.author.applied <= compacted)
     }
 
     // 2. Rivals

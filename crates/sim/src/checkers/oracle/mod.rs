@@ -5,12 +5,12 @@
 //! has its own `table` of what they write. It trusts what the origin has logged, so the actors and
 //! `contract` check that.
 //!
-//! The product may differ only where it has forgotten something, or under the rules of protocol 15.
-//! It must then have skipped and recorded more. The oracle counts that, and continues from its
-//! value.
+//! The product may differ only where `summaries` allows it, or under the rules of protocol 15. The
+//! oracle counts that, and continues from the product's value.
 
 mod execution;
 mod interpreter;
+mod summaries;
 mod table;
 mod values;
 
@@ -19,7 +19,6 @@ pub(crate) use interpreter::{Key, Record, Weak};
 pub(crate) use values::{Picture, element, names};
 
 use super::excuses::Excuse;
-use super::precedence::follows_compacted;
 use super::used_ids::{Attempt, UsedIds, is_probable_duplicate};
 use crate::runner::verdict::Failure;
 use bytes::Bytes;
@@ -38,6 +37,7 @@ use proto::versions::Versions;
 use shard::arbitration::Verdict;
 use std::collections::BTreeMap;
 use storage::state::decode_logged_item;
+use summaries::Doubts;
 
 /// The name of what the oracle checks.
 pub(crate) const INVARIANT: &str = "weak writes follow the rule of parts";
@@ -59,6 +59,8 @@ struct Shard {
     is_lost: bool,
     /// When it got the rule of parts.
     since: Option<Timestamp>,
+    /// The histories up to this time were compacted before protocol 17. `None` until that begins.
+    released_until: Option<Timestamp>,
     keys: BTreeMap<Bytes, Key>,
     /// Up to this time, the interpreter may have other writes of a key than the product.
     unsure: BTreeMap<Bytes, Timestamp>,
@@ -137,15 +139,17 @@ fn is_flushed(database: Option<Database>, key: &[u8]) -> bool {
     database.is_none_or(|database| database == Database::of(key))
 }
 
-fn record_of(loss: &Loss) -> Record {
-    match loss {
+/// `None` for a record that the rules do not ask for. `renewals` checks those.
+fn record_of(loss: &Loss) -> Option<Record> {
+    Some(match loss {
         Loss::Superseded(_, SupersedeReason::Rejected) => Record::Error,
         Loss::Superseded(_, SupersedeReason::MissedExpiry) => Record::MissedExpiry,
         Loss::Superseded(..) | Loss::NotRestored(_) => Record::Rival,
         Loss::Expired(_) => Record::Expired,
         Loss::Duplicate(_) => Record::Duplicate,
         Loss::LateExpiry(_) => Record::LateExpiry,
-    }
+        Loss::ExpiredValue { .. } => return None,
+    })
 }
 
 impl Shard {
@@ -164,8 +168,16 @@ impl Shard {
     /// Returns whether it has compared a weak write.
     fn apply(&mut self, entry: &AppliedEntry, decoded: &LogEntry) -> Result<bool, String> {
         let is_outcome = matches!(decoded, LogEntry::BatchCommit { .. } | LogEntry::BatchOutcome { .. });
+        let node = match decoded {
+            LogEntry::Write { position, .. } => Some(position.coordinator.node()),
+            LogEntry::Tentative { operation, .. } => Some(operation.dot.origin.node),
+            _ => None,
+        };
         for after in &entry.keys {
             let key = self.key(&after.key);
+            if node.is_some() || is_outcome {
+                key.nodes.insert(node);
+            }
             let was_present = key.item.is_some();
             expire(&after.key, key, entry.at);
             // The batch may have run before this expiry.
@@ -206,7 +218,10 @@ impl Shard {
                 self.commit_time_room = Some(self.commit_time_room.map_or(room, |least| least.min(room)));
             }
             (LogEntry::Rules { version, .. }, _) if *version >= Versions::PARTS => {
-                _ = self.since.get_or_insert(entry.at)
+                self.since.get_or_insert(entry.at);
+                if *version >= Versions::EXACT_REPLIES {
+                    self.released_until.get_or_insert(entry.horizon);
+                }
             }
             (LogEntry::Migration { .. }, _) => self.is_lost = true,
             (LogEntry::Tentative { operation, .. }, Some(Decision { verdict, .. }))
@@ -280,7 +295,7 @@ impl Shard {
         let (Some(key), [after]) = (single_key(&operation.write), &entry.keys[..]) else { return Ok(false) };
         let found = Outcome {
             value: after.value.as_ref().map(Picture::of),
-            records: entry.losses.iter().map(record_of).collect(),
+            records: entry.losses.iter().filter_map(record_of).collect(),
         };
         let before = self.key(key).item.as_ref().map(Picture::of);
         let changed_ms = self.key(key).item.as_ref().map_or(0, |item| item.version.wall_ms());
@@ -319,26 +334,23 @@ impl Shard {
                 self.resolve(key, &write, &found)
             }
         };
-        // The later writes that a late expiry ends may all have changed nothing. A compacted
-        // history does not have those, and nothing is lost.
+        let doubts = Doubts::of(entry, operation, &self.keys[key], self.released_until, before.is_some());
+        // The later writes that a late expiry ends may all have changed nothing. Protocol 16 does
+        // not keep those when it compacts a history, and nothing is lost.
         let ends_no_change =
             operation.lifetime().and_then(|it| it.until_ms).is_some_and(|ms| changed_ms < ms);
-        if ends_no_change && operation.seen < entry.horizon && !found.records.contains(&Record::LateExpiry) {
+        if ends_no_change && doubts.is_released() && !found.records.contains(&Record::LateExpiry) {
             expected.records.remove(&Record::LateExpiry);
         }
-        // An origin's view matters for a write that continues a value which the log no longer has.
-        let needs_seen = operation.found().is_some() && (before.is_none() || operation.writes().count() > 1);
-        let known = if needs_seen { operation.seen } else { follows_compacted(operation, entry.at) };
         let unsure = self.unsure.get(key).copied().max(self.since);
-        let is_excused = Excuse::UninterpretedWrite.applies(found != expected && Some(known) < unsure)
-            || Excuse::Summarized.applies(
-                found != expected && may_have_forgotten(entry, operation, known, needs_seen, &found),
-            );
+        let is_excused = Excuse::UninterpretedWrite.applies(found != expected && Some(doubts.known) < unsure)
+            || doubts.excuse(found != expected);
         // What the product has skipped for that reason is no rival there, even if the interpreter's
         // result is the same. An assignment that would have changed nothing is skipped without a
         // sign.
-        let is_skipped = matches!(verdict, Verdict::Superseded(SupersedeReason::Floor(_)))
-            || known < entry.horizon && assigns_in_vain(operation, &before, &found.value);
+        let is_skipped = doubts.exist()
+            && (matches!(verdict, Verdict::Superseded(SupersedeReason::Floor(_)))
+                || assigns_in_vain(operation, &before, &found.value));
         if is_excused || is_skipped && found == expected {
             self.unsure.insert(key.clone(), entry.at);
         } else if found != expected {
@@ -357,19 +369,4 @@ fn assigns_in_vain(operation: &Operation, before: &Option<Picture>, after: &Opti
     let deletes_field = operation.writes().any(|it| matches!(it, Write::Hash(HashWrite::Delete { .. })));
     let keeps_deadline = before.as_ref().zip(after.as_ref()).is_some_and(|(a, b)| a.deadline == b.deadline);
     deletes_field && before == after || operation.sets_expiry() && keeps_deadline
-}
-
-/// Whether the product has skipped more of a write because it has compacted a history. It need not
-/// record a spared member, or a copy that it did not restore.
-fn may_have_forgotten(
-    entry: &AppliedEntry,
-    operation: &Operation,
-    known: Timestamp,
-    needs_seen: bool,
-    found: &Outcome,
-) -> bool {
-    let copy = operation.details.as_ref().and_then(|details| details.copy.as_ref());
-    let is_outdated = matches!(copy, Some(Supplied::Value(copy)) if copy.as_of < entry.horizon);
-    (known < entry.horizon || is_outdated)
-        && (!found.records.is_empty() || needs_seen || operation.writes().any(Write::removes_elements))
 }

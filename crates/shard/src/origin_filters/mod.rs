@@ -3,13 +3,20 @@
 //! An origin promises that none of its unresolved or future writes has seen less than a certain
 //! time. Whatever happened up to then cannot conflict with its writes. Later histories and request
 //! IDs that no longer fit in the quota enter its filters. So an absent origin costs only hashes,
-//! and its writes lose only on what others wrote, apart from false matches.
+//! and its writes lose only on what others wrote, apart from false matches. A history first becomes
+//! facts with exact times (`summary`). `legacy` has what protocol 16 does instead.
 //!
 //! The hints of a member without a listed origin have a promise too, for what they have heard. For
 //! request IDs, all hints share one promise and one filter.
 //!
-//! Invariant: a listed origin's filters have everything that was forgotten and is later than its
-//! promise.
+//! Invariant: the summary and a listed origin's filters have everything that was forgotten and is
+//! later than its promise.
+
+mod legacy;
+mod summary;
+
+pub(crate) use legacy::LegacyTrace;
+pub(crate) use summary::{Fact, Summary};
 
 use crate::filter::{Filter, Name};
 use crate::limits::IDEMPOTENT_REPLY_RETENTION_MS;
@@ -21,23 +28,31 @@ use proto::tentative::{Operation, Origin};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-/// What a hash says about a key.
+/// The kind of compacted write that a rule looks for.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Trace<'a> {
-    /// It had a write that counts for all its elements.
+    /// A write of the whole value.
     Whole,
-    /// It had some other write.
+    /// A write with a claim on the expiry.
+    Expiry,
+    /// A write of any part.
     Part,
-    /// This element had a strong write.
+    /// A write of elements that may have neither overwritten nor changed them.
+    Opaque,
+    /// A weak write that outdates the copies which lack it.
+    Removal,
+    /// A write of this element.
+    Element(&'a [u8]),
+    /// A strong write of this element.
     StrongElement(&'a [u8]),
-    /// The same, by `hash_of_element`.
-    HashedStrongElement(u64),
-    /// This element had a tentative write.
-    WeakElement(&'a [u8]),
-    /// It got an expiry.
+    /// A write that has overwritten this element.
+    Overwritten(&'a [u8]),
+    /// A write that has given the key an expiry.
     Timed,
-    /// It had a write after its version, which changed nothing. Recorded from protocol 15 on.
-    Undated,
+    /// The write that has left the key absent.
+    Deletion,
+    /// A write after the key's version, which changed nothing.
+    Unversioned,
 }
 
 /// What stands for the name of a field or member.
@@ -46,17 +61,12 @@ pub(super) fn hash_of_element(name: &[u8], seed: u64) -> u64 {
     xxh3_64_with_seed(name, seed)
 }
 
-impl Trace<'_> {
-    fn name(self, key: &[u8], seed: u64) -> Name<'_> {
-        let (kind, number) = match self {
-            Trace::Whole | Trace::Timed => (0, 0),
-            Trace::Part => (1, 0),
-            Trace::StrongElement(name) => (2, hash_of_element(name, seed)),
-            Trace::HashedStrongElement(hash) => (2, hash),
-            Trace::WeakElement(name) => (3, hash_of_element(name, seed)),
-            Trace::Undated => (4, 0),
-        };
-        Name { bytes: key, number, kind }
+impl<'a> Trace<'a> {
+    fn element(self) -> Option<&'a [u8]> {
+        match self {
+            Trace::Element(name) | Trace::StrongElement(name) | Trace::Overwritten(name) => Some(name),
+            _ => None,
+        }
     }
 }
 
@@ -102,7 +112,10 @@ pub struct OriginFilters {
     /// One for each member that may store hints. Snapshots store them separately.
     #[serde(skip)]
     hint_origins: Rows,
-    /// Derived: the sum over all filters.
+    /// Present from protocol 17 on. Snapshots store it separately.
+    #[serde(skip)]
+    summary: Option<Summary>,
+    /// Derived: the sum over all filters and the summary.
     #[serde(skip)]
     bytes: u64,
 }
@@ -133,7 +146,11 @@ impl OriginFilters {
     }
 
     fn recount(&mut self) {
-        self.bytes = self.filters().map(Filter::bytes).sum();
+        self.bytes = self.counted_bytes();
+    }
+
+    fn counted_bytes(&self) -> u64 {
+        self.filters().map(Filter::bytes).chain(self.summary.as_ref().map(Summary::bytes)).sum()
     }
 
     /// Follows the shard's list of origins. A new origin has seen everything up to `forgotten`.
@@ -172,8 +189,8 @@ impl OriginFilters {
         self.origins.iter().map(|(origin, _)| *origin).eq(listed.iter())
     }
 
-    /// Records promises, and drops the hashes that they have passed.
-    pub(super) fn advance(&mut self, promises: &[(Origin, Timestamp)], hints: Timestamp) {
+    /// Records the promises of the entry at this time, and drops what they have passed.
+    pub(super) fn advance(&mut self, promises: &[(Origin, Timestamp)], hints: Timestamp, at: Timestamp) {
         for (origin, row) in self.origins.iter_mut().chain(&mut self.hint_origins) {
             for &(of, promise) in promises {
                 if speaks_for(of, *origin) {
@@ -183,6 +200,7 @@ impl OriginFilters {
             }
         }
         self.hints.advance(hints);
+        self.end_round(promises, at);
         self.recount();
     }
 
@@ -206,22 +224,6 @@ impl OriginFilters {
         self.hints.ids.shift(|time| Timestamp::from_wall_ms(time.wall_ms().saturating_add(by_ms)));
     }
 
-    /// Records a part of a history that is dropped. `at` returns its time, as far as it matters to
-    /// an origin.
-    pub(super) fn forget(&mut self, key: &[u8], trace: Trace<'_>, at: &dyn Fn(Origin) -> Timestamp) {
-        // A hint has found no committed value, so it cannot have missed an expiry.
-        let of_hints = self.hint_origins.iter_mut().filter(|_| !matches!(trace, Trace::Timed));
-        for (origin, row) in self.origins.iter_mut().chain(of_hints) {
-            let at = at(*origin);
-            if at > row.promise {
-                let filter = if matches!(trace, Trace::Timed) { &mut row.timed } else { &mut row.written };
-                let before = filter.bytes();
-                filter.insert(self.seed, trace.name(key, self.seed), at);
-                self.bytes = self.bytes + filter.bytes() - before;
-            }
-        }
-    }
-
     /// Records a request ID that leaves the dedup table `now`. It was used at or before `used_by`.
     pub(super) fn forget_id(&mut self, id: &ClientRequestId, used_by: Timestamp, now: Timestamp) {
         // A replica's promise for hints does not reach back, although it may lose the replica.
@@ -239,17 +241,28 @@ impl OriginFilters {
         &self,
         origin: Origin,
         key: &[u8],
-        traces: &[Trace<'_>],
+        trace: Trace<'_>,
         seen: Timestamp,
     ) -> bool {
-        let has =
-            |row: &Row| traces.iter().any(|trace| row.written.matches(trace.name(key, self.seed), seen));
-        self.row(origin).is_none_or(|row| seen < row.promise || has(row))
+        self.dated(origin, key, trace).any(|dated| dated.at > seen)
+            || self.may_be_undated(origin, key, trace, seen)
+    }
+
+    /// The same among the writes whose times the shard no longer has.
+    pub(super) fn may_be_undated(
+        &self,
+        origin: Origin,
+        key: &[u8],
+        trace: Trace<'_>,
+        seen: Timestamp,
+    ) -> bool {
+        self.row(origin).is_none_or(|row| seen < row.promise) || self.matches(origin, key, trace, seen)
     }
 
     /// Whether a dropped history of this key may say that it got an expiry after `seen`.
     pub(super) fn may_be_timed(&self, origin: Origin, key: &[u8], seen: Timestamp) -> bool {
-        self.row(origin).is_some_and(|row| row.timed.matches(Name::new(key, 0), seen))
+        self.dated(origin, key, Trace::Timed).any(|dated| dated.at > seen)
+            || self.matches(origin, key, Trace::Timed, seen)
     }
 
     /// Whether this write's request ID, which is not in the dedup table, may have been used. `None`
@@ -289,11 +302,6 @@ impl OriginFilters {
         self.bytes - self.hints.ids.bytes()
     }
 
-    /// Whether any filter has lost bits of its hashes.
-    pub(super) fn is_shortened(&self) -> bool {
-        self.filters().any(Filter::is_shortened)
-    }
-
     /// The size of what `shrink` would shrink, or 0.
     pub(super) fn shrinkable_bytes(&self) -> u64 {
         self.filters().map(Filter::shrinkable_bytes).max().unwrap_or(0)
@@ -327,12 +335,17 @@ impl OriginFilters {
     pub(super) fn summarize(&self, out: &mut Vec<u64>) {
         out.extend(self.promises().map(|(_, promise)| promise.0).chain([self.hints.promise.0, self.seed]));
         self.filters().for_each(|filter| filter.summarize(out));
+        if let Some(summary) = &self.summary {
+            summary.summarize(out);
+        }
     }
 
     /// Completes filters that were just deserialized. Returns `false` if they are invalid.
-    pub(super) fn restore(&mut self, of_hints: Rows) -> bool {
+    pub(super) fn restore(&mut self, of_hints: Rows, summary: Option<Summary>) -> bool {
+        self.summary = summary;
         self.hint_origins = of_hints;
-        let is_valid = self.rows_mut().flat_map(Row::filters_mut).all(Filter::restore);
+        let is_valid = self.rows_mut().flat_map(Row::filters_mut).all(Filter::restore)
+            && self.summary.as_mut().is_none_or(Summary::restore);
         if is_valid {
             self.recount();
         }
@@ -355,7 +368,6 @@ pub fn earliest_attempt(time: Timestamp) -> Timestamp {
 impl OriginFilters {
     pub(super) fn check_invariants(&self, listed: &Origins) {
         assert!(self.are_for(listed), "an origin has no filters");
-        let bytes: u64 = self.filters().map(Filter::bytes).sum();
-        assert_eq!(self.bytes, bytes, "the filters have miscounted their bytes");
+        assert_eq!(self.bytes, self.counted_bytes(), "the filters have miscounted their bytes");
     }
 }
