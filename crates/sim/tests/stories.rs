@@ -130,6 +130,8 @@ stories! {
     frontend {
         a_broadcast_cache_is_invalidated_again_by_a_snapshot
         a_level_inside_multi_aborts_its_transaction
+        a_limit_discards_its_whole_transaction_or_script
+        a_limit_of_protocol_16_fails_only_its_command
         a_lost_shard_invalidates_only_the_caches_that_have_its_keys
         a_new_leader_invalidates_no_cache
         a_pipelined_request_waits_out_a_slow_command
