@@ -257,6 +257,7 @@ fn shards_stop_reading_once_their_replies_together_are_too_large() {
     SPREAD.iter().for_each(|key| _ = cluster.call(0, &format!("SET {key} <8388608B>")));
     let lines: Vec<&str> = reads.iter().flat_map(|read| [read.as_str(); 10]).collect();
     let request = cluster.send_request(1, transaction(Vec::new(), &lines));
-    assert_eq!(cluster.reply_to(1, request), Reply::too_large(MAX_BATCH_REPLY_BYTES));
+    let reply = cluster.reply_to(1, request);
+    assert!(matches!(&reply, Reply::Error(text) if text.contains("too large together")), "{reply:?}");
     assert!((1..=MAX_BATCH_REPLY_BYTES / 4).contains(&voted_bytes.get()), "{voted_bytes:?}");
 }

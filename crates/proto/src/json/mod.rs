@@ -35,6 +35,8 @@ pub enum JsonError {
     Value(&'static str, usize),
     /// The same for a path.
     Path(&'static str, usize),
+    /// The same for a path that Redis may accept.
+    UnsupportedPath(&'static str, usize),
     /// The value is nested deeper than `MAX_JSON_DEPTH`.
     TooDeep,
     /// Its normal text is longer than `MAX_VALUE_BYTES`.
@@ -47,7 +49,9 @@ impl fmt::Display for JsonError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             JsonError::Value(what, at) => write!(f, "invalid JSON: {what} at byte {at}"),
-            JsonError::Path(what, at) => write!(f, "invalid JSON path: {what} at byte {at}"),
+            JsonError::Path(what, at) | JsonError::UnsupportedPath(what, at) => {
+                write!(f, "invalid JSON path: {what} at byte {at}")
+            }
             JsonError::TooDeep => write!(f, "the document is nested more than {MAX_JSON_DEPTH} levels deep"),
             JsonError::TooLarge => write!(f, "the document is larger than {} MiB", MAX_VALUE_BYTES >> 20),
             JsonError::PathTooLong => write!(f, "the JSON path is longer than {MAX_JSON_PATH_BYTES} bytes"),
@@ -59,6 +63,7 @@ impl From<JsonError> for Reply {
     fn from(error: JsonError) -> Reply {
         match error {
             JsonError::Value(..) | JsonError::Path(..) => Reply::error(format!("ERR {error}")),
+            JsonError::UnsupportedPath(..) => Reply::Abort(format!("ERR {error}")),
             JsonError::TooDeep => SizeLimit::DocumentDepth.error(),
             JsonError::TooLarge => SizeLimit::Document.error(),
             JsonError::PathTooLong => SizeLimit::JsonPath.error(),

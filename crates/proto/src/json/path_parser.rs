@@ -61,6 +61,10 @@ impl<'a> Parser<'a> {
         Err(JsonError::Path(what, self.at))
     }
 
+    fn unsupported<T>(&self, what: &'static str) -> Parsed<T> {
+        Err(JsonError::UnsupportedPath(what, self.at))
+    }
+
     fn rest(&self) -> &'a str {
         &self.input[self.at..]
     }
@@ -107,7 +111,7 @@ impl<'a> Parser<'a> {
     fn bare_name(&mut self) -> Parsed<PathStep> {
         match self.take_while(|character| character >= ' ' && !SPECIAL.contains(character)) {
             "" => self.error("expected a name"),
-            _ if self.rest().starts_with('(') => self.error("functions are not supported"),
+            _ if self.rest().starts_with('(') => self.unsupported("functions are not supported"),
             name => Ok(PathStep::Name(Bytes::copy_from_slice(name.as_bytes()))),
         }
     }
@@ -196,7 +200,7 @@ impl<'a> Parser<'a> {
 
     fn condition(&mut self, terms: &mut Vec<Term>, depth: usize) -> Parsed<()> {
         if depth > MAX_JSON_DEPTH {
-            return self.error("the filter is nested too deeply");
+            return self.unsupported("the filter is nested too deeply");
         }
         if self.skips_token("!") {
             self.condition(terms, depth + 1)?;
@@ -211,7 +215,7 @@ impl<'a> Parser<'a> {
         terms.push(match COMPARISONS.into_iter().find(|(text, _)| self.skips_token(text)) {
             Some((_, comparison)) => Term::Compare(left, comparison, self.operand()?),
             None if self.rest().starts_with("=~") => {
-                return self.error("regular expressions (=~) are not supported");
+                return self.unsupported("regular expressions (=~) are not supported");
             }
             None if matches!(left, Operand::Literal(_)) => return self.error("expected a comparison"),
             None => Term::Exists(left),
@@ -225,7 +229,7 @@ impl<'a> Parser<'a> {
         } else if self.skips("$") {
             Origin::Root
         } else if self.is_at_function() {
-            return self.error("functions are not supported");
+            return self.unsupported("functions are not supported");
         } else {
             return self.scalar().map(Operand::Literal);
         };
@@ -251,7 +255,7 @@ impl<'a> Parser<'a> {
         } else {
             Some(self.bare_name()?)
         };
-        step.map_or_else(|| self.error("a path within a filter may have only names and indexes"), Ok)
+        step.map_or_else(|| self.unsupported("a path within a filter may have only names and indexes"), Ok)
     }
 }
 
@@ -294,16 +298,20 @@ mod tests {
             ("$[a]", "expected a name in quotes, an index, a slice, '*' or '?'", 2),
             ("$[99999999999999999999]", "invalid index", 2),
             ("$['a", "unterminated string", 4),
+            ("$[?(@.a == x)]", "expected a value", 11),
+            ("$[?(1)]", "expected a comparison", 5),
+        ] {
+            assert_eq!(parse(text), Err(JsonError::Path(what, at)), "{text}");
+        }
+        for (text, what, at) in [
             ("$.a.length()", "functions are not supported", 10),
             ("$[?length(@.a)>1]", "functions are not supported", 3),
             ("$[?@.n == count(@.*)]", "functions are not supported", 10),
             ("$[?(@.a =~ 'x')]", "regular expressions (=~) are not supported", 8),
             ("$[?(@..a == 1)]", "a path within a filter may have only names and indexes", 6),
-            ("$[?(@.a == x)]", "expected a value", 11),
-            ("$[?(1)]", "expected a comparison", 5),
             (&format!("$[?{}", "(".repeat(1_000)), "the filter is nested too deeply", 131),
         ] {
-            assert_eq!(parse(text), Err(JsonError::Path(what, at)), "{text}");
+            assert_eq!(parse(text), Err(JsonError::UnsupportedPath(what, at)), "{text}");
         }
         assert_eq!(parse(&"a".repeat(MAX_JSON_PATH_BYTES + 1)), Err(JsonError::PathTooLong));
     }

@@ -182,7 +182,9 @@ fn restore(argv: &[Bytes], clock: CpuClock) -> Result<Command, Reply> {
             return Err(invalid("the payload is not from FUNCTION DUMP"));
         }
         if count > MAX_RESTORED_LIBRARIES {
-            return Err(invalid(&format!("there are more than {MAX_RESTORED_LIBRARIES}; use FUNCTION LOAD")));
+            return Err(Reply::Abort(format!(
+                "ERR cannot restore the libraries: there are more than {MAX_RESTORED_LIBRARIES}; use FUNCTION LOAD"
+            )));
         }
         match input.string(MAX_VALUE_BYTES).map_err(|Damaged(why)| invalid(&why))? {
             Text::Whole(text) => push_library(&mut arguments, &text, clock)?,
