@@ -7,11 +7,13 @@ use datatypes::{apply, grows};
 use proto::batch::{BatchPart, Effect};
 use proto::database::plain;
 use proto::hlc::Timestamp;
+use proto::limits::MAX_POPPED_BYTES;
 use proto::ops::{
-    KeyWrite, ListWrite, Presence, SetWrite, SortedSetWrite, Step, StreamWrite, StringWrite, Write,
+    End, KeyWrite, ListWrite, Presence, SetWrite, SortedSetWrite, Step, StreamWrite, StringWrite, Write,
     single_key,
 };
 use proto::reply::Reply;
+use proto::scaling::Limit;
 use proto::stream_id::StreamId;
 use std::collections::BTreeMap;
 use storage::state::{Item, ItemRef, ShardState, Value, encode_item};
@@ -67,7 +69,7 @@ pub fn apply_split(
         _ if single_key(write).is_some() => vec![write.clone()],
         // Send only the element, however large the collection is.
         (Write::List(ListWrite::Move { from, to, from_end, to_end }), Reply::Bulk(element)) if from != to => {
-            let pop = ListWrite::Pop { key: from.clone(), end: *from_end, count: None };
+            let pop = removal_of_end(from, *from_end, reply.weight_bytes());
             let key = to.clone();
             let values = vec![element.clone()];
             let end = *to_end;
@@ -109,6 +111,17 @@ pub fn apply_split(
         }
     };
     (reply, writes.into_iter().map(SplitWrite::plain).collect())
+}
+
+/// The write that removes the element which LMOVE has taken. An early release could store elements
+/// that are too large for a pop, which would then fail at the commit.
+fn removal_of_end(key: &Bytes, end: End, element_bytes: usize) -> ListWrite {
+    let key = key.clone();
+    match end {
+        _ if element_bytes <= Limit::Popped.of(MAX_POPPED_BYTES) => ListWrite::Pop { key, end, count: None },
+        End::Left => ListWrite::Trim { key, start: 1, stop: -1 },
+        End::Right => ListWrite::Trim { key, start: 0, stop: -2 },
+    }
 }
 
 /// The effects of a command that moves an element.
