@@ -8,7 +8,6 @@ from tests.lab import Argv, Reply, words
 from .clients import Client
 from .command import Command, command
 from .episode import Episode
-from .reference import is_overloaded
 
 # ARGV holds the protocol for `redis.setresp`, then each command preceded by its length.
 INTERPRETER = """
@@ -68,7 +67,7 @@ def transaction(
     checker, context = episode.checker, client.context
     end = command("EXEC" if episode.random.random() < 0.95 else "DISCARD", keys=keys + watched)
     begun, *queued, result = client.quartet.pipeline([words("MULTI"), *(each.argv for each in commands), end.argv])
-    if is_overloaded(result):
+    if episode.is_rejected(result, queued):
         checker.statistics.not_applied += 1
         client.redis.require("UNWATCH")
         return
@@ -130,7 +129,7 @@ def interpret(episode: Episode, commands: list[Command], protocol: int = 2) -> N
 
     whole = Command(invocation([each.argv for each in commands]), keys)
     result = client.quartet.call(*whole.argv)
-    if is_overloaded(result):
+    if episode.is_rejected(result):
         checker.statistics.not_applied += 1
         return
     replies = without_lua_nil(result) if len(result.items) == len(commands) else None

@@ -1,5 +1,6 @@
 """The state of one seed's run, which all scenarios share."""
 
+from collections.abc import Iterable
 from random import Random
 
 from tests.lab import Reply
@@ -10,7 +11,7 @@ from .clients import Client, Clients
 from .command import Command
 from .generator import Generator
 from .normalize import restore_types, saturate
-from .reference import Reference, reference
+from .reference import Reference, is_overloaded, reference
 
 DATABASES = (0, 1)
 
@@ -36,6 +37,10 @@ class Episode:
 
     def new_client(self, mode: str = "plain") -> Client:
         return self.clients.open(*self.place()).in_mode(mode)
+
+    def is_rejected(self, result: Reply, queued: Iterable[Reply] = ()) -> bool:
+        """Whether Quartet may reject a whole transaction or script in this way. Redis must not run it then."""
+        return is_overloaded(result)
 
     def references(self, commands: list[Command], replies: list[Reply] | None) -> list[Reference]:
         """`replies` are Quartet's, or None if it did not run the commands."""

@@ -12,7 +12,6 @@ from tests.lab import DEADLINE_MS, REPLY_TIMEOUT_S, Reply, words
 from .clients import Client
 from .command import Command, command
 from .episode import Episode
-from .reference import is_overloaded
 
 
 def value(result: object) -> Reply:
@@ -42,10 +41,13 @@ def post(episode: Episode, client: Client, route: str, commands: list[Command]) 
         return json.load(connection.getresponse())
 
 
-def draw(episode: Episode, mode: str, count: int) -> tuple[Client, list[Command]]:
+def client_for(episode: Episode, mode: str) -> Client:
     client = episode.clients.control(episode.random.choice(episode.nodes), episode.database)
-    commands = list(filter(is_text, episode.generator.commands(count))) or [command("DBSIZE")]
-    return replace(client, context=replace(client.context, mode=mode, standalone=True, http=True)), commands
+    return replace(client, context=replace(client.context, mode=mode, standalone=True, http=True))
+
+
+def draw(episode: Episode, mode: str, count: int) -> tuple[Client, list[Command]]:
+    return client_for(episode, mode), list(filter(is_text, episode.generator.commands(count))) or [command("DBSIZE")]
 
 
 def plain(episode: Episode) -> None:
@@ -61,11 +63,14 @@ def pipeline(episode: Episode) -> None:
 
 
 def transaction(episode: Episode) -> None:
-    client, commands = draw(episode, "multi", 10)
+    run_transaction(episode, *draw(episode, "multi", 10))
+
+
+def run_transaction(episode: Episode, client: Client, commands: list[Command]) -> None:
     outcomes = post(episode, client, "/multi-exec", commands)
     if isinstance(outcomes, list):
         episode.replay(client, commands, [*map(reply, outcomes)])
-    elif not is_overloaded(reply(outcomes)):
+    elif not episode.is_rejected(reply(outcomes)):
         # The scenario `multi` compares which commands are rejected.
         queued = client.quartet.pipeline([words("MULTI"), *(each.argv for each in commands), words("DISCARD")])
         cause = next((each.data for each in queued if each.is_error), b"nothing")

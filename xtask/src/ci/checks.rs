@@ -132,6 +132,7 @@ fn external_tests() -> Vec<Step> {
                 "python3 -m tests.differential.topologies",
                 // A busy machine can make a node miss a message from another node.
                 "python3 -m tests.differential.run --seed 1 --commands 20000 --without pubsub-nodes",
+                "python3 -m tests.differential.small_limits --seed 1",
                 "python3 -m tests.differential.offline --seed 1 --windows 3",
                 "python3 -m tests.differential.mixed_levels --seed 1 --rounds 3",
             ],

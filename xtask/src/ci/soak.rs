@@ -156,6 +156,8 @@ fn behaviour() -> Vec<Step> {
             commands: &[
                 "python3 -m tests.differential.run --commands 200000",
                 "env QUARTET_CORES=2 python3 -m tests.differential.run --nodes 5 --commands 100000",
+                "python3 -m tests.differential.small_limits --seeds 10 --thorough",
+                "python3 -m tests.differential.small_limits --seeds 10 --thorough --nodes 5",
                 "python3 -m tests.differential.large_values",
                 "python3 -m tests.differential.aof --seed 1 --seeds 200",
                 "python3 -m tests.differential.offline --seeds 20 --windows 10",
