@@ -1,7 +1,8 @@
 //! Predicts whether a command of a transaction or script exceeds a limit (`Reply::Abort`).
 //!
-//! A shard cannot undo a write, so it first tries a transaction on copies of its keys. [`may_abort`]
-//! spares ordinary transactions that trial: it bounds their replies by the weights of their keys.
+//! A shard cannot undo a write, so it first tries a transaction on copies of its keys.
+//! [`may_abort`] spares ordinary transactions that trial: it bounds their replies by the weights of
+//! their keys.
 //!
 //! Invariant: if [`may_abort`] is false, no step aborts, and the replies together are within their
 //! limit. An operation that it does not list always gets a trial.

@@ -80,7 +80,7 @@ pub const VALUE_CHUNK_BYTES: usize = 1024 * 1024;
 
 /// Commands between MULTI and EXEC. All their bytes together may be those of one command.
 pub const MAX_TRANSACTION_COMMANDS: usize = 65_536;
-/// Bytes of the replies of one transaction (`Reply::weight_bytes`). A node forwards no larger reply.
+/// The weight of the replies of one transaction. A node forwards no larger reply.
 pub const MAX_TRANSACTION_REPLY_BYTES: usize = 120 * 1024 * 1024;
 /// Bytes of the write commands and published messages of a script, or of all scripts of one MULTI.
 pub const MAX_SCRIPT_EFFECT_BYTES: usize = 24 * 1024 * 1024;

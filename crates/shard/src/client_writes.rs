@@ -7,6 +7,7 @@
 
 use crate::dedup::ChannelOrder;
 use crate::legacy::transaction_replies;
+use crate::transaction_limits::exceeded_limit;
 use crate::{Applied, ShardMachine, arbitration, query, uploads};
 use bytes::Bytes;
 use datatypes::replay_cost;
@@ -148,7 +149,7 @@ impl ShardMachine {
             return done(Reply::NilArray, version, at);
         }
         if transaction.script.is_none()
-            && let Some(error) = self.exceeded_limit(at, &transaction.steps)
+            && let Some(error) = exceeded_limit(self, at, &transaction.steps)
         {
             // The error tells something about the keys.
             dots.join(&self.arbitration.all_dots());

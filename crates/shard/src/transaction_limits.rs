@@ -15,56 +15,54 @@ pub fn may_be_rejected(state: &ShardState, steps: &[Step]) -> bool {
     state.has_exact_replies() && aborts::may_abort(state, steps)
 }
 
-impl ShardMachine {
-    /// The error of the first limit that these steps would exceed.
-    pub(crate) fn exceeded_limit(&self, at: Timestamp, steps: &[Step]) -> Option<Reply> {
-        if !may_be_rejected(&self.state, steps) {
-            return None;
-        }
-        let mut copy = self.copy_for(at, steps);
-        let mut bytes = Reply::Nil.weight_bytes();
-        for step in steps {
-            let reply = aborts::foresee(&copy, step).unwrap_or_else(|| self.try_step(&mut copy, at, step));
-            if reply.is_abort() {
-                return Some(reply);
-            }
-            bytes += reply.weight_bytes();
-            if let Some(error) = aborts::of_replies(bytes) {
-                return Some(error);
-            }
-        }
-        None
+/// The error of the first limit that these steps would exceed.
+pub(crate) fn exceeded_limit(shard: &ShardMachine, at: Timestamp, steps: &[Step]) -> Option<Reply> {
+    if !may_be_rejected(&shard.state, steps) {
+        return None;
     }
+    let mut copy = copy_for(&shard.state, at, steps);
+    let mut bytes = Reply::Nil.weight_bytes();
+    for step in steps {
+        let reply = aborts::foresee(&copy, step).unwrap_or_else(|| try_step(shard, &mut copy, at, step));
+        if reply.is_abort() {
+            return Some(reply);
+        }
+        bytes += reply.weight_bytes();
+        if let Some(error) = aborts::of_replies(bytes) {
+            return Some(error);
+        }
+    }
+    None
+}
 
-    fn try_step(&self, copy: &mut ShardState, at: Timestamp, step: &Step) -> Reply {
-        match step {
-            Step::Read(read @ Read::Key(KeyRead::Conflicts { .. })) => {
-                query::answer(self, at.wall_ms(), read).reply
-            }
-            Step::Read(read) => query::read(copy, at.wall_ms(), read).reply,
-            Step::Write(write) if write.is_flush() => {
-                datatypes::flush_copy(copy, at, write);
-                Reply::OK
-            }
-            Step::Write(write) => datatypes::apply(copy, at, write).reply,
-            Step::Publish(_) => Reply::Int(0),
+fn try_step(shard: &ShardMachine, copy: &mut ShardState, at: Timestamp, step: &Step) -> Reply {
+    match step {
+        Step::Read(read @ Read::Key(KeyRead::Conflicts { .. })) => {
+            query::answer(shard, at.wall_ms(), read).reply
         }
+        Step::Read(read) => query::read(copy, at.wall_ms(), read).reply,
+        Step::Write(write) if write.is_flush() => {
+            datatypes::flush_copy(copy, at, write);
+            Reply::OK
+        }
+        Step::Write(write) => datatypes::apply(copy, at, write).reply,
+        Step::Publish(_) => Reply::Int(0),
     }
+}
 
-    /// A state with the keys of these steps. A view of the whole shard costs a reference for each
-    /// slot, so only steps that do not name their keys get one.
-    fn copy_for(&self, at: Timestamp, steps: &[Step]) -> ShardState {
-        let mut copy = ShardState::sparse(at);
-        copy.hold_expiry(self.state.holds_expiry());
-        copy.use_kinds_of(&self.state);
-        for step in steps {
-            let Some(keys) = keys_of_step(step) else { return self.state.overlay() };
-            for key in keys {
-                if let (Some(item), None) = (self.state.get(key), copy.get(key)) {
-                    copy.put_with_past(key, item.to_item());
-                }
+/// A state with the keys of these steps. A view of the whole shard costs a reference for each
+/// slot, so only steps that do not name their keys get one.
+fn copy_for(state: &ShardState, at: Timestamp, steps: &[Step]) -> ShardState {
+    let mut copy = ShardState::sparse(at);
+    copy.hold_expiry(state.holds_expiry());
+    copy.use_kinds_of(state);
+    for step in steps {
+        let Some(keys) = keys_of_step(step) else { return state.overlay() };
+        for key in keys {
+            if let (Some(item), None) = (state.get(key), copy.get(key)) {
+                copy.put_with_past(key, item.to_item());
             }
         }
-        copy
     }
+    copy
 }

@@ -129,7 +129,7 @@ impl<'a> Resolver<'a> {
             Ok(trial) => trial,
             Err(why) => return Resolution::superseded(operation.writes(), why),
         };
-        if contest.exceeds_limit(value, trial.as_ref()) {
+        if limits::exceeds_limit(&contest, value, trial.as_ref()) {
             return Resolution::superseded(operation.writes(), SupersedeReason::Rejected);
         }
         let is_restored = copy.is_some();
