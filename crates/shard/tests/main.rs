@@ -7,4 +7,5 @@ mod damaged_tables;
 mod model;
 mod protocol_14_logs;
 mod released_entries;
+mod request_ids;
 mod stored_tables;

@@ -86,3 +86,26 @@ impl Flavor for &mut Hasher {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use bytes::Bytes;
+
+    fn parsed(line: &str) -> Command {
+        let argv: Vec<Bytes> = line.split(' ').map(|word| word.to_owned().into()).collect();
+        proto::commands::parse(&argv).expect(line)
+    }
+
+    /// Otherwise a retry at an upgraded node would be rejected.
+    #[test]
+    fn fingerprints_are_those_of_protocol_17() {
+        let commands = vec![parsed("INCR k"), parsed("GET k")];
+        let transaction = Command::Transaction { watches: Vec::new(), commands };
+        let all = [parsed("SET k v EX 60"), parsed("SPOP k"), parsed("EVAL return 1 k a"), transaction];
+        assert_eq!(
+            all.map(|command| fingerprint_of(&command).bits()),
+            [0x8e3b_cd94_1038_1bb4, 0x6b4a_2423_8b2e_d32a, 0x6c73_ca8b_f564_50aa, 0x5e6b_420f_ac99_842d]
+        );
+    }
+}
