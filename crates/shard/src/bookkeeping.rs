@@ -126,6 +126,7 @@ impl ShardMachine {
     pub(super) fn follow_origins(&mut self) {
         if self.quota.is_some() {
             self.filters.follow(&self.origins, self.arbitration.horizon());
+            self.arbitration.expired_values.release(&self.filters);
         }
     }
 

@@ -120,11 +120,7 @@ impl ShardMachine {
             };
             self.followed.expired.extend(expired.iter().filter_map(kept));
         }
-        if self.arbitration.has_exact_replies() {
-            for expired in &expired {
-                self.arbitration.expired_values.hold(expired, &self.filters);
-            }
-        }
+        self.arbitration.hold_expired(&expired, &self.filters);
         if self.saves_versions() {
             expired.iter().for_each(|expired| self.keep_expiring(&expired.key, expired.item.clone()));
         }

@@ -72,16 +72,21 @@ fn note_key(history: &KeyHistory, subject: Subject, is_unversioned: bool, filter
     let strong = history.strong.max(unattributed);
     filters.note(subject, Fact::Value, Author::Strong, history.whole.max(unattributed));
     note_winner(subject, Fact::Value, history.whole_winner, filters);
-    note_winner(subject, Fact::Expiry, history.expiry_winner(), filters);
     filters.note(subject, Fact::Timed, Author::Strong, history.later.timed);
     // The released rules do not record which parts a write had.
-    let expiry = history.parts.map_or(history.last_write(), |parts| parts.expiry);
+    let mut expiry = history.parts.map_or(history.last_write(), |parts| parts.expiry);
     let opaque = history.parts.map_or(history.last_write(), |parts| parts.opaque);
+    if expiry == PartTimes::CLAIMS_ENDED {
+        filters.retract(subject, Fact::Expiry);
+        expiry = Timestamp::ZERO;
+    }
     filters.note(subject, Fact::Expiry, Author::Strong, expiry.max(unattributed));
+    note_winner(subject, Fact::Expiry, history.expiry_winner(), filters);
     filters.note(subject, Fact::Overwrite, Author::Strong, opaque);
     let deleted = history.parts.map_or(Timestamp::ZERO, |parts| parts.deleted);
     if deleted != PartTimes::DELETION_IN_SUMMARY {
-        filters.note_deletion(subject, deleted);
+        filters.retract(subject, Fact::Deletion);
+        filters.note(subject, Fact::Deletion, Author::Strong, deleted);
     }
     for (author, at) in history.weak_authors().chain([(Author::Strong, strong)]) {
         filters.note(subject, Fact::Write, author, at);

@@ -39,6 +39,8 @@ pub(super) struct Known {
     pub(super) forgotten: Timestamp,
     /// The times that only the rule of parts needs.
     pub(super) parts: PartTimes,
+    /// Whether a weak write has ended the claims on the expiry that the summary has.
+    pub(super) have_claims_ended: bool,
     /// The newest tentative write of another origin than this write's.
     pub(super) by_others: Timestamp,
     /// Whether the filters must be read for this write.
@@ -72,7 +74,12 @@ impl Known {
             let deletions = filters.dated(origin, key, Trace::Deletion).map(|dated| dated.at);
             parts.deleted = deletions.fold(arbitration.flush_of(key), Timestamp::max);
         }
+        let have_claims_ended = parts.expiry == PartTimes::CLAIMS_ENDED && arbitration.has_exact_replies();
+        if have_claims_ended {
+            parts.expiry = Timestamp::ZERO;
+        }
         Known {
+            have_claims_ended,
             strong: history.strong,
             winner: history.winner,
             expiry_winner: history.expiry_winner(),
@@ -204,13 +211,17 @@ impl Contest<'_> {
         if self.is_blind_hint() || self.has_taken_effect() {
             return None;
         }
-        let superseded = self.supersedes_up_to();
-        let is_rival = |dated: Dated| match dated.author {
+        let has_rival =
+            self.has_dated_rival(trace, weak_after) || self.may_miss(trace, self.supersedes_up_to());
+        has_rival.then(|| self.lost_to_summary())
+    }
+
+    /// Whether there is such a write among those that still have their times.
+    pub(super) fn has_dated_rival(&self, trace: Trace<'_>, weak_after: Timestamp) -> bool {
+        self.dated_after(trace, self.supersedes_up_to()).any(|dated| match dated.author {
             Author::Strong => self.arbitration.commit_time(dated.at) > self.follows(),
             Author::Origin(_) | Author::Unknown => dated.at > weak_after,
-        };
-        let has_rival = self.dated_after(trace, superseded).any(is_rival) || self.may_miss(trace, superseded);
-        has_rival.then(|| self.lost_to_summary())
+        })
     }
 
     /// Whether an overlay replays the write although the log has applied it.

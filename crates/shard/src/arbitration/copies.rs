@@ -20,7 +20,7 @@ use proto::conflict_record::Loss;
 use proto::hlc::Timestamp;
 use proto::lifetime::{Lifetime, Supplied, ValueCopy};
 use proto::ops::single_key;
-use proto::tentative::{Operation, Stamp};
+use proto::tentative::{Dot, Operation, Stamp};
 use storage::state::{Item, ItemRef, Past, ShardState, decode_item, decode_logged_item, encode_item};
 
 /// The answer when a write needs a copy of its value.
@@ -192,13 +192,15 @@ impl Resolver<'_> {
             return None;
         }
         let id = (self.key.clone(), operation.found()?.born_ms);
-        let version = self.arbitration.expired_values.get(&id)?.version;
+        let held = self.arbitration.expired_values.get(&id)?;
         let contest = self.contest();
-        let origin = operation.dot.origin;
+        let Operation { dot: Dot { origin, .. }, seen, .. } = *operation;
         let written =
             contest.history().map_or(self.known.strong, |history| history.written_by_others(origin));
-        let is_lacking = version > self.has_seen
-            && (written > self.has_seen || contest.is_in_summary(Trace::Part, self.has_seen));
+        let is_in_copy = self.restored.as_ref().is_some_and(|includes| held.is_covered_by(includes, origin));
+        let is_lacking = held.version > seen
+            && !is_in_copy
+            && (written > seen || contest.is_in_summary(Trace::Part, seen));
         let is_back = contest.item().is_some_and(|item| item.past.born_ms() == id.1);
         if !is_lacking && !is_back {
             return None;
@@ -218,8 +220,8 @@ impl Resolver<'_> {
     /// Stores a copy as the key's value. Its readers depend on what the copy depends on.
     pub(super) fn restore(&mut self, copy: ValueCopy<Item>, lifetime: Lifetime) {
         self.place.reached(Mark::ValueRestored);
-        let ValueCopy { item, as_of, mut dots, folded, .. } = copy;
-        self.has_seen = self.has_seen.max(as_of);
+        let ValueCopy { item, includes, mut dots, folded, .. } = copy;
+        self.restored = Some(includes);
         let mut restored = Item::new(item.value, self.place.at(), lifetime.until_ms);
         restored.past = Past::born_at(item.past.born_ms());
         self.state.put_with_past(self.key, restored);

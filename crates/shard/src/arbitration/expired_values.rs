@@ -15,7 +15,7 @@ use crate::origin_filters::OriginFilters;
 use bytes::Bytes;
 use proto::conflict_record::{ConflictRecord, Loss};
 use proto::hlc::Timestamp;
-use proto::tentative::{Dot, NOTHING_LOGGED};
+use proto::tentative::{Dot, Dots, NOTHING_LOGGED, Origin};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use storage::state::{Expired, Value, decode_item, encode_item};
@@ -31,8 +31,17 @@ type ValueId = (Bytes, u64);
 pub(super) struct Held {
     pub(super) item: Bytes,
     pub(super) version: Timestamp,
+    /// The tentative writes that the shard had resolved when it expired.
+    resolved: Dots,
     /// The memory that is counted for it. Replicas must agree on this.
     weight_bytes: u32,
+}
+
+impl Held {
+    /// Whether a copy of this origin with these writes has all weak changes of the others.
+    pub(super) fn is_covered_by(&self, includes: &Dots, origin: Origin) -> bool {
+        self.resolved.iter().all(|dot| dot.origin == origin || dot.number <= includes.of(dot.origin))
+    }
 }
 
 /// The expired values of one shard.
@@ -60,7 +69,7 @@ fn is_needed(filters: &OriginFilters, born_ms: u64, version: Timestamp) -> bool 
 
 impl ExpiredValues {
     /// Holds a value that has just expired, if an origin may have renewed an earlier version.
-    pub(crate) fn hold(&mut self, expired: &Expired, filters: &OriginFilters) {
+    pub(super) fn hold(&mut self, expired: &Expired, resolved: &Dots, filters: &OriginFilters) {
         let Expired { key, version, past, item: Some(item), .. } = expired else { return };
         let born_ms = past.born_ms();
         // Most strings with an expiry are set once, so whoever has one has all of it.
@@ -69,11 +78,18 @@ impl ExpiredValues {
             return;
         }
         let id = (Bytes::copy_from_slice(key), born_ms);
-        let weight_bytes = u32::try_from(2 * key.len() + item.heap_bytes()).unwrap_or(u32::MAX);
+        let weight_bytes =
+            u32::try_from(2 * key.len() + item.heap_bytes() + 32 * resolved.len()).unwrap_or(u32::MAX);
         self.remove(&id);
         self.bytes += INDEX_BYTES + u64::from(weight_bytes);
         self.order.insert((*version, id.clone()));
-        self.values.insert(id, Held { item: encode_item(key, item), version: *version, weight_bytes });
+        let item = encode_item(key, item);
+        self.values.insert(id, Held { item, version: *version, resolved: resolved.clone(), weight_bytes });
+    }
+
+    /// The oldest version among them.
+    pub(super) fn oldest(&self) -> Option<Timestamp> {
+        self.order.first().map(|(version, _)| *version)
     }
 
     pub(super) fn get(&self, id: &ValueId) -> Option<&Held> {

@@ -70,6 +70,7 @@ pub use strong::keys_of;
 pub(crate) use strong::{apply as apply_strong, note_expired, note_expired_fields};
 
 use crate::Committed;
+use crate::origin_filters::OriginFilters;
 use bytes::Bytes;
 use commit_times::CommitTimes;
 pub use commit_times::commit_time_room;
@@ -87,7 +88,7 @@ use retries::FirstAttempt;
 use serde::{Deserialize, Serialize};
 use slot_dependencies::SlotDependencies;
 use std::ops::Range;
-use storage::state::{ItemRef, Past, ShardState};
+use storage::state::{Expired, ItemRef, Past, ShardState};
 use watched::Watched;
 
 /// The outcome of a tentative write in the log.
@@ -346,7 +347,7 @@ impl Arbitration {
 
     /// Whether a gc floor or a watermark could drop something.
     pub fn wants_floor(&self) -> bool {
-        !self.keys.is_empty() || self.slots.have_dots()
+        !self.keys.is_empty() || self.slots.have_dots() || self.expired_values.bytes() > 0
     }
 
     /// The same without the records of strong writes of elements, which slow nothing down.
@@ -354,10 +355,20 @@ impl Arbitration {
         self.keys.has_indexed() || self.slots.have_dots()
     }
 
-    /// Whether this gc floor would drop any history.
+    /// Whether this gc floor would drop any history or expired value.
     pub fn would_forget(&self, gc_floor: Timestamp) -> bool {
         self.keys.oldest_plain().is_some_and(|(resolved_at, _)| resolved_at <= gc_floor)
             || self.keys.oldest_queued().is_some_and(|resolved_at| resolved_at <= gc_floor)
+            || self.expired_values.oldest().is_some_and(|version| version <= gc_floor)
+    }
+
+    /// Holds those of these values that an origin may have renewed without their last change.
+    pub(super) fn hold_expired(&mut self, expired: &[Expired], filters: &OriginFilters) {
+        if self.has_exact_replies() {
+            for expired in expired {
+                self.expired_values.hold(expired, &self.resolved, filters);
+            }
+        }
     }
 
     /// Every dot that this shard still keeps, and perhaps some more.

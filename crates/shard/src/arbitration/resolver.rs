@@ -131,7 +131,7 @@ pub(super) fn rule(
         known,
         removes,
         is_stored: false,
-        has_seen: operation.seen,
+        restored: None,
         report,
     };
     let records_values = matches!(place, Context::Log(_)) && resolver.arbitration.has_exact_replies();
@@ -163,8 +163,8 @@ pub(super) struct Resolver<'a> {
     pub(super) removes: bool,
     /// Whether the key is known to be present.
     pub(super) is_stored: bool,
-    /// The time of the latest state that the write, or the copy that it has restored, is based on.
-    pub(super) has_seen: Timestamp,
+    /// If it has restored a copy, the tentative writes that the copy had.
+    pub(super) restored: Option<Dots>,
     pub(super) report: &'a mut Report,
 }
 

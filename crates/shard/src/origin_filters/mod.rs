@@ -160,7 +160,7 @@ impl OriginFilters {
             let kept = old.iter().position(|(known, _)| *known == origin).map(|at| old.swap_remove(at));
             self.origins.push(kept.unwrap_or_else(|| (origin, Row { promise: forgotten, ..Row::default() })));
         }
-        self.recount();
+        self.release_facts();
     }
 
     /// The same for the members that may store hints.
@@ -171,7 +171,7 @@ impl OriginFilters {
             let new = || (Origin::hints_of(node), Row { promise: forgotten, ..Row::default() });
             self.hint_origins.push(kept.unwrap_or_else(new));
         }
-        self.recount();
+        self.release_facts();
     }
 
     /// Those members, each with its recorded promise.
@@ -200,8 +200,8 @@ impl OriginFilters {
             }
         }
         self.hints.advance(hints);
-        self.end_round(promises, at);
-        self.recount();
+        self.note_silence(promises, at);
+        self.release_facts();
     }
 
     /// The recorded promise of each listed origin, and of each member's hints.

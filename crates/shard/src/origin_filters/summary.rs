@@ -140,14 +140,13 @@ impl OriginFilters {
         }
     }
 
-    /// Records the write that has left a key absent, or with the time zero that none has.
-    pub(crate) fn note_deletion(&mut self, subject: Subject, at: Timestamp) {
+    /// Removes a fact that no longer holds, unless it has moved to the filters.
+    pub(crate) fn retract(&mut self, subject: Subject, fact: Fact) {
         if let Some(summary) = &mut self.summary {
             self.bytes -= summary.bytes();
-            summary.dates.remove(subject, Fact::Deletion as u8);
+            summary.dates.remove(subject, fact as u8);
             self.bytes += summary.bytes();
         }
-        self.note(subject, Fact::Deletion, Author::Strong, at);
     }
 
     /// The compacted writes with this trace that have their times, except those of this origin.
@@ -176,16 +175,28 @@ impl OriginFilters {
             || after < summary.since && has_trace()
     }
 
-    /// Drops the facts that every origin has seen. The round of promises at this time had these.
-    pub(super) fn end_round(&mut self, promises: &[(Origin, Timestamp)], at: Timestamp) {
-        let Some(mut summary) = self.summary.take() else { return };
-        if !promises.is_empty() {
-            let is_silent = |origin: &Origin| !promises.iter().any(|(of, _)| speaks_for(*of, *origin));
-            let silent = self.promises().map(|(origin, _)| origin).filter(is_silent);
-            summary.silent = silent.map(|it| (it, summary.silent_since(it).unwrap_or(at))).collect();
+    /// Records which origins have missed the round of promises at this time.
+    pub(super) fn note_silence(&mut self, promises: &[(Origin, Timestamp)], at: Timestamp) {
+        // An entry without promises is only for the request IDs of hints.
+        if promises.is_empty() {
+            return;
         }
-        summary.dates.release(self.promises().map(|(_, promise)| promise).min().unwrap_or(at));
-        self.summary = Some(summary);
+        let is_silent = |origin: &Origin| !promises.iter().any(|(of, _)| speaks_for(*of, *origin));
+        let silent: Vec<Origin> = self.promises().map(|(origin, _)| origin).filter(is_silent).collect();
+        if let Some(summary) = &mut self.summary {
+            summary.silent =
+                silent.into_iter().map(|it| (it, summary.silent_since(it).unwrap_or(at))).collect();
+        }
+    }
+
+    /// Drops the facts that every origin has seen, and counts the memory again.
+    pub(super) fn release_facts(&mut self) {
+        if let Some(lowest) = self.promises().map(|(_, promise)| promise).min()
+            && let Some(summary) = &mut self.summary
+        {
+            summary.dates.release(lowest);
+        }
+        self.recount();
     }
 
     /// Each listed origin with its promise, and the time since which it has been silent.

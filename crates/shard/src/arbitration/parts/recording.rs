@@ -1,6 +1,7 @@
 //! Records a weak write in its key's history, by the parts that it has written.
 
 use super::run::{Run, Step};
+use super::times::PartTimes;
 use super::trial::Kept;
 use super::written::{Manner, Role, Written, adds_members, written};
 use crate::arbitration::contest::{Contest, has_observed};
@@ -79,8 +80,10 @@ impl Resolver<'_> {
         let stamp = self.operation.stamp();
         let gc_floor = self.arbitration.gc_floor;
         let planted = self.arbitration.planted;
+        let no_claim =
+            if self.arbitration.may_have_facts() { PartTimes::CLAIMS_ENDED } else { Timestamp::ZERO };
         self.note_without_winning(|history, at| {
-            note_key(history, &outcome, at);
+            note_key(history, &outcome, no_claim, at);
             if outcome.has_set_expiry {
                 newest(&mut history.weak_writes().expiry_winner, stamp, at);
             }
@@ -107,7 +110,7 @@ impl Resolver<'_> {
     }
 }
 
-fn note_key(history: &mut KeyHistory, outcome: &Outcome<'_, '_>, at: Timestamp) {
+fn note_key(history: &mut KeyHistory, outcome: &Outcome<'_, '_>, no_claim: Timestamp, at: Timestamp) {
     let Outcome { existed, exists, replaces, .. } = *outcome;
     let mut parts = history.parts.unwrap_or_default();
     if exists {
@@ -117,7 +120,7 @@ fn note_key(history: &mut KeyHistory, outcome: &Outcome<'_, '_>, at: Timestamp) 
     }
     // The claims on the expiry were those of another value.
     if existed != exists {
-        parts.expiry = Timestamp::ZERO;
+        parts.expiry = no_claim;
         history.weak_writes().expiry_winner = None;
     }
     history.parts = Some(parts);

@@ -37,13 +37,13 @@ impl Contest<'_> {
             .or_else(|| self.compacted_rival(Trace::Element(name), self.operation.time))
     }
 
-    /// Whether a rival has certainly overwritten this element.
+    /// Whether a rival has overwritten this element. A match in a filter does not show that.
     pub(super) fn is_overwritten(&self, name: &[u8]) -> bool {
         let is_on_record = self.mark(name).is_some_and(|mark| {
             let detail = mark.detail();
             self.unseen(detail.overwritten).or_else(|| self.newer(detail.overwriter)).is_some()
         });
-        is_on_record || self.dated_strong_after(Trace::Overwritten(name), self.follows()) > self.follows()
+        is_on_record || self.has_dated_rival(Trace::Overwritten(name), self.operation.time)
     }
 
     /// A rival that has a claim on the expiry. A write whose deadline was replaced by a renewal
@@ -52,7 +52,7 @@ impl Contest<'_> {
         let stamp = self.expiry_stamp(lifetime);
         let newer = || self.newer_than(self.known.expiry_winner?, stamp);
         let rival = self.unseen(self.known.parts.expiry).or_else(newer);
-        if is_open {
+        if is_open || self.known.have_claims_ended {
             return rival;
         }
         rival.or_else(|| self.below_floor()).or_else(|| self.compacted_rival(Trace::Expiry, stamp.0))

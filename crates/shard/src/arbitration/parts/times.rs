@@ -28,6 +28,9 @@ impl PartTimes {
     pub(in crate::arbitration) const BYTES: usize = 32;
     /// As the value of `deleted`, this says that only the summary can tell. No write is that early.
     pub(in crate::arbitration) const DELETION_IN_SUMMARY: Timestamp = Timestamp(1);
+    /// As the value of `expiry`, this says that no strong write has a claim, and that the claims in
+    /// the summary have ended too.
+    pub(in crate::arbitration) const CLAIMS_ENDED: Timestamp = Timestamp(1);
 }
 
 /// The times of an element that only the rule of parts needs.
@@ -92,11 +95,15 @@ impl Arbitration {
         self.flushed.max(self.flush_of_database(key))
     }
 
+    /// Whether the summary may have facts that a write does not follow.
+    pub(super) fn may_have_facts(&self) -> bool {
+        self.has_exact_replies() && self.compacted > self.gc_floor
+    }
+
     /// The times of an absent key without a history.
     pub(in crate::arbitration) fn parts_of_absent(&self, key: &[u8]) -> PartTimes {
         let flushed = self.flush_of(key);
-        let may_be_compacted = self.has_exact_replies() && self.compacted > self.gc_floor;
-        let deleted = if may_be_compacted { PartTimes::DELETION_IN_SUMMARY } else { flushed };
+        let deleted = if self.may_have_facts() { PartTimes::DELETION_IN_SUMMARY } else { flushed };
         PartTimes { expiry: flushed, deleted, opaque: Timestamp::ZERO }
     }
 
