@@ -36,15 +36,71 @@ fn a_field_expires_on_time_and_the_last_one_deletes_its_hash() {
     assert_eq!(cluster.call(0, "DBSIZE"), Reply::Int(0));
 }
 
-#[test]
-fn very_many_fields_expire_incrementally() {
+/// Sets this many fields of a hash, with an expiry at this time.
+fn set_expiring(cluster: &mut Cluster, key: &str, count: usize, at_ms: u64) {
+    let fields: Vec<String> = (0..count).map(|number| format!("{number} 5")).collect();
+    let line = format!("HSETEX {key} PXAT {at_ms} FIELDS {count} {}", fields.join(" "));
+    assert_eq!(cluster.call(0, &line), Reply::Int(1));
+}
+
+/// A cluster just after an expiry. The hash `big` has so many due fields that their removal takes
+/// many entries, and those of the other hashes wait behind them.
+fn with_backlog() -> Cluster {
     let mut cluster = Cluster::new(3, 1).upgraded();
-    let fields: Vec<String> = (0..10 * MAX_FIELDS_EXPIRED_AT_ONCE).map(|number| number.to_string()).collect();
-    cluster.call(0, &format!("HSET h {} v", fields.join(" v ")));
-    cluster.call(0, &format!("HPEXPIRE h 50 FIELDS {} {}", fields.len(), fields.join(" ")));
-    let mut lengths: Vec<Reply> = (0..300).map(|_| cluster.call(0, "HLEN@eventual h")).collect();
-    lengths.dedup();
-    assert!(lengths.len() > 5 && lengths.last() == Some(&Reply::Int(0)), "{lengths:?}");
+    let at_ms = cluster.now.wall_ms + 500;
+    cluster.call(0, "HSET big kept 1");
+    set_expiring(&mut cluster, "big", 32 * MAX_FIELDS_EXPIRED_AT_ONCE, at_ms);
+    cluster.call(0, "HSET mixed kept 1");
+    for key in ["mixed", "whole", "wrong"] {
+        set_expiring(&mut cluster, key, 4, at_ms);
+    }
+    cluster.until("the expiry", |cluster| cluster.now.wall_ms >= at_ms);
+    cluster
+}
+
+#[test]
+fn fields_that_wait_for_their_removal_are_not_read() {
+    let mut cluster = with_backlog();
+    let kept = Reply::Array(vec![text("kept")]);
+    for (line, expected) in [
+        ("HLEN big", Reply::Int(1)),
+        ("HLEN@eventual big", Reply::Int(1)),
+        ("DBSIZE", Reply::Int(2)),
+        ("KEYS w*", Reply::Array(Vec::new())),
+        ("EXISTS whole", Reply::Int(0)),
+        ("HGET@sequential mixed 1", Reply::Nil),
+        ("HRANDFIELD mixed 9", kept.clone()),
+        ("HSCAN mixed 0 NOVALUES", Reply::Array(vec![text("0"), kept.clone()])),
+        ("HTTL mixed FIELDS 1 2", numbers(&[-2])),
+        ("HKEYS mixed", kept),
+    ] {
+        assert_eq!(cluster.call(0, line), expected, "{line}");
+    }
+    let stored = cluster.call(0, "MEMORY USAGE mixed");
+    cluster.pass(1_000);
+    assert_ne!(
+        cluster.call(0, "MEMORY USAGE mixed"),
+        stored,
+        "the fields were removed before they were read"
+    );
+}
+
+#[test]
+fn writes_treat_fields_that_wait_for_their_removal_as_gone() {
+    let mut cluster = with_backlog();
+    for (line, expected) in [
+        ("HINCRBY mixed 3 1", Reply::Int(1)),
+        ("HPERSIST big FIELDS 1 9999", numbers(&[-2])),
+        ("INCR wrong", Reply::Int(1)),
+        ("HSET whole 3 new", Reply::Int(1)),
+        ("HDEL big kept 9998", Reply::Int(1)),
+        ("EXISTS big", Reply::Int(0)),
+    ] {
+        assert_eq!(cluster.call(0, line), expected, "{line}");
+    }
+    cluster.pass(1_000);
+    let replies = ["HLEN mixed", "HLEN whole", "DBSIZE"].map(|line| cluster.call(1, line));
+    assert_eq!(replies, [2, 1, 3].map(Reply::Int));
 }
 
 #[test]

@@ -132,6 +132,11 @@ impl ShardMachine {
             _ => None,
         };
         self.expire(at, entry.as_deref());
+        if self.state.may_hide_fields()
+            && let Some(entry) = entry.as_deref()
+        {
+            self.expire_fields_of(entry);
+        }
         if self.change_history.is_some()
             || matches!(entry, Some(LogEntry::RecordChanges { .. } | LogEntry::RecordScopes { .. }))
         {
@@ -178,6 +183,35 @@ impl ShardMachine {
             self.arbitration.drop_deletions(&self.state);
         }
         applied
+    }
+
+    /// Lets the expiry of hidden fields take effect in the hashes that an entry writes or watches,
+    /// so that it comes before the entry for versions, notifications and arbitration. One field is
+    /// enough for that, and a drained hash is removed as a whole.
+    #[cold]
+    fn expire_fields_of(&mut self, entry: &LogEntry) {
+        let mut keys: Vec<Bytes> =
+            written_by(entry, &self.two_phase, &self.batches).into_iter().cloned().collect();
+        if let LogEntry::Write { action: EntryAction::Atomic(transaction), .. } = entry {
+            keys.extend(transaction.watches.iter().map(|watch| watch.key.clone()));
+        }
+        let at = self.state.last();
+        for key in keys {
+            let was_swept = self.state.stored(&key).is_some_and(|item| item.version == at);
+            if was_swept || !self.state.has_hidden_fields(&key) {
+                continue;
+            }
+            if self.saves_versions() {
+                self.keep_deletion_of(&key);
+                self.keep_expiring(&key, self.state.stored(&key).map(|item| item.to_item()));
+            }
+            let Some(hash) = self.state.sweep_some_fields_of(&key, 1) else { continue };
+            arbitration::note_expired_fields(&mut self.arbitration, &hash);
+            self.notify_expired_fields(&key);
+            if let Some(touched) = &mut self.touched {
+                touched.expired.push(Bytes::from(hash.key));
+            }
+        }
     }
 
     /// Does what is particular to an entry's kind.

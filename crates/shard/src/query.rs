@@ -14,7 +14,7 @@ use datatypes::work;
 use instruments::Planted;
 use proto::hlc::Timestamp;
 use proto::limits::MAX_STRING_REPLY_BYTES;
-use proto::ops::{KeyRead, Read, ReadScope, StringRead, scope_of};
+use proto::ops::{KeyRead, KeySpaceRead, Read, ReadScope, StringRead, keys_of_read, scope_of};
 use proto::outcome::{Lookups, State};
 use proto::reply::Reply;
 use proto::slots::slot_of;
@@ -139,6 +139,10 @@ pub fn read(state: &ShardState, now_ms: u64, read: &Read) -> ReadResult {
         ReadScope::Pair(first, second) => (Timestamp::ZERO, version_of(first).max(version_of(second))),
         ReadScope::KeySpace => (Timestamp::ZERO, state.last()),
     };
+    // A hidden field is a change that the version of its hash does not show yet.
+    let hides_fields = state.may_hide_fields()
+        && keys_of_read(read).is_some_and(|keys| keys.iter().any(|key| state.has_hidden_fields(key)));
+    let seen = if hides_fields { seen.max(state.last()) } else { seen };
     if !read.counts_as_lookup() {
         lookups = Lookups::default();
     }
@@ -159,4 +163,17 @@ pub fn needs_empty_entry(state: &ShardState, now_ms: u64, read: &Read) -> bool {
         ReadScope::Pair(first, second) => due(first) || due(second),
         ReadScope::KeySpace => true,
     }
+}
+
+/// Whether the reply has a number of keys.
+pub fn counts_keys(read: &Read) -> bool {
+    matches!(
+        read,
+        Read::Key(
+            KeyRead::Count
+                | KeyRead::RandomKey { .. }
+                | KeyRead::CountInSlot { .. }
+                | KeyRead::Database { read: KeySpaceRead::Count, .. }
+        )
+    )
 }

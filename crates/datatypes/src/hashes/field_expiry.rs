@@ -1,7 +1,8 @@
 //! Sets and reads the expiry of hash fields. An expiry at or before the entry's timestamp deletes
 //! the field immediately.
 //!
-//! `shard::expiring` removes fields when they are due.
+//! `shard::expiring` removes fields when they are due. If there are many, it leaves some for later
+//! entries. Reads hide those, and a write first drops the ones that it names.
 
 use super::{DELETE, SET};
 use crate::collection::{bulk, look, within};
@@ -10,10 +11,10 @@ use crate::reply_limits::ReplyLimits;
 use crate::report::Event;
 use crate::writer::Writer;
 use bytes::Bytes;
-use proto::ops::{ExpireCondition, Presence, SetExpiry, TtlUnit};
+use proto::ops::{ExpireCondition, HashWrite, Presence, SetExpiry, TtlUnit};
 use proto::reply::Reply;
 use proto::scaling::Limit;
-use storage::state::Hash;
+use storage::state::{Hash, LiveFields};
 
 const NO_FIELD: i64 = -2;
 const NO_EXPIRY: i64 = -1;
@@ -34,6 +35,37 @@ impl Time {
     fn of(state: &Writer<'_>) -> Time {
         Time { now_ms: state.ts().wall_ms(), expired_by_ms: state.expired_by_ms(state.ts()) }
     }
+}
+
+/// Removes the hidden fields among those that a write names.
+#[cold]
+pub(super) fn drop_hidden(state: &mut Writer<'_>, write: &HashWrite) {
+    let (key, names): (_, Vec<&Bytes>) = match write {
+        HashWrite::Set { key, fields, .. }
+        | HashWrite::SetEx { key, fields, .. }
+        | HashWrite::SetExIf { key, fields, .. } => (key, fields.iter().map(|(name, _)| name).collect()),
+        HashWrite::SetNx { key, field, .. }
+        | HashWrite::IncrBy { key, field, .. }
+        | HashWrite::IncrByFloat { key, field, .. } => (key, vec![field]),
+        HashWrite::Delete { key, fields }
+        | HashWrite::Expire { key, fields, .. }
+        | HashWrite::Persist { key, fields }
+        | HashWrite::GetEx { key, fields, .. }
+        | HashWrite::GetDel { key, fields } => (key, fields.iter().collect()),
+    };
+    if !state.has_hidden_fields(key) || state.get(key).is_none() {
+        return;
+    }
+    let by_ms = state.hides_fields_by_ms();
+    state.edit(key, &[], |hash: &mut Hash| {
+        for name in names {
+            if LiveFields::of(hash, by_ms).hides(name) {
+                hash.remove(name);
+            }
+        }
+        // No client can tell the difference.
+        ((), false)
+    });
 }
 
 /// The event of giving fields this expiry.
@@ -169,10 +201,15 @@ pub(super) fn get(
 }
 
 /// HTTL and related commands. Unlike TTL, they round seconds up.
-pub(super) fn time_to_live(hash: Option<&Hash>, now_ms: u64, fields: &[Bytes], unit: TtlUnit) -> Reply {
+pub(super) fn time_to_live(
+    hash: Option<LiveFields<'_>>,
+    now_ms: u64,
+    fields: &[Bytes],
+    unit: TtlUnit,
+) -> Reply {
     let one = |field: &Bytes| {
-        let Some(hash) = hash.filter(|hash| hash.contains(field)) else { return NO_FIELD };
-        let Some(at_ms) = hash.expiry_ms(field) else { return NO_EXPIRY };
+        let Some(expiry_ms) = hash.and_then(|hash| hash.expiry_ms(field)) else { return NO_FIELD };
+        let Some(at_ms) = expiry_ms else { return NO_EXPIRY };
         let answer = match unit {
             TtlUnit::Seconds => at_ms.saturating_sub(now_ms).div_ceil(1_000),
             TtlUnit::Milliseconds => at_ms.saturating_sub(now_ms),

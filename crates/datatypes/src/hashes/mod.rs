@@ -16,13 +16,16 @@ use proto::commands::number::parse_i64;
 use proto::ops::{ElementScan, HashRead, HashWrite, Presence, SetExpiry};
 use proto::reply::Reply;
 use proto::scaling::Limit;
-use storage::state::{Hash, Pair, Piece, ShardState};
+use storage::state::{Hash, LiveFields, Pair, Piece, ShardState};
 
 const SET: Event = Event::hash("hset");
 const DELETE: Event = Event::hash("hdel");
 
 pub(crate) fn apply(state: &mut Writer<'_>, write: &HashWrite) -> Reply {
     let ts = state.ts();
+    if state.may_hide_fields() {
+        field_expiry::drop_hidden(state, write);
+    }
     either(match write {
         HashWrite::Set { key, fields, ok_reply } => set(state, key, fields, *ok_reply),
         HashWrite::SetNx { key, field, value } => set_if_absent(state, key, field, value),
@@ -51,9 +54,9 @@ pub(crate) fn read(state: &ShardState, now_ms: u64, read: &HashRead) -> Reply {
 
 fn answer(state: &ShardState, now_ms: u64, read: &HashRead) -> Result<Reply, Reply> {
     let hash = look::<Hash>(state, read.key())?;
-    let hash = hash.as_deref();
+    let hash = hash.as_deref().map(|hash| LiveFields::of(hash, state.hides_fields_by_ms()));
     let absent = Hash::default();
-    let all = || hash.unwrap_or(&absent).iter();
+    let all = || hash.unwrap_or(LiveFields::of(&absent, 0)).iter();
     let one = |field: &Bytes| hash.and_then(|hash| hash.get(field));
     let max_bytes = ReplyLimits::of(state).hash;
     let bounded = |replies: &mut dyn Iterator<Item = Reply>| {
@@ -69,7 +72,7 @@ fn answer(state: &ShardState, now_ms: u64, read: &HashRead) -> Result<Reply, Rep
         }
         HashRead::Keys { .. } => bounded(&mut all().map(|field| bulk(field.name))).map(Reply::Array),
         HashRead::Values { .. } => bounded(&mut all().map(|field| bulk(field.value))).map(Reply::Array),
-        HashRead::Len { .. } => Ok(count(hash.map_or(0, Hash::len))),
+        HashRead::Len { .. } => Ok(count(hash.map_or(0, LiveFields::count))),
         HashRead::Exists { field, .. } => Ok(Reply::Int(i64::from(one(field).is_some()))),
         HashRead::StrLen { field, .. } => Ok(count(one(field).map_or(0, |value| value.as_slice().len()))),
         HashRead::Ttl { fields, unit, .. } => Ok(field_expiry::time_to_live(hash, now_ms, fields, *unit)),
@@ -79,13 +82,12 @@ fn answer(state: &ShardState, now_ms: u64, read: &HashRead) -> Result<Reply, Rep
             scan_fields(hash, step, max_bytes, *with_values, Small::Whole)
         }
         HashRead::RandomField { count: None, seed, .. } => {
-            let drawn = hash.and_then(|hash| hash.at(SeededRandom::new(*seed).below(hash.len())));
+            let drawn = hash.and_then(|hash| hash.by_index()(SeededRandom::new(*seed).below(hash.count())));
             Ok(drawn.map_or(Reply::Nil, |field| bulk(field.name)))
         }
         HashRead::RandomField { count: Some(count), with_values, seed, .. } => {
             let Some(hash) = hash else { return Ok(Reply::Array(Vec::new())) };
-            let drawn =
-                SeededRandom::new(*seed).indices(*count, hash.len()).filter_map(|index| hash.at(index));
+            let drawn = SeededRandom::new(*seed).indices(*count, hash.count()).filter_map(hash.by_index());
             if *with_values {
                 within(drawn.map(shown), weight_of_pair, Limit::HashReply, max_bytes).map(Reply::Pairs)
             } else {
@@ -100,14 +102,14 @@ fn shown(field: Pair<'_>) -> (Reply, Reply) {
 }
 
 fn scan_fields(
-    hash: Option<&Hash>,
+    hash: Option<LiveFields<'_>>,
     step: &ElementScan,
     max_reply_bytes: usize,
     with_values: bool,
     small: Small,
 ) -> Result<Reply, Reply> {
     let whole = || {
-        hash.filter(|hash| small == Small::Whole && compact::fits_hash(hash))
+        hash.filter(|hash| small == Small::Whole && compact::fits_hash(hash.stored()))
             .map(|hash| hash.iter().collect())
     };
     let fields = |position, count, max_bytes| Some(hash?.scan(position, count, max_bytes));

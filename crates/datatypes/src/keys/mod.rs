@@ -143,7 +143,7 @@ pub(crate) fn read(state: &ShardState, now_ms: u64, read: &KeyRead) -> Reply {
         KeyRead::MemoryUsage { key } => {
             state.bytes_of(key).map_or(Reply::Nil, |bytes| Reply::Int(bytes as i64))
         }
-        KeyRead::Count => Reply::Int(state.len_in(Database::MAIN) as i64),
+        KeyRead::Count => Reply::Int(state.count_in(Database::MAIN) as i64),
         KeyRead::Keys { pattern } => scan::keys(state, Database::MAIN, pattern),
         KeyRead::Scan { cursor, count, pattern, type_filter } => {
             let step = scan::Step { cursor: *cursor, count: *count, pattern, type_filter };
@@ -205,7 +205,11 @@ fn items(state: &ShardState, keys: &[Bytes], part: &ItemPart) -> Reply {
                     return too_large(Limit::Dump, max_bytes);
                 };
                 left = rest;
-                Reply::Bulk(encode_item(key, &part_of(item, part)))
+                let mut item = part_of(item, part);
+                if let Value::Hash(hash) = &mut item.value {
+                    hash.remove_all_due(state.hides_fields_by_ms());
+                }
+                Reply::Bulk(encode_item(key, &item))
             }
         };
         let version = item.map_or(Reply::Nil, |item| Reply::Int(item.version.0 as i64));

@@ -24,7 +24,7 @@ pub(super) fn keys(state: &ShardState, database: Database, pattern: &[u8]) -> Re
 /// Serves a read of a whole database that is stored in this shard.
 pub(super) fn database(state: &ShardState, database: Database, read: &KeySpaceRead) -> Reply {
     match read {
-        KeySpaceRead::Count => Reply::Int(state.len_in(database) as i64),
+        KeySpaceRead::Count => Reply::Int(state.count_in(database) as i64),
         KeySpaceRead::Keys { pattern } => keys(state, database, pattern),
         KeySpaceRead::Scan { cursor, count, pattern, type_filter } => {
             let mut reply =
@@ -93,7 +93,7 @@ pub(super) fn scan(state: &ShardState, whole: Option<Database>, step: &Step<'_>)
 /// shard by the same one.
 pub(super) fn random_key(state: &ShardState, seed: u64) -> Reply {
     let key = state.random_key(Database::MAIN, xxh3_64(&seed.to_le_bytes())).map_or(Reply::Nil, bulk);
-    Reply::Array(vec![Reply::Int(state.len_in(Database::MAIN) as i64), key])
+    Reply::Array(vec![Reply::Int(state.count_in(Database::MAIN) as i64), key])
 }
 
 pub(super) fn keys_in_slot(state: &ShardState, slot: Slot, count: u32) -> Reply {

@@ -15,7 +15,7 @@ use proto::scaling::Limit;
 use proto::slots::slot_of;
 use std::borrow::Cow;
 use std::cmp::Ordering;
-use storage::state::{Blob, Hash, List, ListEnd, Piece, ShardState, TextRef, Value};
+use storage::state::{Blob, Hash, List, ListEnd, LiveFields, Piece, ShardState, TextRef, Value};
 
 /// The sort key of an element.
 enum Weight<'a> {
@@ -84,7 +84,11 @@ impl<'a> Named<'a> {
         let (key, field) = lookup(of, pattern, element.as_slice()).filter(|(key, _)| is_here(key))?;
         let value = state.get(&key)?.value;
         let Some(field) = field else { return value.text().map(Named::String) };
-        match value.collection::<Hash>()? {
+        let hash = value.collection::<Hash>()?;
+        if LiveFields::of(&hash, state.hides_fields_by_ms()).hides(field) {
+            return None;
+        }
+        match hash {
             Cow::Borrowed(hash) => hash.get(field).map(Named::Piece),
             Cow::Owned(hash) => hash.get(field).map(|value| Named::Copy(value.to_bytes())),
         }

@@ -222,14 +222,14 @@ impl Group {
         let is_ready = |read: &PendingRead| {
             ctx.tentative.is_settled(self.id, &read.dots, shard) && !shard.shows_later_version(&read.read)
         };
-        for mut waiting in self.replica_reads.safe.take_answerable(safe_time, now, is_ready) {
+        for mut waiting in self.replica_reads.safe.take_answerable(safe_time, is_ready) {
             let safe = safe_time(&waiting.read.read);
             let wall_ms = ctx.clock.peek(ctx.facts.now.wall_ms).wall_ms();
-            if waiting.expiry.is_none()
+            if !waiting.awaits_expiry
                 && safe.wall_ms() < wall_ms
                 && needs_empty_entry(shard.state(), wall_ms, &waiting.read.read)
             {
-                waiting.await_expiry(Timestamp::from_wall_ms(wall_ms), now);
+                waiting.await_expiry(Timestamp::from_wall_ms(wall_ms));
                 self.replica_reads.safe.put_back(waiting);
                 continue;
             }

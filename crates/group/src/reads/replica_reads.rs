@@ -12,8 +12,9 @@
 //! leader for an empty entry (`Message::TimeWanted`). It repeats the request until the entry
 //! arrives, because leaders change and messages get lost.
 //!
-//! If a key expires between the safe time and now, the replica also requests an entry, but the read
-//! waits only briefly. If no leader is reachable, it is served from the current state.
+//! If a key expires between the safe time and now, the read needs an entry of the present too. Only
+//! the log can tell whether the key has expired or was renewed, so a replica that reaches no leader
+//! cannot serve it.
 //!
 //! Invariant: no read is served from a state older than it requires.
 
@@ -25,21 +26,18 @@ use proto::time::Mono;
 use std::time::Duration;
 use worker::network::ResendTimer;
 
-/// After this long a read no longer waits for an entry that decides an expiry.
-const EXPIRY_TIMEOUT: Duration = Duration::from_millis(100);
-
 /// A read that waits for the safe time.
 #[derive(Clone, Debug)]
 pub(crate) struct WaitingRead {
     /// The read.
     pub read: PendingRead,
-    /// The safe time that the read needs, for its session and its staleness bound.
+    /// The safe time that the read needs, for its session, its staleness bound or an expiry.
     pub at: Timestamp,
     /// The time for which the leader is asked. It is later than the read needs if the next reader
     /// will need more.
     pub ask_for: Timestamp,
-    /// A later time that would decide an expiry, and until when the read waits for it.
-    pub expiry: Option<(Timestamp, Mono)>,
+    /// Whether `at` covers the expiries that the read has found.
+    pub awaits_expiry: bool,
 }
 
 /// All sequential reads that wait at one replica.
@@ -51,16 +49,13 @@ pub(crate) struct SafeReads {
 }
 
 impl WaitingRead {
-    /// Whether a state with this safe time may serve the read.
-    pub(crate) fn may_be_answered(&self, safe: Timestamp, now: Mono) -> bool {
-        self.at <= safe && self.expiry.is_none_or(|(at, until)| at <= safe || now >= until)
-    }
-
-    /// Lets the read wait for a while until an entry of this time decides an expiry. That happens
-    /// only once for each read.
-    pub(crate) fn await_expiry(&mut self, at: Timestamp, now: Mono) {
+    /// Lets the read wait until an entry of this time decides an expiry. That happens only once for
+    /// each read, because other keys may keep expiring.
+    pub(crate) fn await_expiry(&mut self, at: Timestamp) {
         instruments::marks::reached(instruments::marks::Mark::SequentialReadAwaitsExpiry);
-        self.expiry.get_or_insert((at, now + EXPIRY_TIMEOUT));
+        self.at = self.at.max(at);
+        self.ask_for = self.ask_for.max(at);
+        self.awaits_expiry = true;
     }
 }
 
@@ -85,7 +80,7 @@ impl SafeReads {
         }
         let has_room = at <= safe || self.waiting.len() < MAX_WAITING_READS;
         if has_room {
-            self.waiting.push(WaitingRead { read, at, ask_for: at.max(ask_for), expiry: None });
+            self.waiting.push(WaitingRead { read, at, ask_for: at.max(ask_for), awaits_expiry: false });
         }
         has_room
     }
@@ -105,11 +100,10 @@ impl SafeReads {
     pub(crate) fn take_answerable(
         &mut self,
         safe_time: impl Fn(&Read) -> Timestamp,
-        now: Mono,
         is_ready: impl Fn(&PendingRead) -> bool,
     ) -> Vec<WaitingRead> {
         let may = |waiting: &mut WaitingRead| {
-            waiting.may_be_answered(safe_time(&waiting.read.read), now) && is_ready(&waiting.read)
+            waiting.at <= safe_time(&waiting.read.read) && is_ready(&waiting.read)
         };
         self.waiting.extract_if(.., may).collect()
     }
@@ -122,9 +116,7 @@ impl SafeReads {
     /// The latest time for which a read waits, to ask the leader for it; `None` if the leader was
     /// asked less than a `timeout` ago.
     pub(crate) fn time_to_ask_for(&mut self, now: Mono, timeout: impl Fn() -> Duration) -> Option<Timestamp> {
-        let wanted =
-            |waiting: &WaitingRead| waiting.expiry.map_or(waiting.ask_for, |(at, _)| at.max(waiting.ask_for));
-        let at = self.waiting.iter().map(wanted).max()?;
+        let at = self.waiting.iter().map(|waiting| waiting.ask_for).max()?;
         self.should_ask(at, at, now, timeout).then_some(at)
     }
 
@@ -192,8 +184,8 @@ mod tests {
     fn a_read_waits_for_its_time_and_no_longer() {
         let mut reads = SafeReads::default();
         assert!(reads.add(read(1), Timestamp(5), Timestamp::ZERO, Timestamp::ZERO));
-        assert!(reads.take_answerable(|_| Timestamp(4), Mono(0), |_| true).is_empty());
-        assert_eq!(reads.take_answerable(|_| Timestamp(5), Mono(0), |_| true).len(), 1);
+        assert!(reads.take_answerable(|_| Timestamp(4), |_| true).is_empty());
+        assert_eq!(reads.take_answerable(|_| Timestamp(5), |_| true).len(), 1);
         assert!(reads.is_empty());
     }
 
@@ -209,7 +201,7 @@ mod tests {
         assert_eq!(reads.waiting.len(), MAX_WAITING_READS);
         assert!(!reads.add(read(u64::MAX), late, late, safe));
         assert!(reads.add(read(u64::MAX), Timestamp(5), late, safe));
-        assert_eq!(reads.take_answerable(|_| safe, Mono(0), |_| true).len(), 1);
+        assert_eq!(reads.take_answerable(|_| safe, |_| true).len(), 1);
         reads.drop_overdue(Mono(1_000 * MS));
         assert!(reads.is_empty());
     }
@@ -228,27 +220,11 @@ mod tests {
     }
 
     #[test]
-    fn expiry_wait_is_bounded_and_happens_once() {
-        let mut waiting =
-            WaitingRead { read: read(1), at: Timestamp(5), ask_for: Timestamp(5), expiry: None };
-        waiting.await_expiry(Timestamp(9), Mono(0));
-        assert!(!waiting.may_be_answered(Timestamp(5), Mono(99 * MS)));
-        assert!(waiting.may_be_answered(Timestamp(9), Mono(0)));
-        assert!(waiting.may_be_answered(Timestamp(5), Mono(100 * MS)));
-        assert!(
-            !waiting.may_be_answered(Timestamp(4), Mono(100 * MS)),
-            "the read still waits for its session's time"
-        );
-        waiting.await_expiry(Timestamp(12), Mono(200 * MS));
-        assert_eq!(waiting.expiry, Some((Timestamp(9), Mono(100 * MS))));
-    }
-
-    #[test]
     fn the_leader_is_asked_for_the_later_time_of_a_resent_read() {
         let mut reads = SafeReads::default();
         for at in [Timestamp(5), Timestamp(9)] {
             assert!(reads.add(read(1), at, at, Timestamp::ZERO));
-            assert_eq!(reads.time_to_ask_for(Mono(0), || EXPIRY_TIMEOUT), Some(at));
+            assert_eq!(reads.time_to_ask_for(Mono(0), || Duration::from_millis(50)), Some(at));
         }
     }
 }

@@ -62,8 +62,15 @@ impl Sandbox {
         }
         let expired_by_ms = shard.expired_by_ms(self.at);
         let item = shard.get(key).filter(|item| item.expires_at_ms().is_none_or(|ms| ms > expired_by_ms));
-        if loaded.len() == MAX_LOADED_KEYS || item.is_some_and(|item| needs_view(item, expired_by_ms)) {
+        let has_due_fields = item.and_then(ItemRef::changes_at_ms).is_some_and(|ms| ms <= expired_by_ms);
+        // Before protocol 17, a script sees the due fields that its entry will not have removed,
+        // and those of one hash depend on the others.
+        let needs_view = has_due_fields && !shard.has_exact_replies() || item.is_some_and(is_costly_to_copy);
+        if loaded.len() == MAX_LOADED_KEYS || needs_view {
             return false;
+        }
+        if has_due_fields {
+            self.state.advance(self.at);
         }
         loaded.insert(key.clone(), access);
         if let Some(item) = item {
@@ -76,7 +83,7 @@ impl Sandbox {
         let Some(LoadedKeys(loaded)) = self.loaded.take() else { return };
         reached(Mark::SandboxWidened);
         let copies = std::mem::replace(&mut self.state, shard.overlay_at(self.at));
-        self.state.advance(copies.last());
+        self.state.advance(copies.last().max(self.state.last()));
         for (key, _) in loaded.iter().filter(|(_, access)| **access == Access::Write) {
             match copies.get(key) {
                 Some(item) => self.state.put_with_past(key, item.to_item()),
@@ -86,10 +93,7 @@ impl Sandbox {
     }
 }
 
-/// Whether a live item cannot be copied by itself in constant time. An entry removes a limited
-/// number of the shard's expired fields, so those of one hash depend on the others. And storing a
-/// large string of peer protocol 13 hashes all of it.
-fn needs_view(item: ItemRef<'_>, expired_by_ms: u64) -> bool {
-    item.changes_at_ms().is_some_and(|ms| ms <= expired_by_ms)
-        || item.value.text().is_some_and(|text| text.len() > CHUNK_BYTES && !text.is_long())
+/// Storing a large string of peer protocol 13 hashes all of it.
+fn is_costly_to_copy(item: ItemRef<'_>) -> bool {
+    item.value.text().is_some_and(|text| text.len() > CHUNK_BYTES && !text.is_long())
 }

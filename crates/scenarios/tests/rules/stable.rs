@@ -194,9 +194,25 @@ fn every_kind_of_change_is_hidden_by_the_cut() {
         [0, 1].map(Reply::Int),
         "by the clock"
     );
-    assert_eq!([ask("EXISTS@sequential {a}short"), ask("HLEN@sequential {a}hash")], [1, 2].map(Reply::Int));
-    assert_eq!([ask("HGET@causal {a}hash f"), ask("DBSIZE@sequential")], [text("1"), Reply::Int(5)]);
+    assert_eq!(ask("HGET@causal {a}hash f"), text("1"));
+    for line in ["EXISTS@sequential {a}short", "HLEN@sequential {a}hash", "DBSIZE@sequential"] {
+        assert_eq!(client.ask(cluster, line), None, "{line}: the cut is before an expiry that has passed");
+    }
     assert!(client.reads(cluster, &[("b", "1")]));
+}
+
+#[test]
+fn a_sequential_count_is_that_of_the_cut() {
+    let cluster = &mut settled(Planted::Nothing);
+    cluster.call(A, "SET {a}gone 1");
+    cluster.pass(500);
+    stop_b(cluster);
+    cluster.call(A, "MSET {a}new 1 {a}newer 1");
+    write_elsewhere(cluster, "DEL {a}gone");
+    cut_off(cluster);
+    let client = Client::new(cluster, AWAY);
+    assert!(client.reads(cluster, &[("{a}gone", "1")]));
+    assert_eq!(client.ask(cluster, "DBSIZE@sequential"), Some(Reply::Int(3)));
 }
 
 #[test]
@@ -467,7 +483,12 @@ fn a_key_that_a_batch_has_read_does_not_expire_before_its_commit() {
         let (copied, batch) = client.certified(cluster, &format!("COPY {from} {to} REPLACE"));
         cluster.pass(15);
         cut_off(cluster);
-        let (value, read) = client.certified(cluster, &format!("GET@sequential {from}"));
+        let request = client.send(cluster, &format!("GET@sequential {from}"), None);
+        // The cut may have stopped before the expiry.
+        let Outcome::Done { reply: value, certificate: read } = cluster.outcome_of(AWAY, request, from)
+        else {
+            continue;
+        };
         if (copied, value) == (Reply::Int(1), Reply::Nil) {
             assert!(read.version >= batch.as_of, "{from} after {ms} ms");
             expired += 1;

@@ -218,7 +218,7 @@ impl ShardMachine {
             let may_have_expired = |key: &Bytes| {
                 let can_expire =
                     self.state.get(key).is_none_or(|item| matches!(*item.value.open(), Value::Hash(_)));
-                can_expire && self.state.version_of(key) > part.time
+                can_expire && (self.state.version_of(key) > part.time || self.state.has_hidden_fields(key))
             };
             if prepared.locks.named().iter().any(|key| !earlier.names(key) && may_have_expired(key)) {
                 prepared.earliest_ms = self.batches.expired_ms;

@@ -147,13 +147,8 @@ impl ShardMachine {
         for earlier in versions {
             state.discard(&earlier.key);
             let Some(item) = item_of(earlier, time) else { continue };
-            match item.expires_at_ms() {
-                Some(ms) if ms <= self.state.expired_by_ms(time) => {}
-                // With this expiry, each page of a listing would wait for the cut.
-                Some(ms) if ms <= self.state.last().wall_ms() => {
-                    state.put_with_past(&earlier.key, with_expiry(item, None));
-                }
-                _ => state.put_with_past(&earlier.key, item),
+            if item.expires_at_ms().is_none_or(|ms| ms > self.state.expired_by_ms(time)) {
+                state.put_with_past(&earlier.key, item);
             }
             if !is_locked_at(earlier, time) {
                 state.sweep_fields_of(&earlier.key);

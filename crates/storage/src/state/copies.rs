@@ -33,13 +33,17 @@ impl ShardState {
     /// including overdue items. It has expiry counts but no expiry index, so its time must not
     /// advance.
     pub fn overlay(&self) -> ShardState {
+        self.overlay_with(self.field_expiries.up_to(self.hides_fields_by_ms()))
+    }
+
+    fn overlay_with(&self, field_expiries: FieldExpiries) -> ShardState {
         let slots = self.slots.clone();
         let expiry = self.expiry.counts();
         ShardState {
             slots,
             expiry,
             counts: self.counts.clone(),
-            field_expiries: FieldExpiries::default(),
+            field_expiries,
             lazy_free: LazyFree::default(),
             shared_names: SharedNames::off(),
             ..*self
@@ -49,7 +53,16 @@ impl ShardState {
     /// Like [`ShardState::overlay`], for listing the keys that exist at a later time. Its counts
     /// still include the keys that have expired since the last entry.
     pub fn listing_at(&self, at: Timestamp) -> ShardState {
-        ShardState { last: at.max(self.last), ..self.overlay() }
+        ShardState { last: at.max(self.last), ..self.overlay_with(FieldExpiries::default()) }
+    }
+
+    /// Like [`ShardState::listing_at`], with exact counts. It visits the expiries that have passed
+    /// since the last entry.
+    pub fn counting_at(&self, at: Timestamp) -> ShardState {
+        let last = at.max(self.last);
+        let by_ms = self.expired_by_ms(last);
+        let expiry = self.expiry.counts_after(by_ms);
+        ShardState { last, expiry, ..self.overlay_with(self.field_expiries.up_to(by_ms)) }
     }
 
     /// Like [`ShardState::overlay`], at an earlier time: the overdue items that had not expired by
@@ -72,7 +85,11 @@ impl ShardState {
 
     /// Like [`ShardState::overlay`], without the items and fields that expire by this time.
     pub fn overlay_at(&self, at: Timestamp) -> ShardState {
-        let mut copy = self.overlay();
+        let mut copy = if self.has_exact_replies() {
+            self.overlay_with(self.field_expiries.up_to(self.expired_by_ms(at.max(self.last))))
+        } else {
+            self.overlay()
+        };
         for (due_ms, slot, position, _) in self.expiry.due_by(self.expired_by_ms(at)) {
             let due = keys_at(self.slot(Slot(slot)), position)
                 .filter(|(_, item)| item.expires_at_ms() == Some(due_ms));
@@ -80,6 +97,10 @@ impl ShardState {
         }
         let limit = MAX_FIELDS_EXPIRED_AT_ONCE;
         copy.remove_fields(&self.field_expiries.due_by(self.expired_by_ms(at), limit), at, limit);
+        if self.has_exact_replies() {
+            // This hides the other fields.
+            copy.advance(at.max(self.last));
+        }
         copy
     }
 }

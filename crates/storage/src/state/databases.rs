@@ -4,6 +4,7 @@ use super::expiries::Expiries;
 use super::{ItemRef, ShardState};
 use proto::database::Database;
 use proto::ids::Slot;
+use proto::slots::slot_of;
 
 impl ShardState {
     /// The slots of this shard that may have keys of the database.
@@ -17,7 +18,13 @@ impl ShardState {
         slots.map(Slot)
     }
 
-    /// The number of keys of a database in this shard.
+    /// The exact number of keys of a database in this shard. It can take as long as a visit of all
+    /// hashes with hidden fields.
+    pub fn count_in(&self, database: Database) -> usize {
+        self.len_in(database) - self.drained_len(|key| Database::of(key) == database)
+    }
+
+    /// The number of keys of a database in this shard, including its drained hashes.
     pub fn len_in(&self, database: Database) -> usize {
         let tagged = |database| self.slots_of(database).map(|slot| self.tagged_in(slot)).sum::<usize>();
         match database {
@@ -41,9 +48,10 @@ impl ShardState {
             .sum()
     }
 
-    /// The number of keys of database 0 in a slot.
+    /// The exact number of keys of database 0 in a slot.
     pub fn len_of_main(&self, slot: Slot) -> usize {
-        self.len_of(slot) - self.tagged_in(slot)
+        let drained = self.drained_len(|key| slot_of(key) == slot && Database::of(key) == Database::MAIN);
+        self.len_of(slot) - self.tagged_in(slot) - drained
     }
 
     fn tagged_in(&self, slot: Slot) -> usize {
@@ -58,6 +66,6 @@ impl ShardState {
     /// Those in one slot.
     pub fn iter_slot(&self, slot: Slot, database: Database) -> impl Iterator<Item = (&[u8], ItemRef<'_>)> {
         let candidates = self.slot(slot).candidates_from(Some(database), 0);
-        candidates.filter(move |(key, item)| Database::of(key) == database && !self.is_overdue(*item))
+        candidates.filter(move |(key, item)| Database::of(key) == database && !self.is_hidden(*item))
     }
 }

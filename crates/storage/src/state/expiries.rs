@@ -86,6 +86,16 @@ impl Expiries {
         Expiries { passed_ms: ms, ..counts }
     }
 
+    /// Like [`Expiries::counts`], as if the time had reached this millisecond.
+    pub(super) fn counts_after(&self, ms: u64) -> Expiries {
+        let mut counts = Expiries { passed_ms: ms.max(self.passed_ms), ..self.counts() };
+        for due in self.coming_by(ms) {
+            counts.note_overdue(due);
+            counts.ahead = (counts.ahead.0 - 1, counts.ahead.1 - u128::from(due.0));
+        }
+        counts
+    }
+
     /// Removes a key that was added, here or before [`Expiries::counts`].
     pub(super) fn remove(&mut self, due: Due) {
         self.keys.remove(due);

@@ -1,13 +1,15 @@
 //! Hash field expiry: an index of hashes by their next expiry, and the removal of expired fields.
 //!
-//! Unlike a key, a field exists until a log entry removes it. The removal changes the hash, so the
-//! hash gets the entry's timestamp as its version.
+//! A log entry removes a limited number of fields. The removal changes the hash, so the hash gets
+//! the entry's timestamp as its version. Until then, a field that is *due* is hidden
+//! (`live_fields`). A hash that has no other field is *drained*, and its key is absent.
 //!
 //! Invariant: the index contains each hash with an expiring field once, under its earliest expiry.
-//! An overlay starts with an empty index.
+//! That of an overlay starts with only the hashes that have a due field.
 
-use super::{Blob, Collection, Expired, Hash, ItemRef, ShardState};
+use super::{Blob, Collection, Expired, Hash, ItemRef, Kinds, ShardState};
 use proto::hlc::Timestamp;
+use proto::limits::MAX_FIELDS_EXPIRED_AT_ONCE;
 use std::collections::BTreeSet;
 
 /// The keys of a shard's hashes, by the earliest expiry of a field.
@@ -27,6 +29,11 @@ impl FieldExpiries {
         self.0.extend(to_ms.map(|to_ms| (to_ms, Blob::from(key))));
     }
 
+    /// The part of the index with the fields that expire by this time.
+    pub(super) fn up_to(&self, ms: u64) -> FieldExpiries {
+        FieldExpiries(self.0.iter().take_while(|(at_ms, _)| *at_ms <= ms).cloned().collect())
+    }
+
     /// Returns up to `limit` keys with a field that expires by this time.
     pub(super) fn due_by(&self, ms: u64, limit: usize) -> Vec<Blob> {
         let due = self.0.iter().take_while(|(at_ms, _)| *at_ms <= ms);
@@ -40,6 +47,45 @@ impl ShardState {
         self.field_expiries.0.first().filter(|_| !self.holds_expiry).map(|(at_ms, _)| *at_ms)
     }
 
+    /// The fields with an expiry up to this millisecond are hidden. Entries before protocol 17 saw
+    /// every stored field, so a state that follows their rules hides none. A sparse state that has
+    /// not been given the rules of any log is only shown to readers.
+    #[inline]
+    pub fn hides_fields_by_ms(&self) -> u64 {
+        let hides = self.has_exact_replies() || self.is_sparse && self.kinds == Kinds::First;
+        if hides { self.expired_by_ms(self.last) } else { 0 }
+    }
+
+    /// Whether a key's stored hash has hidden fields.
+    #[inline]
+    pub fn has_hidden_fields(&self, key: &[u8]) -> bool {
+        self.may_hide_fields()
+            && self
+                .stored(key)
+                .and_then(ItemRef::field_expiry_ms)
+                .is_some_and(|at_ms| at_ms <= self.hides_fields_by_ms())
+    }
+
+    /// Whether any key may have hidden fields. Nearly always none has, and this test is cheap.
+    #[inline]
+    pub fn may_hide_fields(&self) -> bool {
+        self.field_expiries.0.first().is_some_and(|(at_ms, _)| *at_ms <= self.hides_fields_by_ms())
+    }
+
+    /// How many hashes are drained, among the keys that `counts` selects. This visits every hash
+    /// with a hidden field.
+    pub(super) fn drained_len(&self, counts: impl Fn(&[u8]) -> bool) -> usize {
+        let by_ms = self.hides_fields_by_ms();
+        let due = self.field_expiries.0.iter().take_while(|(at_ms, _)| *at_ms <= by_ms);
+        let is_drained = |key: &[u8]| self.unexpired(key).is_some_and(|item| item.is_drained_by(by_ms));
+        due.map(|(_, key)| key.as_slice()).filter(|key| counts(key) && is_drained(key)).count()
+    }
+
+    /// How many fields a copy removes at once. Where the others are hidden, it need not remove all.
+    pub(super) fn copy_sweep_limit(&self) -> usize {
+        if self.has_exact_replies() { MAX_FIELDS_EXPIRED_AT_ONCE } else { usize::MAX }
+    }
+
     /// Removes up to `limit` expired fields. Returns the affected hashes, each with its previous
     /// version.
     pub fn sweep_fields(&mut self, limit: usize) -> Vec<Expired> {
@@ -51,30 +97,38 @@ impl ShardState {
         self.field_expiries.due_by(self.expired_by_ms(self.last), limit)
     }
 
-    /// Removes the expired fields of one key.
+    /// Removes or hides the expired fields of one key, in a copy.
     pub fn sweep_fields_of(&mut self, key: &[u8]) {
-        if self
-            .get(key)
-            .and_then(ItemRef::field_expiry_ms)
-            .is_some_and(|at_ms| at_ms <= self.expired_by_ms(self.last))
-        {
-            self.remove_fields(&[Blob::from(key)], self.last, usize::MAX);
+        self.sweep_some_fields_of(key, self.copy_sweep_limit());
+    }
+
+    /// Like [`ShardState::sweep_fields`], for one key.
+    pub fn sweep_some_fields_of(&mut self, key: &[u8], limit: usize) -> Option<Expired> {
+        let first_ms = self.stored(key)?.field_expiry_ms()?;
+        if first_ms > self.expired_by_ms(self.last) {
+            return None;
         }
+        self.remove_fields(&[Blob::from(key)], self.last, limit).pop()
     }
 
     pub(super) fn remove_fields(&mut self, keys: &[Blob], at: Timestamp, mut limit: usize) -> Vec<Expired> {
         let mut changed = Vec::new();
         for key in keys.iter().map(Blob::as_slice) {
             // A hash that has expired as a whole leaves the index with its item.
-            let Some(item) = self.get(key).filter(|_| limit > 0) else { continue };
+            let Some(item) = self.unexpired(key).filter(|_| limit > 0) else { continue };
             let version = item.version;
             let past = item.past;
             let had_expiry = item.expires_at_ms().is_some();
-            self.edit(key, at, |value| {
-                let hash = Hash::of_mut(value).expect("the index has only hashes");
-                limit -= (0..limit).take_while(|_| hash.remove_due(at.wall_ms())).count();
-                ((), true)
-            });
+            if item.is_drained_by(self.hides_fields_by_ms()) {
+                self.take_out(key, at);
+                limit -= 1;
+            } else {
+                self.edit(key, at, |value| {
+                    let hash = Hash::of_mut(value).expect("the index has only hashes");
+                    limit -= (0..limit).take_while(|_| hash.remove_due(at.wall_ms())).count();
+                    ((), true)
+                });
+            }
             changed.push(Expired { key: key.to_vec(), version, at, past, had_expiry, item: None });
         }
         changed

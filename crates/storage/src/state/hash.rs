@@ -161,6 +161,23 @@ impl Hash {
         self.expiries()?.at(0).map(|first| first.score.get() as u64)
     }
 
+    /// How many fields have expired by this millisecond.
+    pub(super) fn due_len(&self, by_ms: u64) -> usize {
+        let first_later = Score::new(by_ms as f64 + 0.5).expect("it is a number");
+        self.expiries().map_or(0, |all| all.count_below(first_later))
+    }
+
+    /// Whether it has fields, and all of them have expired by this millisecond.
+    pub(super) fn is_drained_by(&self, ms: u64) -> bool {
+        let Some(expiries) = self.expiries().filter(|all| all.len() == self.len()) else { return false };
+        expiries.at(expiries.len() - 1).is_some_and(|last| last.score.get() as u64 <= ms)
+    }
+
+    /// Removes all fields that have expired by this millisecond.
+    pub fn remove_all_due(&mut self, by_ms: u64) {
+        while self.remove_due(by_ms) {}
+    }
+
     /// Sets the expiry of a field, if the field exists.
     pub fn expire(&mut self, name: &[u8], at_ms: u64) {
         if !self.contains(name) {

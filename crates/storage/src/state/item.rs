@@ -147,6 +147,12 @@ impl<'a> ItemRef<'a> {
         Hash::of(self.value.outside_page()?)?.first_expiry_ms()
     }
 
+    /// Whether the value is a hash whose fields have all expired by this millisecond.
+    #[inline]
+    pub(super) fn is_drained_by(self, ms: u64) -> bool {
+        self.value.outside_page().and_then(Hash::of).is_some_and(|hash| hash.is_drained_by(ms))
+    }
+
     /// The earliest time at which the item or one of its fields expires.
     pub fn changes_at_ms(self) -> Option<u64> {
         self.expires_at_ms().into_iter().chain(self.field_expiry_ms()).min()

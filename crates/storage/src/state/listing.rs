@@ -7,7 +7,7 @@ use proto::database::Database;
 impl ShardState {
     /// Every key with its item, in the order of slots and positions.
     pub fn iter(&self) -> impl Iterator<Item = (&[u8], ItemRef<'_>)> {
-        self.slots.iter().flat_map(|content| content.iter()).filter(|(_, item)| !self.is_overdue(*item))
+        self.slots.iter().flat_map(|content| content.iter()).filter(|(_, item)| !self.is_hidden(*item))
     }
 
     /// Runs one `SCAN` iteration over the keys of one database. A cursor before this shard starts
@@ -60,7 +60,7 @@ impl ShardState {
                 let is_its = only.is_none() || Database::of(key) == database;
                 looked_at += usize::from(is_its);
                 bytes += key.len();
-                if is_its && !self.is_overdue(item) {
+                if is_its && !self.is_hidden(item) {
                     found.push((key, item));
                 }
                 if looked_at >= count || bytes >= max_bytes {

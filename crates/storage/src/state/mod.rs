@@ -16,7 +16,8 @@
 //! * `counts` and `sizes` are the sums over the slots.
 //! * The state never keeps a caller's buffer alive (`blob`).
 //! * An *overdue* item has expired but is not yet removed. No reply about a key reveals it, but
-//!   the sizes, the digests and the size of a `scan` batch do.
+//!   the sizes, the digests and the size of a `scan` batch do. The same holds for a *drained* hash,
+//!   whose fields have all expired (`field_expiries`).
 //!
 //! `datatypes` implements the commands, and `snapshot` the files.
 
@@ -49,10 +50,12 @@ mod item_encoding;
 mod item_pages;
 #[cfg(test)]
 mod item_tests;
+mod item_times;
 mod lazy_free;
 mod list;
 mod list_leaf;
 mod listing;
+mod live_fields;
 mod loading;
 mod logged_items;
 mod main_keys;
@@ -108,6 +111,7 @@ pub(crate) use item_encoding::{LeftOut, encode_record_sharing};
 pub use item_encoding::{encode_item, encode_record};
 pub use lazy_free::LazyFree;
 pub use list::{List, ListEnd};
+pub use live_fields::LiveFields;
 pub use loading::ShardLoader;
 pub use logged_items::{decode_logged_chunk, decode_logged_item, for_log};
 pub use past::Past;
@@ -309,7 +313,7 @@ impl ShardState {
         if !self.is_overdue(item.view()) {
             item.past = self.birth(item.version);
             self.put_with_past(key, item);
-            self.sweep_fields(usize::MAX);
+            self.sweep_fields(self.copy_sweep_limit());
         }
     }
 
@@ -401,6 +405,11 @@ impl ShardState {
 
     /// The item of a key, as of the last applied entry.
     pub fn get(&self, key: &[u8]) -> Option<ItemRef<'_>> {
+        self.stored(key).filter(|item| !self.is_hidden(*item))
+    }
+
+    /// Like [`ShardState::get`], but it also returns a drained hash.
+    fn unexpired(&self, key: &[u8]) -> Option<ItemRef<'_>> {
         self.stored(key).filter(|item| !self.is_overdue(*item))
     }
 
@@ -411,6 +420,13 @@ impl ShardState {
 
     fn is_overdue(&self, item: ItemRef<'_>) -> bool {
         item.has_expired_by(self.expired_by_ms(self.last))
+    }
+
+    /// Whether a stored item is overdue or drained.
+    #[inline]
+    fn is_hidden(&self, item: ItemRef<'_>) -> bool {
+        self.is_overdue(item)
+            || item.value.outside_page().is_some() && item.is_drained_by(self.hides_fields_by_ms())
     }
 
     /// The weight of a key and its item; `None` if the key is absent. Transactions store this
@@ -534,6 +550,9 @@ impl ShardState {
 
     fn store(&mut self, key: &[u8], mut item: ItemRef<'_>, kept: Kept) {
         self.settle(key);
+        if self.may_hide_fields() && self.get(key).is_none() {
+            self.take_out(key, self.last);
+        }
         let slot = slot_of(key);
         let expired_by_ms = self.expired_by_ms(self.last);
         let index = self.index(slot);
@@ -575,7 +594,7 @@ impl ShardState {
         let index = self.index(slot_of(key));
         let expired_by_ms = self.expired_by_ms(self.last);
         // A shared slot is copied only if it has the key.
-        if Arc::strong_count(&self.slots[index]) > 1 {
+        if Arc::strong_count(&self.slots[index]) > 1 || self.may_hide_fields() {
             self.get(key)?;
         }
         let content = Arc::make_mut(&mut self.slots[index]);
@@ -600,8 +619,8 @@ impl ShardState {
         })?;
         self.sizes -= before;
         self.sizes += content.sizes();
-        if emptied {
-            self.remove(key, at);
+        if emptied || self.may_hide_fields() && self.get(key).is_none() {
+            self.take_out(key, at);
         }
         Some(result)
     }

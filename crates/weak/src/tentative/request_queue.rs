@@ -175,7 +175,8 @@ impl Tentative {
         {
             let mut requests = std::mem::take(&mut shard.waiting.requests);
             let withheld = self.withheld(id, machine);
-            let turn = Turn { lens: None, withheld: Some(&withheld), may_wait: false };
+            let turn =
+                Turn { lens: None, withheld: Some(&withheld), may_wait: false, waited: Duration::ZERO };
             // The coordinator pipelines no write behind one with a result, so the order is kept.
             requests.retain(|WaitingRequest { request, awaits_result, .. }| {
                 let can_do_without = request.session.as_ref().is_some_and(|it| !withheld.overlaps(&it.dots));
@@ -229,7 +230,8 @@ impl Tentative {
             // A sequential read cannot do without what it waits for, which may take a second cut.
             let may_wait_again = matches!(waiting.request.what, Weak::SequentialRead(_));
             let may_wait = has_time && (waiting.awaited.is_none() || may_wait_again);
-            match self.attempt(ctx, id, &mut waiting.request, may_wait, &mut waiting.awaits_result) {
+            let waited = now - waiting.arrived;
+            match self.attempt(ctx, id, &mut waiting.request, may_wait, waited, &mut waiting.awaits_result) {
                 Ok(()) => continue,
                 Err(missing) if is_out_of_reach(ctx, id, &waiting.request, &missing) => {
                     reached(Mark::RequestCannotCatchUp);

@@ -3,7 +3,7 @@
 //! A causal or eventual read sees the committed state plus the overlay, and expires keys by the
 //! node's clock. A sequential read comes here only if its session uses the node's cut. It sees the
 //! committed state at its lens's time, and waits only for its own keys: for their unresolved
-//! writes, and for the end of a lock that delays their expiry.
+//! writes, for their expiry, and for the end of a lock that delays it.
 
 use super::at_cut::Scene;
 use super::overlays::Viewer;
@@ -111,6 +111,10 @@ impl Tentative {
         }
         let mut shown = shown?;
         let now_ms = source.now_ms;
+        if has_expiry && query::counts_keys(read) {
+            let counted = machine.state().counting_at(Timestamp::from_wall_ms(now_ms));
+            shown.reply = datatypes::read(&counted, now_ms, read);
+        }
         let as_of = turn.lens.map_or(safe, Lens::time);
         if let Some(version) = beneath {
             shown.version = shown.version.min(version);
@@ -171,9 +175,19 @@ impl Tentative {
             None => machine.past_keyspace(time),
         });
         let committed = machine.committed_at(time, past.as_ref());
-        let has_expiry = time.wall_ms() < now_ms && query::needs_empty_entry(committed.state, now_ms, read);
-        if turn.may_wait && has_expiry && reaches_leader(ctx, id) {
-            return Err(expiry_wait(turn, now_ms));
+        // Keys that expire while the read waits do not make it wait again.
+        let arrived_ms = now_ms.saturating_sub(turn.waited.as_millis() as u64);
+        let is_due = |state| query::needs_empty_entry(state, arrived_ms, read);
+        // A past key space has no index of the expiries of its unchanged keys.
+        let has_expiry = is_due(committed.state)
+            || keys.is_none()
+                && (is_due(machine.state()) || machine.state().overdue_len() > 0 && past.is_some());
+        if has_expiry && time.wall_ms() < arrived_ms {
+            return Err(match turn.lens {
+                None => MissingDependency::Time(Timestamp::from_wall_ms(arrived_ms)),
+                Some(_) if turn.may_wait => expiry_wait(turn, now_ms),
+                Some(_) => MissingDependency::Operations,
+            });
         }
         let timer = ctx.facts.config.execution_clock.start();
         let mut shown = query::serve_within_limit(committed, now_ms, read);

@@ -28,6 +28,7 @@ use proto::peer::{Message, RejectReason, RejectedRequest};
 use proto::session::Session;
 use proto::tentative::{Dot, Dots};
 use shard::ShardMachine;
+use std::time::Duration;
 use worker::levels::WeakAction;
 use worker::time::Deadline;
 
@@ -97,6 +98,8 @@ pub(super) struct Turn<'a> {
     pub(super) withheld: Option<&'a Withheld>,
     /// Whether it may still wait for something that it can do without.
     pub(super) may_wait: bool,
+    /// The time since it arrived.
+    pub(super) waited: Duration,
 }
 
 impl WeakRequest {
@@ -144,6 +147,7 @@ impl Tentative {
         id: GroupId,
         request: &mut WeakRequest,
         may_wait: bool,
+        waited: Duration,
         awaits_result: &mut bool,
     ) -> Result<(), MissingDependency> {
         let Some(machine) = ctx.groups.shard(id) else {
@@ -182,7 +186,8 @@ impl Tentative {
             return Err(MissingDependency::Time(request.bound));
         }
         let may_wait = may_wait && !(lens.is_some() && ctx.stable.is_isolated());
-        let served = self.serve(ctx, id, request, Turn { lens: lens.as_ref(), withheld: None, may_wait });
+        let served =
+            self.serve(ctx, id, request, Turn { lens: lens.as_ref(), withheld: None, may_wait, waited });
         *awaits_result = matches!(served, Err(MissingDependency::Time(_) | MissingDependency::Operations))
             && lens.is_none()
             && request.shows_tentative_writes();
