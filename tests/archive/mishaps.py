@@ -226,13 +226,16 @@ def clocks_set_back(rig: Rig) -> None:
 
     wait_for("the cluster's time to jump", lambda: advance() > 3_000, LIMIT_S)
     clock.set(0)
-    nodes[0].run(*[("SET", f"key:{number}", 1) for number in range(10)])
-    moment = datetime.now(UTC).isoformat()
     wait_for("the warning", lambda: rig.doctor(nodes[0]).get("time_ahead") == "warning", LIMIT_S)
     rig.await_output(archiver, "ahead of this machine's clock")
+    nodes[0].run(*[("SET", f"key:{number}", 1) for number in range(10)])
+    time.sleep(0.5)
+    moment = datetime.now(UTC).isoformat()
+    time.sleep(0.5)
+    nodes[0].run(("FLUSHALL",))
     rig.stop(archiver)
     message = rig.quartet("restore", rig.location, "--time", moment, "--data", rig.new_directory())
-    assert re.search(r"warning: the cluster's time was about 3\d{3} s ahead", message), message
+    assert "the cluster's time was ahead of the clocks" in message and re.search(r"\b11 keys", message), message
     # The previous release ignores the record of that.
     assert "restorable from" in output(released_binary(), "backup", rig.location, "--list")
 

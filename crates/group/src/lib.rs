@@ -34,6 +34,7 @@ pub mod snapshot_transfer;
 pub mod snapshots;
 pub mod state_digests;
 mod two_phase;
+pub mod unix_time;
 pub mod watch_source;
 
 pub use applied_entry::{AppliedEntry, Decision, KeyAfterEntry};

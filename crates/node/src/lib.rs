@@ -21,6 +21,7 @@
 
 mod agenda;
 mod budgets;
+mod client_times;
 mod compaction;
 mod core;
 mod direct_reads;

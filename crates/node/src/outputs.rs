@@ -2,6 +2,7 @@
 //!
 //! A function that needs only one of these takes only that one, such as `&mut Outbox`.
 
+use crate::client_times::ClientTimes;
 use crate::disk::jobs::{DiskJobs, Purpose};
 use proto::ids::NodeId;
 use storage::disk::{DiskJob, DiskOp, Lane};
@@ -19,6 +20,8 @@ pub(crate) struct Outputs {
     pub(crate) events: Vec<Event>,
     /// What the flush returns to the driver, in order.
     pub(crate) out: Vec<Output>,
+    /// What the replies in `out` still need before clients see them.
+    pub(crate) client_times: ClientTimes,
 }
 
 impl Outputs {

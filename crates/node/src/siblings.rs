@@ -11,7 +11,7 @@ use crate::outputs::Outputs;
 use coordinator::Coordinator;
 use proto::ids::{CoreId, NodeId};
 use proto::tentative::Watermark;
-use proto::time::Mono;
+use proto::time::{ClockLead, Mono};
 use std::sync::Arc;
 use weak::Tentative;
 use worker::disk::SharedLog;
@@ -29,6 +29,7 @@ struct Conditions {
     /// The peers that take requests, and whether each is stopping.
     peers: Vec<(NodeId, bool)>,
     knows_time: [bool; 2],
+    lead: ClockLead,
     lacks_space: [bool; 2],
     may_lead: bool,
     standings: Standings,
@@ -100,6 +101,7 @@ impl Siblings {
         let conditions = Conditions {
             peers: peers.map(|node| (node, outbox.is_stopping(node))).collect(),
             knows_time: [facts.time.is_known(), facts.time.is_known_for_logs()],
+            lead: facts.time.lead(),
             lacks_space: [facts.disk_health.is_low(), facts.disk_health.is_out()],
             may_lead: facts.may_lead(),
             standings: outbox.standings().clone(),

@@ -2,6 +2,8 @@
 
 use crate::hlc::Timestamp;
 use crate::ids::{LogIndex, ShardId};
+use crate::time::ClockLead;
+use crate::wire::put_derived;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -84,4 +86,26 @@ pub struct LogReply {
     pub metadata: Option<String>,
     /// The node's replicas.
     pub shards: Vec<ShardLog>,
+    /// The lead of the node's cluster time. If there is one, its end follows the other fields,
+    /// where archivers of earlier releases ignore it.
+    #[serde(skip)]
+    pub lead: ClockLead,
+}
+
+impl LogReply {
+    /// Its encoding.
+    pub fn encode(&self) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        put_derived(self, &mut bytes);
+        if let Some(ends_at_ms) = self.lead.ends_at_ms() {
+            put_derived(&ends_at_ms, &mut bytes);
+        }
+        bytes
+    }
+
+    /// Reverses [`LogReply::encode`].
+    pub fn decode(bytes: &[u8]) -> Option<LogReply> {
+        let (reply, rest) = postcard::take_from_bytes(bytes).ok()?;
+        Some(LogReply { lead: ClockLead::ending_at(postcard::from_bytes(rest).unwrap_or(0)), ..reply })
+    }
 }

@@ -444,6 +444,10 @@ fn later_actions() -> Vec<(String, EntryAction)> {
         let Some(Step::Read(read)) = command.into_step() else { panic!("{line} is a read") };
         all.push((format!("revised {line}"), EntryAction::from_read(&read)));
     }
+    let mut added = parsed("XADD s * f v");
+    let Write::Stream(proto::ops::StreamWrite::Add { id, .. }) = &mut added else { panic!("it adds") };
+    *id = proto::ops::NewId::NextAt(1_000);
+    all.push(("XADD at a Unix time".to_owned(), EntryAction::Apply(added)));
     all
 }
 

@@ -46,11 +46,12 @@ impl FirstWorker {
         self.settle_users(core, now);
     }
 
-    /// Whether clients are held back until the node has the current users, or the cluster has
-    /// upgraded its protocol version.
+    /// Whether clients are held back until the node has the current users and can convert their
+    /// times, or the cluster has upgraded its protocol version.
     pub fn is_settling(&self, core: &Core, now: Mono) -> bool {
         self.security.users.phase() == UsersPhase::Awaited
-            || self.settles_until.is_some_and(|until| now < until) && core.may_raise_version()
+            || self.settles_until.is_some_and(|until| now < until)
+                && (core.may_raise_version() || core.awaits_clock_lead())
     }
 
     /// Lets clients in once the users are known to be current. They may have changed while this

@@ -108,6 +108,8 @@ pub struct SequencerContext<'a> {
     pub watermarks: &'a Watermarks,
     /// Whether cluster time is established.
     pub knows_time: bool,
+    /// How far it is ahead of Unix time.
+    pub lead: proto::time::ClockLead,
     /// The counts for `INFO` and the metrics.
     pub stats: &'a mut BatchStats,
     /// The events to log.

@@ -156,6 +156,7 @@ impl Batch {
                 continue;
             }
             let timer = ctx.config.execution_clock.start();
+            sandbox.set_lead(ctx.lead);
             let ran = sandbox.run(program, ctx.scripts, ctx.subscribers, Source::Sequencer(&mut loader));
             queued.execution += timer.stop();
             if ran.uses_unnamed_keys && !self.needs_all_shards {

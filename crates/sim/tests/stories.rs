@@ -65,6 +65,10 @@ stories! {
         a_jump_of_all_clocks_is_followed_after_some_seconds
         the_newest_wins_although_a_clock_was_behind
         a_sessions_later_write_has_a_later_version_on_every_shard
+        absolute_times_are_unix_times_after_the_clocks_were_corrected
+        expiries_come_on_time_while_the_cluster_waits_for_the_clocks
+        an_isolated_node_returns_no_expired_key_at_any_level
+        an_isolated_node_with_stable_reads_returns_no_expired_key
     }
     cores {
         a_busy_worker_delays_no_weak_write_of_its_siblings

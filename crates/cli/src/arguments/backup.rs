@@ -70,6 +70,22 @@ pub(crate) struct Backup {
     pub(crate) access: Access,
 }
 
+/// The argument of `restore --time`.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct NamedTime {
+    pub(crate) at: Timestamp,
+    /// Whether it was read from a clock. A time in a form that `quartet` prints is the cluster's.
+    pub(crate) is_by_clock: bool,
+}
+
+impl NamedTime {
+    fn parse(text: &str) -> Result<NamedTime, &'static str> {
+        use console::terminal::time;
+        let at = time::parse(text)?;
+        Ok(NamedTime { at, is_by_clock: text != time::exact(at) && text != time::utc(at) })
+    }
+}
+
 #[derive(Debug, Args)]
 pub(crate) struct Restore {
     /// A backup; a directory or s3://BUCKET/PREFIX with backups or an archive; or the data
@@ -77,8 +93,8 @@ pub(crate) struct Restore {
     #[arg(value_name = "FROM", required = true)]
     pub(crate) locations: Vec<PathBuf>,
     /// Restore the state as of this time, such as 2027-01-01T14:03:00Z [default: the latest]
-    #[arg(long, value_name = "TIME", value_parser = console::terminal::time::parse)]
-    pub(crate) time: Option<Timestamp>,
+    #[arg(long, value_name = "TIME", value_parser = NamedTime::parse)]
+    pub(crate) time: Option<NamedTime>,
     /// The ID of the cluster, if the location has the backups or archives of several
     #[arg(long, value_name = "ID")]
     pub(crate) cluster: Option<String>,

@@ -161,7 +161,7 @@ impl<'a> Choice<'a> {
         let ahead = ClockNote::near(sources.clock_notes(cluster), at).filter(|_| is_by_clock).map(|note| {
             let condition = if at < note.clock() { " and the difference already existed" } else { "" };
             format!(
-                "warning: the cluster's time was about {} s ahead of the archiver's clock at {}, and --time means the cluster's time; if you took it from a clock{condition}, the state lacks the latest writes, and you need about --time {}",
+                "warning: the cluster's time was about {} s ahead of the archiver's clock at {}, and --time was taken as the cluster's time; if you took it from a clock{condition}, the state lacks the latest writes, and you need about --time {}",
                 note.ahead_ms() / 1_000,
                 time::utc(note.clock()),
                 time::exact(Timestamp::from_wall_ms(at.wall_ms() + note.ahead_ms()))

@@ -71,14 +71,28 @@ fn of_location(
     progress: &mut Progress,
 ) -> Result<(Restored, String), Failure> {
     let Restore { data, time, cluster, .. } = arguments;
-    let sources =
-        Sources::find(store::open(location)?, time.map_or(Wanted::Latest, Wanted::At), cluster.as_deref())?;
+    let store = store::open(location)?;
+    let converted = match time {
+        Some(time) if time.is_by_clock => super::sources::cluster_time(&store, cluster.as_deref(), time.at)?,
+        _ => None,
+    };
+    if let Some(at) = converted {
+        progress.eprint(format_args!(
+            "note: the cluster's time was ahead of the clocks then; using its time {}",
+            time::exact(at)
+        ));
+    }
+    let time = converted.or(time.map(|time| time.at));
+    let sources = Sources::find(store, time.map_or(Wanted::Latest, Wanted::At), cluster.as_deref())?;
     let now = Timestamp::from_wall_ms(jiff::Timestamp::now().as_millisecond().try_into().unwrap_or(0));
     let choice = time.map_or_else(|| Choice::latest(&sources, now), |at| Choice::at(&sources, at))?;
     let restored = choice.load(progress, |mut loaded, progress| {
         Ok((loaded.restore(data, options, progress)?, loaded.origin))
     })?;
-    choice.remarks(time.is_some()).iter().for_each(|remark| progress.eprint(format_args!("{remark}")));
+    choice
+        .remarks(time.is_some() && converted.is_none())
+        .iter()
+        .for_each(|remark| progress.eprint(format_args!("{remark}")));
     Ok(restored)
 }
 
@@ -88,6 +102,7 @@ fn of_data_dirs(
     progress: &mut Progress,
 ) -> Result<(Restored, String), Failure> {
     let Restore { locations, data, time, accept_partial, .. } = arguments;
+    let time = time.map(|time| time.at);
     let is_inside = |old: &Path| {
         let [old, new] = [old, data].map(|path| path.ancestors().find_map(|it| it.canonicalize().ok()));
         old.zip(new).is_some_and(|(old, new)| new.starts_with(old))
@@ -100,8 +115,8 @@ fn of_data_dirs(
     }
     let mut directories = DataDirs::new(locations);
     let mut skipped = Vec::new();
-    let inspected = directories
-        .inspect(*time, &mut skipped, |shard| progress.show(format_args!("reading shard {shard}")));
+    let inspected =
+        directories.inspect(time, &mut skipped, |shard| progress.show(format_args!("reading shard {shard}")));
     let inspected = inspected.map_err(rejected)?.map_err(|error| match error {
         SalvageError::SeveralClusters => Failure::bad_input("the directories belong to different clusters"),
         SalvageError::TooEarly(earliest) => rejected(format!(

@@ -258,6 +258,29 @@ impl Sources {
     }
 }
 
+/// The cluster's time when the clocks showed `at`, if an archive knows that it was ahead. The
+/// archives of several clusters may cover that moment, and then only `cluster` can choose.
+pub(super) fn cluster_time(
+    store: &Arc<dyn Store>,
+    cluster: Option<&str>,
+    at: Timestamp,
+) -> Result<Option<Timestamp>, Fault> {
+    let mut converted = Vec::new();
+    let mut others = Vec::new();
+    for found in Catalog::clusters(&**store)? {
+        if cluster.is_none_or(|cluster| cluster == found) {
+            let catalog = Catalog::open(store, &found)?;
+            match catalog.cluster_time(at) {
+                Some(time) => converted.push(time),
+                None => others.push(catalog),
+            }
+        }
+    }
+    let [only] = converted[..] else { return Ok(None) };
+    let has_rival = chains(&others, Wanted::At(at))?.iter().any(|chain| chain.restores(at));
+    Ok((!has_rival).then_some(only))
+}
+
 fn chains(catalogs: &[Catalog], wanted: Wanted) -> Result<Vec<Chain>, Fault> {
     let of_each = |read: &dyn Fn(&Catalog) -> Result<Vec<Chain>, Fault>| {
         Ok(catalogs.iter().map(read).collect::<Result<Vec<_>, Fault>>()?.into_iter().flatten().collect())

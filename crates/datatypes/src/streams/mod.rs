@@ -159,6 +159,7 @@ fn new_id(wanted: NewId, last: StreamId, now_ms: u64) -> Result<StreamId, Reply>
     };
     match wanted {
         NewId::Next => Ok(next.max(StreamId { ms: now_ms, number: 0 })),
+        NewId::NextAt(ms) => Ok(next.max(StreamId { ms, number: 0 })),
         NewId::NextIn(ms) if ms == last.ms => Some(next).filter(|next| next.ms == ms).ok_or_else(smaller),
         NewId::NextIn(ms) => Some(StreamId { ms, number: 0 }).filter(|id| *id > last).ok_or_else(smaller),
         NewId::Given(id) => Some(id).filter(|id| *id > last).ok_or_else(smaller),

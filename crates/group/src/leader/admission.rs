@@ -24,7 +24,7 @@ use proto::peer::ForwardedWrite;
 use proto::returned::{Return, ReturnReason, Series};
 use proto::script::{Interpreter, Program};
 use proto::tentative::{Operation, Origin};
-use proto::time::Mono;
+use proto::time::{ClockLead, Mono};
 use proto::timing::ExecutionClock;
 use shard::split::{counted_staged_bytes, counted_writes};
 use shard::{KeyLocks, ShardMachine};
@@ -59,6 +59,7 @@ pub(crate) struct Admitter<'a> {
     pub(crate) now: Mono,
     /// The time of the next entry.
     pub(crate) at: Timestamp,
+    pub(crate) lead: ClockLead,
     /// Whether all entries before this batch are applied.
     pub(crate) is_quiet: bool,
     pub(crate) protocol: u8,
@@ -283,6 +284,7 @@ impl Admitter<'_> {
     /// Runs a program. `None` if it has accessed a locked key, so that its result is void.
     fn run(&mut self, position: ChannelPosition, program: &Program, sandbox: &mut Sandbox) -> Option<Ran> {
         let timer = self.clock.start();
+        sandbox.set_lead(self.lead);
         let ran = sandbox.run(program, self.scripts, self.subscribers, Source::Shard(self.shard.state()));
         let execution = timer.stop();
         self.executions.add(position, execution);

@@ -2,6 +2,7 @@
 
 use super::{ELSEWHERE, Run};
 use crate::scripts::server_commands;
+use crate::unix_time::Conversion;
 use bytes::Bytes;
 use proto::command::Command;
 use proto::commands::number::parse_i64;
@@ -72,7 +73,10 @@ impl<'a, 'b> ScriptData<'a, 'b> {
             self.run.budget.exceed(Exceeded::Stopped);
             return Reply::error(ELSEWHERE);
         }
-        command.revise(self.run.sandbox.protocol);
+        let sandbox = &self.run.sandbox;
+        command.revise(sandbox.protocol);
+        let conversion = Conversion::new(sandbox.lead, sandbox.at.wall_ms(), sandbox.protocol);
+        let times = if conversion.is_needed() { conversion.command(&mut command) } else { None };
         let Some(step) = command.into_step() else {
             return Reply::error(NOT_ALLOWED);
         };
@@ -80,7 +84,11 @@ impl<'a, 'b> ScriptData<'a, 'b> {
             return self.read_only_error();
         }
         self.calls += 1;
-        self.run.run_charged(step.seeded(self.script.seed.wrapping_add(self.calls)))
+        let mut reply = self.run.run_charged(step.seeded(self.script.seed.wrapping_add(self.calls)));
+        if let Some(times) = times {
+            conversion.reply(&times, &mut reply);
+        }
+        reply
     }
 
     fn read_only_error(&self) -> Reply {
@@ -204,7 +212,7 @@ impl Data for ScriptData<'_, '_> {
     }
 
     fn time_ms(&self) -> u64 {
-        self.run.sandbox.at.wall_ms()
+        self.run.sandbox.lead.unix_ms(self.run.sandbox.at.wall_ms())
     }
 
     fn budget(&mut self) -> &mut Budget {

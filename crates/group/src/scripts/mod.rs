@@ -43,6 +43,7 @@ use proto::reply::Reply;
 use proto::scaling::Limit;
 use proto::script::{Budget, Exceeded, Interpreter, Part, Program};
 use proto::script_calls::Recorder;
+use proto::time::ClockLead;
 use shard::split::Cause;
 use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -116,6 +117,8 @@ pub struct Sandbox {
     /// Present while `state` has only a part of one shard.
     loaded: Option<LoadedKeys>,
     at: Timestamp,
+    /// How far that time is ahead of Unix time.
+    lead: ClockLead,
     /// How many entries of the batch it contains.
     entries: usize,
     /// The work units that its programs have used.
@@ -153,6 +156,7 @@ impl Sandbox {
         Sandbox {
             protocol,
             at: state.last(),
+            lead: ClockLead::default(),
             state,
             loaded: None,
             entries: 0,
@@ -161,6 +165,11 @@ impl Sandbox {
             allowance: None,
             last_replies: None,
         }
+    }
+
+    /// Sets the lead with which the commands of scripts are converted (`unix_time`).
+    pub fn set_lead(&mut self, lead: ClockLead) {
+        self.lead = lead;
     }
 
     /// From now on, the placeholder for a script's command is the last known reply to it. That is

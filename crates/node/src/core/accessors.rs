@@ -148,6 +148,17 @@ impl Core {
         self.env.facts.now
     }
 
+    /// Whether the node's data is ahead of its clock, and [`Core::clock_lead`] does not show that
+    /// yet.
+    pub fn awaits_clock_lead(&self) -> bool {
+        self.env.facts.time.awaits_lead()
+    }
+
+    /// How far that cluster time is ahead of Unix time.
+    pub fn clock_lead(&self) -> proto::time::ClockLead {
+        self.env.facts.time.lead()
+    }
+
     /// Bytes of snapshots that other nodes have sent since the node started.
     pub fn snapshot_bytes_received(&self) -> u64 {
         self.transfers.received_bytes()

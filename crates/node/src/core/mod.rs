@@ -49,6 +49,7 @@ pub use status::CoreFigures;
 
 use crate::agenda::Agenda;
 use crate::budgets::{Budgets, name_full_nodes, report_sizes};
+use crate::client_times::ClientTimes;
 use crate::core::bulk::BulkTurns;
 use crate::core::busy::BusyReports;
 use crate::core::env::Env;
@@ -156,6 +157,7 @@ impl Core {
                 self.reads.forward_queued_requests(&env.facts, &mut self.coordinator);
                 self.reads.release_behind(&env.facts, &mut self.coordinator, connection);
                 self.coordinator.close(connection);
+                env.outputs.client_times.close(connection);
                 self.pubsub.unsubscribe_all(&env.facts, &mut env.outputs.outbox, connection);
             }
             Input::Unblock { connection, with_error } => {
@@ -286,6 +288,9 @@ impl Core {
         body: &Request,
     ) -> Option<DirectReadResult> {
         self.note_level(connection, body);
+        if ClientTimes::converts(&self.env.facts, &body.command) {
+            return None;
+        }
         let found = self.with_reads(|reads, ctx| reads.read_in_run(ctx, (connection, next), body))?;
         self.record_use(body);
         Some(found)
@@ -345,6 +350,7 @@ impl Core {
             self.free_some();
         }
         let env = &mut self.env;
+        env.outputs.client_times.finish(&env.facts, &mut env.outputs.out);
         env.outputs.jobs.emit_conflict_records(&mut env.outputs.out);
         env.outputs.out.extend(env.outputs.events.drain(..).map(Output::Event));
         if !env.facts.layout.is_alone() {
@@ -597,7 +603,8 @@ impl Core {
     }
 
     /// Handles a client's request.
-    fn request(&mut self, connection: ConnectionId, request: RequestId, body: Request) {
+    fn request(&mut self, connection: ConnectionId, request: RequestId, mut body: Request) {
+        self.env.outputs.client_times.accept(&self.env.facts, connection, request, &mut body.command);
         self.record_use(&body);
         self.note_level(connection, &body);
         if self.reads.are_open() {

@@ -273,6 +273,9 @@ impl Core {
             let counts = |node| geography.may_vote(node);
             let news = env.facts.time.compare_clocks(now, members, counts, env.clock.newest());
             env.outputs.events.extend(news);
+            if env.facts.time.shares_lead() {
+                env.clock.merge_witnessed(Timestamp::from_wall_ms(env.facts.now.wall_ms));
+            }
             self.revocations.check_contact(&env.facts, &env.replicas, &env.outputs.outbox);
             env.outputs
                 .outbox

@@ -231,6 +231,6 @@ pub(super) const ROWS: &[Row] = &[
     )
     .docs("server", "1.0.0", "Returns the cluster's data as an RDB file, after REPLCONF rdb-only 1."),
     Row::new("time", 1, &["loading", "stale", "fast"], Family::Server(ServerCommand::Time))
-        .docs("server", "2.6.0", "Returns the cluster's time, by which keys expire.")
+        .docs("server", "2.6.0", "Returns the Unix time on which the nodes agree, and by which keys expire.")
         .acl(&[]),
 ];

@@ -20,6 +20,9 @@ pub enum NewId {
     NextIn(u64),
     /// An explicit ID.
     Given(StreamId),
+    /// `*`, with this Unix time in place of the commit time, which is ahead of the clocks. From
+    /// `Versions::EXACT_REPLIES` on.
+    NextAt(u64),
 }
 
 /// The entries that trimming keeps.

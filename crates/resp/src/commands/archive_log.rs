@@ -62,6 +62,7 @@ pub(super) fn run(
         metadata_index: metadata_index.0,
         metadata: (metadata_index.0 > known_metadata || known_metadata == 0).then(described),
         shards: shards.collect(),
+        lead: node.first().clock_lead(),
     };
     let buffer_bytes = node.cores().map(|core| core.archive_buffer_bytes()).sum();
     let is_unexpected = metadata.archive() != Expectation::Expected;
@@ -73,5 +74,5 @@ pub(super) fn run(
     let received = positions.into_iter().map(|(shard, (position, _))| (shard, position.index)).collect();
     let lease = ArchiveLease { archiver, received, wants_time: wants_time != 0 };
     core_inputs.push(Input::Archive(Box::new(ArchiveOrder::KeepEntries(lease))));
-    Some(Reply::Bulk(postcard::to_vec(&reply).expect("encoding to memory cannot fail").into()))
+    Some(Reply::Bulk(reply.encode().into()))
 }

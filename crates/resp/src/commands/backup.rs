@@ -202,7 +202,7 @@ fn state(at: Timestamp, context: &Context<'_>) -> Reply {
         }
         Some(shown)
     });
-    let all = serde_json::json!({
+    let mut all = serde_json::json!({
         "node": context.core.node().0,
         "shards": shards.collect::<Vec<_>>(),
         "undecided": node.unresolved_writes(),
@@ -213,6 +213,9 @@ fn state(at: Timestamp, context: &Context<'_>) -> Reply {
         "users": metadata.users.rules(),
         "directory_index": metadata_index.0,
     });
+    if let Some(ends_at_ms) = node.first().clock_lead().ends_at_ms() {
+        all["time_ahead_until_ms"] = ends_at_ms.into();
+    }
     Reply::Bulk(Bytes::from(all.to_string()))
 }
 

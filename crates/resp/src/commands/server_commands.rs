@@ -161,13 +161,13 @@ fn trace(argv: &[Bytes], context: &Context<'_>, recorder: &mut Trace) -> Reply {
     }
 }
 
-/// The time by which keys expire, in microseconds. The core counts whole milliseconds, so the
+/// The Unix time by which keys expire, in microseconds. The core counts whole milliseconds, so the
 /// host's clock is used while the two agree.
 pub(super) fn cluster_time_us(core: &node::Core, host: &dyn Host) -> u64 {
     const TOLERANCE_US: u64 = 5_000;
     let latest = core.latest_time();
     let elapsed_us = u64::try_from((host.mono() - latest.mono).as_micros()).unwrap_or(u64::MAX);
-    let cluster_us = (latest.wall_ms * 1_000).saturating_add(elapsed_us);
+    let cluster_us = (core.clock_lead().unix_ms(latest.wall_ms) * 1_000).saturating_add(elapsed_us);
     Some(host.wall_us()).filter(|own_us| own_us.abs_diff(cluster_us) <= TOLERANCE_US).unwrap_or(cluster_us)
 }
 

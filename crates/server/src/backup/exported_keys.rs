@@ -1,10 +1,10 @@
 //! Reads the chosen keys and function libraries of a backup, for the exports.
 //!
 //! Invariants: about one key is in memory at a time, and from a running cluster, one shard is on
-//! disk. A key that had expired at the time of the backup is left out.
+//! disk. A key that had expired at the time of the backup is left out. All times are Unix times.
 
 use super::source::{Place, Source, SourceError};
-use super::{ReadOnly, ShardFile, described};
+use super::{Manifest, ReadOnly, ShardFile, described};
 use proto::database::{Database, LIBRARIES, plain};
 use proto::hlc::Timestamp;
 use proto::ids::LogIndex;
@@ -54,12 +54,12 @@ impl Selection {
         convert: fn(SourceError) -> E,
         visit: &mut dyn FnMut(Entry<'_>) -> Result<(), E>,
     ) -> Result<(), E> {
-        let at = Timestamp(source.manifest().at);
+        let manifest = source.manifest();
         for shard in source.shards() {
             if self.needs_shard(shard.first_slot..=shard.last_slot) {
                 let (shard, file) =
                     source.fetch(shard.shard, Place::Unnamed(scratch), |_| ()).map_err(convert)?;
-                self.visit_shard(&shard, &file, at, convert, visit)?;
+                self.visit_shard(&shard, &file, &manifest, convert, visit)?;
             }
         }
         Ok(())
@@ -84,19 +84,19 @@ impl Selection {
                 && self.prefixes.iter().any(may_match)
     }
 
-    /// Visits the file of a shard in the backup of this time.
+    /// Visits the file of a shard in the backup with this manifest.
     pub(super) fn visit_shard<E>(
         &self,
         shard: &ShardFile,
         file: &File,
-        at: Timestamp,
+        manifest: &Manifest,
         convert: fn(SourceError) -> E,
         visit: &mut dyn FnMut(Entry<'_>) -> Result<(), E>,
     ) -> Result<(), E> {
         let mut visited = Ok(());
         snapshot::visit_slots(&mut ReadOnly(file), shard.group(), LogIndex(shard.index), &mut |slot| {
             if visited.is_ok() {
-                visited = slot.iter().try_for_each(|(key, item)| self.visit_key(key, item, at, visit));
+                visited = slot.iter().try_for_each(|(key, item)| self.visit_key(key, item, manifest, visit));
             }
         })
         .map_err(|error| {
@@ -109,7 +109,7 @@ impl Selection {
         &self,
         stored: &[u8],
         item: ItemRef<'_>,
-        at: Timestamp,
+        manifest: &Manifest,
         visit: &mut dyn FnMut(Entry<'_>) -> Result<(), E>,
     ) -> Result<(), E> {
         let database = Database::of(stored);
@@ -126,7 +126,15 @@ impl Selection {
         let is_selected = self.database.is_none_or(|only| only == database.number())
             && self.prefixes.iter().any(|prefix| key.starts_with(prefix))
             && (database != Database::MAIN || self.slots.as_ref().is_none_or(is_in_slots))
-            && item.expires_at_ms().is_none_or(|at_ms| at_ms > at.wall_ms());
-        if is_selected { visit(Entry::Key(database, key, item)) } else { Ok(()) }
+            && item.expires_at_ms().is_none_or(|at_ms| at_ms > Timestamp(manifest.at).wall_ms());
+        if !is_selected {
+            return Ok(());
+        }
+        let lead = manifest.lead();
+        if lead.ends_at_ms().is_none() {
+            return visit(Entry::Key(database, key, item));
+        }
+        let converted = item.to_item().with_times(|ms| lead.unix_ms(ms));
+        visit(Entry::Key(database, key, converted.view()))
     }
 }

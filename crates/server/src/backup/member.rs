@@ -32,6 +32,9 @@ pub(super) struct State {
     pub(super) users: BTreeMap<String, metadata::users::Rules>,
     #[serde(rename = "directory_index")]
     pub(super) metadata_index: u64,
+    /// See [`super::Manifest::time_ahead_until_ms`].
+    #[serde(default)]
+    pub(super) time_ahead_until_ms: Option<u64>,
 }
 
 /// One shard in that reply.

@@ -60,6 +60,9 @@ pub struct Manifest {
     pub cluster: String,
     /// The point in time of the backup, in cluster time.
     pub at: u64,
+    /// If cluster time was ahead of the clocks: the Unix time at which they were to catch up.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub time_ahead_until_ms: Option<u64>,
     /// The configured number of replicas per shard.
     pub replicas: u32,
     /// The number of `causal` and `eventual` writes that were unresolved at that time, and so are
@@ -202,6 +205,11 @@ impl Files for PathBuf {
 }
 
 impl Manifest {
+    /// How far the times in its data are ahead of Unix time.
+    pub fn lead(&self) -> proto::time::ClockLead {
+        proto::time::ClockLead::ending_at(self.time_ahead_until_ms.unwrap_or(0))
+    }
+
     /// Reads the manifest of a backup. `place` is where it was found.
     ///
     /// # Errors

@@ -102,7 +102,7 @@ impl<W: Write> RdbExport<W> {
                 let file = shard.compare_checksum(&dir).and_then(|()| shard.open(&dir));
                 let file = file.map_err(|why| failed(format!("{}: {why}", from.place(shard))))?;
                 selection
-                    .visit_shard(shard, &file, self.done.at, ExportError::Io, &mut |entry| self.add(entry))?;
+                    .visit_shard(shard, &file, &manifest, ExportError::Io, &mut |entry| self.add(entry))?;
                 progress(self.done);
             }
         }

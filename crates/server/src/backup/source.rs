@@ -174,6 +174,7 @@ impl Source {
             format: super::versions::format(&newest.settings, !newest.users.is_empty()),
             cluster: self.cluster.clone(),
             at: self.at.0,
+            time_ahead_until_ms: self.states.iter().filter_map(|state| state.time_ahead_until_ms).max(),
             replicas: newest.replicas,
             undecided: unresolved,
             settings: newest.settings.clone(),

@@ -107,6 +107,7 @@ impl Inspected<'_> {
             format: versions::format(&settings, !users.is_empty()),
             cluster: self.0.cluster().to_string(),
             at: self.findings().at.0,
+            time_ahead_until_ms: None,
             replicas: metadata.map.replication_factor,
             undecided: self.findings().unresolved.unwrap_or(0),
             settings,

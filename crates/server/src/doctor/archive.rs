@@ -70,9 +70,9 @@ fn time_ahead(survey: &Survey) -> Option<Finding> {
     let with_good_clocks = survey.statuses.values().filter(|status| status.clock == "ok");
     let ahead_ms = with_good_clocks.map(|status| status.time_ahead_ms.unwrap_or(0)).min()?;
     let message = format!(
-        "the cluster's time is {} s ahead of the nodes' clocks, which were set back; keys with an absolute expiry expire early, and `restore --time` means the cluster's time",
+        "the cluster's time is {} s ahead of the nodes' clocks, which were set back; the nodes convert the times in commands and replies, but an expiry that was set before the clocks went wrong comes early by up to that much",
         ahead_ms / 1_000
     );
-    let action = "keep the clocks synchronized, and wait: the cluster's time runs 10% slower until they have caught up";
+    let action = "set the expiries of older keys again where they must be exact, and keep the clocks synchronized; the difference shrinks by 6 minutes an hour";
     (ahead_ms > MAX_AHEAD_MS).then(|| Kind::TimeAhead.finding(Vec::new(), message, action))
 }

@@ -8,10 +8,13 @@
 //! agrees, advanced by this node's monotonic clock. While the local wall clock is near the anchor,
 //! the node uses it, so correct clocks cost nothing. Otherwise the node uses the anchor.
 //!
-//! * If the majority's clocks move away from the anchor, it waits a few seconds, so that short
-//!   jumps are ignored. Then it *steps* forward.
-//! * It steps back only if no log has a later timestamp. Otherwise it slews: it runs slower until
-//!   the clocks catch up.
+//! * If the majority's clocks move ahead of the anchor, it waits a few seconds, so that short jumps
+//!   are ignored. Then it *steps* forward.
+//! * If they move back, the anchor follows at once, and cluster time continues with a *lead* on it
+//!   (`ClockLead`). It slews: it runs slower until the clocks catch up. It steps back instead if
+//!   after a few seconds no log has a later timestamp than the clocks.
+//! * While a majority has a lead, the nodes announce their time as if a log had reached it. So they
+//!   all arrive at the same lead, also after a restart in an idle cluster.
 //! * A log that is far ahead, because of an earlier jump, advances the anchor. So time always
 //!   continues from the newest entry.
 //! * If no majority agrees, the anchor keeps running unchanged.
@@ -26,7 +29,7 @@ use proto::hlc::Timestamp;
 use proto::ids::{Incarnation, NodeId};
 use proto::limits::MAX_CLOCK_OFFSET_MS;
 use proto::peer::{Announce, ClockReading, Echo};
-use proto::time::{Mono, Now};
+use proto::time::{ClockLead, Mono, Now};
 use std::time::Duration;
 
 /// Clocks agree if they differ by no more than this.
@@ -44,8 +47,6 @@ const READING_TTL: Duration = Duration::from_secs(3);
 /// paused after reading its clocks sees entries from the pause, and finds at its next reading that
 /// they are not ahead.
 const BEHIND_FOR: Duration = Duration::from_millis(100);
-/// While time is ahead of the clocks, it runs slower by one part in this many.
-const SLOWER_BY: i64 = 10;
 /// A clock is marked wrong after this many failed comparisons: about half a second.
 const STRIKES: u32 = 5;
 /// A wrong clock must be correct for this long to recover, so one that jumps back and forth stays
@@ -125,6 +126,17 @@ impl Step {
     }
 }
 
+/// The lead of cluster time on the anchor.
+#[derive(Clone, Copy, Debug, Default)]
+struct Slewing {
+    lead: ClockLead,
+    since: Mono,
+    /// The lead that the logs' time suggested at the last comparison.
+    suggested: ClockLead,
+    /// Whether the logs of a majority are ahead of the clocks.
+    is_shared: bool,
+}
+
 /// The time of one node.
 #[derive(Clone, Debug)]
 pub struct ClusterTime {
@@ -139,9 +151,12 @@ pub struct ClusterTime {
     own_us: i64,
     /// The time on which a majority agrees, minus this node's monotonic clock.
     anchor_us: i64,
+    slewing: Slewing,
     strays_since: Option<Mono>,
     /// Since when the logs have been ahead of this node's cluster time.
     behind_since: Option<Mono>,
+    /// Whether the logs have advanced the anchor since it was compared with a majority's clocks.
+    follows_logs: bool,
     looked: Mono,
     /// Round trips that began before this moment include a time in which this node was busy.
     echoes_since: Mono,
@@ -164,8 +179,10 @@ impl ClusterTime {
             is_known_for_logs: false,
             own_us,
             anchor_us: own_us,
+            slewing: Slewing::default(),
             strays_since: None,
             behind_since: None,
+            follows_logs: false,
             looked: now.mono,
             echoes_since: Mono(0),
             step: Step::default(),
@@ -186,7 +203,8 @@ impl ClusterTime {
             Basis::Guess(_) | Basis::Majority => true,
         };
         let is_near = self.own_us.abs_diff(self.anchor_us) <= TOLERANCE_US as u64;
-        let mut adjusted_ms = wall_ms(now.mono, if is_near { self.own_us } else { self.anchor_us });
+        let unix_ms = wall_ms(now.mono, if is_near { self.own_us } else { self.anchor_us });
+        let mut adjusted_ms = self.lead().cluster_ms(unix_ms);
         // Two clocks that agree with the majority may be this far apart, and a leader may use
         // either.
         if newest.wall_ms() <= adjusted_ms + 2 * MAX_CLOCK_OFFSET_MS {
@@ -194,8 +212,9 @@ impl ClusterTime {
         } else if now.mono - *self.behind_since.get_or_insert(now.mono) >= BEHIND_FOR {
             self.behind_since = None;
             self.step = Step { from_ms: adjusted_ms, to_ms: newest.wall_ms() };
+            self.follows_logs = true;
             adjusted_ms = newest.wall_ms();
-            self.anchor_us = us(adjusted_ms) - mono_us(now.mono);
+            self.anchor_us = us(self.lead().unix_ms(adjusted_ms)) - mono_us(now.mono);
         }
         Now { mono: now.mono, wall_ms: adjusted_ms }
     }
@@ -213,8 +232,26 @@ impl ClusterTime {
 
     /// How far cluster time is ahead of this node's wall clock, unless it follows that clock.
     pub fn ahead_of_clock_ms(&self) -> Option<i64> {
-        let ahead_us = self.anchor_us.saturating_sub(self.own_us);
+        let anchor_ms = wall_ms(self.looked, self.anchor_us);
+        let lead_us = us(self.lead().cluster_ms(anchor_ms)) - us(anchor_ms);
+        let ahead_us = self.anchor_us.saturating_add(lead_us).saturating_sub(self.own_us);
         (ahead_us.unsigned_abs() > TOLERANCE_US as u64).then_some(ahead_us / 1_000)
+    }
+
+    /// The lead of cluster time on the clocks of the majority.
+    #[inline]
+    pub fn lead(&self) -> ClockLead {
+        self.slewing.lead
+    }
+
+    /// Whether the logs are ahead of the clocks, and the node has yet to find out its lead.
+    pub fn awaits_lead(&self) -> bool {
+        self.behind_since.is_some() || self.follows_logs
+    }
+
+    /// Whether the node should announce its time as if a log had reached it.
+    pub fn shares_lead(&self) -> bool {
+        self.slewing.is_shared
     }
 
     /// The newest step.
@@ -287,7 +324,6 @@ impl ClusterTime {
         counts: impl Fn(NodeId) -> bool,
         newest: Timestamp,
     ) -> Vec<Event> {
-        let passed_us = mono_us(now) - mono_us(self.looked);
         self.looked = now;
         self.peers.retain(|_, peer| now - peer.received_at <= READING_TTL);
         let others = self.peers.iter().filter_map(|(node, peer)| {
@@ -310,10 +346,18 @@ impl ClusterTime {
         let agrees = agreeing >= majority;
         let mut events = Vec::new();
         if agrees {
-            self.follow(median_us, passed_us, newest, &mut events);
+            self.follow(median_us, newest, &mut events);
+            let ahead_from = Timestamp::from_wall_ms(wall_ms(now, self.anchor_us) + MAX_CLOCK_OFFSET_MS);
+            let peers = self.peers.iter().map(|(node, peer)| (*node, peer.newest));
+            let ahead =
+                peers.chain([(self.me, newest)]).filter(|(node, at)| counts(*node) && *at > ahead_from);
+            self.slewing.is_shared = self.lead().ends_at_ms().is_some() && ahead.count() >= majority;
         } else {
             offsets.retain(|(.., node)| counts(*node) || *node == self.me);
             self.follow_without_majority(&offsets, newest);
+        }
+        if self.lead().ends_at_ms().is_some_and(|at_ms| at_ms <= wall_ms(now, self.anchor_us)) {
+            self.slewing = Slewing::default();
         }
         if agrees {
             for (shown_us, error_us, node) in &offsets {
@@ -346,31 +390,65 @@ impl ClusterTime {
     }
 
     /// Moves the anchor to the time on which a majority agrees.
-    fn follow(&mut self, agreed_us: i64, passed_us: i64, newest: Timestamp, events: &mut Vec<Event>) {
+    fn follow(&mut self, agreed_us: i64, newest: Timestamp, events: &mut Vec<Event>) {
         let now = self.looked;
-        let is_near = agreed_us.abs_diff(self.anchor_us) <= TOLERANCE_US as u64;
+        let has_lead = self.lead().ends_at_ms().is_some();
+        let follows_logs = std::mem::take(&mut self.follows_logs);
         // A majority replaces an estimate immediately.
-        if is_near || self.basis != Basis::Majority {
+        if self.basis != Basis::Majority {
             self.replace_guess(agreed_us);
             self.basis = Basis::Majority;
-            self.strays_since = None;
+            if follows_logs && newest.wall_ms() > wall_ms(now, agreed_us) + 2 * MAX_CLOCK_OFFSET_MS {
+                self.continue_from(newest.wall_ms(), agreed_us);
+            }
+        } else if agreed_us.abs_diff(self.anchor_us) <= TOLERANCE_US as u64 {
+            self.anchor_us = agreed_us;
+            if has_lead {
+                self.review_lead(newest, events);
+            }
+        } else if agreed_us < self.anchor_us || has_lead {
+            self.continue_from(self.lead().cluster_ms(wall_ms(now, self.anchor_us)), agreed_us);
+        } else if now - *self.strays_since.get_or_insert(now) < STEP_AFTER {
             return;
+        } else {
+            events.push(Event::TimeStepped { by_ms: (agreed_us - self.anchor_us) / 1_000 });
+            self.step = Step { from_ms: wall_ms(now, self.anchor_us), to_ms: wall_ms(now, agreed_us) };
+            self.anchor_us = agreed_us;
         }
-        if now - *self.strays_since.get_or_insert(now) < STEP_AFTER {
-            return;
-        }
-        if agreed_us < self.anchor_us && wall_ms(now, agreed_us) < newest.wall_ms() {
-            self.anchor_us -= passed_us / SLOWER_BY;
-            return;
-        }
-        let by_ms = (agreed_us - self.anchor_us) / 1_000;
-        self.step = match by_ms > 0 {
-            true => Step { from_ms: wall_ms(now, self.anchor_us), to_ms: wall_ms(now, agreed_us) },
-            false => Step::default(),
-        };
-        self.anchor_us = agreed_us;
         self.strays_since = None;
-        events.push(Event::TimeStepped { by_ms });
+    }
+
+    /// Continues cluster time from `cluster_ms`, with a lead if the clocks are behind that.
+    fn continue_from(&mut self, cluster_ms: u64, agreed_us: i64) {
+        let now = self.looked;
+        let agreed_ms = wall_ms(now, agreed_us);
+        self.slewing = Slewing { since: now, ..Slewing::default() };
+        self.anchor_us = agreed_us;
+        if cluster_ms > agreed_ms + MAX_CLOCK_OFFSET_MS {
+            self.slewing.lead = ClockLead::between(cluster_ms, agreed_ms);
+        } else if cluster_ms + 2 * MAX_CLOCK_OFFSET_MS < agreed_ms {
+            self.anchor_us = us(cluster_ms) - mono_us(now);
+        }
+    }
+
+    /// Drops a lead that no log needs, and takes over a longer one from the other nodes.
+    fn review_lead(&mut self, newest: Timestamp, events: &mut Vec<Event>) {
+        let agreed_ms = wall_ms(self.looked, self.anchor_us);
+        let lead_ms = self.lead().cluster_ms(agreed_ms) - agreed_ms;
+        // A small lead soon ends by itself.
+        if newest.wall_ms() <= agreed_ms
+            && self.looked - self.slewing.since >= STEP_AFTER
+            && lead_ms > 2 * MAX_CLOCK_OFFSET_MS
+        {
+            events.push(Event::TimeStepped { by_ms: -(lead_ms as i64) });
+            self.step = Step::default();
+            self.slewing = Slewing::default();
+            return;
+        }
+        // One comparison alone may have been paused after it had read the clock.
+        let suggested = ClockLead::between(newest.wall_ms(), agreed_ms);
+        self.slewing.lead = self.lead().max(suggested.min(self.slewing.suggested));
+        self.slewing.suggested = suggested;
     }
 
     /// Moves the anchor immediately. If logs already use it, a forward move is recorded as a step,
@@ -709,6 +787,22 @@ mod tests {
         nodes.at_ms += 2 * HOUR_MS as u64;
         nodes.pass(10_000);
         assert_eq!(nodes.off(0), 0);
+    }
+
+    #[test]
+    fn all_nodes_arrive_at_one_lead_and_keep_it_without_a_majority() {
+        let mut nodes = Nodes::new(&[HOUR_MS + 30, HOUR_MS, HOUR_MS - 30]);
+        nodes.pass(2_000);
+        nodes.newest = Timestamp::from_wall_ms((TRUTH_MS + HOUR_MS + 2_000) as u64);
+        nodes.off_ms = vec![30, 0, -30];
+        nodes.pass(300);
+        let leads = |nodes: &Nodes| nodes.times.iter().flatten().map(ClusterTime::lead).collect::<Vec<_>>();
+        let lead = ClockLead::ending_at((TRUTH_MS + 10 * HOUR_MS) as u64);
+        assert_eq!(leads(&nodes), [lead; 3]);
+        nodes.times[1..].fill(None);
+        nodes.pass(60_000);
+        assert_eq!(leads(&nodes), [lead]);
+        assert!(nodes.off(0).abs_diff(HOUR_MS - 6_230) <= 50, "{}", nodes.off(0));
     }
 
     #[test]

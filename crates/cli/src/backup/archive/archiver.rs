@@ -12,6 +12,7 @@ use super::clock_notes::ClockWatch;
 use super::cluster::{Cluster, Polled};
 use super::host::Host;
 use super::inspector::Inspector;
+use super::lead_notes::LeadNote;
 use super::leftovers::Leftovers;
 use super::names;
 use super::open_chains::{Change, OpenChains};
@@ -22,6 +23,7 @@ use crate::backup::fault::{Fault, Kind};
 use crate::backup::store::Store;
 use console::terminal::time;
 use proto::hlc::Timestamp;
+use proto::time::ClockLead;
 use server::backup::archive::ObjectBuilder;
 use std::sync::Arc;
 use std::time::Duration;
@@ -56,6 +58,8 @@ pub(super) struct Archiver<C> {
     retention: Option<Retention>,
     setbacks: Setbacks,
     clock_watch: ClockWatch,
+    /// The lead that the archive has a note of.
+    lead: ClockLead,
     /// The cluster time that was last compared with the clock.
     compared: Timestamp,
     /// The restorable time that the nodes are told.
@@ -81,6 +85,7 @@ impl<C: Cluster> Archiver<C> {
             retention: keep_for.map(|span| Retention::new(store.clone(), cluster.id(), span, host.now())),
             setbacks: Setbacks::default(),
             clock_watch: ClockWatch::default(),
+            lead: ClockLead::default(),
             compared: cluster.times().now,
             reported: Timestamp::ZERO,
             has_archived: false,
@@ -227,17 +232,26 @@ impl<C: Cluster> Archiver<C> {
         let clock_ms = self.host.clock_ms();
         let now = self.host.now();
         self.retention.iter_mut().for_each(|retention| retention.observe(cluster_time, clock_ms, now));
-        if self.uploader.waiting_bytes() <= MAX_WAITING_BYTES
-            && let Some(note) = self.clock_watch.compare(cluster_time, clock_ms, now)
-        {
+        if self.uploader.waiting_bytes() > MAX_WAITING_BYTES {
+            return;
+        }
+        let lead = self.cluster.times().lead;
+        if let Some(note) = LeadNote::of_change(std::mem::replace(&mut self.lead, lead), lead, cluster_time) {
+            self.store_note(note.file());
+        }
+        if let Some(note) = self.clock_watch.compare(cluster_time, clock_ms, now) {
             self.host.print(&format!(
-                "warning: the cluster's time is {} s ahead of this machine's clock, and `restore --time` means the cluster's time; check the clocks",
+                "warning: the cluster's time is {} s ahead of this machine's clock; check the clocks",
                 note.ahead_ms() / 1_000
             ));
-            // The next object finds out if the spool has failed.
-            if let Ok(content) = self.uploader.spool(&[]) {
-                self.uploader.push(names::archive(self.cluster.id()), note.file(), Timestamp::ZERO, &content);
-            }
+            self.store_note(note.file());
+        }
+    }
+
+    fn store_note(&mut self, file: String) {
+        // The next object finds out if the spool has failed.
+        if let Ok(content) = self.uploader.spool(&[]) {
+            self.uploader.push(names::archive(self.cluster.id()), file, Timestamp::ZERO, &content);
         }
     }
 

@@ -8,6 +8,7 @@
 
 use super::chain::{Chain, ChainFiles};
 use super::clock_notes::{ClockNote, is_in_future};
+use super::lead_notes::LeadNote;
 use super::names;
 use crate::backup::fault::Fault;
 use crate::backup::prefetch::{self, Prefetch};
@@ -29,6 +30,7 @@ pub(in crate::backup) struct Catalog {
     /// The directories, oldest first.
     chains: Vec<String>,
     clock_notes: Vec<ClockNote>,
+    lead_notes: Vec<LeadNote>,
 }
 
 impl Catalog {
@@ -44,11 +46,15 @@ impl Catalog {
         let mut clock_notes: Vec<ClockNote> =
             children.iter().filter_map(|name| ClockNote::parse(name)).collect();
         clock_notes.sort_unstable();
+        let mut lead_notes: Vec<LeadNote> =
+            children.iter().filter_map(|name| LeadNote::parse(name)).collect();
+        lead_notes.sort_unstable();
         Ok(Catalog {
             store: store.clone(),
             cluster: cluster.to_owned(),
             chains: chains.collect(),
             clock_notes,
+            lead_notes,
         })
     }
 
@@ -74,6 +80,13 @@ impl Catalog {
 
     pub(in crate::backup) fn clock_notes(&self) -> &[ClockNote] {
         &self.clock_notes
+    }
+
+    /// The cluster's time when the clocks showed `at`, if it was ahead. Both the nodes and the
+    /// archiver's own clock must have shown that.
+    pub(in crate::backup) fn cluster_time(&self, at: Timestamp) -> Option<Timestamp> {
+        ClockNote::near(&self.clock_notes, at)?;
+        LeadNote::cluster_time(&self.lead_notes, at)
     }
 
     /// What a correct clock showed at this cluster time, as far as the notes tell. `now` is the

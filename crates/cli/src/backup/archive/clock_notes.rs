@@ -2,7 +2,8 @@
 //! and can tell which of two clusters has the newer data.
 //!
 //! Cluster time never goes back. After clocks were set back, it runs slower until they have caught
-//! up, and a time that an operator reads from a clock means an earlier state meanwhile.
+//! up. A time that an operator reads from a clock means an earlier state meanwhile, unless
+//! `lead_notes` can convert it.
 //!
 //! A note is an empty file beside the chains, so a listing of their names includes it, and readers
 //! of earlier releases ignore it.

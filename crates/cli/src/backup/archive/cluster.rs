@@ -33,6 +33,8 @@ pub(super) struct Times {
     pub(super) restorable: Timestamp,
     /// No entry that was read is a client's write after this time.
     pub(super) written_at: Timestamp,
+    /// How far the cluster's time is ahead of the nodes' clocks.
+    pub(super) lead: proto::time::ClockLead,
 }
 
 /// Copies a base. It runs in the background.

@@ -9,6 +9,7 @@
 use super::base::BaseJob;
 use super::calls::{Answer, Calls};
 use super::cluster::{Cluster, CopyBase, Polled, Times};
+use super::lead_notes::ReportedLeads;
 use crate::backup::fault::{Fault, Kind};
 use console::connect::access::Access;
 use console::terminal::exit::Failure;
@@ -52,6 +53,7 @@ pub(super) struct LogReader {
     /// As in [`Times`].
     now: Timestamp,
     written_at: Timestamp,
+    leads: ReportedLeads,
 }
 
 impl Cluster for LogReader {
@@ -61,7 +63,7 @@ impl Cluster for LogReader {
 
     fn times(&self) -> Times {
         let restorable = self.cursors.iter().map(|cursor| cursor.safe_time).min().unwrap_or_default();
-        Times { now: self.now, restorable, written_at: self.written_at }
+        Times { now: self.now, restorable, written_at: self.written_at, lead: self.leads.current(self.now) }
     }
 
     fn pause(&mut self, reported: Timestamp) -> Result<(), Fault> {
@@ -179,6 +181,7 @@ impl LogReader {
             metadata: Default::default(),
             now: Timestamp::ZERO,
             written_at: Timestamp::ZERO,
+            leads: ReportedLeads::default(),
         };
         reader.pause(Timestamp::ZERO).map_err(|fault| fault.during("no node accepts the archiver"))?;
         Ok(reader)
@@ -202,6 +205,7 @@ impl LogReader {
             // A late reply may begin at a position that the reader has left.
             reply.shards.retain(|log| asked.get(log.shard.0 as usize) == positions.get(log.shard.0 as usize));
             self.now = self.now.max(reply.now);
+            self.leads.record(node, reply.now, reply.lead);
             (node, reply)
         };
         answers.into_iter().map(current).collect()

@@ -7,7 +7,7 @@
 //!   and the `inspector` checks that they are still there. `retention` and `leftovers` remove
 //!   chains. `setbacks` decides when to warn, to retry and to give up.
 //! * The `catalog` finds the chains of a cluster by their `names`, and a `chain` is replayed.
-//!   `clock_notes` record when the cluster's time was ahead.
+//!   `clock_notes` and `lead_notes` record when the cluster's time was ahead.
 
 mod archiver;
 mod base;
@@ -19,6 +19,7 @@ mod cluster;
 mod follow;
 mod host;
 mod inspector;
+mod lead_notes;
 mod leftovers;
 mod log_reader;
 mod names;

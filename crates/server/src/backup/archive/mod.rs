@@ -16,5 +16,5 @@ pub const BASE_MANIFEST: &str = "base.json";
 
 /// Decodes a node's reply to `QUARTET BACKUP LOG`.
 pub fn log_reply(bytes: &[u8]) -> Option<LogReply> {
-    postcard::from_bytes(bytes).ok()
+    LogReply::decode(bytes)
 }

@@ -51,7 +51,7 @@ ann@1: SET k after
 all: GET x
 all: GET k
 ---
-time at 2 steps by -13 s
+time at 2 steps by -12 s
 ann@2: GET x → "third"
 ann@1: GET@sequential k → "bob"
 ann@2: SET x after → OK

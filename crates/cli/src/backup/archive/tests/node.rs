@@ -14,6 +14,7 @@ use proto::limits::SLOT_COUNT;
 use proto::log_entry::{ChannelPosition, EntryAction, LogEntry};
 use proto::peer::SnapshotPoint;
 use proto::status::{MetadataPlacement, ProcessStatus, SecurityStatus, Status};
+use proto::time::ClockLead;
 use serde_json::json;
 use server::backup::archive::ObjectBuilder;
 use server::backup::{Manifest, ShardFile, checksum};
@@ -177,6 +178,7 @@ impl Reader {
         node.reports.add(ArchiveReport { archiver: self.id, restorable_s, at_s, is_unexpected });
         node.reported = if reported == Timestamp::ZERO { node.reported } else { reported };
         self.times.now = node.now();
+        self.times.lead = ClockLead::between(node.time_ms, node.clock_ms);
         Ok(())
     }
 }
@@ -230,6 +232,7 @@ impl Cluster for Reader {
             format: 4,
             cluster: self.cluster.clone(),
             at: node.machine.last().0,
+            time_ahead_until_ms: None,
             replicas: 1,
             undecided: 0,
             settings: Default::default(),

@@ -285,6 +285,10 @@ fn while_the_time_is_ahead_the_archiver_doctor_and_a_restore_warn() {
         "{:?}",
         remarks(by_clock)
     );
+    let store = world.sources(Wanted::All, None).unwrap().store().clone();
+    let converted = |at| crate::backup::sources::cluster_time(&store, None, at).unwrap();
+    let ahead_ms = converted(by_clock).unwrap().wall_ms() - by_clock.wall_ms();
+    assert!(ahead_ms.abs_diff(3_599_000) < 1_000 && converted(before).is_none(), "{ahead_ms}");
     let before_jump = Timestamp::from_wall_ms(by_clock.wall_ms() - 25_000);
     assert_eq!([before_jump, by_clock].map(|at| remarks(at)[0].contains("already existed")), [true, false]);
 
