@@ -118,6 +118,7 @@ caught! {
     ReplyBeforeSync by a_write_is_acknowledged_only_when_a_majority_has_it_on_disk: "logs";
     DedupNotInSnapshot by the_dedup_table_travels_with_the_snapshot: "snapshots";
     RepeatAppliedAgain by a_failed_condition_is_deduplicated_too: "exactly_once";
+    ReusedIdTakenForRetry by a_weak_write_with_a_used_request_id_loses_with_a_record: "exactly_once";
     AppliedAtRecovery by an_uncommitted_entry_is_not_applied_at_a_restart: "logs";
     VoteCountedTwice by a_vote_that_arrives_twice_counts_once: "elections";
     VoteForgotten by a_vote_is_remembered_across_a_power_loss: "elections";

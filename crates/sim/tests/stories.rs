@@ -122,6 +122,11 @@ stories! {
         a_forward_whose_reply_was_lost_is_not_applied_again_by_the_next_leader
         a_full_memory_rejects_growing_writes_and_serves_the_rest
         an_expired_request_id_is_never_applied_again
+        a_different_write_with_a_used_request_id_is_rejected
+        a_retry_matches_its_first_attempt_however_it_is_sent
+        a_weak_write_with_a_used_request_id_loses_with_a_record
+        a_hint_with_a_used_request_id_is_rejected_or_recorded
+        request_ids_have_no_fingerprints_at_the_previous_protocol
         an_idempotent_weak_write_is_applied_once
         an_idempotent_write_can_be_retried_through_another_node
         a_read_does_not_overtake_its_own_connections_write

@@ -48,8 +48,9 @@ excuses! {
     /// A key lost a write or a value, after its shard had given up the exact times of writes that
     /// may be later.
     FalseMatch "false-match" = CONSISTENCY => "A *false match* then takes one key for another",
-    /// A first attempt was taken for a retry.
-    MistakenId "mistaken-id" = CONSISTENCY => "A false match supersedes or rejects a first attempt",
+    /// A weak first attempt matched a shortened hash of IDs, or a hint was below its client's
+    /// window.
+    MistakenId "mistaken-id" = CONSISTENCY => "A false match supersedes the first attempt of a weak write",
     /// A renewed value above 16 KiB was recorded instead of restored.
     LargeValue "large-value" = LIMITS => "32 MiB; 16 KiB if the renewing node fails while it returns",
     /// A renewed value was recorded, because another write had brought its key back first.
