@@ -37,8 +37,9 @@ def version_at(address: Address) -> str:
 
 
 @contextmanager
-def start(program: str, nodes: int, *redis_options: str) -> Iterator[Servers]:
-    with start_redis(program, *FAST_REDIS, *redis_options) as redis, DevCluster("--nodes", nodes, parent=memory_directory()) as cluster:
+def start(program: str, nodes: int, *redis_options: str, shards: int = 32) -> Iterator[Servers]:
+    options = ("--nodes", nodes, "--shards", shards)
+    with start_redis(program, *FAST_REDIS, *redis_options) as redis, DevCluster(*options, parent=memory_directory()) as cluster:
         found, needed = version_at(redis), version_at(cluster.resp(0))
         if [*map(int, found.split("."))] < [*map(int, needed.split("."))]:
             raise AssertionError(f"{program} is Redis {found}, but Quartet reports {needed}; pass a newer one with --redis")

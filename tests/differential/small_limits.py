@@ -36,6 +36,8 @@ LIMITS = {name: int(value) for name, value in re.findall(r"^    (\w+) = ([\d_]+)
 MARK = re.compile(rb"\[limit (\w+)\]")
 # A random command may end the request first, or shrink the value.
 ATTEMPTS = 6
+# Few shards make a debug build faster. The keys of a case with `needs_shards` must not share one.
+SHARDS = 5
 
 
 def mark_of(reply: Reply) -> str | None:
@@ -242,7 +244,7 @@ def main(results: Results) -> None:
     options.random_requests = 20 if options.thorough else 1
     os.environ["TEST_SMALL_LIMITS"] = "1"
     marks: Counter[str] = Counter()
-    with servers.start(options.redis, options.nodes) as running:
+    with servers.start(options.redis, options.nodes, shards=SHARDS) as running:
         wait_for_protocol(running)
         started = time.monotonic()
         for seed in range(options.seed, options.seed + options.seeds):
