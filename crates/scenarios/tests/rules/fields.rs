@@ -254,7 +254,7 @@ fn a_node_that_is_cut_off_after_the_reply_of_a_batch_follows_that_batch() {
 }
 
 #[test]
-fn an_expiry_that_follows_the_batch_which_created_its_key_is_applied_or_recorded() {
+fn an_expiry_that_follows_the_batch_which_created_its_key_is_applied() {
     for is_compacted in [false, true] {
         let cluster = &mut Cluster::with(3, 2, Some(LIMIT_BYTES), Planted::Nothing).upgraded();
         cluster.lost = Some(Box::new(is_outcome));
@@ -271,9 +271,7 @@ fn an_expiry_that_follows_the_batch_which_created_its_key_is_applied_or_recorded
         for key in keys {
             let has_expiry = matches!(cluster.call(HOME, &format!("TTL {key}")), Reply::Int(1..));
             let is_recorded = cluster.conflicts.iter().any(|(_, record)| record.key == key);
-            // The hashes of a compacted history cannot tell which write created the key.
-            let is_unsure = is_compacted && key == "{a}changed";
-            assert_eq!((has_expiry, is_recorded), (!is_unsure, is_unsure), "{key}, {is_compacted}");
+            assert_eq!((has_expiry, is_recorded), (true, false), "{key}, {is_compacted}");
         }
     }
 }
@@ -318,5 +316,6 @@ fn the_renewal_of_a_value_that_a_strong_write_has_deleted_leaves_no_record() {
         records.map(|(_, record)| record.key.clone()).collect::<Vec<_>>()
     };
     assert!(recorded(true).is_empty());
-    assert_eq!(recorded(false), ["popped", "pushed"]);
+    // The log also records the value that has expired there, which has the pushed element.
+    assert_eq!(recorded(false), ["pushed", "popped", "pushed"]);
 }

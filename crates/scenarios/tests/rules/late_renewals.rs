@@ -256,7 +256,7 @@ fn a_large_renewed_value_of_unresolved_writes_is_recorded_if_its_copy_did_not_ar
     let is_for_origin = |it: &Message| matches!(it, Message::Consensus { to, .. } if to.node().0 == 3);
     let cluster = &mut cluster();
     cluster.lost = Some(Box::new(is_for_origin));
-    cluster.call(HOME, &format!("SADD@eventual cart tea {}", "x".repeat(MAX_SPARE_COPY_BYTES)));
+    cluster.call(HOME, &format!("SADD@eventual cart tea {}", "x".repeat(2 * MAX_SPARE_COPY_BYTES)));
     cluster.call(HOME, "PEXPIRE@eventual cart 1000");
     cluster.pass(50);
     cluster.part(&[AWAY]);

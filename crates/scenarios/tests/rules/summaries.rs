@@ -34,9 +34,11 @@ fn run(cluster: &mut Cluster, at: usize, lines: &str, number: usize) -> Reply {
 /// Lets unrelated keys of the same slot expire, which compacts all earlier histories.
 fn expire_many(cluster: &mut Cluster, keys: u32) {
     let written = shard(cluster).last();
-    let outcomes = pipeline(cluster, HOME, (0..keys).map(|key| format!("SET {{k}}job:{key} 1 PX 10")));
-    assert!(outcomes.iter().all(|outcome| matches!(outcome, Outcome::Done { .. })));
-    cluster.pass(100);
+    for first in (0..keys).step_by(100) {
+        let lines = (first..first + 100).map(|key| format!("SET {{k}}job:{key} 1 PX 10"));
+        assert!(pipeline(cluster, HOME, lines).iter().all(|it| matches!(it, Outcome::Done { .. })));
+        cluster.pass(100);
+    }
     assert!(shard(cluster).arbitration().compacted() > written);
 }
 
@@ -67,7 +69,8 @@ fn failures(cluster: &mut Cluster, before: &str, cases: &[Case], strong: usize) 
     for (number, case) in cases.iter().enumerate() {
         run(cluster, AWAY, case[1], number);
     }
-    expire_many(cluster, 4_000);
+    cluster.pass(1_200);
+    expire_many(cluster, 2_200);
     heal(cluster);
     let mut failed = cases.to_vec();
     let mut numbers = 0..;
