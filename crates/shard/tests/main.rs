@@ -8,4 +8,5 @@ mod model;
 mod protocol_14_logs;
 mod released_entries;
 mod request_ids;
+mod stored_summary;
 mod stored_tables;

@@ -1,0 +1,46 @@
+//! The snapshot encoding of what protocol 17 keeps of compacted histories and expired values.
+
+use crate::stored_tables::{Life, hex, new_shard, unhex, write};
+use proto::hlc::Timestamp;
+use proto::ids::NodeId;
+use proto::log_entry::{EntryAction, LogEntry};
+use proto::quota::Quota;
+use proto::tentative::Origin;
+use proto::versions::Versions;
+
+/// The tables have hashes of protocol 16, facts with and without their times, a silent origin and
+/// an expired value.
+#[test]
+fn the_encoding_of_a_shard_with_a_summary_is_unchanged() {
+    const RECORDED: &str = include_str!("fixtures/shard-tables-summary.txt");
+    let proposed = Timestamp::ZERO;
+    let run = |life: &mut Life, lines: &str| {
+        for line in lines.split("; ") {
+            life.strong(None, EntryAction::Apply(write(line)));
+        }
+    };
+    let set_quota = |life: &mut Life, filter_bytes| {
+        let quota = Quota { history_bytes: 0, reply_bytes: 1_000, filter_bytes };
+        life.enter(&LogEntry::Quota { proposed, quota, seed: 7 });
+    };
+    let mut before = Life(new_shard(), 0);
+    set_quota(&mut before, 120);
+    before.enter(&LogEntry::Rules { proposed, version: Versions::EXACT_REPLIES - 1 });
+    run(&mut before, "DEL released");
+    before.enter(&LogEntry::Rules { proposed, version: Versions::EXACT_REPLIES });
+    run(&mut before, "DEL a; DEL b; DEL c; DEL d; DEL e; DEL f");
+    set_quota(&mut before, 4_000);
+    run(&mut before, "HSET cart tea 1; PEXPIREAT cart 5");
+    let promises = [1, 2].map(|node| (Origin::first_of(NodeId(node)), Timestamp(1))).to_vec();
+    let expiry = Timestamp::from_wall_ms(5);
+    before.enter(&LogEntry::Promises { proposed: expiry, promises, hints: proposed, watermarks: Vec::new() });
+    let frozen = before.0.freeze();
+    let written = hex(&frozen.tables);
+    assert!(written == RECORDED, "the tables differ from the recorded encoding:\n{written}");
+
+    let mut after = new_shard();
+    assert!(after.restore(frozen.slots.into_iter().collect(), &unhex(RECORDED)), "the tables decode");
+    assert_eq!(after.digest(), before.0.digest());
+    let usage = |machine: &shard::StateMachine| machine.as_shard().expect("a shard").bookkeeping();
+    assert_eq!(usage(&after), usage(&before.0));
+}
