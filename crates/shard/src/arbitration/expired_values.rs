@@ -72,7 +72,7 @@ impl ExpiredValues {
     pub(super) fn hold(&mut self, expired: &Expired, resolved: &Dots, filters: &OriginFilters) {
         let Expired { key, version, past, item: Some(item), .. } = expired else { return };
         let born_ms = past.born_ms();
-        // Most strings with an expiry are set once, so whoever has one has all of it.
+        // Most strings with an expiry are set once, so an origin that has one has all of it.
         let is_as_set = matches!(item.value, Value::String(_)) && version.wall_ms() == born_ms;
         if is_as_set || item.heap_bytes() > MAX_HELD_VALUE_BYTES || !is_needed(filters, born_ms, *version) {
             return;
