@@ -65,7 +65,7 @@ def transaction(
     keys = tuple(key for each in commands for key in each.keys)
     client = client.in_mode("multi")
     checker, context = episode.checker, client.context
-    end = command("EXEC" if episode.random.random() < 0.95 else "DISCARD", keys=keys + watched)
+    end = command("EXEC" if episode.random.random() < episode.exec_share else "DISCARD", keys=keys + watched)
     begun, *queued, result = client.quartet.pipeline([words("MULTI"), *(each.argv for each in commands), end.argv])
     if episode.is_rejected(result, queued):
         checker.statistics.not_applied += 1

@@ -17,6 +17,9 @@ DATABASES = (0, 1)
 
 
 class Episode:
+    # The other transactions end with DISCARD.
+    exec_share = 0.95
+
     def __init__(self, random: Random, generator: Generator, clients: Clients, checker: Checker) -> None:
         self.random = random
         self.generator = generator

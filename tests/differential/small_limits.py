@@ -92,12 +92,15 @@ def pieces(client: Client, key: bytes) -> list[tuple[str | bytes | int, ...]]:
 class LimitedEpisode(Episode):
     """Counts the marks of the requests that were rejected whole."""
 
+    # A discarded transaction is repeated in Redis, which has no JSON commands.
+    exec_share = 1.0
+
     def __init__(self, random: Random, clients: Clients, checker: Checker, marks: Counter[str]) -> None:
         super().__init__(random, Generator(random, ["strings"]), clients, checker)
         self.marks = marks
 
     def is_rejected(self, result: Reply, queued: Iterable[Reply] = ()) -> bool:
-        # After a limit at queueing, EXEC must fail, or DISCARD has ended the transaction.
+        # After a limit at queueing, EXEC must fail.
         has_run = result.kind == "*"
         marks = set() if has_run else {mark for mark in map(mark_of, (result, *queued)) if mark}
         self.marks.update(marks)
