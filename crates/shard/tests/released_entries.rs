@@ -12,7 +12,6 @@ use proto::ops::{Step, Transaction, Watch};
 use proto::outcome::Outcome;
 use proto::quota::Quota;
 use proto::reply::Reply;
-use proto::versions::Versions;
 use proto::watch::Scope;
 use shard::{Applied, StateMachine};
 use std::path::Path;
@@ -85,11 +84,8 @@ fn logs_of_a_held_upgrade_to_protocol_16_give_the_results_and_states_of_their_re
 
 /// Each file has the entries of one shard of a simulated cluster, each after its length as a `u32`.
 fn replay(directory: &str, names: &[&str]) {
-    let digests = format!("{directory}/digests.txt");
-    let recorded = String::from_utf8(fixture(&digests)).expect("it is text");
     let mut lines = Vec::new();
     for name in names {
-        let first_line = lines.len();
         let mut log = Bytes::from(fixture(&format!("{directory}/{name}.bin")));
         let mut shard = new_shard();
         let mut results = Xxh3::new();
@@ -101,14 +97,6 @@ fn replay(directory: &str, names: &[&str]) {
             if !data.is_empty() {
                 let entry: LogEntry = postcard::from_bytes(&data).expect("a released entry decodes");
                 assert_eq!(postcard::to_vec(&entry).as_deref(), Ok(&data[..]), "{name}: {entry:?}");
-                // A scenario has pretended to speak the next protocol, which then had no rules of
-                // its own. No released node writes this entry, so the log ends here.
-                if matches!(entry, LogEntry::Rules { version, .. } if version >= Versions::EXACT_REPLIES) {
-                    let of_log = recorded.lines().filter(|line| line.split(' ').next() == Some(name));
-                    let unreached = of_log.skip(lines.len() - first_line);
-                    lines.extend(unreached.map(str::to_owned));
-                    break;
-                }
             }
             results.update(&result(&shard.apply(&data)));
             if count % CHECKPOINT_ENTRIES == 0 || log.is_empty() {
@@ -119,7 +107,7 @@ fn replay(directory: &str, names: &[&str]) {
             }
         }
     }
-    assert_recorded(&digests, &lines);
+    assert_recorded(&format!("{directory}/digests.txt"), &lines);
 }
 
 /// A shard that follows the rules of this protocol, and records the changes of all keys.
