@@ -159,8 +159,8 @@ impl Key {
         self.nodes.iter().any(|node| *node != Some(origin.node))
     }
 
-    /// Whether it has had a write that is later than `after`, not later than `compacted`, and not of
-    /// this origin.
+    /// Whether it has had a write that is later than `after`, not later than `compacted`, and not
+    /// of this origin.
     pub(super) fn has_compacted_write(&self, origin: Origin, after: Timestamp, compacted: Timestamp) -> bool {
         let mut others =
             self.past.iter().filter(|it| it.author.stamp.is_none_or(|(_, dot)| dot.origin != origin));
