@@ -350,7 +350,7 @@ fn a_watch_that_is_pipelined_behind_a_batch_gets_the_final_version() {
 }
 
 #[test]
-fn a_reply_that_no_frame_can_carry_fails_only_its_own_command() {
+fn a_reply_that_no_frame_can_carry_discards_only_its_own_transaction() {
     let mut cluster = Cluster::new(3, 4).upgraded();
     cluster.call(0, "SET a <8000001B>");
     let huge = format!("MGET{}", " a".repeat(1_000));
@@ -361,10 +361,14 @@ fn a_reply_that_no_frame_can_carry_fails_only_its_own_command() {
         })
         .collect();
     for (client, request) in sent.into_iter().enumerate() {
-        let Reply::Array(replies) = cluster.reply_to(1, request) else { panic!("EXEC runs") };
-        assert_eq!(replies[0].is_error(), client == 5, "{client}: {replies:?}");
+        let reply = cluster.reply_to(1, request);
+        if client == 5 {
+            assert!(reply.is_error(), "{reply:?}");
+        } else {
+            assert!(matches!(&reply, Reply::Array(replies) if replies[0] == Reply::Int(1)), "{reply:?}");
+        }
     }
-    assert_eq!(cluster.call(2, "GET c"), text("8"));
+    assert_eq!(cluster.call(2, "GET c"), text("7"));
 }
 
 #[test]

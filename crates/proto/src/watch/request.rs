@@ -223,7 +223,10 @@ mod tests {
             (&format!("XREAD STREAMS __changes__:{} $", "x".repeat(MAX_WATCH_PREFIX_BYTES + 1)), "at most"),
         ] {
             let streams = request(0, line).expect(line).streams;
-            assert!(matches!(&streams, Err(Reply::Error(text)) if text.contains(expected)), "{streams:?}");
+            assert!(
+                matches!(&streams, Err(Reply::Error(text) | Reply::Abort(text)) if text.contains(expected)),
+                "{streams:?}"
+            );
         }
     }
 }

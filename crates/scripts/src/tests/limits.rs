@@ -118,7 +118,7 @@ fn one_call_cannot_take_long() {
             "table.insert({}, -2000000000, 1)",
             "local t = {1} for i = 1, 15 do t = {t, t, t, t} end cmsgpack.pack(t)",
             "local t = {1} for i = 1, 99 do t = {t, t} end cjson.encode(t)",
-            "local t = {} t[1], t[2] = t, t return t",
+            "local t = {1} for i = 1, 99 do t = {t, t} end return t",
         ],
     );
     fails("return unpack({}, -2^31, 2^31 - 1)", "too many results");
@@ -205,16 +205,19 @@ fn a_script_uses_the_same_units_whatever_ran_before() {
 #[test]
 fn every_reply_can_travel_between_nodes() {
     for source in [
-        "return {ok = string.rep('\\255', 1e5)}",
+        "return {ok = string.rep('\\255', 16384)}",
         "error(string.rep('\\255\\n', 1e5))",
-        "return {big_number = string.rep('9', 1e5)}",
+        "return {big_number = string.rep('9', 16384)}",
         "return {{double = 0/0}, {double = -1/0}, {verbatim_string = {format = 'x', string = '\\255'}}}",
-        "local t = {} t[1] = t return t",
-        "local t = {} t.map = {t} return t",
+        "local t = {} for i = 1, 250 do t = {t} end return t",
     ] {
         let bytes = proto::resp::encode_for_peer(&Reply::Array(vec![run(source)]));
         assert!(proto::resp::decode_reply_exact(&bytes).is_ok(), "{source}");
     }
+    is_discarded("return {ok = string.rep('\\255', 1e5)}", "at most 16384 bytes");
+    is_discarded("return {big_number = string.rep('9', 1e5)}", "at most 16384 bytes");
+    is_discarded("local t = {} t[1], t[2] = t, t return t", "reached lua stack limit");
+    is_discarded("local t = {} t.map = {t} return t", "reached lua stack limit");
 }
 
 #[test]

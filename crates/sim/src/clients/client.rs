@@ -20,6 +20,7 @@ use proto::level::Level;
 use proto::limits::MAX_ARGUMENT_BYTES;
 use proto::log_entry::ClientRequestId;
 use proto::reply::Reply;
+use proto::stored_errors::REQUEST_ID_UNCERTAIN;
 use proto::tentative::Origin;
 use std::cell::Ref;
 use std::rc::Rc;
@@ -370,6 +371,7 @@ impl Client {
                 self.check(is_oversized, "replies are valid", || format!("{call} got {error}"));
             }
             ErrorKind::Expired => {}
+            ErrorKind::Retry if error.ends_with(REQUEST_ID_UNCERTAIN) => {}
             // The later calls of a pipeline may have waited for the first one that failed.
             _ if !self.handle.failed_calls.borrow().is_empty() => {}
             _ => {

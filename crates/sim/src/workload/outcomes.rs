@@ -12,6 +12,7 @@ use proto::command::Command;
 use proto::error::ErrorKind;
 use proto::ids::RequestId;
 use proto::outcome::{Achieved, Outcome};
+use proto::stored_errors::REQUEST_ID_UNCERTAIN;
 
 /// How often an idempotent write is sent before its client gives up on it, while faults are on.
 const MAX_ATTEMPTS: u32 = 12;
@@ -26,7 +27,7 @@ impl Workload {
         achieved: Achieved,
         now: Instant,
     ) -> Result<(), String> {
-        let Some(mut operation) = self.clients[client_index].in_flight.remove(&request) else {
+        let Some(operation) = self.clients[client_index].in_flight.remove(&request) else {
             return Err(format!(
                 "client {client_index} received a duplicate or unexpected reply to request {request}"
             ));
@@ -89,6 +90,11 @@ impl Workload {
                         self.stats.unknown += 1;
                         self.clients[client_index].lives += 1;
                     }
+                    // The shard may never be able to check this ID, so the client takes another name.
+                    ErrorKind::Retry if failure.message.ends_with(REQUEST_ID_UNCERTAIN) => {
+                        self.clients[client_index].lives += 1;
+                        self.give_up(operation);
+                    }
                     ErrorKind::Invalid | ErrorKind::Level => {
                         return Err(format!("a valid request was rejected as invalid: {}", failure.message));
                     }
@@ -108,17 +114,24 @@ impl Workload {
                         };
                         if retries && (operation.number.is_some() || self.closing) {
                             self.clients[client_index].again.push_back(operation);
-                        } else if operation.may_have_been_applied {
-                            self.stats.unknown += 1;
                         } else {
-                            operation.attempts = 0;
-                            self.failed(&operation);
+                            self.give_up(operation);
                         }
                     }
                 }
             }
         }
         Ok(())
+    }
+
+    /// Ends an operation whose last attempt was rejected.
+    fn give_up(&mut self, mut operation: Operation) {
+        if operation.may_have_been_applied {
+            self.stats.unknown += 1;
+        } else {
+            operation.attempts = 0;
+            self.failed(&operation);
+        }
     }
 
     /// Marks a retried idempotent weak write as unknown. Several nodes may have accepted it. It
