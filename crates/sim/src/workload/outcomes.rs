@@ -90,7 +90,7 @@ impl Workload {
                         self.stats.unknown += 1;
                         self.clients[client_index].lives += 1;
                     }
-                    // The shard may never be able to check this ID, so the client takes another name.
+                    // The shard may never be able to check this ID, so the client changes its name.
                     ErrorKind::Retry if failure.message.ends_with(REQUEST_ID_UNCERTAIN) => {
                         self.clients[client_index].lives += 1;
                         self.give_up(operation);
