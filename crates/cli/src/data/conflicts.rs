@@ -34,7 +34,9 @@ pub(crate) fn run(arguments: &Conflicts) -> Result<Exit, Failure> {
         return output::print_json(all).map(|()| Exit::Done);
     }
     if conflicts.is_empty() {
-        output::eprint(format_args!("no superseded writes are recorded for {key:?}"));
+        output::eprint(format_args!(
+            "no superseded writes are recorded for {key:?}; `quartet conflicts --all` also lists lost values"
+        ));
     }
     for conflict in &conflicts {
         output::print_lines(format_args!("{}", formatted(conflict)))?;

@@ -145,7 +145,7 @@ fn a_resent_call_of_a_stored_script_applies_once() {
     // After NOSCRIPT a client sends the source with the same ID.
     let line = "WITH k linearizable ID fallback:1 DO CMD SCRIPT 1 k";
     assert_error(&run(&mut nodes[1], line, ("EVALSHA", MISSING_SHA)), "NOSCRIPT");
-    assert_eq!(run(&mut nodes[1], line, ("EVAL", INCREMENT)), Reply::Int(1));
+    assert_eq!(run(&mut nodes[1], line, ("EVAL", &format!("{INCREMENT} -- resent"))), Reply::Int(1));
     assert_eq!(run(&mut nodes[2], line, ("EVALSHA", &sha)), Reply::Int(1));
 
     let client = cluster.client().at(Level::Sequential);

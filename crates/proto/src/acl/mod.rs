@@ -21,7 +21,7 @@ mod watches;
 pub use check::{Denial, Rights};
 pub use rule::{RuleError, redact};
 pub use selector::Selector;
-pub use user::{User, check_name};
+pub use user::{User, check_name, exceeded_limit};
 pub use watches::WatchRights;
 
 use crate::limits::{MAX_CLIENT_NAME_BYTES, MAX_USER_NAME_BYTES};

@@ -46,9 +46,29 @@ pub fn check_name(name: &[u8]) -> Result<&str, String> {
         return Err("Usernames can't start with > or <".to_owned());
     }
     if name.is_empty() || name.len() > MAX_USER_NAME_BYTES {
-        return Err(format!("Usernames must have 1 to {MAX_USER_NAME_BYTES} bytes"));
+        return Err(name_limit());
     }
     Ok(name)
+}
+
+/// Why `ACL SETUSER` must fail with these arguments, if they are too long whatever the user has.
+pub fn exceeded_limit<W: AsRef<[u8]>>(name: &[u8], rules: &[W]) -> Option<String> {
+    if name.len() > MAX_USER_NAME_BYTES {
+        return Some(name_limit());
+    }
+    are_too_long(rules).then(rules_limit)
+}
+
+fn are_too_long<W: AsRef<[u8]>>(rules: &[W]) -> bool {
+    rules.iter().map(|rule| rule.as_ref().len() + 1).sum::<usize>() > MAX_USER_BYTES
+}
+
+fn name_limit() -> String {
+    format!("Usernames must have 1 to {MAX_USER_NAME_BYTES} bytes")
+}
+
+fn rules_limit() -> String {
+    format!("A user's rules can have at most {MAX_USER_BYTES} bytes")
 }
 
 impl User {
@@ -96,9 +116,8 @@ impl User {
     /// # Errors
     /// The first invalid rule.
     pub fn with_rules<W: AsRef<[u8]>>(&self, words: &[W]) -> Result<User, RuleError> {
-        let too_long =
-            || RuleError::new(b"", format!("A user's rules can have at most {MAX_USER_BYTES} bytes"));
-        if words.iter().map(|word| word.as_ref().len() + 1).sum::<usize>() > MAX_USER_BYTES {
+        let too_long = || RuleError::new(b"", rules_limit());
+        if are_too_long(words) {
             return Err(too_long());
         }
         let mut user = self.clone();
@@ -111,8 +130,7 @@ impl User {
             }
             user.apply(&rule, Names::Known).map_err(|why| RuleError::new(&rule, why))?;
         }
-        let bytes: usize = user.rules().iter().map(|rule| rule.len() + 1).sum();
-        if bytes > MAX_USER_BYTES { Err(too_long()) } else { Ok(user) }
+        if are_too_long(&user.rules()) { Err(too_long()) } else { Ok(user) }
     }
 
     fn apply(&mut self, rule: &[u8], names: Names) -> Result<(), String> {

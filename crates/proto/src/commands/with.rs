@@ -87,7 +87,9 @@ pub(super) fn parse(database: Database, argv: &[Bytes]) -> Result<ParsedRequest,
         command = Command::Changes(watch);
     }
     if client.is_some() && !matches!(command, Command::Write { .. } | Command::Script(_)) {
-        return Err(Reply::error("ERR ID requires a write whose keys are in one slot, or a script"));
+        return Err(Reply::error(
+            "ERR ID requires a write whose keys are in one slot, or a script; it must not block",
+        ));
     }
     let mut request = Request { session, wants_token: meta != Meta::Off, client, ..Request::new(command) };
     consistency.fill(&mut request);

@@ -17,7 +17,7 @@ use bytes::Bytes;
 use proto::command::Command;
 use proto::commands::consistency::Consistency;
 use proto::commands::long_arguments::long_bytes;
-use proto::commands::{ConnectionCommand, Family, Row, ServerCommand, SizeLimit};
+use proto::commands::{AclCommand, ConnectionCommand, Family, Row, ServerCommand, SizeLimit};
 use proto::database::Database;
 use proto::hlc::Timestamp;
 use proto::limits::{
@@ -313,11 +313,16 @@ impl Transaction {
                 Some(Limit::TransactionCommands.marked(text))
             }
             Queued::Known(Reply::Abort(text)) => Some(text.clone()),
-            // It runs after the commit, which would be too late for this error.
+            // These two run after the commit, which would be too late for their errors.
             Queued::Own(Row { family: Family::Connection(ConnectionCommand::ClientPause), .. }, argv)
                 if let Some(Reply::Abort(text)) = pause::exceeded_limit(argv) =>
             {
                 Some(text)
+            }
+            Queued::Own(Row { family: Family::Acl(AclCommand::SetUser), .. }, argv)
+                if let Some(why) = proto::acl::exceeded_limit(&argv[2], &argv[3..]) =>
+            {
+                Some(format!("ERR {why}"))
             }
             Queued::Own(row, _) if !is_allowed(row) => Some(NOT_ALLOWED.to_owned()),
             Queued::Data(Command::Script(_) | Command::ToSubscribers(_)) => None,

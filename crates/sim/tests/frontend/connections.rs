@@ -181,6 +181,19 @@ fn a_short_request_cannot_make_the_frontend_build_gigabytes_of_replies() {
         .for_each(|number| _ = node.call(&subscriber, &format!("SUBSCRIBE {number}{}", "x".repeat(50_000))));
     node.send(&client, &format!("MULTI; {}EXEC", "PUBSUB CHANNELS; ".repeat(100)));
     node.pass(1_000);
-    let executed = 100 - client.replies().matches("so this command was not executed").count();
-    assert_eq!(executed, 68);
+    let replies = client.replies();
+    assert!(replies.contains("the replies of commands such as INFO exceed"), "{replies:.2000}");
+    assert!(replies.len() < 2_000, "the error is the only reply of EXEC");
+}
+
+#[test]
+fn a_user_that_is_too_large_discards_its_transaction() {
+    let mut node = Node::start();
+    let client = node.connect();
+    for arguments in ["x".repeat(65), format!("ann ~{}", "x".repeat(16 * 1024))] {
+        node.send(&client, &format!("MULTI; SET k v; ACL SETUSER {arguments}; EXEC"));
+        node.pass(1_000);
+        assert!(client.replies().contains("EXECABORT"));
+        assert!(node.call(&client, "EXISTS k").starts_with(":0"));
+    }
 }
