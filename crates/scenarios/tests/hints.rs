@@ -8,6 +8,7 @@
 use crate::cluster::{Cluster, text};
 use bytes::Bytes;
 use node::Core;
+use proto::conflict_record::Loss;
 use proto::error::ErrorKind;
 use proto::frame::Frame;
 use proto::hlc::Timestamp;
@@ -228,6 +229,37 @@ fn a_hint_loses_to_a_strong_write_and_appears_in_the_conflict_log() {
     all_read(&mut cluster, &name, &text("theirs"));
     let told = conflicts(&mut cluster, &name);
     assert!(told.contains("a strong write at") && told.contains("n5.hints.1:1"), "{told}");
+}
+
+#[test]
+fn a_cart_that_hints_have_renewed_is_recorded_if_it_has_expired_meanwhile() {
+    let mut cluster = Cluster::new(5, 8).upgraded();
+    let carts = ["changed", "unchanged", "only-renewed", "abandoned"].map(|name| elsewhere(&cluster, name));
+    for cart in &carts {
+        cluster.call(0, &format!("HSET {cart} apples 1"));
+        cluster.call(0, &format!("PEXPIRE {cart} 8000"));
+    }
+    cluster.pass(2_500);
+    cut_off(&mut cluster);
+    for cart in &carts[..2] {
+        hint(&mut cluster, &format!("HSET@eventual {cart} pears 1"));
+    }
+    for cart in &carts[..3] {
+        hint(&mut cluster, &format!("EXPIRE@eventual {cart} 3600"));
+    }
+    assert_eq!(cluster.call(0, &format!("HSET {} tea 1", carts[0])), Reply::Int(1));
+    assert_eq!(cluster.call(0, &format!("HLEN {}", carts[0])), Reply::Int(2));
+    cluster.pass(8_000);
+    heal(&mut cluster);
+    let recorded = |cart: &String| {
+        let mut records = cluster.conflicts.iter().filter(|(_, record)| record.key == cart.as_bytes());
+        let item = records.find_map(|(_, record)| match &record.loss {
+            Loss::ExpiredValue { item, was_renewed: true } => Some(String::from_utf8_lossy(item)),
+            _ => None,
+        });
+        ["apples", "tea"].map(|field| item.as_ref().is_some_and(|item| item.contains(field)))
+    };
+    assert_eq!(carts.each_ref().map(recorded), [[true, true], [true, false], [true, false], [false, false]]);
 }
 
 #[test]

@@ -44,3 +44,20 @@ fn the_encoding_of_a_shard_with_a_summary_is_unchanged() {
     let usage = |machine: &shard::StateMachine| machine.as_shard().expect("a shard").bookkeeping();
     assert_eq!(usage(&after), usage(&before.0));
 }
+
+#[test]
+fn a_replica_from_a_snapshot_of_protocol_16_begins_with_the_same_summary() {
+    let proposed = Timestamp::from_wall_ms(5);
+    let mut first = Life(new_shard(), 0);
+    first.enter(&LogEntry::Quota { proposed, quota: Quota::of_budget(1 << 20), seed: 7 });
+    first.enter(&LogEntry::Rules { proposed, version: Versions::EXACT_REPLIES - 1 });
+    let promises = [1, 2, 3].map(|node| (Origin::first_of(NodeId(node)), proposed)).to_vec();
+    first.enter(&LogEntry::Promises { proposed, promises, hints: proposed, watermarks: Vec::new() });
+    let frozen = first.0.freeze();
+    let mut second = Life(new_shard(), 0);
+    assert!(second.0.restore(frozen.slots.into_iter().collect(), &frozen.tables), "the tables decode");
+    for replica in [&mut first, &mut second] {
+        replica.enter(&LogEntry::Rules { proposed, version: Versions::EXACT_REPLIES });
+    }
+    assert_eq!(first.0.digest(), second.0.digest());
+}

@@ -19,7 +19,7 @@ use instruments::marks::Mark;
 use proto::conflict_record::Loss;
 use proto::hlc::Timestamp;
 use proto::lifetime::{Lifetime, Supplied, ValueCopy};
-use proto::ops::single_key;
+use proto::ops::{Write, single_key};
 use proto::tentative::{Dot, Operation, Stamp};
 use storage::state::{Item, ItemRef, Past, ShardState, decode_item, decode_logged_item, encode_item};
 
@@ -190,6 +190,15 @@ impl Resolver<'_> {
         let operation = self.operation;
         if self.arbitration.expired_values.bytes() == 0 || lifetime.is_over_at(self.contest().now_ms()) {
             return None;
+        }
+        // A hint renews whatever the key holds, and brings none of it back.
+        if operation.dot.origin.is_hints()
+            && operation.writes().any(Write::changes_only_expiry)
+            && !operation.replaces_value()
+        {
+            let held = self.arbitration.expired_values.take_alive_at(self.key, operation.time)?;
+            self.place.reached(Mark::ExpiredValueRecorded);
+            return Some(held.item);
         }
         let id = (self.key.clone(), operation.found()?.born_ms);
         let held = self.arbitration.expired_values.get(&id)?;

@@ -51,7 +51,7 @@ impl Trace<'_> {
             }
             Trace::Timed => [Some(LegacyTrace::Timed), None],
             Trace::Unversioned => [Some(LegacyTrace::Unversioned), None],
-            Trace::Deletion => [None, None],
+            Trace::Deletion | Trace::Addition(_) => [None, None],
         };
         traces.into_iter().flatten().map(move |trace| trace.name(key))
     }

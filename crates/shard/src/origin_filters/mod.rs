@@ -47,6 +47,8 @@ pub(super) enum Trace<'a> {
     StrongElement(&'a [u8]),
     /// A write that has overwritten this element.
     Overwritten(&'a [u8]),
+    /// A weak addition of this member.
+    Addition(&'a [u8]),
     /// A write that has given the key an expiry.
     Timed,
     /// The write that has left the key absent.
@@ -64,7 +66,10 @@ pub(super) fn hash_of_element(name: &[u8], seed: u64) -> u64 {
 impl<'a> Trace<'a> {
     fn element(self) -> Option<&'a [u8]> {
         match self {
-            Trace::Element(name) | Trace::StrongElement(name) | Trace::Overwritten(name) => Some(name),
+            Trace::Element(name)
+            | Trace::StrongElement(name)
+            | Trace::Overwritten(name)
+            | Trace::Addition(name) => Some(name),
             _ => None,
         }
     }

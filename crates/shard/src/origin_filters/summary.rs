@@ -23,7 +23,7 @@ pub(crate) enum Fact {
     Value = 1,
     /// It has a claim on the expiry.
     Expiry = 2,
-    /// It has written any part.
+    /// It has written any part of the key, or it is a weak addition of the member.
     Write = 4,
     /// It has given the key an expiry.
     Timed = 8,
@@ -96,6 +96,7 @@ impl Trace<'_> {
             Trace::Removal => (Fact::Removal, ANY),
             Trace::Element(_) | Trace::StrongElement(_) => (Fact::Value, &[VALUE]),
             Trace::Overwritten(_) => (Fact::Overwrite, &[VALUE, WRITE]),
+            Trace::Addition(_) => (Fact::Write, &[VALUE, WRITE]),
             Trace::Timed => (Fact::Timed, &[TIMED]),
             Trace::Deletion => (Fact::Deletion, &[]),
             Trace::Unversioned => (Fact::Unversioned, &[UNVERSIONED]),
@@ -199,10 +200,12 @@ impl OriginFilters {
         self.recount();
     }
 
-    /// Each listed origin with its promise, and the time since which it has been silent.
-    pub(crate) fn listed(&self) -> impl Iterator<Item = (Origin, Timestamp, Option<Timestamp>)> {
+    /// The promises, each with the time since which its origin has been silent.
+    pub(crate) fn promises_and_silence(
+        &self,
+    ) -> impl Iterator<Item = (Origin, Timestamp, Option<Timestamp>)> {
         let silent_since = |origin: Origin| self.summary.as_ref()?.silent_since(origin);
-        self.origins.iter().map(move |(origin, row)| (*origin, row.promise, silent_since(*origin)))
+        self.promises().map(move |(origin, promise)| (origin, promise, silent_since(origin)))
     }
 
     /// Moves some facts to the origins' filters, unless they are likely to be needed and fit in
