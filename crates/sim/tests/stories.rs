@@ -303,6 +303,8 @@ stories! {
         a_pop_of_too_many_members_writes_the_whole_value
         a_pop_writes_only_the_members_that_it_removes
         a_record_has_only_the_elements_that_were_lost
+        a_stream_command_without_effect_writes_no_value
+        a_weak_change_keeps_the_record_of_a_timed_replacement
         a_write_after_a_deletion_inherits_no_expiry
         a_write_creates_no_permanent_key_after_a_timed_replacement
         only_an_empty_start_is_a_weak_conditional_save

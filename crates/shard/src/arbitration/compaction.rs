@@ -114,7 +114,7 @@ fn note_elements(history: &KeyHistory, key: &[u8], filters: &mut OriginFilters) 
         note_winner(subject, Fact::Value, mark.winner, filters);
         note_winner(subject, Fact::Overwrite, detail.overwriter, filters);
         for (dot, at) in &mark.adds {
-            filters.note(subject, Fact::Value, Author::Origin(dot.origin), *at);
+            filters.note(subject, Fact::Write, Author::Origin(dot.origin), *at);
         }
     }
 }
@@ -126,8 +126,11 @@ fn note_strong_mark(subject: Subject, at: Timestamp, overwrites: bool, filters: 
     }
 }
 
+/// A winner competes by its stamp, however late it was resolved. The fact has the next timestamp,
+/// so that the winner also keeps a tie.
 fn note_winner(subject: Subject, fact: Fact, winner: Option<Winner>, filters: &mut OriginFilters) {
     if let Some(winner) = winner {
-        filters.note(subject, fact, Author::Origin(winner.dot.origin), winner.at);
+        let at = winner.at.min(Timestamp(winner.time.0.saturating_add(1)));
+        filters.note(subject, fact, Author::Origin(winner.dot.origin), at);
     }
 }

@@ -30,6 +30,8 @@ pub(super) struct Known {
     pub(super) winner: Option<Winner>,
     /// The newest one that changed the expiry.
     pub(super) expiry_winner: Option<Winner>,
+    /// When the key last got an expiry.
+    pub(super) timed: Timestamp,
     /// For an absent key without a history, its slot's newest deletion: it may have been of this
     /// key. Zero for all others.
     pub(super) deleted: Timestamp,
@@ -78,11 +80,14 @@ impl Known {
         if have_claims_ended {
             parts.expiry = Timestamp::ZERO;
         }
+        // A moved write can have claimed the expiry for a later renewal of this origin.
+        let is_rival = |winner: &Winner| winner.dot.origin != origin || !arbitration.has_exact_replies();
         Known {
             have_claims_ended,
             strong: history.strong,
             winner: history.winner,
-            expiry_winner: history.expiry_winner(),
+            expiry_winner: history.expiry_winner().filter(is_rival),
+            timed: history.later.timed,
             deleted,
             is_partial,
             forgotten,
@@ -205,7 +210,7 @@ impl Contest<'_> {
         self.compacted_rival(trace, self.supersedes_up_to())
     }
 
-    /// The same if a weak write counts only when it was resolved after `weak_after`. Blind hints
+    /// The same if a weak write counts only when its time is after `weak_after`. Blind hints
     /// have no filters, and a write that has taken effect can match only what came after it.
     pub(super) fn compacted_rival(&self, trace: Trace<'_>, weak_after: Timestamp) -> Option<SupersedeReason> {
         if self.is_blind_hint() || self.has_taken_effect() {

@@ -24,7 +24,7 @@
 //! to a value that may have to be restored. `watched` remembers dropped histories for `WATCH`,
 //! outside the replicated state.
 //!
-//! One approximation is conservative: a compacted weak write counts as made when it was resolved.
+//! One approximation is conservative: a compacted removal or addition counts as of its entry.
 //!
 //! `weak::tentative` holds the unresolved writes, and `weak::tentative::gc_floor` collects the
 //! promises that raise the gc floor.

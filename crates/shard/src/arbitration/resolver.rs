@@ -181,7 +181,7 @@ impl<'a> Resolver<'a> {
 
     /// Changes the key's history, which begins with what was known if there is none.
     pub(super) fn update_history(&mut self, change: impl FnOnce(&mut KeyHistory, Timestamp)) {
-        let Known { strong, deleted, is_partial, forgotten, parts, .. } = self.known;
+        let Known { strong, timed, deleted, is_partial, forgotten, parts, .. } = self.known;
         // The released rules do not keep these times, so they are estimated again afterwards.
         let has_parts = self.operation.has_parts();
         let at = self.place.resolved_at();
@@ -194,7 +194,10 @@ impl<'a> Resolver<'a> {
             || self.is_stored
             || self.state.get(self.key).is_some();
         let new = || KeyHistory::new(strong).with_unknown_past(is_partial, forgotten);
+        // Protocol 16 forgets this time if only the item had it.
+        let timed = if self.arbitration.has_exact_replies() { timed } else { Timestamp::ZERO };
         self.arbitration.keys.update(self.key, new, |history| {
+            history.later.timed = history.later.timed.max(timed);
             history.parts = has_parts.then(|| history.parts.unwrap_or(parts));
             change(history, at);
             history.advance(at, is_modified);

@@ -1,6 +1,5 @@
 //! A key whose requests are sent one after another, and recorded for `checkers::contract`.
 
-use super::Deployment;
 use crate::checkers::contract::steps::{Action, Elements, Step, Value};
 use crate::checkers::contract::violation;
 use crate::clients::call::Call;
@@ -115,7 +114,7 @@ impl Document {
 }
 
 /// Waits until the cluster has converged, and checks the final values of these keys.
-pub(super) async fn verify(client: &mut Client, documents: &[Document], deployment: Deployment) {
+pub(super) async fn verify(client: &mut Client, documents: &[Document]) {
     client.settle().await;
     let reads =
         |it: &Document| [it.command(&Action::Read(Elements::new())), Call::new(format!("TTL {}", it.key))];
@@ -124,7 +123,7 @@ pub(super) async fn verify(client: &mut Client, documents: &[Document], deployme
         let ttl_s = number(&replies[1]);
         let days = (ttl_s >= 0).then_some(((ttl_s + DAY_S / 2) / DAY_S) as u8);
         let end = Value { elements: document.decode(&replies[0]), days };
-        if let Some(invariant) = violation(&document.steps, &end, &client.timeline(), deployment.compacts) {
+        if let Some(invariant) = violation(&document.steps, &end, &client.timeline()) {
             let steps: Vec<String> = document.steps.iter().map(Step::to_string).collect();
             client.check(false, invariant, || {
                 format!("{} ends as {end:?} after\n    {}", document.key, steps.join("\n    "))

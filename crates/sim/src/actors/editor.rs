@@ -62,7 +62,7 @@ async fn work(mut client: Client, deployment: Deployment) {
         }
     }
     documents.extend(shelved.into_iter().map(|(document, _)| document));
-    verify(&mut client, &documents, deployment).await;
+    verify(&mut client, &documents).await;
 }
 
 /// A node that has no link at present.

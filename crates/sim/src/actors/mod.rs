@@ -107,8 +107,6 @@ struct Deployment {
     /// Whether every node has a replica of every shard.
     is_fully_replicated: bool,
     is_uneven: bool,
-    /// Whether its budget for bookkeeping is so small that histories are compacted.
-    compacts: bool,
     sickness: Option<Sickness>,
 }
 
@@ -178,14 +176,12 @@ impl World {
         if !params.actors.is_empty() {
             self.begin_timeline();
         }
-        let compacts = self.params.budget_per_shard_bytes.is_some();
         let nodes = self.nodes();
         let is_uneven = params.is_uneven;
         let deployment = Deployment {
             nodes,
             is_fully_replicated: self.params.replicas >= nodes,
             is_uneven,
-            compacts,
             sickness: params.sickness,
         };
         for (number, &actor) in (self.params.workload.clients..).zip(&params.actors) {

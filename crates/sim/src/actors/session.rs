@@ -29,7 +29,7 @@ async fn serve(mut client: Client, deployment: Deployment) {
         visit(&mut client, &mut session).await;
         sessions.push(session);
     }
-    verify(&mut client, &sessions, deployment).await;
+    verify(&mut client, &sessions).await;
 }
 
 /// The requests of one user, without a pause between them. They end at the first error.

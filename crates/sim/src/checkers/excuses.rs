@@ -59,8 +59,9 @@ excuses! {
     /// A renewed value was recorded, because its origin had missed a removal.
     MissedRemoval "missed-removal" = CONSISTENCY =>
         "or if the node had missed the removal of an element or a shortened expiry",
-    /// A write or a renewed value lost to an unseen weak write of another node that was compacted.
-    CompactedRival "compacted-rival" = CONSISTENCY => "A summarized weak write counts as made when it was resolved",
+    /// A renewed value was recorded, because an unseen weak write of another node was compacted.
+    CompactedRival "compacted-rival" = CONSISTENCY =>
+        "A summarized removal or addition counts as made when it was resolved",
     /// The first writes of a private key had expired in the log, and its origin lost its replica.
     FirstWritesExpired "first-writes-expired" = CONSISTENCY =>
         "they can remain only in the conflict file: when the node's replica moves away",

@@ -11,6 +11,7 @@
 use super::lifetimes::{Contents, Lifetimes};
 use super::records::Records;
 use super::resolved::Supply;
+use super::used_ids::Attempt;
 use crate::checkers::excuses::Excuse;
 use crate::runner::verdict::Failure;
 use bytes::Bytes;
@@ -81,8 +82,10 @@ impl PrivateKey {
         let key = &self.key;
         let differs = compared.is_err();
         let has_expired_write = || lifetimes.writes_of(key).any(|it| it.verdict == Verdict::Expired);
+        let has_mistaken_id = || lifetimes.writes_of(key).any(|it| it.attempt == Attempt::Mistaken);
         if Excuse::LargeValue.applies(differs && lacked_large_copy && records.has_value_of(key))
             || Excuse::FirstWritesExpired.applies(differs && self.lost_replica && has_expired_write())
+            || Excuse::MistakenId.applies(differs && has_mistaken_id())
             || Excuse::FalseMatch.applies(differs && lifetimes.writes_of(key).any(|it| it.seen < it.undated))
         {
             return Ok(());

@@ -13,16 +13,14 @@ use std::collections::BTreeSet;
 /// A program. It returns what is wrong, if anything.
 type Program = fn(&mut Run) -> Result<(), &'static str>;
 
-pub(super) const NEWEST: &str = "the newest weak assignment of each element stays";
-
 /// The programs, each with what it expects.
-pub(super) const PROGRAMS: [(&str, Program); 16] = [
+pub(super) const PROGRAMS: [(&str, Program); 17] = [
     ("any commands at any levels give the oracle's results", anything),
     ("requests in turn end as on one server", in_turn),
     ("what only one side has touched ends as that side left it", uncontested),
     ("the changes of all nodes count", add_up),
     ("a transaction is never torn", atomic),
-    (NEWEST, newest),
+    ("the newest weak assignment of each element stays", newest),
     ("a removal spares what another side has added", add_wins),
     ("no weak assignment or expiry undoes a strong write", strong_stays),
     ("no key ends up permanent if its creators give it an expiry", expires),
@@ -33,6 +31,7 @@ pub(super) const PROGRAMS: [(&str, Program); 16] = [
     ("an expiry that found no key does not end a later one", miss),
     ("a value that an isolated node renews has all its additions", renewed),
     ("a renewed value has what the majority has added, or it is recorded", renewed_beside_additions),
+    ("an older renewal of another node does not end a renewed value", renewed_by_two),
 ];
 
 const CHANGES: &str = "INCR; DECR; APPEND; RPUSH ; LPUSH ; LTRIM; HINCRBY; SADD; ZINCRBY; ZADD GT; ZADD LT; JSON.ARRAPPEND; JSON.NUMINCRBY; JSON.STRAPPEND";
@@ -453,4 +452,21 @@ fn renewed(run: &mut Run) -> Result<(), &'static str> {
     let result = run.heal(0);
     let has_all = run.touched(2).0.iter().all(|name| name.is_empty() || element(&result, name).is_some());
     require(has_all || run.redis(&[2]).is_none(), "an addition is gone")
+}
+
+/// The log gets the first writes of one node, and then a renewal of the other that has run out.
+fn renewed_by_two(run: &mut Run) -> Result<(), &'static str> {
+    run.begin(&[HASH, SET], &[Some(25)], false);
+    let older = run.fill("PEXPIRE K 3000");
+    run.send(1, vec![older], false);
+    for _ in 0..run.random.between(4, 6) {
+        run.world.tick(10);
+        for template in [if run.family == HASH { "HINCRBY K @ #" } else { "SADD K @" }, "PEXPIRE K 2500"] {
+            let line = run.fill(template);
+            run.send(2, vec![line], false);
+        }
+    }
+    run.world.deliver(2, run.random.between(1, 3) as usize);
+    run.world.deliver(1, 1);
+    require(run.heal(0) == run.redis(&[2]), "the value differs")
 }

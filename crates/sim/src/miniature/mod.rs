@@ -10,7 +10,7 @@ mod partition;
 mod world;
 
 use crate::world::random::Random;
-use expectations::{NEWEST, PROGRAMS};
+use expectations::PROGRAMS;
 use instruments::Planted;
 use partition::Run;
 use proto::quota::Quota;
@@ -26,8 +26,7 @@ pub fn run(seed: u64, planted: Planted) -> Result<(), String> {
     let (expectation, program) = PROGRAMS[number];
     let mut random = Random::new(seed);
     let mut quota = Quota::of_budget(1 << 20);
-    // A compacted weak write counts as made when it was resolved, which can make it the newest.
-    if expectation != NEWEST && random.chance(1, 2) {
+    if random.chance(1, 2) {
         quota.history_bytes = *random.pick(&[0, 0, 700, 3_000]);
         // Without room for their times, writes can match falsely. Only the oracle allows for that.
         if number == 0 && random.chance(1, 4) {

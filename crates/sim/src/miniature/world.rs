@@ -268,6 +268,7 @@ impl Miniature {
                 now,
                 log_time: node.replica.last(),
                 resolved_at: Timestamp(u64::MAX),
+                has_exact_replies: true,
             };
             let expected = reference.weak(&key, &write).value;
             let found = picture(&state, &key);

@@ -12,7 +12,7 @@ use instruments::marks::Mark;
 use proto::hlc::Timestamp;
 use proto::lifetime::Lifetime;
 use proto::ops::Write;
-use proto::tentative::SupersedeReason;
+use proto::tentative::{Stamp, SupersedeReason};
 use storage::state::ItemRef;
 
 /// The value from which a write starts, or why it does not run.
@@ -125,6 +125,24 @@ impl Contest<'_> {
             return Ending { lost: Some((run.deadline, self.lost_to_summary())), ..ending };
         }
         ending
+    }
+
+    /// The stamp with which the write holds the expiry that it leaves, if it does. From protocol 17
+    /// on, a moved write holds it for its renewal, so that no older one ends the value before that
+    /// arrives.
+    pub(super) fn claim(
+        &self,
+        run: &Run<'_>,
+        before: Before,
+        ending: Ending,
+        lifetime: Lifetime,
+    ) -> Option<Stamp> {
+        let has_assigned = run.assigns_expiry() && ending.lost.is_none();
+        if lifetime.renewed_by.is_none() || !self.arbitration.has_exact_replies() {
+            return has_assigned.then(|| self.operation.stamp());
+        }
+        let has_inherited = run.exists && before.start != Start::AsItIs;
+        (has_assigned || has_inherited).then(|| self.expiry_stamp(lifetime))
     }
 
     /// Whether the write may follow all writes of its key, and so inherit no expiry, although the

@@ -142,7 +142,7 @@ impl<'a> Resolver<'a> {
 
         let ending = self.contest().ending(&run, before, lifetime);
         let exists = run.exists && kept.is_empty() || self.state.get(self.key).is_some();
-        let has_set_expiry = run.assigns_expiry() && ending.lost.is_none();
+        let claim = self.contest().claim(&run, before, ending, lifetime);
         let mut losses: Vec<Loss> = run
             .failed
             .iter()
@@ -155,7 +155,7 @@ impl<'a> Resolver<'a> {
         if exists && (is_restored || !run.steps.is_empty()) {
             let born_ms = before.born_ms.filter(|_| !is_new).unwrap_or(operation.time.wall_ms());
             let past =
-                Past::born_at(born_ms).with_open((before.is_open || !before.existed) && !has_set_expiry);
+                Past::born_at(born_ms).with_open((before.is_open || !before.existed) && claim.is_none());
             version = self.leave_value(past, ending, &run, before, &mut losses);
         }
         if !exists && run.replaces_key() {
@@ -170,7 +170,7 @@ impl<'a> Resolver<'a> {
                 additions,
                 existed: before.existed,
                 exists,
-                has_set_expiry,
+                claim,
                 replaces,
             };
             self.record(outcome);

@@ -26,7 +26,8 @@ pub(super) struct Outcome<'a, 'w> {
     pub(super) existed: bool,
     /// Whether it has left a value, which may expire at once.
     pub(super) exists: bool,
-    pub(super) has_set_expiry: bool,
+    /// The stamp with which it holds the expiry.
+    pub(super) claim: Option<Stamp>,
     /// Whether nothing is left of what the key held before.
     pub(super) replaces: bool,
 }
@@ -84,8 +85,8 @@ impl Resolver<'_> {
             if self.arbitration.may_have_facts() { PartTimes::CLAIMS_ENDED } else { Timestamp::ZERO };
         self.note_without_winning(|history, at| {
             note_key(history, &outcome, no_claim, at);
-            if outcome.has_set_expiry {
-                newest(&mut history.weak_writes().expiry_winner, stamp, at);
+            if let Some(claim) = outcome.claim {
+                newest(&mut history.weak_writes().expiry_winner, claim, at);
             }
             if outcome.replaces && planted.is(Planted::StrongTimeForgotten) {
                 (history.strong, history.whole) = Default::default();

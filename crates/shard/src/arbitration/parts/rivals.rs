@@ -79,6 +79,7 @@ impl Contest<'_> {
         recorded
             .or_else(|| self.compacted_rival(Trace::Whole, Timestamp(u64::MAX)))
             .or_else(|| self.compacted_rival(Trace::Element(name), self.follows()))
+            .or_else(|| self.compacted_rival(Trace::Addition(name), self.follows()))
     }
 
     /// The strong write that has added a present member, or zero.

@@ -70,6 +70,7 @@ impl StrongWrite<'_> {
         let was_permanent = matches!(written, Written::Expiry)
             && self.state.get(key).is_some_and(|item| item.expires_at_ms().is_none());
         let len = self.state.len();
+        let shows_by_version = self.shows_by_version(key);
         if matches!(written, Written::Removed) {
             self.report.begin_listing(MAX_MARKED_MEMBERS, false);
         }
@@ -77,9 +78,10 @@ impl StrongWrite<'_> {
         self.state.set_next_birth(None);
         let removed =
             matches!(written, Written::Removed).then(|| self.report.end_listing().removed).flatten();
-        // The groups of a stream change without an event.
         let is_changed = self.report.has_changes()
-            || self.is_of_stream(&applied) && was_stored(self.state, key, self.at, &applied);
+            || shows_by_version
+                && !applied.reply.is_error()
+                && was_stored(self.state, key, self.at, &applied);
         let effect = match is_changed {
             true => {
                 let is_present = self.state.len() >= len && self.report.transient_keys().next().is_none();
@@ -108,15 +110,16 @@ impl StrongWrite<'_> {
         let sources = (reads_keys(self.write) && self.arbitration.keys.has_indexed())
             .then(|| keys.iter().copied().cloned().collect::<Vec<_>>())
             .and_then(|keys| self.arbitration.sources(&keys));
-        let priors: Vec<Prior> = keys.iter().map(|key| self.prior(key, written)).collect();
+        let priors: Vec<(Prior, bool)> =
+            keys.iter().map(|key| (self.prior(key, written), self.shows_by_version(key))).collect();
         self.report.begin_listing(MAX_MARKED_MEMBERS, true);
         let applied = self.run();
         let listing = self.report.end_listing();
         let changed: BTreeSet<&Bytes> = listing.keys.iter().flatten().collect();
         let mut recorded = Vec::new();
-        for (key, prior) in keys.into_iter().zip(priors) {
+        for (key, (prior, shows_by_version)) in keys.into_iter().zip(priors) {
             let effect = if changed.contains(key)
-                || self.is_of_stream(&applied) && was_changed(self.state, key, self.at)
+                || shows_by_version && !applied.reply.is_error() && was_changed(self.state, key, self.at)
             {
                 let is_present = self.state.get(key).is_some();
                 Effect { is_modified: true, is_present, has_version: is_present }
@@ -143,8 +146,13 @@ impl StrongWrite<'_> {
         }
     }
 
-    fn is_of_stream(&self, applied: &Applied) -> bool {
-        matches!(self.write, Write::Stream(_)) && !applied.reply.is_error()
+    /// Whether the key's version will tell if the write has changed it. The groups of a stream can
+    /// change without an event. From protocol 17 on, a version from an earlier command of the same
+    /// transaction does not count.
+    #[inline]
+    fn shows_by_version(&self, key: &[u8]) -> bool {
+        matches!(self.write, Write::Stream(_))
+            && !(self.state.has_exact_replies() && was_changed(self.state, key, self.at))
     }
 
     #[inline]

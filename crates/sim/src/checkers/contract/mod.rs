@@ -27,30 +27,24 @@ const ANY_NODE: &str = "a write follows what a healthy cluster has committed bef
 const ONLY_RIVALS: &str = "a weak write loses only to a rival";
 const STRONG_WINS: &str = "a weak write loses to a strong rival beyond a long partition";
 
-const EXCEPTIONS: [Excuse; 8] = [
+const EXCEPTIONS: [Excuse; 7] = [
     Excuse::ClockSkew,
     Excuse::LateWrite,
     Excuse::WaitEnded,
     Excuse::RestartForgets,
     Excuse::LastOriginLost,
     Excuse::ReplicaState,
-    Excuse::CompactedRival,
     Excuse::FalseMatch,
 ];
 
 /// The invariant that these requests and the final value of their key violate, if any. Only the
 /// last request may be unacknowledged. If several invariants could be the cause, it names one.
-pub(crate) fn violation(
-    steps: &[Step],
-    end: &Value,
-    timeline: &Timeline,
-    compacts: bool,
-) -> Option<&'static str> {
+pub(crate) fn violation(steps: &[Step], end: &Value, timeline: &Timeline) -> Option<&'static str> {
     if Excuse::NewCluster.applies(steps.first().is_some_and(|first| !timeline.has_rules(first.sent))) {
         return None;
     }
     let is_explained = |excuses: &[Excuse], waived: &[&str]| {
-        let search = Search { steps, end, promises: Promises { timeline, compacts, excuses }, waived };
+        let search = Search { steps, end, promises: Promises { timeline, excuses }, waived };
         search.completes(&[], &Value::default())
     };
     let mut needed = if is_explained(&[], &[]) { Vec::new() } else { EXCEPTIONS.to_vec() };
@@ -157,8 +151,7 @@ impl Search<'_> {
         let can_win = !self.steps[other].is_weak()
             || !self.is_newer(at, other)
             || matches!(self.steps[at].action, Action::Remove(_));
-        let may_seem_newer = self.promises.may_seem_newer(&self.steps[other], &self.steps[at]);
-        (can_win || may_seem_newer) && !self.follows(at, other)
+        can_win && !self.follows(at, other)
             || self.promises.may_match_falsely(&self.steps[at], &self.steps[other])
     }
 
@@ -256,7 +249,7 @@ mod tests {
     /// The verdict if node 2 is isolated from second 5 to second 10.
     fn verdict(steps: &[Step], elements: &[(u8, i64)], days: Option<u8>) -> Option<&'static str> {
         let timeline = Timeline::with_partition(Instant(5 * SECOND)..Instant(10 * SECOND));
-        violation(steps, &Value { elements: elements.iter().copied().collect(), days }, &timeline, false)
+        violation(steps, &Value { elements: elements.iter().copied().collect(), days }, &timeline)
     }
 
     #[test]
@@ -299,7 +292,7 @@ mod tests {
             let origin = Some(Origin::first_of(id_of(origin)));
             let weak = Step { origin, ..step(7_001, 0, Eventual, Increment) };
             let strong = step(7_002, 0, Linearizable, Set(5, None));
-            let promises = Promises { timeline: &timeline, compacts: false, excuses: &[Excuse::WaitEnded] };
+            let promises = Promises { timeline: &timeline, excuses: &[Excuse::WaitEnded] };
             assert_eq!(!promises.follows(&strong, &weak), may_pass, "{weak:?}, {wait_ended_ms} ms");
         }
     }

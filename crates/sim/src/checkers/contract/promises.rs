@@ -18,8 +18,6 @@ const COMPACTED_NS: u64 = SECOND;
 #[derive(Clone, Copy)]
 pub(super) struct Promises<'a> {
     pub timeline: &'a Timeline,
-    /// Whether the budget for bookkeeping is so small that histories are compacted.
-    pub compacts: bool,
     /// The exceptions that may be used.
     pub excuses: &'a [Excuse],
 }
@@ -103,11 +101,6 @@ impl Promises<'_> {
                 cut.start.after(NOTICE_NS) < weak.sent
                     || weak.ended.after(PROMPT_NS + self.timeline.skew_ns()) < cut.end
             })
-    }
-
-    /// Whether an older weak write of another node may count as newer, because it was compacted.
-    pub(super) fn may_seem_newer(self, other: &Step, weak: &Step) -> bool {
-        self.compacts && self.allows(Excuse::CompactedRival) && other.is_weak() && other.origin != weak.origin
     }
 
     /// Whether a weak write may lose to a write of others whose exact time a shard has given up.

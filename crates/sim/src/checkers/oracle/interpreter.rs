@@ -36,6 +36,8 @@ pub(crate) struct Weak<'a> {
     pub(crate) log_time: Timestamp,
     /// The time that later writes must follow.
     pub(crate) resolved_at: Timestamp,
+    /// Whether its shard has the rules of protocol 17.
+    pub(crate) has_exact_replies: bool,
 }
 
 /// What the rules make of a weak write.
@@ -60,6 +62,8 @@ struct Author {
 struct Trace {
     author: Author,
     parts: BTreeSet<Part>,
+    /// The renewal for which it holds the expiry.
+    renewal: Option<Stamp>,
     /// The parts whose new state does not depend on the old one.
     overwrote: BTreeSet<Part>,
     /// Whether it has written elements without overwriting or changing them.
@@ -100,6 +104,12 @@ impl Weak<'_> {
         follows(self.operation, self.log_time)
     }
 
+    /// The stamp with which it competes for the expiry.
+    fn expiry_stamp(&self) -> Stamp {
+        let renewed = self.lifetime.renewed_by.map(|(time, dot)| (time.min(self.resolved_at), dot));
+        renewed.into_iter().fold(self.operation.stamp(), Stamp::max)
+    }
+
     fn author(&self) -> Author {
         Author { applied: self.resolved_at, committed: self.resolved_at, stamp: Some(self.operation.stamp()) }
     }
@@ -137,6 +147,7 @@ impl Key {
         self.past.push(Trace {
             author,
             parts: step.parts.clone(),
+            renewal: None,
             overwrote: if overwrites { step.parts.clone() } else { BTreeSet::new() },
             is_opaque: step.kind == Kind::Other && elements(&step.parts).next().is_some(),
             removes: true,
@@ -177,23 +188,24 @@ impl Key {
 
     /// Whether a rival is among these writes of a part. A strong one ends the claims before it, and
     /// of the weak ones after it the newest counts.
-    fn has_rival<'a>(
+    fn has_rival(
         &self,
         write: &Weak<'_>,
         stamp: Stamp,
-        writes: impl DoubleEndedIterator<Item = &'a Trace>,
+        writes: impl DoubleEndedIterator<Item = Author>,
     ) -> bool {
         let mut newest: Option<Author> = None;
-        for Trace { author, .. } in writes.rev() {
+        for author in writes.rev() {
             if author.stamp.is_none() {
                 if author.committed > write.follows() {
                     return true;
                 }
                 break;
             }
-            newest = newest.filter(|newest| newest.stamp > author.stamp).or(Some(*author));
+            newest = newest.filter(|newest| newest.stamp > author.stamp).or(Some(author));
         }
-        newest.is_some_and(|it| it.stamp > Some(stamp) && !self.follows_retry_of(write, it))
+        let is_own = |it: Author| it.stamp.is_some_and(|(_, dot)| dot.origin == write.operation.dot.origin);
+        newest.is_some_and(|it| it.stamp > Some(stamp) && !is_own(it) && !self.follows_retry_of(write, it))
     }
 
     /// The writes since the last strong write of the whole value, which has ended all claims on it.
@@ -204,17 +216,15 @@ impl Key {
     }
 
     fn is_contested(&self, write: &Weak<'_>, part: &Part) -> bool {
-        let (writes, stamp) = match part {
-            Part::Expiry => {
-                let renewed = write.lifetime.renewed_by.map(|(time, dot)| (time.min(write.resolved_at), dot));
-                (
-                    &self.past[self.expiry_from..],
-                    renewed.into_iter().fold(write.operation.stamp(), Stamp::max),
-                )
-            }
-            _ => (self.since_whole(), write.operation.stamp()),
-        };
-        self.has_rival(write, stamp, writes.iter().filter(|it| it.parts.contains(part)))
+        if *part == Part::Expiry {
+            let claims = self.past[self.expiry_from..].iter().filter_map(|it| match it.renewal {
+                Some(stamp) => Some(Author { stamp: Some(stamp), ..it.author }),
+                None => it.parts.contains(part).then_some(it.author),
+            });
+            return self.has_rival(write, write.expiry_stamp(), claims);
+        }
+        let writes = self.since_whole().iter().filter(|it| it.parts.contains(part));
+        self.has_rival(write, write.operation.stamp(), writes.map(|it| it.author))
     }
 
     fn is_overwritten(&self, write: &Weak<'_>, name: &Bytes) -> bool {
@@ -222,7 +232,7 @@ impl Key {
         self.has_rival(
             write,
             write.operation.stamp(),
-            self.since_whole().iter().filter(|it| it.overwrote.contains(&part)),
+            self.since_whole().iter().filter(|it| it.overwrote.contains(&part)).map(|it| it.author),
         )
     }
 
@@ -325,7 +335,15 @@ impl Key {
         {
             records.insert(Record::LateExpiry);
         }
+        let traces = self.past.len();
         self.store(write, &steps, &kept, (&start, &value), lost_deadline.is_some(), is_restored);
+        if write.has_exact_replies
+            && write.lifetime.renewed_by.is_some()
+            && let Some(trace) = self.past.get_mut(traces)
+            && (trace.parts.contains(&Part::Expiry) || inherits && result.is_some())
+        {
+            trace.renewal = Some(write.expiry_stamp());
+        }
         Some(Outcome { value, records })
     }
 
@@ -532,7 +550,8 @@ impl Key {
     ) {
         let removes = removes || write.operation.details.as_ref().is_some_and(|details| details.removes);
         if has_effect || removes {
-            self.past.push(Trace { author: write.author(), parts, overwrote, is_opaque: false, removes });
+            let author = write.author();
+            self.past.push(Trace { author, parts, renewal: None, overwrote, is_opaque: false, removes });
         }
     }
 }

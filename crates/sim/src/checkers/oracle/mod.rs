@@ -330,6 +330,7 @@ impl Shard {
                     now: entry.at,
                     log_time: entry.at,
                     resolved_at: entry.at,
+                    has_exact_replies: self.released_until.is_some(),
                 };
                 self.resolve(key, &write, &found)
             }
