@@ -11,6 +11,7 @@ use crate::world::random::Random;
 use crate::world::schedule::{MILLISECOND, SECOND};
 use crate::world::{Event, World};
 use proto::outcome::Outcome;
+use proto::time::ClockLead;
 use proto::watch::{Follower, Scope, WatchEvent, WatchTarget, position};
 
 const BLOCK_MS: u64 = 700;
@@ -25,6 +26,17 @@ struct Watcher {
     follower: Follower,
     received: Received,
     node: usize,
+}
+
+/// A reply has Unix times, and the checker compares it with the logs, which have the cluster's.
+fn to_cluster_times(events: &mut [WatchEvent], lead: ClockLead) {
+    for event in events {
+        if let WatchEvent::Change(change) = event
+            && let Some(item) = &mut change.item
+        {
+            item.expires_at_ms = item.expires_at_ms.map(|ms| lead.cluster_ms(ms));
+        }
+    }
 }
 
 impl World {
@@ -90,7 +102,11 @@ impl World {
             let events = watcher.follower.handle(reply.clone(), Some(position::after(certificate.as_of)));
             let invalid =
                 |reply| Failure::safety("replies are valid", format!("watcher {client} got {reply:?}"));
-            watcher.received.events.extend(events.map_err(invalid)?);
+            let mut events = events.map_err(invalid)?;
+            if let Some(core) = self.machines[watcher.node].core() {
+                to_cluster_times(&mut events, core.first().clock_lead());
+            }
+            watcher.received.events.extend(events);
         } else {
             watcher.node = all.random.index(self.machines.len());
             pause_ns = 100 * MILLISECOND;

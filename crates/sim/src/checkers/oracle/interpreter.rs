@@ -202,7 +202,8 @@ impl Key {
                 }
                 break;
             }
-            newest = newest.filter(|newest| newest.stamp > author.stamp).or(Some(author));
+            // Of the writes that hold the expiry for one renewal, the last counts.
+            newest = newest.filter(|newest| newest.stamp >= author.stamp).or(Some(author));
         }
         let is_own = |it: Author| it.stamp.is_some_and(|(_, dot)| dot.origin == write.operation.dot.origin);
         newest.is_some_and(|it| it.stamp > Some(stamp) && !is_own(it) && !self.follows_retry_of(write, it))
