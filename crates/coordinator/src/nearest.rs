@@ -127,7 +127,13 @@ mod tests {
         for tenth in 1..=20 {
             let now = Mono((10 * second + tenth) * 100_000_000);
             for (node, us) in (1..).zip(round_trips) {
-                outbox.round_trips_mut().record(NodeId(node), Duration::from_micros(*us), now, now);
+                outbox.round_trips_mut().record(
+                    NodeId(node),
+                    Duration::from_micros(*us),
+                    now,
+                    now,
+                    Default::default(),
+                );
             }
         }
     }

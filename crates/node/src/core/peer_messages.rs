@@ -403,12 +403,9 @@ impl Core {
         if let Some((echoed, round_trip)) =
             self.env.facts.time.record_reading(from, &announce, self.env.facts.now.mono)
         {
-            self.env.outputs.outbox.round_trips_mut().record(
-                from,
-                round_trip,
-                echoed,
-                self.env.facts.now.mono,
-            );
+            let outbox = &mut self.env.outputs.outbox;
+            let excused = outbox.excused();
+            outbox.round_trips_mut().record(from, round_trip, echoed, self.env.facts.now.mono, excused);
         }
         self.check_link_to(from, &announce);
         self.env.clock.merge_reported(announce.clock, self.env.facts.now.wall_ms);

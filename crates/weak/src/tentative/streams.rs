@@ -285,7 +285,7 @@ mod tests {
     }
 
     fn echo(outbox: &mut Outbox, sent_at: Mono) {
-        outbox.round_trips_mut().record(PEER, Duration::ZERO, sent_at, sent_at);
+        outbox.round_trips_mut().record(PEER, Duration::ZERO, sent_at, sent_at, Default::default());
         outbox.follow_echoes();
     }
 

@@ -16,6 +16,7 @@
 //! The first worker measures, and sends copies to its siblings. Safety never depends on them.
 
 use super::resend_timer::MAX_BACKOFF;
+use crate::time::Excused;
 use maps::SmallMap;
 use proto::ids::NodeId;
 use proto::time::Mono;
@@ -54,6 +55,8 @@ pub struct RoundTrip {
     distance: Duration,
     /// When this node sent the newest announcement that the peer has echoed.
     pub echoed: Mono,
+    /// The excused time when that echo arrived.
+    excused: Excused,
     /// Until when the peer may still lack what it missed in its last outage.
     catches_up_until: Mono,
 }
@@ -72,9 +75,11 @@ impl RoundTrip {
         if is_doubtful { self.minimum() } else { sample }
     }
 
-    fn record(&mut self, sample: Duration, echoed: Mono, now: Mono) {
+    fn record(&mut self, sample: Duration, echoed: Mono, now: Mono, excused: Excused) {
         let sample = self.confirmed(sample, now);
-        let gap = echoed - self.echoed;
+        // A slow command is no outage: all replicas run it, and none misses anything.
+        let gap = (echoed - self.echoed).saturating_sub(excused - self.excused);
+        self.excused = excused;
         if gap >= SAMPLE_TTL {
             self.catches_up_until = self.catches_up_until.max(echoed + gap.min(MAX_CATCH_UP));
         }
@@ -109,12 +114,12 @@ pub struct RoundTrips {
 
 impl RoundTrips {
     /// Records that a peer has echoed the announcement that this node sent at `echoed`.
-    pub fn record(&mut self, node: NodeId, sample: Duration, echoed: Mono, now: Mono) {
+    pub fn record(&mut self, node: NodeId, sample: Duration, echoed: Mono, now: Mono, excused: Excused) {
         // A longer one measures an outage.
         let sample = sample.min(MAX_BACKOFF);
         match self.peers.get_mut(&node) {
             Some(known) if echoed <= known.echoed => return,
-            Some(known) => known.record(sample, echoed, now),
+            Some(known) => known.record(sample, echoed, now, excused),
             None => {
                 let first = RoundTrip {
                     mean: sample,
@@ -125,6 +130,7 @@ impl RoundTrips {
                     fell_at: None,
                     distance: sample,
                     echoed,
+                    excused,
                     catches_up_until: Mono::default(),
                 };
                 self.peers.insert(node, first);
@@ -214,7 +220,7 @@ mod tests {
         let mut round_trips = RoundTrips::default();
         let mut echo = |node, seconds| {
             let at = Mono::default() + Duration::from_secs(seconds);
-            round_trips.record(NodeId(node), Duration::ZERO, at, at);
+            round_trips.record(NodeId(node), Duration::ZERO, at, at, Excused::default());
             round_trips.may_be_catching_up(NodeId(2))
         };
         assert!(!echo(2, 1));
@@ -222,6 +228,18 @@ mod tests {
         assert!(echo(3, 5), "it has echoed nothing for 4 s");
         assert!(echo(2, 5) && echo(2, 7));
         assert!(!echo(2, 9));
+    }
+
+    #[test]
+    fn a_slow_command_is_no_outage() {
+        let mut round_trips = RoundTrips::default();
+        let mut excused = Excused::default();
+        for seconds in [1, 9] {
+            let at = Mono::default() + Duration::from_secs(seconds);
+            round_trips.record(PEER, Duration::ZERO, at, at, excused);
+            excused += Duration::from_secs(7);
+        }
+        assert!(!round_trips.may_be_catching_up(PEER));
     }
 
     const PEER: NodeId = NodeId(2);
@@ -234,7 +252,7 @@ mod tests {
     fn record(round_trips: &mut RoundTrips, samples_ms: impl IntoIterator<Item = u64>) {
         for sample in samples_ms {
             let sent = round_trips.of(PEER).map_or(Mono(0), |known| known.echoed) + ms(100);
-            round_trips.record(PEER, ms(sample), sent, sent + ms(sample));
+            round_trips.record(PEER, ms(sample), sent, sent + ms(sample), Excused::default());
         }
     }
 
@@ -264,8 +282,8 @@ mod tests {
         assert_eq!(round_trips.minimum(PEER), ms(120), "the peer was paused twice");
         record(&mut round_trips, [120]);
         let last = round_trips.of(PEER).unwrap().echoed;
-        round_trips.record(PEER, ms(105), last + ms(100), last + ms(205));
-        round_trips.record(PEER, ms(5), last + ms(200), last + ms(205));
+        round_trips.record(PEER, ms(105), last + ms(100), last + ms(205), Excused::default());
+        round_trips.record(PEER, ms(5), last + ms(200), last + ms(205), Excused::default());
         assert_eq!(round_trips.minimum(PEER), ms(120), "this node was paused");
         record(&mut round_trips, [120, 30, 30]);
         assert_eq!((round_trips.minimum(PEER), round_trips.distance(PEER)), (ms(30), Some(ms(30))));
