@@ -18,14 +18,18 @@ use worker::io::Output;
 pub(crate) struct ClientTimes(BTreeMap<(ConnectionId, RequestId), ReplyTimes>);
 
 fn conversion(facts: &Facts) -> Conversion {
-    Conversion::new(facts.time.lead(), facts.now.wall_ms, facts.routing.protocol())
+    Conversion::new(facts.clock_lead(), facts.now.wall_ms)
 }
 
 impl ClientTimes {
     /// Whether a read must become a request, because it or its reply needs a conversion.
     #[inline]
     pub(crate) fn converts(facts: &Facts, read: &Command) -> bool {
-        facts.time.lead().ends_at_ms().is_some() && conversion(facts).command(&mut read.clone()).is_some()
+        if facts.clock_lead().ends_at_ms().is_none() {
+            return false;
+        }
+        let mut converted = read.clone();
+        conversion(facts).command(&mut converted).is_some() || converted != *read
     }
 
     /// Converts a command that has just arrived.
@@ -38,7 +42,7 @@ impl ClientTimes {
         command: &mut Command,
     ) {
         // A watch can wait from before a lead until after its start.
-        if (facts.time.lead().ends_at_ms().is_some() || matches!(command, Command::Changes(_)))
+        if (facts.clock_lead().ends_at_ms().is_some() || matches!(command, Command::Changes(_)))
             && let Some(times) = conversion(facts).command(command)
         {
             self.0.insert((connection, request), times);

@@ -4,6 +4,7 @@
 //! durations (deadlines, elections, leases) and is unaffected by steps of the wall clock. Key
 //! expiries refer to the wall clock.
 
+use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::ops::{Add, Sub};
 use std::time::Duration;
@@ -53,7 +54,7 @@ const LEAD_END_STEP_MS: u64 = 5_000;
 /// The cluster's time cannot go back, so it runs slower until the clocks have caught up. The moment
 /// at which they do determines the lead at every other one. So a converted time keeps its meaning
 /// while the lead shrinks. The default is no lead, and converts nothing.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ClockLead {
     ends_at_ms: u64,
 }

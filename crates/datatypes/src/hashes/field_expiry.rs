@@ -210,13 +210,7 @@ pub(super) fn time_to_live(
     let one = |field: &Bytes| {
         let Some(expiry_ms) = hash.and_then(|hash| hash.expiry_ms(field)) else { return NO_FIELD };
         let Some(at_ms) = expiry_ms else { return NO_EXPIRY };
-        let answer = match unit {
-            TtlUnit::Seconds => at_ms.saturating_sub(now_ms).div_ceil(1_000),
-            TtlUnit::Milliseconds => at_ms.saturating_sub(now_ms),
-            TtlUnit::UnixSeconds => at_ms.div_ceil(1_000),
-            TtlUnit::UnixMilliseconds => at_ms,
-        };
-        answer as i64
+        unit.express(at_ms, now_ms, |ms| ms.div_ceil(1_000)) as i64
     };
     Reply::Array(fields.iter().map(one).map(Reply::Int).collect())
 }

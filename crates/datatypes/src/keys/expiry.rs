@@ -95,12 +95,6 @@ pub(crate) fn persist(state: &mut Writer<'_>, key: &[u8]) -> Reply {
 pub(crate) fn time_to_live(state: &ShardState, now_ms: u64, key: &[u8], unit: TtlUnit) -> Reply {
     let Some(item) = state.get(key) else { return Reply::Int(-2) };
     let Some(at_ms) = item.expires_at_ms() else { return Reply::Int(-1) };
-    let rounded = |ms: u64| ms.saturating_add(500) / 1000;
-    let answer = match unit {
-        TtlUnit::Seconds => rounded(at_ms.saturating_sub(now_ms)),
-        TtlUnit::Milliseconds => at_ms.saturating_sub(now_ms),
-        TtlUnit::UnixSeconds => rounded(at_ms),
-        TtlUnit::UnixMilliseconds => at_ms,
-    };
+    let answer = unit.express(at_ms, now_ms, |ms| ms.saturating_add(500) / 1000);
     Reply::Int(i64::try_from(answer).unwrap_or(i64::MAX))
 }

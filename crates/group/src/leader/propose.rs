@@ -96,7 +96,7 @@ impl Group {
             shard,
             now: now.mono,
             at: ctx.clock.peek(now.wall_ms),
-            lead: ctx.facts.time.lead(),
+            lead: ctx.facts.clock_lead(),
             is_quiet,
             protocol: ctx.facts.routing.protocol(),
             growing: &mut self.growing,

@@ -75,7 +75,7 @@ impl<'a, 'b> ScriptData<'a, 'b> {
         }
         let sandbox = &self.run.sandbox;
         command.revise(sandbox.protocol);
-        let conversion = Conversion::new(sandbox.lead, sandbox.at.wall_ms(), sandbox.protocol);
+        let conversion = Conversion::new(sandbox.lead, sandbox.at.wall_ms());
         let times = if conversion.is_needed() { conversion.command(&mut command) } else { None };
         let Some(step) = command.into_step() else {
             return Reply::error(NOT_ALLOWED);

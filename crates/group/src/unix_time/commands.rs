@@ -4,9 +4,8 @@ use super::{Conversion, ReplyTimes};
 use proto::command::Command;
 use proto::ops::{
     Content, Delivered, Flag, HashRead, HashWrite, ItemPart, KeyRead, KeyWrite, NewId, Read, SetExpiry, Step,
-    StreamRead, StreamWrite, StringWrite, TtlUnit, Write,
+    StreamRead, StreamWrite, StringWrite, Write,
 };
-use proto::versions::Versions;
 use storage::state::{decode_logged_item, encode_item, for_log};
 
 impl Conversion {
@@ -43,8 +42,10 @@ impl Conversion {
 
     fn read(self, read: &mut Read) -> Option<ReplyTimes> {
         match read {
-            Read::Key(KeyRead::Ttl { unit, .. }) => Some(ReplyTimes::KeyExpiry(ask_for_ms(unit))),
-            Read::Hash(HashRead::Ttl { unit, .. }) => Some(ReplyTimes::FieldExpiries(ask_for_ms(unit))),
+            Read::Key(KeyRead::Ttl { unit, .. }) | Read::Hash(HashRead::Ttl { unit, .. }) => {
+                *unit = unit.during(self.lead);
+                None
+            }
             Read::Key(KeyRead::Items { part: ItemPart::Summary, .. }) => Some(ReplyTimes::Summaries),
             Read::Key(KeyRead::Items { part: ItemPart::Whole, .. }) => Some(ReplyTimes::Items),
             Read::Stream(StreamRead::Pending { min_idle_ms, .. }) => {
@@ -115,7 +116,7 @@ impl Conversion {
 
     fn stream_write(self, write: &mut StreamWrite) -> Option<ReplyTimes> {
         match write {
-            StreamWrite::Add { id: id @ NewId::Next, .. } if self.protocol >= Versions::EXACT_REPLIES => {
+            StreamWrite::Add { id: id @ NewId::Next, .. } => {
                 *id = NewId::NextAt(self.lead.unix_ms(self.now_ms));
             }
             StreamWrite::ReadGroup { no_ack: Flag::Extended(_, claim), .. } => {
@@ -151,16 +152,6 @@ impl Conversion {
     fn cluster_idle_ms(self, idle_ms: u64) -> u64 {
         self.lead.cluster_span_ms(self.start_of(idle_ms), idle_ms)
     }
-}
-
-/// Makes a read return milliseconds, because seconds may be rounded only after the conversion.
-/// Returns the unit that the client has asked for.
-fn ask_for_ms(unit: &mut TtlUnit) -> TtlUnit {
-    let exact = match unit {
-        TtlUnit::Seconds | TtlUnit::Milliseconds => TtlUnit::Milliseconds,
-        TtlUnit::UnixSeconds | TtlUnit::UnixMilliseconds => TtlUnit::UnixMilliseconds,
-    };
-    std::mem::replace(unit, exact)
 }
 
 /// Other numbers mean the past, or that there is no time.

@@ -21,13 +21,12 @@ pub struct Conversion {
     lead: ClockLead,
     /// The cluster's time.
     now_ms: u64,
-    protocol: u8,
 }
 
 impl Conversion {
-    /// The conversion at this cluster time, in a cluster that uses this protocol version.
-    pub fn new(lead: ClockLead, now_ms: u64, protocol: u8) -> Conversion {
-        Conversion { lead, now_ms, protocol }
+    /// The conversion at this cluster time.
+    pub fn new(lead: ClockLead, now_ms: u64) -> Conversion {
+        Conversion { lead, now_ms }
     }
 
     /// Whether it changes anything.

@@ -5,7 +5,6 @@
 use super::Conversion;
 use super::commands::if_positive;
 use proto::commands::number::parse_u64;
-use proto::ops::TtlUnit;
 use proto::reply::Reply;
 use proto::script_calls::ScriptCalls;
 use storage::state::{decode_item, encode_item};
@@ -13,10 +12,6 @@ use storage::state::{decode_item, encode_item};
 /// Where the reply of a command has times.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ReplyTimes {
-    /// `TTL` and its relatives: milliseconds, which the client wants in this unit.
-    KeyExpiry(TtlUnit),
-    /// The same for each field of `HTTL` and its relatives.
-    FieldExpiries(TtlUnit),
     /// `DESCRIBE`.
     Summaries,
     /// The entries of a watch.
@@ -41,12 +36,6 @@ impl Conversion {
     /// Converts the reply of a command that [`Conversion::command`] has converted.
     pub fn reply(self, times: &ReplyTimes, reply: &mut Reply) {
         match times {
-            ReplyTimes::KeyExpiry(unit) => self.expiry_in(*unit, reply, |ms| ms.saturating_add(500) / 1_000),
-            ReplyTimes::FieldExpiries(unit) => {
-                for field in elements(reply) {
-                    self.expiry_in(*unit, field, |ms| ms.div_ceil(1_000));
-                }
-            }
             ReplyTimes::Summaries => {
                 for summary in elements(reply) {
                     self.time_as_text(field(summary, EXPIRY_FIELD));
@@ -91,16 +80,6 @@ impl Conversion {
                 }
             }
         }
-    }
-
-    fn expiry_in(self, unit: TtlUnit, reply: &mut Reply, seconds: fn(u64) -> u64) {
-        let Reply::Int(number) = reply else { return };
-        if_positive(number, |ms| match unit {
-            TtlUnit::Seconds => seconds(self.lead.real_span_ms(self.now_ms, ms)),
-            TtlUnit::Milliseconds => self.lead.real_span_ms(self.now_ms, ms),
-            TtlUnit::UnixSeconds => seconds(self.lead.unix_ms(ms)),
-            TtlUnit::UnixMilliseconds => self.lead.unix_ms(ms),
-        });
     }
 
     fn changes(self, reply: &mut Reply) {

@@ -156,7 +156,7 @@ impl Core {
 
     /// How far that cluster time is ahead of Unix time.
     pub fn clock_lead(&self) -> proto::time::ClockLead {
-        self.env.facts.time.lead()
+        self.env.facts.clock_lead()
     }
 
     /// Bytes of snapshots that other nodes have sent since the node started.

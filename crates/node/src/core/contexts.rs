@@ -115,7 +115,7 @@ impl Core {
             subscribers: self.pubsub.subscriber_counts(),
             watermarks: self.coordinator.watermarks(),
             knows_time: env.facts.knows_time(),
-            lead: env.facts.time.lead(),
+            lead: env.facts.clock_lead(),
             stats: &mut env.batch_stats,
             events: &mut env.outputs.events,
             config: &env.facts.config,

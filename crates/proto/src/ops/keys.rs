@@ -9,6 +9,7 @@ use super::strings::Condition;
 use super::weight::all;
 use crate::database::Database;
 use crate::ids::Slot;
+use crate::time::ClockLead;
 use crate::upload::UploadedWrite;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -37,6 +38,47 @@ pub enum TtlUnit {
     UnixSeconds,
     /// PEXPIRETIME: milliseconds since the Unix epoch.
     UnixMilliseconds,
+    /// One of those while the cluster's time has a lead on the clocks. The shard converts the time,
+    /// so a reply that is stored for a request ID stays right when the lead ends. From
+    /// `Versions::EXACT_REPLIES` on.
+    Converted {
+        /// Whether it counts from the Unix epoch, and not from now.
+        is_unix: bool,
+        /// Whether it counts seconds, and not milliseconds.
+        is_seconds: bool,
+        /// The lead.
+        lead: ClockLead,
+    },
+}
+
+impl TtlUnit {
+    /// Whether it counts from the Unix epoch, whether it counts seconds, and its lead.
+    fn parts(self) -> (bool, bool, ClockLead) {
+        match self {
+            TtlUnit::Seconds => (false, true, ClockLead::default()),
+            TtlUnit::Milliseconds => (false, false, ClockLead::default()),
+            TtlUnit::UnixSeconds => (true, true, ClockLead::default()),
+            TtlUnit::UnixMilliseconds => (true, false, ClockLead::default()),
+            TtlUnit::Converted { is_unix, is_seconds, lead } => (is_unix, is_seconds, lead),
+        }
+    }
+
+    /// The same unit during this lead.
+    pub fn during(self, lead: ClockLead) -> TtlUnit {
+        let (is_unix, is_seconds, _) = self.parts();
+        TtlUnit::Converted { is_unix, is_seconds, lead }
+    }
+
+    /// An expiry in this unit. `to_seconds` rounds milliseconds.
+    pub fn express(self, at_ms: u64, now_ms: u64, to_seconds: impl FnOnce(u64) -> u64) -> u64 {
+        let (is_unix, is_seconds, lead) = self.parts();
+        let ms = if is_unix {
+            lead.unix_ms(at_ms)
+        } else {
+            lead.real_span_ms(now_ms, at_ms.saturating_sub(now_ms))
+        };
+        if is_seconds { to_seconds(ms) } else { ms }
+    }
 }
 
 /// SCAN's TYPE option. A name that is not a type matches nothing.

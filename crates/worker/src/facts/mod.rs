@@ -17,7 +17,8 @@ use metadata::placement::Placement;
 use metadata::routing::Routing;
 use proto::ids::{GroupId, NodeId};
 use proto::peer::Announce;
-use proto::time::{Mono, Now};
+use proto::time::{ClockLead, Mono, Now};
+use proto::versions::Versions;
 use std::time::Duration;
 
 /// See the module documentation.
@@ -63,6 +64,18 @@ impl Facts {
     #[inline]
     pub fn knows_time(&self) -> bool {
         self.time.is_known_for_logs()
+    }
+
+    /// The lead by which the times of clients are converted. Nodes of protocol 16 convert none, so
+    /// there is none before protocol 17.
+    #[inline]
+    pub fn clock_lead(&self) -> ClockLead {
+        let lead = self.time.lead();
+        if lead.ends_at_ms().is_some() && self.routing.protocol() >= Versions::EXACT_REPLIES {
+            lead
+        } else {
+            ClockLead::default()
+        }
     }
 
     /// Whether this node should lead: its disk is healthy and its wall clock is correct.
