@@ -50,6 +50,7 @@ stories! {
         the_outcome_of_an_earlier_batch_releases_no_lock
     }
     clocks {
+        a_stored_reply_keeps_its_unit_when_the_clocks_are_corrected
         a_leader_whose_clock_jumps_an_hour_ahead_deletes_nothing
         a_leader_whose_clock_may_stop_uses_no_lease
         a_leader_whose_clock_went_back_commits_later_times
@@ -279,6 +280,7 @@ stories! {
         workers_evict_only_the_least_used_keys_of_their_node
     }
     mixing {
+        a_write_after_a_retry_follows_its_strong_attempt
         a_blocking_pop_waits_for_its_session_beyond_its_step
         a_brief_expiry_applies_to_the_value_of_a_batch
         a_command_of_several_shards_steps_down_behind_weak_writes

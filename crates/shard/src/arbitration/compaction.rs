@@ -114,7 +114,7 @@ fn note_elements(history: &KeyHistory, key: &[u8], filters: &mut OriginFilters) 
         note_winner(subject, Fact::Value, mark.winner, filters);
         note_winner(subject, Fact::Overwrite, detail.overwriter, filters);
         for (dot, at) in &mark.adds {
-            filters.note(subject, Fact::Write, Author::Origin(dot.origin), *at);
+            filters.note_addition(subject, *dot, *at);
         }
     }
 }

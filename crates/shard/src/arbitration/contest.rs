@@ -18,7 +18,7 @@ use bytes::Bytes;
 use instruments::Planted;
 use instruments::marks::Mark;
 use proto::hlc::Timestamp;
-use proto::tentative::{Dot, Operation, Origin, Stamp, SupersedeReason};
+use proto::tentative::{Dot, Operation, Stamp, SupersedeReason};
 use storage::state::ShardState;
 
 /// What the shard knew about a key before the write.
@@ -30,6 +30,8 @@ pub(super) struct Known {
     pub(super) winner: Option<Winner>,
     /// The newest one that changed the expiry.
     pub(super) expiry_winner: Option<Winner>,
+    /// The commit of a first attempt whose retry the write follows, or zero.
+    retried: Timestamp,
     /// When the key last got an expiry.
     pub(super) timed: Timestamp,
     /// For an absent key without a history, its slot's newest deletion: it may have been of this
@@ -55,8 +57,9 @@ impl Known {
         arbitration: &Arbitration,
         filters: &OriginFilters,
         key: &[u8],
-        origin: Origin,
+        operation: &Operation,
     ) -> Known {
+        let origin = operation.dot.origin;
         let (implied, mut deleted);
         deleted = Timestamp::ZERO;
         let history = match arbitration.keys.get(key) {
@@ -82,7 +85,16 @@ impl Known {
         }
         // A moved write can have claimed the expiry for a later renewal of this origin.
         let is_rival = |winner: &Winner| winner.dot.origin != origin || !arbitration.has_exact_replies();
+        // A range of ranks has no time that it has heard of.
+        let follows_only_seen = operation.heard().is_none_or(|heard| heard.time < operation.seen);
+        let retried = match history.later.retries() {
+            Some(retries) if arbitration.has_exact_replies() && !follows_only_seen => {
+                retries.latest_before(operation)
+            }
+            _ => None,
+        };
         Known {
+            retried: retried.unwrap_or_default(),
             have_claims_ended,
             strong: history.strong,
             winner: history.winner,
@@ -119,7 +131,8 @@ impl Contest<'_> {
     }
 
     fn heard(&self) -> Timestamp {
-        self.operation.seen.max(self.operation.heard().unwrap_or_default().time)
+        let heard = self.operation.heard().unwrap_or_default().time;
+        self.operation.seen.max(heard).max(self.known.retried)
     }
 
     /// The write follows all commits up to this time: those that its node had seen or heard of,

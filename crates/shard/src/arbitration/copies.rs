@@ -52,7 +52,7 @@ pub(super) fn forecast(
     lifetime: Lifetime,
 ) -> Forecast {
     let Some(key) = single_key(&operation.write) else { return Forecast::NoEffect };
-    let known = Known::of(state, arbitration, filters, key, operation.dot.origin);
+    let known = Known::of(state, arbitration, filters, key, operation);
     let contest = Contest {
         state,
         arbitration,

@@ -214,13 +214,13 @@ impl KeptValue {
             }
             if is_repeat || self.duplicates.contains(&operation.dot) {
                 if let Some(first) = shard.and_then(|shard| unseen_attempt(shard, operation)) {
-                    arbitration.note_retry(key, first, operation.dot);
+                    arbitration.note_retry(&state, key, first, operation.dot);
                 }
                 continue;
             }
             let first = operation.client.as_ref().map(|id| *ids.entry(id).or_insert(operation.dot));
             if let Some(first) = first.filter(|first| *first != operation.dot) {
-                arbitration.note_retry(key, FirstAttempt::InOverlay(first), operation.dot);
+                arbitration.note_retry(&state, key, FirstAttempt::InOverlay(first), operation.dot);
                 continue;
             }
             if operation.dot.number > complete.of(operation.dot.origin) {

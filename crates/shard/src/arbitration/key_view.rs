@@ -207,7 +207,7 @@ impl KeyView {
             (Attempt::Reused, _) => None,
         };
         if let Some(first) = first {
-            self.history.note_retry(&self.key, first, operation.dot);
+            self.history.note_retry(&self.state, &self.key, first, operation.dot);
         }
         false
     }

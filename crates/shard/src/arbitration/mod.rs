@@ -24,7 +24,7 @@
 //! to a value that may have to be restored. `watched` remembers dropped histories for `WATCH`,
 //! outside the replicated state.
 //!
-//! One approximation is conservative: a compacted removal or addition counts as of its entry.
+//! One approximation is conservative: a compacted removal counts as of its entry.
 //!
 //! `weak::tentative` holds the unresolved writes, and `weak::tentative::gc_floor` collects the
 //! promises that raise the gc floor.
@@ -84,7 +84,6 @@ use proto::ids::Slot;
 use proto::slots::slot_of;
 use proto::tentative::{Dot, Dots, Origin, SupersedeReason, Watermark};
 use proto::versions::Versions;
-use retries::FirstAttempt;
 use serde::{Deserialize, Serialize};
 use slot_dependencies::SlotDependencies;
 use std::ops::Range;
@@ -264,16 +263,6 @@ impl Arbitration {
     /// When the strong write that the entry at this time has applied was committed.
     fn commit_time(&self, applied: Timestamp) -> Timestamp {
         self.commit_times.get(applied).or_else(|| self.earlier_commit_times.get(applied)).unwrap_or(applied)
-    }
-
-    /// Records that the writes which follow this retry also follow its first attempt.
-    fn note_retry(&mut self, key: &[u8], first: FirstAttempt, retry: Dot) {
-        if self.mixes_levels() && self.keys.get(key).is_some_and(KeyHistory::has_weak_writes) {
-            let gc_floor = self.gc_floor;
-            self.keys.change_in_place(key, |history| {
-                history.weak_writes().retries.get_or_insert_default().note(first, retry, gc_floor);
-            });
-        }
     }
 
     /// The number of an origin's newest write that is resolved in this shard; 0 if none is.

@@ -116,7 +116,7 @@ pub(super) fn rule(
     if operation.has_parts() {
         arbitration.adopt_parts(state, key);
     }
-    let known = Known::of(state, arbitration, filters, key, operation.dot.origin);
+    let known = Known::of(state, arbitration, filters, key, operation);
     let removes = match &operation.details {
         Some(details) => details.removes,
         None => !operation.write.is_effect(),

@@ -152,7 +152,7 @@ pub(crate) fn resolve(
         Attempt::Duplicate => {
             reached(Mark::NumberedBefore);
             if let Some((key, first)) = single_key(&operation.write).zip(unseen_attempt(shard, operation)) {
-                shard.arbitration.note_retry(key, first, operation.dot);
+                shard.arbitration.note_retry(&shard.state, key, first, operation.dot);
             }
             Resolution::without_effect(
                 Verdict::Applied,

@@ -5,13 +5,18 @@
 //! next writes know only the retry, which has no effect. This table lets them follow the first
 //! attempt too, so that they do not lose to a write that came before them in their session.
 //!
+//! From protocol 17 on, the first attempt can be strong. A write that was made after its commit
+//! follows all commits up to it, as if its node had heard the reply.
+//!
 //! The table belongs to the key's history, and counts toward the shard's quota with it.
 
-use super::pairs;
+use super::key_histories::KeyHistory;
+use super::{Arbitration, pairs};
 use imbl::OrdMap;
 use proto::hlc::Timestamp;
 use proto::tentative::{Dot, Dots, Operation};
 use serde::{Deserialize, Serialize};
+use storage::state::ShardState;
 
 /// The memory of the map's first node, and of each first attempt with its retries.
 const FIRST_NODE_BYTES: usize = 1_024;
@@ -50,9 +55,52 @@ impl Retries {
         operation.heard().is_some() && retries.any(|retry| operation.comes_after(retry))
     }
 
+    /// The commit time of the latest first attempt whose retry a write follows, among those that
+    /// were committed between `seen` and the write's own time.
+    pub(super) fn latest_before(&self, operation: &Operation) -> Option<Timestamp> {
+        for (first, retries) in self.0.range(..=FirstAttempt::Resolved(operation.time)).rev() {
+            let FirstAttempt::Resolved(at) = *first else { continue };
+            if at <= operation.seen {
+                break;
+            }
+            if retries.iter().any(|retry| operation.comes_after(retry)) {
+                return Some(at);
+            }
+        }
+        None
+    }
+
     /// The memory that is allocated for it. Replicas must agree on this.
     pub(super) fn bytes(&self) -> usize {
         FIRST_NODE_BYTES + ATTEMPT_BYTES * self.0.len()
+    }
+}
+
+impl Arbitration {
+    /// Records that the writes which follow this retry also follow its first attempt.
+    pub(super) fn note_retry(&mut self, state: &ShardState, key: &[u8], first: FirstAttempt, retry: Dot) {
+        let gc_floor = self.gc_floor;
+        let note = |history: &mut KeyHistory| {
+            history.weak_writes().retries.get_or_insert_default().note(first, retry, gc_floor);
+        };
+        if self.mixes_levels() && self.keys.get(key).is_some_and(KeyHistory::has_weak_writes) {
+            self.keys.change_in_place(key, note);
+        } else if let FirstAttempt::Resolved(at) = first
+            && at > gc_floor
+            && self.has_exact_replies()
+        {
+            let implied = self.implied_history_with_parts(state, key);
+            self.keys.update(
+                key,
+                || implied,
+                |history| {
+                    note(history);
+                    if history.resolved_at < at {
+                        history.advance(at, false);
+                    }
+                },
+            );
+        }
     }
 }
 

@@ -1,4 +1,4 @@
-//! Facts about keys and elements, each with its exact time. An entry takes a twentieth of the
+//! Facts about keys and elements, each with its exact time. An entry takes a fifteenth of the
 //! memory of a history.
 //!
 //! The entries are divided by hash into pages, so each page is a random sample of all times. When
@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 /// A page with more entries is split, and one with less than half as many is merged.
 const PAGE_ENTRIES: usize = 128;
 /// The memory of an entry with its share of a page.
-const ENTRY_BYTES: u64 = 20;
+const ENTRY_BYTES: u64 = 28;
 /// A page that must shrink gives up this fraction of its entries.
 const SHED_SHARE: usize = 8;
 
@@ -46,6 +46,8 @@ pub(crate) struct Dated {
     pub(crate) facts: u8,
     pub(crate) author: Author,
     pub(crate) at: Timestamp,
+    /// For the addition of a member, the number of its dot. Otherwise 0.
+    pub(crate) number: u64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -54,6 +56,7 @@ struct Entry {
     author: u8,
     at: Timestamp,
     facts: u8,
+    number: u64,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -86,7 +89,7 @@ impl Dates {
             UNKNOWN => Author::Unknown,
             code => Author::Origin(self.origins[usize::from(code - FIRST_ORIGIN)]),
         };
-        Dated { subject: entry.subject, facts: entry.facts, author, at: entry.at }
+        Dated { subject: entry.subject, facts: entry.facts, author, at: entry.at, number: entry.number }
     }
 
     fn code_of(&mut self, author: Author) -> u8 {
@@ -105,7 +108,7 @@ impl Dates {
 
     /// Records facts, except those for which the author already has a later time.
     pub(crate) fn insert(&mut self, new: Dated) {
-        let Dated { subject, mut facts, at, .. } = new;
+        let Dated { subject, mut facts, at, mut number, .. } = new;
         let author = self.code_of(new.author);
         let hash = subject.iter().fold(u64::from(facts), |hash, byte| hash << 8 | u64::from(*byte));
         self.checksum = self.checksum.wrapping_add(hash).wrapping_add(at.0);
@@ -117,9 +120,10 @@ impl Dates {
                     facts &= !entry.facts;
                 } else {
                     facts |= std::mem::take(&mut entry.facts);
+                    number = number.max(entry.number);
                 }
             }
-            entries.push(Entry { subject, author, at, facts });
+            entries.push(Entry { subject, author, at, facts, number });
         });
     }
 
@@ -255,7 +259,7 @@ mod tests {
 
     fn written(number: u64, facts: u8, at_ms: u64) -> Dated {
         let [_, _, subject @ ..] = xxhash_rust::xxh3::xxh3_64(&number.to_le_bytes()).to_le_bytes();
-        Dated { subject, facts, author: Author::Strong, at: Timestamp::from_wall_ms(at_ms) }
+        Dated { subject, facts, author: Author::Strong, at: Timestamp::from_wall_ms(at_ms), number: 0 }
     }
 
     #[test]

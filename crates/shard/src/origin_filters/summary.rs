@@ -13,7 +13,7 @@ use super::{OriginFilters, Trace, hash_of_element, speaks_for};
 use crate::filter::{Author, Dated, Dates, Name, Subject};
 use crate::limits::SILENCE_MARGIN_MS;
 use proto::hlc::Timestamp;
-use proto::tentative::Origin;
+use proto::tentative::{Dot, Origin};
 use serde::{Deserialize, Serialize};
 
 /// What a write has done to a key or an element. The number is its bit in the table.
@@ -133,10 +133,25 @@ impl OriginFilters {
 
     /// Records a fact, unless every origin has seen it.
     pub(crate) fn note(&mut self, subject: Subject, fact: Fact, author: Author, at: Timestamp) {
-        let is_needed = self.rows().any(|(_, row)| at > row.promise);
+        self.insert(Dated { subject, facts: fact as u8, author, at, number: 0 });
+    }
+
+    /// Records the weak addition of a member. Its dot tells whether a removal has held it.
+    pub(crate) fn note_addition(&mut self, subject: Subject, dot: Dot, at: Timestamp) {
+        self.insert(Dated {
+            subject,
+            facts: WRITE,
+            author: Author::Origin(dot.origin),
+            at,
+            number: dot.number,
+        });
+    }
+
+    fn insert(&mut self, dated: Dated) {
+        let is_needed = self.rows().any(|(_, row)| dated.at > row.promise);
         if is_needed && let Some(summary) = &mut self.summary {
             self.bytes -= summary.bytes();
-            summary.dates.insert(Dated { subject, facts: fact as u8, author, at });
+            summary.dates.insert(dated);
             self.bytes += summary.bytes();
         }
     }
@@ -231,7 +246,7 @@ impl OriginFilters {
     }
 
     fn add_to_filters(&mut self, dated: &Dated) {
-        let Dated { subject, facts, author, at } = *dated;
+        let Dated { subject, facts, author, at, .. } = *dated;
         let write = if facts & VALUE == 0 && facts & WRITES != 0 { WRITE } else { 0 };
         for (origin, row) in self.origins.iter_mut().chain(&mut self.hint_origins) {
             if at <= row.promise || author == Author::Origin(*origin) {

@@ -61,7 +61,7 @@ excuses! {
         "or if the node had missed the removal of an element or a shortened expiry",
     /// A renewed value was recorded, because an unseen weak write of another node was compacted.
     CompactedRival "compacted-rival" = CONSISTENCY =>
-        "A summarized removal or addition counts as made when it was resolved",
+        "A summarized removal counts as made when it was resolved",
     /// The first writes of a private key had expired in the log, and its origin lost its replica.
     FirstWritesExpired "first-writes-expired" = CONSISTENCY =>
         "they can remain only in the conflict file: when the node's replica moves away",
@@ -77,6 +77,9 @@ excuses! {
     /// The product recorded more of a write than the oracle. Its key is written through several
     /// nodes, and has a compacted write that it does not follow.
     Summarized "summarized" = CONSISTENCY => "loses to a summarized write that it does not follow in a few more cases",
+    /// A write after a retry lost to the first attempt, and its key's history may have been
+    /// compacted in between.
+    RetryForgotten "retry-forgotten" = CONSISTENCY => "or summarizes the key's bookkeeping",
     /// A weak write lost to a batch that it followed, whose commit time its shard had no room for.
     CommitTimeDropped "commit-time-dropped" = LIMITS => "Any other batch counts from when the shard applied it",
     /// Another origin accepted a write of a private key or the expiry of a limiter.

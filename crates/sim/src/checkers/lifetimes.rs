@@ -77,6 +77,8 @@ struct Key {
     strong_attempt: Timestamp,
     /// The last entry that has left it absent.
     deleted: Timestamp,
+    /// The last of those that has found a value. Later entries may have changed nothing.
+    emptied: Timestamp,
     /// Whether any write has replaced or removed anything.
     has_removals: bool,
     /// The time and the result of each weak change of its expiry, which an older `SET` keeps.
@@ -181,6 +183,9 @@ impl Key {
         self.exists_since_strong &= before.is_some();
         if after.is_none() {
             self.deleted = at;
+            if before.is_some() {
+                self.emptied = at;
+            }
         }
         Change { at, before, after, old, new }
     }
@@ -318,8 +323,8 @@ impl Key {
                 )?;
                 let spares = operation.has_parts() && !old.is_disjoint(new);
                 let created = after.as_ref().filter(|_| !continues && !spares);
-                let follows_deletion =
-                    operation.seen < self.deleted && self.deleted <= follows(operation, *at);
+                let is_followed = |time: Timestamp| operation.seen < time && time <= follows(operation, *at);
+                let follows_deletion = is_followed(self.deleted) || is_followed(self.emptied);
                 let is_newer =
                     |(time, _): &&(Timestamp, _)| *time >= operation.time && operation.replaces_value();
                 // A later EXPIRE NX extends the lifetime of a SET, and then gives the value its

@@ -31,6 +31,7 @@ mod fates;
 mod holders;
 pub(crate) mod lifetimes;
 mod linearizability;
+mod lost_replies;
 mod memory_limits;
 mod one_cluster;
 mod one_leader;
@@ -95,6 +96,7 @@ pub struct Checkers {
     entries: entries::Entries,
     fates: fates::Fates,
     contents: contents::Contents,
+    lost_replies: lost_replies::LostReplies,
     oracle: oracle::Oracle,
     commit_times: commit_times::CommitTimes,
     pub(crate) lifetimes: lifetimes::Lifetimes,
@@ -143,6 +145,7 @@ impl Checkers {
             entries: entries::Entries::default(),
             fates: fates::Fates::default(),
             contents: contents::Contents::default(),
+            lost_replies: lost_replies::LostReplies::default(),
             oracle: oracle::Oracle::default(),
             commit_times: commit_times::CommitTimes::default(),
             lifetimes: lifetimes::Lifetimes::default(),
@@ -254,13 +257,15 @@ impl Checkers {
             self.changed_keys.drain(..self.changed_keys.len().saturating_sub(CHANGED_KEYS));
             self.has_undated_writes |= entry.undated > proto::hlc::Timestamp::ZERO;
             self.records.applied(node, &entry);
-            self.oracle.applied(&entry)?;
+            let logged = entry.data.clone();
+            let follows_retry = self.lost_replies.applied(&mut entry);
+            self.oracle.applied(&entry, follows_retry)?;
             self.lifetimes.applied(&mut entry, &mut self.records)?;
             self.fates.applied(node, &entry, now)?;
             self.contents.applied(&entry);
             self.writes.applied(&mut entry, now);
             self.commit_times.applied(&entry);
-            self.entries.applied(node, entry)?;
+            self.entries.applied(node, AppliedEntry { data: logged, ..entry })?;
         }
         self.contents.look(core)?;
         for (group, view, applied) in core.views() {

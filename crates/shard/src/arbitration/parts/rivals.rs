@@ -6,11 +6,12 @@
 
 use crate::arbitration::contest::{Contest, has_observed};
 use crate::arbitration::key_histories::ElementMark;
+use crate::filter::{Author, Dated};
 use crate::origin_filters::Trace;
 use instruments::Planted;
 use proto::hlc::Timestamp;
 use proto::lifetime::Lifetime;
-use proto::tentative::SupersedeReason;
+use proto::tentative::{Dot, SupersedeReason};
 use std::borrow::Cow;
 
 impl Contest<'_> {
@@ -78,8 +79,26 @@ impl Contest<'_> {
         // No weak write of the whole value adds a member.
         recorded
             .or_else(|| self.compacted_rival(Trace::Whole, Timestamp(u64::MAX)))
-            .or_else(|| self.compacted_rival(Trace::Element(name), self.follows()))
-            .or_else(|| self.compacted_rival(Trace::Addition(name), self.follows()))
+            .or_else(|| self.compacted_rival(Trace::Element(name), Timestamp(u64::MAX)))
+            .or_else(|| self.compacted_addition(name))
+    }
+
+    /// A weak addition of this member in the summary that the write does not follow.
+    fn compacted_addition(&self, name: &[u8]) -> Option<SupersedeReason> {
+        let trace = Trace::Addition(name);
+        let is_unfollowed = |dated: Dated| match dated.author {
+            Author::Origin(origin) => {
+                let addition = (Dot { origin, number: dated.number }, dated.at);
+                !has_observed(self.operation, self.follows(), self.retries(), addition)
+            }
+            Author::Strong | Author::Unknown => true,
+        };
+        // This finds only the additions that have lost their times.
+        self.compacted_rival(trace, Timestamp(u64::MAX)).or_else(|| {
+            let may_lose = !self.is_blind_hint() && !self.has_taken_effect();
+            (may_lose && self.dated_after(trace, self.follows()).any(is_unfollowed))
+                .then(|| self.lost_to_summary())
+        })
     }
 
     /// The strong write that has added a present member, or zero.

@@ -202,10 +202,7 @@ impl StrongWrite<'_> {
     }
 
     fn implied_history(&self, key: &[u8]) -> Box<KeyHistory> {
-        let mut history = Box::new(self.arbitration.implied_history(self.state, key));
-        history.parts =
-            history.parts.or_else(|| Some(self.arbitration.estimated_parts(&history, self.state, key)));
-        history
+        Box::new(self.arbitration.implied_history_with_parts(self.state, key))
     }
 
     /// Whether a write that has not changed a key still counts as a write of it.

@@ -125,6 +125,17 @@ impl Arbitration {
         })
     }
 
+    /// The history that a key without one counts as having, ready to be stored.
+    pub(in crate::arbitration) fn implied_history_with_parts(
+        &self,
+        state: &ShardState,
+        key: &[u8],
+    ) -> KeyHistory {
+        let mut history = self.implied_history(state, key);
+        history.parts = history.parts.or_else(|| Some(self.estimated_parts(&history, state, key)));
+        history
+    }
+
     /// The estimate for a history without times: each strong write counts for the expiry too.
     pub(in crate::arbitration) fn estimated_parts(
         &self,

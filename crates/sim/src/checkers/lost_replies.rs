@@ -1,0 +1,82 @@
+//! The replies that a write has missed, and follows all the same (`docs/internals/protocol.md`,
+//! *Mixed levels*, rule 8).
+//!
+//! A write after a retry counts as if its node had heard the reply to the first attempt. This
+//! module writes that time into the entry, so that each checker of the log needs only `precedence`.
+
+use super::precedence::holds;
+use bytes::Bytes;
+use group::AppliedEntry;
+use proto::conflict_record::Loss;
+use proto::hlc::Timestamp;
+use proto::ids::GroupId;
+use proto::log_entry::{ClientRequestId, LogEntry};
+use proto::ops::single_key;
+use proto::tentative::{Dot, Operation};
+use proto::versions::Versions;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The attempts of all shards' requests. Every replica reports each entry.
+#[derive(Default)]
+pub(super) struct LostReplies {
+    /// When each shard got the rules of protocol 17.
+    since: BTreeMap<GroupId, Timestamp>,
+    first_attempts: BTreeMap<(GroupId, ClientRequestId), Timestamp>,
+    /// Each key's retries, with the times of their first attempts.
+    retries: BTreeMap<Bytes, BTreeSet<(Timestamp, Dot)>>,
+}
+
+impl LostReplies {
+    /// Takes an entry. Returns whether it has raised the time that its write has heard of.
+    pub(super) fn applied(&mut self, entry: &mut AppliedEntry) -> bool {
+        let Some(Ok(mut decoded)) = entry.data.as_deref().map(postcard::from_bytes::<LogEntry>) else {
+            return false;
+        };
+        match &mut decoded {
+            LogEntry::Rules { version, .. } if *version >= Versions::EXACT_REPLIES => {
+                self.since.entry(entry.group).or_insert(entry.at);
+            }
+            LogEntry::Write { client: Some(id), .. } if entry.fresh => {
+                self.first_attempts.entry((entry.group, id.clone())).or_insert(entry.at);
+            }
+            LogEntry::Tentative { operation, .. } => {
+                self.note_attempt(entry, operation);
+                if self.since.get(&entry.group).is_some_and(|since| *since < entry.at)
+                    && let Some(time) = self.missed_by(operation)
+                    && let Some(heard) = operation.details.as_mut().and_then(|details| details.heard.as_mut())
+                {
+                    heard.time = time;
+                    entry.data = postcard::to_vec(&decoded).ok().map(Bytes::from);
+                    return true;
+                }
+            }
+            _ => {}
+        }
+        false
+    }
+
+    fn note_attempt(&mut self, entry: &AppliedEntry, operation: &Operation) {
+        let (Some(id), Some(key)) = (&operation.client, single_key(&operation.write)) else { return };
+        if !entry.has_reply {
+            return;
+        }
+        let first = *self.first_attempts.entry((entry.group, id.clone())).or_insert(entry.at);
+        let is_duplicate = entry.losses.iter().any(|loss| matches!(loss, Loss::Duplicate(_)));
+        if is_duplicate && operation.seen < first && first < entry.at {
+            self.retries.entry(key.clone()).or_default().insert((first, operation.dot));
+        }
+    }
+
+    /// The latest first attempt that a write follows only through a retry.
+    fn missed_by(&self, operation: &Operation) -> Option<Timestamp> {
+        let heard = operation.heard()?.time;
+        if heard < operation.seen {
+            return None;
+        }
+        let is_followed = |(first, retry): &&(Timestamp, Dot)| {
+            let is_earlier = retry.origin != operation.dot.origin || retry.number < operation.dot.number;
+            heard < *first && *first <= operation.time && is_earlier && holds(operation, *retry)
+        };
+        self.retries.get(single_key(&operation.write)?)?.iter().rfind(is_followed).map(|(first, _)| *first)
+    }
+}
