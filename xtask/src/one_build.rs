@@ -1,4 +1,5 @@
-//! Tests that `cargo dev` and `cargo test --workspace` share one build (decision 0002).
+//! Tests that `cargo dev` and `cargo test --workspace` share one build
+//! (`docs/internals/testing.md`, *One build*).
 //!
 //! If a library had other features in one of them, it and all that depend on it would be compiled
 //! twice.

@@ -4,7 +4,7 @@
 //! The checkers must accept all replies of the correct store and detect a single corrupted reply.
 //! If one of the store's rules is disabled, they must detect that in some histories.
 //!
-//! The store models `docs/internals/protocol.md`, *Sessions*, rules 2 to 4, for registers. It has
+//! The store models `docs/internals/reads.md`, *Sessions*, rules 2 to 4, for registers. It has
 //! no effects, no gc floor and no lost disks.
 
 use crate::lines::{check_level, text};

@@ -1,5 +1,5 @@
 //! The compact record of a linearizable MGET or EXISTS in its first round, whose parts travel in
-//! one bundle for each leading worker (`docs/internals/decisions/0085`).
+//! one bundle for each leading worker (`docs/internals/transactions.md`, *Bundles*).
 //!
 //! Its parts have consecutive read IDs, but no entries in `reads`. The record collects their
 //! results, and handles only the usual case. In any other, `atomic_reads` *unbundles* it: it gets a

@@ -1,7 +1,7 @@
 //! Per-connection state: the session, the requests in flight and the requests queued behind them.
 //!
 //! Program order is the order of replies, and commands to one shard execute in arrival order
-//! (`docs/internals/protocol.md`, *Sessions*, rule 7). Most commands keep this order without
+//! (`docs/internals/reads.md`, *Sessions*, rule 7). Most commands keep this order without
 //! waiting for each other: strong writes have sequence numbers, a linearizable read names the write
 //! that it must see, and weak writes reach the local replica in order. The other cases wait for
 //! earlier commands to the same shard:

@@ -8,7 +8,7 @@
 //! So if a read is still waiting for earlier writes when the next write arrives, the coordinator
 //! withdraws the read and gives it a sequence number in the write channel, between the two writes.
 //! It becomes a log entry that changes nothing and is served when it is applied
-//! (`docs/internals/decisions/0043`).
+//! (`docs/internals/reads.md`, *Reads between writes*).
 //!
 //! Invariants: a read is either in the write channel or in the read queue (`connections`).
 //! Everything behind it in the channel arrived after it.

@@ -1,5 +1,5 @@
 //! Rebuilds a replica that has lost acknowledged state, from its peers
-//! (`docs/internals/decisions/0034`).
+//! (`docs/internals/failures.md`, *Rebuilding a replica*).
 //!
 //! During the rebuild the replica has no Raft instance: it neither votes nor acknowledges entries.
 //! Its group is not among the core's groups, so the rest of the node treats the group as remote.

@@ -8,8 +8,8 @@
 //!
 //! Each difference is reported as an event. A replica that differs from an agreeing majority drops
 //! its state and is rebuilt, like one that has lost its disk (`rebuild`,
-//! `docs/internals/decisions/0040`). Without such a majority the correct state is unknown, and
-//! nothing else happens.
+//! `docs/internals/failures.md`, *Diverged replicas*). Without such a majority the correct state is
+//! unknown, and nothing else happens.
 //!
 //! Invariants: a replica quarantines only itself. Only digests at the same index are compared. At
 //! most `MAX_DIGESTS` digests are kept for each replica of a group.

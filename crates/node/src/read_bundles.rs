@@ -1,4 +1,4 @@
-//! Serves the bundles of MGET and EXISTS (`docs/internals/decisions/0085`).
+//! Serves the bundles of MGET and EXISTS (`docs/internals/transactions.md`, *Bundles*).
 //!
 //! Each part is a direct read, under the rules of `direct_reads`. A part that must wait joins its
 //! group's reads as if it had come alone, so a bundle never costs a further round trip. A

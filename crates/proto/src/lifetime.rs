@@ -1,5 +1,5 @@
 //! What a tentative write carries so that it behaves correctly when keys expire
-//! (`docs/internals/protocol.md`, *Expiry of weak writes*).
+//! (`docs/internals/arbitration.md`, *Expiry of weak writes*).
 //!
 //! The log may resolve a write hours after its origin accepted it. So a write brings the lifetime
 //! of the value that it changed, and, if that value has expired in the log meanwhile, a copy of it.

@@ -4,7 +4,7 @@
 //! An entry is a [`LogEntry`] in `postcard`, which is opaque to the consensus layer. Several writes
 //! may share one Raft entry (`entry_run`). The commit
 //! timestamp is not in the entry. Each replica computes the same one when it applies it:
-//! `max(proposed, last + 1)` (`docs/internals/protocol.md`, *Time*, rule 2).
+//! `max(proposed, last + 1)` (`docs/internals/writes.md`, *Time*, rule 2).
 
 use crate::batch::{BatchCommit, BatchId, BatchPart};
 use crate::entry_run;
@@ -133,8 +133,8 @@ pub enum EntryAction {
     /// Rejects the write: it would grow the data, and the leader's disk was nearly full.
     RejectDiskFull,
     /// Serves a read from the state at this log position. The client pipelined the read between two
-    /// writes (`docs/internals/decisions/0043`). It is stored as bytes that only the replying node
-    /// decodes, so reads can change between versions and old logs stay valid.
+    /// writes (`docs/internals/reads.md`, *Reads between writes*). It is stored as bytes that only
+    /// the replying node decodes, so reads can change between versions and old logs stay valid.
     Read(Bytes),
     /// Applies several operations atomically.
     Atomic(Box<Transaction>),

@@ -11,7 +11,7 @@ use crate::timing::{Execution, WaitCause};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-/// The value version and the point in time that a reply reflects (`docs/internals/protocol.md`,
+/// The value version and the point in time that a reply reflects (`docs/internals/writes.md`,
 /// *Certificates*).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Certificate {

@@ -1,5 +1,5 @@
 //! The memory for a shard's bookkeeping, and the reports by which it is divided among the shards
-//! (`docs/internals/protocol.md`, *Bookkeeping*).
+//! (`docs/internals/arbitration.md`, *Bookkeeping*).
 
 use crate::hlc::Timestamp;
 use crate::ids::GroupId;

@@ -1,5 +1,5 @@
 //! Sessions and their tokens. They carry program order from one request, connection, node or
-//! frontend to the next (`docs/internals/protocol.md`, *Sessions*).
+//! frontend to the next (`docs/internals/reads.md`, *Sessions*).
 //!
 //! A session is a time and a set of dots. No committed write that it depends on is later than the
 //! time. The dots identify the tentative writes that it depends on and that may be unresolved.

@@ -1,5 +1,5 @@
 //! Tentative writes: causal or eventual writes that the shard's log has not resolved yet
-//! (`docs/internals/protocol.md`, *Arbitration*).
+//! (`docs/internals/arbitration.md`, *Arbitration*).
 //!
 //! The replica that accepts such a write is its *origin*. It numbers its writes in one sequence for
 //! all shards. So an origin and a number, a *dot*, identify that write and all earlier writes of

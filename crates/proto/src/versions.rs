@@ -1,5 +1,5 @@
 //! The versions of the peer protocol: which ones a build supports, and when two builds are
-//! compatible (`docs/internals/protocol.md`, *Versions*).
+//! compatible (`docs/internals/membership.md`, *Versions*).
 
 use serde::{Deserialize, Serialize};
 use std::fmt::Display;

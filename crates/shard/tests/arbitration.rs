@@ -1,4 +1,4 @@
-//! Arbitration, entry by entry: the rules of `docs/internals/protocol.md`, *Arbitration*, on a
+//! Arbitration, entry by entry: the rules of `docs/internals/arbitration.md`, *Arbitration*, on a
 //! whole state machine, including snapshots.
 //!
 //! Timestamps are small numbers. Each entry commits one tick after the previous one, unless a test

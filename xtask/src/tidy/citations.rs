@@ -1,7 +1,7 @@
 //! Pages and headings that comments cite must exist.
 //!
 //! A citation is a path in backticks, optionally followed by a heading between asterisks, as in
-//! *`docs/internals/protocol.md`, \*Sessions\*, rule 2*. It can continue on the next line.
+//! *`docs/internals/reads.md`, \*Sessions\*, rule 2*. It can continue on the next line.
 
 use super::{Finding, Tree, links};
 use crate::source;

@@ -8,8 +8,19 @@
 use super::{Finding, Tree, links};
 use crate::source;
 
-const PAGES: &[&str] =
-    &["docs/internals/protocol.md", "docs/internals/weak-writes.md", "ARCHITECTURE.md", "CONTRIBUTING.md"];
+const PAGES: &[&str] = &[
+    "docs/internals/tour.md",
+    "docs/internals/writes.md",
+    "docs/internals/workers.md",
+    "docs/internals/reads.md",
+    "docs/internals/weak-writes.md",
+    "docs/internals/arbitration.md",
+    "docs/internals/storage.md",
+    "docs/internals/membership.md",
+    "docs/internals/failures.md",
+    "ARCHITECTURE.md",
+    "CONTRIBUTING.md",
+];
 
 pub(super) fn check(tree: &Tree) -> Vec<Finding> {
     let mut found = Vec::new();

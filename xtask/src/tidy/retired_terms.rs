@@ -3,7 +3,7 @@
 //!
 //! Text is compared as a sequence of lowercase words, so `for_good`, `ForGood` and a phrase that is
 //! wrapped over two comment lines all match. Only unambiguous terms are listed; the glossary of
-//! `docs/internals/protocol.md` has the preferred ones.
+//! `docs/internals/tour.md` has the preferred ones.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;

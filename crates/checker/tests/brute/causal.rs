@@ -113,7 +113,7 @@ impl<'a> Past<'a> {
     }
 
     /// The operations on its key that happened before it, without those that its own reply brings.
-    /// The same reply need not show these (`docs/internals/protocol.md`, *Sessions*, rule 3, waives
+    /// The same reply need not show these (`docs/internals/reads.md`, *Sessions*, rule 3, waives
     /// it for plain registers).
     fn past_of_key(&self, at: usize) -> Vec<usize> {
         let same_key = |other: &usize| self.records[*other].key == self.records[at].key;

@@ -8,7 +8,7 @@
 //! for their deadline, since they have not asked to stay available.
 //!
 //! When a request completes, its session joins what it has observed: commit timestamps and the dots
-//! of unresolved tentative writes (`docs/internals/protocol.md`, *Sessions*, rules 2, 3 and 6). An
+//! of unresolved tentative writes (`docs/internals/reads.md`, *Sessions*, rules 2, 3 and 6). An
 //! eventual request does not change the session.
 //!
 //! Invariant: a connection's session always fits in a token.

@@ -1,7 +1,7 @@
 //! Decides whether the weak writes on which a request depends let it start.
 //!
 //! A strong write starts only when every tentative write that its session depends on is resolved,
-//! because the log must order it after them (`docs/internals/protocol.md`, *Sessions*, rule 1). It
+//! because the log must order it after them (`docs/internals/reads.md`, *Sessions*, rule 1). It
 //! waits until watermarks cover the session's dots. If its ladder step ends first, it moves to the
 //! next step. A request also waits if its session could get more dots than fit in a token.
 //!

@@ -1,5 +1,5 @@
-//! The waits for weak writes that a client has not asked for (`docs/internals/protocol.md`, *Mixed
-//! levels*). A request has two:
+//! The waits for weak writes that a client has not asked for (`docs/internals/arbitration.md`,
+//! *Mixed levels*). A request has two:
 //!
 //! * A strong write or linearizable read follows the weak writes of its `keys` that this node has
 //!   acknowledged (`own_writes`). It starts once they are resolved. A watermark would show that

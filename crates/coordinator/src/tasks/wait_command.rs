@@ -5,7 +5,7 @@
 //! query is needed. The coordinator queries the replicas if the client requests more, or if a write
 //! is not committed. Each replica of the affected shards gets an empty causal read, in a session
 //! that contains only this connection's writes to that shard. It replies once all of them are on
-//! its disk (`docs/internals/protocol.md`, *Sessions*, rule 3; a replica applies only durable
+//! its disk (`docs/internals/reads.md`, *Sessions*, rule 3; a replica applies only durable
 //! entries).
 //!
 //! The origin of a tentative write counts like any other replica, so a session that moved between

@@ -2,9 +2,9 @@
 //! one numbered sequence. Together with the dedup table it applies each write exactly once.
 //!
 //! There is one channel per group rather than per connection, so the dedup table needs only one row
-//! per node (`docs/internals/decisions/0020`). Retransmission is go-back-N: after a failover, a
-//! broken link or a reported gap, the coordinator resends everything from that point. The dedup
-//! table replies to duplicates.
+//! per node (`docs/internals/writes.md`, *Write channels*). Retransmission is go-back-N: after a
+//! failover, a broken link or a reported gap, the coordinator resends everything from that point.
+//! The dedup table replies to duplicates.
 //!
 //! A timeout sends only *probes*: numbers without their writes, each naming itself as its
 //! predecessor. No leader accepts one. It repeats the reply if it has applied that number, reports

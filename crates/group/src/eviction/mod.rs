@@ -1,5 +1,5 @@
 //! Eviction: a node near its memory limit chooses *victims* among all its replicas, and asks their
-//! leaders to log their removal (`docs/internals/decisions/0067-eviction.md`).
+//! leaders to log their removal (`docs/internals/memory.md`, *Eviction*).
 //!
 //! * `accesses` reports the keys that clients use to their replicas.
 //! * `sampling` chooses the victims. `threshold` and `ageing` make that one choice for all workers.

@@ -6,7 +6,7 @@
 //! because log order is timestamp order. So a read that needs every write up to some time waits
 //! until the safe time has reached it, and is then served from the local state. Its position in the
 //! cluster's total order is the later of its session's time and the version that it read
-//! (`docs/internals/protocol.md`, *Sessions*, rule 2).
+//! (`docs/internals/reads.md`, *Sessions*, rule 2).
 //!
 //! An idle shard writes nothing, so its safe time does not advance. The replica then asks the
 //! leader for an empty entry (`Message::TimeWanted`). It repeats the request until the entry

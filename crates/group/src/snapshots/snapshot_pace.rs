@@ -2,7 +2,7 @@
 //!
 //! No client waits for a snapshot, so the core writes a few pieces per tick. It writes at full
 //! speed only when the WAL still outgrows its limit, or disk space is short
-//! (`docs/internals/decisions/0063`).
+//! (`docs/internals/storage.md`, *Snapshots*).
 //!
 //! `snapshots` chooses the next group and writes its file.
 

@@ -1,5 +1,5 @@
 //! The fast path for reads that a local replica can serve immediately
-//! (`docs/internals/decisions/0060`).
+//! (`docs/internals/reads.md`, *The fast path*).
 //!
 //! Reads are served just before a flush, with its clock reading. That reading is later than their
 //! arrival, and nothing is applied before they are served. So if a lease holds at that reading, the

@@ -9,7 +9,7 @@
 //!
 //! A batch has no waiter if it holds only tentative writes of other origins, or the entries that
 //! resolve them. It waits for a short time, or for the first waiter. So a tentative write costs an
-//! fsync at its origin, and few elsewhere (`docs/internals/decisions/0033`).
+//! fsync at its origin, and few elsewhere (`docs/internals/storage.md`, *Group commit*).
 //!
 //! The entries of the sequencer are *urgent*: it has already gathered many requests into each.
 //!

@@ -1,4 +1,4 @@
-//! Raises the peer protocol version that the cluster uses (`docs/internals/protocol.md`,
+//! Raises the peer protocol version that the cluster uses (`docs/internals/membership.md`,
 //! *Versions*).
 //!
 //! A new or restored cluster, and the data of an earlier release, start below the oldest version

@@ -2,7 +2,7 @@
 //!
 //! An *effect* applies whenever it is resolved: an increment, an added member, a pushed element. An
 //! *assignment* replaces a key, a field or a score, so of two concurrent assignments one must lose
-//! (`docs/internals/protocol.md`, *Arbitration*). A write whose reply is itself a decision (a
+//! (`docs/internals/arbitration.md`, *Arbitration*). A write whose reply is itself a decision (a
 //! condition, a pop, a move) is neither, and is rejected below sequential.
 //!
 //! A tentative write has one key and uses absolute times. It is unknown when it will be resolved,

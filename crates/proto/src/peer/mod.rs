@@ -1,4 +1,4 @@
-//! The messages between the nodes of a bootstrapped cluster (`docs/internals/protocol.md`,
+//! The messages between the nodes of a bootstrapped cluster (`docs/internals/writes.md`,
 //! *Messages*).
 //!
 //! The types are Quartet's own, not those of the Raft library. `consensus` validates and

@@ -1,4 +1,4 @@
-//! What the nodes of a region exchange to maintain a common cut (`docs/internals/protocol.md`,
+//! What the nodes of a region exchange to maintain a common cut (`docs/internals/weak-writes.md`,
 //! *The cut of a region*).
 
 use super::GroupBits;

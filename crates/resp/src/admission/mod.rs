@@ -1,5 +1,5 @@
 //! Admission control: which clients may connect, and which commands start now, wait, or are shed.
-//! It keeps an overloaded node working (`docs/internals/decisions/0041`).
+//! It keeps an overloaded node working (`docs/internals/workers.md`, *Admission control*).
 //!
 //! * `port`: the kinds of port. `accept`: admits or rejects clients. `rejected_client`: a client
 //!   that connects before the node has a frontend.

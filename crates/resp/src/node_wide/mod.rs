@@ -1,4 +1,5 @@
-//! Commands about the whole node, which has several workers (`docs/internals/decisions/0078`).
+//! Commands about the whole node, which has several workers (`docs/internals/workers.md`, *Commands
+//! about the whole node*).
 //!
 //! Such a command is *parked* until it has what it `needs`, and later commands of its connection
 //! wait. Statistics need the workers' `figures`, which `rounds` of messages bring up to date. Only

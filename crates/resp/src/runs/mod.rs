@@ -1,5 +1,5 @@
 //! Runs: reads that go from a connection's input to its reply buffer, without being in flight
-//! (`docs/internals/decisions/0060`).
+//! (`docs/internals/reads.md`, *The fast path*).
 //!
 //! A connection whose next command reads one key waits for the clock reading of the next flush.
 //! Then its commands on keys start one after another, up to its quota. Each read is parsed, checked

@@ -252,7 +252,7 @@ impl Links {
     }
 
     /// Stops this node if it meets a member of the previous release, until its metadata has the
-    /// oldest protocol version of this build (`docs/internals/protocol.md`, *Versions*).
+    /// oldest protocol version of this build (`docs/internals/membership.md`, *Versions*).
     pub(crate) fn expect_full_stop(&mut self) {
         self.expects_full_stop = true;
     }

@@ -4,7 +4,7 @@
 //! machine, and far more on a virtual one, which must first get its CPU back. So while events
 //! arrive quickly, the loop keeps polling and yields the CPU between polls. It sleeps after 100 µs
 //! without an event. An idle node sleeps, because its events are ticks apart
-//! (`docs/internals/decisions/0025`).
+//! (`docs/internals/workers.md`, *Polling*).
 //!
 //! On Linux, timeouts have microsecond instead of millisecond precision, so that a WAL batch is not
 //! late by several times its wait.

@@ -1,4 +1,4 @@
-//! The worker threads of a node (`docs/internals/decisions/0061`).
+//! The worker threads of a node (`docs/internals/workers.md`, *What workers share*).
 //!
 //! Each thread owns a `Worker`: one core and its Redis clients. The first thread runs the `driver`.
 //! The others run the short loop in this file, which has no links and no disk. Threads exchange

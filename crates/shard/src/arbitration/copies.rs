@@ -1,5 +1,5 @@
 //! What both sets of rules know about a write whose value may have expired in the log
-//! (`docs/internals/protocol.md`, *Expiry of weak writes*):
+//! (`docs/internals/arbitration.md`, *Expiry of weak writes*):
 //!
 //! * A write expires with its value. It does not count in a later value of its key.
 //! * A write that missed its value's expiry does not create a permanent key.

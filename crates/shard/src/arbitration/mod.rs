@@ -1,4 +1,4 @@
-//! Arbitration: how the log resolves tentative writes (`docs/internals/protocol.md`,
+//! Arbitration: how the log resolves tentative writes (`docs/internals/arbitration.md`,
 //! *Arbitration*). Each origin's writes are resolved once and in order. A strong write wins;
 //! otherwise the newest write does.
 //!

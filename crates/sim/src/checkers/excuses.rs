@@ -97,7 +97,7 @@ excuses! {
     /// A request got `OOM` when no other error was allowed.
     MemoryFull "memory-full" = LIMITS => "writes that grow the data get `OOM`",
     /// A key was written before the shards of its new cluster had logged their rules.
-    NewCluster "new-cluster" = "internals/protocol.md" => "A shard applies these rules from its `Rules` entry on",
+    NewCluster "new-cluster" = "internals/arbitration.md" => "A shard applies these rules from its `Rules` entry on",
     /// A weak write lost to a strong write of another node that preceded it by less than the skew.
     ClockSkew "clock-skew" = CONSISTENCY =>
         "committed before it**, within the skew of the clocks",

@@ -56,7 +56,7 @@ pub(super) struct Fates {
     /// hours off.
     times: BTreeMap<(Option<GroupId>, Origin), BTreeMap<u64, Timestamp>>,
     /// If an origin's clock was hours ahead when it accepted a write, the leader assigns its own
-    /// time to that write (`docs/internals/protocol.md`, *Time*, rule 5). Times then increase only
+    /// time to that write (`docs/internals/writes.md`, *Time*, rule 5). Times then increase only
     /// per shard. The same holds with several cores, which accept writes concurrently. Times of
     /// different shards are never compared.
     pub(super) rise_by_shard: bool,

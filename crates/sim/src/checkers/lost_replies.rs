@@ -1,4 +1,4 @@
-//! The replies that a write has missed, and follows all the same (`docs/internals/protocol.md`,
+//! The replies that a write has missed, and follows all the same (`docs/internals/arbitration.md`,
 //! *Mixed levels*, rule 8).
 //!
 //! A write after a retry counts as if its node had heard the reply to the first attempt. This

@@ -1,4 +1,4 @@
-//! Which commits a tentative write follows (`docs/internals/protocol.md`, *Arbitration*). The
+//! Which commits a tentative write follows (`docs/internals/arbitration.md`, *Arbitration*). The
 //! models of the log share this restatement, which calls none of the state machine's code.
 //!
 //! Not here: whether a write was right about what its node had heard (`contract`).

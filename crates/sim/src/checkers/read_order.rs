@@ -1,5 +1,5 @@
 //! Checks pipeline order. On one slot, no strong operation is ordered before one that its
-//! connection sent earlier (`docs/internals/protocol.md`, *Sessions*, rule 7). A read shows the
+//! connection sent earlier (`docs/internals/reads.md`, *Sessions*, rule 7). A read shows the
 //! effects of earlier writes and none of later ones.
 //!
 //! Two pipelined operations are concurrent, so they can be linearizable and still be in the wrong

@@ -1,5 +1,5 @@
 //! The time by which a tentative write competes. That is its own time, unless it follows the retry
-//! of a newer write of its key (`docs/internals/protocol.md`, *Mixed levels*, rule 8).
+//! of a newer write of its key (`docs/internals/arbitration.md`, *Mixed levels*, rule 8).
 
 use super::precedence::holds;
 use bytes::Bytes;

@@ -1,6 +1,6 @@
 //! Checks that a strong write is ordered after all dependencies of its session. Everything that the
 //! session had written or read at weak levels must be resolved at an earlier timestamp
-//! (`docs/internals/protocol.md`, *Sessions*, rule 1).
+//! (`docs/internals/reads.md`, *Sessions*, rule 1).
 //!
 //! The level checkers detect a write that is ordered too early only if a client reads both keys in
 //! between, which is rare. This checker compares the write's version directly with the fates of the

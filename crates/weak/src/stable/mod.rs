@@ -1,5 +1,5 @@
 //! Stable reads: a node serves its clients' causal requests from a *cut* that all its shards have
-//! reached (`docs/internals/protocol.md`, *Stable reads*).
+//! reached (`docs/internals/weak-writes.md`, *Stable reads*).
 //!
 //! Shards stop at different times in a partition. A session that had read the newest state of one
 //! could not use the others. A session that sees only the cut can use all of them, for as long as

@@ -1,5 +1,5 @@
 //! The workers of a node share one origin, so that sessions do not grow with the number of workers
-//! (`docs/internals/decisions/0079`).
+//! (`docs/internals/weak-writes.md`, *Several workers*).
 //!
 //! 1. Each worker uses its own subset of the numbers (`Layout::number_after`).
 //! 2. A sibling without waiting or unresolved writes of its own becomes *idle*. Before its next

@@ -1,8 +1,8 @@
 //! Disk health: whether there is free space, and whether WAL fsyncs complete.
 //!
 //! * *Low*: free space is below the reserve. Leaders reject writes that grow the data with
-//!   `DISKFULL`, through a log entry as for the memory limit (`docs/internals/decisions/0035`). The
-//!   node transfers its leaderships where another replica can lead.
+//!   `DISKFULL`, through a log entry as for the memory limit (`docs/internals/storage.md`,
+//!   *A full disk*). The node transfers its leaderships where another replica can lead.
 //! * *Out*: half of the current WAL segment is used, and there is no space for the next one. The
 //!   rest of the segment is reserved for elections: votes, and a new leader's first entry. No other
 //!   entries and no tentative writes are written. Reads continue in both states.

@@ -2,7 +2,7 @@
 //!
 //! A watermark states that all writes of an origin up to *n* are resolved, at times up to *t*, so
 //! the time *t* replaces any dot up to *n*. In a healthy cluster, sessions keep dots only for
-//! milliseconds (`docs/internals/protocol.md`, *Watermarks*).
+//! milliseconds (`docs/internals/weak-writes.md`, *Watermarks*).
 //!
 //! Some older watermarks are kept too, because a dot is replaced by the time of the earliest one
 //! that covers it. With only the newest, a reader would depend on all later writes of the key's

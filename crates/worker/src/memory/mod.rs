@@ -2,10 +2,10 @@
 //!
 //! It proposes a write that grows the data only if the node's data, plus everything that its
 //! leaders have in flight, is below the limit. Otherwise it proposes a rejection
-//! (`docs/internals/decisions/0026`). An upper bound on the growth comes from the write's arguments
-//! or from the state (`growth`). If only these bounds exceed the limit, the write waits until the
-//! writes in flight are applied and deleted data is freed, and is then estimated again. So no write
-//! is rejected because of an estimate.
+//! (`docs/internals/memory.md`, *The memory limit*). An upper bound on the growth comes from the
+//! write's arguments or from the state (`growth`). If only these bounds exceed the limit, the write
+//! waits until the writes in flight are applied and deleted data is freed, and is then estimated
+//! again. So no write is rejected because of an estimate.
 //!
 //! A node's data exceeds the limit by at most the `margin`, plus the writes that leaders on other
 //! nodes have in flight for shards that it follows. Each such leader may add the margin, or one

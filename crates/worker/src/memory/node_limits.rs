@@ -1,5 +1,5 @@
 //! The memory limits of all nodes, which leaders enforce for their followers
-//! (`docs/internals/decisions/0076-limits-of-followers.md`).
+//! (`docs/internals/memory.md`, *The limits of followers*).
 //!
 //! A node's *need* is the total size of its shards at their leaders, so it includes the entries
 //! that the node has yet to apply. A shard does not grow while the need of a reachable voter is at

@@ -1,4 +1,5 @@
-//! The workers of one node, which are each other's *siblings* (`docs/internals/decisions/0061`).
+//! The workers of one node, which are each other's *siblings* (`docs/internals/workers.md`, *What
+//! workers share*).
 //!
 //! Each worker has its own core, shards, clients and coordinator. The *first worker* also owns the
 //! node-wide resources: the links, the WAL, the cluster metadata and cluster time. Workers share no

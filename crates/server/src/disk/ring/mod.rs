@@ -1,5 +1,5 @@
 //! Writes small WAL batches from the event loop through io_uring, which saves waking the log
-//! thread and being woken by it (`docs/internals/decisions/0086`).
+//! thread and being woken by it (`docs/internals/storage.md`, *io_uring*).
 //!
 //! Invariants:
 //!

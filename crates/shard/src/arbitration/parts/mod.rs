@@ -1,5 +1,5 @@
 //! The rule of parts, by which the log resolves a weak write from protocol 16 on
-//! (`docs/internals/protocol.md`, *Parts*):
+//! (`docs/internals/arbitration.md`, *Parts*):
 //!
 //! > A key consists of parts: its expiry, and each field, member or top-level JSON member. A string
 //! > or list is one part. A weak write runs once, at its place in the log, as Redis would run it.

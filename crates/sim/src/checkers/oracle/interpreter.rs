@@ -1,7 +1,7 @@
 //! The reference interpreter of the rule of parts: the state of one key as a function of its log.
 //!
 //! It forgets nothing, and finds a rival by reading all earlier writes. The numbers are those of
-//! the rules in `docs/internals/protocol.md`.
+//! the rules in `docs/internals/arbitration.md`.
 
 use super::execution::{Part, Step, alive, execute, picture, state_at};
 use super::table::{Kind, Parts, row};

@@ -86,7 +86,7 @@ pub struct ClientRequest {
 pub struct ClientReply<'a> {
     /// The reply to the command.
     pub reply: Reply,
-    /// The certificate of the reply (`docs/internals/protocol.md`, *Certificates*).
+    /// The certificate of the reply (`docs/internals/writes.md`, *Certificates*).
     pub certificate: Certificate,
     /// The level that was met, and the tentative writes that the reply depends on.
     pub achieved: &'a Achieved,
