@@ -6,8 +6,16 @@
 //! It then applies committed entries and replies to their coordinators (`apply`). [`scripts`] runs
 //! scripts, and `batch` takes part in cross-shard requests.
 //!
-//! The other public modules each own a task that spans all groups, such as [`snapshots`] or
-//! [`eviction`].
+//! `replicas` has all groups of the worker, and their shared resources. The other modules each own
+//! one task:
+//!
+//! * [`snapshots`] decides when to take a snapshot, and `snapshot_transfer` sends one to a
+//!   follower. `archive_buffer` keeps applied entries for an archiver.
+//! * `membership` changes a group's replicas, and `balancing` transfers its leadership. `rebuild`
+//!   restores a replica from its peers, and `state_digests` finds one that has diverged.
+//! * `read_leases` has the rules under which followers serve linearizable reads.
+//! * [`eviction`] samples the keys to evict, and `quotas` divides the memory for bookkeeping.
+//! * `unix_time` converts times while the cluster's time is ahead of the clocks.
 //!
 //! Invariant: replicated state changes only by a committed entry or by a snapshot.
 

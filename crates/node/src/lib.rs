@@ -9,12 +9,14 @@
 //! `outputs`.
 //!
 //! * Requests: `direct_reads`, `read_bundles`, `prefetch`, `key_ownership`, and `participant` for
-//!   cross-shard batches.
+//!   cross-shard batches. `local_reads` has the policy and the messages of read leases, and
+//!   `client_times` converts the times in commands and replies.
 //! * Notifications: `pubsub`, `tracking`, `watches`.
 //! * Memory: `budgets`, `log_retention`, `compaction`.
 //! * Storage: `disk`, and `transfers` of snapshots.
-//! * The cluster and the node: `members`, `siblings`, `inspect`.
-//! * What the worker does next: `agenda`, `timers`, `shutdown`.
+//! * The cluster and the node: `members`, `siblings`, `inspect`, and `mesh`, which routes frames
+//!   around broken links.
+//! * What the worker does next: `agenda`, `timers`, `shutdown`, and `sleep` for idle groups.
 //!
 //! Invariants: this crate has no clock, thread, socket, file or random source. The same inputs give
 //! the same outputs, byte for byte. No component sees the core, whose fields are private to `core`.

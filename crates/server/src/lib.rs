@@ -4,6 +4,8 @@
 //! * `driver` is the first worker's `mio` event loop. It reads Redis connections and peer `links`,
 //!   steps and flushes the core, and writes. `workers` has the other worker threads.
 //! * `disk` has the data directory and its two threads. `os` wraps clocks, signals and polling.
+//! * `frontends` has the HTTP API, and the listeners and sockets of Redis clients.
+//! * `backup` fetches, verifies and restores backups and archives, and converts backups to RDB.
 //! * `conflicts` writes and reads the conflict file, and has a thread of its own.
 //! * `admin` relays administrative commands between members, `doctor` has the health checks, and
 //!   `faults` injects faults for testing.

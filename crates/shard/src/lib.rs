@@ -14,6 +14,11 @@
 //! reads, and [`arbitration`] also shows unresolved writes on top of them. [`split`], [`dump`] and
 //! [`restore`] work on values outside any shard. [`replay`] finds the state as of a time.
 //!
+//! `dedup` recognizes repeated writes and request IDs. A shard also has state for cross-shard
+//! batches (`batch`), large values (`uploads`), watches (`change_history`) and stable reads
+//! (`earlier_versions`). `legacy` has the larger rules for entries of earlier protocols, and its
+//! header lists the others.
+//!
 //! Invariants:
 //! * Only entries and snapshots change replicated state.
 //! * Local state, such as the earlier versions of keys, never affects the result of an entry.

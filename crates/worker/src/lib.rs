@@ -1,6 +1,6 @@
 //! What all components of one worker share: its contract with the driver ([`io`]), what it knows
-//! ([`facts`]), the [`health`] of all nodes, its clocks, its outbox, its part of the WAL and of the
-//! memory limit, and the messages to its [`siblings`].
+//! ([`facts`]), the [`health`] of all nodes, its clocks (`time`), its outbox (`network`), its part
+//! of the WAL (`disk`) and of the `memory` limit, and the messages to its [`siblings`].
 //!
 //! The core owns one of each, and lends a component those that it may use for one call.
 //!
