@@ -120,7 +120,7 @@ fn files(root: &Path, program: &Path) -> Result<Vec<Packed>> {
         add(&format!("usr/share/{debian}"), &format!("share/{tar}"), said(&["completions", shell])?);
     }
     for (name, contents) in [
-        ("README.md", without_links(&String::from_utf8(read("packaging/README.md")?)?).into_bytes()),
+        ("README.md", without_links(&String::from_utf8(read("docs/start/install.md")?)?).into_bytes()),
         ("quartet.env.example", read("packaging/quartet.env.example")?),
         ("copyright", copyright),
     ] {
@@ -136,7 +136,8 @@ fn files(root: &Path, program: &Path) -> Result<Vec<Packed>> {
     Ok(files)
 }
 
-/// Replaces the links of the packaging README by paths in the source tree, which is not installed.
+/// Replaces the links of the page on installing by paths in the source tree, which is not
+/// installed.
 fn without_links(mut rest: &str) -> String {
     let mut text = String::new();
     while let Some((before, after)) = rest.split_once("](")
@@ -144,10 +145,12 @@ fn without_links(mut rest: &str) -> String {
             (before.rsplit_once('['), after.split_once(')'))
     {
         let file = target.split_once('#').map_or(target, |(file, _)| file);
-        text += &match file.strip_prefix("../") {
-            Some(path) => format!("{before}{label} (`{path}` in the source)"),
-            None => format!("{before}{label}"),
-        };
+        text += before;
+        text += label;
+        if !file.is_empty() {
+            let path = format!("docs/start/{file}").replace("start/../", "").replace("docs/../", "");
+            text += &format!(" (`{path}` in the source)");
+        }
         rest = after;
     }
     text + rest
@@ -207,8 +210,12 @@ mod tests {
 
     #[test]
     fn the_installed_readme_names_files_instead_of_linking_them() {
-        let text = without_links("[Unit] is in [`a.service`](a.service); see [TLS](../docs/b.md#tls).");
-        assert_eq!(text, "[Unit] is in `a.service`; see TLS (`docs/b.md` in the source).");
+        let text =
+            without_links("[Unit] is [below](#unit), in [a](../../a.service); see [TLS](../b.md#tls).");
+        assert_eq!(
+            text,
+            "[Unit] is below, in a (`a.service` in the source); see TLS (`docs/b.md` in the source)."
+        );
     }
 
     #[test]
