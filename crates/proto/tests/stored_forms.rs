@@ -449,7 +449,7 @@ fn later_actions() -> Vec<(String, EntryAction)> {
     *id = proto::ops::NewId::NextAt(1_000);
     all.push(("XADD at a Unix time".to_owned(), EntryAction::Apply(added)));
     let unit = proto::ops::TtlUnit::Seconds.during(proto::time::ClockLead::ending_at(5_000));
-    let converted = proto::ops::Read::Key(proto::ops::KeyRead::Ttl { key: b("k"), unit });
+    let converted = Read::Key(KeyRead::Ttl { key: b("k"), unit });
     all.push(("TTL during a lead".to_owned(), EntryAction::from_read(&converted)));
     all
 }

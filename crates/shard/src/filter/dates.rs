@@ -1,4 +1,4 @@
-//! Facts about keys and elements, each with its exact time. An entry takes a fifteenth of the
+//! Facts about keys and elements, each with its exact time. An entry takes a twentieth of the
 //! memory of a history.
 //!
 //! The entries are divided by hash into pages, so each page is a random sample of all times. When
@@ -16,7 +16,9 @@ use std::collections::BTreeMap;
 /// A page with more entries is split, and one with less than half as many is merged.
 const PAGE_ENTRIES: usize = 128;
 /// The memory of an entry with its share of a page.
-const ENTRY_BYTES: u64 = 28;
+const ENTRY_BYTES: u64 = 20;
+/// The memory of the number of a dot.
+const NUMBER_BYTES: u64 = 40;
 /// A page that must shrink gives up this fraction of its entries.
 const SHED_SHARE: usize = 8;
 
@@ -46,7 +48,7 @@ pub(crate) struct Dated {
     pub(crate) facts: u8,
     pub(crate) author: Author,
     pub(crate) at: Timestamp,
-    /// For the addition of a member, the number of its dot. Otherwise 0.
+    /// The number of the write's dot, or 0. It is kept only for the addition of a member.
     pub(crate) number: u64,
 }
 
@@ -56,7 +58,6 @@ struct Entry {
     author: u8,
     at: Timestamp,
     facts: u8,
-    number: u64,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -64,6 +65,8 @@ pub(crate) struct Dates {
     /// By the first subject of their range.
     pages: BTreeMap<Subject, Vec<Entry>>,
     origins: Vec<Origin>,
+    /// The numbers of some writes, by their times. Each goes with the first of its entries to go.
+    numbers: BTreeMap<Timestamp, u64>,
     /// The subject at which shrinking continues.
     cursor: Subject,
     /// No entry is as old as this.
@@ -89,7 +92,8 @@ impl Dates {
             UNKNOWN => Author::Unknown,
             code => Author::Origin(self.origins[usize::from(code - FIRST_ORIGIN)]),
         };
-        Dated { subject: entry.subject, facts: entry.facts, author, at: entry.at, number: entry.number }
+        let number = self.numbers.get(&entry.at).copied().unwrap_or(0);
+        Dated { subject: entry.subject, facts: entry.facts, author, at: entry.at, number }
     }
 
     fn code_of(&mut self, author: Author) -> u8 {
@@ -108,7 +112,7 @@ impl Dates {
 
     /// Records facts, except those for which the author already has a later time.
     pub(crate) fn insert(&mut self, new: Dated) {
-        let Dated { subject, mut facts, at, mut number, .. } = new;
+        let Dated { subject, mut facts, at, number, .. } = new;
         let author = self.code_of(new.author);
         let hash = subject.iter().fold(u64::from(facts), |hash, byte| hash << 8 | u64::from(*byte));
         self.checksum = self.checksum.wrapping_add(hash).wrapping_add(at.0);
@@ -120,11 +124,13 @@ impl Dates {
                     facts &= !entry.facts;
                 } else {
                     facts |= std::mem::take(&mut entry.facts);
-                    number = number.max(entry.number);
                 }
             }
-            entries.push(Entry { subject, author, at, facts, number });
+            entries.push(Entry { subject, author, at, facts });
         });
+        if number > 0 && self.of(subject).any(|dated| dated.at == at) {
+            self.numbers.insert(at, number);
+        }
     }
 
     /// Removes these facts of a subject.
@@ -147,6 +153,9 @@ impl Dates {
         let mut entries = page[first..end].to_vec();
         change(&mut entries);
         entries.retain(|entry| entry.facts != 0);
+        for old in page[first..end].iter().filter(|old| entries.iter().all(|entry| entry.at != old.at)) {
+            self.numbers.remove(&old.at);
+        }
         entries.sort_unstable();
         self.len = self.len + entries.len() as u64 - (end - first) as u64;
         if page.len() + entries.len() > page.capacity() {
@@ -172,6 +181,7 @@ impl Dates {
             return;
         }
         self.released = up_to;
+        self.numbers.retain(|at, _| *at > up_to);
         self.pages.retain(|_, page| {
             page.retain(|entry| entry.at > up_to);
             page.shrink_to(page.len() + page.len() / 8);
@@ -210,6 +220,9 @@ impl Dates {
             self.pages.insert(start, page);
         }
         self.len -= count as u64;
+        for (.., entry) in shed {
+            self.numbers.remove(&entry.at);
+        }
         shed.iter().map(|ranked| self.dated(ranked.2)).collect()
     }
 
@@ -229,12 +242,12 @@ impl Dates {
 
     /// About how much memory it occupies.
     pub(crate) fn bytes(&self) -> u64 {
-        ENTRY_BYTES * self.len
+        ENTRY_BYTES * self.len + NUMBER_BYTES * self.numbers.len() as u64
     }
 
     /// Stands for the content in a state digest, without reading it.
     pub(crate) fn summary(&self) -> [u64; 2] {
-        [self.checksum, self.len]
+        [self.checksum, self.bytes()]
     }
 
     /// Completes a table that was just deserialized. Returns `false` if it breaks an invariant.
@@ -272,6 +285,18 @@ mod tests {
         assert_eq!(dates.of(expected[0].subject).collect::<Vec<_>>(), expected);
         dates.release(Timestamp::from_wall_ms(7));
         dates.remove(expected[0].subject, 0b0110);
+        assert_eq!(dates.bytes(), 0);
+    }
+
+    #[test]
+    fn a_number_lasts_only_as_long_as_an_entry() {
+        let mut dates = Dates::default();
+        for at_ms in 1..=100 {
+            dates.insert(Dated { number: 7 * at_ms, ..written(1, 1, at_ms) });
+        }
+        let numbers: Vec<u64> = dates.of(written(1, 1, 0).subject).map(|dated| dated.number).collect();
+        assert_eq!((numbers, dates.bytes()), (vec![700], ENTRY_BYTES + NUMBER_BYTES));
+        dates.shed(&[], true);
         assert_eq!(dates.bytes(), 0);
     }
 

@@ -87,11 +87,11 @@ impl Contest<'_> {
     fn compacted_addition(&self, name: &[u8]) -> Option<SupersedeReason> {
         let trace = Trace::Addition(name);
         let is_unfollowed = |dated: Dated| match dated.author {
-            Author::Origin(origin) => {
+            Author::Origin(origin) if dated.number > 0 => {
                 let addition = (Dot { origin, number: dated.number }, dated.at);
                 !has_observed(self.operation, self.follows(), self.retries(), addition)
             }
-            Author::Strong | Author::Unknown => true,
+            _ => true,
         };
         // This finds only the additions that have lost their times.
         self.compacted_rival(trace, Timestamp(u64::MAX)).or_else(|| {

@@ -10,3 +10,6 @@ run 1s quietly
 2: WITH k linearizable ID "ann:1" DO MULTI 5 SET k v EX 100 2 TTL k
 2: WITH k linearizable ID "ann:2" DO MULTI 5 SET k v EX 100 2 TTL k 2 PTTL k
 ---
+1: WITH k linearizable ID ann:1 DO MULTI 5 SET k v EX 100 2 TTL k → [OK, 100]
+2: WITH k linearizable ID ann:1 DO MULTI 5 SET k v EX 100 2 TTL k → [OK, 100]
+2: WITH k linearizable ID ann:2 DO MULTI 5 SET k v EX 100 2 TTL k 2 PTTL k → [OK, 100, 100000]

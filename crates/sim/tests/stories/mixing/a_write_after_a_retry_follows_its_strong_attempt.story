@@ -12,6 +12,7 @@ lose to 3
 run 20ms quietly
 isolate 3
 run 2s quietly
+1: MGET k gone contested
 1: SET contested theirs
 3: WITH k eventual ID "ann:1" DO SET k first
 3: WITH h eventual ID "ann:2" DO HSET h f first
@@ -28,3 +29,16 @@ await resolved
 1: MGET k gone contested
 1: HGET h f
 ---
+1: SET gone old → OK
+1: MGET k gone contested → ["first", nothing, "first"]
+1: SET contested theirs → OK
+3: WITH k eventual ID ann:1 DO SET k first → OK (tentative)
+3: WITH h eventual ID ann:2 DO HSET h f first → 1 (tentative)
+3: WITH gone eventual ID ann:3 DO DEL gone → 1 (tentative)
+3: WITH contested eventual ID ann:4 DO SET contested first → OK (tentative)
+3: SET@eventual k second → OK (tentative)
+3: HSET@eventual h f second → 0 (tentative)
+3: SET@eventual gone second → OK (tentative)
+3: SET@eventual contested second → OK (tentative)
+1: MGET k gone contested → ["second", "second", "theirs"]
+1: HGET h f → "second"
