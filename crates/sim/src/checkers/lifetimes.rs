@@ -9,7 +9,7 @@
 //! * Each element that is not added, and each that a late expiry removes, has a record.
 //! * No limiter is permanent in the end.
 
-use super::precedence::follows;
+use super::precedence::{follows, follows_compacted};
 use super::records::{self, Records};
 use super::resolved::Resolved;
 use super::used_ids::{Attempt, UsedIds};
@@ -20,6 +20,7 @@ use crate::workload::offline::elements::{
 };
 use bytes::Bytes;
 use group::{AppliedEntry, Decision};
+use proto::conflict_record::Loss;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex};
 use proto::log_entry::{EntryAction, LogEntry};
@@ -289,7 +290,13 @@ impl Key {
     }
 
     /// Checks the verdict on the first attempt of a tentative write.
-    fn check_verdict(&self, operation: &Operation, verdict: Verdict, change: &Change) -> Result<(), Broken> {
+    fn check_verdict(
+        &self,
+        operation: &Operation,
+        verdict: Verdict,
+        change: &Change,
+        entry: &AppliedEntry,
+    ) -> Result<(), Broken> {
         let Change { at, before, after, old, new } = change;
         let own = added_by(operation.writes());
         let lifetime = operation.lifetime().unwrap_or_default();
@@ -350,9 +357,17 @@ impl Key {
                     operation.has_parts() && follows_parts(end_ms)
                         || self.renewals.iter().filter(is_newer).any(|(_, ms)| *ms == end_ms)
                 };
+                let differs = created
+                    .is_some_and(|it| it.expires_at_ms != lifetime.until_ms && !is_kept(it.expires_at_ms));
+                // A summary can take an earlier claim on the expiry for a later one.
+                let has_lost_to_summary = follows_compacted(operation, *at) < entry.undated
+                    && before.as_ref().map(|it| it.expires_at_ms) == created.map(|it| it.expires_at_ms)
+                    && entry
+                        .losses
+                        .iter()
+                        .any(|it| matches!(it, Loss::Superseded(_, SupersedeReason::Floor(_))));
                 require(
-                    created
-                        .is_none_or(|it| it.expires_at_ms == lifetime.until_ms || is_kept(it.expires_at_ms)),
+                    !differs || Excuse::FalseMatch.applies(has_lost_to_summary),
                     LIFETIME,
                     "the expiry differs",
                 )
@@ -496,7 +511,7 @@ impl Lifetimes {
                     }
                     Attempt::First => key
                         .check_returns(operation, &change)
-                        .and_then(|()| key.check_verdict(operation, verdict, &change)),
+                        .and_then(|()| key.check_verdict(operation, verdict, &change, entry)),
                 };
                 if attempt != Attempt::Duplicate && !is_unmet(operation, &change) {
                     self.losses
