@@ -48,7 +48,6 @@ from .pipelined import pipelined
 from .profiling import profile
 from .recovery import recovery
 from .regions import regions
-from .ring import ring
 from .shapes import add_shape_arguments
 from .transactions import add_arguments, transactions
 from .watches import watches
@@ -116,7 +115,7 @@ def cores(options):
 
 
 def main():
-    questions = {question.__name__: question for question in (speed, pipelined, ring, counts, shards, encryption, cache, watches, cores, transactions, applications, levels, idle, size, disk, memory, cpu, documents, large, limit, background, bigset, overload, failover, recovery)}
+    questions = {question.__name__: question for question in (speed, pipelined, counts, shards, encryption, cache, watches, cores, transactions, applications, levels, idle, size, disk, memory, cpu, documents, large, limit, background, bigset, overload, failover, recovery)}
     everyday = list(questions)
     questions |= {"profile": profile, "partitions": partitions, "regions": regions, "local-reads": local_reads}
     parser = argparse.ArgumentParser(prog="python3 benches/compare", description=__doc__)
@@ -126,7 +125,7 @@ def main():
     parser.add_argument("--before", default=[], action="append", type=os.path.abspath, help="another build, as one more contestant of `speed`, `pipelined`, `counts`, `transactions`, `cpu`, `idle`, `disk`, `failover` and `profile`; may be repeated")
     parser.add_argument("--cores", type=int, nargs="+", help="worker threads of a node: what `cores` compares with one (default 2), and what `transactions` uses (default 1)")
     parser.add_argument("--runs", default=5, type=int)
-    parser.add_argument("--span", default="1s", help="how long each load of `speed`, `pipelined`, `ring`, `counts`, `shards`, `encryption`, `cache`, `cores` and `local-reads` runs")
+    parser.add_argument("--span", default="1s", help="how long each load of `speed`, `pipelined`, `counts`, `shards`, `encryption`, `cache`, `cores` and `local-reads` runs")
     parser.add_argument("--keys", default=10_000_000, type=int, help="the larger store of `size`")
     parser.add_argument("--shapes", default=SHAPES, choices=SHAPES, nargs="+", help="the faults of `partitions`")
     parser.add_argument("--parts", default=list(PARTS), choices=PARTS, nargs="+", help="the tables of `local-reads`")

@@ -83,7 +83,6 @@ pub struct Metrics {
     latency_seconds: Family<CommandLabels, Latencies>,
     log_sync_seconds: Histogram,
     log_bytes: Counter,
-    log_ring_batches: Counter,
     elections_won: Counter,
     leaderships_lost: Counter,
     transfers: Counter,
@@ -181,7 +180,6 @@ impl Metrics {
             latency_seconds: Family::default(),
             log_sync_seconds: Histogram::new(bounds_s()),
             log_bytes: Counter::default(),
-            log_ring_batches: Counter::default(),
             elections_won: Counter::default(),
             leaderships_lost: Counter::default(),
             transfers: Counter::default(),
@@ -248,9 +246,6 @@ impl Metrics {
         r.register_with_unit("log_sync_duration", help, Unit::Seconds, self.log_sync_seconds.clone());
         let help = "Bytes written to the write-ahead log";
         r.register_with_unit("log_written", help, Unit::Bytes, self.log_bytes.clone());
-        let help =
-            "Batches of the write-ahead log written through io_uring; constant where the system refuses it";
-        r.register("log_ring_batches", help, self.log_ring_batches.clone());
         let help = "Elections won by replicas on this node";
         r.register("elections_won", help, self.elections_won.clone());
         let help = "Times that a replica on this node stopped being leader";
@@ -360,12 +355,6 @@ impl Metrics {
     pub fn log_synced(&self, took: Duration, bytes: usize) {
         self.log_sync_seconds.observe(took.as_secs_f64());
         self.log_bytes.inc_by(bytes as u64);
-    }
-
-    /// Records a WAL batch that was written through io_uring.
-    pub fn log_synced_by_ring(&self, took: Duration, bytes: usize) {
-        self.log_synced(took, bytes);
-        self.log_ring_batches.inc();
     }
 
     /// Sets whether the health checks report a problem of this kind.

@@ -1,4 +1,4 @@
-//! The WAL of a real process, written through io_uring or on the log thread.
+//! The WAL of a real process.
 
 use crate::chaos::slow_syncs;
 use crate::support::disks::LoopDisk;
@@ -9,7 +9,7 @@ use cli::dev::Host;
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn a_node_fsyncs_each_batch_where_seccomp_refuses_io_uring() {
+fn a_node_fsyncs_each_batch_where_seccomp_refuses_durable_writes() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let counted = dir.path().join("syncs");
     let launcher = vec![
@@ -24,7 +24,6 @@ fn a_node_fsyncs_each_batch_where_seccomp_refuses_io_uring() {
     let mut socket = cluster.socket(1);
     (0..50).for_each(|value| socket.ok(&format!("SET key {value}")));
     assert!(syncs() >= before + 50);
-    assert_eq!(metric(&cluster.node(1).http, "quartet_log_ring_batches_total"), 0.0);
 }
 
 #[test]

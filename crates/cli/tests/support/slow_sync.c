@@ -15,12 +15,11 @@
 #include <time.h>
 #include <unistd.h>
 
-/* A node writes and syncs its WAL through io_uring or with one pwritev2, which bypass the C library.
-   If both are unavailable, it uses fdatasync. */
+/* A node writes and syncs its WAL with one pwritev2, which bypasses the C library.
+   If that is unavailable, it uses fdatasync. */
 __attribute__((constructor)) static void force_fdatasync(void) {
   struct sock_filter rules[] = {
       BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, nr)),
-      BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, SYS_io_uring_setup, 1, 0),
       BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, SYS_pwritev2, 0, 1),
       BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ERRNO | ENOSYS),
       BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW),

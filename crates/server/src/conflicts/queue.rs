@@ -121,11 +121,6 @@ impl ConflictQueue {
         }
     }
 
-    /// Whether the next WAL batch needs `flush_values`.
-    pub(crate) fn has_unflushed_values(&self) -> bool {
-        self.value_push.load(Ordering::Acquire) != 0
-    }
-
     fn wait_for(&self, mut state: MutexGuard<'_, State>, push: u64, timeout: Duration) -> bool {
         if state.written < push {
             state.awaited = state.awaited.max(push);

@@ -4,9 +4,9 @@
 //! the process exits, so a crash needs no cleanup. The file contains the holder's process id, which
 //! is only informational.
 //!
-//! A write through io_uring can outlive its process, and so this lock. The writer therefore also
-//! locks the WAL segment, which the kernel keeps open until the write ends. Taking the directory's
-//! lock waits for that, so that nothing reads or moves a segment that is still changing.
+//! Release 0.4.0 writes through io_uring, and such a write can outlive its process and this lock.
+//! It also locks the WAL segment, which the kernel keeps open until the write ends. Taking the
+//! directory's lock waits for that, so that nothing reads or moves a segment that is changing.
 
 use crate::disk::sync_dir;
 use crate::error::ServerError;

@@ -20,21 +20,15 @@
 
 pub(crate) mod exemption;
 pub(crate) mod lock;
-#[cfg(not(target_os = "linux"))]
-mod no_ring;
 pub mod private;
 pub mod rebuild;
 pub(crate) mod restore_target;
-#[cfg(target_os = "linux")]
-mod ring;
 pub(crate) mod threads;
 pub(crate) mod volume;
 
 use crate::disk::lock::LOCK_FILE;
 use crate::os::descriptors;
 use bytes::Bytes;
-#[cfg(not(target_os = "linux"))]
-use no_ring as ring;
 use std::collections::HashMap;
 use std::fs::{File, OpenOptions};
 use std::io::{self, ErrorKind, Write};

@@ -5,14 +5,10 @@
 //! which has only a few jobs in flight.
 //!
 //! A job first waits for the conflict records whose source it could remove (`conflicts`).
-//!
-//! Where the system permits it, small WAL batches bypass the log thread (`ring`). Once it refuses,
-//! the thread writes all batches until the process ends.
 
 use crate::conflicts::{ConflictQueue, writer};
-use crate::disk::ring::{Ring, Segment, SegmentOpener};
 use crate::disk::{DataDirDisk, free_bytes};
-use mio::{Registry, Token, Waker};
+use mio::Waker;
 use observe::metrics::Metrics;
 use std::io;
 use std::path::PathBuf;
@@ -21,41 +17,19 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
-use storage::disk::{DiskError, DiskJob, DiskOp, JobId, JobResult, Lane};
+use storage::disk::{DiskJob, DiskOp, JobId, JobResult, Lane};
 
 /// How often the bulk thread checks the free space.
 const FREE_SPACE_POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Marks the free space as unknown.
 const UNKNOWN_BYTES: u64 = u64::MAX;
 
-/// How a write through the ring has ended.
-#[cfg_attr(not(target_os = "linux"), allow(dead_code))] // only Linux has a ring
-pub(super) enum RingOutcome {
-    Durable { took: Duration, bytes: usize },
-    Failed(DiskError),
-    Short,
-    Refused(io::Error),
-}
-
-/// A job that a thread has finished.
-struct Done {
-    id: JobId,
-    result: JobResult,
-    /// The segment in which the ring may continue.
-    segment: io::Result<Option<Arc<Segment>>>,
-}
-
 /// Both lanes of one data directory.
 pub(crate) struct DiskThreads {
     log: Option<Sender<DiskJob>>,
     bulk: Option<Sender<DiskJob>>,
     conflicts: Arc<ConflictQueue>,
-    done: Receiver<Done>,
-    ring: Option<Ring>,
-    /// Where the ring may write. `None` while the log thread has a job.
-    segment: Option<Arc<Segment>>,
-    /// The latest job of the log thread.
-    last_log_job: Option<JobId>,
+    done: Receiver<(JobId, JobResult)>,
     /// The file system's free bytes at the last check, or `UNKNOWN_BYTES`.
     free_bytes: Arc<AtomicU64>,
     /// Each thread with a description of the files that it writes.
@@ -64,20 +38,13 @@ pub(crate) struct DiskThreads {
 
 impl DiskThreads {
     /// Starts both threads and the writer of the conflict file, in the directory of that file.
-    /// Events with `ring_token` must be passed to `ring_ready`.
     #[allow(clippy::disallowed_methods)] // the core bounds its jobs; bounded channels both ways could deadlock
-    pub(crate) fn start(
-        conflicts: Arc<ConflictQueue>,
-        waker: &Arc<Waker>,
-        registry: &Registry,
-        ring_token: Token,
-    ) -> io::Result<DiskThreads> {
+    pub(crate) fn start(conflicts: Arc<ConflictQueue>, waker: &Arc<Waker>) -> io::Result<DiskThreads> {
         let dir = &conflicts.dir;
         let metrics = &conflicts.metrics;
         let (finished, done) = channel();
         // The core must know of a full disk before its first WAL batch.
         let free_bytes = Arc::new(AtomicU64::new(free_bytes(dir).unwrap_or(UNKNOWN_BYTES)));
-        let ring = Ring::new(registry, ring_token).inspect_err(log_fallback).ok();
         let mut threads = Vec::new();
         let mut lane = |name: &str, writes, counted: bool| -> io::Result<Sender<DiskJob>> {
             let (jobs, waiting) = channel();
@@ -87,7 +54,6 @@ impl DiskThreads {
                 waker: waker.clone(),
                 conflicts: conflicts.clone(),
                 metrics: counted.then(|| metrics.clone()),
-                opener: (counted && ring.is_some()).then(SegmentOpener::default),
                 // Only the bulk thread checks: no client waits for it, and querying a file system
                 // may take as long as writing to it.
                 free_space: (!counted).then(|| (dir.to_owned(), free_bytes.clone())),
@@ -99,50 +65,13 @@ impl DiskThreads {
         let log = Some(lane("quartet-log", "the log", true)?);
         let bulk = Some(lane("quartet-bulk", "snapshots", false)?);
         threads.push(("the conflict file", writer::start(conflicts.clone())?));
-        Ok(DiskThreads {
-            log,
-            bulk,
-            conflicts,
-            done,
-            ring,
-            segment: None,
-            last_log_job: None,
-            free_bytes,
-            threads,
-        })
+        Ok(DiskThreads { log, bulk, conflicts, done, free_bytes, threads })
     }
 
-    /// Hands a job to its lane. It may not start before `flush`.
-    pub(crate) fn submit(&mut self, job: DiskJob) {
-        let left = match (job.lane, &mut self.ring, &self.segment) {
-            (Lane::Log, Some(ring), Some(segment)) if !self.conflicts.has_unflushed_values() => {
-                ring.push(job, segment.clone())
-            }
-            _ => Some(job),
-        };
-        if let Some(job) = left {
-            self.send(job);
-        }
-    }
-
-    /// Starts the ring's write.
-    pub(crate) fn flush(&mut self) {
-        self.ring.iter_mut().for_each(Ring::flush);
-    }
-
-    /// Notes an event for the ring's token.
-    pub(crate) fn ring_ready(&mut self) {
-        self.ring.iter_mut().for_each(Ring::ready);
-    }
-
-    fn send(&mut self, job: DiskJob) {
+    /// Hands a job to its lane.
+    pub(crate) fn submit(&self, job: DiskJob) {
         let lane = match job.lane {
-            Lane::Log => {
-                assert!(!self.ring.as_ref().is_some_and(Ring::is_busy), "a WAL batch is in flight");
-                self.segment = None;
-                self.last_log_job = Some(job.id);
-                &self.log
-            }
+            Lane::Log => &self.log,
             Lane::Bulk => &self.bulk,
         };
         // If the channel is closed, the thread has panicked. Its message is on stderr, and the job
@@ -159,35 +88,8 @@ impl DiskThreads {
     }
 
     /// The result of a finished job, if there is one.
-    pub(crate) fn finished(&mut self) -> Option<(JobId, JobResult)> {
-        let Ok(Done { id, result, segment }) = self.done.try_recv() else { return self.finished_by_ring() };
-        match segment {
-            Ok(segment) if self.last_log_job == Some(id) => self.segment = segment,
-            Ok(_) => {}
-            Err(error) => self.disable_ring(&error),
-        }
-        Some((id, result))
-    }
-
-    fn finished_by_ring(&mut self) -> Option<(JobId, JobResult)> {
-        let (job, outcome) = self.ring.as_mut()?.finished()?;
-        match outcome {
-            RingOutcome::Durable { took, bytes } => {
-                self.conflicts.metrics.log_synced_by_ring(took, bytes);
-                return Some((job.id, Ok(Vec::new())));
-            }
-            RingOutcome::Failed(error) => return Some((job.id, Err(error))),
-            RingOutcome::Short => {}
-            RingOutcome::Refused(error) => self.disable_ring(&error),
-        }
-        self.send(job);
-        None
-    }
-
-    fn disable_ring(&mut self, error: &io::Error) {
-        if self.ring.take().is_some() {
-            log_fallback(error);
-        }
+    pub(crate) fn finished(&self) -> Option<(JobId, JobResult)> {
+        self.done.try_recv().ok()
     }
 
     /// Closes the queues. The threads exit after their remaining jobs.
@@ -197,32 +99,20 @@ impl DiskThreads {
         self.bulk = None;
     }
 
-    /// Describes the files still being written; `None` when all work has ended. For use after
-    /// `close`: it discards the ring's result.
-    pub(crate) fn unfinished(&mut self) -> Option<String> {
-        self.ring_ready();
-        let is_writing = self.ring.as_mut().is_some_and(|ring| ring.is_busy() && ring.finished().is_none());
+    /// Describes the files still being written; `None` when all work has ended.
+    pub(crate) fn unfinished(&self) -> Option<String> {
         let busy = self.threads.iter().filter(|(_, thread)| !thread.is_finished());
-        let mut writes: Vec<&str> =
-            is_writing.then_some("the log").into_iter().chain(busy.map(|(writes, _)| *writes)).collect();
-        writes.dedup();
-        Some(writes.join(" and ")).filter(|writes| !writes.is_empty())
+        let writes: Vec<&str> = busy.map(|(writes, _)| *writes).collect();
+        (!writes.is_empty()).then(|| writes.join(" and "))
     }
-}
-
-fn log_fallback(error: &io::Error) {
-    tracing::info!(
-        "writing the WAL on a thread, because direct I/O through io_uring is unavailable: {error}"
-    );
 }
 
 struct DiskThread {
     disk: DataDirDisk,
-    finished: Sender<Done>,
+    finished: Sender<(JobId, JobResult)>,
     waker: Arc<Waker>,
     conflicts: Arc<ConflictQueue>,
     metrics: Option<Arc<Metrics>>,
-    opener: Option<SegmentOpener>,
     /// The directory whose free space the thread checks periodically, and where it stores the
     /// result.
     free_space: Option<(PathBuf, Arc<AtomicU64>)>,
@@ -250,15 +140,7 @@ impl DiskThread {
                     job.ops.iter().map(|op| if let DiskOp::Write { data, .. } = op { data.len() } else { 0 });
                 metrics.log_synced(started.elapsed(), written.sum());
             }
-            let segment = match (&mut self.opener, job.ops.last(), &result) {
-                (Some(opener), Some(DiskOp::Sync { file }), Ok(_)) => opener.open(&self.conflicts.dir, file),
-                _ => Ok(None),
-            };
-            if segment.is_err() {
-                self.opener = None;
-            }
-            if self.finished.send(Done { id: job.id, result, segment }).is_err() || self.waker.wake().is_err()
-            {
+            if self.finished.send((job.id, result)).is_err() || self.waker.wake().is_err() {
                 return; // the loop is gone
             }
         }
@@ -275,6 +157,7 @@ impl DiskThread {
 mod tests {
     use super::*;
     use bytes::Bytes;
+    use mio::Token;
     use proto::conflict_record::Loss;
 
     #[test]
@@ -283,8 +166,7 @@ mod tests {
         let poll = mio::Poll::new().expect("a poll");
         let waker = Arc::new(Waker::new(poll.registry(), Token(0)).expect("a waker"));
         let conflicts = ConflictQueue::new(dir.path(), Arc::new(Metrics::new()));
-        let mut lanes =
-            DiskThreads::start(conflicts, &waker, poll.registry(), Token(1)).expect("three threads");
+        let mut lanes = DiskThreads::start(conflicts, &waker).expect("three threads");
         let write = |id: u64| DiskJob {
             id: JobId(id),
             lane: Lane::Log,
@@ -302,7 +184,7 @@ mod tests {
             ops: vec![DiskOp::Sync { file: "missing".into() }],
         });
         for id in 1..=4 {
-            let Done { id: job, result, .. } = lanes.done.recv().expect("a result");
+            let (job, result) = lanes.done.recv().expect("a result");
             assert_eq!(job, JobId(id));
             assert_eq!(result.is_ok(), id < 4);
             if let Ok(reads) = result {
@@ -326,8 +208,7 @@ mod tests {
             let poll = mio::Poll::new().expect("a poll");
             let waker = Arc::new(Waker::new(poll.registry(), Token(0)).expect("a waker"));
             let conflicts = ConflictQueue::new(dir.path(), Arc::new(Metrics::new()));
-            let mut lanes = DiskThreads::start(conflicts.clone(), &waker, poll.registry(), Token(1))
-                .expect("three threads");
+            let mut lanes = DiskThreads::start(conflicts.clone(), &waker).expect("three threads");
             conflicts.push(vec![crate::conflicts::tests::record(1, loss)]);
             let file = "conflicts-lost-0000000001.qc".to_owned();
             lanes.submit(DiskJob {
@@ -335,7 +216,7 @@ mod tests {
                 lane,
                 ops: vec![DiskOp::Read { file, offset: 0, len_bytes: 999 }],
             });
-            let reads = lanes.done.recv().expect("a result").result.expect("the file exists");
+            let reads = lanes.done.recv().expect("a result").1.expect("the file exists");
             assert!(reads[0].ends_with(b"item"), "{lane:?}");
             lanes.close();
         }

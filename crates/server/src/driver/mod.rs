@@ -38,7 +38,7 @@ use not_ready::Unready;
 use proto::ids::NodeId;
 use proto::time::{Mono, Now};
 use resp::FirstWorker;
-use runtime::{LINKS, RESP, RING, Runtime, SIGNALS};
+use runtime::{LINKS, RESP, Runtime, SIGNALS};
 use std::time::Duration;
 use worker::io::{Busy, Input, Output};
 
@@ -153,7 +153,6 @@ impl Driver {
             self.follow_clock_trust(self.runtime.clock.now());
         }
         self.drain()?;
-        self.lanes.flush();
         self.first.await_users(&self.worker.core, self.runtime.clock.mono());
         crate::startup::open_node::check_loaded(&self.runtime.security)?;
         loop {
@@ -195,7 +194,6 @@ impl Driver {
             if self.phase == Phase::Serving && self.unready.poll(&self.worker.core, now) {
                 self.runtime.calls.log_unready();
             }
-            self.lanes.flush();
             self.worker.watched.end_turn();
             if self.is_over(now) {
                 break;
@@ -270,8 +268,6 @@ impl Driver {
                 self.runtime.links.ready(token, crate::os::readiness::of(event));
             } else if token == SIGNALS {
                 signals += self.runtime.signals.take();
-            } else if token == RING {
-                self.lanes.ring_ready();
             }
         }
         signals

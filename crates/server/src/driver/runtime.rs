@@ -38,8 +38,7 @@ use storage::metadata_copy;
 
 pub(crate) const WAKER: usize = 0;
 pub(crate) const SIGNALS: usize = 1;
-pub(crate) const RING: usize = 2;
-pub(crate) const LINKS: usize = 3;
+pub(crate) const LINKS: usize = 2;
 pub(crate) const RESP: usize = LINKS + Links::TOKENS;
 /// The listen backlog. It equals Redis's, because all clients may connect at once after a failover.
 /// Linux caps it at `net.core.somaxconn`.

@@ -16,7 +16,7 @@ use crate::disk::threads::DiskThreads;
 use crate::disk::{DataDirDisk, rebuild};
 use crate::driver::Driver;
 use crate::driver::discovery::Discovery;
-use crate::driver::runtime::{RING, Runtime};
+use crate::driver::runtime::Runtime;
 use crate::error::ServerError;
 use crate::links::LocalIdentity;
 use crate::os::clock::Clock;
@@ -26,7 +26,6 @@ use load_watch::LoadWatch;
 use memory_limit::StartingLimit;
 use metadata::bootstrap::{BootstrapOptions, BootstrapRound, BootstrapSet, StoredBootstrap, Welcome};
 use metadata::{Address, Member};
-use mio::Token;
 use node::Core;
 use proto::ids::{Incarnation, NodeId};
 use proto::level::Level;
@@ -111,9 +110,7 @@ pub fn run(mut config: Config) -> Result<(), ServerError> {
     let load_watch = LoadWatch::start().map_err(cannot_start)?;
     let cores = start_cores(&config, &mut disk, &runtime, limit, identity, set, member)?;
     stored_settings::log_ignored(&config, cores[0].metadata());
-    let lanes =
-        DiskThreads::start(runtime.conflicts.clone(), &runtime.waker, runtime.poll.registry(), Token(RING))
-            .map_err(cannot_start)?;
+    let lanes = DiskThreads::start(runtime.conflicts.clone(), &runtime.waker).map_err(cannot_start)?;
     let cores =
         WorkerThreads::start(with_frontends(cores, &config, &runtime), &mut runtime).map_err(cannot_start)?;
     let ended = Driver::new(runtime, cores, bootstrap, discovery, lanes, me, config.stop_delay).run(|| {
