@@ -1,4 +1,4 @@
-//! The WAL of a real process.
+//! A real process makes each batch of its WAL durable, without blocking its event loop.
 
 use crate::chaos::slow_syncs;
 use crate::support::disks::LoopDisk;
