@@ -92,7 +92,16 @@ impl Contest<'_> {
         self.operation.found().is_some()
             && self.known.parts.deleted > self.operation.seen
             && self.follows_all()
+            && (self.has_unseen_writes() || !self.arbitration.has_exact_replies())
             && !self.arbitration.planted.is(Planted::DeletedLifetimeInherited)
+    }
+
+    /// Whether others may have written the key after the state that the write saw. If not, its
+    /// origin has not lagged, and has made any deletion itself.
+    fn has_unseen_writes(&self) -> bool {
+        let seen = self.operation.seen;
+        let strong = self.known.strong.max(self.arbitration.flush_of(self.key));
+        strong.max(self.known.by_others) > seen || self.is_in_summary(Trace::Part, seen)
     }
 
     /// A hint has seen no state, so for a hint only a value that is younger than itself counts.

@@ -406,7 +406,14 @@ impl Key {
     // 5. Lifetimes
 
     fn is_afresh(&self, write: &Weak<'_>) -> bool {
-        write.operation.found().is_some() && self.deleted > write.operation.seen && self.follows_all(write)
+        let Operation { dot, seen, .. } = *write.operation;
+        let is_unseen = |it: &Trace| {
+            it.author.applied > seen && it.author.stamp.is_none_or(|(_, of)| of.origin != dot.origin)
+        };
+        write.operation.found().is_some()
+            && self.deleted > seen
+            && self.follows_all(write)
+            && (self.past.iter().any(is_unseen) || !write.has_exact_replies)
     }
 
     /// When the value began. That of a batch has the time of its entry as its birth.

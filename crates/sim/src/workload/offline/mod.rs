@@ -13,6 +13,7 @@ mod private;
 mod shared;
 mod transport;
 
+use crate::checkers::excuses::Excuse;
 use crate::clients::sockets::SocketId;
 use crate::runner::verdict::Failure;
 use crate::world::random::Random;
@@ -104,6 +105,10 @@ impl OfflineClients {
             }
             match purpose {
                 Purpose::Private(request) => {
+                    // The reference runs in the cluster's time, and the command was converted.
+                    let core = world.machines[node].core();
+                    let has_lead = core.is_some_and(|core| core.first().clock_lead().ends_at_ms().is_some());
+                    let ended = if Excuse::UnknownTime.applies(has_lead) { Ended::Unknown } else { ended };
                     self.private.ended(*request, ended, [earliest_ms, self.latest_ms])
                 }
                 Purpose::Shared(request) => self.shared.ended(request, ended, world, node),
