@@ -77,9 +77,6 @@ excuses! {
     /// The product recorded more of a write than the oracle. Its key is written through several
     /// nodes, and has a compacted write that it does not follow.
     Summarized "summarized" = CONSISTENCY => "loses to a summarized write that it does not follow in a few more cases",
-    /// A write after a retry lost to the first attempt, and its key's history may have been
-    /// compacted in between.
-    RetryForgotten "retry-forgotten" = CONSISTENCY => "or summarizes the key's bookkeeping",
     /// A weak write lost to a batch that it followed, whose commit time its shard had no room for.
     CommitTimeDropped "commit-time-dropped" = LIMITS => "Any other batch counts from when the shard applied it",
     /// Another origin accepted a write of a private key or the expiry of a limiter.

@@ -27,10 +27,10 @@ pub(super) struct LostReplies {
 }
 
 impl LostReplies {
-    /// Takes an entry. Returns whether it has raised the time that its write has heard of.
-    pub(super) fn applied(&mut self, entry: &mut AppliedEntry) -> bool {
+    /// Takes an entry, and raises the time that its write has heard of if it follows a retry.
+    pub(super) fn applied(&mut self, entry: &mut AppliedEntry) {
         let Some(Ok(mut decoded)) = entry.data.as_deref().map(postcard::from_bytes::<LogEntry>) else {
-            return false;
+            return;
         };
         match &mut decoded {
             LogEntry::Rules { version, .. } if *version >= Versions::EXACT_REPLIES => {
@@ -47,12 +47,10 @@ impl LostReplies {
                 {
                     heard.time = time;
                     entry.data = postcard::to_vec(&decoded).ok().map(Bytes::from);
-                    return true;
                 }
             }
             _ => {}
         }
-        false
     }
 
     fn note_attempt(&mut self, entry: &AppliedEntry, operation: &Operation) {

@@ -258,8 +258,8 @@ impl Checkers {
             self.has_undated_writes |= entry.undated > proto::hlc::Timestamp::ZERO;
             self.records.applied(node, &entry);
             let logged = entry.data.clone();
-            let follows_retry = self.lost_replies.applied(&mut entry);
-            self.oracle.applied(&entry, follows_retry)?;
+            self.lost_replies.applied(&mut entry);
+            self.oracle.applied(&entry)?;
             self.lifetimes.applied(&mut entry, &mut self.records)?;
             self.fates.applied(node, &entry, now)?;
             self.contents.applied(&entry);

@@ -135,7 +135,7 @@ impl Miniature {
                 self.value()
             ));
         }
-        if let Err(failure) = self.oracle.applied(&record, false) {
+        if let Err(failure) = self.oracle.applied(&record) {
             self.difference.get_or_insert(failure.to_string());
         }
         self.log.push((entry, record));
@@ -347,7 +347,7 @@ impl Miniature {
             node.replica.apply(record.data.as_deref().unwrap_or_default());
             node.applied += 1;
             // The leader's oracle has reported any difference.
-            _ = node.oracle.applied(record, false);
+            _ = node.oracle.applied(record);
         }
         let resolved = shard(&node.replica).resolved();
         node.sent -= node.held.extract_if(.., |it| it.dot.number <= resolved.of(it.dot.origin)).count();

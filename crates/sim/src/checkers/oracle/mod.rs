@@ -77,9 +77,8 @@ struct Shard {
 }
 
 impl Oracle {
-    /// Takes an entry that a replica has applied. `follows_retry` is set if its write has heard of
-    /// a commit only through a retry.
-    pub(crate) fn applied(&mut self, entry: &AppliedEntry, follows_retry: bool) -> Result<(), Failure> {
+    /// Takes an entry that a replica has applied.
+    pub(crate) fn applied(&mut self, entry: &AppliedEntry) -> Result<(), Failure> {
         let Some(data) = entry.data.as_ref().filter(|_| entry.group.shard().is_some() && !self.began_before)
         else {
             return Ok(());
@@ -94,7 +93,7 @@ impl Oracle {
         let Some(decoded) = postcard::from_bytes::<LogEntry>(data).ok().filter(|_| !shard.is_lost) else {
             return Ok(());
         };
-        let checked = shard.apply(entry, &decoded, follows_retry);
+        let checked = shard.apply(entry, &decoded);
         for after in &entry.keys {
             shard.key(&after.key).item.clone_from(&after.value);
         }
@@ -167,12 +166,7 @@ impl Shard {
     }
 
     /// Returns whether it has compared a weak write.
-    fn apply(
-        &mut self,
-        entry: &AppliedEntry,
-        decoded: &LogEntry,
-        follows_retry: bool,
-    ) -> Result<bool, String> {
+    fn apply(&mut self, entry: &AppliedEntry, decoded: &LogEntry) -> Result<bool, String> {
         let is_outcome = matches!(decoded, LogEntry::BatchCommit { .. } | LogEntry::BatchOutcome { .. });
         let node = match decoded {
             LogEntry::Write { position, .. } => Some(position.coordinator.node()),
@@ -233,7 +227,7 @@ impl Shard {
             (LogEntry::Tentative { operation, .. }, Some(Decision { verdict, .. }))
                 if matches!(verdict, Verdict::Applied | Verdict::Superseded(_) | Verdict::Expired) =>
             {
-                return self.weak(entry, operation, verdict, follows_retry);
+                return self.weak(entry, operation, verdict);
             }
             _ => {}
         }
@@ -297,7 +291,6 @@ impl Shard {
         entry: &AppliedEntry,
         operation: &Operation,
         verdict: Verdict,
-        follows_retry: bool,
     ) -> Result<bool, String> {
         let (Some(key), [after]) = (single_key(&operation.write), &entry.keys[..]) else { return Ok(false) };
         let found = Outcome {
@@ -342,10 +335,7 @@ impl Shard {
                 self.resolve(key, &write, &found)
             }
         };
-        let mut doubts = Doubts::of(entry, operation, &self.keys[key], self.released_until, before.is_some());
-        if follows_retry {
-            doubts.add_retry(entry, operation);
-        }
+        let doubts = Doubts::of(entry, operation, &self.keys[key], self.released_until, before.is_some());
         // The later writes that a late expiry ends may all have changed nothing. Protocol 16 does
         // not keep those when it compacts a history, and nothing is lost.
         let ends_no_change =

@@ -65,14 +65,6 @@ impl Doubts {
         }
     }
 
-    /// Allows for a write that has heard of a commit only through a retry, which is in its key's
-    /// history.
-    pub(super) fn add_retry(&mut self, entry: &AppliedEntry, operation: &Operation) {
-        if operation.heard().is_some_and(|heard| heard.time <= entry.compacted) {
-            self.cause = self.cause.or(Some(Excuse::RetryForgotten));
-        }
-    }
-
     pub(super) fn is_released(&self) -> bool {
         self.released.is_some()
     }
@@ -89,6 +81,5 @@ impl Doubts {
         Excuse::ReleasedSummary.applies(differs && is_released)
             || applies(Excuse::Summarized)
             || applies(Excuse::FalseMatch)
-            || applies(Excuse::RetryForgotten)
     }
 }
