@@ -65,11 +65,12 @@ async function fill(page, values) {
   for (const [label, value] of Object.entries(values)) await fieldOf(page, label).fill(value);
 }
 
-/** Presses a button of the dialog, which must then close. @param {Page} page @param {string} label */
+/** Presses a button of the dialog, which must then close, and waits until the value shows the result. @param {Page} page @param {string} label */
 async function finish(page, label) {
   await press(page.getByRole('dialog'), label);
   await page.waitForFunction(() => !document.querySelector('dialog') || document.querySelector('dialog .banner'));
   assert.deepStrictEqual(await page.locator('dialog').allTextContents(), []);
+  await page.waitForFunction(() => !document.querySelector('#key[aria-busy=true]'));
 }
 
 /** Presses a button of the dialog, which must then report this. @param {Page} page @param {string} label @param {string | RegExp} message */

@@ -25,6 +25,9 @@ const WATCHED_POLL_MS = 30_000;
 /** Whatever shows something of the selected key. */
 const PARTS = ['key-actions', 'key-facts', 'key-level', 'key-verdict', 'key-state', 'key', 'key-replicas', 'key-place'];
 
+/** Tells assistive technology whether the value is about to be replaced. @param {boolean} isOutdated */
+const markOutdated = (isOutdated) => byId('key').setAttribute('aria-busy', String(isOutdated));
+
 /** @implements {Subject} */
 class SelectedKey {
   /** @type {Rights} */
@@ -39,7 +42,7 @@ class SelectedKey {
   /** @type {{ type: string, view: ValueView } | null} */
   #shown = null;
   #replication = new Replication(this);
-  #poll = new Poll(() => this.#load(), (show) => show(), this, () => this.#intervalMs());
+  #poll = new Poll(() => this.#load(), (show) => this.#show(show), this, () => this.#intervalMs());
 
   /** @param {string} db @param {Bytes} key @param {RowUpdate} updateRow */
   constructor(db, key, updateRow) {
@@ -52,6 +55,7 @@ class SelectedKey {
 
   close() {
     this.#isClosed = true;
+    markOutdated(false);
     this.#poll.stop();
     this.#watch?.close();
     this.#replication.stop();
@@ -59,6 +63,7 @@ class SelectedKey {
   }
 
   refresh() {
+    if (!this.#isClosed) markOutdated(true);
     this.#poll.refresh();
     this.#replication.refresh();
   }
@@ -66,9 +71,16 @@ class SelectedKey {
   /** The last value stays below the message. @param {Failure} error */
   fail(error) {
     this.#hasFailed = true;
+    markOutdated(false);
     if (error.status === 403) this.#hasRights = false;
     if (error.status !== 0 || !this.head) render(byId('key-state'), failureState(error));
     render(byId('key-level'));
+  }
+
+  /** @param {() => void} show */
+  #show(show) {
+    markOutdated(false);
+    show();
   }
 
   #intervalMs() {
