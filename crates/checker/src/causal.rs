@@ -70,12 +70,11 @@ pub(crate) fn applies_to(lines: Lines<'_>) -> bool {
 /// A reply of this level lacks its `version`.
 pub(crate) fn check(lines: Lines<'_>, limits: SearchLimits) -> Result<LevelReport, HistoryError> {
     let mut checker = Checker::new(lines)?;
-    for (now_ns, what, index) in moments(
-        lines
-            .records
-            .iter()
-            .map(|(_, record)| (record.invoke_ns, record.return_ns.filter(|_| record.status == Status::Ok))),
-    ) {
+    let spans = lines.records.iter().map(|(_, record)| {
+        let return_ns = if record.status == Status::Ok { record.return_ns } else { None };
+        (record.invoke_ns, return_ns)
+    });
+    for (now_ns, what, index) in moments(spans) {
         let (_, record) = &lines.records[index];
         if record.status == Status::Fail || record.valid_level() == Level::Eventual {
             continue;
@@ -258,9 +257,10 @@ impl<'a> Checker<'a> {
         let mut past = self.pasts[index].clone().unwrap_or_default();
         let requirement = self.sessions.requirement(&past, &record.key);
         let mut own = Requirement::default();
-        let commit_state = match record.may_write() {
-            true => Some(self.fates.commit_state(self.lines.records[index].0, record)?),
-            false => None,
+        let commit_state = if record.may_write() {
+            Some(self.fates.commit_state(self.lines.records[index].0, record)?)
+        } else {
+            None
         };
         match (commit_state, &reply) {
             (None, Some(reply)) => {
@@ -273,16 +273,15 @@ impl<'a> Checker<'a> {
             (Some(CommitState::Committed(version)), reply) => {
                 self.checked += 1;
                 self.check_write(index, &requirement, version);
-                match record.dots.first().filter(|_| weak) {
-                    Some(dot) => {
-                        let known_ns = self.fates.of(dot).and_then(|fate| fate.known_ns);
-                        let awaited = Awaited { number: dot.number, version, by: index, known_ns };
-                        own.tentative.insert(&dot.origin, awaited);
-                    }
-                    None => own.committed = Some((version, index)),
+                if weak && let Some(dot) = record.dots.first() {
+                    let known_ns = self.fates.of(dot).and_then(|fate| fate.known_ns);
+                    let awaited = Awaited { number: dot.number, version, by: index, known_ns };
+                    own.tentative.insert(&dot.origin, awaited);
+                } else {
+                    own.committed = Some((version, index));
                 }
                 let replies = matches!(record.op, OpName::Cas | OpName::Incr | OpName::Append);
-                if let Some(reply) = reply.as_ref().filter(|_| replies) {
+                if replies && let Some(reply) = reply.as_ref() {
                     // The reply to a strong write shows the resulting state. The reply to a
                     // tentative write shows the state beneath it.
                     self.join_shown(index, &mut past, reply, &mut own);

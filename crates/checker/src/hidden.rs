@@ -285,10 +285,10 @@ impl Hidden {
                     let action = &self.kinds[kind].action;
                     let blind = matches!(action, Action::Set { .. } | Action::Del { .. } | Action::Erase);
                     let Some(member) = self.next(kind, &node.used, window, false) else { continue };
-                    let Some(after) = action.effect(&node.state).filter(|_| !blind || node.length == 0)
-                    else {
+                    if blind && node.length > 0 {
                         continue;
-                    };
+                    }
+                    let Some(after) = action.effect(&node.state) else { continue };
                     let mut next = node.with(kind, member);
                     next.last = Some(member.1);
                     next.state = after;

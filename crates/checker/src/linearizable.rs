@@ -158,9 +158,10 @@ impl Walk<'_> {
                 )?;
             }
             if next.is_empty() {
-                return Err(match effort.complete {
-                    true => self.violation(group, &candidates[0], too_late),
-                    false => Stop::OutOfEffort,
+                return Err(if effort.complete {
+                    self.violation(group, &candidates[0], too_late)
+                } else {
+                    Stop::OutOfEffort
                 });
             }
             candidates = without_worse(next);
@@ -275,7 +276,9 @@ impl Walk<'_> {
                 }
                 None => hidden.chains_from(&candidate.state, &candidate.used, fits, &between, effort)?,
             };
-            chains.into_iter().for_each(|chain| push(chain, Some(writer)));
+            for chain in chains {
+                push(chain, Some(writer));
+            }
             return Ok(());
         }
 
@@ -283,7 +286,9 @@ impl Walk<'_> {
         if fits(&None) {
             let chains =
                 hidden.chains_to(&candidate.state, &candidate.used, &None, &window(0, free), effort)?;
-            chains.into_iter().for_each(|chain| push(chain, None));
+            for chain in chains {
+                push(chain, None);
+            }
         }
         // No acknowledged write made this version, and it has a value. So a hidden write made
         // exactly this version.
@@ -301,7 +306,9 @@ impl Walk<'_> {
             }
             _ => Vec::new(),
         };
-        chains.into_iter().for_each(|chain| push(chain, None));
+        for chain in chains {
+            push(chain, None);
+        }
         Ok(())
     }
 

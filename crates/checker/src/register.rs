@@ -169,9 +169,9 @@ impl Operation {
             client: record.client.clone(),
             action,
             invoke_ns: record.invoke_ns,
-            return_ns: record.return_ns.filter(|_| !unknown),
-            version: record.version.filter(|_| !unknown),
-            as_of: record.as_of.filter(|_| !unknown),
+            return_ns: if unknown { None } else { record.return_ns },
+            version: if unknown { None } else { record.version },
+            as_of: if unknown { None } else { record.as_of },
         })
     }
 

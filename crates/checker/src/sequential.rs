@@ -78,10 +78,10 @@ pub(crate) fn check(lines: Lines<'_>, limits: SearchLimits) -> Result<LevelRepor
         .zip(&placed)
         .map(|((_, record), placed)| Step {
             // An eventual operation uses no session, so it imports no token either.
-            session: record.session.as_deref().filter(|_| record.valid_level() != Level::Eventual),
+            session: if record.valid_level() == Level::Eventual { None } else { record.session.as_deref() },
             joins: &record.joins,
             invoke_ns: record.invoke_ns,
-            return_ns: record.return_ns.filter(|_| record.status == Status::Ok),
+            return_ns: if record.status == Status::Ok { record.return_ns } else { None },
             time: placed.as_ref().filter(|placed| is_bound(placed)).and_then(|placed| time_of(placed.place)),
         })
         .collect();

@@ -158,11 +158,10 @@ impl<'a> Checker<'a> {
             if record.status == Status::Fail || !record.may_write() {
                 continue;
             }
-            let fate = record
-                .dots
-                .first()
-                .filter(|_| record.valid_level().is_weak())
-                .and_then(|dot| self.fates.of(dot));
+            let fate = match record.dots.first() {
+                Some(dot) if record.valid_level().is_weak() => self.fates.of(dot),
+                _ => None,
+            };
             let version = match self.fates.commit_state(*line, record)? {
                 CommitState::Committed(version) => version,
                 CommitState::Nothing | CommitState::Open => continue,
@@ -205,9 +204,10 @@ impl<'a> Checker<'a> {
                 winner = None;
                 continue;
             }
-            let Some(time) = write.fate.and_then(|fate| fate.time).filter(|_| write.assigns()) else {
+            let Some(time) = write.fate.and_then(|fate| fate.time) else { continue };
+            if !write.assigns() {
                 continue;
-            };
+            }
             if let Some((before, newer)) = winner
                 && time < newer
                 && !self.has_deletion_between(before, write)
@@ -252,11 +252,10 @@ impl<'a> Checker<'a> {
     /// Checks that each superseded write lost to an earlier log entry, by the arbitration rules.
     fn losers(&mut self, keys: &BTreeMap<&str, Vec<Write<'a>>>) {
         for (line, record) in self.lines.records {
-            let Some(fate) =
-                record.dots.first().filter(|_| record.may_write()).and_then(|dot| self.fates.of(dot))
-            else {
+            if !record.may_write() {
                 continue;
-            };
+            }
+            let Some(fate) = record.dots.first().and_then(|dot| self.fates.of(dot)) else { continue };
             let (Ending::Superseded, Some(by)) = (fate.ending, fate.by) else { continue };
             if fate.decided_version.is_some_and(|at| at <= by) {
                 let text = format!(

@@ -81,9 +81,10 @@ fn committed(
             CommitState::Open => (Position::OpenBehind(0), None),
             CommitState::Nothing => continue,
         };
-        let operation = match record.valid_level().is_weak() {
-            true => Operation::tentative(*line, record, version),
-            false => Operation::from_record(*line, record),
+        let operation = if record.valid_level().is_weak() {
+            Operation::tentative(*line, record, version)
+        } else {
+            Operation::from_record(*line, record)
         };
         key.extend(operation.map(|operation| (operation, place)));
     }
@@ -145,7 +146,7 @@ fn tentative(lines: Lines<'_>, level: Level, report: &mut LevelReport) {
                 ),
                 None,
             )),
-            (None, _, Some(write)) => wrongly_shown(reply, write, &fates, newer)
+            (None, _, Some(write)) => wrongly_shown(reply.0, &reply.1, write.0, &write.1, &fates, newer)
                 .map(|(rule, explanation)| (rule, explanation, Some(write))),
             (None, _, None) => None,
         };
@@ -162,8 +163,10 @@ fn tentative(lines: Lines<'_>, level: Level, report: &mut LevelReport) {
 /// The mistake in a reply that shows this assignment, if there is one. `newer` finds a strong write
 /// above the first time and not above the second.
 fn wrongly_shown(
-    (line, reply): &(usize, Record),
-    (written_at, write): &(usize, Record),
+    line: usize,
+    reply: &Record,
+    written_at: usize,
+    write: &Record,
     fates: &Fates<'_>,
     newer: impl Fn(u64, u64) -> Option<u64>,
 ) -> Option<(Rule, String)> {
@@ -187,7 +190,8 @@ fn wrongly_shown(
     }
     // A write can follow more than its reply shows, so only a fate proves what it had not seen.
     let fate = fate?;
-    let seen = fate.seen.or(write.as_of).max(fate.prompt_seen.filter(|_| reply.as_of < fate.prompt_until))?;
+    let prompt_seen = if reply.as_of < fate.prompt_until { fate.prompt_seen } else { None };
+    let seen = fate.seen.or(write.as_of).max(prompt_seen)?;
     let newer = newer(seen, reply.as_of?)?;
     let text = format!(
         "line {line} shows {dot} at a replica that had applied the strong write of version {newer}, which {dot} had not seen (it had seen up to {seen})"

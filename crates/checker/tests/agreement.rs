@@ -51,9 +51,10 @@ fn check_both(seed: u64, records: &[(usize, Record)], tally: &mut Tally) -> bool
         text(records)
     );
     assert!(by_values.is_legal() || !by_version.is_legal(), "seed {seed}\n{}", text(records));
-    match by_version.is_legal() {
-        true => tally.legal += 1,
-        false => tally.wrong += 1,
+    if by_version.is_legal() {
+        tally.legal += 1;
+    } else {
+        tally.wrong += 1;
     }
     tally.wrong_by_values += u32::from(!by_values.is_legal());
     by_version.is_legal()

@@ -414,7 +414,9 @@ fn is_kept_as_clients_see_it(seed: u64, steps: u64) {
 
 #[test]
 fn a_correct_store_passes_without_fates() {
-    (0..1_000).for_each(|seed| is_kept_as_clients_see_it(seed, 70));
+    for seed in 0..1_000 {
+        is_kept_as_clients_see_it(seed, 70);
+    }
 }
 
 /// The search gets through although many writes may have taken effect or not.

@@ -31,7 +31,9 @@ fn a_key_with_hundreds_of_unknown_outcomes_gets_a_verdict() {
 fn without_versions_the_search_decides_alone() {
     for (seed, texts) in [(1, 0), (2, 5), (3, 50)] {
         let mut records = records(seed, 1_000, texts, TEXTS);
-        records.iter_mut().for_each(|(_, record)| record.version = None);
+        for (_, record) in &mut records {
+            record.version = None;
+        }
         assert_legal(seed, &records);
     }
 }

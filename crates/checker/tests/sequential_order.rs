@@ -135,7 +135,8 @@ fn exists(
 }
 
 /// The key after the operation, or `None` if its reply is wrong here.
-fn step(items: &[&Item<'_>], item: &Item<'_>, (value, version): &Key) -> Option<Key> {
+fn step(items: &[&Item<'_>], item: &Item<'_>, key: &Key) -> Option<Key> {
+    let (value, version) = key;
     let record = item.record;
     let (time, reads) = item.place.unwrap();
     let number = || value.as_ref().map_or(Some(0), |text| text.parse::<i64>().ok());

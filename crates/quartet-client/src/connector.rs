@@ -103,18 +103,24 @@ impl Connector {
                 }
             }
             let host = location.strip_suffix("/0").or(location.strip_suffix('/')).unwrap_or(location);
-            match host.contains(':') && !host.ends_with(']') {
-                _ if host.contains(['/', '?', '#']) || login.contains("?password=") => {
-                    Err(invalid("a database, query or fragment is not supported"))
-                }
-                // Without `@HOST`, this may be a password, which only the whole URL lets us hide.
-                true if split(host).is_none() => Err(invalid("expected HOST:PORT after the scheme or the @")),
-                true => Ok(host.to_owned()),
-                false => Ok(format!("{host}:{DEFAULT_PORT}")),
+            if host.contains(['/', '?', '#']) || login.contains("?password=") {
+                return Err(invalid("a database, query or fragment is not supported"));
             }
+            let has_port = host.contains(':') && !host.ends_with(']');
+            if !has_port {
+                return Ok(format!("{host}:{DEFAULT_PORT}"));
+            }
+            // Without `@HOST`, this may be a password, which only the whole URL lets us hide.
+            if split(host).is_none() {
+                return Err(invalid("expected HOST:PORT after the scheme or the @"));
+            }
+            Ok(host.to_owned())
         };
         let reduced = addresses.iter().map(|address| reduce(address.as_ref())).collect::<Result<_, _>>()?;
-        plain.filter(|_| self.tls.is_some()).map_or(Ok(reduced), Err)
+        match plain {
+            Some(error) if self.tls.is_some() => Err(error),
+            _ => Ok(reduced),
+        }
     }
 
     /// The first command of a connection.

@@ -162,13 +162,16 @@ impl Claim {
         self.phase = match (self.phase, result) {
             (Phase::Contacting, Err(error)) if error.is_temporary() => return Err(error),
             (Phase::Contacting, _) => Phase::Queueing,
-            (phase, Ok(answer)) => match self.written(sent, answer)? {
-                true if self.is_stale() => Phase::Confirming,
-                true => Phase::Done { is_held: true },
-                false if phase == Phase::LastAttempt => Phase::Done { is_held: false },
-                false if phase == Phase::Confirming => Phase::Queueing,
-                false => self.after_pause(phase),
-            },
+            (phase, Ok(answer)) => {
+                let is_written = self.written(sent, answer)?;
+                match phase {
+                    _ if is_written && self.is_stale() => Phase::Confirming,
+                    _ if is_written => Phase::Done { is_held: true },
+                    Phase::LastAttempt => Phase::Done { is_held: false },
+                    Phase::Confirming => Phase::Queueing,
+                    _ => self.after_pause(phase),
+                }
+            }
             (Phase::Queueing, Err(error)) if error.kind == ErrorKind::Invalid => Phase::Polling,
             (Phase::Queueing, Err(error)) if error.kind == ErrorKind::Unknown => Phase::Confirming,
             (_, Err(error)) if error.kind == ErrorKind::Unknown && may_retry => {

@@ -191,7 +191,9 @@ impl FromStr for Session {
             ));
         }
         let session = Session::new();
-        text.split(SEPARATOR).for_each(|token| session.observe(token, None));
+        for token in text.split(SEPARATOR) {
+            session.observe(token, None);
+        }
         Ok(session)
     }
 }

@@ -79,9 +79,13 @@ impl Settings {
         let mut after = after;
         if let Some((reset, replacement)) = call.session_reset() {
             let is_new = self.session.give_up(after.unwrap_or_default(), reset);
-            replacement.into_iter().for_each(|token| self.session.observe(token, None));
+            if let Some(token) = replacement {
+                self.session.observe(token, None);
+            }
             after = replacement;
-            self.on_reset.iter().filter(|_| is_new).for_each(|listener| listener.0(reset));
+            if is_new && let Some(listener) = &self.on_reset {
+                listener.0(reset);
+            }
         }
         if let Some(token) = call.token() {
             self.session.observe(token, after);

@@ -20,7 +20,7 @@ use std::io::{Write, stderr, stdout};
 use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
 
-/// The same allocator as in `quartet`. The system allocator took a tenth of the run time.
+/// The allocator that `quartet` uses. The system allocator took a tenth of the run time.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

@@ -59,7 +59,9 @@ fn transactors_read_in_bundles() {
         let result = run_with(params, Options::default());
         assert_eq!(result.failure, None);
         let branches = result.coverage.of(Family::Branches);
-        counts.iter_mut().zip(marks).for_each(|(count, mark)| *count += branches[mark as usize].1);
+        for (count, mark) in counts.iter_mut().zip(marks) {
+            *count += branches[mark as usize].1;
+        }
     }
     assert!(counts.iter().all(|count| *count > 0), "{marks:?}: {counts:?}");
 }

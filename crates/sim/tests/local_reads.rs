@@ -56,7 +56,9 @@ fn a_nearby_follower_gets_a_lease_unless_something_speaks_against_it() {
     for obstacle in ["setting local-reads off", "link 2 rtt=6ms; crash 2 kill; start 2", "link all rtt=70ms"]
     {
         let mut cluster = Cluster::start("");
-        obstacle.split("; ").for_each(|line| drop(cluster.run(line)));
+        for line in obstacle.split("; ") {
+            cluster.run(line);
+        }
         cluster.run("run 15s");
         assert!(!cluster.warm_up(), "{obstacle}");
     }
@@ -77,7 +79,9 @@ fn no_lease_is_requested_for_reads_at_the_leader_or_for_a_shard_that_is_mostly_w
     cluster.run("hold leases-wanted");
     let nothing = cluster.run("held");
     for _ in 0..50 {
-        (0..5).for_each(|_| assert!(cluster.read(1)));
+        for _ in 0..5 {
+            assert!(cluster.read(1));
+        }
         cluster.run("2: SET other v");
         cluster.read(2);
     }

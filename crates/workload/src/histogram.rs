@@ -54,7 +54,9 @@ mod tests {
 
     fn histogram(micros: impl IntoIterator<Item = u64>) -> Histogram {
         let mut histogram = Histogram::default();
-        micros.into_iter().for_each(|us| histogram.record(Duration::from_micros(us)));
+        for us in micros {
+            histogram.record(Duration::from_micros(us));
+        }
         histogram
     }
 

@@ -56,7 +56,9 @@ mod tests {
             let zipf = Zipf::new(count);
             let mut rng = Random::new(0);
             let mut seen = vec![0_u32; count as usize];
-            (0..100_000).for_each(|_| seen[zipf.sample(&mut rng) as usize] += 1);
+            for _ in 0..100_000 {
+                seen[zipf.sample(&mut rng) as usize] += 1;
+            }
             assert!(seen.is_sorted_by(|first, second| f64::from(*first) * 1.3 + 50.0 > f64::from(*second)));
             if count == 1_000 {
                 // The formula gives a probability of 1 in 7.7.

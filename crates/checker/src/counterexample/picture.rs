@@ -142,7 +142,7 @@ impl Picture {
                 ends.push(Vec::new());
                 lanes.len() - 1
             });
-            let to_ns = record.return_ns.filter(|_| record.status != Status::Unknown);
+            let to_ns = if record.status == Status::Unknown { None } else { record.return_ns };
             let free = |end: &Option<u64>| end.is_some_and(|end| end < record.invoke_ns);
             let row = ends[lane].iter().position(free).unwrap_or(ends[lane].len());
             if row == ends[lane].len() {
@@ -180,10 +180,12 @@ impl Picture {
         if one_key && let Some((_, record)) = shown.first() {
             picture.captions.push(format!("All operations are on key {:?}.", plain(&record.key)));
         }
-        picture.captions.push(match example.complete {
-            true => "None of these operations can be removed.".to_owned(),
-            false => "Minimization reached its limit; a smaller counterexample may exist.".to_owned(),
-        });
+        let caption = if example.complete {
+            "None of these operations can be removed."
+        } else {
+            "Minimization reached its limit; a smaller counterexample may exist."
+        };
+        picture.captions.push(caption.to_owned());
         if left_out > 0 {
             picture.captions.push(format!("{left_out} more operations in the counterexample are not drawn."));
         }

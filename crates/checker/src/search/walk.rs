@@ -220,9 +220,10 @@ impl<'a> Walk<'a> {
                 continue;
             }
             let Some(state) = op.action.check_reply(&now.key.state) else { continue };
-            let (ways, key) = match op.action.writes() {
-                true => (&mut writes, now.key.written(state, op.version)),
-                false => (&mut seen, now.key.observed(op.version)),
+            let (ways, key) = if op.action.writes() {
+                (&mut writes, now.key.written(state, op.version))
+            } else {
+                (&mut seen, now.key.observed(op.version))
             };
             ways.extend(key.map(|key| (Placed::Completed(place), Now { key, is_idle: false })));
         }

@@ -95,7 +95,7 @@ impl<'a> Past<'a> {
             return record.version;
         }
         let fate = fate(self.history, record)?;
-        fate.decided_version.filter(|_| fate.ending == Ending::Committed)
+        if fate.ending == Ending::Committed { fate.decided_version } else { None }
     }
 
     fn is_right(&self, at: usize) -> bool {
@@ -113,8 +113,8 @@ impl<'a> Past<'a> {
     }
 
     /// The operations on its key that happened before it, without those that its own reply brings.
-    /// The same reply need not show these (`docs/internals/reads.md`, *Sessions*, rule 3, waives
-    /// it for plain registers).
+    /// A reply need not show the operations that it brings (`docs/internals/reads.md`, *Sessions*,
+    /// rule 3, waives it for plain registers).
     fn past_of_key(&self, at: usize) -> Vec<usize> {
         let same_key = |other: &usize| self.records[*other].key == self.records[at].key;
         let session = self.records[at].session.is_some();
@@ -129,12 +129,8 @@ impl<'a> Past<'a> {
     fn seen_committed(&self, at: usize) -> u64 {
         let versions = self.past_of_key(at).into_iter().filter_map(|other| {
             let record = self.records[other];
-            match is_write(record) {
-                true if level(record).is_weak() => None,
-                true => record.version,
-                false if self.counts(other) => record.version,
-                false => None,
-            }
+            let is_committed = if is_write(record) { !level(record).is_weak() } else { self.counts(other) };
+            if is_committed { record.version } else { None }
         });
         versions.max().unwrap_or(0)
     }
@@ -142,7 +138,7 @@ impl<'a> Past<'a> {
     fn write_is_right(&self, at: usize) -> bool {
         let record = self.records[at];
         let weak = level(record).is_weak();
-        let own = fate(self.history, record).filter(|_| weak);
+        let own = if weak { fate(self.history, record) } else { None };
         if let Some(version) = self.committed(at) {
             let made = self.past_of_key(at).into_iter().filter_map(|other| self.committed(other));
             return version > made.max().unwrap_or(0).max(self.seen_committed(at));

@@ -307,6 +307,8 @@ pub(crate) fn untie(history: &mut History) {
     }
     for (_, record) in &mut history.records {
         let invoke_ns = record.invoke_ns;
-        record.joins.iter_mut().for_each(|(_, at_ns)| *at_ns = (*at_ns).min(invoke_ns));
+        for (_, at_ns) in &mut record.joins {
+            *at_ns = (*at_ns).min(invoke_ns);
+        }
     }
 }

@@ -108,7 +108,10 @@ pub(crate) fn holds(records: &[(usize, Record)]) -> bool {
         let mut events = Vec::new();
         for at in (0..all.len()).filter(|at| !left_out(at)) {
             let record = all[at];
-            let end_ns = record.return_ns.filter(|_| record.status == Status::Ok).unwrap_or(u64::MAX);
+            let end_ns = match record.return_ns {
+                Some(ns) if record.status == Status::Ok => ns,
+                _ => u64::MAX,
+            };
             // Times that only touch are concurrent, so invocations come first.
             events.push((record.invoke_ns, 0, at, Event::Call(record.clone())));
             events.push((end_ns, 1, at, Event::Response(record.clone())));

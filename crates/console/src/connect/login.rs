@@ -60,8 +60,12 @@ pub fn connector(access: &Access) -> Result<Connector, Failure> {
     let login = &access.login;
     let urls = urls(access)?;
     let is_plain = urls.iter().any(|url| url.starts_with("redis://"));
+    let tls_variable = |name| {
+        let value = variable(name)?;
+        Ok::<_, Failure>(if is_plain { None } else { value })
+    };
     let file = |option: &Option<PathBuf>, name| {
-        Ok::<_, Failure>(option.clone().or(variable(name)?.filter(|_| !is_plain).map(PathBuf::from)))
+        Ok::<_, Failure>(option.clone().or(tls_variable(name)?.map(PathBuf::from)))
     };
     let certificate = file(&login.cert, "QUARTET_CERT")?;
     let key = file(&login.key, "QUARTET_KEY")?;
@@ -75,7 +79,7 @@ pub fn connector(access: &Access) -> Result<Connector, Failure> {
     connector.password = login.password.get(login.requirepass_file.as_deref())?;
     let ca = file(&login.cacert, "QUARTET_CACERT")?;
     connector.tls = client_tls(ca.as_deref(), certificate.as_deref().zip(key.as_deref()))?;
-    if let Some(name) = login.sni.clone().or(variable("QUARTET_SNI")?.filter(|_| !is_plain)) {
+    if let Some(name) = login.sni.clone().or(tls_variable("QUARTET_SNI")?) {
         let tls = connector.tls.take().unwrap_or_else(ClientTls::system).with_server_name(&name);
         let why = "invalid --sni or QUARTET_SNI; use a host name, without a scheme or port";
         connector.tls = Some(tls.map_err(|_| Failure::bad_input(why))?);

@@ -48,7 +48,7 @@ impl Member {
         Ok(Member::at(&super::addresses(access)?, &super::connector(access)?, view, node))
     }
 
-    /// The same, with these addresses in place of `--at`.
+    /// A member in `view`, which is the status of a node at one of the `named` addresses.
     pub fn at(named: &[String], connector: &Connector, view: &Status, node: &NodeStatus) -> Member {
         let mut routes: Vec<Route> =
             named.iter().map(|address| Route { address: address.clone(), is_named: true }).collect();

@@ -40,7 +40,8 @@ use std::time::{Duration, Instant};
 
 /// How long to wait for one node before trying the next.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(1);
-/// The same once every node was tried. A node delays a login that has often failed by a second.
+/// How long to wait for one node once every node was tried. A node delays a login that has often
+/// failed by a second.
 const DELAYED_LOGIN_TIMEOUT: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Most commands finish within this time, and need no probe.
@@ -74,8 +75,8 @@ pub fn client(access: &Access) -> Result<Client, Failure> {
     client_with(access, options(access))
 }
 
-/// The same for commands that copy values. A large one may never fit in an attempt of the usual
-/// length, so a longer deadline also makes the attempts longer.
+/// Returns a [`client`] for commands that copy values. A large one may never fit in an attempt of
+/// the usual length, so a longer deadline also makes the attempts longer.
 pub fn client_for_large_values(access: &Access) -> Result<Client, Failure> {
     let usual = options(access);
     client_with(access, Options { attempt: usual.attempt.max(access.deadline / 5), ..usual })
@@ -200,9 +201,10 @@ fn explain(error: &Error) -> String {
         return format!("{error}; check the key's type with the Redis command TYPE");
     }
     let nothing_listens = error.kind == ErrorKind::Unreachable && error.message.contains("refused");
-    match nothing_listens && !HINT_PRINTED.load(Ordering::Relaxed) {
-        true => format!("{error}; {HINT}"),
-        false => error.to_string(),
+    if nothing_listens && !HINT_PRINTED.load(Ordering::Relaxed) {
+        format!("{error}; {HINT}")
+    } else {
+        error.to_string()
     }
 }
 

@@ -88,7 +88,7 @@ impl Failure {
         Failure { exit, message: Some(message.into()) }
     }
 
-    /// The same for invalid usage or input.
+    /// A failure for invalid usage or input, whose message has not been printed.
     pub fn bad_input(message: impl Into<String>) -> Failure {
         Failure::new(Exit::BadInput, message)
     }

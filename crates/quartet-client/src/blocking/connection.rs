@@ -118,7 +118,7 @@ impl Connection {
         self.exchange_while(commands, Timing::fixed(until), &|| true)
     }
 
-    /// The same, but after each silence it gives up unless `is_alive`.
+    /// Sends commands and reads their replies. After each silence it gives up unless `is_alive`.
     pub(crate) fn exchange_while(
         &mut self,
         commands: &[Vec<Bytes>],

@@ -155,8 +155,8 @@ impl PinnedSession {
         let id = (access == Access::Numbered).then(|| self.next_id());
         self.number += 1;
         // Eventual operations do not use the session.
-        let after = self.session.newest().filter(|_| level > Level::Eventual);
-        let acks = self.acks.filter(|_| access == Access::Numbered);
+        let after = if level > Level::Eventual { self.session.newest() } else { None };
+        let acks = if access == Access::Numbered { self.acks } else { None };
         let terms = Terms { ladder: level.into(), max_staleness: None, acks, after: after.clone() };
         let words = words.iter().map(|word| Bytes::copy_from_slice(word)).collect();
         let mut call = PinnedCall::new(Command::unchecked(words, access), terms, id);

@@ -160,7 +160,7 @@ impl Call {
             return Step::Wait(self.not_before.min(self.deadline));
         }
         // Reads that any replica can serve are spread over all nodes.
-        let slot = self.command.slot().filter(|_| !self.command.is_for_any_node(&self.terms));
+        let slot = if self.command.is_for_any_node(&self.terms) { None } else { self.command.slot() };
         match routing.choose(now, slot, self.avoid.as_deref()) {
             Choice::WaitUntil(until) => Step::Wait(until.min(self.deadline)),
             Choice::Node(to) => {
@@ -170,7 +170,7 @@ impl Call {
                 let until =
                     if self.is_patient { self.latest_end() } else { (now + self.attempt).min(self.deadline) };
                 let left = Some(until - now).filter(|left| !self.is_patient || *left < NODE_REPLY_TIME);
-                let number = self.number.filter(|_| self.command.needs_request_id());
+                let number = if self.command.needs_request_id() { self.number } else { None };
                 let mut commands = vec![self.command.words(&self.terms, number, left)];
                 if routing.should_refresh_map(now) {
                     commands.push(slot_map_request());
@@ -197,7 +197,9 @@ impl Call {
         }
         self.reached_node = true;
         self.behind = false;
-        if let Some(token) = answer::token(&reply).filter(|_| self.command.wrapped()) {
+        if self.command.wrapped()
+            && let Some(token) = answer::token(&reply)
+        {
             self.token = Some(token.to_owned());
         }
         if let Reply::Error(message) = &reply
@@ -330,9 +332,10 @@ impl Call {
         if duration > NODE_REPLY_TIME.max(self.attempt) {
             self.deadline = (self.deadline + (duration - self.attempt)).min(self.latest_end());
         }
-        self.suspects_large_reply = match self.is_patient {
-            true => self.suspects_large_reply && !(has_reply && duration < NODE_REPLY_TIME),
-            false => duration >= self.attempt / 2 && self.command.may_return_large_value(),
+        self.suspects_large_reply = if self.is_patient {
+            self.suspects_large_reply && !(has_reply && duration < NODE_REPLY_TIME)
+        } else {
+            duration >= self.attempt / 2 && self.command.may_return_large_value()
         };
     }
 

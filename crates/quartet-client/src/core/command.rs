@@ -507,9 +507,12 @@ mod tests {
             _ => Bytes::from(word),
         };
         let words = |line: &'static str| line.split(' ').map(word).collect();
-        let error = |lines: &'static str| match lines.contains('|') {
-            true => Command::transaction(lines.split('|').map(words).collect()).err(),
-            false => Command::from_words(words(lines)).err(),
+        let error = |lines: &'static str| {
+            if lines.contains('|') {
+                Command::transaction(lines.split('|').map(words).collect()).err()
+            } else {
+                Command::from_words(words(lines)).err()
+            }
         };
         for lines in ["SET k 64", "SET@sequential k 64", "HSET k 8 64", "SET a 64|HSET b f 9|RPUSH c 8"] {
             assert_eq!(error(lines), None, "{lines}");

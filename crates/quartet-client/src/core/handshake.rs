@@ -19,7 +19,8 @@ pub fn greeting(password: Option<&str>) -> Vec<Bytes> {
     greeting_as(None, password)
 }
 
-/// The same for any user. A user whom the client certificate names needs no password.
+/// The first command that a driver sends on every connection, for any user. A user whom the client
+/// certificate names needs no password.
 pub fn greeting_as(user: Option<&str>, password: Option<&str>) -> Vec<Bytes> {
     let login = ["HELLO", "3", "AUTH", user.unwrap_or("default"), password.unwrap_or("")];
     let count = if user.or(password).is_some() { login.len() } else { 2 };

@@ -90,9 +90,10 @@ impl Routing {
             }
             routing.index_of(address);
         }
-        match routing.nodes.is_empty() {
-            true => Err(Error::invalid("no address given; specify at least one node as HOST:PORT")),
-            false => Ok(routing),
+        if routing.nodes.is_empty() {
+            Err(Error::invalid("no address given; specify at least one node as HOST:PORT"))
+        } else {
+            Ok(routing)
         }
     }
 

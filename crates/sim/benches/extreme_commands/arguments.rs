@@ -55,7 +55,9 @@ impl<'a> Drawing<'a> {
 
     pub(crate) fn command(mut self) -> Argv {
         let Reply::Map(docs) = command_docs(&[self.row.name.into()]) else { panic!("the docs are a map") };
-        parts(&docs[0].1).iter().for_each(|argument| self.add(argument));
+        for argument in parts(&docs[0].1) {
+            self.add(argument);
+        }
         self.words
     }
 
@@ -76,13 +78,17 @@ impl<'a> Drawing<'a> {
         let repeats_token = matches!(text(argument, "token"), Some("GET" | "PREFIX") | None)
             || text(argument, "type") == Some("pure-token");
         let token = text(argument, "token");
-        token.filter(|_| !repeats_token).into_iter().for_each(|token| self.push(token));
+        if !repeats_token && let Some(token) = token {
+            self.push(token);
+        }
         let seed = self.random.bits();
         let outer = std::mem::replace(&mut self.random, Random::new(seed));
         for number in 1..=if is_repeated { self.repetitions } else { 1 } {
             self.random = Random::new(seed);
             self.number = if is_repeated { number } else { self.number };
-            token.filter(|_| repeats_token).into_iter().for_each(|token| self.push(token));
+            if repeats_token && let Some(token) = token {
+                self.push(token);
+            }
             self.add_once(argument);
         }
         self.random = outer;
@@ -92,7 +98,11 @@ impl<'a> Drawing<'a> {
     fn add_once(&mut self, argument: &Reply) {
         match (text(argument, "type"), text(argument, "name").unwrap_or_default()) {
             (Some("pure-token"), _) => {}
-            (Some("block"), _) => parts(argument).iter().for_each(|part| self.add(part)),
+            (Some("block"), _) => {
+                for part in parts(argument) {
+                    self.add(part);
+                }
+            }
             (Some("oneof"), _) => {
                 let choices = parts(argument);
                 let chosen = self.random.index(choices.len());

@@ -30,7 +30,11 @@ impl Cache {
         for push in client.take_pushes() {
             match elements(&push)[..] {
                 [_, Reply::Nil | Reply::NilArray] => self.pages.clear(),
-                [_, keys] => texts(keys).iter().for_each(|key| _ = self.pages.remove(key)),
+                [_, keys] => {
+                    for key in &texts(keys) {
+                        self.pages.remove(key);
+                    }
+                }
                 _ => {
                     let is_new = self.announcements.insert(texts(&push).concat());
                     client.check(is_new, "a message arrives at most once", || format!("{push:?}"));

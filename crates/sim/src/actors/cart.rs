@@ -67,7 +67,9 @@ async fn shop(mut client: Client, deployment: Deployment, ledger: Rc<RefCell<Led
         let mut calls = vec![add.at(level)];
         calls.extend((0..client.random.between(1, 2)).map(|_| sell.clone().at(client.level())));
         let mut results = client.call_all(calls).await;
-        results.drain(1..).for_each(|result| ledger.borrow_mut().sold[product].add(1, &result));
+        for result in results.drain(1..) {
+            ledger.borrow_mut().sold[product].add(1, &result);
+        }
         items.push(Item { cart, sent, name, level, result: results.remove(0) });
     }
     client.settle().await;

@@ -96,18 +96,19 @@ impl Document {
         }
         // After an error, the last reply may not be that of the attempt which took effect.
         let is_certain = client.errors() == errors;
+        let metadata = client.take_metadata();
         self.steps.push(Step {
             action,
             text: format!("{call} got {:.80}", format!("{reply:?}")),
             level: call.weakest(),
             node,
-            session: client.session().filter(|_| is_certain),
+            session: if is_certain { client.session() } else { None },
             sent,
             ended: client.now(),
             is_acknowledged: reply.is_some(),
             found_nothing: matches!(reply, Some(Reply::Nil | Reply::Int(0))),
             is_script_without_keys: matches!(&call.commands()[0][..], [name, _, keys, ..] if name == "EVAL" && keys == "0"),
-            origin: client.take_metadata().origin.filter(|_| is_certain),
+            origin: if is_certain { metadata.origin } else { None },
         });
         reply
     }

@@ -87,9 +87,10 @@ async fn edit(
         if client.random.chance(1, 6) {
             client.continues().await;
         }
-        let action = match is_weak_only && sent == 1 && client.random.chance(1, 3) {
-            true => Action::Expire(number),
-            false => draw_action(kind, number, &mut client.random),
+        let action = if is_weak_only && sent == 1 && client.random.chance(1, 3) {
+            Action::Expire(number)
+        } else {
+            draw_action(kind, number, &mut client.random)
         };
         let level = match action {
             Action::Read(_) => Level::Linearizable,

@@ -56,7 +56,9 @@ async fn measure(mut client: Client, deployment: Deployment) {
             continue;
         }
         let results = client.call_all(vec![Call::new(format!("INCR {key}")).at(level); count]).await;
-        results.iter().for_each(|result| bounds.add(1, result));
+        for result in &results {
+            bounds.add(1, result);
+        }
         let counts: Vec<i64> = results.iter().flatten().map(number).collect();
         let is_ordered = level.is_weak() || client.errors() > errors || counts.is_sorted_by(|a, b| a < b);
         client.check(is_ordered, INVARIANT, || format!("{key} has counted {counts:?}"));

@@ -120,7 +120,11 @@ async fn cache(mut client: Client, office: Office) {
         for push in client.take_pushes() {
             match elements(&push)[..] {
                 [_, Reply::Nil | Reply::NilArray] => cached.clear(),
-                [_, keys] => texts(keys).iter().for_each(|key| _ = cached.remove(key)),
+                [_, keys] => {
+                    for key in &texts(keys) {
+                        cached.remove(key);
+                    }
+                }
                 _ => {}
             }
         }

@@ -59,7 +59,7 @@ async fn device(mut client: Client, deployment: Deployment, ledger: Ledger) {
         if !exists[profile] {
             let errors = client.errors();
             exists[profile] = client.call(Call::new(format!("JSON.SET {key} $ {EMPTY} NX"))).await.is_ok();
-            seen[profile] = client.session().filter(|_| client.errors() == errors);
+            seen[profile] = if client.errors() == errors { client.session() } else { None };
             continue;
         }
         let name = client.unique();
@@ -88,7 +88,9 @@ async fn device(mut client: Client, deployment: Deployment, ledger: Ledger) {
     let read = |profile| Call::new(format!("JSON.GET {}", key(profile)));
     let documents: Vec<Value> =
         client.read_settled((0..PROFILES).map(read)).await.iter().map(parsed).collect();
-    visits.iter().for_each(|visit| check(&client, visit, &documents[visit.profile]));
+    for visit in &visits {
+        check(&client, visit, &documents[visit.profile]);
+    }
     for (profile, (document, bounds)) in documents.iter().zip(*ledger.borrow()).enumerate() {
         let visits = document["stats"]["visits"].as_i64().unwrap_or(0);
         client.check(bounds.contains(visits), "each visit counts once", || {

@@ -94,7 +94,9 @@ async fn verify(mut client: Client, deployment: Deployment, jobs: Jobs) {
         .await;
     let mut places: BTreeMap<String, Vec<usize>> = BTreeMap::new();
     for (list, ids) in lists.iter().map(texts).enumerate() {
-        ids.into_iter().for_each(|id| places.entry(id).or_default().push(list));
+        for id in ids {
+            places.entry(id).or_default().push(list);
+        }
     }
     for (id, job) in jobs.take() {
         let lists = places.remove(&id).unwrap_or_default();

@@ -30,10 +30,12 @@ async fn report(mut client: Client, deployment: Deployment, pause_ns: u64) {
         let rows = deployment.key(format_args!("{{{}}}", client.unique()));
         let slow = format!("slow:{span_ms}ms:{rows}");
         let is_script = client.random.chance(2, 3);
-        let mut calls = vec![match is_script {
-            true => Call::script("return redis.call('INCR', KEYS[2])", &[&slow, &rows]),
-            false => Call::new(format!("INCR {slow}")),
-        }];
+        let slow_call = if is_script {
+            Call::script("return redis.call('INCR', KEYS[2])", &[&slow, &rows])
+        } else {
+            Call::new(format!("INCR {slow}"))
+        };
+        let mut calls = vec![slow_call];
         calls.resize(if client.random.chance(1, 10) { 150 } else { 2 }, Call::new(format!("INCR {rows}")));
         if let Ok(count) = &client.call_all(calls).await[0] {
             client.check(number(count) == 1, "a slow write takes effect once", || {

@@ -52,9 +52,10 @@ async fn visit(client: &mut Client, session: &mut Document) -> Option<()> {
     let renews = client.random.chance(1, 2);
     let action = if renews { Action::Renew(2) } else { Action::Read(Elements::new()) };
     let call = session.command(&action).at(level);
-    let found = match renews || level == Level::Linearizable {
-        true => number(&session.send(client, action, call).await?),
-        false => number(&client.continue_with(call).await.ok()?),
+    let found = if renews || level == Level::Linearizable {
+        number(&session.send(client, action, call).await?)
+    } else {
+        number(&client.continue_with(call).await.ok()?)
     };
     client.check(values.contains(&found), "a read returns a value that was written", || {
         format!("{} is read as {found} at {level:?}", session.key())

@@ -52,7 +52,10 @@ fn string_key(write: &Write) -> Option<Bytes> {
 impl CommitTimes {
     /// Records an entry that a replica has applied.
     pub(super) fn applied(&mut self, entry: &AppliedEntry) {
-        let Some(data) = entry.data.as_ref().filter(|_| entry.group.shard().is_some()) else { return };
+        let Some(data) = &entry.data else { return };
+        if entry.group.shard().is_none() {
+            return;
+        }
         let shard = self.shards.entry(entry.group).or_default();
         if entry.place() <= shard.applied {
             return;
@@ -157,7 +160,9 @@ mod tests {
     fn a_write_in_a_part_with_chunks_is_ordered_at_its_commit_time() {
         let mut times = CommitTimes::default();
         let write = Write::String(StringWrite::IncrBy { key: "k".into(), delta: 1 });
-        part_with_chunk(write).iter().for_each(|entry| times.applied(entry));
+        for entry in &part_with_chunk(write) {
+            times.applied(entry);
+        }
         assert_eq!(times.position("k", APPLIED.0, false), COMMITTED.0);
     }
 
@@ -168,7 +173,9 @@ mod tests {
         let value = Bytes::from("element");
         let values = vec![value.clone()];
         let push = ListWrite::Push { key: key.clone(), values, end: End::Left, only_if_present: false };
-        part_with_chunk(Write::List(push)).iter().for_each(|entry| contents.applied(entry));
+        for entry in &part_with_chunk(Write::List(push)) {
+            contents.applied(entry);
+        }
         contents.acknowledged(&[(key, value)]).unwrap();
     }
 }

@@ -66,7 +66,9 @@ impl Shard {
 
 fn count(pushes: &mut Pushes, write: &Write) {
     if let Write::List(ListWrite::Push { key, values, .. }) = write {
-        values.iter().for_each(|value| *pushes.entry((key.clone(), value.clone())).or_default() += 1);
+        for value in values {
+            *pushes.entry((key.clone(), value.clone())).or_default() += 1;
+        }
     }
 }
 
@@ -89,7 +91,10 @@ fn wrong(explanation: String) -> Failure {
 impl Contents {
     /// Records an entry that a replica has applied.
     pub(super) fn applied(&mut self, entry: &AppliedEntry) {
-        let Some(data) = entry.data.as_ref().filter(|_| !self.began_before) else { return };
+        if self.began_before {
+            return;
+        }
+        let Some(data) = &entry.data else { return };
         let shard = match self.shards.get_mut(&entry.group) {
             Some(shard) => shard,
             None if entry.group.shard().is_some() => {
@@ -108,7 +113,9 @@ impl Contents {
         let checks_streams = !self.has_any_command;
         match (decoded, entry.decision) {
             (Some(LogEntry::Write { client, action, .. }), _) if entry.fresh => {
-                client.iter().for_each(|id| _ = shard.ids.strong(id));
+                if let Some(id) = &client {
+                    shard.ids.strong(id);
+                }
                 match &action {
                     EntryAction::Apply(write) => count(&mut shard.pushes, write),
                     EntryAction::Atomic(transaction) if !entry.is_aborted => {

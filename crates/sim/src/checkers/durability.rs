@@ -18,7 +18,10 @@ fn wrote(record: &Record) -> bool {
 pub(super) fn check(world: &World) -> Result<(), Failure> {
     let mut checker = Durability::default();
     let made = |fate: &Fate| {
-        Some((vec![fate.dot.clone()], fate.decided_version.filter(|_| fate.ending == Ending::Committed)?))
+        if fate.ending != Ending::Committed {
+            return None;
+        }
+        Some((vec![fate.dot.clone()], fate.decided_version?))
     };
     let resolved: BTreeMap<Vec<Dot>, u64> = world.checkers.fates().filter_map(made).collect();
     let mut names: BTreeMap<&str, u64> = BTreeMap::new();

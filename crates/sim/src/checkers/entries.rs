@@ -23,7 +23,7 @@ pub(super) struct Entries {
 const LAST_OFFSET: u32 = 0xffff;
 
 /// One number for an index and an offset in its run, in their order.
-fn number((index, offset): (LogIndex, u32)) -> u64 {
+fn number(index: LogIndex, offset: u32) -> u64 {
     index.0 << 16 | u64::from(offset)
 }
 
@@ -32,14 +32,15 @@ impl Entries {
     pub(super) fn restored(&mut self, node: usize, group: GroupId, applied: LogIndex) {
         let group = u64::from(group.0);
         let replica = node as u64 + 1;
-        self.by_stream.restored(group, replica, number((applied, LAST_OFFSET)));
-        self.by_client.restored(group, replica, number((applied, LAST_OFFSET)));
+        self.by_stream.restored(group, replica, number(applied, LAST_OFFSET));
+        self.by_client.restored(group, replica, number(applied, LAST_OFFSET));
     }
 
     pub(super) fn applied(&mut self, node: usize, entry: AppliedEntry) -> Result<(), Failure> {
         let group = u64::from(entry.group.0);
         let replica = node as u64 + 1;
-        let place = number(entry.place());
+        let (index, offset) = entry.place();
+        let place = number(index, offset);
         let Some(data) = entry.data else {
             self.restored(node, entry.group, entry.index);
             return Ok(());

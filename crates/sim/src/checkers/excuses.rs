@@ -159,7 +159,7 @@ thread_local! {
 impl Excuse {
     /// Counts a case that this excuse could cover, and whether it does. Returns `holds`.
     pub fn applies(self, holds: bool) -> bool {
-        COUNTS.with_borrow_mut(|counts| counts.add(self, (u64::from(holds), 1)));
+        COUNTS.with_borrow_mut(|counts| counts.add(self, u64::from(holds), 1));
         holds
     }
 }
@@ -185,14 +185,17 @@ impl ExcuseCounts {
         self.0[excuse as usize]
     }
 
-    fn add(&mut self, excuse: Excuse, (applied, cases): (u64, u64)) {
+    fn add(&mut self, excuse: Excuse, applied: u64, cases: u64) {
         let counts = &mut self.0[excuse as usize];
         *counts = (counts.0 + applied, counts.1 + cases);
     }
 
     /// Adds the counts of another run.
     pub fn merge(&mut self, other: &ExcuseCounts) {
-        Excuse::ALL.iter().for_each(|excuse| self.add(*excuse, other.of(*excuse)));
+        for &excuse in Excuse::ALL {
+            let (applied, cases) = other.of(excuse);
+            self.add(excuse, applied, cases);
+        }
     }
 }
 

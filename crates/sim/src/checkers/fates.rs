@@ -87,7 +87,9 @@ impl Fates {
         }
         self.places.insert(place, decision);
         self.verdicts[number_of(verdict)] += 1;
-        if let Some(number) = number_of_hint(verdict).filter(|_| dot.origin.is_hints()) {
+        if dot.origin.is_hints()
+            && let Some(number) = number_of_hint(verdict)
+        {
             self.verdicts[number] += 1;
         }
         let operation = match entry.data.as_deref().map(postcard::from_bytes::<LogEntry>) {

@@ -52,7 +52,9 @@ impl Holders {
         if view.leads {
             let newest = self.leaders.entry(group).or_default();
             *newest = (view.term, view.committed).max(*newest);
-            if let Some(shard) = core.shard_machine(group).filter(|_| newest.0 == view.term) {
+            if newest.0 == view.term
+                && let Some(shard) = core.shard_machine(group)
+            {
                 self.applied_ms.insert(group, shard.state().last().wall_ms());
             }
         }

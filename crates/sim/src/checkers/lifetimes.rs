@@ -153,7 +153,8 @@ fn is_unmet_condition(write: &Write, change: &Change) -> bool {
 /// has found no key, or if a later `EXPIRE NX` has moved it.
 fn asks_for(operation: &Operation, expires_at_ms: Option<u64>) -> bool {
     let lifetime = operation.lifetime().unwrap_or_default();
-    let own = operation.writes().last().filter(|_| operation.has_parts() && lifetime.renewed_by.is_none());
+    let has_own = operation.has_parts() && lifetime.renewed_by.is_none();
+    let own = if has_own { operation.writes().last() } else { None };
     expires_at_ms == lifetime.until_ms || own.is_some_and(|write| write.deadline_ms() == expires_at_ms)
 }
 
@@ -221,7 +222,9 @@ impl Key {
     }
 
     fn note_additions(&mut self, elements: &BTreeSet<Element>, addition: Addition) {
-        elements.iter().for_each(|element| _ = self.added.entry(*element).or_insert(addition));
+        for element in elements {
+            self.added.entry(*element).or_insert(addition);
+        }
     }
 
     fn strong(&mut self, writes: &[&Write], change: &Change, has_new_version: bool) {
@@ -329,7 +332,7 @@ impl Key {
                     "it counts in a later value",
                 )?;
                 let spares = operation.has_parts() && !old.is_disjoint(new);
-                let created = after.as_ref().filter(|_| !continues && !spares);
+                let created = if continues || spares { None } else { after.as_ref() };
                 let is_followed = |time: Timestamp| operation.seen < time && time <= follows(operation, *at);
                 let follows_deletion = is_followed(self.deleted) || is_followed(self.emptied);
                 let is_newer =
@@ -341,13 +344,13 @@ impl Key {
                         && lifetime.renewed_by.is_none()
                         && operation.writes().all(|write| write.deadline_ms().is_none());
                 // After a deletion that it follows, it inherits nothing and has its own deadline.
-                let own_ms = operation
-                    .writes()
-                    .filter_map(Write::deadline_ms)
-                    .next_back()
-                    .filter(|_| follows_deletion);
+                let own_ms = if follows_deletion {
+                    operation.writes().filter_map(Write::deadline_ms).next_back()
+                } else {
+                    None
+                };
                 let has_rival = self.strong_expiry > follows(operation, *at);
-                let rivals_ms = before.as_ref().filter(|_| has_rival).map(|it| it.expires_at_ms);
+                let rivals_ms = if has_rival { before.as_ref().map(|it| it.expires_at_ms) } else { None };
                 let follows_parts = |end_ms: Option<u64>| {
                     end_ms.is_none() && is_permanent
                         || end_ms.is_some() && end_ms == own_ms
@@ -418,7 +421,8 @@ impl Key {
                 };
                 lost.extend(change.old.difference(&change.new).filter(is_later));
             }
-            if let Some(end_ms) = lifetime.until_ms.filter(|_| is_over)
+            if is_over
+                && let Some(end_ms) = lifetime.until_ms
                 && writes.last().is_some_and(|write| write.changes_only_expiry())
             {
                 self.note_late_expiry(change, end_ms);
@@ -442,7 +446,10 @@ impl Lifetimes {
     pub(super) fn applied(&mut self, entry: &mut AppliedEntry, records: &mut Records) -> Result<(), Failure> {
         // Holding an item any longer would make the replica copy it.
         let items: Vec<_> = entry.keys.iter_mut().map(|key| key.value.take()).collect();
-        let Some(data) = entry.data.as_ref().filter(|_| entry.group.shard().is_some()) else { return Ok(()) };
+        let Some(data) = &entry.data else { return Ok(()) };
+        if entry.group.shard().is_none() {
+            return Ok(());
+        }
         let first = || Shard { place: (LogIndex(entry.index.0 - 1), 0), ..Shard::default() };
         let shard = self.shards.entry(entry.group).or_insert_with(first);
         if entry.place() <= shard.place {
@@ -554,7 +561,8 @@ impl Lifetimes {
     }
 
     fn checked_key(&self, key: &[u8]) -> Option<&Key> {
-        self.keys.get(key).filter(|_| !Excuse::MissedEntry.applies(self.is_incomplete))
+        let key = self.keys.get(key)?;
+        if Excuse::MissedEntry.applies(self.is_incomplete) { None } else { Some(key) }
     }
 
     pub(super) fn resolved(&self, dot: Dot) -> Option<&Resolved> {

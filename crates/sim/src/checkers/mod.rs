@@ -385,7 +385,7 @@ impl World {
     }
 }
 
-/// The same history for a run that did not reach quiescence: acknowledged writes without a fate may
+/// Adapts a history to a run that did not reach quiescence: acknowledged writes without a fate may
 /// take effect later, or never.
 pub fn as_far_as_known(mut history: History) -> History {
     let known: BTreeSet<_> = history.fates.iter().map(|(_, fate)| fate.dot.clone()).collect();
@@ -426,7 +426,9 @@ pub fn check_history(history: &History, has_ended_waits: bool) -> Result<Checked
     let mut checked = linearizability::check(&history)?;
     linearizability::check(&of_batched_reads)?;
     let history = sequentiality::without_several(&history);
-    (0..operations).for_each(|nth| _ = Excuse::NoVersion.applies(nth >= history.records.len()));
+    for nth in 0..operations {
+        Excuse::NoVersion.applies(nth >= history.records.len());
+    }
     checked.sequential_reads = sequentiality::check(&history)?;
     sessions::check(&history)?;
     checked.weak_replies = weak::check(&history, has_ended_waits)?;

@@ -26,8 +26,8 @@ pub(super) fn follows(operation: &Operation, at: Timestamp) -> Timestamp {
     own.into_iter().chain(operation.heard().map(|heard| heard.time)).fold(operation.seen, Timestamp::max)
 }
 
-/// The same for commits that were compacted. Against those, the rest of its millisecond does not
-/// count.
+/// A write that is resolved at this time follows all compacted commits up to the result. Against
+/// those, the rest of its millisecond does not count.
 pub(super) fn follows_compacted(operation: &Operation, at: Timestamp) -> Timestamp {
     let heard = operation.heard().map_or(operation.seen, |heard| heard.time.max(operation.seen));
     follows(operation, at).min(heard.max(operation.time))

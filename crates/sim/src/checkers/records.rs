@@ -56,7 +56,9 @@ impl Records {
     }
 
     pub(super) fn restarted(&mut self, node: usize) {
-        self.writes.values_mut().for_each(|write| write.applied_mask &= !(1 << node));
+        for write in self.writes.values_mut() {
+            write.applied_mask &= !(1 << node);
+        }
     }
 
     /// Takes a record that a node's driver has received.

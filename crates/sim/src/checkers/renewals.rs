@@ -29,8 +29,10 @@ impl Renewal {
     /// Checks it after quiescence.
     pub(crate) fn check(&self, lifetimes: &Lifetimes, records: &Records) -> Result<(), Failure> {
         let Renewal { key, dot, found, resolved_by_ms, lost_replica } = self;
-        let is_incomplete = Excuse::MissedEntry.applies(lifetimes.is_incomplete);
-        let Some(resolved) = lifetimes.resolved(*dot).filter(|_| !is_incomplete) else { return Ok(()) };
+        if Excuse::MissedEntry.applies(lifetimes.is_incomplete) {
+            return Ok(());
+        }
+        let Some(resolved) = lifetimes.resolved(*dot) else { return Ok(()) };
         // An origin can show a value that has expired by an expiry of which it did not know, or
         // whose renewals have expired before the log had them.
         let was_in_time = |it: &&Resolved| it.renewed_until_ms.is_none_or(|ms| ms > it.at.wall_ms());
@@ -79,9 +81,10 @@ impl Renewal {
                     .find(has_it)
                     .is_some_and(|it| it.dot.origin != dot.origin && it.at > resolved.seen)
             };
-            match lost.iter().filter(|it| !records.has_element(**it)).all(is_of_other_side) {
-                true => "what the other side has added to a renewed value is restored or recorded",
-                false => "a renewed value is restored or recorded",
+            if lost.iter().filter(|it| !records.has_element(**it)).all(is_of_other_side) {
+                "what the other side has added to a renewed value is restored or recorded"
+            } else {
+                "a renewed value is restored or recorded"
             }
         } else if self.record_suffices(lifetimes, resolved, since) {
             return Ok(());

@@ -32,7 +32,7 @@ impl Retried {
         let followed =
             retries.iter().filter(|(dot, _)| operation.heard().is_some() && holds(operation, *dot));
         let time = followed.map(|(_, time)| *time).fold(operation.time, Timestamp::max);
-        if let Some(id) = operation.client.as_ref().filter(|_| has_reply) {
+        if has_reply && let Some(id) = &operation.client {
             match first.get(id) {
                 Some(first) => retries.push((operation.dot, *first)),
                 None => _ = first.insert(id.clone(), time),

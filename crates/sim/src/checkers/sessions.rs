@@ -22,7 +22,7 @@ fn version_of_strong_write(record: &Record) -> Option<u64> {
         OpName::Cas | OpName::Del => record.swapped == Some(true),
         OpName::Set | OpName::Incr | OpName::Append => true,
     };
-    record.version.filter(|_| is_strong && took_effect && record.status == Status::Ok)
+    if is_strong && took_effect && record.status == Status::Ok { record.version } else { None }
 }
 
 pub(super) fn check(history: &History) -> Result<(), Failure> {
@@ -40,7 +40,10 @@ pub(super) fn check(history: &History) -> Result<(), Failure> {
         let mut answers: Vec<(u64, u64, &Dot)> = Vec::new();
         for record in &records {
             let is_causal = record.level.as_deref() == Some(Level::Causal.as_str());
-            let Some(return_ns) = record.return_ns.filter(|_| is_causal) else { continue };
+            if !is_causal {
+                continue;
+            }
+            let Some(return_ns) = record.return_ns else { continue };
             let times = record.dots.iter().filter_map(|dot| Some((return_ns, *resolved.get(dot)?, dot)));
             answers.extend(times);
         }

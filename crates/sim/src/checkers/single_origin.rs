@@ -128,7 +128,10 @@ impl PrivateKey {
                 last = resolved;
             }
         }
-        let Some(last) = last.filter(|_| self.is_complete) else { return Ok(()) };
+        if !self.is_complete {
+            return Ok(());
+        }
+        let Some(last) = last else { return Ok(()) };
         let expected = item.map(|item| Contents::of(key, &item)).filter(|it| it.lives_at(last.at));
         if expected != last.contents {
             let explanation = format!("{key:?} ends as {:?} instead of {expected:?}", last.contents);
@@ -163,7 +166,11 @@ fn execute(state: &mut ShardState, command: &Command) -> Reply {
 fn sorted(reply: &Reply) -> Reply {
     let mut reply = reply.clone();
     match &mut reply {
-        Reply::Array(replies) => replies.iter_mut().for_each(|reply| *reply = sorted(reply)),
+        Reply::Array(replies) => {
+            for reply in replies {
+                *reply = sorted(reply);
+            }
+        }
         Reply::Set(members) => members.sort_by_cached_key(|member| format!("{member:?}")),
         Reply::Map(fields) => fields.sort_by_cached_key(|field| format!("{field:?}")),
         _ => {}

@@ -98,9 +98,9 @@ impl World {
         let before = self.wires.sent_bytes();
         let elections = self.coverage.elections;
         if is_backlog {
-            (0..self.nodes())
-                .filter(|other| *other != node)
-                .for_each(|other| self.network.cut_pair(node, other));
+            for other in (0..self.nodes()).filter(|other| *other != node) {
+                self.network.cut_pair(node, other);
+            }
             self.update_links();
             self.run_until(self.now().after(2 * self.params.network.notice_ns + SECOND));
         }

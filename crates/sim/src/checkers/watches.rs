@@ -61,7 +61,10 @@ impl CommittedWrites {
     /// Checks all watchers. Returns the number of changes that it has compared.
     pub(crate) fn check<'a>(&self, watchers: impl Iterator<Item = &'a Received>) -> Result<u64, Failure> {
         let mut by_id = BTreeMap::new();
-        for watcher in watchers.filter(|_| !Excuse::MissedEntry.applies(self.is_incomplete)) {
+        for watcher in watchers {
+            if Excuse::MissedEntry.applies(self.is_incomplete) {
+                continue;
+            }
             let fail = |invariant, why| Failure::safety(invariant, format!("{:?}: {why}", watcher.scope));
             self.check_presents(watcher).map_err(|why| fail("a watch reports every later write", why))?;
             let mut replay = Replay::new(self, &watcher.scope);
@@ -105,7 +108,9 @@ struct Replay<'a> {
 impl<'a> Replay<'a> {
     fn new(committed: &'a CommittedWrites, scope: &'a Scope) -> Replay<'a> {
         let mut by_time = BTreeMap::<_, Vec<_>>::new();
-        committed.under(scope).for_each(|(write, _)| by_time.entry(write.committed).or_default().push(write));
+        for (write, _) in committed.under(scope) {
+            by_time.entry(write.committed).or_default().push(write);
+        }
         let (copy, changed) = Default::default();
         Replay { committed, by_time, copy, position: None, compared: Timestamp::ZERO, changed }
     }

@@ -16,13 +16,14 @@ const LIMITS: SearchLimits = SearchLimits { operations: 200, steps: 20_000, cach
 /// and written several at a time.
 pub(super) fn check(history: &History, has_ended_waits: bool) -> Result<u64, Failure> {
     let checked = check_levels(history);
-    match Excuse::CauseForgotten.applies(checked.is_err() && has_ended_waits) {
-        true => check_levels(&without_strong_sessions(history)),
-        false => checked,
+    if Excuse::CauseForgotten.applies(checked.is_err() && has_ended_waits) {
+        check_levels(&without_strong_sessions(history))
+    } else {
+        checked
     }
 }
 
-/// The same history in which each session begins with its first causal request.
+/// A copy of a history in which each session begins with its first causal request.
 fn without_strong_sessions(history: &History) -> History {
     let mut begins_ns = BTreeMap::new();
     for (_, record) in

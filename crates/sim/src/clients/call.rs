@@ -77,7 +77,7 @@ impl Call {
         if let [line] = lines { Call::new(line) } else { Call::multi(lines) }
     }
 
-    /// The same commands with the options of another call.
+    /// Keeps the commands, and takes the options of another call.
     pub fn with_options_of(self, other: Call) -> Call {
         Call { commands: self.commands, is_transaction: self.is_transaction, ..other }
     }
@@ -157,12 +157,10 @@ impl Call {
     /// Unless all its commands are valid data commands.
     pub fn parsed(&self) -> Command {
         let parsed = |argv: &Argv| parse(argv).unwrap_or_else(|error| panic!("{self}: {error:?}"));
-        match self.is_transaction {
-            true => Command::Transaction {
-                watches: Vec::new(),
-                commands: self.commands.iter().map(parsed).collect(),
-            },
-            false => parsed(&self.commands[0]),
+        if self.is_transaction {
+            Command::Transaction { watches: Vec::new(), commands: self.commands.iter().map(parsed).collect() }
+        } else {
+            parsed(&self.commands[0])
         }
     }
 

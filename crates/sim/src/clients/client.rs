@@ -86,7 +86,8 @@ pub struct Client {
 impl Client {
     pub(super) fn new(
         number: usize,
-        (node, nodes): (usize, usize),
+        node: usize,
+        nodes: usize,
         style: Style,
         random: Random,
         handle: Rc<Handle>,
@@ -258,7 +259,9 @@ impl Client {
     /// of the last call, unless its connection has ended.
     pub async fn move_to(&mut self, node: usize, carries_token: bool) {
         let mut carried = None;
-        if let Some(connection) = self.pool[self.current].filter(|_| carries_token) {
+        if let Some(connection) = self.pool[self.current]
+            && carries_token
+        {
             let token = self.continue_with(Call::new("SESSION TOKEN")).await;
             carried = token.ok().as_ref().and_then(text).map(|token| (connection, token));
         }
@@ -339,10 +342,12 @@ impl Client {
         let completion = self.handle.perform(Action::Exchange(connection.socket, calls.to_vec())).await;
         self.pool[self.current] = completion.socket.and(Some(connection));
         self.pushes.extend(completion.pushes);
-        let need = match calls.iter().all(|call| call.weakest() == Level::Eventual) {
-            true => Need::OwnNode,
-            false if connection.is_causal => Need::AllNodes,
-            false => Need::Quorum,
+        let need = if calls.iter().all(|call| call.weakest() == Level::Eventual) {
+            Need::OwnNode
+        } else if connection.is_causal {
+            Need::AllNodes
+        } else {
+            Need::Quorum
         };
         let mut replies = completion.replies.into_iter();
         let result = |call: &Call| match replies.next() {

@@ -173,7 +173,11 @@ impl Sockets {
 impl World {
     /// Whether a node accepts connections. If so, returns the number of its process.
     pub(crate) fn serving_process(&self, node: usize) -> Option<u64> {
-        let process = self.machines[node].process.as_ref().filter(|_| !self.machines[node].is_lost)?;
+        let machine = &self.machines[node];
+        if machine.is_lost {
+            return None;
+        }
+        let process = machine.process.as_ref()?;
         (process.core().is_some() && !process.stopping).then_some(process.number)
     }
 
@@ -182,7 +186,7 @@ impl World {
         self.connect_to(node, Port::default(), owner)
     }
 
-    /// The same for any port.
+    /// Opens a connection to any port of a node, unless the node does not listen.
     pub(crate) fn connect_to(&mut self, node: usize, port: Port, owner: Owner) -> Option<SocketId> {
         self.serving_process(node)?;
         self.sockets.count += 1;
@@ -255,7 +259,9 @@ impl World {
 
     /// Passes bytes to clients. `stamp` is their send event in the ShiViz log.
     pub(crate) fn clients_receive(&mut self, written: Vec<Written>, stamp: Stamp) {
-        written.into_iter().for_each(|written| self.client_receives(written, stamp));
+        for written in written {
+            self.client_receives(written, stamp);
+        }
     }
 
     fn client_receives(&mut self, written: Written, stamp: Stamp) {

@@ -72,7 +72,7 @@ impl Style {
         }
     }
 
-    /// The same client at the default level only.
+    /// Restricts the client to the default level.
     pub fn linearizable(self) -> Style {
         Style { levels: &[Level::Linearizable], ..self }
     }

@@ -118,7 +118,9 @@ impl Tasks {
 
     /// Asks the present tasks to begin no more work.
     pub(crate) fn stop(&mut self) {
-        self.all.iter().for_each(|task| task.handle.must_stop.set(true));
+        for task in &self.all {
+            task.handle.must_stop.set(true);
+        }
     }
 
     /// Whether every task has ended, or waits to make its final checks.
@@ -142,7 +144,8 @@ impl World {
         let handle = Rc::new(Handle { timeline: self.timeline.clone(), ..Handle::default() });
         let client = Client::new(
             task,
-            (node, self.nodes()),
+            node,
+            self.nodes(),
             style,
             self.random.fork("task", task as u64),
             handle.clone(),
@@ -261,8 +264,12 @@ impl World {
         let violations = handle.violations.take();
         let failed_calls = handle.failed_calls.take();
         assert_eq!(has_ended, action.is_none(), "a task awaits only its own client");
-        violations.into_iter().for_each(|failure| self.fail(failure));
-        failed_calls.iter().for_each(|call| self.check_failed_call(call));
+        for failure in violations {
+            self.fail(failure);
+        }
+        for call in &failed_calls {
+            self.check_failed_call(call);
+        }
         action
     }
 
@@ -274,7 +281,9 @@ impl World {
             usage.commands += 1;
             usage.argument_bytes += argv.iter().map(|word| word.len() as u64).sum::<u64>();
         }
-        calls.iter().for_each(|call| self.send_call(socket, call));
+        for call in calls {
+            self.send_call(socket, call);
+        }
         let timeout_at = self.now().after(REPLY_TIMEOUT_NS);
         if !std::mem::replace(&mut self.tasks.all[task].has_timer, true) {
             self.schedule.at(timeout_at, Event::TaskTimesOut { task });

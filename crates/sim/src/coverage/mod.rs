@@ -164,15 +164,21 @@ impl Coverage {
 
     /// Counts the verdicts on tentative writes.
     pub fn verdicts(&mut self, verdicts: Verdicts) {
-        verdicts.into_iter().enumerate().for_each(|(at, count)| self.count(Family::Verdicts, at, count));
+        for (at, count) in verdicts.into_iter().enumerate() {
+            self.count(Family::Verdicts, at, count);
+        }
     }
 
     /// Adds everything that the cores and checkers of this thread have counted since the last call.
     pub fn take_marks(&mut self) {
         self.excuses.merge(&ExcuseCounts::take());
         let (branches, messages) = instruments::marks::take();
-        branches.into_iter().enumerate().for_each(|(at, count)| self.count(Family::Branches, at, count));
-        messages.into_iter().enumerate().for_each(|(at, count)| self.count(Family::Messages, at, count));
+        for (at, count) in branches.into_iter().enumerate() {
+            self.count(Family::Branches, at, count);
+        }
+        for (at, count) in messages.into_iter().enumerate() {
+            self.count(Family::Messages, at, count);
+        }
     }
 
     /// Adds the counts of another run.

@@ -138,8 +138,9 @@ impl World {
                         self.backups.in_progress = Some(in_progress);
                     }
                     if is_over {
-                        (0..self.nodes())
-                            .for_each(|node| self.enqueue(node, Input::ReleasePointInTime { at }));
+                        for node in 0..self.nodes() {
+                            self.enqueue(node, Input::ReleasePointInTime { at });
+                        }
                         if self.plan.is_none() {
                             return;
                         }

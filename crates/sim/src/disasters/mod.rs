@@ -101,7 +101,9 @@ fn until(world: &mut World, invariant: &'static str, mut is_true: impl FnMut(&mu
 
 /// Lets new clients write for a while, and checks their history.
 fn work(world: &mut World, random: &Random) {
-    (0..world.workload.clients()).for_each(|client| world.hang_up(client));
+    for client in 0..world.workload.clients() {
+        world.hang_up(client);
+    }
     let mut params = world.params.workload;
     params.starts_after_disaster = true;
     params.checks_expiry = false;
@@ -110,7 +112,9 @@ fn work(world: &mut World, random: &Random) {
     world.workload = Workload::new(params, world.nodes(), random.fork("later clients", 0));
     world.client_plans = vec![false; world.workload.clients()];
     let all_go_on = |world: &mut World| {
-        (0..world.workload.clients()).for_each(|client| world.schedule_client(client));
+        for client in 0..world.workload.clients() {
+            world.schedule_client(client);
+        }
     };
     all_go_on(world);
     world.run_until(world.now().after(WORK_NS));

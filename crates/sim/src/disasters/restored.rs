@@ -97,7 +97,9 @@ fn restore(
     let sizes = SegmentSizes { first_bytes: params.segment_bytes, largest_bytes: 4 * params.segment_bytes };
     let restored = restore::restore::<Infallible>(disk, set, &[], sizes, |place| {
         let mut new = restore::empty_shard(place).with_planted(planted);
-        backup.machines().for_each(|(_, old)| new.take_over(&old));
+        for (_, old) in backup.machines() {
+            new.take_over(&old);
+        }
         Ok(new)
     });
     restored.map_err(|error| match error {

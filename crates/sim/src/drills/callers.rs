@@ -22,12 +22,13 @@ impl Caller {
 
     pub(super) fn send(self, world: &mut World, mut call: Call) {
         call.consistency.deadline_ms.get_or_insert(DEADLINE_MS);
-        match world.sockets.is_open(self.0) {
-            true => world.send_call(self.0, &call),
-            false => world.fail(Failure::liveness(
+        if world.sockets.is_open(self.0) {
+            world.send_call(self.0, &call);
+        } else {
+            world.fail(Failure::liveness(
                 "requests succeed without faults",
                 format!("the connection for {call} was closed"),
-            )),
+            ));
         }
     }
 
@@ -52,7 +53,7 @@ impl Caller {
         Err(Failure::liveness("clients receive their replies", "a drill's request is past its deadline"))
     }
 
-    /// The same for a request that must succeed.
+    /// Sends a request that must succeed, and runs the world until it has a reply.
     pub(super) fn call(self, world: &mut World, call: Call) -> Result<Reply, Failure> {
         let command = call.to_string();
         success(self.attempt(world, call)?).map_err(|why| {

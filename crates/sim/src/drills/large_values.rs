@@ -22,7 +22,7 @@ const ELEMENT_BYTES: usize = 500;
 const REQUESTS: usize = 6;
 /// What a request may cause, above the traffic of the idle cluster.
 const MAX_REQUEST_BYTES: u64 = 60_000;
-/// The same for a scan, which may copy small shards.
+/// What a scan may cause, above the traffic of the idle cluster. It may copy small shards.
 const MAX_SCAN_BYTES: u64 = 200_000;
 /// What a world with regions may add to both.
 const REGION_BYTES: u64 = 40_000;

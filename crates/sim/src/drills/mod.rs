@@ -82,7 +82,10 @@ pub(crate) fn run(world: &mut World) {
 }
 
 fn run_one(world: &mut World, drill: Experiment, random: &mut Random) {
-    let Some(layout) = Layout::of(world).filter(|_| world.failure.is_none()) else { return };
+    let Some(layout) = Layout::of(world) else { return };
+    if world.failure.is_some() {
+        return;
+    }
     if let Err(failure) = drill(world, &layout, random) {
         world.fail(failure);
     }

@@ -129,9 +129,11 @@ fn inject(world: &mut World, fault: Fault, victims: &[usize]) {
         match fault {
             Fault::Kill => world.crash_for(node, false, HOUR_NS),
             Fault::Freeze => world.machines[node].paused_until = world.now().after(HOUR_NS),
-            Fault::CutOff => (0..world.nodes())
-                .filter(|other| *other != node)
-                .for_each(|other| world.network.cut_pair(node, other)),
+            Fault::CutOff => {
+                for other in (0..world.nodes()).filter(|other| *other != node) {
+                    world.network.cut_pair(node, other);
+                }
+            }
         }
     }
     world.update_links();

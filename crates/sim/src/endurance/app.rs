@@ -85,7 +85,7 @@ impl App {
         format!("app:{}:{}:{number}", self.state.name, self.client.number())
     }
 
-    /// The same in a shard that stays available.
+    /// A key that no other application has, in a shard that stays available.
     pub(super) fn local_key(&self, number: u64) -> String {
         self.key(number) + &self.tags[number as usize % self.tags.len()]
     }
@@ -106,7 +106,9 @@ impl App {
 
     /// Sends calls at the application's level, and checks their errors.
     pub(super) async fn pipeline(&mut self, mut calls: Vec<Call>) -> Vec<CallResult> {
-        calls.iter_mut().for_each(|call| call.consistency.ladder = self.ladder);
+        for call in &mut calls {
+            call.consistency.ladder = self.ladder;
+        }
         let sent = self.client.now();
         let results = self.client.call_all(calls.clone()).await;
         self.state.successes.update(|count| count + results.iter().flatten().count() as u64);
@@ -131,14 +133,18 @@ impl App {
         let results = self.pipeline(calls).await;
         let created: Vec<String> =
             keys.into_iter().zip(results).filter_map(|(key, it)| it.ok().and(Some(key))).collect();
-        created.iter().for_each(|key| self.expect(key, Some(&value(key))));
+        for key in &created {
+            self.expect(key, Some(&value(key)));
+        }
         created
     }
 
     /// Increments counters. Returns how many increments were acknowledged.
     pub(super) async fn increment(&mut self, keys: &[String]) -> usize {
         let results = self.pipeline(keys.iter().map(|key| Call::new(format!("INCR {key}"))).collect()).await;
-        keys.iter().zip(&results).for_each(|(key, result)| self.count(format!("GET {key}"), result));
+        for (key, result) in keys.iter().zip(&results) {
+            self.count(format!("GET {key}"), result);
+        }
         results.iter().flatten().count()
     }
 

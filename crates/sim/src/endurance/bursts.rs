@@ -17,7 +17,8 @@ const WRITES_PER_STEP: usize = 20;
 /// Starts a burst of this many writes, at the victim or at the `other` node.
 pub(super) fn launch(
     cluster: &mut Cluster<'_>,
-    (burst, writes): (Burst, u64),
+    burst: Burst,
+    writes: u64,
     victim: usize,
     other: usize,
 ) -> Rc<AppState> {
@@ -51,7 +52,11 @@ async fn step(app: &mut App, burst: Burst, numbers: &[u64], retries: &Retries) {
             app.pipeline(set_all("1")).await;
             let results =
                 app.pipeline(keys.iter().map(|key| Call::new(format!("DEL {key}"))).collect()).await;
-            keys.iter().zip(results).filter(|(_, it)| it.is_ok()).for_each(|(key, _)| app.expect(key, None));
+            for (key, result) in keys.iter().zip(results) {
+                if result.is_ok() {
+                    app.expect(key, None);
+                }
+            }
         }
         Burst::Cache => _ = app.pipeline(set_all(&"c".repeat(1_000))).await,
         Burst::Backlog => _ = app.create(keys).await,

@@ -10,7 +10,6 @@ use crate::coverage::Family;
 use crate::runner::run_until_quiescent;
 use crate::runner::verdict::Failure;
 use crate::world::cores::Node;
-use crate::world::machine::Machine;
 use crate::world::schedule::{Instant, MILLISECOND, SECOND};
 use crate::world::{World, id_of};
 use metadata::state::{Change, ChangeOutcome};
@@ -199,7 +198,9 @@ impl<'a> Cluster<'a> {
 
     /// From now on, the calls of these applications may fail.
     pub(super) fn allow_errors(&self, applies: impl Fn(&AppState) -> bool) {
-        self.apps.iter().filter(|app| applies(app)).for_each(|app| app.may_fail_until.set(FOREVER));
+        for app in self.apps.iter().filter(|app| applies(app)) {
+            app.may_fail_until.set(FOREVER);
+        }
     }
 
     /// From now on, the new calls of these applications must succeed.
@@ -285,7 +286,9 @@ impl<'a> Cluster<'a> {
             // Leaders take longer to return to a distant node.
             self.endure((self.outage_ns / 4).max(CALM_NS))?;
         }
-        self.apps.iter().for_each(|app| app.must_stop.set(true));
+        for app in &self.apps {
+            app.must_stop.set(true);
+        }
         self.converge()?;
         Ok(self.note(&format!("the cluster has converged; a node had at most {}", self.memory.figures())))
     }
@@ -302,7 +305,9 @@ impl<'a> Cluster<'a> {
         }
         self.world.verify_tasks();
         self.world.verdict()?;
-        self.world.machines.iter().for_each(Machine::check_invariants);
+        for machine in &self.world.machines {
+            machine.check_invariants();
+        }
         let is_light = self.case.bursts.is_empty() && self.outage_ns < DEFAULT_OUTAGE_NS;
         for (nth, count) in self.reached().into_iter().enumerate() {
             let mechanism = self.case.reaches[nth];

@@ -39,7 +39,9 @@ pub(super) fn run(cluster: &mut Cluster<'_>) -> Result<u64, Failure> {
     for (node, level) in OFFICE.zip([Linearizable, Sequential, Linearizable]) {
         cluster.spawn("accounts", node, level, |app| sell(app, SOLD, 300));
     }
-    SHOPS.for_each(|node| _ = cluster.spawn("till", node, Causal, |app| sell(app, SOLD, 100)));
+    for node in SHOPS {
+        cluster.spawn("till", node, Causal, |app| sell(app, SOLD, 100));
+    }
     cluster.run_for(CALM_NS)?;
 
     let placement = |cluster: &Cluster<'_>| cluster.node(0).first().metadata().membership.groups.clone();

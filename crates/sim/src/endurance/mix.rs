@@ -121,9 +121,10 @@ async fn jobs(mut app: App, has_scripts: bool) {
         let taken = app.send(format!("BLMOVE {queued} {active} LEFT RIGHT 1")).await;
         let Some(job) = taken.ok().as_ref().and_then(text) else { continue };
         let moves = [format!("LREM {active} 1 {job}"), format!("RPUSH {done} {job}"), format!("DEL {job}")];
-        let complete = match has_scripts && step % 2 == 1 {
-            false => Call::transaction(moves.map(Call::new)),
-            true => Call::script(COMPLETE_JOB, &[active, done, &job]),
+        let complete = if has_scripts && step % 2 == 1 {
+            Call::script(COMPLETE_JOB, &[active, done, &job])
+        } else {
+            Call::transaction(moves.map(Call::new))
         };
         let is_completed = app.call(complete).await.is_ok();
         app.shared.ledger.borrow_mut().note_job(job, is_completed);
@@ -238,9 +239,10 @@ impl Retries {
             call.id = Some(ClientRequestId::new(format!("app{}", app.client.number()), number));
         }
         for (result, call) in app.pipeline(calls.clone()).await.into_iter().zip(calls) {
-            match repeats || result.is_err() {
-                true => self.0.borrow_mut().push((call, key.to_owned(), result)),
-                false => app.count(format!("GET {key}"), &result),
+            if repeats || result.is_err() {
+                self.0.borrow_mut().push((call, key.to_owned(), result));
+            } else {
+                app.count(format!("GET {key}"), &result);
             }
         }
     }

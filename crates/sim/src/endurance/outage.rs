@@ -31,17 +31,24 @@ pub(super) fn run(cluster: &mut Cluster<'_>) -> Result<u64, Failure> {
     mix::launch(cluster, victim, &majority)?;
     cluster.run_for(CALM_NS - RUSH_NS)?;
     let mut rush = Vec::new();
-    for &node in majority.iter().filter(|_| case.has_shops) {
-        rush.extend([Linearizable, Causal].map(|level| cluster.spawn("rush", node, level, mix::rush)));
+    if case.has_shops {
+        for &node in &majority {
+            rush.extend([Linearizable, Causal].map(|level| cluster.spawn("rush", node, level, mix::rush)));
+        }
     }
     cluster.run_for(RUSH_NS)?;
 
     let failed = fail_over(cluster, victim, &majority)?;
     cluster.run_for(RUSH_NS)?;
-    rush.iter().for_each(|app| app.must_stop.set(true));
+    for app in &rush {
+        app.must_stop.set(true);
+    }
     cluster.join("the rush has ended", &rush)?;
-    let bursts: Vec<_> =
-        case.bursts.iter().map(|it| bursts::launch(cluster, *it, victim, majority[0])).collect();
+    let bursts: Vec<_> = case
+        .bursts
+        .iter()
+        .map(|&(burst, writes)| bursts::launch(cluster, burst, writes, victim, majority[0]))
+        .collect();
     cluster.endure(cluster.outage_ns)?;
     cluster.join("the bursts have ended", &bursts)?;
 

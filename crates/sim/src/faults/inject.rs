@@ -30,7 +30,10 @@ const PARTIAL: [Shape; 5] =
 impl World {
     /// Draws the plan's next fault and puts it into the schedule.
     pub(crate) fn plan_next_fault(&mut self) {
-        let Some(plan) = self.plan.as_mut().filter(|_| !self.params.faults.kinds.is_empty()) else { return };
+        if self.params.faults.kinds.is_empty() {
+            return;
+        }
+        let Some(plan) = &mut self.plan else { return };
         let left = &self.params.limits;
         loop {
             let (calm_ns, fault) = plan.draw();

@@ -84,7 +84,9 @@ impl World {
 
     pub(super) fn plan_second_fault(&mut self, victim: usize, fault: Fault) {
         self.begin_outage(victim, SECOND + fault.length_ns);
-        self.outages.present.iter_mut().for_each(|outage| outage.second_fault = Some(fault));
+        if let Some(outage) = &mut self.outages.present {
+            outage.second_fault = Some(fault);
+        }
     }
 
     pub(super) fn plan_slow_link(&mut self, victim: usize, fault: Fault) {
@@ -150,7 +152,9 @@ impl World {
             }
             (Stage::FailsAgain, Some((node, fault))) => self.fail_again(node, fault),
             (Stage::Recovers, Some(_)) => {
-                self.outages.present.iter_mut().for_each(|outage| outage.second_fault = None);
+                if let Some(outage) = &mut self.outages.present {
+                    outage.second_fault = None;
+                }
                 self.node_returns();
             }
             (_, None) => {}

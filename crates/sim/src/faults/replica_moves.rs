@@ -31,9 +31,10 @@ impl MoveParams {
 
 impl fmt::Display for MoveParams {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.is_on {
-            true => write!(f, ", replicas move and are replaced after {} s", self.replace_after_ns / SECOND),
-            false => Ok(()),
+        if self.is_on {
+            write!(f, ", replicas move and are replaced after {} s", self.replace_after_ns / SECOND)
+        } else {
+            Ok(())
         }
     }
 }

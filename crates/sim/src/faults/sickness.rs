@@ -134,7 +134,9 @@ pub(crate) fn strike(world: &mut World) {
             }
         }
         Ailment::Lossy { percent, peer } => {
-            peers(peer).for_each(|peer| world.link_faults.lose_packets(node, peer, percent));
+            for peer in peers(peer) {
+                world.link_faults.lose_packets(node, peer, percent);
+            }
         }
     }
 }

@@ -95,14 +95,18 @@ impl SilentLinkFaults {
     /// Delays frames between a node and some of the others, in one direction, until the given time.
     pub fn clog(&mut self, node: usize, until: Instant) {
         let directions = self.some_directions(node);
-        directions.into_iter().for_each(|at| self.clogged[at] = until);
+        for at in directions {
+            self.clogged[at] = until;
+        }
         self.unclogged_at = self.unclogged_at.max(until);
     }
 
     /// Drops frames between a node and some of the others, in one direction, until the given time.
     pub fn swallow(&mut self, node: usize, until: Instant) {
         let directions = self.some_directions(node);
-        directions.into_iter().for_each(|at| self.swallowed[at] = until);
+        for at in directions {
+            self.swallowed[at] = until;
+        }
     }
 
     /// Delays the frames of one direction until the given time.
@@ -166,7 +170,9 @@ impl SilentLinkFaults {
     pub fn calm(&mut self) {
         self.clogged.fill(Instant(0));
         self.swallowed.fill(Instant(0));
-        self.lossy.iter_mut().for_each(|loss| loss.percent = 0);
+        for loss in &mut self.lossy {
+            loss.percent = 0;
+        }
         self.late_votes = Instant(0);
         self.late_appends.0 = Instant(0);
         self.late_grants = Instant(0);
@@ -213,9 +219,9 @@ impl SilentLinkFaults {
         }
         let loss = &mut self.lossy[direction];
         if loss.percent > 0 || now < loss.last_arrival {
-            deliveries
-                .iter_mut()
-                .for_each(|delay_ns| *delay_ns = loss.delay_ns(*delay_ns, now, &mut self.random));
+            for delay_ns in deliveries.iter_mut() {
+                *delay_ns = loss.delay_ns(*delay_ns, now, &mut self.random);
+            }
         }
         let until = self.clogged[direction];
         if now < until && !deliveries.is_empty() {

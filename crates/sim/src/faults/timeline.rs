@@ -101,7 +101,9 @@ impl Timeline {
 
     /// Records a strong request through this node that has succeeded.
     pub(crate) fn note_strong_request(&mut self, node: usize, sent: Instant, ended: Instant) {
-        if let Some(node) = self.nodes.get_mut(node).filter(|_| sent.after(WAIT_NS) <= ended) {
+        if let Some(node) = self.nodes.get_mut(node)
+            && sent.after(WAIT_NS) <= ended
+        {
             node.long_waits.push(sent..ended);
         }
     }

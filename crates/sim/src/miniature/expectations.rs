@@ -117,9 +117,10 @@ fn in_turn(run: &mut Run) -> Result<(), &'static str> {
         let is_strong = !run.world.is_cut_off[node] && run.random.chance(1, 2);
         let mut lines = run.request(is_strong, |line| !is_among(line, BY_ORIGIN) && !is_among(line, "SPOP"));
         has_lagged |= !is_strong && !run.world.is_current(node);
-        match is_strong {
-            true => run.world.strong(node, &lines),
-            false => lines = run.world.weak(node, &lines),
+        if is_strong {
+            run.world.strong(node, &lines);
+        } else {
+            lines = run.world.weak(node, &lines);
         }
         for line in &lines {
             item = serve(item, std::slice::from_ref(line), run.world.now_ms);
@@ -197,7 +198,9 @@ fn add_up(run: &mut Run) -> Result<(), &'static str> {
         let lines: Vec<String> = templates.split("; ").map(|template| run.fill(template)).collect();
         let is_strong = node == 0 && run.random.chance(3, 5);
         let size = *run.random.pick(&[1, 9]);
-        lines.chunks(size).for_each(|lines| run.send(node, lines.to_vec(), is_strong));
+        for lines in lines.chunks(size) {
+            run.send(node, lines.to_vec(), is_strong);
+        }
     }
     // The order of the items in a list or an array is that of the log.
     let bag = |value: Option<Picture>| {
@@ -356,7 +359,9 @@ fn emptied(run: &mut Run) -> Result<(), &'static str> {
     run.send(0, vec![first], is_strong);
     let lines = ["HDEL K b", "HSET|HINCRBY K @ #"].map(|template| run.fill(template));
     let size = *run.random.pick(&[1, 2]);
-    lines.chunks(size).for_each(|lines| run.send(2, lines.to_vec(), false));
+    for lines in lines.chunks(size) {
+        run.send(2, lines.to_vec(), false);
+    }
     require(!is_permanent(&run.heal(20)), "the key is permanent")
 }
 
@@ -366,11 +371,10 @@ fn logout(run: &mut Run) -> Result<(), &'static str> {
     let (is_strong, leaver) = *run.random.pick(&[(true, 0), (true, 0), (false, 0), (false, 1)]);
     for node in shuffled(run, [leaver, 2, 2]) {
         run.world.tick(*run.random.pick(&[0, 0, 12]));
-        let lines = match node == leaver {
-            true => vec![run.fill("DEL K")],
-            false => {
-                run.request(false, |line| if is_strong { !is_change(line) } else { is_among(line, EXPIRIES) })
-            }
+        let lines = if node == leaver {
+            vec![run.fill("DEL K")]
+        } else {
+            run.request(false, |line| if is_strong { !is_change(line) } else { is_among(line, EXPIRIES) })
         };
         run.send(node, lines, is_strong && node == 0);
     }

@@ -24,18 +24,21 @@ pub(super) const ALL_TYPES: &[usize] = &[STRING, LIST, HASH, SET, SORTED_SET, DO
 pub(super) fn serve(item: Option<Item>, lines: &[String], now_ms: u64) -> Option<Item> {
     let now = Timestamp::from_wall_ms(now_ms);
     let mut state = state_at(now);
-    item.into_iter().for_each(|item| state.load(KEY.as_bytes(), item));
-    lines
-        .iter()
-        .filter_map(|line| write_of(line))
-        .for_each(|write| drop(datatypes::apply(&mut state, now, &write)));
+    if let Some(item) = item {
+        state.load(KEY.as_bytes(), item);
+    }
+    for write in lines.iter().filter_map(|line| write_of(line)) {
+        datatypes::apply(&mut state, now, &write);
+    }
     state.get(KEY.as_bytes()).map(|item| item.to_item())
 }
 
 /// The value of an item at this time.
 pub(super) fn seen_at(item: Option<Item>, now_ms: u64) -> Option<Picture> {
     let mut state = state_at(Timestamp::from_wall_ms(now_ms));
-    item.into_iter().for_each(|item| state.load(KEY.as_bytes(), item));
+    if let Some(item) = item {
+        state.load(KEY.as_bytes(), item);
+    }
     picture(&state, KEY.as_bytes())
 }
 
@@ -109,9 +112,10 @@ impl Run {
     }
 
     pub(super) fn send(&mut self, node: usize, mut lines: Vec<String>, is_strong: bool) {
-        match is_strong {
-            true => self.world.strong(node, &lines),
-            false => lines = self.world.weak(node, &lines),
+        if is_strong {
+            self.world.strong(node, &lines);
+        } else {
+            lines = self.world.weak(node, &lines);
         }
         self.sent.push((node, self.world.now_ms, lines));
         if node == 0 {
@@ -137,9 +141,9 @@ impl Run {
     /// without nodes all in real time.
     pub(super) fn redis(&self, nodes: &[usize]) -> Option<Picture> {
         let of_nodes = nodes.iter().flat_map(|node| self.sent.iter().filter(move |(at, ..)| at == node));
-        let requests = of_nodes.chain(self.sent.iter().filter(|_| nodes.is_empty()));
+        let requests: Vec<_> = if nodes.is_empty() { self.sent.iter().collect() } else { of_nodes.collect() };
         seen_at(
-            requests.fold(self.base.clone(), |item, (_, time, lines)| serve(item, lines, *time)),
+            requests.into_iter().fold(self.base.clone(), |item, (_, time, lines)| serve(item, lines, *time)),
             self.world.now_ms,
         )
     }

@@ -356,8 +356,12 @@ impl Miniature {
     /// Heals all partitions, and delivers the writes of the nodes in this order.
     pub(super) fn settle(&mut self, order: [usize; 3]) -> Option<Picture> {
         self.is_cut_off = [false; 3];
-        order.into_iter().for_each(|node| self.deliver(node, usize::MAX));
-        order.into_iter().for_each(|node| self.catch_up(node, usize::MAX));
+        for node in order {
+            self.deliver(node, usize::MAX);
+        }
+        for node in order {
+            self.catch_up(node, usize::MAX);
+        }
         self.value()
     }
 }

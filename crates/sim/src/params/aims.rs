@@ -59,7 +59,8 @@ aims! {
     Backlogs: "backlogs", 1, actor_worlds::backlogs;
     /// Keys that are written at several levels, on a healthy cluster with near or distant nodes.
     Mixing: "mixing", 3, actor_worlds::mixing;
-    /// The same on both sides of partitions, with restarts, upgrades and compaction.
+    /// Keys that are written at several levels on both sides of partitions, with restarts, upgrades
+    /// and compaction.
     Rivals: "rivals", 3, actor_worlds::rivals;
     /// Writes on the majority whose causes only an isolated node has, and their strong readers.
     Stranded: "stranded", 1, actor_worlds::stranded;
@@ -85,7 +86,7 @@ aims! {
     Elections: "elections", 3, worlds::elections;
     /// Leaders that are deposed and have not noticed it, and clients that ask them.
     StaleLeaders: "stale-leaders", 3, worlds::stale_leaders;
-    /// The same with leases and drifting clocks.
+    /// Deposed leaders that clients still ask, with leases and drifting clocks.
     Leases: "leases", 4, worlds::leases;
     /// Followers with read leases, under faults that are about as short as a lease.
     Holders: "holders", 4, holder_worlds::holders;
@@ -107,7 +108,7 @@ aims! {
     Weak: "weak", 6, worlds::weak;
     /// Concurrent weak and strong writes of very few keys.
     Conflicts: "conflicts", 4, worlds::conflicts;
-    /// The same with hashes, sets and lists.
+    /// Concurrent weak and strong writes of very few hashes, sets and lists.
     Collections: "collections", 3, worlds::collections;
     /// Weak writes at nodes that reach no replica.
     Hints: "hints", 2, worlds::hints;
@@ -165,11 +166,11 @@ aims! {
     Regions: "regions", 1, worlds::regions;
     /// One of many other kinds, on five unequal nodes with most of the data in database 1.
     Uneven: "uneven", 8, uneven_worlds::uneven;
-    /// The same nodes, with more data than the smaller ones can hold.
+    /// Five unequal nodes, with more data than the smaller ones can hold.
     Filling: "filling", 2, uneven_worlds::filling;
     /// Up to seven nodes and eight shards, with many kinds of client and fault, and every phase.
     Large: "large", 7, worlds::large;
-    /// The same with a minute of sparser and longer faults.
+    /// A large world with a minute of sparser and longer faults.
     Long: "long", 0, worlds::long;
 }
 

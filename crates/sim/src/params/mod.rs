@@ -374,7 +374,13 @@ impl Params {
 
 /// Turns each fast path off in one world in eight.
 fn draw_fast_paths(random: &mut Random) -> FastPaths {
-    FastPath::ALL.into_iter().filter(|_| random.chance(1, 8)).fold(FastPaths::default(), FastPaths::without)
+    let mut paths = FastPaths::default();
+    for path in FastPath::ALL {
+        if random.chance(1, 8) {
+            paths = paths.without(path);
+        }
+    }
+    paths
 }
 
 impl fmt::Display for Params {

@@ -299,7 +299,9 @@ impl Overrides {
         if let Some(hot_keys) = self.hot_keys {
             params.workload.hot_keys = hot_keys.clamp(1, params.workload.hot_keys);
         }
-        self.without.iter().for_each(|without| without.take_from(params));
+        for without in &self.without {
+            without.take_from(params);
+        }
         params.limits = self.limits.clone();
     }
 }

@@ -42,7 +42,6 @@ use crate::runner::verdict::Failure;
 use crate::trace::{Filter, TraceParams};
 use crate::workload::stats::WorkloadStats;
 use crate::world::World;
-use crate::world::machine::Machine;
 use crate::world::schedule::{Instant, MILLISECOND, SECOND};
 use std::cell::RefCell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -313,7 +312,9 @@ fn phases(world: &mut World, checked: &mut CheckedCounts) -> u64 {
         world.workload.stats = stats;
     }
     if world.failure.is_none() {
-        world.machines.iter().for_each(Machine::check_invariants);
+        for machine in &world.machines {
+            machine.check_invariants();
+        }
     }
     healing_ns
 }
@@ -413,7 +414,9 @@ mod tests {
     #[test]
     fn waiting_times_are_not_checked_while_a_node_is_behind_its_clock() {
         let mut world = unreplicated_world();
-        world.machines.iter_mut().for_each(|machine| machine.clocks.jump_wall(30_000));
+        for machine in &mut world.machines {
+            machine.clocks.jump_wall(30_000);
+        }
         check_waiting_times(&mut world);
         assert!(!world.workload.stats.has_contended, "the nodes have not followed the jump");
 
@@ -453,9 +456,13 @@ mod tests {
         world.machines[1].clocks.jump_wall(75_000);
         // New clients write meanwhile, so that the log and their sessions get that time.
         let params = WorkloadParams { starts_after_disaster: true, ..world.params.workload };
-        (0..params.clients).for_each(|client| world.hang_up(client));
+        for client in 0..params.clients {
+            world.hang_up(client);
+        }
         world.workload = Workload::new(params, 2, Random::new(1));
-        (0..params.clients).for_each(|client| world.schedule_client(client));
+        for client in 0..params.clients {
+            world.schedule_client(client);
+        }
         world.run_until(world.now().after(12 * SECOND));
         world.heal();
         let healed_at = world.now();

@@ -160,7 +160,9 @@ impl Cluster {
     fn await_reply(&mut self, deadline_ms: u64) -> Result<String, String> {
         let until = self.world.now().after(deadline_ms * MILLISECOND + GRACE_NS);
         while self.clients.awaited.is_none() && self.next_event(until)? {}
-        self.clients.connections.values_mut().flat_map(|it| &mut it.waiting).for_each(|it| it.later = true);
+        for pending in self.clients.connections.values_mut().flat_map(|it| &mut it.waiting) {
+            pending.later = true;
+        }
         Ok(self.clients.awaited.take().unwrap_or_else(|| "no reply".to_owned()))
     }
 
@@ -180,9 +182,9 @@ impl Cluster {
             }
             let is_open = self.world.sockets.is_open(*socket);
             if !is_open {
-                waiting
-                    .iter()
-                    .for_each(|it| self.deliver_reply(who, it, "the connection is lost".to_owned()));
+                for pending in waiting {
+                    self.deliver_reply(who, pending, "the connection is lost".to_owned());
+                }
             }
             is_open
         });

@@ -182,9 +182,9 @@ impl Cluster {
     fn learners(&self) -> Result<String, String> {
         let groups = self.asked()?.1.metadata().membership.groups.values();
         let mut counts: BTreeMap<u64, usize> = BTreeMap::new();
-        groups
-            .flat_map(|group| &group.now.learners)
-            .for_each(|it| *counts.entry(it.node().0).or_default() += 1);
+        for learner in groups.flat_map(|group| &group.now.learners) {
+            *counts.entry(learner.node().0).or_default() += 1;
+        }
         let counts: Vec<String> = counts.iter().map(|(node, count)| format!("{count} at {node}")).collect();
         Ok(format!("learners: {}\n", if counts.is_empty() { "none".to_owned() } else { counts.join(", ") }))
     }
@@ -200,7 +200,9 @@ impl Cluster {
         let metadata = groups.next().map(nodes).unwrap_or_default();
         let metadata: Vec<String> = metadata.iter().map(u64::to_string).collect();
         let mut votes: BTreeMap<u64, usize> = BTreeMap::new();
-        groups.flat_map(nodes).for_each(|node| *votes.entry(node).or_default() += 1);
+        for node in groups.flat_map(nodes) {
+            *votes.entry(node).or_default() += 1;
+        }
         let votes: Vec<String> = votes.iter().map(|(node, count)| format!("{count} at {node}")).collect();
         Ok(format!("the metadata group is at {}; shards: {}\n", metadata.join(" "), votes.join(", ")))
     }

@@ -21,9 +21,9 @@ pub(super) fn reply(reply: &Reply) -> String {
         Reply::Status(text) | Reply::Error(text) | Reply::Abort(text) => text.clone(),
         Reply::Int(number) => number.to_string(),
         Reply::Bulk(bytes) => format!("\"{}\"", bytes.escape_ascii()),
-        Reply::Array(items) => match Superseded::read(reply).filter(|_| !items.is_empty()) {
-            Some(all) => all.iter().map(conflict).collect::<Vec<_>>().join("; "),
-            None => format!("[{}]", list(items).join(", ")),
+        Reply::Array(items) => match Superseded::read(reply) {
+            Some(all) if !items.is_empty() => all.iter().map(conflict).collect::<Vec<_>>().join("; "),
+            _ => format!("[{}]", list(items).join(", ")),
         },
         Reply::Push(items) => format!("[{}]", list(items).join(", ")),
         Reply::Set(items) => {

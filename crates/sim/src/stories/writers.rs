@@ -26,7 +26,9 @@ pub(super) struct Writers {
 impl Writers {
     /// Counts the replies that have arrived.
     pub(super) fn receive(&mut self, world: &mut World) {
-        self.running.values_mut().for_each(|(_, writer)| writer.receive(world));
+        for (_, writer) in self.running.values_mut() {
+            writer.receive(world);
+        }
     }
 }
 
@@ -46,7 +48,9 @@ impl Cluster {
 
     /// `stop-load`: waits for the last reply of every `load`, and prints its failures.
     pub(super) fn stop_load(&mut self) -> Result<String, String> {
-        self.writers.running.values_mut().for_each(|(_, writer)| writer.stop());
+        for (_, writer) in self.writers.running.values_mut() {
+            writer.stop();
+        }
         let numbers: Vec<u64> = self.writers.running.keys().copied().collect();
         if numbers.is_empty() {
             return Err("no load is running".to_owned());

@@ -32,7 +32,7 @@ pub(crate) fn asks_for_votes(bytes: &Bytes) -> bool {
     has(bytes, ConsensusKind::RequestVote)
 }
 
-/// The same in a shard's group.
+/// Whether a frame asks for a vote in a shard's group. A pre-vote does not count.
 pub(crate) fn asks_for_shard_votes(bytes: &Bytes) -> bool {
     let is_it = |inner: &Message| match inner {
         Message::Consensus { group, message, .. } => {

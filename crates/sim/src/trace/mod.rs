@@ -115,7 +115,9 @@ impl Trace {
         self.fingerprint.update(what.as_bytes());
         self.fingerprint.update(data);
         self.now = at;
-        if let Some(lines) = self.lines.as_mut().filter(|_| self.filter.shows(at, node)) {
+        if let Some(lines) = &mut self.lines
+            && self.filter.shows(at, node)
+        {
             let Some(text) = self.filter.of_group(line()) else { return };
             let column = node.map_or(0, |node| node + 1);
             let indent = column * COLUMN_CHARS;
@@ -128,7 +130,8 @@ impl Trace {
 
     fn diagram(&mut self, host: Host) -> Option<&mut ShiViz> {
         let node = if let Host::Node(node) = host { Some(node) } else { None };
-        self.shiviz.as_mut().filter(|_| self.filter.shows(self.now, node))
+        let diagram = self.shiviz.as_mut()?;
+        if self.filter.shows(self.now, node) { Some(diagram) } else { None }
     }
 
     /// Records a local event in the ShiViz log.

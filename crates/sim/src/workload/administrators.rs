@@ -63,7 +63,15 @@ impl Administrators {
     fn draw_effect(&mut self) -> Effect {
         let name = *self.random.pick(&NAMES);
         match self.random.below(16) {
-            0 => Effect::Replace(NAMES.into_iter().filter(|_| self.random.chance(1, 2)).collect()),
+            0 => {
+                let mut names = Vec::new();
+                for name in NAMES {
+                    if self.random.chance(1, 2) {
+                        names.push(name);
+                    }
+                }
+                Effect::Replace(names)
+            }
             1..=4 => Effect::Delete(name),
             _ => Effect::Tag(name),
         }
@@ -85,7 +93,9 @@ fn edit_of(effect: &Effect, id: u64) -> Edit {
 impl World {
     /// Starts the administrators, if the world has some.
     pub(crate) fn begin_administrators(&mut self) {
-        (0..self.administrators.running.len()).for_each(|number| self.schedule_administrator(number));
+        for number in 0..self.administrators.running.len() {
+            self.schedule_administrator(number);
+        }
     }
 
     fn schedule_administrator(&mut self, number: usize) {
@@ -191,9 +201,10 @@ impl World {
         // A node that has restarted may have lost its copy of the metadata.
         let revisions = reachable.filter_map(|node| {
             let process = self.machines[number_of(node)].process.as_ref()?;
-            let cores = process
-                .core()
-                .filter(|_| !Excuse::RestartedNode.applies(process.number > command.newest_process))?;
+            let cores = process.core()?;
+            if Excuse::RestartedNode.applies(process.number > command.newest_process) {
+                return None;
+            }
             Some((node, cores.first().metadata().users.revision))
         });
         if let Err(failure) = self.checkers.users.acknowledged(command.id, id_of(command.node), revisions) {

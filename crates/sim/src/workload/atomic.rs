@@ -73,9 +73,9 @@ fn elsewhere(own: Slot, shards: u32, what: &str) -> Option<String> {
 /// Takes the first element of a list's queue, and perhaps moves it to another shard.
 fn take_from(list: &[u8], shards: u32, moves: bool) -> Call {
     let queue = format!("{{{}}}queue", list.escape_ascii());
-    Call::new(match elsewhere(slot_of(list), shards, "queue").filter(|_| moves) {
-        Some(to) => format!("BLMOVE {queue} {to} LEFT LEFT {BLOCK_TIMEOUT_S}"),
-        None => format!("BLPOP {queue} {BLOCK_TIMEOUT_S}"),
+    Call::new(match elsewhere(slot_of(list), shards, "queue") {
+        Some(to) if moves => format!("BLMOVE {queue} {to} LEFT LEFT {BLOCK_TIMEOUT_S}"),
+        _ => format!("BLPOP {queue} {BLOCK_TIMEOUT_S}"),
     })
 }
 

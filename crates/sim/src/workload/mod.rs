@@ -278,19 +278,19 @@ impl Workload {
         if !self.closing && self.stats.operations >= self.max_operations {
             return None;
         }
-        let asked = match self.closing {
-            true => self.clients[index].final_requests.pop_front()?,
-            false => {
-                let pipelined = self.next_pipelined(index, now).or_else(|| self.imports_token(index, now));
-                pipelined.unwrap_or_else(|| self.chooser.choose(now))
-            }
+        let asked = if self.closing {
+            self.clients[index].final_requests.pop_front()?
+        } else {
+            let pipelined = self.next_pipelined(index, now).or_else(|| self.imports_token(index, now));
+            pipelined.unwrap_or_else(|| self.chooser.choose(now))
         };
         self.stats.operations += 1;
         let client = &mut self.clients[index];
         let number = (client.uses_request_ids && asked.can_be_idempotent()).then(|| {
-            let (name, number) = match self.ids_outlive_replies {
-                true => client.request_ids.next_of_same_name(),
-                false => client.request_ids.next(client.in_flight.values().filter_map(weak_number)),
+            let (name, number) = if self.ids_outlive_replies {
+                client.request_ids.next_of_same_name()
+            } else {
+                client.request_ids.next(client.in_flight.values().filter_map(weak_number))
             };
             let prefix = if self.params.starts_after_disaster { "later-" } else { "" };
             ClientRequestId::new(format!("{prefix}{name:06}-{index}"), number)
@@ -352,7 +352,10 @@ impl Workload {
             return None;
         }
         let other = self.levels.index(self.clients.len());
-        let (token, at_ns) = self.clients[other].token.clone().filter(|_| other != index)?;
+        if other == index {
+            return None;
+        }
+        let (token, at_ns) = self.clients[other].token.clone()?;
         // The join counts for requests that are sent after the reply. Without a reply the client
         // leaves the connection.
         self.clients[index].joins.push((other.to_string(), at_ns.min(now.0)));

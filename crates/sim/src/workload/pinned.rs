@@ -52,7 +52,9 @@ impl World {
         if !self.params.has_pinned_sessions() {
             return;
         }
-        (0..self.nodes()).for_each(|node| self.schedule.after(MILLISECOND, Event::PinnedActs { node }));
+        for node in 0..self.nodes() {
+            self.schedule.after(MILLISECOND, Event::PinnedActs { node });
+        }
         let clients = (0..self.nodes()).map(|_| Client::default()).collect();
         self.pinned = Some(PinnedSessions { random: self.random.fork("pinned", 0), clients });
     }
@@ -61,7 +63,10 @@ impl World {
     pub(crate) fn pinned_session_acts(&mut self, node: usize) {
         let serving = self.serving_process(node);
         let now = self.now();
-        let Some(all) = self.pinned.as_mut().filter(|_| self.plan.is_some()) else { return };
+        if self.plan.is_none() {
+            return;
+        }
+        let Some(all) = &mut self.pinned else { return };
         self.schedule.after(all.random.span(THINK_NS), Event::PinnedActs { node });
         let client = &mut all.clients[node];
         if serving.is_none() || client.sent.is_some() {
@@ -88,7 +93,9 @@ impl World {
     }
 
     pub(crate) fn pinned_session_is_disconnected(&mut self, node: usize) {
-        self.pinned.iter_mut().for_each(|all| all.clients[node].sent = None);
+        if let Some(all) = &mut self.pinned {
+            all.clients[node].sent = None;
+        }
     }
 
     /// Notes whether a node and its region peers keep the promise after a step.

@@ -24,7 +24,7 @@ impl RequestIds {
         self.next_of_same_name()
     }
 
-    /// The same, whatever the number displaces.
+    /// Returns the present name and the next number, whatever that number displaces.
     pub(super) fn next_of_same_name(&mut self) -> (u64, u64) {
         self.last += 1;
         (self.name, self.last)

@@ -219,7 +219,9 @@ fn after_quiescence_every_node_is_read_at_every_level() {
     let outcome = done(&workload, place);
     workload.answered(0, request, outcome, taken(1), Instant(6)).unwrap();
     workload.close();
-    workload.clients.iter_mut().for_each(|client| client.final_requests.clear());
+    for client in &mut workload.clients {
+        client.final_requests.clear();
+    }
     workload.settle(&[0, 1, 2]);
     let key = workload.history[place].key.clone();
     for client in 0..3 {

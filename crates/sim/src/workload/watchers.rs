@@ -53,8 +53,9 @@ impl World {
                 received: Received { scope, events: Vec::new(), presents: Vec::new() },
                 node: 0,
             });
-        (0..clients.len())
-            .for_each(|client| self.schedule.after(MILLISECOND, Event::WatcherSends { client }));
+        for client in 0..clients.len() {
+            self.schedule.after(MILLISECOND, Event::WatcherSends { client });
+        }
         let random = self.random.fork("watchers", 0);
         self.watchers = Some(Watchers { random, clients: clients.into() });
     }
@@ -94,10 +95,10 @@ impl World {
                 watcher.received.presents.push((certificate.as_of, now));
             }
             #[cfg(feature = "planted")]
-            let reply = match self.planted.is(instruments::Planted::ListingWithoutReplay) && name == "XRANGE"
-            {
-                true => &proto::reply::Reply::Array(Vec::new()),
-                false => reply,
+            let reply = if self.planted.is(instruments::Planted::ListingWithoutReplay) && name == "XRANGE" {
+                &proto::reply::Reply::Array(Vec::new())
+            } else {
+                reply
             };
             let events = watcher.follower.handle(reply.clone(), Some(position::after(certificate.as_of)));
             let invalid =

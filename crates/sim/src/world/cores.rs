@@ -93,7 +93,7 @@ impl Cores {
         }
     }
 
-    /// The same workers with exact timing.
+    /// Gives the workers exact timing.
     pub(crate) fn without_draws(self) -> Cores {
         Cores { is_prompt: true, is_exact: true, ..self }
     }
@@ -170,10 +170,10 @@ impl Cores {
         }
         let is_due =
             |thread: &Thread| thread.long_turn.is_none() && thread.due.is_some_and(|due| due <= now.mono);
-        while let Some(core) = match self.is_exact {
-            true => self.threads.iter().position(is_due),
-            false => self.threads.iter().rposition(is_due),
-        } {
+        loop {
+            let mut threads = self.threads.iter();
+            let next = if self.is_exact { threads.position(is_due) } else { threads.rposition(is_due) };
+            let Some(core) = next else { break };
             self.turn(core, std::mem::replace(&mut read_at, now), now, &mut outputs);
         }
         self.run_parked(now);
@@ -225,9 +225,10 @@ impl Cores {
         {
             span += Duration::from_millis(self.random.between(100, 400));
         }
-        match span.is_zero() {
-            true => self.end_turn(at, flushed, now, outputs),
-            false => thread.long_turn = Some(LongTurn::new(flushed, now.mono, span)),
+        if span.is_zero() {
+            self.end_turn(at, flushed, now, outputs);
+        } else {
+            thread.long_turn = Some(LongTurn::new(flushed, now.mono, span));
         }
     }
 
@@ -249,7 +250,9 @@ impl Cores {
     fn continue_long_turn(&mut self, core: usize, now: Now, outputs: &mut Vec<Output>) {
         if self.threads[core].long_turn.as_mut().is_some_and(|turn| turn.poll_notice(now.mono)) {
             self.has_busy_notice = true;
-            self.threads.iter_mut().for_each(|thread| _ = thread.busy_cores.insert(CoreId(core as u8)));
+            for thread in &mut self.threads {
+                thread.busy_cores.insert(CoreId(core as u8));
+            }
         }
         if let Some(turn) = self.threads[core].long_turn.take_if(|turn| turn.has_ended(now.mono)) {
             self.end_turn(core, turn.into_outputs(), now, outputs);
@@ -290,7 +293,9 @@ impl Cores {
         if flushes_again || resp.has_pending_work() {
             self.wake(at, now.mono + Duration::from_micros(1));
         }
-        messages.for_each(|(to, it)| self.post(to.index(), Mail::ForFrontend(Box::new(it)), now.mono));
+        for (to, it) in messages {
+            self.post(to.index(), Mail::ForFrontend(Box::new(it)), now.mono);
+        }
     }
 
     /// Runs the commands that need all workers, once none is busy.
@@ -308,7 +313,9 @@ impl Cores {
             .map(|(core, frontend)| Sibling { core, frontend })
             .collect();
         resp::run_parked(&mut workers, now);
-        self.threads.iter_mut().for_each(|thread| thread.due = Some(now.mono));
+        for thread in &mut self.threads {
+            thread.due = Some(now.mono);
+        }
     }
 
     /// The frontend and the core of the first worker.

@@ -92,7 +92,10 @@ struct File {
 impl File {
     /// Marks the sectors of a range as written and not durable.
     fn written(&mut self, offset: u64, length: u64) {
-        let Some(end) = (offset + length).checked_sub(1).filter(|_| length > 0) else { return };
+        if length == 0 {
+            return;
+        }
+        let end = offset + length - 1;
         for page in offset / PAGE_BYTES..=end / PAGE_BYTES {
             let first = offset.saturating_sub(page * PAGE_BYTES) / SECTOR_BYTES;
             let last = (end - page * PAGE_BYTES).min(PAGE_BYTES - 1) / SECTOR_BYTES;

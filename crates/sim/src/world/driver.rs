@@ -189,7 +189,7 @@ impl World {
         let is_busy = core.take_busy_notice();
         let deadline = core.next_deadline();
         let reads_by_lease = core.needs_lease_recheck();
-        let dies = machine.dies_among_outputs.filter(|_| !outputs.is_empty());
+        let dies = if outputs.is_empty() { None } else { machine.dies_among_outputs };
         if dies.is_some() {
             outputs.truncate(machine.random.index(outputs.len() + 1));
         }
@@ -263,7 +263,9 @@ impl World {
                 Output::Relay { to, frame } => self.send_frame(node, number_of(to), frame, true),
                 Output::Disk(job) => self.begin_job(node, job),
                 Output::Conflicts { records } => {
-                    records.iter().for_each(|record| self.note_conflict(node, record));
+                    for record in &records {
+                        self.note_conflict(node, record);
+                    }
                 }
                 Output::Event(observation) => self.observe(node, observation),
                 Output::MembersChanged

@@ -94,7 +94,9 @@ impl io::Write for SimTransport {
     fn write_vectored(&mut self, slices: &[io::IoSlice<'_>]) -> io::Result<usize> {
         let mut kernel = locked(&self.kernel);
         let mut bytes = BytesMut::new();
-        slices.iter().for_each(|slice| bytes.extend_from_slice(slice));
+        for slice in slices {
+            bytes.extend_from_slice(slice);
+        }
         let len = bytes.len();
         let outcomes = std::mem::take(&mut kernel.stream(self.socket).outcomes);
         kernel.written.push(Written { socket: self.socket, bytes, outcomes, is_last: false });
@@ -194,7 +196,9 @@ impl Frontend {
     /// Serves the runs of reads, and flushes the core.
     pub(super) fn flush_core(&mut self, core: &mut Core, now: Now) -> Vec<Output> {
         let outputs = self.resp.flush_core(core, now);
-        core.take_reads_in_runs().iter().for_each(|read| self.copy_outcome(read, Position::before));
+        for read in &core.take_reads_in_runs() {
+            self.copy_outcome(read, Position::before);
+        }
         outputs
     }
 

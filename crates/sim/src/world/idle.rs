@@ -15,7 +15,7 @@ impl World {
         })
     }
 
-    /// The same with other parameters.
+    /// A converged world without clients or faults, whose parameters `change` adjusts.
     pub(crate) fn idle_with(change: impl FnOnce(&mut Params)) -> World {
         let mut params = Params::usual(1);
         params.nodes = 3;

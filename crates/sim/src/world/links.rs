@@ -20,7 +20,8 @@ impl World {
             matches!(process.program, Program::Core(_)).then_some(process.number)
         };
         serves(at)?;
-        serves(peer).filter(|_| at != peer && self.network.is_whole(at, peer))
+        let process = serves(peer)?;
+        if at != peer && self.network.is_whole(at, peer) { Some(process) } else { None }
     }
 
     /// Something changed that links depend on: each end whose link is wrong will notice it.

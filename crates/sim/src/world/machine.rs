@@ -227,7 +227,9 @@ impl Machine {
     /// If one is violated.
     pub fn check_invariants(&self) {
         if let Some(node) = self.core() {
-            node.cores().for_each(node::Core::check_invariants);
+            for core in node.cores() {
+                core.check_invariants();
+            }
         }
     }
 

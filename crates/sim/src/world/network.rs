@@ -186,8 +186,11 @@ impl Network {
 
     /// In a steady network, delays a frame that would overtake another because the latency fell.
     pub fn keep_order(&mut self, from: usize, to: usize, now: Instant, deliveries: &mut [u64]) {
+        if !self.is_steady {
+            return;
+        }
         let last = &mut self.last_arrival[from * self.nodes + to];
-        for delay_ns in deliveries.iter_mut().filter(|_| self.is_steady) {
+        for delay_ns in deliveries {
             *last = now.after(*delay_ns).max(*last);
             *delay_ns = last.0 - now.0;
         }
@@ -212,7 +215,9 @@ impl Network {
     /// Adds a partition that cuts these directions, each from one node to another.
     pub fn cut_directions(&mut self, mut directions: Vec<(usize, usize)>) -> PartitionId {
         directions.retain(|(from, to)| from != to);
-        directions.iter().for_each(|(from, to)| self.cut[from * self.nodes + to] += 1);
+        for (from, to) in &directions {
+            self.cut[from * self.nodes + to] += 1;
+        }
         self.last_partition.0 += 1;
         self.partitions.insert(self.last_partition, directions);
         self.last_partition
@@ -296,8 +301,16 @@ impl Network {
                 let lonely = if self.random.chance(3, 4) { leader } else { first };
                 return self.isolate(lonely);
             }
-            Shape::Deaf => (0..nodes).for_each(|other| cut(other, first)),
-            Shape::Mute => (0..nodes).for_each(|other| cut(first, other)),
+            Shape::Deaf => {
+                for other in 0..nodes {
+                    cut(other, first);
+                }
+            }
+            Shape::Mute => {
+                for other in 0..nodes {
+                    cut(first, other);
+                }
+            }
             Shape::OneWay => {
                 if let Some(&second) = rest.first() {
                     cut(first, second);

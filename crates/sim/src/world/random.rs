@@ -130,6 +130,7 @@ mod tests {
         let mut random = Random::new(1);
         let drawn: Vec<u64> = (0..1_000).map(|_| random.between(3, 6)).collect();
         assert_eq!((drawn.iter().min(), drawn.iter().max()), (Some(&3), Some(&6)));
-        assert!((0..10_000).filter(|_| random.chance_ppm(100_000)).count().abs_diff(1_000) < 150);
+        let hits: u32 = (0..10_000).map(|_| u32::from(random.chance_ppm(100_000))).sum();
+        assert!(hits.abs_diff(1_000) < 150);
     }
 }

@@ -46,7 +46,9 @@ impl World {
     /// A node does not start or become ready, or a checker fails.
     pub fn start_cluster(&mut self) -> Result<(), Failure> {
         let members = self.params.initial_members();
-        (0..members).for_each(|node| self.start(node));
+        for node in 0..members {
+            self.start(node);
+        }
         let until = self.now().after(STARTUP_TIMEOUT_NS);
         let serves = |machine: &Machine| machine.core().is_some_and(Node::serves_every_shard);
         while self.failure.is_none() && !self.machines[..members].iter().all(serves) {

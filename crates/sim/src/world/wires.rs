@@ -79,8 +79,10 @@ impl Wire {
     /// Begins the next piece, unless one is leaving or nothing waits. Returns how long it takes, in
     /// nanoseconds.
     pub fn begin_piece(&mut self) -> Option<u64> {
-        let rest_bytes =
-            self.queue.front().filter(|_| self.piece_bytes.is_none())?.len() - self.head_sent_bytes;
+        if self.piece_bytes.is_some() {
+            return None;
+        }
+        let rest_bytes = self.queue.front()?.len() - self.head_sent_bytes;
         let (bytes, span_ns) = match self.bits_per_second {
             None => (rest_bytes, 0),
             Some(rate) => {

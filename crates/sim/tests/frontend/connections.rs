@@ -177,8 +177,9 @@ fn a_short_request_cannot_make_the_frontend_build_gigabytes_of_replies() {
     let reply = node.call(&client, &format!("COMMAND DOCS{}", " set".repeat(5_000)));
     assert!(reply.starts_with("-ERR more than 4096 command names"), "{reply:.100}");
     let subscriber = node.connect();
-    (0..20)
-        .for_each(|number| _ = node.call(&subscriber, &format!("SUBSCRIBE {number}{}", "x".repeat(50_000))));
+    for number in 0..20 {
+        node.call(&subscriber, &format!("SUBSCRIBE {number}{}", "x".repeat(50_000)));
+    }
     node.send(&client, &format!("MULTI; {}EXEC", "PUBSUB CHANNELS; ".repeat(100)));
     node.pass(1_000);
     let replies = client.replies();

@@ -50,7 +50,9 @@ fn a_large_request_waits_for_memory_and_only_a_holder_that_stalls_is_closed() {
         node.pass(5_000);
         assert_eq!(node.call(&small, "INCR n"), format!(":{round}"));
         assert!(is_waiting(&waiter));
-        [&steady, &stalling].into_iter().for_each(|holder| send_more(&mut node, holder, MIB));
+        for holder in [&steady, &stalling] {
+            send_more(&mut node, holder, MIB);
+        }
     }
     node.pass(6_000);
     send_more(&mut node, &steady, MIB);

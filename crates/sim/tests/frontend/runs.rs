@@ -86,7 +86,9 @@ fn encoded(commands: &str) -> Vec<u8> {
     let mut text = String::new();
     for command in commands.split("; ") {
         text += &format!("*{}\r\n", command.split(' ').count());
-        command.split(' ').for_each(|word| text += &format!("${}\r\n{word}\r\n", word.len()));
+        for word in command.split(' ') {
+            text += &format!("${}\r\n{word}\r\n", word.len());
+        }
     }
     text.into_bytes()
 }
@@ -236,9 +238,13 @@ fn a_sequential_read_of_an_old_key_at_another_worker_stays_cached() {
     for fast_paths in [FastPaths::default(), FastPaths::default().without(FastPath::DirectReads)] {
         let mut node = start(1, 2, fast_paths);
         let [writer, reader] = [(); 2].map(|()| node.connect());
-        (0..16).for_each(|number| assert_eq!(node.call(&writer, &format!("SET k{number} v")), "+OK"));
+        for number in 0..16 {
+            assert_eq!(node.call(&writer, &format!("SET k{number} v")), "+OK");
+        }
         node.call(&reader, "HELLO 3; CONSISTENCY sequential; CLIENT TRACKING ON");
-        (0..16).for_each(|number| assert_eq!(node.call(&reader, &format!("GET k{number}")), "$1 v"));
+        for number in 0..16 {
+            assert_eq!(node.call(&reader, &format!("GET k{number}")), "$1 v");
+        }
         node.call(&writer, "SET k0 w");
         assert_eq!(reader.replies(), ">2 $10 invalidate *1 $2 k0");
     }
@@ -299,15 +305,17 @@ fn runs_beyond_the_limit_of_waiting_ones_are_served_too() {
         node.pass(1);
     }
     // Reading the key moves a session past the other shards.
-    readers.iter().for_each(|reader| node.send(reader, "CONSISTENCY sequential; GET k"));
+    for reader in &readers {
+        node.send(reader, "CONSISTENCY sequential; GET k");
+    }
     while readers.iter().any(|reader| !locked(&reader.wire).received.ends_with(b"v\r\n")) {
         node.pass(1);
     }
     marks::take();
     let reads: Vec<String> = (0..8).map(|number| format!("GET key{number}")).collect();
-    readers
-        .iter()
-        .for_each(|reader| node.signal(reader, |wire| wire.sent.extend(encoded(&reads.join("; ")))));
+    for reader in &readers {
+        node.signal(reader, |wire| wire.sent.extend(encoded(&reads.join("; "))));
+    }
     node.pass(50);
     assert_eq!(marks::take().0[Mark::RunWaitsForReplicas as usize], MAX_LAGGING_RUNS as u64);
     assert!(readers.iter().all(|reader| reader.replies().matches("$-1").count() == 8));

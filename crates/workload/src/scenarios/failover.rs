@@ -138,7 +138,9 @@ pub fn run(
         if let Some(inject) = inject_fault.take_if(|_| start.elapsed() >= options.fault_after) {
             inject()?;
             // Gaps that ended before the fault do not count.
-            writers.iter_mut().for_each(|writer| writer.longest_gap = Duration::ZERO);
+            for writer in &mut writers {
+                writer.longest_gap = Duration::ZERO;
+            }
         }
         for (index, writer) in writers.iter_mut().enumerate() {
             let sent_at = writer.connection.as_ref().and_then(Connection::oldest_sent_at);

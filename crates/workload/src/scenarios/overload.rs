@@ -178,7 +178,9 @@ impl<'a> Pool<'a> {
         for event in &self.events {
             let index = event.token().0;
             self.connections[index].receive(&mut self.replies)?;
-            self.replies.drain(..).for_each(|reply| on_reply(index, reply.outcome));
+            for reply in self.replies.drain(..) {
+                on_reply(index, reply.outcome);
+            }
         }
         Ok(())
     }
@@ -192,7 +194,9 @@ impl<'a> Pool<'a> {
         let mut window_start = Instant::now();
         let mut completed = 0_u64;
         loop {
-            idle.drain(..).for_each(|index| self.send(index));
+            for index in idle.drain(..) {
+                self.send(index);
+            }
             self.exchange(|index, outcome| {
                 idle.push(index);
                 completed += u64::from(!matches!(outcome, Outcome::Rejected(_)));

@@ -365,7 +365,9 @@ pub fn run(
     let mut is_warm = false;
     if options.rate.is_none() {
         for index in 0..options.connections {
-            (0..options.pipeline).for_each(|_| generator.send(index, Instant::now()));
+            for _ in 0..options.pipeline {
+                generator.send(index, Instant::now());
+            }
         }
     }
     let start = Instant::now();

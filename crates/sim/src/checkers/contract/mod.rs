@@ -115,7 +115,7 @@ impl Search<'_> {
             _ => {}
         }
         let with_days = |days: Option<u8>| Value {
-            days: days.filter(|_| !applied.elements.is_empty()),
+            days: if applied.elements.is_empty() { None } else { days },
             ..applied.clone()
         };
         let mut results: Vec<Value> = self.expiries(at, done, value).into_iter().map(with_days).collect();
@@ -134,13 +134,16 @@ impl Search<'_> {
                 || done.iter().copied().filter(|it| self.steps[*it].action.scope() == Scope::Element(*name));
             let without = |mut value: Value| {
                 value.elements.remove(name);
-                Value { days: value.days.filter(|_| !value.elements.is_empty()), ..value }
+                if value.elements.is_empty() {
+                    value.days = None;
+                }
+                value
             };
             let removed: Vec<Value> = results.iter().cloned().map(without).collect();
             results.retain(|_| writers().any(|other| self.may_be_rival(at, other)));
-            results.extend(
-                removed.into_iter().filter(|_| !writers().any(|other| self.is_cut_off_from(at, other))),
-            );
+            if !writers().any(|other| self.is_cut_off_from(at, other)) {
+                results.extend(removed);
+            }
         }
         results.extend(done.iter().any(|other| self.may_lose(at, *other)).then(|| value.clone()));
         results
@@ -214,8 +217,8 @@ impl Search<'_> {
             // A renewal also extends the unresolved writes before it.
             all.extend((at + 1..self.steps.len()).filter(is_renewal).map(days_of));
         }
-        if self.promises.allows(Excuse::ReplicaState) {
-            all.extend((0..at).filter(|_| creates).map(days_of));
+        if self.promises.allows(Excuse::ReplicaState) && creates {
+            all.extend((0..at).map(days_of));
         }
         all
     }

@@ -103,7 +103,7 @@ impl Action {
             Action::ExpireIfPermanent(new) => days = days.or(Some(new)),
             Action::Read(_) => {}
         }
-        Value { days: days.filter(|_| !elements.is_empty()), elements }
+        Value { days: if elements.is_empty() { None } else { days }, elements }
     }
 }
 

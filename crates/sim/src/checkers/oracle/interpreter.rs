@@ -161,7 +161,9 @@ impl Key {
         let mut key = self.past.iter().any(|it| is_between(&it.author)).then(|| self.clone())?;
         let authors =
             key.past.iter_mut().map(|it| &mut it.author).chain(key.additions.values_mut().flatten());
-        authors.filter(|it| is_between(it)).for_each(|it| it.committed = it.applied);
+        for author in authors.filter(|it| is_between(it)) {
+            author.committed = author.applied;
+        }
         Some(key)
     }
 
@@ -285,7 +287,9 @@ impl Key {
         let mut records = BTreeSet::new();
         // No deadline has passed at this time.
         let mut state = state_at(Timestamp(1));
-        start.into_iter().for_each(|item| state.put(key, item));
+        if let Some(item) = start {
+            state.put(key, item);
+        }
         let start = picture(&state, key);
         let mut steps = Vec::new();
         for command in write.operation.writes() {
@@ -297,9 +301,10 @@ impl Key {
         let result = picture(&state, key);
         let assigned = parts_of(&steps, &[Kind::Assigns]);
         let named = steps.iter().flat_map(|step| elements(&step.parts).chain(&step.started));
-        let candidates: BTreeSet<&Bytes> = match assigned.contains(&Part::Whole) {
-            true => names(&start).chain(names(&result)).chain(named).collect(),
-            false => elements(&assigned).collect(),
+        let candidates: BTreeSet<&Bytes> = if assigned.contains(&Part::Whole) {
+            names(&start).chain(names(&result)).chain(named).collect()
+        } else {
+            elements(&assigned).collect()
         };
         let is_whole_contested = self.is_contested(write, &Part::Whole);
         let is_lost =
@@ -337,7 +342,8 @@ impl Key {
             records.insert(Record::LateExpiry);
         }
         let traces = self.past.len();
-        self.store(write, &steps, &kept, (&start, &value), lost_deadline.is_some(), is_restored);
+        let transition = Transition { start: &start, end: &value };
+        self.store(write, &steps, &kept, transition, lost_deadline.is_some(), is_restored);
         if write.has_exact_replies
             && write.lifetime.renewed_by.is_some()
             && let Some(trace) = self.past.get_mut(traces)
@@ -483,9 +489,8 @@ impl Key {
     fn is_too_late(&self, write: &Weak<'_>, steps: &[Step], deadline: u64) -> bool {
         let strong =
             self.past.iter().filter(|it| it.author.stamp.is_none()).map(|it| it.author.committed.wall_ms());
-        strong
-            .chain(self.began_ms().filter(|_| !steps.iter().any(replaces_key)))
-            .any(|at_ms| Key::had_passed(write, deadline, at_ms))
+        let began_ms = if steps.iter().any(replaces_key) { None } else { self.began_ms() };
+        strong.chain(began_ms).any(|at_ms| Key::had_passed(write, deadline, at_ms))
     }
 
     fn ends_later_writes(&self, write: &Weak<'_>, deadline: u64) -> bool {
@@ -509,14 +514,15 @@ impl Key {
         write: &Weak<'_>,
         steps: &[Step],
         kept: &BTreeSet<Bytes>,
-        (start, value): (&Option<Picture>, &Option<Picture>),
+        transition: Transition<'_>,
         has_lost_expiry: bool,
         is_restored: bool,
     ) {
-        if self.item.is_some() != value.is_some() {
+        let Transition { start, end } = transition;
+        if self.item.is_some() != end.is_some() {
             self.expiry_from = self.past.len();
         }
-        if value.is_some() {
+        if end.is_some() {
             self.deleted = Timestamp::ZERO;
         } else if self.item.is_some() || steps.iter().any(replaces_key) {
             self.deleted = write.resolved_at;
@@ -562,6 +568,12 @@ impl Key {
             self.past.push(Trace { author, parts, renewal: None, overwrote, is_opaque: false, removes });
         }
     }
+}
+
+/// The value on which a weak write has run, and the value that it leaves.
+struct Transition<'a> {
+    start: &'a Option<Picture>,
+    end: &'a Option<Picture>,
 }
 
 fn replaces_key(step: &Step) -> bool {

@@ -79,10 +79,10 @@ struct Shard {
 impl Oracle {
     /// Takes an entry that a replica has applied.
     pub(crate) fn applied(&mut self, entry: &AppliedEntry) -> Result<(), Failure> {
-        let Some(data) = entry.data.as_ref().filter(|_| entry.group.shard().is_some() && !self.began_before)
-        else {
+        let Some(data) = &entry.data else { return Ok(()) };
+        if entry.group.shard().is_none() || self.began_before {
             return Ok(());
-        };
+        }
         let first = || Shard { place: (LogIndex(entry.index.0 - 1), 0), ..Shard::default() };
         let shard = self.shards.entry(entry.group).or_insert_with(first);
         if entry.place() <= shard.place || shard.is_lost {
@@ -90,9 +90,10 @@ impl Oracle {
         }
         shard.is_lost = Excuse::MissedEntry.applies(entry.index.0 > shard.place.0.0 + 1);
         shard.place = entry.place();
-        let Some(decoded) = postcard::from_bytes::<LogEntry>(data).ok().filter(|_| !shard.is_lost) else {
+        let Ok(decoded) = postcard::from_bytes::<LogEntry>(data) else { return Ok(()) };
+        if shard.is_lost {
             return Ok(());
-        };
+        }
         let checked = shard.apply(entry, &decoded);
         for after in &entry.keys {
             shard.key(&after.key).item.clone_from(&after.value);
@@ -187,7 +188,9 @@ impl Shard {
         }
         match (decoded, entry.decision) {
             (LogEntry::Write { client, action, .. }, _) if entry.fresh => {
-                client.iter().for_each(|id| _ = self.ids.strong(id));
+                if let Some(id) = client {
+                    self.ids.strong(id);
+                }
                 match action {
                     EntryAction::Apply(write) => self.strong(entry, [write], false),
                     EntryAction::Atomic(transaction) if !entry.is_aborted => {
@@ -206,10 +209,10 @@ impl Shard {
             }
             (LogEntry::Evict { .. }, _) => {
                 for after in entry.keys.iter().filter(|it| it.value.is_none()) {
-                    Some(self.key(&after.key))
-                        .filter(|key| key.item.is_some())
-                        .into_iter()
-                        .for_each(Key::end);
+                    let key = self.key(&after.key);
+                    if key.item.is_some() {
+                        key.end();
+                    }
                 }
             }
             (LogEntry::Quota { quota, .. }, _) => {
@@ -242,7 +245,9 @@ impl Shard {
     ) {
         let mut state = state_at(entry.at);
         for after in &entry.keys {
-            self.key(&after.key).item.iter().for_each(|item| state.put_with_past(&after.key, item.clone()));
+            if let Some(item) = &self.key(&after.key).item {
+                state.put_with_past(&after.key, item.clone());
+            }
         }
         for write in writes {
             if write.is_flush() {
@@ -259,8 +264,11 @@ impl Shard {
                 self.key(&key).strong(&step, entry.at, entry.committed);
             }
         }
+        if !is_batch {
+            return;
+        }
         // A batch ran at its commit time, on keys that may have expired under its lock.
-        for after in entry.keys.iter().filter(|_| is_batch) {
+        for after in &entry.keys {
             let content =
                 |value: Option<Picture>| value.map(|it| Picture { deadline: it.deadline.map(|_| 0), ..it });
             if content(picture(&state, &after.key)) != content(after.value.as_ref().map(Picture::of)) {
@@ -274,7 +282,10 @@ impl Shard {
     fn resolve(&mut self, key: &Bytes, write: &Weak<'_>, found: &Outcome) -> Outcome {
         let is_full = self.commit_time_room.is_some_and(|room| self.batches > room);
         let state = self.key(key);
-        let Some(mut without) = state.without_commit_time(write).filter(|_| is_full) else {
+        if !is_full {
+            return state.weak(key, write);
+        }
+        let Some(mut without) = state.without_commit_time(write) else {
             return state.weak(key, write);
         };
         let expected = state.weak(key, write);
@@ -313,7 +324,8 @@ impl Shard {
             Attempt::Mistaken => return Ok(false),
             Attempt::First => {
                 self.first_attempts.extend(operation.client.clone().map(|id| (id, entry.at)));
-                let Some(lifetime) = operation.lifetime().filter(|_| operation.has_parts()) else {
+                let lifetime = if operation.has_parts() { operation.lifetime() } else { None };
+                let Some(lifetime) = lifetime else {
                     self.unsure.insert(key.clone(), entry.at);
                     return Ok(false);
                 };

@@ -125,7 +125,9 @@ impl World {
     /// Starts these clients, if the world has them.
     pub(crate) fn begin_offline_clients(&mut self) {
         let Some(params) = self.params.offline else { return };
-        (0..self.nodes()).for_each(|node| self.schedule.after(MILLISECOND, Event::OfflineActs { node }));
+        for node in 0..self.nodes() {
+            self.schedule.after(MILLISECOND, Event::OfflineActs { node });
+        }
         self.offline = Some(OfflineClients {
             source: Source::new(params, self.random.fork("offline", 0)),
             private: PrivateKeys::new(self.nodes(), params.private_keys),
@@ -210,7 +212,10 @@ impl World {
     /// After quiescence, compares what these clients were told with the log. It reports every
     /// failure, so that an expected one hides no other.
     pub(crate) fn check_offline_clients(&mut self) {
-        let Some(all) = self.offline.as_ref().filter(|_| self.failure.is_none()) else { return };
+        if self.failure.is_some() {
+            return;
+        }
+        let Some(all) = &self.offline else { return };
         let lifetimes = &self.checkers.lifetimes;
         let records = &self.checkers.records;
         let results = std::iter::once(lifetimes.check_losses(records))

@@ -158,7 +158,7 @@ impl ClientRequest {
         }
     }
 
-    /// The same request, for this level and no other.
+    /// Restricts the request to this level.
     fn at(self, level: Level) -> ClientRequest {
         ClientRequest { level: Some(level), ..self }
     }
@@ -214,7 +214,9 @@ impl Chooser {
         let epoch = self.epoch(now);
         let reads = self.random.below(100) < self.params.reads_percent;
         let hot = self.random.below(self.params.hot_keys);
-        if let Some(family) = self.params.focus.filter(|_| self.random.chance(7, 8)) {
+        if let Some(family) = self.params.focus
+            && self.random.chance(7, 8)
+        {
             return self.on_family(family, &epoch, hot, reads);
         }
         let family = self.random.below(100);
@@ -254,10 +256,7 @@ impl Chooser {
 
     /// The part of a hot key's name that changes.
     fn epoch(&self, now: Instant) -> String {
-        match self.params.starts_after_disaster {
-            true => "later".to_owned(),
-            false => (now.0 / EPOCH_NS).to_string(),
-        }
+        if self.params.starts_after_disaster { "later".to_owned() } else { (now.0 / EPOCH_NS).to_string() }
     }
 
     /// Alternating writes and reads of one counter, for a client to pipeline.
@@ -342,7 +341,10 @@ impl Chooser {
             5..9 => {
                 // Seven times in eight the client expects the value that was seen last, otherwise
                 // that the key is absent. So some swaps succeed and some do not.
-                let expect = self.seen.get(&key).cloned().flatten().filter(|_| self.random.chance(7, 8));
+                let expect = match self.seen.get(&key) {
+                    Some(Some(seen)) if self.random.chance(7, 8) => Some(seen.clone()),
+                    _ => None,
+                };
                 let condition = expect.as_ref().map_or("NX".to_owned(), |text| format!("IFEQ {text}"));
                 checked(
                     &format!("SET {key} {value} {condition}"),
@@ -511,9 +513,10 @@ impl Chooser {
         let Some(record) = records.first_mut() else { return Ok(ReplyMeaning::Succeeded) };
         // A batch reports no versions. A write is ordered at the commit time
         // (`checkers::commit_times`).
-        record.version = match achieved.is_batched {
-            true => asked.is_write().then_some(certificate.as_of.0),
-            false => Some(certificate.version.0),
+        record.version = if achieved.is_batched {
+            asked.is_write().then_some(certificate.as_of.0)
+        } else {
+            Some(certificate.version.0)
         };
         match (record.op, &reply) {
             (OpName::Get, value) => {

@@ -110,14 +110,18 @@ impl World {
     /// Records that a leadership is being transferred, or has begun.
     pub(crate) fn leader_changes(&mut self) {
         let known_at = self.now().after(NEW_LEADER_NS + self.params.network.wide_round_trip_ns());
-        self.transacting.iter_mut().for_each(|all| all.leaders_known_at = known_at);
+        if let Some(all) = &mut self.transacting {
+            all.leaders_known_at = known_at;
+        }
     }
 
     /// Waits until no core is delayed. Returns `false` if a graceful stop has ended meanwhile, so
     /// that the cluster must converge again.
     pub(crate) fn prepare_contention(&mut self) -> bool {
         let stopping = self.stopping_nodes();
-        self.machines.iter_mut().for_each(|machine| machine.schedule_cores_promptly());
+        for machine in &mut self.machines {
+            machine.schedule_cores_promptly();
+        }
         self.run_until(self.now().after(MAX_DELAY_US * 1_000));
         self.stopping_nodes() >= stopping
     }

@@ -20,9 +20,10 @@ pub(super) fn draw(draw: &mut Draw<'_>) -> Vec<Checked> {
     vec![match draw.random.below(10) {
         0..3 => {
             let ttl_ms = draw.random.between(1, 20 + 12 * draw.round_ms);
-            let expiry = match draw.random.chance(1, 2) {
-                true => format!("PXAT {}", draw.wall_ms + ttl_ms),
-                false => format!("PX {ttl_ms}"),
+            let expiry = if draw.random.chance(1, 2) {
+                format!("PXAT {}", draw.wall_ms + ttl_ms)
+            } else {
+                format!("PX {ttl_ms}")
             };
             let [first, second] = LEASES.map(|key| format!("SET {key} {}000 {expiry}", draw.unique));
             Checked::plain(draw.atomically("lease", &[first, second, forget]))

@@ -117,7 +117,9 @@ fn check_cycle(visited: &[Reply]) -> Result<(), String> {
 pub(super) fn check_state(state: &State<'_>) -> Result<(), String> {
     the_same(&state.read_all(&for_each("GET", &MIRRORS))).map_err(|why| format!("mirrors: {why}"))?;
     let mut visited = vec![state.read(&format!("GET {}", LINKS[0]))];
-    while let Some(Reply::Bulk(next)) = visited.last().filter(|_| visited.len() < LINKS.len()) {
+    while visited.len() < LINKS.len()
+        && let Some(Reply::Bulk(next)) = visited.last()
+    {
         visited.push(state.read(&format!("GET {}", next.escape_ascii())));
     }
     check_cycle(&visited)

@@ -38,7 +38,9 @@ pub(super) struct Pipelines(BTreeMap<u64, Pipeline>);
 pub(super) fn draw(draw: &mut Draw<'_>) -> Vec<Checked> {
     let pipelines = &mut draw.ledger.pipelines.0;
     let latest = pipelines.last_key_value();
-    if let Some((&number, pipeline)) = latest.filter(|_| draw.client > 0) {
+    if draw.client > 0
+        && let Some((&number, pipeline)) = latest
+    {
         return vec![read(number, pipeline)];
     }
     let number = latest.map_or(0, |(number, _)| number + 1);

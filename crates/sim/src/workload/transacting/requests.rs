@@ -123,7 +123,7 @@ pub(super) fn require(holds: bool, otherwise: impl Into<String>) -> Result<(), S
     if holds { Ok(()) } else { Err(otherwise.into()) }
 }
 
-/// The same command for each key.
+/// One line with this command for each key.
 pub(super) fn for_each(name: &str, keys: &[&str]) -> Vec<String> {
     keys.iter().map(|key| format!("{name} {key}")).collect()
 }

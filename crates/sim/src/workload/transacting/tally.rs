@@ -55,9 +55,10 @@ pub(super) fn increment(draw: &mut Draw<'_>, level: &'static str) -> Checked {
 pub(super) fn transfer_by_script(draw: &mut Draw<'_>, is_long: bool) -> Checked {
     let mut lines = for_each("GET", &TALLIES);
     lines.extend([format!("SET {} $0-1", TALLIES[0]), format!("SET {} $1+1", TALLIES[1])]);
-    let call = match is_long {
-        true => script("transfer", 2, &[lines, vec![work(MAX_BATCH_SCRIPT_UNITS)]].concat()),
-        false => draw.script("transfer", &lines),
+    let call = if is_long {
+        script("transfer", 2, &[lines, vec![work(MAX_BATCH_SCRIPT_UNITS)]].concat())
+    } else {
+        draw.script("transfer", &lines)
     };
     with_sum(draw.ledger, call)
 }
