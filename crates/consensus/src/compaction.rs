@@ -54,13 +54,15 @@ impl Replica {
             self.note_replicated(everywhere);
         }
         self.compact(self.replicated_everywhere.min(self.last_view.applied));
-        self.raft.iter_mut().for_each(|raft| raft.mut_store().detach_old_entries());
+        if let Some(raft) = &mut self.raft {
+            raft.mut_store().detach_old_entries();
+        }
     }
 
     /// The payloads in memory that are committed and not yet applied.
     pub fn unapplied(&self) -> impl Iterator<Item = &[u8]> {
         let View { committed, applied, .. } = self.last_view;
-        let raft = self.raft.as_ref().filter(|_| committed > applied);
+        let raft = if committed > applied { self.raft.as_ref() } else { None };
         raft.into_iter().flat_map(move |raft| raft.store().unapplied(committed))
     }
 
@@ -75,6 +77,9 @@ impl Replica {
             Demand::Recent => applied,
             Demand::Present => return Some(applied),
         };
+        if !leads {
+            return Some(last);
+        }
         let needed_after = |(id, progress): (&u64, &Progress)| {
             let (sent, kept) = match (follower(ReplicaId(*id)), progress.state) {
                 (Follower::Fetches(index), _) => (index.0, index.0),
@@ -85,14 +90,15 @@ impl Replica {
             };
             is_continued(sent).then_some(LogIndex(kept))
         };
-        Some(raft.prs().iter().filter(|_| leads).filter_map(needed_after).fold(last, LogIndex::min))
+        Some(raft.prs().iter().filter_map(needed_after).fold(last, LogIndex::min))
     }
 
     /// Drops about `bytes` of the oldest entries, as far as there is at most this demand for them.
     /// Returns the bytes that it has dropped.
     pub fn trim(&mut self, bytes: u64, demand: Demand, follower: impl Fn(ReplicaId) -> Follower) -> u64 {
         let before = self.tail_bytes();
-        if let Some(last) = self.last_with(demand, follower).filter(|_| !self.frozen())
+        if let Some(last) = self.last_with(demand, follower)
+            && !self.frozen()
             && let Some(raft) = &mut self.raft
         {
             raft.mut_store().compact(last, before.saturating_sub(bytes as usize));

@@ -169,7 +169,11 @@ impl Replica {
     /// All partners are alive. A leadership transfer needs that on record.
     pub fn fall_asleep(&mut self) {
         if self.last_view.leads {
-            self.guard(|node| node.raft.mut_prs().iter_mut().for_each(|(_, it)| it.recent_active = true));
+            self.guard(|node| {
+                for (_, it) in node.raft.mut_prs().iter_mut() {
+                    it.recent_active = true;
+                }
+            });
         }
     }
 

@@ -90,7 +90,10 @@ impl Replica {
 
     /// Whether this replica and that one are both voters, and no change of members is in progress.
     pub fn is_settled_with(&self, follower: ReplicaId) -> bool {
-        let Some(node) = self.raft.as_ref().filter(|_| !self.is_reconfiguring()) else { return false };
+        if self.is_reconfiguring() {
+            return false;
+        }
+        let Some(node) = &self.raft else { return false };
         let configuration = &node.store().point().configuration;
         configuration.voters_outgoing.is_empty()
             && [self.id(), follower].iter().all(|replica| configuration.voters.contains(replica))

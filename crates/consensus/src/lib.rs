@@ -241,9 +241,11 @@ impl Replica {
         }
         self.compact_replicated();
         self.tick_election();
-        self.transferring = self
-            .transferring
-            .filter(|_| self.raft.as_ref().is_some_and(|raft| raft.raft.lead_transferee.is_some()));
+        if self.transferring.is_some()
+            && self.raft.as_ref().is_none_or(|raft| raft.raft.lead_transferee.is_none())
+        {
+            self.transferring = None;
+        }
     }
 
     /// Steps a peer's message, if it passes the checks (rule 7).
@@ -257,9 +259,10 @@ impl Replica {
         from: ReplicaId,
         message: &mut ConsensusMessage,
     ) -> Result<(), Inadmissible> {
-        let Some(raft) = self.raft.as_ref().filter(|_| !self.frozen() && self.poisoned.is_none()) else {
+        if self.frozen() || self.poisoned.is_some() {
             return Ok(());
-        };
+        }
+        let Some(raft) = &self.raft else { return Ok(()) };
         admit::check(raft, from, message)?;
         if self.holders.is_empty() {
             self.step_admitted(from, message);
@@ -378,7 +381,10 @@ impl Replica {
     /// Whether a majority knows that the entry with this index is committed. `false` if this
     /// replica does not lead.
     pub fn is_commit_known_to_quorum(&self, index: LogIndex) -> bool {
-        let Some(raft) = self.raft.as_ref().filter(|_| self.last_view.leads) else { return false };
+        if !self.last_view.leads {
+            return false;
+        }
+        let Some(raft) = &self.raft else { return false };
         let knows = |(id, progress): (&u64, &raft::Progress)| {
             let is_here = *id == raft.raft.id && raft.raft.raft_log.committed >= index.0;
             (is_here || progress.committed_index >= index.0).then_some(*id)
@@ -410,7 +416,10 @@ impl Replica {
     /// The last index at which a follower's log is known to match the leader's. `None` if this
     /// replica is not the leader, or if the follower is not responding.
     pub fn matched(&self, replica: ReplicaId) -> Option<LogIndex> {
-        let raft = self.raft.as_ref().filter(|_| self.last_view.leads)?;
+        if !self.last_view.leads {
+            return None;
+        }
+        let raft = self.raft.as_ref()?;
         let progress = raft.raft.prs().get(replica.0)?;
         progress.recent_active.then_some(LogIndex(progress.matched))
     }

@@ -127,22 +127,30 @@ impl Replica {
 
     /// Reports the nodes of the followers that were found lagging since the last call.
     #[inline]
-    pub fn take_lagging(&mut self, report: impl FnMut(NodeId)) {
+    pub fn take_lagging(&mut self, mut report: impl FnMut(NodeId)) {
         if !self.backlog.lagging.is_empty() {
-            self.backlog.lagging.drain(..).for_each(report);
+            for node in self.backlog.lagging.drain(..) {
+                report(node);
+            }
         }
     }
 
     /// Whether this leader has sent its whole log to the follower on `node`.
     pub fn was_sent_all_entries(&self, node: NodeId) -> bool {
-        let raft = self.raft.as_ref().filter(|_| self.last_view.leads);
-        let progress = self.replica_on(node).and_then(|to| raft?.raft.prs().get(to.0));
+        if !self.last_view.leads {
+            return false;
+        }
+        let Some(raft) = &self.raft else { return false };
+        let progress = self.replica_on(node).and_then(|to| raft.raft.prs().get(to.0));
         progress.is_some_and(|progress| is_streaming(progress) && progress.next_idx > self.last_view.last.0)
     }
 
     /// Whether the follower on `node` lacks entries that only a snapshot can replace.
     pub fn needs_snapshot(&self, node: NodeId) -> bool {
-        let Some(raft) = self.raft.as_ref().filter(|_| self.last_view.leads) else { return false };
+        if !self.last_view.leads {
+            return false;
+        }
+        let Some(raft) = &self.raft else { return false };
         let progress = self.replica_on(node).and_then(|to| raft.raft.prs().get(to.0));
         progress.is_some_and(|progress| {
             progress.state == ProgressState::Snapshot || raft.store().term_at(progress.next_idx - 1).is_none()
@@ -151,7 +159,10 @@ impl Replica {
 
     /// Whether the follower on `node` lacks entries that it could be sent now.
     pub fn is_lagging(&self, node: NodeId) -> bool {
-        let Some(raft) = self.raft.as_ref().filter(|_| self.last_view.leads) else { return false };
+        if !self.last_view.leads {
+            return false;
+        }
+        let Some(raft) = &self.raft else { return false };
         let progress = self.replica_on(node).and_then(|to| raft.raft.prs().get(to.0));
         progress.is_some_and(|progress| {
             let is_in_memory = raft.store().term_at(progress.next_idx - 1).is_some();
@@ -162,7 +173,10 @@ impl Replica {
     /// The next append for the follower on `node`, with entries `up_to` that index and about `room`
     /// bytes, and its size.
     pub fn catch_up(&mut self, node: NodeId, up_to: LogIndex, room: usize) -> Option<(Append, usize)> {
-        let to = self.replica_on(node).filter(|_| self.last_view.leads && !self.frozen())?;
+        if !self.last_view.leads || self.frozen() {
+            return None;
+        }
+        let to = self.replica_on(node)?;
         self.guard(|node| next_append(&mut node.raft, to, up_to.0, room.min(MAX_APPEND_BYTES))).flatten()
     }
 
@@ -217,7 +231,9 @@ fn append(
     reached(Mark::SteadyAppend);
     raft.election_elapsed = 0;
     let is_notice = message.reject && message.entries.is_empty();
-    message.entries.drain(..).for_each(|entry| backlog.push(raft, entry));
+    for entry in message.entries.drain(..) {
+        backlog.push(raft, entry);
+    }
     let index = LogIndex(raft.store().last());
     let log = &mut raft.raft_log;
     log.committed = log.committed.max(message.commit.min(index).0);
@@ -292,7 +308,8 @@ pub(super) fn replicate(
     for (&id, progress) in raft.prs().iter().filter(|(id, _)| **id != raft.id) {
         let to = ReplicaId(id);
         let next = progress.next_idx;
-        match raft.store().term_at(next - 1).filter(|_| is_streaming(progress)) {
+        let term_before = if is_streaming(progress) { raft.store().term_at(next - 1) } else { None };
+        match term_before {
             Some(_) if next <= last => {
                 if next > commit.0 && may_stream(to.node(), progress.matched >= commit.0) {
                     streaming.push(to);

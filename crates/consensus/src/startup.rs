@@ -35,7 +35,7 @@ impl Replica {
 
     /// Starts the replica with its unapplied entries and the `rest` of its log. The state machine
     /// has applied everything up to `index`.
-    pub fn finish_replay(&mut self, (index, term): (LogIndex, Term), rest: Vec<ConsensusEntry>) {
+    pub fn finish_replay(&mut self, index: LogIndex, term: Term, rest: Vec<ConsensusEntry>) {
         let unapplied = self.entries(index.0 + 1..self.last_view.last.0 + 1).cloned();
         let entries = unapplied.chain(rest).collect();
         let point = SnapshotPoint { index, term, configuration: self.configuration() };

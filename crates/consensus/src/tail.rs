@@ -63,7 +63,9 @@ impl Tail {
             #[cfg(test)]
             fills_appends: false,
         };
-        std::mem::take(&mut initial.entries).into_iter().for_each(|entry| tail.push(entry));
+        for entry in std::mem::take(&mut initial.entries) {
+            tail.push(entry);
+        }
         tail.aging = tail.last() + 1..tail.last() + 1;
         tail.set_durable_hard_state(initial.hard_state);
         tail

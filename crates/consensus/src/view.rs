@@ -88,7 +88,9 @@ mod tests {
             replica.tick();
             assert_eq!(replica.view().leader, leader);
         }
-        (0..20).for_each(|_| replica.tick());
+        for _ in 0..20 {
+            replica.tick();
+        }
         assert_eq!(replica.view().leader, ReplicaId(0));
         replica.step(leader, beat).expect("a heartbeat is accepted");
         assert_eq!(replica.view().leader, leader);

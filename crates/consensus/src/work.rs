@@ -232,13 +232,16 @@ pub(super) fn take_library_work(node: &mut RawNode<Tail>) -> LibraryWork {
     let messages = if node.raft.state == StateRole::Leader { &mut work.now } else { &mut work.after_persist };
     let mut torn = Vec::new();
     for message in node.raft.msgs.drain(..) {
-        match translate::has_gap(&message) {
-            true => torn.push(message.to),
-            false => translate::message_out(message, messages, &mut work.snapshots),
+        if translate::has_gap(&message) {
+            torn.push(message.to);
+        } else {
+            translate::message_out(message, messages, &mut work.snapshots);
         }
     }
     // The follower gets the entries that follow its log instead, as after a loss.
-    torn.into_iter().for_each(|to| node.report_unreachable(to));
+    for to in torn {
+        node.report_unreachable(to);
+    }
     work.reads = node.raft.read_states.drain(..).filter_map(translate::read_state).collect();
     work
 }

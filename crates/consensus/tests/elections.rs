@@ -28,7 +28,12 @@ fn candidate() -> Replica {
 #[test]
 fn a_candidate_asks_twice_more_because_voters_tick_a_little_later() {
     let mut replica = candidate();
-    let asked: Vec<usize> = (1..TIMEOUT).filter(|_| stands_at_tick(&mut replica)).collect();
+    let mut asked = Vec::new();
+    for tick in 1..TIMEOUT {
+        if stands_at_tick(&mut replica) {
+            asked.push(tick);
+        }
+    }
     assert_eq!(asked, [1, 2]);
 }
 
@@ -43,7 +48,9 @@ fn of_two_equal_candidates_the_first_has_priority_only_in_its_first_election() {
     let newer = ConsensusMessage { index: LogIndex(2), ..request.clone() };
     assert!(grants(&deliver(&mut replica, CANDIDATE, newer)));
 
-    (0..2 * TIMEOUT).for_each(|_| replica.tick());
+    for _ in 0..2 * TIMEOUT {
+        replica.tick();
+    }
     assert!(grants(&deliver(&mut replica, CANDIDATE, request)), "this one may lack a majority");
 }
 

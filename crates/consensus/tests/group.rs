@@ -74,7 +74,9 @@ impl Group {
 
     pub(crate) fn elect(&mut self) -> ReplicaId {
         let leader = (0..1_000).find_map(|_| {
-            self.replicas.values_mut().for_each(Replica::tick);
+            for replica in self.replicas.values_mut() {
+                replica.tick();
+            }
             self.settle(None);
             self.replicas.values().find(|replica| replica.view().serves).map(Replica::id)
         });

@@ -84,13 +84,15 @@ impl Group {
             let mut place = Place { index, term, offset: 0 };
             let before = LogPosition { index: last.0, last: self.machine.last() };
             let applied = catch_unwind(AssertUnwindSafe(|| {
-                entry_run::entries(&source).for_each(|mut entry| {
+                for mut entry in entry_run::entries(&source) {
                     self.apply_entry(place, entry.as_mut(), ctx);
                     place.offset += 1;
-                });
+                }
             }));
             applied.unwrap_or_else(|cause| report_panic(self.id, index, &*cause));
-            if let Some(shard) = self.id.shard().filter(|_| ctx.archive.is_on()) {
+            if let Some(shard) = self.id.shard()
+                && ctx.archive.is_on()
+            {
                 ctx.archive.push(shard, before, &source, &self.machine);
                 ctx.archive.fit(ctx.facts.config.cores.into());
             }
@@ -134,7 +136,8 @@ impl Group {
 
     /// Ends the replay. `rest` are the remaining entries in the WAL.
     pub fn finish_replay(&mut self, rest: Vec<ConsensusEntry>) {
-        self.replica.finish_replay(self.applied, rest);
+        let (index, term) = self.applied;
+        self.replica.finish_replay(index, term, rest);
         assert_eq!(self.view().last, self.durable_last, "a replica must start with its whole log");
     }
 
@@ -168,12 +171,15 @@ impl Group {
             self.replica_reads.lease.count_writes(entry);
         }
         #[cfg(debug_assertions)]
-        let unnamed = entry
-            .as_deref()
-            .filter(|_| {
-                self.recorded.is_some() && self.led.is_some() && place.index.0.is_multiple_of(CHECKED_ENTRIES)
-            })
-            .and_then(|entry| shard::named_keys::UnnamedKeys::before(&self.machine, entry));
+        let unnamed = if let Some(entry) = entry.as_deref()
+            && self.recorded.is_some()
+            && self.led.is_some()
+            && place.index.0.is_multiple_of(CHECKED_ENTRIES)
+        {
+            shard::named_keys::UnnamedKeys::before(&self.machine, entry)
+        } else {
+            None
+        };
         // A follower replies to its own node, in case the leader's reply is lost or late.
         let may_reply = self.led.is_some()
             || matches!(entry.as_deref(), Some(LogEntry::Write { position, .. })
@@ -182,7 +188,9 @@ impl Group {
         let applied = self.machine.apply_decoded(entry.as_deref_mut());
         let execution = timer.stop();
         #[cfg(debug_assertions)]
-        unnamed.into_iter().for_each(|keys| keys.check(&self.machine));
+        if let Some(keys) = unnamed {
+            keys.check(&self.machine);
+        }
         if is_watched {
             self.report_touched(&applied, is_followed, ctx);
         }
@@ -201,7 +209,9 @@ impl Group {
             self.complete_point_in_time(progress);
         }
         // The leader of an earlier term may already have published the messages of its own entries.
-        if let Some(published) = self.machine.take_published().filter(|_| self.led == Some(place.term)) {
+        if let Some(published) = self.machine.take_published()
+            && self.led == Some(place.term)
+        {
             self.results.published.extend(published);
         }
         if is_capture_late {

@@ -56,7 +56,7 @@ impl Tail {
     }
 }
 
-/// See the module documentation.
+/// The applied entries that archivers have yet to read, and the leases of those archivers.
 #[derive(Debug, Default)]
 pub struct ArchiveBuffer {
     /// By archiver: the end of its lease, and what it has received.
@@ -159,7 +159,8 @@ impl ArchiveBuffer {
     pub fn read(
         &self,
         shard: ShardId,
-        (machine, applied): (&StateMachine, LogPosition),
+        machine: &StateMachine,
+        applied: LogPosition,
         after: LogPosition,
         max_bytes: usize,
     ) -> Option<LogPage> {
@@ -223,12 +224,13 @@ mod tests {
             received: [(SHARD, LogIndex(index))].into(),
             wants_time: false,
         };
-        [1, 2].into_iter().for_each(|archiver| buffer.renew(lease(archiver, 0), Mono::default()));
+        for archiver in [1, 2] {
+            buffer.renew(lease(archiver, 0), Mono::default());
+        }
         let positions: Vec<_> = (0..5).map(|index| push(&mut buffer, &mut machine, index)).collect();
         let applied = LogPosition { index: LogIndex(5), last: machine.last() };
         let counts = |buffer: &ArchiveBuffer| -> Vec<_> {
-            let count =
-                |after| Some(buffer.read(SHARD, (&machine, applied), after, usize::MAX)?.entries.len());
+            let count = |after| Some(buffer.read(SHARD, &machine, applied, after, usize::MAX)?.entries.len());
             positions.iter().copied().chain([applied]).map(count).collect()
         };
         assert_eq!(counts(&buffer), [None, None, Some(3), Some(2), Some(1), Some(0)]);
@@ -236,7 +238,7 @@ mod tests {
         buffer.renew(lease(2, 4), Mono::default());
         assert_eq!(counts(&buffer), [None, None, None, None, Some(1), Some(0)]);
         let of_another_log = LogPosition { last: Timestamp(99), ..positions[4] };
-        assert_eq!(buffer.read(SHARD, (&machine, applied), of_another_log, 1), None);
+        assert_eq!(buffer.read(SHARD, &machine, applied, of_another_log, 1), None);
         buffer.expire(Mono::default() + ARCHIVE_LEASE);
         assert_eq!((buffer.is_on(), buffer.bytes()), (false, 0));
     }

@@ -107,7 +107,10 @@ impl Group {
     /// Takes over the locks and returns of the applied state, once in each leadership. A serving
     /// leader has applied all entries of its predecessors.
     pub(super) fn inherit_locks(&mut self, ctx: &GroupContext<'_>) {
-        let Some(shard) = self.machine.as_shard().filter(|_| !self.batch_leader.is_ready) else { return };
+        if self.batch_leader.is_ready {
+            return;
+        }
+        let Some(shard) = self.machine.as_shard() else { return };
         let held = shard.batches().prepared().map(|prepared| {
             let forgets = ctx.facts.planted().is(Planted::NewLeaderForgetsLocks);
             let keys = if forgets { KeyLocks::default() } else { prepared.locks.clone() };
@@ -172,7 +175,9 @@ impl Group {
         if self.batch_leader.locks.held.as_ref().is_none_or(|held| held.id != id && !is_any) {
             return;
         }
-        if let Some(committed) = committed.filter(|_| !ctx.facts.planted().is(Planted::TimestampPerShard)) {
+        if let Some(committed) = committed
+            && !ctx.facts.planted().is(Planted::TimestampPerShard)
+        {
             ctx.clock.merge_committed(committed);
         }
         let due = if ctx.facts.metadata.key_events().is_enabled() {
@@ -196,7 +201,9 @@ impl Group {
 
     /// Makes the delayed outcome due.
     pub fn end_outcome_delay(&mut self, now: Mono) {
-        self.batch_leader.delayed.iter_mut().for_each(|(.., due)| *due = now);
+        if let Some((.., due)) = &mut self.batch_leader.delayed {
+            *due = now;
+        }
     }
 
     /// Whether a request may be waiting for the locks.
@@ -340,7 +347,10 @@ impl Group {
         let leader = &self.batch_leader;
         let is_quiet =
             leader.is_ready && self.led == Some(view.term) && view.leads && view.last == self.applied.0;
-        let Some(shard) = self.machine.as_shard().filter(|_| is_quiet) else { return };
+        if !is_quiet {
+            return;
+        }
+        let Some(shard) = self.machine.as_shard() else { return };
         let proposed = leader.locks.held.as_ref().map(|held| (held.id, held.attempt, held.keys.named()));
         let applied = shard.batches().prepared().map(|it| (it.part.id, it.part.attempt, it.locks.named()));
         assert!(proposed == applied, "the leader of group {} has other locks than its state", self.id);

@@ -10,7 +10,8 @@ use proto::ids::{GroupId, NodeId};
 /// that commits without it does not need it, so a long queue on its link should not grow. Every
 /// commit needs the holder of a read lease.
 pub(super) fn may_stream(
-    (id, leader_state): (GroupId, &LeaderState),
+    id: GroupId,
+    leader_state: &LeaderState,
     node: NodeId,
     is_in_quorum: bool,
     ctx: &GroupContext<'_>,

@@ -221,7 +221,7 @@ impl Group {
         &self.machine
     }
 
-    /// The same, for changing what is not replicated.
+    /// The state machine, for changing what is not replicated.
     #[inline]
     pub fn machine_mut(&mut self) -> &mut StateMachine {
         &mut self.machine
@@ -246,7 +246,10 @@ impl Group {
 
     /// The shard and its queue of proposals, if the replica leads and serves it.
     pub fn led_shard(&mut self) -> Option<(&ShardMachine, &mut LeaderState)> {
-        Some((self.machine.as_shard().filter(|_| self.view().serves)?, &mut self.leader_state))
+        if !self.view().serves {
+            return None;
+        }
+        Some((self.machine.as_shard()?, &mut self.leader_state))
     }
 
     /// The last entry that the state machine has applied.
@@ -254,7 +257,7 @@ impl Group {
         self.applied.0
     }
 
-    /// The same with its time, for an archiver.
+    /// The index and the time of the last applied entry, for an archiver.
     pub fn log_position(&self) -> proto::archive::LogPosition {
         proto::archive::LogPosition { index: self.applied.0, last: self.machine.last() }
     }
@@ -304,7 +307,9 @@ impl Group {
         let me = self.replica.id();
         let voters = self.replica.configuration().voters;
         let other = voters.into_iter().find(|voter| *voter != from && *voter != me);
-        if let Some(other) = other.filter(|_| message.kind == ConsensusKind::RequestVoteResponse) {
+        if let Some(other) = other
+            && message.kind == ConsensusKind::RequestVoteResponse
+        {
             let _ = self.replica.step(other, message.clone());
         }
     }
@@ -353,7 +358,7 @@ impl Group {
             while self.replica.has_work() {
                 let mut work = Work::default();
                 let may_stream = |node, is_in_quorum| {
-                    catch_up::may_stream((self.id, &self.leader_state), node, is_in_quorum, ctx)
+                    catch_up::may_stream(self.id, &self.leader_state, node, is_in_quorum, ctx)
                 };
                 worked = self.replica.take_work(may_stream, &mut work);
                 if worked {
@@ -369,8 +374,9 @@ impl Group {
         if !self.waiting_pops.is_empty()
             && let StateMachine::Shard(shard) = &self.machine
         {
-            let now = (ctx.facts.now.mono, ctx.clock.peek(ctx.facts.now.wall_ms).wall_ms());
-            self.waiting_pops.wake(self.id, self.view().serves, shard.state(), now, ctx.outbox);
+            let now = ctx.facts.now.mono;
+            let now_ms = ctx.clock.peek(ctx.facts.now.wall_ms).wall_ms();
+            self.waiting_pops.wake(self.id, self.view().serves, shard.state(), now, now_ms, ctx.outbox);
         }
         self.notice_poison(ctx);
         logged

@@ -189,9 +189,12 @@ fn next_step(
     }
     let new = goal.voters.iter().filter(|voter| !replica_set.voters.contains(voter));
     let old = replica_set.voters.iter().filter(|voter| !goal.voters.contains(voter));
-    let leaves = |voter: &ReplicaId| match goal.learners.contains(voter) {
-        true => Reconfiguration::AddLearner(*voter),
-        false => Reconfiguration::Remove(*voter),
+    let leaves = |voter: &ReplicaId| {
+        if goal.learners.contains(voter) {
+            Reconfiguration::AddLearner(*voter)
+        } else {
+            Reconfiguration::Remove(*voter)
+        }
     };
     Step::Voters(new.map(|voter| Reconfiguration::AddVoter(*voter)).chain(old.map(leaves)).collect())
 }

@@ -72,9 +72,10 @@ impl Group {
         if is_durable || ctx.facts.planted().is(Planted::ReplyBeforeSync) {
             self.send_responses(&mut unpersisted, ctx);
         }
-        match is_durable {
-            true => self.replica.persisted(work.number),
-            false => self.unpersisted.push_back(unpersisted),
+        if is_durable {
+            self.replica.persisted(work.number);
+        } else {
+            self.unpersisted.push_back(unpersisted);
         }
         self.apply(work.committed.clone(), ctx);
         for (index, round) in reads {

@@ -225,7 +225,9 @@ impl RebuildingReplicas {
         let Rebuilding { replica, machine, received, .. } = self.replicas.remove(&id)?;
         let ReceivedState { transfer, point, hard_state, fetched_slots, kept_slots } = received?;
         // The other replicas send their requests at the next tick.
-        self.replicas.values_mut().for_each(|rebuilding| rebuilding.request = ResendTimer::default());
+        for rebuilding in self.replicas.values_mut() {
+            rebuilding.request = ResendTimer::default();
+        }
         let index = point.index;
         let term = point.term;
         let initial = InitialState {
@@ -248,7 +250,8 @@ impl RebuildingReplicas {
     /// before that is done, the replica restarts from its data directory, including its hard state.
     pub fn restart(
         &mut self,
-        (id, replica): (GroupId, ReplicaId),
+        id: GroupId,
+        replica: ReplicaId,
         machine: StateMachine,
         config: &Config,
         data_dir: &DataDirState,

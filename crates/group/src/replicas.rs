@@ -9,7 +9,7 @@ use proto::ids::GroupId;
 use shard::ShardMachine;
 use worker::memory::Memory;
 
-/// See the module documentation. A function that only reads replicas takes `&Replicas`.
+/// The replicas of one worker. A function that only reads them takes `&Replicas`.
 pub struct Replicas {
     /// The running replicas.
     pub groups: GroupMap<Group>,

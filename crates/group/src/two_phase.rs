@@ -60,7 +60,7 @@ impl Group {
     /// Proposes outcomes, and what the shard may forget.
     pub(super) fn propose_outcomes(&mut self, ctx: &mut GroupContext<'_>) {
         while let Some((id, committed)) = self.leader_state.two_phase.outcomes.pop_first() {
-            let earliest = committed.filter(|_| !ctx.facts.planted().is(Planted::TimestampPerShard));
+            let earliest = if ctx.facts.planted().is(Planted::TimestampPerShard) { None } else { committed };
             let proposed = ctx.clock.next(ctx.facts.now.wall_ms).max(earliest.unwrap_or_default());
             if !self.replica.propose([encoded(&LogEntry::Decided { proposed, id, committed })]) {
                 self.leader_state.two_phase.outcomes.insert(id, committed);

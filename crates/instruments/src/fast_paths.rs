@@ -31,7 +31,7 @@ pub struct FastPaths {
 }
 
 impl FastPaths {
-    /// The same paths without this one.
+    /// Returns these paths with `path` turned off.
     #[cfg(feature = "marks")]
     #[must_use]
     pub fn without(self, path: FastPath) -> FastPaths {

@@ -59,9 +59,13 @@ impl<'a> Budget<'a> {
         for (group, placement) in &state.membership.groups {
             let now: BTreeSet<NodeId> = placement.now.iter().map(ReplicaId::node).collect();
             let bytes = budget.size(*group);
-            now.iter().for_each(|node| *budget.memory_bytes.entry(*node).or_default() += bytes);
+            for node in &now {
+                *budget.memory_bytes.entry(*node).or_default() += bytes;
+            }
             let next = placement.next.iter().flat_map(ReplicaSet::iter).map(ReplicaId::node);
-            next.filter(|node| !now.contains(node)).for_each(|node| budget.add(*group, node));
+            for node in next.filter(|node| !now.contains(node)) {
+                budget.add(*group, node);
+            }
         }
         budget
     }

@@ -136,7 +136,7 @@ pub enum Rejection {
         /// The newest known incarnation.
         known: Incarnation,
     },
-    /// The same incarnation was seen at other addresses: the data directory was cloned.
+    /// One incarnation was seen at different addresses: the data directory was cloned.
     DuplicateNode(NodeId),
     /// An invalid address.
     BadAddress(NodeId),

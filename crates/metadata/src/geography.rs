@@ -10,7 +10,7 @@ use crate::state::MetadataState;
 use proto::ids::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// See the module documentation.
+/// The region of each member, and the regions that may vote.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Geography {
     regions: BTreeMap<NodeId, String>,
@@ -79,7 +79,9 @@ impl Geography {
     /// The members of each region.
     pub fn by_region(&self) -> BTreeMap<&str, Vec<NodeId>> {
         let mut all: BTreeMap<&str, Vec<NodeId>> = BTreeMap::new();
-        self.regions.iter().for_each(|(node, region)| all.entry(region).or_default().push(*node));
+        for (node, region) in &self.regions {
+            all.entry(region).or_default().push(*node);
+        }
         all
     }
 

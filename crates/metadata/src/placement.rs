@@ -48,7 +48,8 @@ impl ReplicaSet {
         ReplicaSet::needed_of(self.voters.len())
     }
 
-    /// The same for any configuration with this many voters.
+    /// How many voters must be reachable before a group may change to a configuration with this
+    /// many.
     pub(crate) fn needed_of(voters: usize) -> usize {
         (voters / 2 + 2).min(voters)
     }

@@ -258,7 +258,13 @@ mod tests {
 
     fn some_of(random: &mut Random, map: &ShardMap) -> BTreeSet<NodeId> {
         let all: BTreeSet<NodeId> = map.shards.iter().flat_map(|s| s.replicas.iter().copied()).collect();
-        all.into_iter().filter(|_| random.below(4) > 0).collect()
+        let mut chosen = BTreeSet::new();
+        for node in all {
+            if random.below(4) > 0 {
+                chosen.insert(node);
+            }
+        }
+        chosen
     }
 
     #[test]

@@ -50,7 +50,7 @@ pub fn parse_list(list: &str) -> Result<Vec<String>, String> {
     Ok(names)
 }
 
-/// See the module documentation.
+/// The regions of the nodes and the default voter regions, as the metadata stores them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Regions {
     of_nodes: BTreeMap<NodeId, String>,

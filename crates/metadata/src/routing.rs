@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 #[derive(Clone, Debug)]
 pub struct Routing {
     map: ShardMap,
-    /// The same map with voters only.
+    /// The shard map with voters only.
     voting: ShardMap,
     members: BTreeMap<NodeId, Member>,
     geography: Geography,
@@ -88,7 +88,7 @@ impl Routing {
         &self.map
     }
 
-    /// The same map with the nodes that can lead.
+    /// The shard map with only the nodes that can lead.
     pub fn voting_map(&self) -> &ShardMap {
         &self.voting
     }
@@ -126,7 +126,7 @@ impl Routing {
         }
     }
 
-    /// The same without the learners of a shard.
+    /// The nodes with a replica of this group, without the learners of a shard.
     pub fn voters(&self, group: GroupId) -> &[NodeId] {
         match group.shard() {
             None => &self.metadata_replicas,

@@ -72,7 +72,9 @@ impl World {
     /// Each shard of a cache grows, and shrinks by what the fullest of its nodes has to evict.
     fn write_and_evict(&mut self) {
         let Some(growth) = &self.growth else { return };
-        self.sizes.iter_mut().for_each(|(group, bytes)| *bytes += growth[group]);
+        for (group, bytes) in &mut self.sizes {
+            *bytes += growth[group];
+        }
         let kept = |(node, limit): (&NodeId, &u64)| (*node, limit * 9_500 / self.bytes_on(*node).max(1));
         let kept: BTreeMap<NodeId, u64> = self.limits.iter().map(kept).collect();
         for (shard, bytes) in self.state.map.shards.iter().zip(self.sizes.values_mut()) {
@@ -84,7 +86,7 @@ impl World {
     fn situation(&mut self) -> Situation {
         let capacity = |node: &NodeId| {
             let limit = self.limits.get(node).copied();
-            let cache_limit_bytes = limit.filter(|_| self.growth.is_some());
+            let cache_limit_bytes = if self.growth.is_some() { limit } else { None };
             let memory_limit_bytes =
                 limit.filter(|it| self.growth.is_none() || self.bytes_on(*node) < it / 10 * 9);
             (*node, Capacity { memory_limit_bytes, cache_limit_bytes, ..Capacity::default() })
@@ -102,8 +104,10 @@ impl World {
         let groups = self.state.membership.groups.iter();
         let moves: Vec<_> =
             groups.filter_map(|(group, it)| Some((*group, it.at, it.next.clone()?))).collect();
-        for (group, at, replicas) in moves.iter().filter(|_| self.random.below(2) == 0).cloned() {
-            self.state.apply(&Change::Configured { group, at: LogIndex(at.0 + 1), replicas });
+        for (group, at, replicas) in moves.iter().cloned() {
+            if self.random.below(2) == 0 {
+                self.state.apply(&Change::Configured { group, at: LogIndex(at.0 + 1), replicas });
+            }
         }
         !moves.is_empty()
     }

@@ -76,7 +76,9 @@ pub(crate) fn votes(state: &MetadataState) -> Vec<BTreeSet<NodeId>> {
 
 pub(crate) fn loads(state: &MetadataState) -> BTreeMap<NodeId, usize> {
     let mut loads: BTreeMap<NodeId, usize> = state.members.keys().map(|node| (*node, 0)).collect();
-    votes(state).iter().flatten().for_each(|node| *loads.get_mut(node).expect("a member") += 1);
+    for node in votes(state).iter().flatten() {
+        *loads.get_mut(node).expect("a member") += 1;
+    }
     loads
 }
 
@@ -102,9 +104,13 @@ fn fewest(before: &[BTreeSet<NodeId>], nodes: u16, replica_count: usize) -> usiz
             return;
         };
         for choice in choices {
-            choice.iter().for_each(|node| *loads.entry(*node).or_default() += 1);
+            for node in choice {
+                *loads.entry(*node).or_default() += 1;
+            }
             search(rest, choices, loads, filled + choice.difference(shard).count(), best);
-            choice.iter().for_each(|node| *loads.entry(*node).or_default() -= 1);
+            for node in choice {
+                *loads.entry(*node).or_default() -= 1;
+            }
         }
     }
     let all: Vec<NodeId> = (1..=u64::from(nodes)).map(NodeId).collect();
@@ -206,7 +212,7 @@ fn a_move_that_a_lost_node_holds_up_gives_way_to_the_repair() {
     }
 }
 
-/// The same cluster after an upgrade to the newest protocol version.
+/// Upgrades a cluster to the newest protocol version.
 pub(crate) fn upgraded(mut state: MetadataState) -> MetadataState {
     for version in Versions::FIRST + 1..=Versions::OURS.newest {
         let name = PROTOCOL_SETTING.to_owned();
@@ -361,7 +367,9 @@ fn moves_that_wait_for_a_silent_node_do_not_block_others() {
     let mut state = upgraded(cluster(3, 1, 16));
     let begun = plan(&state, &silent(&[]));
     assert_eq!(begun.len(), MAX_MOVES);
-    begun.iter().for_each(|planned| assert_eq!(state.apply(&planned.change), ChangeOutcome::Applied));
+    for planned in &begun {
+        assert_eq!(state.apply(&planned.change), ChangeOutcome::Applied);
+    }
     assert_eq!(plan(&state, &silent(&[])), [], "no more moves at once");
     state.apply(&settings::change(settings::REPLICAS, "1").expect("a valid count"));
     assert_eq!(plan(&state, &silent(&[4])).len(), MAX_MOVES);

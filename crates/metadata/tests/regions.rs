@@ -25,7 +25,9 @@ fn unsettled(initial: &str, joined: &str) -> MetadataState {
     let mut state = cluster(count(initial), count(joined), 12);
     apply(&mut state, &Change::Setting { name: PROTOCOL_SETTING.to_owned(), value: "14".to_owned() });
     let regions = initial.split_whitespace().chain(joined.split_whitespace());
-    (1..).zip(regions).filter(|(_, it)| *it != "-").for_each(|(node, it)| label(&mut state, node, it));
+    for (node, it) in (1..).zip(regions).filter(|(_, it)| *it != "-") {
+        label(&mut state, node, it);
+    }
     state
 }
 
@@ -166,7 +168,9 @@ fn the_other_sites_vote_once_every_voter_region_is_removed() {
 fn a_vote_that_waits_for_a_silent_region_is_cancelled_with_its_setting() {
     let mut state = settled("us eu ap", "sa");
     apply(&mut state, &listing("us,eu,sa"));
-    plan(&state, &Situation::default()).iter().for_each(|planned| apply(&mut state, &planned.change));
+    for planned in plan(&state, &Situation::default()) {
+        apply(&mut state, &planned.change);
+    }
     let silent = Situation { silent: [NodeId(4)].into(), ..Situation::default() };
     apply(&mut state, &listing("auto"));
     settle(&mut state, &silent);

@@ -127,13 +127,21 @@ fn main() {
     match piece {
         "parse" => {
             let argv = words(&format!("SET key:000000000001 {value}"));
-            measured(|| (0..times).for_each(|_| drop(black_box(parse_request(black_box(&argv))))));
+            measured(|| {
+                for _ in 0..times {
+                    drop(black_box(parse_request(black_box(&argv))));
+                }
+            });
         }
         "route" => {
             let routing = cluster.cores[0].as_ref().expect("the node is running").routing();
             // Without spare blocks of this size, the allocator's work depends on the heap's past.
             drop(black_box(sets.iter().map(|set| plan(&set.command, None, routing, 0)).collect::<Vec<_>>()));
-            measured(|| commands.for_each(|command| drop(black_box(plan(command, None, routing, 0)))));
+            measured(|| {
+                for command in commands {
+                    drop(black_box(plan(command, None, routing, 0)));
+                }
+            });
         }
         "apply" => {
             let mut state = ShardState::new(Slot(0), SLOT_COUNT);
@@ -146,7 +154,11 @@ fn main() {
         }
         "encode" => {
             let frame = frame_of(&mut cluster, &sets);
-            measured(|| (0..times / CLIENTS).for_each(|_| drop(black_box(Frame::decode(&frame.encode())))));
+            measured(|| {
+                for _ in 0..times / CLIENTS {
+                    drop(black_box(Frame::decode(&frame.encode())));
+                }
+            });
         }
         command => {
             if command.ends_with("/2") {

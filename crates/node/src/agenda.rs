@@ -8,7 +8,7 @@ use maps::GroupSet;
 use proto::ids::GroupId;
 use worker::config::Config;
 
-/// See the module documentation.
+/// The work that groups leave for later in this flush, or for the next one.
 pub(crate) struct Agenda {
     /// Groups that have served reads under their lease since the last clock reading.
     leased: GroupSet,
@@ -34,7 +34,9 @@ impl Agenda {
         if leased.is_empty() {
             self.reads.renew();
             for id in &mut self.postponed {
-                replicas.groups.get_mut(&id).into_iter().for_each(|group| group.replica().resume_applying());
+                if let Some(group) = replicas.groups.get_mut(&id) {
+                    group.replica().resume_applying();
+                }
                 replicas.dirty.insert(id);
             }
         }

@@ -213,10 +213,15 @@ pub(crate) fn recount_memory(
     events: &mut Vec<Event>,
 ) {
     memory.begin_count();
-    replicas.groups.values_mut().for_each(|group| group.recount(memory));
+    for group in replicas.groups.values_mut() {
+        group.recount(memory);
+    }
     let is_connected = replicas.groups.values().any(|group| group.view().leader.0 != 0);
-    let change = memory.end_count(is_connected).filter(|_| facts.layout.is_first());
-    events.extend(change.map(|reached| Event::MemoryLimit { reached }));
+    if let Some(reached) = memory.end_count(is_connected)
+        && facts.layout.is_first()
+    {
+        events.push(Event::MemoryLimit { reached });
+    }
 }
 
 fn describe(memory: &Memory) -> String {

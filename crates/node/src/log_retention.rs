@@ -121,13 +121,15 @@ fn trim_log(
     bytes: u64,
     demand: Demand,
 ) -> u64 {
+    if bytes == 0 {
+        return 0;
+    }
     let follower = |replica: ReplicaId| match transfers.streams().follower(id, replica) {
         Some(follower) => follower,
         None if outbox.makes_progress(replica.node()) => Follower::Present,
         None => Follower::Absent,
     };
-    let group = replicas.groups.get_mut(&id).filter(|_| bytes > 0);
-    group.map_or(0, |group| group.replica().trim(bytes, demand, follower))
+    replicas.groups.get_mut(&id).map_or(0, |group| group.replica().trim(bytes, demand, follower))
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ use worker::event::Event;
 use worker::io::Output;
 use worker::network::Outbox;
 
-/// See the module documentation.
+/// What leaves a worker: messages, disk jobs, events, and the other outputs for its driver.
 pub(crate) struct Outputs {
     /// Messages to other nodes, to siblings, and to this worker itself.
     pub(crate) outbox: Outbox,

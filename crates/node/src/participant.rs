@@ -34,7 +34,7 @@ impl DelayedOutcomes {
     }
 }
 
-/// See the module documentation.
+/// What this worker's leaders keep for the sequencer's batches, outside their logs.
 #[derive(Default)]
 pub(crate) struct Participant {
     key_source: KeySource,
@@ -149,11 +149,9 @@ impl Participant {
     /// Lets the leaders propose all delayed outcomes.
     pub(crate) fn end_outcome_delays(&mut self, facts: &Facts, replicas: &mut Replicas) {
         for id in std::mem::take(&mut self.delayed_outcomes).groups {
-            replicas
-                .groups
-                .get_mut(&id)
-                .into_iter()
-                .for_each(|group| group.end_outcome_delay(facts.now.mono));
+            if let Some(group) = replicas.groups.get_mut(&id) {
+                group.end_outcome_delay(facts.now.mono);
+            }
             replicas.dirty.insert(id);
         }
     }

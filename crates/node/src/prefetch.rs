@@ -101,8 +101,9 @@ fn state_to_read<'a>(
     level: Level,
 ) -> Option<&'a ShardState> {
     let group = groups.get(&routing.shard_of(slot).group())?;
-    large_state(group)
-        .filter(|_| level != Level::Linearizable || group.view().serves || leased.contains(group.id()))
+    let state = large_state(group)?;
+    let is_read_here = level != Level::Linearizable || group.view().serves || leased.contains(group.id());
+    if is_read_here { Some(state) } else { None }
 }
 
 /// The state of a group, if prefetching its keys pays.

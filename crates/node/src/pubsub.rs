@@ -236,8 +236,9 @@ pub(crate) fn reply_to_requester(
     requester @ (core, connection, request): Requester,
     reply: Reply,
 ) {
-    match core == facts.layout.me {
-        true => coordinator.told((connection, request), reply),
-        false => outbox.post(core, WorkerMessage::BroadcastReply(requester, reply)),
+    if core == facts.layout.me {
+        coordinator.told((connection, request), reply);
+    } else {
+        outbox.post(core, WorkerMessage::BroadcastReply(requester, reply));
     }
 }

@@ -49,16 +49,21 @@ impl ReadBundles {
         let bundles =
             ctx.coordinator.take_bundles(&ctx.facts.routing, ctx.leases.leased(), &ctx.outputs.outbox);
         for (to, bundle) in bundles {
-            for part in bundle.parts.iter().filter(|_| to.node() != ctx.facts.me) {
-                ctx.leases.note_declined(ctx.facts, part.group, Uncovered::NoLease);
+            if to.node() != ctx.facts.me {
+                for part in &bundle.parts {
+                    ctx.leases.note_declined(ctx.facts, part.group, Uncovered::NoLease);
+                }
             }
-            match to == ctx.outputs.outbox.coordinator() {
-                true => self.queue(to, bundle),
-                false => ctx.outputs.outbox.send(to.node(), Message::ReadBundle(bundle)),
+            if to == ctx.outputs.outbox.coordinator() {
+                self.queue(to, bundle);
+            } else {
+                ctx.outputs.outbox.send(to.node(), Message::ReadBundle(bundle));
             }
         }
         prefetch_bundles(ctx.groups, &self.0);
-        self.0.drain(..).for_each(|(from, bundle)| serve(ctx, from, bundle));
+        for (from, bundle) in self.0.drain(..) {
+            serve(ctx, from, bundle);
+        }
     }
 }
 

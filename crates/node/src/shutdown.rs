@@ -47,12 +47,15 @@ impl Shutdown {
         siblings: &Siblings,
         has_work: bool,
     ) {
-        let Some(since) = self.stopping.filter(|_| !self.stopped) else { return };
+        let Some(since) = self.stopping else { return };
+        if self.stopped {
+            return;
+        }
         let now = facts.now.mono;
         let others_live = !facts.peers.eligible().is_empty();
         let leads = others_live && replicas.groups.values().any(|group| group.view().leads);
 
-        self.quiet_since = self.quiet_since.or(Some(now)).filter(|_| !leads && !has_work);
+        self.quiet_since = if leads || has_work { None } else { self.quiet_since.or(Some(now)) };
         let linger = STOP_LINGER + outputs.outbox.round_trips().farthest();
         let lingered = self.quiet_since.is_some_and(|quiet| now - quiet >= linger);
         let is_last = !facts.layout.is_first() || siblings.have_stopped();

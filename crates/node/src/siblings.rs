@@ -139,9 +139,10 @@ impl Siblings {
     fn delay_frames(&mut self, facts: &Facts, out: &mut Vec<Output>, tentative: &Tentative) {
         if tentative.is_releasing() {
             let (since, held) = self.delayed_frames.get_or_insert((facts.now.mono, Vec::new()));
-            match facts.now.mono - *since < facts.config.tick {
-                true => held.extend(out.extract_if(.., |output| matches!(output, Output::Send { .. }))),
-                false => drop(out.splice(..0, held.drain(..))),
+            if facts.now.mono - *since < facts.config.tick {
+                held.extend(out.extract_if(.., |output| matches!(output, Output::Send { .. })));
+            } else {
+                drop(out.splice(..0, held.drain(..)));
             }
         } else if let Some((_, held)) = self.delayed_frames.take() {
             out.splice(..0, held);

@@ -41,7 +41,7 @@ struct Seen {
     stepped_at: u64,
 }
 
-/// See the module documentation. All times are counted in ticks.
+/// Which of a worker's groups sleep, and the offers that let them. All times are counted in ticks.
 #[derive(Debug, Default)]
 pub(crate) struct Sleep {
     now: u64,
@@ -113,7 +113,9 @@ impl Sleep {
     /// Begins a tick. Returns those of the `local` groups that must be checked.
     pub(crate) fn begin_tick(&mut self, local: &GroupSet) -> GroupSet {
         self.now += 1;
-        self.offered.without(local).for_each(|id| self.withdraw(id));
+        for id in self.offered.without(local) {
+            self.withdraw(id);
+        }
         local.without(&self.asleep.without(&std::mem::take(&mut self.active)))
     }
 
@@ -248,9 +250,9 @@ mod tests {
             let mut sleep = Sleep::new(0, 6);
             let mut woken = Vec::new();
             for tick in 1..20 {
-                sleep
-                    .begin_tick(&local)
-                    .for_each(|id| sleep.check(id, View::default(), true, [leader].into_iter()));
+                for id in sleep.begin_tick(&local) {
+                    sleep.check(id, View::default(), true, [leader].into_iter());
+                }
                 woken.extend(sleep.settle(&local).abandoned.into_iter().map(|(_, missed)| (tick, missed)));
                 if tick <= 5 {
                     sleep.receive(leader, Offers { leads: local.clone(), ..Offers::default() });

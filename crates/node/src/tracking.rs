@@ -138,7 +138,9 @@ impl Tracking {
     /// Invalidates all keys of a local replica whose state was replaced.
     pub(crate) fn state_replaced(&mut self, replicas: &Replicas, id: GroupId) {
         let last = replicas.groups.get(&id).map(|group| group.machine().last());
-        if let Some(at) = last.filter(|_| self.changed.are_wanted(id)) {
+        if let Some(at) = last
+            && self.changed.are_wanted(id)
+        {
             self.changed.note(id, changes_unknown(at));
             self.changed.complete(id, at);
         }
@@ -148,15 +150,16 @@ impl Tracking {
     pub(crate) fn report_changes(&mut self, facts: &Facts, outputs: &mut Outputs) {
         let Some(PendingChanges { followers, news, times }) = self.changed.take_pending() else { return };
         for core in followers {
-            let is_here = core == facts.layout.me;
-            match is_here {
-                _ if news.is_empty() => {}
-                true => emit_changes(&mut outputs.out, &news),
-                false => outputs.outbox.post(core, WorkerMessage::Changed(news.clone())),
-            }
-            match is_here {
-                true => self.reported(times.clone()),
-                false => outputs.outbox.post(core, WorkerMessage::ChangedUpTo(times.clone())),
+            if core == facts.layout.me {
+                if !news.is_empty() {
+                    emit_changes(&mut outputs.out, &news);
+                }
+                self.reported(times.clone());
+            } else {
+                if !news.is_empty() {
+                    outputs.outbox.post(core, WorkerMessage::Changed(news.clone()));
+                }
+                outputs.outbox.post(core, WorkerMessage::ChangedUpTo(times.clone()));
             }
         }
     }
@@ -169,9 +172,10 @@ impl Tracking {
             return;
         }
         for (id, group) in replicas.groups.iter() {
-            let Some(shard) = group.shard().filter(|_| self.changed.are_wanted(*id)) else {
+            let Some(shard) = group.shard() else { continue };
+            if !self.changed.are_wanted(*id) {
                 continue;
-            };
+            }
             let is_due = shard.state().next_expiry_ms().is_some_and(|at| at <= facts.now.wall_ms);
             if let (true, Some((_, leader))) = (is_due, facts.routing.group_leader(*id)) {
                 // An empty entry at this time removes the key from every replica.
@@ -232,9 +236,10 @@ impl Tracking {
                 outbox.send(from, Message::ChangedKeys { group: id, step });
             }
             ChangedKeysStep::Reply { after, up_to, changes } => {
-                let is_followed = self.changed.is_followed();
-                let known = self.elsewhere.get_mut(&id).filter(|_| is_followed);
-                if let Some(known) = known.filter(|known| known.up_to == after) {
+                if self.changed.is_followed()
+                    && let Some(known) = self.elsewhere.get_mut(&id)
+                    && known.up_to == after
+                {
                     let up_to = known.up_to.max(up_to);
                     known.up_to = up_to;
                     self.changed.add_polled(id, up_to, changes);

@@ -12,7 +12,7 @@ use crate::members::planner::Planner;
 use crate::outputs::Outputs;
 use group::Replicas;
 use group::snapshot_transfer::{
-    Claims, CompleteSnapshot, Offer, Piece, SnapshotTransfers, Stage, Turns, WantedSnapshot,
+    Claims, CompleteSnapshot, Offer, Piece, SnapshotTransfers, Stage, TablesPiece, Turns, WantedSnapshot,
 };
 use group::snapshots::Snapshots;
 use instruments::impossible;
@@ -86,8 +86,8 @@ impl Transfers {
                 send_finished(&mut ctx.outputs.outbox, from, id, transfer, false);
             }
             SnapshotStep::Tables { transfer, offset, data } => {
-                let tables =
-                    self.streams.tables(id, from, (transfer, offset), &data, now, &mut ctx.outputs.outbox);
+                let piece = TablesPiece { from, transfer, offset, data };
+                let tables = self.streams.tables(id, piece, now, &mut ctx.outputs.outbox);
                 // Once the WAL records the snapshot, the replica has no other state to return to.
                 let empty = || empty_machine(id, &ctx.facts.metadata, ctx.facts.config.planted);
                 if tables.is_some_and(|tables| !empty().restore(BTreeMap::new(), &tables)) {
@@ -257,9 +257,10 @@ impl Transfers {
             TurnMessage::Grant { group, .. } => ctx.facts.layout.core_of(group),
             TurnMessage::Request { .. } | TurnMessage::Release { .. } => CoreId::FIRST,
         };
-        match to == ctx.facts.layout.me {
-            true => self.turn_message(ctx, message),
-            false => ctx.outputs.outbox.post(to, WorkerMessage::SnapshotTurn(message)),
+        if to == ctx.facts.layout.me {
+            self.turn_message(ctx, message);
+        } else {
+            ctx.outputs.outbox.post(to, WorkerMessage::SnapshotTurn(message));
         }
     }
 

@@ -31,7 +31,7 @@ pub(crate) fn pull_arrived(
         return outputs.reject(sender.0.node(), "an invalid request for changes".to_owned());
     }
     if let Some(group) = replicas.groups.get(&id).filter(|group| group.view().leads) {
-        watch_sources.hold((id, group), sender, pull, facts.now.mono);
+        watch_sources.hold(id, group, sender, pull, facts.now.mono);
         replicas.dirty.insert(id);
     }
 }
@@ -104,7 +104,10 @@ pub(crate) fn serve_pulls(
     let history_bytes =
         watch_sources.history_bytes().unwrap_or_else(|| history_bytes(facts, replicas, memory));
     let page_bytes = facts.config.watch_page_bytes;
-    let Some(group) = replicas.groups.get_mut(&id).filter(|_| facts.time.is_known_for_logs()) else { return };
+    if !facts.time.is_known_for_logs() {
+        return;
+    }
+    let Some(group) = replicas.groups.get_mut(&id) else { return };
     let mut ctx = SourceContext { now: facts.now, clock, outbox, history_bytes, page_bytes };
     if watch_sources.serve(id, group, &mut ctx) {
         replicas.dirty.insert(id);

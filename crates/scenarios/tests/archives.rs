@@ -29,7 +29,9 @@ const KEYS: [&str; 4] = ["a", "b", "c", "e"];
 const ADD: [&str; 4] = ["INCR a", "INCR b", "INCR c", "INCR e"];
 
 fn to_all(cluster: &mut Cluster, input: impl Fn() -> Input) {
-    (0..cluster.cores.len()).for_each(|node| cluster.inputs.push_back((node, input())));
+    for node in 0..cluster.cores.len() {
+        cluster.inputs.push_back((node, input()));
+    }
 }
 
 fn first(cluster: &Cluster) -> &Core {
@@ -93,10 +95,9 @@ fn replay_equals_backup(seed: u64, planted: Planted) -> bool {
         let after = LogPosition { index: base.point.index, last: machine.last() };
         let page = first(&cluster).shard_log(place.shard, Some(after), usize::MAX).and_then(|log| log.page);
         let mut replay = Replay::new(machine, at).expect("the base is earlier");
-        page.expect("it has the entries")
-            .entries
-            .iter()
-            .for_each(|data| replay.apply(data, &mut drop).unwrap());
+        for data in &page.expect("it has the entries").entries {
+            replay.apply(data, &mut drop).unwrap();
+        }
         assert!(replay.is_complete());
         replay.finish().freeze().digest() == kept(first(&cluster), place.shard, at).unwrap().digest()
     })

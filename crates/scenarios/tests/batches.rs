@@ -272,7 +272,9 @@ fn visible_early(lines: &[&str], orders_writes: bool, slow: &str, keys: &[&str])
     let visible =
         keys.iter().map(|key| number(&cluster.call(2, &format!("EXISTS@eventual {key}")))).collect();
     cluster.lost = None;
-    sent.into_iter().for_each(|request| assert!(!cluster.reply_to(1, request).is_error()));
+    for request in sent {
+        assert!(!cluster.reply_to(1, request).is_error());
+    }
     visible
 }
 
@@ -329,7 +331,9 @@ fn eventual_writes_after_an_acknowledged_batch_survive_and_keep_their_order() {
     let mut cluster = Cluster::new(1, 4).upgraded();
     assert_eq!(cluster.call(0, "MSET a 1 c 1"), Reply::OK);
     let sent = ["SET@eventual a 2", "APPEND@eventual a 3"].map(|line| cluster.send(0, line));
-    sent.into_iter().for_each(|request| drop(cluster.reply_to(0, request)));
+    for request in sent {
+        cluster.reply_to(0, request);
+    }
     cluster.pass(200);
     assert_eq!(cluster.call(0, "GET a"), text("23"));
 }

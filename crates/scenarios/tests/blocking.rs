@@ -17,13 +17,16 @@ fn request(line: &str) -> Request {
     parse_request(&argv).expect(line).request
 }
 
+/// The node to which a request was sent, and the number of that request.
+type Asked = (usize, u64);
+
 /// Sends a command on a connection of its own.
-fn ask(cluster: &mut Cluster, at: usize, line: &str) -> (usize, u64) {
+fn ask(cluster: &mut Cluster, at: usize, line: &str) -> Asked {
     let connection = ConnectionId(1_000 + cluster.next_request);
     (at, cluster.send_by(at, connection, request(line)))
 }
 
-fn answer(cluster: &mut Cluster, (at, request): (usize, u64)) -> Reply {
+fn answer(cluster: &mut Cluster, (at, request): Asked) -> Reply {
     match cluster.outcome_of(at, request, "a pop") {
         Outcome::Done { reply, .. } => reply,
         Outcome::Failed(failure) => panic!("{failure:?}"),

@@ -61,8 +61,12 @@ fn stall(cluster: &mut Cluster, nodes: &[usize], ms: u64, reported_ms: u64) {
         cluster.inputs.extend(others);
         cluster.round();
     }
-    nodes.iter().zip(cores).for_each(|(at, core)| cluster.cores[*at] = core);
-    waiting.into_iter().rev().for_each(|input| cluster.inputs.push_front(input));
+    for (at, core) in nodes.iter().zip(cores) {
+        cluster.cores[*at] = core;
+    }
+    for input in waiting.into_iter().rev() {
+        cluster.inputs.push_front(input);
+    }
 }
 
 fn with_deadline(cluster: &mut Cluster, at: usize, deadline_ms: u64) -> u64 {

@@ -147,7 +147,9 @@ fn writes_during_a_long_catch_up_need_another_round() {
 #[test]
 fn shards_without_a_quorum_delay_readiness_only_by_the_wait_for_a_leader() {
     let mut cluster = Cluster::new(5, 5).upgraded();
-    (RESTARTED..5).for_each(|node| cluster.kill(node));
+    for node in RESTARTED..5 {
+        cluster.kill(node);
+    }
     cluster.start(RESTARTED);
     cluster.pass(MAX_LEADER_WAIT_MS - 1_000);
     let status = restarted(&cluster).status(cluster.now);

@@ -103,9 +103,13 @@ fn a_cluster_whose_log_is_ahead_of_all_clocks_starts_and_its_keys_expire() {
     for key in 0..12 {
         assert_eq!(cluster.call(0, &format!("SET session{key} here EX 1800")), Reply::OK);
     }
-    (0..3).for_each(|at| cluster.kill(at));
+    for at in 0..3 {
+        cluster.kill(at);
+    }
     cluster.pass(1_000);
-    (0..3).for_each(|at| cluster.start(at));
+    for at in 0..3 {
+        cluster.start(at);
+    }
     cluster.ready();
     is_right(&mut cluster, "after a start");
     cluster.pass(10_000);

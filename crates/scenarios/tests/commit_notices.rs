@@ -10,7 +10,9 @@ use std::rc::Rc;
 /// Runs a command and all that follows from it while no time passes, so that no tick can help.
 fn call_between_ticks(cluster: &mut Cluster, at: usize, line: &str) -> Reply {
     let request = cluster.send(at, line);
-    (0..20).for_each(|_| cluster.step_and_flush());
+    for _ in 0..20 {
+        cluster.step_and_flush();
+    }
     match cluster.answers.remove(&(at, request)) {
         Some(Outcome::Done { reply, .. }) => reply,
         other => panic!("{line}: {other:?}"),

@@ -42,7 +42,9 @@ fn many_clients_at_all_nodes_lose_no_update() {
     let body = Request::new(script("a b", "GET a;SET a ?;GET b;SET b ?;INCR c"));
     let sent: Vec<_> =
         (0..30).map(|id| (id % 5, cluster.send_by(id % 5, ConnectionId(id as u64), body.clone()))).collect();
-    sent.into_iter().for_each(|(at, request)| drop(cluster.reply_to(at, request)));
+    for (at, request) in sent {
+        cluster.reply_to(at, request);
+    }
     assert_eq!(cluster.call(0, "MGET a b c"), all(&["30"; 3]));
 }
 
@@ -130,7 +132,9 @@ fn sort_looks_keys_up_in_any_shard() {
         let mut cluster = Cluster::new(nodes, 16).upgraded();
         cluster.call(0, "RPUSH ids 1 2 3");
         cluster.call(0, "MSET age:1 30 age:2 10 age:3 20");
-        (1..=3).for_each(|id| drop(cluster.call(0, &format!("HSET user:{id} name n{id}"))));
+        for id in 1..=3 {
+            cluster.call(0, &format!("HSET user:{id} name n{id}"));
+        }
         assert_eq!(cluster.call(1, "SORT ids BY age:*"), all(&["2", "3", "1"]));
         assert_eq!(
             eval(&mut cluster, 1, "ids", "SET age:1 5;SORT ids BY age:* GET user:*->name"),

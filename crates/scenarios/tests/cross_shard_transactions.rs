@@ -309,7 +309,9 @@ fn a_backup_holds_whole_transactions() {
             .as_ref()
             .expect("the node is running")
             .next_point_in_time(Duration::from_millis(20 + delay));
-        (0..3).for_each(|node| cluster.inputs.push_back((node, Input::KeepPointInTime { at })));
+        for node in 0..3 {
+            cluster.inputs.push_back((node, Input::KeepPointInTime { at }));
+        }
         for client in 0..30 {
             cluster.send_by(client % 3, ConnectionId(client as u64 + 1), transaction(vec![], &ADD));
             cluster.pass(3);
@@ -334,7 +336,9 @@ fn a_backup_holds_whole_transactions() {
 #[test]
 #[ignore = "ci: slow"]
 fn transactions_are_atomic_under_random_faults() {
-    (0..25).for_each(storm);
+    for seed in 0..25 {
+        storm(seed);
+    }
 }
 
 fn storm(seed: u64) {

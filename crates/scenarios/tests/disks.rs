@@ -148,9 +148,13 @@ fn nodes_that_restart_without_space_elect_a_leader_and_serve_reads() {
     let mut cluster = Cluster::new(3, 1);
     cluster.ready();
     assert_eq!(cluster.call(0, "SET key value"), Reply::OK);
-    cluster.data_dirs.iter_mut().for_each(|data_dir| data_dir.1 = Some(0));
+    for data_dir in &mut cluster.data_dirs {
+        data_dir.1 = Some(0);
+    }
     fill(&mut cluster);
-    (0..3).for_each(|at| cluster.kill(at));
+    for at in 0..3 {
+        cluster.kill(at);
+    }
     cluster.inputs.clear();
     for at in 0..3 {
         cluster.start(at);

@@ -37,7 +37,9 @@ fn write(cluster: &mut Cluster, keys: Range<usize>, line: impl Fn(usize) -> Stri
         let sent: Vec<_> = (first..keys.end.min(first + 50))
             .map(|key| (key % 2, cluster.send(key % 2, &line(key))))
             .collect();
-        sent.into_iter().for_each(|(at, request)| assert_eq!(cluster.reply_to(at, request), Reply::OK));
+        for (at, request) in sent {
+            assert_eq!(cluster.reply_to(at, request), Reply::OK);
+        }
     }
 }
 
@@ -90,7 +92,9 @@ fn keys_that_are_read_at_one_node_are_kept_by_all() {
             Some(Box::new(move |message| loses_reports && matches!(message, Message::Accessed { .. })));
         write(&mut cluster, 0..20, |key| set("SET", &format!("cache:hot{key}")));
         for round in 0..30 {
-            (0..20).for_each(|key| drop(cluster.call(2, &format!("GET@eventual cache:hot{key}"))));
+            for key in 0..20 {
+                cluster.call(2, &format!("GET@eventual cache:hot{key}"));
+            }
             fill(&mut cluster, round * 50..round * 50 + 50);
         }
         assert_eq!(count(&mut cluster, "cache:hot*") == 20, !loses_reports, "{policy}");
@@ -175,7 +179,9 @@ fn object_reports_the_accesses_of_all_nodes() {
     let mut cluster = cache("allkeys-lfu");
     cluster.call(0, "SET k v");
     cluster.pass(2_000);
-    (0..3).for_each(|at| drop(cluster.call(at, "GET@eventual k")));
+    for at in 0..3 {
+        cluster.call(at, "GET@eventual k");
+    }
     cluster.pass(1_100);
     cluster.call(0, "TTL k");
     for at in 0..3 {
@@ -206,7 +212,9 @@ fn counts_age_in_a_shard_that_is_no_longer_used() {
     configure(&mut cluster, &[(POLICY, "allkeys-lfu")]);
     assert_ne!(cluster.group_of("a"), cluster.group_of("b"));
     for (key, uses) in [("a", 40), ("b", 700)] {
-        (0..uses).for_each(|_| drop(cluster.call(0, &format!("INCR {key}"))));
+        for _ in 0..uses {
+            cluster.call(0, &format!("INCR {key}"));
+        }
     }
     cluster.pass(600);
     assert_eq!(cluster.call(0, "OBJECT FREQ a"), Reply::Int(20));

@@ -135,7 +135,7 @@ impl Run {
     }
 
     /// Sends a request on the newest connection.
-    fn send(&mut self, (body, description): (Request, String)) -> u64 {
+    fn send(&mut self, body: Request, description: String) -> u64 {
         let (at, connection, _) = self.newest;
         let request = self.cluster.send_by(at, connection, body);
         self.pending.insert(request, (at, connection, description));
@@ -168,8 +168,8 @@ impl Run {
                 self.newest.2 = self.pick(TAGS);
             }
             if self.may_send() {
-                let request = self.request(commands);
-                self.send(request);
+                let (body, description) = self.request(commands);
+                self.send(body, description);
             }
         }
     }
@@ -185,12 +185,15 @@ impl Run {
         let at = self.newest.0;
         let mut held = std::mem::take(&mut self.cluster.inputs);
         let allow = |cluster: &mut Cluster, is_allowed| {
-            cluster.cores.iter_mut().flatten().for_each(|core| core.allow_direct_reads(is_allowed));
+            for core in cluster.cores.iter_mut().flatten() {
+                core.allow_direct_reads(is_allowed);
+            }
         };
         allow(&mut self.cluster, may_be_direct);
         marks::take();
         let earlier_replies = self.cluster.answers.len();
-        let key = (at, self.send(read));
+        let (body, description) = read;
+        let key = (at, self.send(body, description));
         // Enough for a relay in both directions, and for the recheck of the lease.
         for _ in 0..8 {
             if !self.cluster.answers.contains_key(&key) {
@@ -318,7 +321,9 @@ fn the_short_path_changes_no_reply_token_or_state() {
                 let state = run.finish();
                 (run.replies, state, marks::take().0)
             });
-        short.iter().zip(&general).for_each(|(short, general)| assert_eq!(short, general, "seed {seed}"));
+        for (short, general) in short.iter().zip(&general) {
+            assert_eq!(short, general, "seed {seed}");
+        }
         assert_eq!((short.len(), short_state), (general.len(), general_state), "seed {seed}");
         for (mark, least) in [(Mark::RequestCompletesOnShortPath, 200), (Mark::RequestLeavesShortPath, 20)] {
             assert!(taken[mark as usize] >= least, "{}: {} times", mark.text(), taken[mark as usize]);
@@ -355,7 +360,9 @@ fn two_workers(fast_paths: FastPaths) -> Cluster {
     cluster.fast_paths = fast_paths;
     cluster.configure = |config| config.cores = 2;
     cluster.start(0);
-    (0..200).for_each(|_| pass_10_ms(&mut cluster));
+    for _ in 0..200 {
+        pass_10_ms(&mut cluster);
+    }
     assert!(cluster.cores.iter().flatten().all(Core::is_ready));
     cluster
 }
@@ -390,7 +397,9 @@ fn compare_two_workers(stable_reads: &str) {
             let mut node = two_workers(fast_paths);
             let change = metadata::settings::change("stable-reads", stable_reads).expect("it is valid");
             node.inputs.push_back((0, Input::Change { change }));
-            (0..=30).for_each(|_| pass_10_ms(&mut node));
+            for _ in 0..=30 {
+                pass_10_ms(&mut node);
+            }
             let mut connection = 0;
             for tag in ["{a}", "{b}"] {
                 let list = format!("RPUSH {tag}list{}", " x".repeat(300));
@@ -416,17 +425,21 @@ fn compare_two_workers(stable_reads: &str) {
             };
             let mut replies: BTreeMap<_, _> = (1..node.next_request).map(reply).collect();
             // Which cut is published depends on the order in which the workers report.
-            for (outcome, achieved) in replies.values_mut().filter(|_| stable_reads == "on") {
-                achieved.age_ms = 0;
-                if let (Outcome::Done { certificate, .. }, Level::Causal) = (outcome, achieved.level) {
-                    certificate.as_of = certificate.version;
+            if stable_reads == "on" {
+                for (outcome, achieved) in replies.values_mut() {
+                    achieved.age_ms = 0;
+                    if let (Outcome::Done { certificate, .. }, Level::Causal) = (outcome, achieved.level) {
+                        certificate.as_of = certificate.version;
+                    }
                 }
             }
             let state = |core: &Core| core.views().map(|(group, ..)| core.digest(group)).collect::<Vec<_>>();
             let lookups = WholeNode(node.workers().collect()).info_stats(node.now).lookups;
             (replies, (node.workers().map(state).collect::<Vec<_>>(), lookups), marks::take().0)
         });
-    fast.iter().zip(&general).for_each(|(fast, general)| assert_eq!(fast, general));
+    for (fast, general) in fast.iter().zip(&general) {
+        assert_eq!(fast, general);
+    }
     assert_eq!(fast_state, general_state);
     for mark in [Mark::ReadAnsweredDirectly, Mark::SiblingReadSentBack, Mark::RequestBehindSiblingRead] {
         assert!(taken[mark as usize] >= 16, "{}: {} times", mark.text(), taken[mark as usize]);

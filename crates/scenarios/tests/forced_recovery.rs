@@ -112,7 +112,9 @@ fn writes_continue_from_nodes_whose_last_write_was_lost() {
     for _ in 0..3 {
         assert_eq!(cluster.call(writer, "SET k lost"), Reply::OK);
     }
-    lost.iter().for_each(|at| cluster.kill(*at));
+    for at in lost {
+        cluster.kill(*at);
+    }
     cluster.part(&[]);
     cluster.until("the shard is lost", |cluster| cluster.core(writer).why_not_recover(group).is_none());
     cluster.until("the metadata group is led", |cluster| {
@@ -138,7 +140,9 @@ fn a_shard_of_which_nothing_is_left_begins_empty() {
     let homes: Vec<usize> = placement.now.voters.iter().map(|voter| voter.node().0 as usize - 1).collect();
     let others: Vec<usize> = (0..5).filter(|at| !homes.contains(at)).collect();
     // One of three returns for the metadata group's quorum, with an empty disk.
-    homes.iter().for_each(|at| cluster.kill(*at));
+    for at in &homes {
+        cluster.kill(*at);
+    }
     cluster.empty_data_dir(homes[0]);
     cluster.until("the metadata group is lost", |cluster| {
         cluster.core(others[0]).why_not_recover(GroupId::METADATA).is_none()

@@ -18,7 +18,9 @@ use worker::io::Input;
 const SETTLING_ROUNDS: usize = 1_500;
 
 fn rounds(cluster: &mut Cluster, count: usize) {
-    (0..count).for_each(|_| cluster.round());
+    for _ in 0..count {
+        cluster.round();
+    }
 }
 
 /// Three nodes of which the last is cut off, for long enough that the others have their own

@@ -10,7 +10,9 @@ fn write(cluster: &mut Cluster, clients: std::ops::Range<u64>) -> usize {
         let body = proto::commands::parse_request(&words("INCR n")).expect("a data command").request;
         cluster.send_by(0, ConnectionId(100 + client), body);
     }
-    (0..10).for_each(|_| cluster.step_and_flush());
+    for _ in 0..10 {
+        cluster.step_and_flush();
+    }
     std::mem::take(&mut cluster.answers).len()
 }
 

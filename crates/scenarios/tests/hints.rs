@@ -31,7 +31,9 @@ const SETTLING_ROUNDS: usize = 1_500;
 const HOLDER: usize = 4;
 
 fn rounds(cluster: &mut Cluster, count: usize) {
-    (0..count).for_each(|_| cluster.round());
+    for _ in 0..count {
+        cluster.round();
+    }
 }
 
 fn link(cluster: &mut Cluster, is_up: bool) {

@@ -20,7 +20,9 @@ fn is_append(message: &Message) -> bool {
 fn returning_after_writes(keys: &[String]) -> Cluster {
     let mut cluster = Cluster::stopped(3, 32);
     cluster.configure = |config| config.catch_up.log_bytes = 500_000;
-    (0..3).for_each(|at| cluster.start(at));
+    for at in 0..3 {
+        cluster.start(at);
+    }
     let mut cluster = cluster.upgraded();
     cluster.kill(2);
     cluster.pass(3_000);

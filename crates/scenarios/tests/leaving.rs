@@ -37,7 +37,9 @@ fn newest_number_without_a_replica(planted: Planted) -> u64 {
     let mut cluster = Cluster::with_bug(4, 1, planted).upgraded();
     // The journal releases nothing while it is small.
     let write = format!("SET@causal key {}", "v".repeat(500_000));
-    (0..3).for_each(|_| drop(cluster.call(2, &write)));
+    for _ in 0..3 {
+        cluster.call(2, &write);
+    }
     cluster.inputs.push_back((0, Input::Change { change: Change::Drain { node: NodeId(3), drains: true } }));
     cluster.until("it has no replica", |cluster| {
         cluster.cores[2].as_ref().expect("the node is running").views().next().is_none()

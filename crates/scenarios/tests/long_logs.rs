@@ -23,7 +23,9 @@ fn with_long_log(nodes: u16) -> Cluster {
 
 fn assert_has_all_appends(cluster: &mut Cluster, at: usize) {
     let len = (APPENDS * VALUE_BYTES / KEYS.len()) as i64;
-    KEYS.iter().for_each(|key| assert_eq!(cluster.call(at, &format!("STRLEN {key}")), Reply::Int(len)));
+    for key in &KEYS {
+        assert_eq!(cluster.call(at, &format!("STRLEN {key}")), Reply::Int(len));
+    }
 }
 
 fn core(cluster: &Cluster, at: usize) -> &Core {
@@ -87,9 +89,15 @@ fn a_follower_that_needs_dropped_entries_gets_a_snapshot() {
     let mut cluster = with_long_log(3);
     cluster.kill(2);
     cluster.pass(2_000);
-    (0..40).for_each(|_| drop(cluster.call(0, &format!("APPEND later {}", "v".repeat(VALUE_BYTES)))));
-    (0..2).for_each(|at| cluster.kill(at));
-    (0..3).for_each(|at| cluster.start(at));
+    for _ in 0..40 {
+        cluster.call(0, &format!("APPEND later {}", "v".repeat(VALUE_BYTES)));
+    }
+    for at in 0..2 {
+        cluster.kill(at);
+    }
+    for at in 0..3 {
+        cluster.start(at);
+    }
     cluster.pass(3_000);
     assert!(core(&cluster, 2).snapshot_bytes_received() > 0);
     assert_eq!(cluster.call(2, "STRLEN@eventual later"), Reply::Int(40 * VALUE_BYTES as i64));

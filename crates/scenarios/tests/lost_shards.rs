@@ -17,7 +17,9 @@ fn without_two_nodes(keeps_home: bool) -> (Cluster, usize, Vec<String>, Vec<Stri
     let is_home = |node: &NodeId| routing.replicas(HOME).contains(node);
     let killed: Vec<NodeId> =
         (1..=5).map(NodeId).filter(|node| is_home(node) != keeps_home).take(2).collect();
-    killed.iter().for_each(|node| cluster.kill(node.0 as usize - 1));
+    for node in &killed {
+        cluster.kill(node.0 as usize - 1);
+    }
     cluster.pass(3_000);
     let key_in = |group: GroupId| {
         (0..).map(|number| format!("k{number}")).find(|key| cluster.group_of(key) == group).expect("a key")
@@ -62,5 +64,7 @@ fn an_ordered_pipeline_does_not_need_the_home_shard() {
     let set = |key: &String| Request { orders_writes: true, ..request(&format!("SET {key} 1")) };
     let sent: Vec<u64> = healthy.iter().take(8).map(|key| cluster.send_request(at, set(key))).collect();
     assert_eq!(sent.len(), 8);
-    sent.into_iter().for_each(|request| drop(cluster.reply_to(at, request)));
+    for request in sent {
+        cluster.reply_to(at, request);
+    }
 }

@@ -39,7 +39,9 @@ fn a_pipeline_of_small_commands_with_large_effects_stays_within_the_limit() {
     let mut cluster = Cluster::with_memory(3, 4, Some(LIMIT));
     cluster.ready();
     // These writes only name the bytes that they add, in many shards at once.
-    (0..200).for_each(|n| _ = cluster.call(0, &format!("SETBIT {{far{n}}}0 {} 0", 8 * 250 * KIB - 1)));
+    for n in 0..200 {
+        cluster.call(0, &format!("SETBIT {{far{n}}}0 {} 0", 8 * 250 * KIB - 1));
+    }
     let (done, refused) = pipeline(&mut cluster, (0..200).map(|n| format!("BITOP NOT far{n} {{far{n}}}0")));
     assert!(done >= 28 && refused >= 160, "{done} were done and {refused} refused");
     assert_eq!(cluster.fails(1, "SET small x"), ErrorKind::OutOfMemory);

@@ -29,7 +29,9 @@ fn third_log(cluster: &mut Cluster) -> (Log, Recovered) {
 
 /// Writes records into the log of the third node.
 fn write(cluster: &mut Cluster, log: &mut Log, records: Vec<Record>) {
-    records.into_iter().for_each(|record| log.push(record));
+    for record in records {
+        log.push(record);
+    }
     let (batch, ops) = log.seal().expect("records");
     storage::disk::run(&mut cluster.data_dirs[2], &ops).expect("in-memory operations cannot fail");
     log.completed(batch);
@@ -98,7 +100,7 @@ fn a_removed_replica_does_not_return_although_the_bootstrap_set_names_it() {
     }
 }
 
-/// The same with a bug: stale cluster metadata names the replica. The log rejects it.
+/// With a planted bug, stale cluster metadata names a removed replica. The log rejects it.
 #[test]
 #[should_panic(expected = "cannot create replica 3 after")]
 fn a_replica_recreated_from_stale_metadata_is_caught() {

@@ -68,7 +68,9 @@ fn trouble(planted: Planted) -> Option<String> {
                 .as_ref()
                 .expect("the node is running")
                 .next_point_in_time(Duration::from_millis(50));
-            (0..3).for_each(|node| cluster.inputs.push_back((node, Input::KeepPointInTime { at })));
+            for node in 0..3 {
+                cluster.inputs.push_back((node, Input::KeepPointInTime { at }));
+            }
         }
         cluster.call(round % 3, &format!("INCR {first}"));
         cluster.call((round + 1) % 3, &format!("INCR {second}"));
@@ -115,7 +117,9 @@ fn first_write_after_a_restore(planted: Planted) -> Verdict {
     };
     let mut old = machine();
     let mut new = machine();
-    (1..=3).for_each(|number| drop(old.apply(&write(number))));
+    for number in 1..=3 {
+        old.apply(&write(number));
+    }
     new.take_over(&old);
     match new.apply(&write(1)) {
         Applied::Tentative { verdict, .. } => verdict,
@@ -145,7 +149,9 @@ fn tentative_writes_missing_from_a_snapshot_are_counted_before_and_after_resolut
     }
     let at =
         cluster.cores[2].as_ref().expect("the node is running").next_point_in_time(Duration::from_millis(50));
-    (0..3).for_each(|node| cluster.inputs.push_back((node, Input::KeepPointInTime { at })));
+    for node in 0..3 {
+        cluster.inputs.push_back((node, Input::KeepPointInTime { at }));
+    }
     cluster.pass(200);
     assert_eq!(cluster.call(2, "INCR@causal n"), Reply::Int(7), "this write is after the snapshot");
     let left_out = |cluster: &Cluster| {
@@ -196,7 +202,9 @@ fn an_unread_snapshot_is_released() {
         cluster.cores[0].as_ref().is_some_and(|core| core.point_in_time_of(ShardId(0), at).is_some())
     };
     cluster.until("it is wanted", has);
-    (0..4).for_each(|_| cluster.pass(15_100));
+    for _ in 0..4 {
+        cluster.pass(15_100);
+    }
     assert!(!has(&cluster));
 }
 

@@ -19,7 +19,9 @@ fn with_list(nodes: u16) -> Cluster {
     let mut cluster = Cluster::new(nodes, 1).upgraded();
     // Checking the invariants of the long list would take most of the time.
     cluster.is_measured = true;
-    (0..10).for_each(|_| drop(cluster.call(0, &format!("RPUSH {{a}}list{}", " x".repeat(10_000)))));
+    for _ in 0..10 {
+        cluster.call(0, &format!("RPUSH {{a}}list{}", " x".repeat(10_000)));
+    }
     cluster
 }
 
@@ -39,7 +41,9 @@ fn replaced_values_do_not_pile_up_in_a_transaction_a_pipeline_or_a_restart() {
     cluster.pass(500);
     cluster.send_request(0, transaction(Vec::new(), &[BITOP; 10]));
     assert!(peak_of_deleted_data(&mut cluster) < 2 * BITMAP_BYTES, "in a transaction");
-    (0..10).for_each(|_| _ = cluster.send(0, BITOP));
+    for _ in 0..10 {
+        cluster.send(0, BITOP);
+    }
     assert!(peak_of_deleted_data(&mut cluster) < 2 * BITMAP_BYTES, "in a pipeline");
     cluster.call(0, "SET committed 1");
     for entry_bytes in [None, Some(0)] {
@@ -57,7 +61,9 @@ fn replaced_values_do_not_pile_up_in_a_transaction_a_pipeline_or_a_restart() {
 #[test]
 fn the_work_of_a_restart_does_not_grow_with_the_number_of_commands() {
     let mut cluster = with_list(1);
-    (0..600).for_each(|_| drop(cluster.call(0, SLOW)));
+    for _ in 0..600 {
+        cluster.call(0, SLOW);
+    }
     cluster.kill(0);
     cluster.start(0);
     cluster.round();

@@ -53,7 +53,9 @@ fn returning(nodes: u16, is_first_stalled: bool) -> (Cluster, Rc<RefCell<Seen>>)
     });
     let mut cluster = cluster.upgraded();
     let write_all = |cluster: &mut Cluster| {
-        (0..60).for_each(|key| assert_eq!(cluster.call(0, &format!("SET k{key} <10000B>")), Reply::OK));
+        for key in 0..60 {
+            assert_eq!(cluster.call(0, &format!("SET k{key} <10000B>")), Reply::OK);
+        }
         cluster.pass(600);
     };
     write_all(&mut cluster);

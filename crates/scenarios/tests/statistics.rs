@@ -70,8 +70,12 @@ fn an_expired_key_counts_once_in_the_cluster() {
     let mean_ttl_ms = figures(&cluster, 0).mean_ttl_ms;
     assert!((11_066..=11_466).contains(&mean_ttl_ms), "{mean_ttl_ms}");
     // A read of a key after its expiry moves the time of its shard on.
-    (0..400).for_each(|_| cluster.round());
-    (0..8).for_each(|key| assert_eq!(cluster.call(0, &format!("GET brief:{key}")), Reply::Nil));
+    for _ in 0..400 {
+        cluster.round();
+    }
+    for key in 0..8 {
+        assert_eq!(cluster.call(0, &format!("GET brief:{key}")), Reply::Nil);
+    }
     let expired = |cluster: &Cluster| (0..3).map(|at| figures(cluster, at).expired_keys).sum::<u64>();
     cluster
         .until("the brief ones are gone", |cluster| (0..3).all(|at| figures(cluster, at).expiring_keys == 1));
@@ -97,7 +101,9 @@ fn expired_keys_stay_counted_when_their_replicas_move_away() {
 fn a_reply_that_depends_on_a_tentative_write_ends_a_span_of_independent_replies() {
     let mut cluster = Cluster::new(3, 1).upgraded();
     let spans_after = |cluster: &mut Cluster, lines: &[&str]| {
-        lines.iter().for_each(|line| drop(cluster.call(0, line)));
+        for line in lines {
+            cluster.call(0, line);
+        }
         cluster.pass(30);
         [0, 1, 2].map(|at| figures(cluster, at).independent_reply_spans)
     };

@@ -23,7 +23,9 @@ fn cluster(policy: &str) -> Cluster {
         config.cores = 2;
         config.memory_limit_bytes = (config.identity.node == NodeId(3)).then_some(LIMIT_BYTES);
     };
-    (0..3).for_each(|at| cluster.start(at));
+    for at in 0..3 {
+        cluster.start(at);
+    }
     let mut cluster = cluster.upgraded();
     let change = Change::Setting { name: POLICY.into(), value: policy.into() };
     cluster.inputs.push_back((0, Input::Change { change }));

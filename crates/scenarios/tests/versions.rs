@@ -62,10 +62,14 @@ fn any_one_node_holds_an_upgrade_even_while_it_is_down() {
     for holder in 0..3 {
         let mut cluster = Cluster::new(3, 1).speaking(oldest).upgraded();
         cluster.upgrade_holder = Some(holder);
-        (0..3).for_each(|at| restart(&mut cluster, at, newest));
+        for at in 0..3 {
+            restart(&mut cluster, at, newest);
+        }
         assert_eq!(protocols(&cluster), [oldest; 3]);
         cluster.kill(holder);
-        (0..3).filter(|at| *at != holder).for_each(|at| restart(&mut cluster, at, newest));
+        for at in (0..3).filter(|at| *at != holder) {
+            restart(&mut cluster, at, newest);
+        }
         assert_eq!(protocols(&cluster), [oldest; 2]);
         cluster.upgrade_holder = None;
         cluster.start(holder);
@@ -77,7 +81,9 @@ fn any_one_node_holds_an_upgrade_even_while_it_is_down() {
 fn the_last_offer_of_a_stopped_node_does_not_finish_an_upgrade() {
     let Versions { oldest, newest } = Versions::OURS;
     let mut cluster = Cluster::new(5, 1).speaking(oldest).upgraded();
-    (0..4).for_each(|at| restart(&mut cluster, at, newest));
+    for at in 0..4 {
+        restart(&mut cluster, at, newest);
+    }
     cluster.kill(3);
     cluster.pass(5_000);
     restart(&mut cluster, 4, newest);
@@ -124,7 +130,9 @@ fn the_operations_of_the_previous_release_need_not_wait_for_the_upgrade() {
     ];
     let mut cluster = Cluster::stopped(3, 4);
     cluster.speaks[2] = OLD;
-    (0..3).for_each(|at| cluster.start(at));
+    for at in 0..3 {
+        cluster.start(at);
+    }
     cluster.ready();
     cluster.call(0, "XGROUP CREATE s g 0 MKSTREAM");
     assert_eq!(protocols(&cluster), [OLD; 3]);
@@ -159,7 +167,9 @@ fn a_new_cluster_serves_every_command_although_an_initial_member_died_at_once() 
             cluster.configure =
                 |config| config.initial_versions = (1..=3).map(|id| (NodeId(id), NEW)).collect();
         }
-        (0..3).for_each(|at| cluster.start(at));
+        for at in 0..3 {
+            cluster.start(at);
+        }
         cluster.kill(2);
         for request in send_newer_commands(&mut cluster, 0) {
             let reply = cluster.reply_to(0, request);
@@ -208,7 +218,9 @@ fn a_setting_is_never_applied_under_an_unsupported_version() {
 fn a_shard_gets_its_first_quota_and_rules_only_once_the_oldest_supported_version_is_enabled() {
     // Two nodes are a quorum of the shard, but not of the metadata group.
     let mut cluster = Cluster::new(5, 1);
-    (2..5).for_each(|at| cluster.kill(at));
+    for at in 2..5 {
+        cluster.kill(at);
+    }
     let has_entry = Rc::new(Cell::new(false));
     let seen = has_entry.clone();
     cluster.tampers = Some(Box::new(move |_, message| {

@@ -16,7 +16,9 @@ fn ready(nodes: u16, shards: u32) -> Cluster {
 }
 
 fn rounds(cluster: &mut Cluster, count: usize) {
-    (0..count).for_each(|_| cluster.round());
+    for _ in 0..count {
+        cluster.round();
+    }
 }
 
 /// Three nodes of which the last is cut off, for long enough that the others have their own

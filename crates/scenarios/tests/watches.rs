@@ -108,10 +108,16 @@ fn all_nodes_return_the_same_changes_after_a_restart_of_all() {
         "k1 expired none",
     ];
     assert_eq!(entries(first.clone()).1, expected);
-    (0..3).for_each(|at| cluster.kill(at));
-    (0..3).for_each(|at| cluster.start(at));
+    for at in 0..3 {
+        cluster.kill(at);
+    }
+    for at in 0..3 {
+        cluster.start(at);
+    }
     cluster.ready();
-    (0..3).for_each(|at| assert_eq!(read(&mut cluster, at, "k", &start), first));
+    for at in 0..3 {
+        assert_eq!(read(&mut cluster, at, "k", &start), first);
+    }
     assert_eq!(entries(call(&mut cluster, 2, "XRANGE __changes__:k - +")), entries(first));
 }
 
@@ -335,7 +341,9 @@ fn a_flush_ends_earlier_watches_only() {
 fn forced_recovery_ends_all_watches() {
     let mut cluster = Cluster::new(3, 1).upgraded();
     let start = present(&mut cluster, "");
-    (1..3).for_each(|at| cluster.kill(at));
+    for at in 1..3 {
+        cluster.kill(at);
+    }
     cluster.pass(5_000);
     cluster.inputs.push_back((0, Input::RecoverMetadata { lost: vec![NodeId(2), NodeId(3)] }));
     cluster.pass(5_000);
@@ -448,7 +456,9 @@ fn the_history_follows_the_memory_limit_without_a_watcher() {
     };
     let fill = |cluster: &mut Cluster| {
         let start = present(cluster, "k");
-        (0..20).for_each(|_| drop(cluster.call(0, &format!("SET k {}", "x".repeat(60_000)))));
+        for _ in 0..20 {
+            cluster.call(0, &format!("SET k {}", "x".repeat(60_000)));
+        }
         start
     };
     fill(&mut cluster);
@@ -464,7 +474,9 @@ fn merged_sets_are_reported_in_the_order_of_their_pipeline() {
     let mut cluster = cluster();
     let start = present(&mut cluster, "{t}");
     let sent = ["SET {t}c 1", "SET {t}a 2", "SET {t}b 3"].map(|line| cluster.send(0, line));
-    sent.into_iter().for_each(|request| assert_eq!(cluster.reply_to(0, request), Reply::OK));
+    for request in sent {
+        assert_eq!(cluster.reply_to(0, request), Reply::OK);
+    }
     cluster.pass(300);
     let (ids, changes) = entries(read(&mut cluster, 0, "{t}", &start));
     assert!(ids.is_sorted_by(|earlier, later| earlier < later));

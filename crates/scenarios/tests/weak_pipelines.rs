@@ -96,5 +96,7 @@ fn check_random_pipelines(seed: u64) {
 #[test]
 #[ignore = "ci: slow"]
 fn the_last_acknowledged_write_of_a_random_pipeline_wins() {
-    (0..4).for_each(check_random_pipelines);
+    for seed in 0..4 {
+        check_random_pipelines(seed);
+    }
 }

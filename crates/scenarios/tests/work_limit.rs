@@ -111,7 +111,9 @@ impl Interpreter for Panicking {
 #[test]
 fn a_panic_in_a_script_costs_only_that_script() {
     let mut cluster = Cluster::new(3, 1).upgraded();
-    cluster.cores.iter_mut().flatten().for_each(|core| core.run_scripts_with(Box::new(Panicking)));
+    for core in cluster.cores.iter_mut().flatten() {
+        core.run_scripts_with(Box::new(Panicking));
+    }
     let request = cluster.send_request(1, Request::new(script("k", "SET k 1")));
     assert!(matches!(cluster.reply_to(1, request), Reply::Error(text) if text.contains("internal error")));
     assert_eq!(cluster.call(1, "INCR k"), Reply::Int(1));
@@ -124,8 +126,12 @@ fn a_transaction_counts_filters_scans_and_replies_that_are_kept_or_given_up() {
     cluster.call(0, "SADD set member");
     cluster.call(0, "SETBIT zeros 67108863 0");
     cluster.call(0, "BITOP NOT ones zeros");
-    (60_000..60_020).for_each(|bytes| _ = cluster.call(0, &format!("SET <{bytes}B> 1")));
-    (0..10).for_each(|_| _ = cluster.call(0, &format!("RPUSH long{}", " <4000B>".repeat(1_000))));
+    for bytes in 60_000..60_020 {
+        cluster.call(0, &format!("SET <{bytes}B> 1"));
+    }
+    for _ in 0..10 {
+        cluster.call(0, &format!("RPUSH long{}", " <4000B>".repeat(1_000)));
+    }
     cluster.call(0, "XADD stream 1-1 field <4000000B>");
     cluster.call(0, "XGROUP CREATE stream group 0");
     cluster.call(0, "XREADGROUP GROUP group consumer STREAMS stream >");
@@ -169,7 +175,9 @@ fn long_transactions_of_ordinary_commands_on_large_values_are_accepted() {
     let mut cluster = with_large_value(1);
     let items: Vec<String> = (0..300).map(|id| format!(r#"{{"id":{id},"name":"item","count":0}}"#)).collect();
     cluster.call(0, &format!(r#"JSON.SET cart $ {{"items":[{}]}}"#, items.join(",")));
-    (1..=100).for_each(|id| _ = cluster.call(0, &format!("XADD stream {id}-0 field value")));
+    for id in 1..=100 {
+        cluster.call(0, &format!("XADD stream {id}-0 field value"));
+    }
     let words: String = (0..10_000).map(|number| format!(" 0 word{number}")).collect();
     cluster.call(0, &format!("ZADD words{words}"));
     for line in [
@@ -254,7 +262,9 @@ fn shards_stop_reading_once_their_replies_together_are_too_large() {
         counted.set(bytes.max(counted.get()));
     }));
     let reads = SPREAD.map(|key| format!("GET {key}"));
-    SPREAD.iter().for_each(|key| _ = cluster.call(0, &format!("SET {key} <8388608B>")));
+    for key in &SPREAD {
+        cluster.call(0, &format!("SET {key} <8388608B>"));
+    }
     let lines: Vec<&str> = reads.iter().flat_map(|read| [read.as_str(); 10]).collect();
     let request = cluster.send_request(1, transaction(Vec::new(), &lines));
     let reply = cluster.reply_to(1, request);

@@ -73,7 +73,7 @@ fn state_of(replica: &Replica) -> impl PartialEq + Debug {
     )
 }
 
-fn is_acknowledgement((_, message): &(ReplicaId, ConsensusMessage)) -> bool {
+fn is_acknowledgement(message: &ConsensusMessage) -> bool {
     message.kind == ConsensusKind::AppendResponse && !message.reject
 }
 
@@ -82,14 +82,16 @@ fn is_acknowledgement((_, message): &(ReplicaId, ConsensusMessage)) -> bool {
 fn compare_messages(steady: &Messages, reference: &Messages) {
     let others = |messages: &Messages| {
         let mut others: Messages =
-            messages.iter().filter(|sent| !is_acknowledgement(sent)).cloned().collect();
+            messages.iter().filter(|(_, message)| !is_acknowledgement(message)).cloned().collect();
         others.sort_by_key(|(to, _)| *to);
         others
     };
     assert_eq!(others(steady), others(reference));
-    let acknowledgements = || steady.iter().filter(|sent| is_acknowledgement(sent));
-    acknowledgements().for_each(|sent| assert!(reference.contains(sent), "{sent:?} is not in {reference:?}"));
-    for sent in reference.iter().filter(|sent| is_acknowledgement(sent) && !steady.contains(sent)) {
+    let acknowledgements = || steady.iter().filter(|(_, message)| is_acknowledgement(message));
+    for sent in acknowledgements() {
+        assert!(reference.contains(sent), "{sent:?} is not in {reference:?}");
+    }
+    for sent in reference.iter().filter(|sent| is_acknowledgement(&sent.1) && !steady.contains(sent)) {
         let says = |message: &ConsensusMessage| (message.term, message.index, message.commit);
         assert!(acknowledgements().any(|(_, later)| says(later) > says(&sent.1)), "{sent:?} is missing");
     }
@@ -136,9 +138,8 @@ impl Pair {
             None if !has_work => return None,
             output => output.unwrap_or_default(),
         };
-        let entries = |indexes: std::ops::Range<u64>| match indexes.is_empty() {
-            true => Vec::new(),
-            false => self.steady.entries(indexes).cloned().collect(),
+        let entries = |indexes: std::ops::Range<u64>| {
+            if indexes.is_empty() { Vec::new() } else { self.steady.entries(indexes).cloned().collect() }
         };
         let mut rest = work.library.map_or_else(LibraryWork::default, |library| *library);
         for append in work.appends {
@@ -249,7 +250,9 @@ impl Group {
             pair.reference.persisted(number);
         }
         pair.compare();
-        durable.into_iter().for_each(|work| self.send(id, work.responses));
+        for work in durable {
+            self.send(id, work.responses);
+        }
     }
 
     /// Delivers, loses or duplicates something in flight, usually the oldest.
@@ -359,7 +362,11 @@ impl Group {
         let leader = leaders.get(draw as usize % leaders.len().max(1)).copied().unwrap_or(member);
         self.note("two replicas lead", leaders.len() > 1);
         match self.below(1_000) {
-            0..430 => (0..=self.network.len() / 16).for_each(|_| self.deliver()),
+            0..430 => {
+                for _ in 0..=self.network.len() / 16 {
+                    self.deliver();
+                }
+            }
             430..650 => {
                 let works = if self.below(3) == 0 { 1 } else { usize::MAX };
                 self.persist(member, works);
@@ -396,7 +403,9 @@ impl Group {
 
     /// Proposes until the followers have too many appends in flight to get another.
     fn fill_windows(&mut self, id: ReplicaId) {
-        (0..300).for_each(|_| self.propose(id, &[Bytes::from_static(b"burst")]));
+        for _ in 0..300 {
+            self.propose(id, &[Bytes::from_static(b"burst")]);
+        }
         let raft = &self.pair(id).steady.raft.as_ref().expect("the replica is running").raft;
         let is_full = raft.prs().iter().any(|(_, progress)| progress.ins.full());
         self.note("a window is full", is_full);
@@ -410,8 +419,12 @@ fn steady_replication_has_the_state_and_the_messages_of_the_library() {
     for seed in 0..SEEDS {
         println!("seed {seed}");
         let mut group = Group::new(seed);
-        (0..STEPS).for_each(|_| group.step());
-        group.seen.into_iter().for_each(|(situation, count)| *seen.entry(situation).or_insert(0) += count);
+        for _ in 0..STEPS {
+            group.step();
+        }
+        for (situation, count) in group.seen {
+            *seen.entry(situation).or_insert(0) += count;
+        }
     }
     let (reached, _) = marks::take();
     for (situation, count) in seen {

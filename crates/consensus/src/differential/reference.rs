@@ -115,8 +115,12 @@ impl Reference {
                 ..LibraryWork::default()
             },
         };
-        output.rest.restore.iter().for_each(|point| node.mut_store().restore(point.clone()));
-        output.entries.iter().for_each(|entry| node.mut_store().push(entry.clone()));
+        if let Some(point) = &output.rest.restore {
+            node.mut_store().restore(point.clone());
+        }
+        for entry in &output.entries {
+            node.mut_store().push(entry.clone());
+        }
         let restoring = output.rest.restore.as_ref().map(|point| (ready.number(), point.index.0));
         node.advance_append_async(ready);
         node.raft.msgs = messages;
@@ -141,8 +145,10 @@ impl Reference {
     /// Whether this replica leads, and has the entries that the follower expects without delay.
     fn is_streaming(&mut self, to: ReplicaId) -> bool {
         let raft = &self.node().raft;
-        let progress = raft.prs().get(to.0).filter(|_| raft.state == StateRole::Leader && raft.id != to.0);
-        progress.is_some_and(|progress| {
+        if raft.state != StateRole::Leader || raft.id == to.0 {
+            return false;
+        }
+        raft.prs().get(to.0).is_some_and(|progress| {
             progress.state == ProgressState::Replicate
                 && !progress.is_paused()
                 && progress.next_idx >= raft.raft_log.first_index()

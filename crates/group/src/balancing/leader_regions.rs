@@ -12,7 +12,7 @@ use proto::time::Mono;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// See the module documentation.
+/// Ranks the nodes that may lead, and remembers which of them have only just returned.
 #[derive(Debug, Default)]
 pub struct LeaderRegions {
     /// For each member that has ever been able to lead, the last time at which it was not.

@@ -120,7 +120,7 @@ impl Leadership {
             if !view.leads || !view.serves && !at_once {
                 continue;
             }
-            let fallback = self.fallback.get(id).copied().filter(|_| at_once);
+            let fallback = if at_once { self.fallback.get(id).copied() } else { None };
             let mut targets =
                 self.preferred(*id).into_iter().chain(fallback).filter(|to| *to != me && may_move(*id, *to));
             let Some((to, replica)) = targets.find_map(|to| Some((to, successor_on(group, to)?))) else {

@@ -61,16 +61,42 @@ fn for_each_key(command: &Command, visit: &mut impl FnMut(&Bytes)) {
         Command::Read { read: Read::String(StringRead::Get { key }), .. } => visit(key),
         Command::Read { read: Read::Key(KeyRead::Exists { keys }), .. }
         | Command::Exists { keys }
-        | Command::MGet { keys } => keys.iter().for_each(visit),
+        | Command::MGet { keys } => {
+            for key in keys {
+                visit(key);
+            }
+        }
         // TYPE, TTL, OBJECT, DUMP and the like only inspect a key.
         Command::Read { read: Read::Key(_), .. } => {}
-        Command::Read { read, .. } => keys_of_read(read).into_iter().flatten().for_each(visit),
-        Command::Write { write, .. } => arbitration::keys_of(write).into_iter().for_each(visit),
-        Command::MSet { pairs } => pairs.iter().for_each(|(key, _)| visit(key)),
-        Command::Across(across) => across.keys.iter().for_each(visit),
-        Command::Script(script) => script.keys.iter().for_each(|key| visit(&script.database.stored(key))),
+        Command::Read { read, .. } => {
+            for key in keys_of_read(read).into_iter().flatten() {
+                visit(key);
+            }
+        }
+        Command::Write { write, .. } => {
+            for key in arbitration::keys_of(write) {
+                visit(key);
+            }
+        }
+        Command::MSet { pairs } => {
+            for (key, _) in pairs {
+                visit(key);
+            }
+        }
+        Command::Across(across) => {
+            for key in &across.keys {
+                visit(key);
+            }
+        }
+        Command::Script(script) => {
+            for key in &script.keys {
+                visit(&script.database.stored(key));
+            }
+        }
         Command::Transaction { commands, .. } => {
-            commands.iter().for_each(|command| for_each_key(command, visit))
+            for command in commands {
+                for_each_key(command, visit);
+            }
         }
         _ => {}
     }

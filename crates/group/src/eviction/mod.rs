@@ -199,9 +199,10 @@ impl Eviction {
     /// Whether a recent sample shows that the siblings should evict. Ticks bring the next check.
     fn is_spared(&mut self, ctx: &mut EvictionContext<'_>) -> bool {
         let (Some((at, ranks)), now) = (&self.spared, ctx.now.mono) else { return false };
-        match ctx.memory.is_short() {
-            true => self.threshold.await_siblings(ctx.memory.workers(), now),
-            false => self.stalled_since = None,
+        if ctx.memory.is_short() {
+            self.threshold.await_siblings(ctx.memory.workers(), now);
+        } else {
+            self.stalled_since = None;
         }
         now - *at < SPARED_INTERVAL
             && !(std::mem::take(&mut self.has_new_ranks)
@@ -276,7 +277,10 @@ impl Eviction {
 
     /// Proposes a node's victims at their leader. That node may have older settings than this one.
     pub fn propose(&self, group: &mut Group, mut victims: Victims) {
-        let Some(shard) = group.shard().filter(|_| group.view().serves) else { return };
+        if !group.view().serves {
+            return;
+        }
+        let Some(shard) = group.shard() else { return };
         victims.keys.truncate(MAX_VICTIMS);
         prefetch(Access::Write, victims.keys.iter().map(|(key, _)| (shard.state(), KeyPlace::of(key))));
         victims.keys.retain(|(key, version)| {

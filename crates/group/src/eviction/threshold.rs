@@ -47,7 +47,9 @@ impl Threshold {
 
     /// Notes that memory is no longer short.
     pub(super) fn rest(&mut self) {
-        self.siblings.values_mut().for_each(|sibling| sibling.awaited_since = None);
+        for sibling in self.siblings.values_mut() {
+            sibling.awaited_since = None;
+        }
     }
 
     /// The threshold, and the siblings' bytes up to it.

@@ -19,7 +19,7 @@ use proto::batch::{BatchId, BatchPart, PartRejection};
 use proto::hlc::Timestamp;
 use proto::ids::GroupId;
 use proto::log_entry::{ChannelPosition, ClientRequestId, EntryAction};
-use proto::ops::{ScriptResult, Step, Transaction, Write, keys_of_step};
+use proto::ops::{ScriptResult, Transaction, Write, keys_of_step};
 use proto::peer::ForwardedWrite;
 use proto::returned::{Return, ReturnReason, Series};
 use proto::script::{Interpreter, Program};
@@ -129,7 +129,7 @@ impl Admitter<'_> {
 
     /// The locks that a proposal must respect.
     fn held(&self) -> Option<&HeldLocks> {
-        self.locks.held.as_ref().filter(|_| !self.planted.is(Planted::WriteThroughLock))
+        if self.planted.is(Planted::WriteThroughLock) { None } else { self.locks.held.as_ref() }
     }
 
     fn is_stuck(&self) -> bool {
@@ -149,7 +149,9 @@ impl Admitter<'_> {
             self.closed.close(&forward.position, forward.series);
         }
         let action = EntryAction::Return(Return { reason, series: forward.series });
-        self.sandbox.iter_mut().for_each(|sandbox| sandbox.follow(self.shard.state(), &action));
+        if let Some(sandbox) = &mut self.sandbox {
+            sandbox.follow(self.shard.state(), &action);
+        }
         Admission::Replace(Box::new(action))
     }
 
@@ -266,10 +268,10 @@ impl Admitter<'_> {
         // A duplicate changes nothing, and neither does a write whose watched key has changed. If
         // either is possible, or the sandbox lacks the write's values, no later script runs until
         // the write is applied.
-        self.sandbox = copy.filter(|_| {
-            !(forward.action.may_do_nothing() || forward.action.refers_to_upload())
-                && forward.client.as_ref().is_none_or(|id| self.claim(id))
-        });
+        let keeps_sandbox = copy.is_some()
+            && !(forward.action.may_do_nothing() || forward.action.refers_to_upload())
+            && forward.client.as_ref().is_none_or(|id| self.claim(id));
+        self.sandbox = if keeps_sandbox { copy } else { None };
         let mut replacement = replacement.map(|done| Box::new(EntryAction::Atomic(Box::new(done))));
         revise_flushes(replacement.as_deref_mut().unwrap_or(&mut forward.action));
         replacement.map_or(Admission::Propose, Admission::Replace)
@@ -305,17 +307,17 @@ impl Admitter<'_> {
         if self.discarded.contains(&origin) {
             return Admission::Discard;
         }
-        match self.held().is_some_and(|held| held.keys.block_write(&operation.write)) {
-            false => {
-                self.work += datatypes::work::of_write(self.shard.state(), &operation.write);
-                Admission::Propose
-            }
-            true if self.is_stuck() => {
-                self.discarded.push(origin);
-                Admission::Discard
-            }
-            true if self.is_old() => Admission::Defer,
-            true => Admission::Wait,
+        let is_blocked = self.held().is_some_and(|held| held.keys.block_write(&operation.write));
+        if !is_blocked {
+            self.work += datatypes::work::of_write(self.shard.state(), &operation.write);
+            Admission::Propose
+        } else if self.is_stuck() {
+            self.discarded.push(origin);
+            Admission::Discard
+        } else if self.is_old() {
+            Admission::Defer
+        } else {
+            Admission::Wait
         }
     }
 
@@ -360,8 +362,12 @@ impl Admitter<'_> {
             None => self.turn.reset(),
         }
         self.locks.held = Some(held);
-        part.effects.iter_mut().for_each(|effect| effect.write.revise_flush());
-        part.steps.iter_mut().for_each(Step::revise_flush);
+        for effect in &mut part.effects {
+            effect.write.revise_flush();
+        }
+        for step in &mut part.steps {
+            step.revise_flush();
+        }
         Admission::Propose
     }
 
@@ -378,7 +384,9 @@ fn revise_flushes(action: &mut EntryAction) {
     if let EntryAction::Apply(write) = action {
         write.revise_flush();
     } else if let EntryAction::Atomic(transaction) = action {
-        transaction.steps.iter_mut().for_each(Step::revise_flush);
+        for step in &mut transaction.steps {
+            step.revise_flush();
+        }
     }
 }
 

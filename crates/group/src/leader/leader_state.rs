@@ -485,7 +485,9 @@ impl LeaderState {
         let mut run = RunBuilder::default();
         let mut count = 0;
         let mut bytes = 0;
-        while let Some(next) = self.proposals.front_mut().filter(|_| !batch.prepares) {
+        while !batch.prepares
+            && let Some(next) = self.proposals.front_mut()
+        {
             let queued_bytes = weight(next);
             if bytes + queued_bytes > BATCH_BYTES && count > 0 {
                 break;
@@ -502,7 +504,9 @@ impl LeaderState {
                 (Admission::Wait, _) => break,
                 (Admission::Defer, _) => {
                     reached(Mark::ProposalDeferred);
-                    self.proposals.pop_front().into_iter().for_each(|next| self.deferred.add(next));
+                    if let Some(next) = self.proposals.pop_front() {
+                        self.deferred.add(next);
+                    }
                     continue;
                 }
                 (Admission::Replace(action), Proposal::Write { forward, .. }) => {

@@ -40,7 +40,7 @@ pub(crate) enum Proposal {
     Evict(Victims),
     /// Starts or renews the recording of a scope, with the size of the history.
     RecordChanges(Option<Scope>, u64),
-    /// The same for several scopes.
+    /// Starts or renews the recording of several scopes, with the size of the history.
     RecordScopes(Vec<Scope>, u64),
     /// Sets the memory for bookkeeping, with the key for the filters' hashes.
     Quota(Quota, u64),

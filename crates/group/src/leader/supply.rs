@@ -3,7 +3,7 @@
 use proto::blocking::Awaited;
 use storage::state::{Group, ShardState, Stream, Value};
 
-/// See the module documentation.
+/// What a key has for the clients that are blocked on it.
 pub(super) struct Supply {
     /// How many clients the key can serve.
     pub(super) clients: usize,

@@ -61,7 +61,9 @@ mod tests {
         let mut window = TentativeWindow::default();
         window.rejected();
         assert!(window.take_opened());
-        (0..SMALLEST).for_each(|_| window.queued());
+        for _ in 0..SMALLEST {
+            window.queued();
+        }
         assert!(!window.has_room());
         window.discarded();
         assert!(window.has_room() && !window.take_opened());

@@ -102,7 +102,9 @@ impl WaitingPops {
         match step {
             WaitingStep::Wanted { incarnation, wait, since_ms, keys } => {
                 let client = (coordinator, incarnation, wait);
-                if let Some(round) = self.round.as_mut().filter(|_| keys.is_empty()) {
+                if let Some(round) = self.round.as_mut()
+                    && keys.is_empty()
+                {
                     round.replied(coordinator);
                 }
                 self.registrations += 1;
@@ -113,7 +115,9 @@ impl WaitingPops {
                 let stale =
                     all.flat_map(|one| self.waits.range((one, Incarnation(0), 0)..(one, incarnation, 0)));
                 let stale: Vec<Client> = stale.map(|(client, _)| *client).collect();
-                stale.into_iter().for_each(|client| self.remove(client));
+                for client in stale {
+                    self.remove(client);
+                }
                 for (key, what) in &keys {
                     let queues = self.queues.entry(key.clone()).or_default();
                     queues.entry(what.clone()).or_default().insert(((since_ms, arrival), client));
@@ -187,7 +191,8 @@ impl WaitingPops {
         group: GroupId,
         serves: bool,
         state: &ShardState,
-        (now, now_ms): (Mono, u64),
+        now: Mono,
+        now_ms: u64,
         outbox: &mut Outbox,
     ) {
         self.round.take_if(|round| round.advance(group, serves, now, outbox));

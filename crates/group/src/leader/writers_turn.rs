@@ -6,7 +6,7 @@
 
 use proto::ids::CoordinatorId;
 use proto::time::Mono;
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, btree_set};
 use std::time::Duration;
 
 /// The shortest limit of a turn.
@@ -39,7 +39,9 @@ impl WritersTurn {
 
     /// The coordinators to notify.
     pub(crate) fn awaited(&self) -> impl Iterator<Item = CoordinatorId> {
-        self.coordinators.iter().copied().filter(|_| self.until.is_some())
+        let awaited =
+            if self.until.is_some() { self.coordinators.iter() } else { btree_set::Iter::default() };
+        awaited.copied()
     }
 
     pub(crate) fn confirm(&mut self, coordinator: CoordinatorId) {

@@ -114,9 +114,10 @@ impl Granting<'_> {
         if receipt.max(replica.acknowledged_by(request.replica)) < needed {
             return None;
         }
-        let span = match planted.is(Planted::GrantOutlastsLeaderLease) {
-            true => LEASE_SPAN,
-            false => LEASE_SPAN.min(own_lease_end - now),
+        let span = if planted.is(Planted::GrantOutlastsLeaderLease) {
+            LEASE_SPAN
+        } else {
+            LEASE_SPAN.min(own_lease_end - now)
         };
         self.record(
             Record { holder: request.replica, incarnation, receipt, until: now + span, delayed: None },

@@ -185,7 +185,10 @@ impl Holding<'_> {
 /// if it would decline all. This is for checkers, so it changes nothing.
 pub fn expiry_time_ms(group: &Group, now: Mono, facts: &Facts) -> Option<u64> {
     let is_usable = group.has_read_lease(now) && group.received.is_none() && group.replica.has_all_entries();
-    let lease = group.replica_reads.lease.lease.filter(|_| is_usable)?;
+    if !is_usable {
+        return None;
+    }
+    let lease = group.replica_reads.lease.lease?;
     let mut unapplied = Unapplied::default();
     unapplied.scan(&group.replica, group.machine.last(), Planted::Nothing);
     Some(lease.expiry_time_ms(&unapplied, now, facts))

@@ -121,7 +121,9 @@ mod tests {
             (&[(0, 10), (100, 110), (200, 210), (300, 310)], 0),
         ] {
             let mut penalties = Penalties::default();
-            delays.iter().for_each(|(since, until)| penalties.delayed(NODE, at(*since), at(*until)));
+            for (since, until) in delays {
+                penalties.delayed(NODE, at(*since), at(*until));
+            }
             assert_eq!(refused_ms(&penalties, delays.last().unwrap().1), expected_ms, "{delays:?}");
         }
     }
@@ -135,7 +137,9 @@ mod tests {
             now_ms += pause_ms;
             assert!(penalties.admits(NODE, at(now_ms)));
             // Two shards report the same stall.
-            (0..2).for_each(|_| penalties.outwaited(NODE, at(now_ms - 100), at(now_ms)));
+            for _ in 0..2 {
+                penalties.outwaited(NODE, at(now_ms - 100), at(now_ms));
+            }
             assert!(!penalties.admits(NODE, at(now_ms)));
             lengths_s.push(refused_ms(&penalties, now_ms) / 1_000);
             now_ms += refused_ms(&penalties, now_ms);

@@ -17,7 +17,7 @@ use proto::peer::{ConsensusEntry, EntryKind};
 use shard::named_keys::{Named, name_keys};
 use xxhash_rust::xxh3::xxh3_64;
 
-/// See the module documentation.
+/// The keys that the unapplied entries of a replica name, and the time that they will reach.
 #[derive(Debug)]
 pub(super) struct Unapplied {
     term: Term,
@@ -63,7 +63,9 @@ impl Unapplied {
         }
         let last = if planted.is(Planted::HolderIgnoresUncommitted) { view.committed } else { view.last };
         if self.scanned < last {
-            replica.entries(self.scanned.0 + 1..last.0 + 1).for_each(|entry| self.add(entry, planted));
+            for entry in replica.entries(self.scanned.0 + 1..last.0 + 1) {
+                self.add(entry, planted);
+            }
         }
     }
 

@@ -9,7 +9,7 @@ use worker::config::Config;
 /// The number of elements that one flush may visit for large reads. The last read may exceed it.
 const EFFORT_PER_FLUSH: usize = 16_384;
 
-/// See the module documentation.
+/// What the groups of a worker may spend on reads.
 pub struct ReadAllowance {
     lease: LeaseTerms,
     /// How many more elements this flush may visit for large reads.

@@ -218,7 +218,9 @@ impl Reads {
         }
         if known.is_some() {
             self.waiting.retain(|known| !same(known));
-            self.rounds.iter_mut().for_each(|round| round.reads.retain(|known| !same(known)));
+            for round in &mut self.rounds {
+                round.reads.retain(|known| !same(known));
+            }
             self.proven.retain(|proven| !same(&proven.read));
             self.held.retain(|held| !same(&held.read));
         }

@@ -34,8 +34,10 @@ const SLOW_EFFORT: usize = 65_536;
 /// Executes a coordinator's read on the state of the time `as_of`, with expiry as of `now_ms`.
 #[inline]
 fn serve(
-    (group, shard): (GroupId, &ShardMachine),
-    (coordinator, read): (CoordinatorId, &Read),
+    group: GroupId,
+    shard: &ShardMachine,
+    coordinator: CoordinatorId,
+    read: &Read,
     as_of: Timestamp,
     now_ms: u64,
     ctx: &mut GroupContext<'_>,
@@ -58,7 +60,7 @@ pub(crate) fn serve_at_entry(
 ) -> Option<Message> {
     let at = shard.last();
     let read = EntryAction::decode_read(read)?;
-    let (answered, certificate) = serve((group, shard), (position.coordinator, &read), at, at.wall_ms(), ctx);
+    let (answered, certificate) = serve(group, shard, position.coordinator, &read, at, at.wall_ms(), ctx);
     Some(Message::WriteReply {
         group,
         incarnation: position.incarnation,
@@ -173,7 +175,7 @@ impl Group {
                 continue;
             }
             let (answered, mut certificate) =
-                serve((self.id, shard), (coordinator, &proven.read.read), safe, expiry_time_ms, ctx);
+                serve(self.id, shard, coordinator, &proven.read.read, safe, expiry_time_ms, ctx);
             certificate.execution.met_lock = proven.read.met_lock;
             let outcome = Outcome::Done { reply: answered.reply, certificate };
             let message = Message::ReadReply {
@@ -239,7 +241,7 @@ impl Group {
                 continue;
             }
             let (answered, certificate) =
-                serve((self.id, shard), (waiting.read.coordinator, &waiting.read.read), safe, wall_ms, ctx);
+                serve(self.id, shard, waiting.read.coordinator, &waiting.read.read, safe, wall_ms, ctx);
             let message = Message::ReadReply {
                 incarnation: waiting.read.incarnation,
                 id: waiting.read.id,

@@ -196,9 +196,13 @@ impl Data for ScriptData<'_, '_> {
         let denial = rights.and_then(|it| Some(it.check(row, argv, database).err()?.script_reply(it.user())));
         let is_denied = denial.is_some();
         let mut reply = denial.unwrap_or_else(|| self.execute(row, argv, version));
-        rights.into_iter().for_each(|rights| rights.hide_keys(row, database, &mut reply));
+        if let Some(rights) = rights {
+            rights.hide_keys(row, database, &mut reply);
+        }
         // The node's own scripts maintain the stored ones.
-        if let Some(recorder) = self.run.recorder.as_mut().filter(|_| database != Database::SCRIPTS) {
+        if let Some(recorder) = self.run.recorder.as_mut()
+            && database != Database::SCRIPTS
+        {
             match &reply {
                 Reply::Error(text) if is_denied || text == READ_ONLY || text == NOT_ALLOWED => {
                     recorder.call((row.name, argv, database), Ending::Rejected, &reply);

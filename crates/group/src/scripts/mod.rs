@@ -222,7 +222,11 @@ impl Sandbox {
         };
         match action {
             EntryAction::Apply(write) => apply(write),
-            EntryAction::Atomic(transaction) => transaction.writes().for_each(apply),
+            EntryAction::Atomic(transaction) => {
+                for write in transaction.writes() {
+                    apply(write);
+                }
+            }
             _ => {}
         }
     }
@@ -296,7 +300,9 @@ impl Sandbox {
                         let reply = catch_unwind(AssertUnwindSafe(|| interpreter.run(script, &mut data)))
                             .unwrap_or_else(|_| Err(Reply::error(PANICKED)))?;
                         run.work = work;
-                        run.recorder.iter_mut().for_each(|recorder| recorder.end_script(&reply));
+                        if let Some(recorder) = &mut run.recorder {
+                            recorder.end_script(&reply);
+                        }
                         reply
                     }
                     (Part::ListCalls(_), _) => unreachable!("it has no reply"),

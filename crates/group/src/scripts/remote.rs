@@ -91,7 +91,9 @@ impl Run<'_> {
     }
 
     fn copy_first(&mut self, keys: &[Bytes], step: &Step) -> Reply {
-        keys.iter().for_each(|key| self.originals().require_copy(key));
+        for key in keys {
+            self.originals().require_copy(key);
+        }
         self.placeholder(step)
     }
 

@@ -49,7 +49,9 @@ impl Sandbox {
             }
             (None, Step::Publish(_)) => return None,
         };
-        others.into_iter().for_each(|other| self.state.discard(other));
+        for other in others {
+            self.state.discard(other);
+        }
         let units = cost.units.saturating_add(cost.afterwards(&reply, 0));
         Some(CallResult { reply, units, work, grown_bytes: size(&self.state) - before, effects })
     }

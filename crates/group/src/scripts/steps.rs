@@ -114,9 +114,10 @@ impl Run<'_> {
         let is_on_all_keys =
             self.uses_unnamed_keys && keys_of_step(&step).is_none() && step.sort_with_lookups().is_none();
         let reply = if is_on_all_keys { self.execute_on_all_keys(step) } else { self.dispatch(step) };
-        match std::mem::take(&mut self.lacks_reply) {
-            true => self.placeholders += 1,
-            false => self.known_replies += 1,
+        if std::mem::take(&mut self.lacks_reply) {
+            self.placeholders += 1;
+        } else {
+            self.known_replies += 1;
         }
         if self.placeholders > MAX_PLACEHOLDERS + self.known_replies {
             self.stop();

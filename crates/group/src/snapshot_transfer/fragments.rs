@@ -50,7 +50,8 @@ impl Joined {
     pub(super) fn add(
         &mut self,
         piece: (Slot, u32),
-        (offset, rest_bytes): (u32, u32),
+        offset: u32,
+        rest_bytes: u32,
         data: &[u8],
     ) -> Result<Option<Bytes>, AssembleError> {
         if offset as usize != self.bytes.len() || offset > 0 && piece != self.piece {

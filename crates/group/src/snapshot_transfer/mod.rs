@@ -83,6 +83,18 @@ impl Offer {
     }
 }
 
+/// A received piece of the tables.
+pub struct TablesPiece {
+    /// The leader.
+    pub from: NodeId,
+    /// The transfer's number there.
+    pub transfer: u64,
+    /// Where it begins in the tables, in bytes.
+    pub offset: u64,
+    /// Its bytes.
+    pub data: Bytes,
+}
+
 /// A received piece of a slot.
 pub struct Piece {
     /// The leader.
@@ -246,7 +258,9 @@ impl SnapshotTransfers {
     fn end_outgoing(&mut self, group: GroupId, to: ReplicaId) {
         if let Some(Outgoing { content, current, .. }) = self.outgoing.remove(&(group, to)) {
             let current = current.map(|(_, pieces)| pieces.into_slot());
-            content.into_values().chain(current).for_each(|slot| self.remains.take_slot(slot));
+            for slot in content.into_values().chain(current) {
+                self.remains.take_slot(slot);
+            }
         }
     }
 
@@ -359,7 +373,9 @@ impl SnapshotTransfers {
                     slots.iter().copied().filter(|slot| outgoing.content.contains_key(slot)).collect();
                 let wanted: BTreeSet<&Slot> = slots.iter().collect();
                 let unwanted = outgoing.content.extract_if(.., |slot, _| !wanted.contains(slot));
-                unwanted.for_each(|(_, slot)| self.remains.take_slot(slot));
+                for (_, slot) in unwanted {
+                    self.remains.take_slot(slot);
+                }
                 let slots = outgoing.wanted.iter().map(|slot| outgoing.content[slot].bytes());
                 outgoing.wanted_bytes = outgoing.tables.len() as u64 + slots.sum::<u64>();
                 outgoing.answer = Answer::Accepted;
@@ -367,9 +383,9 @@ impl SnapshotTransfers {
             SnapshotStep::Declined { .. } => {
                 outgoing.answer = Answer::Declined;
                 outgoing.tables = Bytes::new();
-                std::mem::take(&mut outgoing.content)
-                    .into_values()
-                    .for_each(|slot| self.remains.take_slot(slot));
+                for slot in std::mem::take(&mut outgoing.content).into_values() {
+                    self.remains.take_slot(slot);
+                }
             }
             _ => {}
         }
@@ -430,7 +446,9 @@ impl SnapshotTransfers {
     /// Ends the outgoing transfers of a group that this node no longer leads.
     pub fn leadership_lost(&mut self, group: GroupId) {
         let of_group: Vec<_> = self.outgoing.keys().filter(|(of, _)| *of == group).copied().collect();
-        of_group.into_iter().for_each(|(group, to)| self.end_outgoing(group, to));
+        for (group, to) in of_group {
+            self.end_outgoing(group, to);
+        }
     }
 
     /// Sends as much as the send windows allow.

@@ -47,7 +47,10 @@ impl PartialFiles {
 
     /// The job for the queued pieces of one group, unless one is in flight.
     pub fn next_job(&mut self) -> Option<Vec<DiskOp>> {
-        let group = self.queue.front().filter(|_| self.writing.is_none())?.0;
+        if self.writing.is_some() {
+            return None;
+        }
+        let group = self.queue.front()?.0;
         let pieces = self.take_queued(group);
         let mut ops = Vec::new();
         let file = self.files.entry(group).or_insert_with(|| {
@@ -128,7 +131,9 @@ mod tests {
     #[test]
     fn a_slow_disk_gets_a_limited_backlog_in_one_write() {
         let files = &mut PartialFiles::default();
-        (0..100).for_each(|_| append(files, 0));
+        for _ in 0..100 {
+            append(files, 0);
+        }
         assert_eq!(next_writes(files), [32]);
         append(files, 1);
         append(files, 0);

@@ -1,9 +1,11 @@
 //! The follower's side of a transfer: collects the tables and slots, and writes the snapshot file.
 
-use super::{Claims, CompleteSnapshot, Incoming, Offer, PartialFiles, Piece, SnapshotTransfers, expiry};
+use super::{
+    Claims, CompleteSnapshot, Incoming, Offer, PartialFiles, Piece, SnapshotTransfers, TablesPiece, expiry,
+};
 use bytes::{Bytes, BytesMut};
 use instruments::marks::{Mark, reached};
-use proto::ids::{GroupId, NodeId, Slot};
+use proto::ids::{GroupId, Slot};
 use proto::limits::SNAPSHOT_CHUNK_BYTES;
 use proto::peer::{Message, SnapshotStep};
 use proto::time::Mono;
@@ -66,7 +68,9 @@ impl SnapshotTransfers {
             } else {
                 Some(state)
             };
-            other.into_iter().for_each(|slot| self.remains.take_slot(slot));
+            if let Some(slot) = other {
+                self.remains.take_slot(slot);
+            }
         }
         let lacking: BTreeSet<Slot> =
             digests.keys().filter(|slot| !have.contains_key(slot)).copied().collect();
@@ -103,12 +107,11 @@ impl SnapshotTransfers {
     pub fn tables(
         &mut self,
         group: GroupId,
-        from: NodeId,
-        (transfer, offset): (u64, u64),
-        data: &Bytes,
+        piece: TablesPiece,
         now: Mono,
         outbox: &mut Outbox,
     ) -> Option<Bytes> {
+        let TablesPiece { from, transfer, offset, data } = piece;
         let incoming = self.incoming.get_mut(&group)?;
         if incoming.transfer != transfer || incoming.from != from || incoming.tables.is_some() {
             return None;
@@ -118,7 +121,7 @@ impl SnapshotTransfers {
             self.abandon_incoming(group);
             return None;
         }
-        incoming.arriving.extend_from_slice(data);
+        incoming.arriving.extend_from_slice(&data);
         let is_last = incoming.arriving.len() as u64 == incoming.tables_bytes;
         if is_last {
             incoming.tables = Some(std::mem::take(&mut incoming.arriving).freeze());
@@ -146,7 +149,9 @@ impl SnapshotTransfers {
             return Ok(());
         }
         incoming.acknowledge(group, data.len(), now, outbox);
-        let data = match fragment.map(|place| incoming.large_piece.add((slot, number), place, &data)) {
+        let joined = fragment
+            .map(|(offset, rest_bytes)| incoming.large_piece.add((slot, number), offset, rest_bytes, &data));
+        let data = match joined {
             None => data,
             Some(Ok(Some(whole))) => whole,
             Some(Ok(None)) => return Ok(()),
@@ -203,9 +208,10 @@ impl SnapshotTransfers {
     pub fn begin_writing(&mut self, occupied: Option<GroupId>) -> Vec<GroupId> {
         let mut begun = Vec::new();
         for (group, incoming) in &mut self.incoming {
-            let Some(tables) = incoming.tables.clone().filter(|_| incoming.lacking.is_empty()) else {
+            if !incoming.lacking.is_empty() {
                 continue;
-            };
+            }
+            let Some(tables) = incoming.tables.clone() else { continue };
             if occupied != Some(*group) && incoming.writer.is_none() {
                 let slots = incoming.have.iter().map(|(slot, state)| (*slot, state.clone())).collect();
                 incoming.writer = Some(SnapshotWriter::new(*group, incoming.point.clone(), slots, tables));
@@ -252,7 +258,9 @@ impl SnapshotTransfers {
     /// that remove the partial file.
     pub fn forget_partial(&mut self, group: GroupId) -> Vec<DiskOp> {
         let kept = self.attempts.get_mut(&group).map(|attempts| std::mem::take(&mut attempts.kept));
-        kept.into_iter().flatten().for_each(|(_, slot)| self.remains.take_slot(slot));
+        for (_, slot) in kept.into_iter().flatten() {
+            self.remains.take_slot(slot);
+        }
         self.partials.remove(group)
     }
 
@@ -260,7 +268,9 @@ impl SnapshotTransfers {
     pub fn abandon_incoming(&mut self, group: GroupId) {
         if let Some(Incoming { have, assembler, fetched, .. }) = self.incoming.remove(&group) {
             reached(Mark::TransferAbandoned);
-            assembler.into_iter().for_each(|(_, unfinished)| self.remains.take_slot(unfinished.into_slot()));
+            if let Some((_, unfinished)) = assembler {
+                self.remains.take_slot(unfinished.into_slot());
+            }
             self.keep(group, have);
             self.attempts.entry(group).or_default().has_stalled = fetched == 0;
         }

@@ -88,8 +88,12 @@ mod tests {
 
     /// Each group is as large as its number, and the budget is 10.
     fn grant(turns: &mut Turns, released: &[u32], requested: &[u32], priority: Priority) -> Vec<u32> {
-        released.iter().for_each(|group| turns.release(GroupId(*group)));
-        requested.iter().for_each(|group| turns.request(GroupId(*group), 0, 0, priority));
+        for group in released {
+            turns.release(GroupId(*group));
+        }
+        for group in requested {
+            turns.request(GroupId(*group), 0, 0, priority);
+        }
         turns.grant(10, |group| Some(group.0.into())).into_iter().map(|(group, _)| group.0).collect()
     }
 

@@ -208,7 +208,11 @@ impl Snapshots {
         let Some((id, group)) = due else { return false };
         let point = group.point();
         let frozen = group.machine.freeze();
-        let base = self.stored.get_mut(&id).and_then(|stored| stored.full.as_mut()).filter(|_| allows_deltas);
+        let base = if allows_deltas {
+            self.stored.get_mut(&id).and_then(|stored| stored.full.as_mut())
+        } else {
+            None
+        };
         let (data_bytes, base) =
             base.and_then(|base| Some((base.admit_delta(&frozen.slots)?, &*base))).unzip();
         let full = base.is_none().then(|| Base::new(point.index, &frozen.slots));

@@ -118,9 +118,10 @@ impl Group {
     ) {
         for position in 0..self.point_in_time_snapshots.len() {
             let PointInTimeSnapshot::Wanted(at) = self.point_in_time_snapshots[position] else { continue };
-            let comes = match ctx.facts.planted().is(Planted::CaptureByOwnClock) {
-                true => Timestamp::from_wall_ms(ctx.facts.now.wall_ms),
-                false => self.machine.time_of(entry),
+            let comes = if ctx.facts.planted().is(Planted::CaptureByOwnClock) {
+                Timestamp::from_wall_ms(ctx.facts.now.wall_ms)
+            } else {
+                self.machine.time_of(entry)
             };
             if ends_before(&self.machine, entry, comes, at) {
                 let index = LogIndex(next.0 - 1);
@@ -199,7 +200,9 @@ impl Group {
     pub fn store_point_in_time(&mut self, at: Timestamp, file: Arc<dyn StoredFile>, remains: &mut LazyFree) {
         let snapshot = self.point_in_time_snapshots.iter_mut().find(|snapshot| snapshot.at() == at);
         if let Some(PointInTimeSnapshot::Kept(kept)) = snapshot {
-            kept.store(file).slots.into_iter().for_each(|(_, slot)| remains.take_slot(slot));
+            for (_, slot) in kept.store(file).slots {
+                remains.take_slot(slot);
+            }
         }
     }
 
@@ -207,7 +210,9 @@ impl Group {
     pub fn release_point_in_time(&mut self, at: Timestamp, remains: &mut LazyFree) {
         for snapshot in self.point_in_time_snapshots.extract_if(.., |snapshot| snapshot.at() == at) {
             if let PointInTimeSnapshot::Kept(kept) = snapshot {
-                kept.content.slots.into_iter().for_each(|(_, slot)| remains.take_slot(slot));
+                for (_, slot) in kept.content.slots {
+                    remains.take_slot(slot);
+                }
             }
         }
     }

@@ -57,7 +57,7 @@ impl ReplayWork {
                 most = most.max(Some((work, group.id)));
             }
         }
-        most.filter(|_| total > MAX_REPLAY_WORK).map(|(_, id)| id)
+        if total > MAX_REPLAY_WORK { most.map(|(_, id)| id) } else { None }
     }
 
     /// The size limit for the next piece of the snapshot in progress, whichever group it is of.

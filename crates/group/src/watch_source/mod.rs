@@ -84,7 +84,8 @@ impl Sources {
     /// Accepts a pull for a group that this worker leads. It replaces an older one of its sender.
     pub fn hold(
         &mut self,
-        (id, group): (GroupId, &Group),
+        id: GroupId,
+        group: &Group,
         sender: (CoordinatorId, PullId),
         pull: &Pull,
         now: Mono,
@@ -137,8 +138,7 @@ impl Sources {
                 has_proposed |= held.propose(group, &mut unrecorded, ctx);
             }
             let shard = group.shard();
-            let Some(pulled) = shard.and_then(|shard| held.reply(shard, (now, wall_ms), ctx.page_bytes))
-            else {
+            let Some(pulled) = shard.and_then(|shard| held.reply(shard, now, wall_ms, ctx.page_bytes)) else {
                 return true;
             };
             is_truncated |= matches!(&pulled, Pulled::Page(page) if page.up_to < held.scanned);
@@ -203,12 +203,7 @@ impl HeldPull {
         group.leader_state.proposals_wait()
     }
 
-    fn reply(
-        &mut self,
-        shard: &ShardMachine,
-        (now, wall_ms): (Mono, u64),
-        page_bytes: usize,
-    ) -> Option<Pulled> {
+    fn reply(&mut self, shard: &ShardMachine, now: Mono, wall_ms: u64, page_bytes: usize) -> Option<Pulled> {
         let arrived = self.arrived;
         let present = self.present;
         let wanted = self.pull.kind.wanted();

@@ -62,9 +62,10 @@ pub(super) fn changed_keys(shard: &ShardMachine, after: Timestamp) -> (Timestamp
 /// The changes of the keys from [`changed_keys`], which save a sleeping feed a round trip. There
 /// are none if they are large, or if a lock may add another.
 pub(super) fn attached(shard: &ShardMachine, after: Timestamp, up_to: Timestamp) -> Vec<StoredChange> {
-    let Some(history) = shard.change_history().filter(|_| shard.batches().prepared().is_none()) else {
+    let Some(history) = shard.change_history() else { return Vec::new() };
+    if shard.batches().prepared().is_some() {
         return Vec::new();
-    };
+    }
     let changes = || history.after(after).take_while(|change| change.at <= up_to);
     let add = |bytes: usize, change: &StoredChange| {
         Some(bytes + change.weight_bytes()).filter(|it| *it <= ATTACHED_BYTES)
@@ -77,12 +78,12 @@ pub(super) fn attached(shard: &ShardMachine, after: Timestamp, up_to: Timestamp)
 ///
 /// Every reply has them, because a batch can lock more keys in later entries.
 pub(super) fn with_locked_keys(shard: &ShardMachine, mut keys: Vec<Bytes>) -> Option<Vec<Bytes>> {
-    let prepared = shard
-        .batches()
-        .prepared()
-        .filter(|_| !shard.arbitration().planted().is(Planted::SharedPullIgnoresLocks));
-    let is_recorded = |key: &&Bytes| shard.change_history().is_some_and(|history| history.records(key));
-    keys.extend(prepared.into_iter().flat_map(|part| part.locks.named()).filter(is_recorded).cloned());
+    if let Some(part) = shard.batches().prepared()
+        && !shard.arbitration().planted().is(Planted::SharedPullIgnoresLocks)
+    {
+        let is_recorded = |key: &&Bytes| shard.change_history().is_some_and(|history| history.records(key));
+        keys.extend(part.locks.named().iter().filter(is_recorded).cloned());
+    }
     keys.dedup();
     let bytes: usize = keys.iter().map(|key| 4 + key.len()).sum();
     (bytes <= MAX_FORWARDED_REPLY_BYTES).then_some(keys)

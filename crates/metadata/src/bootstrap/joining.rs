@@ -75,7 +75,9 @@ impl Joining {
     /// Advances time and handles an optional message.
     pub fn step(&mut self, now: Mono, message: Option<BootstrapMessage>) -> Vec<JoinOutput> {
         let mut out = Vec::new();
-        if let Some(message) = message.filter(|_| !self.is_over) {
+        if let Some(message) = message
+            && !self.is_over
+        {
             let peer = message.sender.peer;
             match message.stage {
                 Stage::Welcome { set, node, index, metadata } => {

@@ -43,7 +43,9 @@ impl Planner<'_> {
     /// Whether the replica fits, and its move would not wait for a silent node.
     pub(super) fn can_move(&self, group: GroupId, now: &ReplicaSet, from: NodeId, to: NodeId) -> bool {
         let mut voters = voter_nodes(now);
-        voters.iter_mut().filter(|node| **node == from).for_each(|node| *node = to);
+        for node in voters.iter_mut().filter(|node| **node == from) {
+            *node = to;
+        }
         self.budget.fits_with_headroom(group, from, to) && !self.would_wait(now, &voters)
     }
 
@@ -56,9 +58,8 @@ impl Planner<'_> {
     pub(super) fn begin(&mut self, exchange: Exchange) -> Planned {
         let Exchange { group, from, to, why } = exchange;
         let now = self.state.membership.groups[&group].now.clone();
-        let planned = |replica: ReplicaId| match replica.node() == from {
-            true => PlannedReplica::New(to),
-            false => PlannedReplica::Kept(replica),
+        let planned = |replica: ReplicaId| {
+            if replica.node() == from { PlannedReplica::New(to) } else { PlannedReplica::Kept(replica) }
         };
         let mut voters: Vec<PlannedReplica> = now.iter().map(planned).collect();
         self.account(group, &now, &voters);

@@ -30,7 +30,9 @@ pub fn assess(state: &MetadataState, situation: &Situation, change: &Change) -> 
         return Impact::default();
     }
     // Moves in progress are planned again. Missing reports only delay moves briefly.
-    after.membership.groups.values_mut().for_each(|placement| placement.next = None);
+    for placement in after.membership.groups.values_mut() {
+        placement.next = None;
+    }
     let mut situation = situation.clone();
     situation.capacities.needs_reports = false;
     let forecast = || Forecast::new(&after, &situation);
@@ -198,11 +200,10 @@ impl<'a> Forecast<'a> {
                 (_, 1) => "the cluster then tolerates the failure of one node".to_owned(),
                 _ => format!("the cluster then tolerates the failure of {failures} nodes"),
             };
-            warnings.push(match replicas < replicas_now {
-                true => {
-                    format!("the replicas of each shard fall from {replicas_now} to {replicas}; {effect}")
-                }
-                false => format!("fault tolerance falls; {effect}"),
+            warnings.push(if replicas < replicas_now {
+                format!("the replicas of each shard fall from {replicas_now} to {replicas}; {effect}")
+            } else {
+                format!("fault tolerance falls; {effect}")
             });
         }
         let survives_regions = |voters: Vec<NodeId>| {

@@ -45,15 +45,19 @@ impl Planner<'_> {
         let pairs = light.iter().flat_map(|to| heavy.iter().map(move |from| (*from, *to)));
         pairs
             .filter(|(from, to)| is_uneven(from.1, to.1) && self.pools.of(from.0) == self.pools.of(to.0))
-            .find_map(|(from, to)| self.best_move(from, to, must_be_efficient))
+            .find_map(|((from, source), (to, target))| {
+                self.best_move(from, source, to, target, must_be_efficient)
+            })
     }
 
     /// Among the shards with about the highest gain, the one that best spreads the shards of both
     /// nodes over their workers.
     fn best_move(
         &self,
-        (from, source): (NodeId, &Host),
-        (to, target): (NodeId, &Host),
+        from: NodeId,
+        source: &Host,
+        to: NodeId,
+        target: &Host,
         must_be_efficient: bool,
     ) -> Option<Exchange> {
         let gain_of = |group: &GroupId| {
@@ -67,14 +71,15 @@ impl Planner<'_> {
         let (group, _) = similar.max_by_key(|(group, _)| {
             self.loads.spacing(target, *group) - self.loads.spacing(source, *group)
         })?;
-        let why = match has_more_replicas(source, target) {
-            true => format!(
+        let why = if has_more_replicas(source, target) {
+            format!(
                 "{} moves from node {from}, which has {} replicas, to node {to}, which has {}.",
                 name(group),
                 source.shards().len(),
                 target.shards().len()
-            ),
-            false => format!("{} moves from node {from} to node {to}, which has more room.", name(group)),
+            )
+        } else {
+            format!("{} moves from node {from} to node {to}, which has more room.", name(group))
         };
         Some(Exchange { group, from, to, why })
     }
@@ -92,9 +97,10 @@ impl Planner<'_> {
 
 /// Whether a shard of some size could move between these nodes.
 fn is_uneven(source: &Host, target: &Host) -> bool {
-    match source.is_cache() {
-        true => source.outnumbers(target),
-        false => is_far_below(target.load(), source.load()) || has_more_replicas(source, target),
+    if source.is_cache() {
+        source.outnumbers(target)
+    } else {
+        is_far_below(target.load(), source.load()) || has_more_replicas(source, target)
     }
 }
 
@@ -109,9 +115,10 @@ fn gain(source: &Host, target: &Host, bytes: u128, must_be_efficient: bool) -> O
     }
     let evens_counts =
         || has_more_replicas(source, target) && source.is_typical(bytes) && target.is_typical(bytes);
-    let is_allowed = match 2 * received <= before + left {
-        true => is_far_below(received, before) || evens_counts(),
-        false => is_far_below(received, before) && !must_be_efficient,
+    let is_allowed = if 2 * received <= before + left {
+        is_far_below(received, before) || evens_counts()
+    } else {
+        is_far_below(received, before) && !must_be_efficient
     };
     (is_allowed && received < before).then(|| before - left.max(received))
 }

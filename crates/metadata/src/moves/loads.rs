@@ -65,7 +65,7 @@ impl Host {
     }
 }
 
-/// See the module documentation.
+/// The load of each node, and the sizes of the shards that make it up.
 pub(super) struct Loads {
     hosts: BTreeMap<NodeId, Host>,
     sizes: BTreeMap<GroupId, u128>,
@@ -92,7 +92,9 @@ impl Loads {
         let mut loads = Loads { hosts: hosts.iter().map(|node| (*node, host(node))).collect(), sizes };
         for (group, placement) in shards() {
             let replicas = placement.next.as_ref().unwrap_or(&placement.now);
-            replicas.iter().for_each(|replica| loads.add(*group, replica.node()));
+            for replica in replicas.iter() {
+                loads.add(*group, replica.node());
+            }
         }
         for (node, host) in &mut loads.hosts {
             host.is_measured |= capacities.nodes.contains_key(node)

@@ -223,7 +223,7 @@ impl<'a> Planner<'a> {
                 || self.state.membership.removed.contains(node)
         };
         let lost: Vec<NodeId> = replicas.voters.iter().map(|voter| voter.node()).filter(is_lost).collect();
-        lost.first().filter(|_| replicas.voters.len() - lost.len() < replicas.needed()).copied()
+        if replicas.voters.len() - lost.len() < replicas.needed() { lost.first().copied() } else { None }
     }
 
     /// Counts the change of a group from `now` to `replicas` in the loads and the budget.

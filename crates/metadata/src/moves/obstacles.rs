@@ -12,12 +12,12 @@ pub fn obstacles(state: &MetadataState, situation: &Situation) -> Vec<String> {
         let now = &placement.now;
         let target = planner.target(*group, now);
         let next = placement.next.as_ref().map_or_else(|| target.voter_nodes(), voter_nodes);
-        let shortage = target.shortage.filter(|_| placement.next.is_none());
+        let has_shortage = target.shortage.is_some() && placement.next.is_none();
         if !planner.has_quorum(&voter_nodes(now)) {
             no_quorum.push(*group);
         } else if target.lacks_room() && placement.next.is_none() {
             no_room.push(*group);
-        } else if shortage.is_some() || next.iter().any(|node| !planner.is_reachable(*node)) {
+        } else if has_shortage || next.iter().any(|node| !planner.is_reachable(*node)) {
             waiting.push(*group);
         } else if group.shard().is_some() && next.len() < state.map.replication_factor as usize {
             reduced.push(*group);
@@ -33,7 +33,9 @@ pub fn obstacles(state: &MetadataState, situation: &Situation) -> Vec<String> {
     if !no_room.is_empty() {
         sentences.push(format!("No node has room for a replica of {}. {MAKE_ROOM}.", groups(&no_room)));
     }
-    if let Some(silent) = planner.silent_hosts().filter(|_| !waiting.is_empty()) {
+    if let Some(silent) = planner.silent_hosts()
+        && !waiting.is_empty()
+    {
         sentences.push(format!(
             "No reply from {silent}, which affects {}. Start it, replace it, or remove it with `quartet remove NODE --force`.",
             groups(&waiting)

@@ -19,7 +19,7 @@ pub(super) struct Share {
     pub(super) learners: usize,
 }
 
-/// See the module documentation. Pools are numbered, and the voting ones come first.
+/// The division of the nodes into pools. Pools are numbered, and the voting ones come first.
 pub(super) struct Pools {
     of_nodes: BTreeMap<NodeId, usize>,
     /// For each pool, the number of nodes that may have replicas.

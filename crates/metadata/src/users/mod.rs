@@ -62,9 +62,10 @@ pub struct UserChange {
 impl Users {
     pub(crate) fn apply(&mut self, change: &UserChange) -> ChangeOutcome {
         if change.revision != self.revision {
-            return match self.change_after(change.revision) == Some(change.id) {
-                true => ChangeOutcome::Unchanged,
-                false => ChangeOutcome::Rejected(Rejection::UsersChanged),
+            return if self.change_after(change.revision) == Some(change.id) {
+                ChangeOutcome::Unchanged
+            } else {
+                ChangeOutcome::Rejected(Rejection::UsersChanged)
             };
         }
         let mut next = self.clone();

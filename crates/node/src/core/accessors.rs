@@ -49,7 +49,8 @@ impl Core {
         self.env.replicas.groups.values_mut().flat_map(|group| group.take_applied()).collect()
     }
 
-    /// The same for the results of reads in runs. Each has the ID of its connection's next request.
+    /// Returns the results of the reads in runs since the last call. Each has the ID of its
+    /// connection's next request. Empty unless `Config::record_applied` is set.
     pub fn take_reads_in_runs(&mut self) -> Vec<Output> {
         self.reads.take_recorded()
     }
@@ -188,7 +189,10 @@ impl Core {
     /// shards, and none of those has just moved away from a region peer.
     pub fn keeps_sessions_available(&self) -> bool {
         let env = &self.env;
-        let Some(cut) = self.stable.cut().filter(|_| !self.stable.has_former_peer()) else { return false };
+        let Some(cut) = self.stable.cut() else { return false };
+        if self.stable.has_former_peer() {
+            return false;
+        }
         let is_ready = |id: GroupId| {
             let Some(shard) = env.replicas.shard_machine(id) else {
                 return false;
@@ -305,7 +309,11 @@ impl Core {
         let near = || env.facts.metadata.members.keys().copied().filter(is_near);
         let is_site =
             || !geography.may_vote(env.facts.me) && 2 * near().filter(is_usable).count() >= near().count();
-        leader.filter(is_near).or_else(|| near().find(is_usable).filter(|_| leader.is_some() || is_site()))
+        if leader.as_ref().is_some_and(is_near) {
+            return leader;
+        }
+        let usable = near().find(is_usable)?;
+        if leader.is_some() || is_site() { Some(usable) } else { None }
     }
 
     /// The leader of a group according to its local replica, so that a partitioned node shows no
@@ -474,8 +482,8 @@ impl Core {
     ) -> Option<ShardLog> {
         let group = self.env.replicas.groups.get(&shard.group())?;
         let applied = group.log_position();
-        let page = after
-            .and_then(|after| self.env.archive.read(shard, (group.machine(), applied), after, max_bytes));
+        let page =
+            after.and_then(|after| self.env.archive.read(shard, group.machine(), applied, after, max_bytes));
         Some(ShardLog { shard, applied, page })
     }
 

@@ -88,7 +88,9 @@ impl Core {
                 if core == CoreId::FIRST && !self.env.facts.layout.is_first() {
                     // The first worker has the links, so this one receives no heartbeats either.
                     let peers: Vec<NodeId> = self.env.outputs.outbox.reachable().collect();
-                    peers.into_iter().for_each(|node| self.hold_elections(node));
+                    for node in peers {
+                        self.hold_elections(node);
+                    }
                 }
                 if core != CoreId::FIRST && self.env.facts.layout.is_first() {
                     self.with_tentative(|tentative, ctx| tentative.sibling_is_busy(ctx, core));

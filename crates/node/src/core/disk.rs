@@ -98,7 +98,9 @@ impl Core {
             self.install_restored(id);
             self.env.replicas.dirty.insert(id);
         }
-        finish_rebuild.into_iter().for_each(|id| self.finish_rebuild(id));
+        for id in finish_rebuild {
+            self.finish_rebuild(id);
+        }
         self.with_tentative(|tentative, ctx| tentative.journal_synced(ctx, journal));
         if self.stable.is_on() {
             self.with_stable(|stable, ctx| stable.journal_synced(ctx, journal));

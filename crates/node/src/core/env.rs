@@ -17,7 +17,7 @@ use worker::memory::Memory;
 use worker::status::BatchStats;
 use worker::time::Clock;
 
-/// See the module documentation.
+/// The parts of a worker that several components use.
 pub(super) struct Env {
     /// What the worker knows. Components only read it.
     pub(super) facts: Facts,

@@ -45,8 +45,12 @@ impl Core {
             env.outputs.outbox.set_hops(self.mesh.hops());
             self.siblings.broadcast_view(&env.facts, &env.log, &mut env.outputs.outbox);
         }
-        changes.lost.into_iter().for_each(|node| self.route_changed(node, RouteChange::Lost));
-        changes.gained.into_iter().for_each(|node| self.route_changed(node, RouteChange::Gained));
+        for node in changes.lost {
+            self.route_changed(node, RouteChange::Lost);
+        }
+        for node in changes.gained {
+            self.route_changed(node, RouteChange::Gained);
+        }
         for (node, via) in changes.rerouted {
             // New frames would overtake those that wait for a retransmission. Readers of a later
             // weak write would then depend on one that has not arrived.
@@ -134,8 +138,10 @@ impl Core {
         let env = &mut self.env;
         let is_member = |node| env.facts.metadata.members.contains_key(&node);
         let makes_sense = addresses.source != env.facts.me && is_member(addresses.source);
-        let hop = self.mesh.relay(addresses.destination, came_from).filter(|_| makes_sense);
-        if let Some((to, frame)) = hop.and_then(|hop| Some((hop, Frame::relayed(frame)?))) {
+        if makes_sense
+            && let Some(to) = self.mesh.relay(addresses.destination, came_from)
+            && let Some(frame) = Frame::relayed(frame)
+        {
             env.outputs.events.push(Event::Relayed { bytes: frame.len() as u64 });
             env.outputs.out.push(worker::io::Output::Relay { to, frame });
         }

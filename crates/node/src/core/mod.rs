@@ -291,7 +291,7 @@ impl Core {
         if ClientTimes::converts(&self.env.facts, &body.command) {
             return None;
         }
-        let found = self.with_reads(|reads, ctx| reads.read_in_run(ctx, (connection, next), body))?;
+        let found = self.with_reads(|reads, ctx| reads.read_in_run(ctx, connection, next, body))?;
         self.record_use(body);
         Some(found)
     }
@@ -571,7 +571,7 @@ impl Core {
     /// Passes on what a group has produced for other parts of the node.
     fn hand_over_results(&mut self, id: GroupId, results: PumpResults) {
         let env = &mut self.env;
-        let PumpResults { snapshots_wanted: wanted, hashed, published, steps } = results;
+        let PumpResults { snapshots_wanted, hashed, published, steps } = results;
         for (index, digest) in hashed {
             self.replica_changes.with_digests(&env.facts, &env.replicas, &mut env.outputs, |digests, ctx| {
                 digests.hashed(ctx, id, index, digest)
@@ -589,9 +589,9 @@ impl Core {
                 None,
             );
         }
-        wanted.into_iter().for_each(|wanted| {
-            self.transfers.offer_snapshot(&env.facts, &mut env.replicas, &mut env.outputs, id, wanted)
-        });
+        for wanted in snapshots_wanted {
+            self.transfers.offer_snapshot(&env.facts, &mut env.replicas, &mut env.outputs, id, wanted);
+        }
     }
 
     /// Frees a part of the deleted data.

@@ -88,7 +88,7 @@ impl Core {
             if let Message::Consensus { group, from: replica, to, message } = message
                 && self.env.facts.layout.has(*group)
             {
-                self.consensus_message(source, *group, (*replica, *to), message);
+                self.consensus_message(source, *group, *replica, *to, message);
                 continue;
             }
             let Some(message) = next else { break };
@@ -122,9 +122,10 @@ impl Core {
 
     #[inline]
     pub(super) fn message_of_peer(&mut self, sender: CoordinatorId, message: Message) {
-        match owns_keys(&self.env.facts, &self.env.replicas, &message) {
-            true => self.message(sender, message),
-            false => self.env.outputs.reject(sender.node(), "a request for keys of another shard".to_owned()),
+        if owns_keys(&self.env.facts, &self.env.replicas, &message) {
+            self.message(sender, message);
+        } else {
+            self.env.outputs.reject(sender.node(), "a request for keys of another shard".to_owned());
         }
     }
 
@@ -156,7 +157,7 @@ impl Core {
             Message::Health(report) => env.health.reported(&mut env.facts, from, report),
             Message::Links { .. } => {} // only from other nodes, and handled with their frame
             Message::Consensus { group, from: replica, to, mut message } => {
-                self.consensus_message(from, group, (replica, to), &mut message);
+                self.consensus_message(from, group, replica, to, &mut message);
             }
             Message::ForwardWrite { group, forward } => self.forwarded_write(group, forward),
             Message::WriteReply { group, incarnation, number, outcome, dots, lookups } => {
@@ -309,7 +310,9 @@ impl Core {
             Message::Batch { group, message } => self.batch_message(from, group, message),
             Message::Unlocked { group } => self.coordinator.keys_unlocked(from, group),
             Message::Resent { group: id } => {
-                env.replicas.groups.get_mut(&id).into_iter().for_each(|group| group.writes_resent(sender));
+                if let Some(group) = env.replicas.groups.get_mut(&id) {
+                    group.writes_resent(sender);
+                }
                 env.replicas.dirty.insert(id);
             }
             Message::SequencerReplies { incarnation, replies } => {
@@ -348,7 +351,8 @@ impl Core {
         &mut self,
         from: NodeId,
         id: GroupId,
-        (replica, to): (ReplicaId, ReplicaId),
+        replica: ReplicaId,
+        to: ReplicaId,
         message: &mut ConsensusMessage,
     ) {
         let env = &mut self.env;

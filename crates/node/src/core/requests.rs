@@ -114,7 +114,7 @@ impl Core {
             | EntryAction::Return(_)
             | EntryAction::Sequence { .. } => false,
         };
-        let refused = growth_rejection(false, &env.facts.disk_health).filter(|_| grows);
+        let refused = if grows { growth_rejection(false, &env.facts.disk_health) } else { None };
         if refused.is_some() {
             reached(Mark::WriteRefusedForMemory);
         }
@@ -173,7 +173,9 @@ impl Core {
     pub(super) fn handle_early_messages(&mut self) -> bool {
         let due = self.participant.take_early(&self.env.replicas.groups);
         let has_any = !due.is_empty();
-        due.into_iter().for_each(|(from, id, message)| self.batch_message(from, id, message));
+        for (from, id, message) in due {
+            self.batch_message(from, id, message);
+        }
         has_any
     }
 
@@ -283,13 +285,13 @@ impl Core {
                 );
             }
             ReadRequirement::Session { session, max_staleness_ms } => {
-                self.weak_read(id, (read, Weak::Read), Some(session), max_staleness_ms);
+                self.weak_read(id, read, Weak::Read, Some(session), max_staleness_ms);
             }
             ReadRequirement::AtCut { session, max_staleness_ms } => {
-                self.weak_read(id, (read, Weak::SequentialRead), Some(session), max_staleness_ms);
+                self.weak_read(id, read, Weak::SequentialRead, Some(session), max_staleness_ms);
             }
             ReadRequirement::Nothing { max_staleness_ms } => {
-                self.weak_read(id, (read, Weak::Read), None, max_staleness_ms)
+                self.weak_read(id, read, Weak::Read, None, max_staleness_ms)
             }
             ReadRequirement::UpTo { at, dots, max_staleness_ms } => {
                 self.safe_read(id, PendingRead { dots, ..read }, at, max_staleness_ms);
@@ -306,7 +308,8 @@ impl Core {
     fn weak_read(
         &mut self,
         id: GroupId,
-        (read, kind): (PendingRead, fn(Read) -> Weak),
+        read: PendingRead,
+        kind: fn(Read) -> Weak,
         session: Option<Session>,
         max_staleness_ms: Option<u64>,
     ) {
@@ -354,7 +357,7 @@ impl Core {
     /// Handles a sequential read. Any replica may serve it once its safe time has reached `at` and
     /// the staleness bound.
     fn safe_read(&mut self, id: GroupId, read: PendingRead, at: Timestamp, max_staleness_ms: Option<u64>) {
-        let requester = (read.coordinator, read.incarnation, read.id);
+        let PendingRead { coordinator, incarnation, id: read_id, .. } = read;
         // The bound counts from this moment. A replica that lacks the time asks the leader for the
         // present, so that the next reader need not ask again.
         let bound = self.oldest(max_staleness_ms);
@@ -364,12 +367,19 @@ impl Core {
         let at = at.max(bound.unwrap_or_default());
         let Some(group) = self.env.replicas.groups.get_mut(&id) else {
             let why = RejectReason::NotLeader { leader: NodeId(0) };
-            return read_not_taken(&mut self.env.outputs.outbox, id, requester, why);
+            return read_not_taken(&mut self.env.outputs.outbox, id, coordinator, incarnation, read_id, why);
         };
         if group.add_replica_read(read, at, ask_for) {
             self.env.replicas.dirty.insert(id);
         } else {
-            read_not_taken(&mut self.env.outputs.outbox, id, requester, RejectReason::Busy);
+            read_not_taken(
+                &mut self.env.outputs.outbox,
+                id,
+                coordinator,
+                incarnation,
+                read_id,
+                RejectReason::Busy,
+            );
         }
     }
 

@@ -178,7 +178,9 @@ impl Core {
                 );
             }
         }
-        cores.iter_mut().for_each(|core| core.coordinator.learn_precedents(&all));
+        for core in cores {
+            core.coordinator.learn_precedents(&all);
+        }
     }
 
     fn replay(&mut self, id: GroupId, entries: Vec<ConsensusEntry>) {

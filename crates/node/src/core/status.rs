@@ -119,9 +119,10 @@ impl Core {
         let catching_up = self.readiness.groups_behind();
         let own = env.facts.routing.map().shards.iter().filter(|it| env.facts.layout.has(it.shard.group()));
         let members = env.facts.metadata.members.keys();
-        let part = match env.facts.layout.is_first() {
-            true => Part::First(Box::new(Status { taking_over, catching_up, ..self.status(now) })),
-            false => Part::Further(Box::new(Addition {
+        let part = if env.facts.layout.is_first() {
+            Part::First(Box::new(Status { taking_over, catching_up, ..self.status(now) }))
+        } else {
+            Part::Further(Box::new(Addition {
                 ready: self.readiness.are_replicas_ready(&env.replicas),
                 rebuilding: env.replicas.rebuilding.len(),
                 taking_over,
@@ -139,7 +140,7 @@ impl Core {
                 transfers: self.transfers.streams().in_progress(now.mono),
                 shards: own.map(|placement| self.shard_status(placement)).collect(),
                 windows: members.map(|node| (*node, env.outputs.outbox.window_usage(*node))).collect(),
-            })),
+            }))
         };
         CoreFigures { part, stats: self.info_stats(now) }
     }
@@ -330,7 +331,7 @@ impl Core {
             },
             state: state.to_owned(),
             heard_ms_ago,
-            round_trip: self.round_trip_status(id).filter(|_| state != "silent"),
+            round_trip: if state == "silent" { None } else { self.round_trip_status(id) },
             slow: env.outputs.outbox.standings().slowness(id).is_some(),
             slowness: env.health.slowness_of(id),
             fsync_us: env.health.fsync_us_of(id),

@@ -189,7 +189,9 @@ impl Core {
             (at_ms <= now.wall_ms && group.view().serves).then(|| (*id, Timestamp::from_wall_ms(at_ms)))
         };
         let due: Vec<(GroupId, Timestamp)> = self.env.replicas.groups.iter().filter_map(due).collect();
-        due.into_iter().for_each(|(id, at)| self.time_wanted(me, id, at));
+        for (id, at) in due {
+            self.time_wanted(me, id, at);
+        }
     }
 
     /// The timers that keep replicas equal, and their files short.

@@ -159,9 +159,10 @@ impl Core {
         let env = &mut self.env;
         if env.facts.routing.learn_leader(group, term, node) {
             self.coordinator.leader_changed();
-            match env.facts.layout.is_first() {
-                true => env.outputs.outbox.post_to_all(|| WorkerMessage::Leader(group, term, node)),
-                false => env.outputs.outbox.post(CoreId::FIRST, WorkerMessage::Leader(group, term, node)),
+            if env.facts.layout.is_first() {
+                env.outputs.outbox.post_to_all(|| WorkerMessage::Leader(group, term, node));
+            } else {
+                env.outputs.outbox.post(CoreId::FIRST, WorkerMessage::Leader(group, term, node));
             }
         }
     }

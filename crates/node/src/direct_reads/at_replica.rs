@@ -127,9 +127,10 @@ impl ReadContext<'_> {
             return Err(Uncovered::Other);
         }
         let now_ms = self.clock.peek(self.facts.now.wall_ms).max(shard.last()).wall_ms();
-        let safe = match uses_cut {
-            true => self.time_at_cut((id, shard), session, read).ok_or(Uncovered::Other)?,
-            false => shard.last(),
+        let safe = if uses_cut {
+            self.time_at_cut(id, shard, session, read).ok_or(Uncovered::Other)?
+        } else {
+            shard.last()
         };
         if query::needs_empty_entry(shard.state(), now_ms, read) {
             return Err(Uncovered::Expiry);
@@ -168,7 +169,8 @@ impl ReadContext<'_> {
     /// The time at which a session reads from the node's cut, if the keys have not changed since.
     fn time_at_cut(
         &self,
-        (id, shard): (GroupId, &ShardMachine),
+        id: GroupId,
+        shard: &ShardMachine,
         session: Timestamp,
         read: &Read,
     ) -> Option<Timestamp> {

@@ -224,7 +224,8 @@ impl DirectReads {
     pub(crate) fn read_in_run(
         &mut self,
         ctx: &mut ReadContext<'_>,
-        (connection, next): (ConnectionId, RequestId),
+        connection: ConnectionId,
+        next: RequestId,
         body: &Request,
     ) -> Option<DirectReadResult> {
         assert!(self.are_open, "a run needs the clock reading of the next flush");
@@ -283,9 +284,10 @@ impl DirectReads {
         if !is_plain || self.hold_back(connection) {
             return None;
         }
-        let session = match facts.config.planted.is(Planted::DirectReadPassesWrite) {
-            true => coordinator.session_time(connection),
-            false => coordinator.time_if_free(connection, group)?,
+        let session = if facts.config.planted.is(Planted::DirectReadPassesWrite) {
+            coordinator.session_time(connection)
+        } else {
+            coordinator.time_if_free(connection, group)?
         };
         let uses_cut = coordinator.uses_cut(connection, level);
         Some((DirectRead { group, level, session, uses_cut, may_use_lease: true }, read))
@@ -352,7 +354,8 @@ impl DirectReads {
             remote.reads -= 1;
             remote.was_sent_back |= found.is_none();
             let is_last = remote.reads == 0;
-            match found.filter(|_| !remote.was_sent_back) {
+            let found = if remote.was_sent_back { None } else { found };
+            match found {
                 Some(mut found) => {
                     if found.level == Level::Sequential {
                         // Its place follows the reads that have returned since it was sent.
@@ -442,13 +445,15 @@ pub(crate) fn forwarded_read(
         Some(view) => RejectReason::NotLeader { leader: view.leader.node() },
         None => RejectReason::NotLeader { leader: NodeId(0) },
     };
-    read_not_taken(outbox, id, (read.coordinator, read.incarnation, read.id), why);
+    read_not_taken(outbox, id, read.coordinator, read.incarnation, read.id, why);
 }
 
 pub(crate) fn read_not_taken(
     outbox: &mut Outbox,
     id: GroupId,
-    (coordinator, incarnation, read): (CoordinatorId, Incarnation, u64),
+    coordinator: CoordinatorId,
+    incarnation: Incarnation,
+    read: u64,
     why: RejectReason,
 ) {
     let what = RejectedRequest::Read(read);

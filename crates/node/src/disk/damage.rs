@@ -42,7 +42,7 @@ impl DamagedSnapshots {
         self.files.keys().copied()
     }
 
-    /// The same without the metadata group.
+    /// The damaged groups, without the metadata group.
     pub(crate) fn shards(&self) -> impl Iterator<Item = GroupId> + '_ {
         self.groups().filter(|id| *id != GroupId::METADATA)
     }

@@ -82,7 +82,9 @@ impl Backups {
         match order {
             ArchiveOrder::KeepBase(at) => {
                 let shards = replicas.groups.iter_mut().filter(|(id, _)| **id != GroupId::METADATA);
-                shards.for_each(|(_, group)| group.keep_base(at, facts.config.planted));
+                for (_, group) in shards {
+                    group.keep_base(at, facts.config.planted);
+                }
                 self.keep(facts, replicas, remains, at);
             }
             ArchiveOrder::KeepEntries(lease) => keep_entries(facts, replicas, archive, outbox, lease),
@@ -95,7 +97,9 @@ impl Backups {
     /// Releases the state as of this time.
     pub(crate) fn release(&mut self, replicas: &mut Replicas, remains: &mut LazyFree, at: Timestamp) {
         self.leases.remove(&at);
-        replicas.groups.values_mut().for_each(|group| group.release_point_in_time(at, remains));
+        for group in replicas.groups.values_mut() {
+            group.release_point_in_time(at, remains);
+        }
     }
 
     /// See `Core::point_in_time_in_memory`.
@@ -103,7 +107,10 @@ impl Backups {
         &self,
         replicas: &'a Replicas,
     ) -> Option<(GroupId, &'a CapturedState)> {
-        let groups = replicas.groups.iter().filter(|_| !self.leases.is_empty());
+        if self.leases.is_empty() {
+            return None;
+        }
+        let groups = replicas.groups.iter();
         let mut all = groups.flat_map(|(id, group)| group.points_in_time().iter().map(|it| (*id, it)));
         all.find_map(|(id, snapshot)| match snapshot {
             PointInTimeSnapshot::Kept(kept) if kept.stored.is_none() => Some((id, &**kept)),

@@ -12,7 +12,7 @@
 
 use crate::disk::damage::{DamagedSnapshots, unreplicated_groups};
 use crate::disk::start_error::StartError;
-use crate::members::forced_recovery::{self, force_recover};
+use crate::members::forced_recovery::{self, MetadataCopy, force_recover};
 use crate::members::local_metadata::outdated;
 use consensus::{InitialState, Replica, bootstrap_point};
 use group::Group;
@@ -93,11 +93,12 @@ impl RecoveredCore {
         }
         let mut pending = PendingEntries { deferred, newest: BTreeMap::new() };
         let needs_whole_log = |id| {
-            let replicas = (log.replica(id), log.gone(id));
+            let here = log.replica(id);
+            let gone = log.gone(id);
             config.planted.is(Planted::AppliedAtRecovery)
                 || copy
                     .as_ref()
-                    .is_some_and(|(_, copy)| forced_recovery::wanted(id, me, copy, replicas).is_some())
+                    .is_some_and(|(_, copy)| forced_recovery::wanted(id, me, copy, here, gone).is_some())
         };
         load_deferred(pending.deferred.split_off(needs_whole_log), disk, &mut recovered)?;
         let mut journal = recovered.groups.remove(&JOURNAL).unwrap_or_default();
@@ -120,9 +121,9 @@ impl RecoveredCore {
                 Some((_, copy)) => copy.membership.groups.get(&id).and_then(|placement| placement.on(me)),
                 None => initial_members.contains(&me).then_some(bootstrap_replica(me)),
             };
-            let replicas = (found.replica, found.gone);
-            let recovers =
-                copy.as_ref().and_then(|(_, copy)| forced_recovery::wanted(id, me, copy, replicas));
+            let recovers = copy
+                .as_ref()
+                .and_then(|(_, copy)| forced_recovery::wanted(id, me, copy, found.replica, found.gone));
             let replica = match recovers.or(found.replica) {
                 Some(replica) => replica,
                 None if found.gone.is_none() && wanted == Some(bootstrap_replica(me)) => {
@@ -157,7 +158,7 @@ impl RecoveredCore {
                     damaged.add(id, disk)?;
                     marks.remove(&id);
                     drop(pending.deferred.split_off(|group| group == id));
-                    rebuilding.restart((id, replica), machine, config, &data_dir);
+                    rebuilding.restart(id, replica, machine, config, &data_dir);
                     events.push(Event::SnapshotDamaged { group: id, why: error.to_string() });
                     continue;
                 }
@@ -167,8 +168,8 @@ impl RecoveredCore {
                 if config.planted.is(Planted::RecoveredWithoutLog) && id != GroupId::METADATA {
                     found.entries.clear();
                 }
-                let copy = (*index, copy);
-                events.push(force_recover(&mut log, (id, replica), &mut found, &point, data_dir, copy));
+                let copy = MetadataCopy { index: *index, state: copy };
+                events.push(force_recover(&mut log, id, replica, &mut found, &point, data_dir, copy));
                 // One batch for each group: together their logs may be large.
                 sync_new_replicas(&mut log, disk)?;
             }
@@ -176,13 +177,15 @@ impl RecoveredCore {
             if pending.deferred.indexes(id).is_some() {
                 pending.newest.insert(id, std::mem::take(&mut found.entries));
             }
-            let group = recover_group(config, (id, replica), point, machine, (found, indexes))?;
+            let group = recover_group(config, id, replica, point, machine, found, indexes)?;
             clock.merge_committed(group.machine().last());
             groups.insert(id, group);
         }
         let damaged: Vec<GroupId> = cores.iter().flat_map(|core| core.damaged.groups()).collect();
         let bases = snapshot::remove_stale(disk, &marks, &damaged)?;
-        bases.values().for_each(|_| reached(Mark::DeltaReadAtStart));
+        for _ in bases.values() {
+            reached(Mark::DeltaReadAtStart);
+        }
         if damaged.iter().any(|id| id.shard().is_some()) {
             skip_released_numbers(&mut log, &mut journal);
         }
@@ -200,7 +203,7 @@ impl RecoveredCore {
         // A forced recovery can lose entries that the cut has passed.
         let is_forced = |event: &Event| matches!(event, Event::GroupForceRecovered { .. });
         let is_intact = !cores.iter().any(|core| core.events.iter().any(is_forced));
-        let cut = tentatives[0].recorded_cut().filter(|_| is_intact).cloned();
+        let cut = if is_intact { tentatives[0].recorded_cut().cloned() } else { None };
         let others = layout.siblings().map(|me| Layout { me, ..layout });
         let mut logs: Vec<_> = others.map(|layout| (layout, SharedLog::remote(&log, layout))).collect();
         logs.insert(0, (layout, SharedLog::owned(log, journals)));
@@ -379,10 +382,12 @@ pub(super) fn newest_point(
 /// `replay` follows.
 fn recover_group(
     config: &Config,
-    (id, replica): (GroupId, ReplicaId),
+    id: GroupId,
+    replica: ReplicaId,
     point: SnapshotPoint,
     mut machine: StateMachine,
-    (found, indexes): (RecoveredGroup, Option<RangeInclusive<LogIndex>>),
+    found: RecoveredGroup,
+    indexes: Option<RangeInclusive<LogIndex>>,
 ) -> Result<Group, StartError> {
     // A replica created after bootstrap starts from a snapshot, or from the whole log of a
     // force-recovered group.

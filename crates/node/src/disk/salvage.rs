@@ -282,7 +282,7 @@ pub enum SalvageError {
     TooEarly(Timestamp),
 }
 
-/// See the module documentation.
+/// The data directories of stopped nodes, and what can be restored from them.
 pub struct Salvage<'a> {
     nodes: Vec<StoppedNode<'a>>,
     ends: BTreeMap<ShardId, ShardEnd>,
@@ -411,7 +411,7 @@ impl<'a> Salvage<'a> {
         let has_longest_logs = self.ends.iter().all(|(shard, end)| {
             self.nodes.iter().all(|node| node.end_of(*shard) <= self.nodes[end.source].end_of(*shard))
         });
-        self.findings.certain_until = safe_time.filter(|_| !(has_all && has_longest_logs));
+        self.findings.certain_until = if has_all && has_longest_logs { None } else { safe_time };
         self.findings.unresolved =
             self.nodes.iter_mut().try_fold(0, |most, node| Some(node.unresolved(&self.ends)?.max(most)));
         Ok(())

@@ -180,7 +180,9 @@ impl WalBatches {
         records: Vec<Record>,
         waiters: usize,
     ) {
-        records.into_iter().for_each(|record| log.push_for(from, record));
+        for record in records {
+            log.push_for(from, record);
+        }
         if facts.config.planted.is(Planted::DurableWhenHandedOver) {
             return outbox.post(from, WorkerMessage::Durable(1));
         }
@@ -270,6 +272,8 @@ pub(crate) fn batch_durable(
     log.owned_mut().completed(number);
     outputs.outbox.round_trips_mut().record_fsync(took);
     outputs.events.push(Event::LogSynced { bytes });
-    messages.into_iter().for_each(|(core, count)| outputs.outbox.post(core, WorkerMessage::Durable(count)));
+    for (core, count) in messages {
+        outputs.outbox.post(core, WorkerMessage::Durable(count));
+    }
     own
 }

@@ -68,9 +68,10 @@ pub(crate) fn drive_snapshots(snapshots: &mut Snapshots, ctx: &mut SnapshotConte
     let log_bytes = ctx.log.disk_bytes();
     let data_bytes = ctx.replicas.node_data_bytes(ctx.memory);
     snapshots.plan_reclaiming(&ctx.replicas.groups, is_bloated(log_bytes, data_bytes), ctx.facts.now.mono);
+    let is_pressed = pinning.is_some() && log_pressure(ctx) > LogPressure::None;
     let for_others = UrgentSnapshots {
-        outbox: ctx.tentative.pinning_shard().filter(|_| has_outgrown),
-        oldest_segment: pinning.filter(|_| log_pressure(ctx) > LogPressure::None),
+        outbox: if has_outgrown { ctx.tentative.pinning_shard() } else { None },
+        oldest_segment: if is_pressed { pinning } else { None },
     };
     snapshots.begin_if_due(
         &ctx.replicas.groups,
@@ -121,8 +122,8 @@ fn is_snapshot_urgent(snapshots: &Snapshots, ctx: &SnapshotContext<'_>) -> bool 
 pub(crate) fn own_snapshot_piece(snapshots: &mut Snapshots, ctx: &mut SnapshotContext<'_>) {
     if let Some(ops) = snapshots.next_piece(&ctx.replicas.groups) {
         ctx.outputs.job(Lane::Bulk, ops, Purpose::OwnSnapshot);
-    } else if let Some(cut) =
-        ctx.stable.cut().filter(|_| !ctx.facts.config.planted.is(Planted::SnapshotBeforeCut))
+    } else if let Some(cut) = ctx.stable.cut()
+        && !ctx.facts.config.planted.is(Planted::SnapshotBeforeCut)
         && !is_snapshot_urgent(snapshots, ctx)
         && snapshots.await_cut(cut.time)
     {

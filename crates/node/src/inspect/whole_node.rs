@@ -42,7 +42,7 @@ impl<C: Borrow<Core>> WholeNode<C> {
         self.first().has_caught_up() && self.serves_every_shard()
     }
 
-    /// The same, whether or not it has caught up.
+    /// Whether the node can serve every shard, even if it has not caught up.
     pub fn serves_every_shard(&self) -> bool {
         self.first().serves_every_shard() && self.cores().all(Core::are_replicas_ready)
     }

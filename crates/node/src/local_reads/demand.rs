@@ -71,7 +71,9 @@ mod tests {
     fn reads_count_for_a_second() {
         let mut demand = Demand::new(0);
         demand.update(10, 0, at(0));
-        (25..1_000).step_by(25).for_each(|ms| demand.update(0, 0, at(ms)));
+        for ms in (25..1_000).step_by(25) {
+            demand.update(0, 0, at(ms));
+        }
         assert!(demand.justifies_lease());
         demand.update(0, 0, at(1_000));
         assert!(!demand.has_reads());

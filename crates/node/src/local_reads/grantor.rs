@@ -13,7 +13,7 @@ use worker::health::Standing;
 use worker::network::Outbox;
 use worker::time::Clock;
 
-/// See the module documentation.
+/// Grants the read leases of a worker's leaders, and ends them.
 #[derive(Default)]
 pub(super) struct Grantor {
     /// The requests that have arrived since the last flush.
@@ -53,9 +53,10 @@ impl Grantor {
             let mut grants = Vec::new();
             for request in requests {
                 let is_valid = request.replica.node() == node && request.group != GroupId::METADATA;
-                let Some(group) = replicas.groups.get_mut(&request.group).filter(|_| is_valid) else {
+                if !is_valid {
                     continue;
-                };
+                }
+                let Some(group) = replicas.groups.get_mut(&request.group) else { continue };
                 grants.extend(Granting(group).handle(
                     incarnation,
                     request,
@@ -83,9 +84,10 @@ impl Grantor {
             let Some(mut group) = replicas.groups.get_mut(&id).map(Granting) else { continue };
             group.end_expired(facts, outbox, &mut self.penalties);
             replicas.dirty.insert(id);
-            match group.has_holders() {
-                true => self.granting.insert(id),
-                false => has_drained |= group.is_draining(facts.now.mono),
+            if group.has_holders() {
+                self.granting.insert(id);
+            } else {
+                has_drained |= group.is_draining(facts.now.mono);
             }
         }
         self.penalties.retain(|node| facts.metadata.members.contains_key(&node));

@@ -108,7 +108,9 @@ impl LocalReads {
 
     /// Handles `WorkerMessage::ReadDemand`.
     pub(crate) fn add_demand(&mut self, replicas: &mut Replicas, counts: Vec<(GroupId, u32)>) {
-        counts.into_iter().for_each(|(id, count)| self.asking.add_reads(replicas, id, count));
+        for (id, count) in counts {
+            self.asking.add_reads(replicas, id, count);
+        }
     }
 
     /// Handles `WorkerMessage::Leases`.

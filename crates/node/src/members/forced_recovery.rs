@@ -30,23 +30,33 @@ pub(crate) fn wanted(
     id: GroupId,
     me: NodeId,
     metadata: &MetadataState,
-    (here, gone): (Option<ReplicaId>, Option<ReplicaId>),
+    here: Option<ReplicaId>,
+    gone: Option<ReplicaId>,
 ) -> Option<ReplicaId> {
     let new = metadata.membership.groups.get(&id)?.force_recovered()?;
     let is_newer = |old: Option<ReplicaId>| old.is_none_or(|old| old.number() < new.number());
     (new.node() == me && is_newer(here) && is_newer(gone)).then_some(new)
 }
 
-/// Creates the new replica from the old one's log, given the local cluster metadata and its index.
+/// A node's copy of the cluster metadata.
+pub(crate) struct MetadataCopy<'a> {
+    /// The index in the metadata group's log at which it was copied.
+    pub(crate) index: LogIndex,
+    pub(crate) state: &'a MetadataState,
+}
+
+/// Creates the new replica from the old one's log, given the local copy of the cluster metadata.
 /// `point` is the position of the group's last snapshot.
 pub(crate) fn force_recover(
     log: &mut Log,
-    (id, replica): (GroupId, ReplicaId),
+    id: GroupId,
+    replica: ReplicaId,
     found: &mut RecoveredGroup,
     point: &SnapshotPoint,
     data_dir: DataDirState,
-    (copied_at, metadata): (LogIndex, &MetadataState),
+    copy: MetadataCopy<'_>,
 ) -> Event {
+    let MetadataCopy { index: copied_at, state: metadata } = copy;
     let known = found.hard_state.unwrap_or_default();
     let last = found.entries.last().map_or((point.index, point.term), |entry| (entry.index, entry.term));
     let term = Term(known.term.max(last.1).0 + TERMS_SKIPPED);

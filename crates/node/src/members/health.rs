@@ -81,7 +81,9 @@ impl Health {
         let geography = facts.routing.geography();
         let is_active = |node: &NodeId| !facts.metadata.is_replaced(*node);
         let mut regions: Vec<Vec<NodeId>> = geography.by_region().into_values().collect();
-        regions.iter_mut().for_each(|nodes| nodes.retain(is_active));
+        for nodes in &mut regions {
+            nodes.retain(is_active);
+        }
         let voters: Vec<NodeId> = geography.voting_members().filter(is_active).collect();
         self.slow_nodes.count(facts.me, (&regions, &voters), now, &mut outputs.events);
         mesh.set_lossy_links(self.slow_nodes.lossy_links());
@@ -115,9 +117,12 @@ impl Health {
                 .map(|(theirs, own)| facts.config.announce_interval + facts.config.tick + theirs + own);
             // The minimum ignores pauses and short queues. A peer that runs a slow command is not
             // checked, because that work would move with its leaders.
-            let round_trip = match node == facts.me {
-                true => Some(Duration::ZERO),
-                false => outbox.round_trips().current_minimum(node, now).filter(|_| !is_busy(node)),
+            let round_trip = if node == facts.me {
+                Some(Duration::ZERO)
+            } else if is_busy(node) {
+                None
+            } else {
+                outbox.round_trips().current_minimum(node, now)
             };
             Measurements {
                 cpu_wait: vitals.map(|it| it.cpu_wait.into()),
@@ -152,9 +157,10 @@ impl Health {
     fn update_standings(&self, facts: &Facts, outputs: &mut Outputs) {
         let condition_of = |node: NodeId| Condition {
             log: self.vitals.get(&node).map(|vitals| vitals.log),
-            is_unfit: match node == facts.me {
-                true => !facts.may_lead(),
-                false => facts.announcement_of(node).is_some_and(|announce| announce.unfit),
+            is_unfit: if node == facts.me {
+                !facts.may_lead()
+            } else {
+                facts.announcement_of(node).is_some_and(|announce| announce.unfit)
             },
             slowness: self.slow_nodes.mark(node).map(|mark| mark.cause),
         };

@@ -92,9 +92,10 @@ impl Planner {
         let shard_bytes = sizes.collect();
         let usage = Usage {
             memory_limit_bytes: self.limit_for_placement(facts, memory),
-            spare_disk_bytes: match facts.disk_health.is_low() {
-                true => Some(0),
-                false => facts.disk_health.free_bytes().map(above_reserve),
+            spare_disk_bytes: if facts.disk_health.is_low() {
+                Some(0)
+            } else {
+                facts.disk_health.free_bytes().map(above_reserve)
             },
             shard_bytes,
         };
@@ -281,7 +282,9 @@ pub(crate) fn register(facts: &Facts, outbox: &mut Outbox) {
     if !known.is_some_and(|known| known == member || known.incarnation > member.incarnation) {
         outbox.propose_to_metadata(&facts.routing, &Change::MemberStarted { member: member.clone() });
     }
-    if let Some(region) = facts.unrecorded_region().filter(|_| !facts.routing.awaits_protocol()) {
+    if let Some(region) = facts.unrecorded_region()
+        && !facts.routing.awaits_protocol()
+    {
         outbox
             .propose_to_metadata(&facts.routing, &Change::Region { node: facts.me, region: region.clone() });
     }

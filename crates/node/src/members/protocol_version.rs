@@ -75,8 +75,10 @@ pub(crate) fn member_versions(facts: &Facts) -> impl Iterator<Item = Option<u8>>
         }
         // A silent member may return with the previous release, or hold the upgrade. Only a
         // cluster that does not serve yet relies on its last offer.
-        let offer = facts.peers.speaks(node).or_else(|| facts.config.initial_versions.get(&node).copied());
-        offer.filter(|_| facts.answers(node) || facts.routing.awaits_protocol())
+        if !facts.answers(node) && !facts.routing.awaits_protocol() {
+            return None;
+        }
+        facts.peers.speaks(node).or_else(|| facts.config.initial_versions.get(&node).copied())
     })
 }
 

@@ -122,7 +122,7 @@ impl ReplicaChanges {
     ) {
         let genesis = MetadataState::genesis(&facts.config.bootstrap_set);
         let machine = empty_machine(id, &genesis, facts.config.planted);
-        replicas.rebuilding.restart((id, replica), machine, &facts.config, &self.data_dir);
+        replicas.rebuilding.restart(id, replica, machine, &facts.config, &self.data_dir);
         coordinator.leader_changed();
     }
 
@@ -239,8 +239,7 @@ impl ReplicaChanges {
     ) {
         let now = facts.now.mono;
         let is_wanted = |id: &GroupId| {
-            forced_recovery::wanted(*id, facts.me, &facts.metadata, (log.replica(*id), log.gone(*id)))
-                .is_some()
+            forced_recovery::wanted(*id, facts.me, &facts.metadata, log.replica(*id), log.gone(*id)).is_some()
         };
         if !facts.metadata.membership.groups.keys().any(is_wanted) {
             return;

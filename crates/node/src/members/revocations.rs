@@ -116,7 +116,11 @@ impl Revocations {
 
     fn required_of(&self, facts: &Facts, outbox: &Outbox, node: NodeId) -> Option<Revocation> {
         let Revocations { latest, required, .. } = self;
-        latest.filter(|_| !is_in_touch_with(facts, outbox, node)).or(required.get(&node).copied())
+        if latest.is_some() && !is_in_touch_with(facts, outbox, node) {
+            *latest
+        } else {
+            required.get(&node).copied()
+        }
     }
 
     /// Whether a node's write with this revision of the users predates a revocation that the node
@@ -141,7 +145,8 @@ impl Revocations {
         was_latest_missed && latest.zip(reported).is_some_and(|(it, reported)| reported < it.at)
     }
 
-    /// The same for a node's change of the metadata. Changes and announcements arrive in order.
+    /// Whether a node may have authorized a change of the metadata before a revocation that it may
+    /// have missed. Its changes and its announcements arrive in order.
     pub(crate) fn is_change_outdated(&self, facts: &Facts, outbox: &Outbox, node: NodeId) -> bool {
         node != facts.me
             && self.required_of(facts, outbox, node).is_some_and(|it| facts.peers.metadata_of(node) < it.at)

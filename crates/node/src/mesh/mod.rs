@@ -124,7 +124,9 @@ impl Mesh {
 
     /// Excludes a span in which this node was too busy to read from the silence of its links.
     pub(crate) fn excuse(&mut self, span: Duration, now: Mono) {
-        self.link_health.values_mut().for_each(|health| health.last = now.min(health.last + span));
+        for health in self.link_health.values_mut() {
+            health.last = now.min(health.last + span);
+        }
     }
 
     /// Records link states from a peer. Returns the nodes whose link states have changed, which

@@ -22,7 +22,9 @@ impl World {
         let mut meshes: SmallMap<NodeId, Mesh> =
             ids().map(|id| (id, Mesh::new(id, Incarnation(1), INTERVAL, SILENCE))).collect();
         for (id, mesh) in &mut meshes {
-            ids().filter(|peer| peer != id).for_each(|peer| mesh.set_linked(peer, true, now));
+            for peer in ids().filter(|peer| peer != id) {
+                mesh.set_linked(peer, true, now);
+            }
         }
         World { now, meshes, cut: BTreeSet::new(), in_flight: Vec::new(), states_sent: 0 }
     }

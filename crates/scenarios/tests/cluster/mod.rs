@@ -117,7 +117,7 @@ pub(crate) struct Cluster {
     pub(crate) changed: Vec<(usize, Change)>,
     /// The result of the newest request beside its reply.
     pub(crate) achieved: Achieved,
-    /// The same for each of `answers`.
+    /// The result of each request in `answers`, beside its reply.
     pub(crate) achieved_by: BTreeMap<(usize, u64), Achieved>,
     /// A node that is partitioned from all others.
     pub(crate) cut: Option<usize>,
@@ -170,19 +170,23 @@ impl Cluster {
         Cluster::with(nodes, shards, None, planted)
     }
 
-    /// The same cluster, before its first round, with nodes that speak at most this protocol
+    /// Recreates the nodes, before the first round, so that they speak at most this protocol
     /// version.
     pub(crate) fn speaking(mut self, newest: u8) -> Cluster {
         self.speaks.fill(newest);
         self.inputs.clear();
-        self.cores.iter_mut().for_each(|core| *core = None);
+        for core in &mut self.cores {
+            *core = None;
+        }
         self.data_dirs.fill(MemoryDisk::default());
         self.starts.fill(0);
-        (0..self.cores.len()).for_each(|at| self.start(at));
+        for at in 0..self.cores.len() {
+            self.start(at);
+        }
         self
     }
 
-    /// The same cluster, before its first round, with nodes that have these settings.
+    /// Recreates the nodes, before the first round, with these settings.
     pub(crate) fn configured(mut self, configure: fn(&mut Config)) -> Cluster {
         self.configure = configure;
         let newest = self.speaks[0];
@@ -202,7 +206,9 @@ impl Cluster {
         let mut cluster = Cluster::stopped(nodes, shards);
         cluster.memory_limit_bytes = memory_limit_bytes;
         cluster.planted = planted;
-        (0..cluster.cores.len()).for_each(|at| cluster.start(at));
+        for at in 0..cluster.cores.len() {
+            cluster.start(at);
+        }
         cluster
     }
 
@@ -472,7 +478,9 @@ impl Cluster {
 
     /// Lets this much time pass.
     pub(crate) fn pass(&mut self, ms: u64) {
-        (0..ms).for_each(|_| self.round());
+        for _ in 0..ms {
+            self.round();
+        }
     }
 
     pub(crate) fn until(&mut self, what: &str, mut done: impl FnMut(&Cluster) -> bool) {
@@ -489,7 +497,8 @@ impl Cluster {
         self.until("every node is ready", |cluster| cluster.cores.iter().flatten().all(Core::is_ready));
     }
 
-    /// The same cluster, ready and at the newest protocol version that all its nodes speak.
+    /// Runs the cluster until it is ready and at the newest protocol version that all its nodes
+    /// speak.
     pub(crate) fn upgraded(mut self) -> Cluster {
         self.ready();
         let newest = self.speaks.iter().copied().min().expect("there are nodes");
@@ -517,7 +526,7 @@ impl Cluster {
         self.send_by(at, ConnectionId(1), body)
     }
 
-    /// The same on this connection.
+    /// Sends a request to a node on this connection, and returns its number.
     pub(crate) fn send_by(&mut self, at: usize, connection: ConnectionId, body: Request) -> u64 {
         let request = self.next_request;
         self.next_request += 1;
@@ -559,22 +568,26 @@ impl Cluster {
 impl Drop for Cluster {
     fn drop(&mut self) {
         if !self.is_measured && !std::thread::panicking() {
-            self.workers().for_each(Core::check_invariants);
+            for core in self.workers() {
+                core.check_invariants();
+            }
         }
     }
 }
 
-/// The same frame without the messages that `lost` selects.
+/// A copy of a frame without the messages that `lost` selects.
 fn without(frame: &Bytes, lost: &mut Lost) -> Bytes {
     let mut frame = Frame::decode(frame).expect("a node encoded it");
     frame.messages.retain(|message| !lost(message));
     frame.encode()
 }
 
-/// The same frame with the messages as `tampers` has changed them.
+/// A copy of a frame with the messages as `tampers` has changed them.
 fn tampered(frame: &Bytes, to: usize, tampers: &mut Tampers) -> Bytes {
     let mut frame = Frame::decode(frame).expect("a node encoded it");
-    frame.messages.iter_mut().for_each(|message| tampers(to, message));
+    for message in &mut frame.messages {
+        tampers(to, message);
+    }
     frame.encode()
 }
 

@@ -51,7 +51,9 @@ impl Cluster {
             assert_ne!(self.hanging, Some(at), "only the disk of a node with one worker can hang");
             let now = self.clocks_of(at);
             let Worker { core, inbox, .. } = &mut self.other_workers[index];
-            inbox.drain(..).for_each(|input| core.step(now, input));
+            for input in inbox.drain(..) {
+                core.step(now, input);
+            }
             let outputs = core.flush(now);
             self.carry_out(at, id, outputs, again);
         }

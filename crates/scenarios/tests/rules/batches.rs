@@ -50,7 +50,11 @@ pub(super) fn shows_newer_version(message: &mut Message, newest: &mut Timestamp)
         Message::ReadReply { outcome: Outcome::Done { certificate, .. }, seen, .. } => {
             *seen = after(certificate.as_of)
         }
-        Message::BundleReply(reply) => reply.parts.iter_mut().for_each(|part| part.seen = after(part.as_of)),
+        Message::BundleReply(reply) => {
+            for part in &mut reply.parts {
+                part.seen = after(part.as_of);
+            }
+        }
         _ => {}
     }
 }
@@ -141,9 +145,9 @@ fn a_script_does_not_use_a_copy_that_a_command_has_overwritten() {
 fn a_watch_sees_the_earlier_requests_of_its_batch() {
     story(Planted::WatchMissesItsBatch, |cluster| {
         let watch = Watch { key: "c".into(), version: None, as_of: Timestamp::ZERO };
-        (1..=2).for_each(|id| {
-            _ = cluster.send_by(CLIENT, ConnectionId(id), transaction(vec![watch.clone()], &BOTH))
-        });
+        for id in 1..=2 {
+            cluster.send_by(CLIENT, ConnectionId(id), transaction(vec![watch.clone()], &BOTH));
+        }
         in_the_end(cluster, "GET a") == text("1")
     });
 }
@@ -156,11 +160,14 @@ fn a_write_that_changes_nothing_breaks_no_watch() {
         let watch = Watch { key: "c".into(), version: Some(certificate.version), as_of: certificate.as_of };
         let watching = transaction(vec![watch], &["INCR a"]);
         // A batch runs its scripts first.
-        let bodies = match is_script {
-            true => [watching, Request::new(script("b c", "SETNX c 2"))],
-            false => [transaction(vec![], &["SETNX c 2", "GET b"]), watching],
+        let bodies = if is_script {
+            [watching, Request::new(script("b c", "SETNX c 2"))]
+        } else {
+            [transaction(vec![], &["SETNX c 2", "GET b"]), watching]
         };
-        (1..).zip(bodies).for_each(|(id, body)| _ = cluster.send_by(CLIENT, ConnectionId(id), body));
+        for (id, body) in (1..).zip(bodies) {
+            cluster.send_by(CLIENT, ConnectionId(id), body);
+        }
         assert_eq!(in_the_end(&mut cluster, "GET a"), text("1"));
     }
 }

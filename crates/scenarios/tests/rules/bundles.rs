@@ -75,7 +75,9 @@ fn send_delayed(cluster: &mut Cluster, line: &str) -> (u64, (usize, Input)) {
 
 /// Twelve shards on three nodes, with some of `KEYS`.
 fn filled(mut cluster: Cluster) -> Cluster {
-    (0..3).for_each(|at| cluster.start(at));
+    for at in 0..3 {
+        cluster.start(at);
+    }
     let mut cluster = cluster.upgraded();
     for line in ["MSET a 1 c 3 d 4 g 7 d0 8 d3 9 c0 10", "RPUSH e x", "DEL d", "SET k 11"] {
         cluster.call(CLIENT, line);

@@ -33,7 +33,12 @@ fn run(cluster: &mut Cluster, at: usize, lines: &str) {
             let keys: Vec<_> = lines.split("; ").filter_map(|line| line.split(' ').nth(1)).collect();
             Request::new(script(&keys.join(" "), &lines.replace("; ", ";")))
         }
-        Some(_) => return lines.split("; ").for_each(|line| assert!(!cluster.call(at, line).is_error())),
+        Some(_) => {
+            for line in lines.split("; ") {
+                assert!(!cluster.call(at, line).is_error());
+            }
+            return;
+        }
     };
     let request = cluster.send_request(at, request);
     let reply = cluster.reply_to(at, request);
@@ -93,7 +98,9 @@ fn a_strong_write_of_elements_or_of_the_expiry_supersedes_no_other_element() {
             let on = |number: u32, lines: &str| {
                 lines.replace("b:K", &format!("{{b}}{number}")).replace('K', &format!("{{a}}{number}"))
             };
-            cases().for_each(|(number, (rival, ..))| run(cluster, HOME, &on(number, rival[0])));
+            for (number, (rival, ..)) in cases() {
+                run(cluster, HOME, &on(number, rival[0]));
+            }
             cut_off(cluster);
             for (number, (rival, strong, _)) in cases() {
                 run(cluster, AWAY, &on(number, rival[1]));
@@ -186,7 +193,9 @@ fn a_renewal_supersedes_no_older_value_and_keeps_its_expiry() {
         run(cluster, AWAY, "DEL@eventual list; RPUSH@eventual list a c");
         weak_transaction(cluster, AWAY, &["DEL cart", "HSET cart b 1 c 1", "EXPIRE cart 60"]);
         cluster.pass(10);
-        keys.iter().for_each(|key| run(cluster, HOME, &format!("EXPIRE@eventual {key} 950")));
+        for key in &keys {
+            run(cluster, HOME, &format!("EXPIRE@eventual {key} 950"));
+        }
         heal(cluster);
         let ttls = keys.map(|key| match cluster.call(HOME, &format!("TTL {key}")) {
             Reply::Int(seconds) if seconds > 0 => Reply::Int(seconds / 100 * 100),
@@ -243,7 +252,9 @@ fn a_node_that_is_cut_off_after_the_reply_of_a_batch_follows_that_batch() {
             run(cluster, AWAY, "SET@eventual a 2; SET@eventual b 2; SET@eventual {a}later 2");
             run(cluster, AWAY, "HSET@eventual {a}h f 2");
             // These are more batches than the table has rows.
-            (0..250).for_each(|_| run(cluster, HOME, "MSET {a}later 3 {b}later 3"));
+            for _ in 0..250 {
+                run(cluster, HOME, "MSET {a}later 3 {b}later 3");
+            }
             assert!(!is_compacted || delete_many(cluster));
             assert!(!is_compacted || shard_of(cluster, "a").arbitration().horizon() > Timestamp::ZERO);
             heal(cluster);
@@ -263,7 +274,9 @@ fn an_expiry_that_follows_the_batch_which_created_its_key_is_applied() {
         cluster.lost = None;
         cluster.pass(1_500);
         let keys = ["a", "{a}h", "{a}changed"];
-        keys.iter().for_each(|key| run(cluster, AWAY, &format!("EXPIRE@eventual {key} 950")));
+        for key in &keys {
+            run(cluster, AWAY, &format!("EXPIRE@eventual {key} 950"));
+        }
         cluster.pass(10);
         run(cluster, HOME, "HSET@eventual {a}changed g 1");
         assert!(!is_compacted || delete_many(cluster));
@@ -284,7 +297,9 @@ fn a_persist_that_changes_nothing_is_a_rival_of_an_expiry_also_after_compaction(
         run(cluster, HOME, "INCR counter; RPUSH list a; HSET hash f 1; SADD@eventual set a; INCR spared");
         cut_off(cluster);
         let keys = ["counter", "list", "hash", "set", "spared"];
-        keys.iter().for_each(|key| run(cluster, AWAY, &format!("EXPIRE@eventual {key} 950")));
+        for key in &keys {
+            run(cluster, AWAY, &format!("EXPIRE@eventual {key} 950"));
+        }
         cluster.pass(10);
         run(cluster, HOME, "GETEX counter PERSIST; PERSIST list; PERSIST hash; PERSIST set");
         assert!(!is_compacted || delete_many(cluster));
@@ -303,9 +318,13 @@ fn the_renewal_of_a_value_that_a_strong_write_has_deleted_leaves_no_record() {
     let cluster = &mut Cluster::new(3, 1).upgraded();
     let keys = ["early", "late", "renewed", "popped", "pushed"];
     run(cluster, HOME, "SADD early a; SADD late a; SET renewed a; RPUSH popped a; RPUSH pushed a");
-    keys.iter().for_each(|key| run(cluster, HOME, &format!("PEXPIRE {key} 3500")));
+    for key in &keys {
+        run(cluster, HOME, &format!("PEXPIRE {key} 3500"));
+    }
     cut_off(cluster);
-    keys.iter().for_each(|key| run(cluster, AWAY, &format!("EXPIRE@eventual {key} 60")));
+    for key in &keys {
+        run(cluster, AWAY, &format!("EXPIRE@eventual {key} 60"));
+    }
     run(cluster, HOME, "DEL early; EXPIRE renewed 60; RPUSH pushed b");
     cluster.pass(1_500);
     run(cluster, HOME, "DEL late renewed; RPUSH popped b; RPOP popped");

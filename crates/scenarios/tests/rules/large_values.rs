@@ -165,7 +165,9 @@ fn a_script_lists_the_keys_of_remote_shards_although_chunks_are_lost() {
             }
         }
     }));
-    KEYS.iter().for_each(|key| fill(&mut cluster, &format!("RPUSH {key} ?"), ELEMENTS));
+    for key in &KEYS {
+        fill(&mut cluster, &format!("RPUSH {key} ?"), ELEMENTS);
+    }
     let chunks = Rc::new(Cell::new(0));
     let counter = chunks.clone();
     cluster.lost = Some(Box::new(move |message| {
@@ -258,7 +260,9 @@ fn chunks_survive_snapshots_and_a_part_that_has_lost_one_is_not_applied() {
     let proposed = Timestamp(10);
     let key = Bytes::from("a");
     let mut list = List::default();
-    (0..3).for_each(|byte| list.push(ListEnd::Back, Blob::from(&vec![byte; ELEMENT_BYTES][..])));
+    for byte in 0..3 {
+        list.push(ListEnd::Back, Blob::from(&vec![byte; ELEMENT_BYTES][..]));
+    }
     let item = Item::new(list.into_value(), proposed, None);
     let id = BatchId { time: proposed, ..BatchId::default() };
     let write = Write::Key(KeyWrite::Restore { item: encode_item(&key, &Item::string(b"", proposed)), key });

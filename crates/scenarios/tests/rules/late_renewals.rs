@@ -129,7 +129,9 @@ fn the_value_survives_a_restart_after_a_promise_or_a_snapshot() {
             }
             strand_cart(cluster);
             expire(cluster, 3);
-            steps.iter().for_each(|step| step(cluster));
+            for step in steps {
+                step(cluster);
+            }
             restart(cluster);
             members_after_renewal(cluster)
         });
@@ -215,7 +217,9 @@ fn a_renewal_that_was_committed_unnoticed_causes_a_record_only_if_the_value_is_l
             lose_from(cluster, 2);
             cluster.call(AWAY, "PEXPIRE@eventual cart 60000");
             cluster.pass(3_000);
-            steps.iter().for_each(|step| step(cluster));
+            for step in steps {
+                step(cluster);
+            }
             if has_rival {
                 cluster.call(HOME, "SREM cart milk");
             }

@@ -44,7 +44,9 @@ fn with_document() -> Cluster {
 /// Sends the retry and the writes after it, and then the delayed attempt to the majority.
 fn retry_away(cluster: &mut Cluster, (write, later, ..): &Case) {
     cluster.call(AWAY, &attempt(write));
-    later.iter().for_each(|write| drop(cluster.call(AWAY, &at_level("causal", write))));
+    for write in *later {
+        cluster.call(AWAY, &at_level("causal", write));
+    }
     cluster.pass(300);
     cluster.call(HOME, &at_level("eventual ID client:1", write));
     cluster.pass(1_500);

@@ -823,7 +823,9 @@ fn no_run_of_short_edits_takes_the_earlier_versions_beyond_their_limit() {
                 assert!(bytes <= LIMIT_BYTES / 10, "{level}: {bytes} bytes");
             }
         }
-        requests.into_iter().for_each(|request| assert!(!cluster.reply_to(0, request).is_error()));
+        for request in requests {
+            assert!(!cluster.reply_to(0, request).is_error());
+        }
         await_status(cluster, StableStatus::On);
         assert!(away(cluster).stable_reads().restarts > 0, "{level}");
         assert_eq!(cluster.call(1, "JSON.GET a .n"), text("100"));
@@ -852,7 +854,9 @@ fn a_cached_view_does_not_count_a_duplicate_that_the_log_has_dropped() {
     cluster.lost = Some(Box::new(|message| {
         matches!(message, Message::ProposeTentative { .. } | Message::ReplicateTentative { .. })
     }));
-    (0..300).for_each(|_| drop(cluster.call(AWAY, "INCR@eventual a")));
+    for _ in 0..300 {
+        cluster.call(AWAY, "INCR@eventual a");
+    }
     assert_eq!(cluster.call(AWAY, "GET@eventual a"), text("300"));
     for line in ["WITH {a}other linearizable ID c:1 DO INCR {a}other", "WITH a eventual ID c:1 DO INCR a"] {
         Client::new(cluster, A).send(cluster, line, None);

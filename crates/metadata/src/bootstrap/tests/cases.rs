@@ -121,7 +121,9 @@ fn a_new_node_and_a_node_that_lost_its_disk_join_an_existing_cluster() {
     world.run(10);
     assert_eq!(world.nodes[3].joined.as_ref(), world.bootstrapped.first());
     // A member that joined later also replies. It is the only one running.
-    (0..3).for_each(|at| world.crash(at));
+    for at in 0..3 {
+        world.crash(at);
+    }
     world.wipe(1);
     world.start(1);
     while world.nodes[1].joining.is_none() {
@@ -139,7 +141,9 @@ fn a_new_node_and_a_node_that_lost_its_disk_join_an_existing_cluster() {
 fn two_additional_nodes_and_a_new_disk_wait_for_the_initial_nodes() {
     let mut world = World::new(7, 5, 3);
     world.joins = vec![world.nodes[..3].iter().map(|node| node.address.clone()).collect(); 5];
-    (2..5).for_each(|at| world.start(at));
+    for at in 2..5 {
+        world.start(at);
+    }
     world.run(60);
     assert!(world.confirmations.is_empty());
     assert!(world.nodes[4].waiting.contains("may already have a cluster"), "{}", world.nodes[4].waiting);

@@ -107,7 +107,9 @@ fn empty_nodes_stop_bootstrapping_before_the_restored_node_serves() {
         let mut check = check(&join[0], &join, false);
         world.joins = vec![join.clone(); 3];
         world.bootstrapped.push(restored_set(&join[0]));
-        (1..3).for_each(|at| world.start(at));
+        for at in 1..3 {
+            world.start(at);
+        }
         let mut outputs = Vec::new();
         while outputs.last() != Some(&JoinCheckOutput::Passed) {
             assert!(world.now_ms < 60_000, "seed {seed}");

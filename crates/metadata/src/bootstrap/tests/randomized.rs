@@ -150,14 +150,18 @@ fn one_command_line(seeds: Range<u64>) {
         let count = expect + 1 + random.below(4) as usize;
         let mut world = World::new(seed, count, expect);
         world.joins = vec![world.nodes[..expect].iter().map(|node| node.address.clone()).collect(); count];
-        (0..expect).for_each(|at| world.start(at));
+        for at in 0..expect {
+            world.start(at);
+        }
         world.run(30);
         assert_eq!(world.bootstrapped.len(), 1, "seed {seed}");
         world.loss = random.below(30);
         world.delay_ms = 1 + random.below(500);
         // The node that keeps its disk may be down for the whole time.
         if random.percent(50) {
-            (0..expect).for_each(|at| world.crash(at));
+            for at in 0..expect {
+                world.crash(at);
+            }
             world.cut.extend((0..count).map(|other| (0, other)));
         }
         for _ in 0..random.below(150) {

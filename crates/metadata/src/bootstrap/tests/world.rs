@@ -236,7 +236,10 @@ impl World {
     /// machine.
     fn reply_as_member(&mut self, at: usize, message: &BootstrapMessage) -> bool {
         let node = &self.nodes[at];
-        let Some(set) = node.cluster().filter(|_| node.is_up).cloned() else { return false };
+        if !node.is_up {
+            return false;
+        }
+        let Some(set) = node.cluster().cloned() else { return false };
         let me = bootstrap_node(node.id, &node.address);
         let to = message.sender.peer.clone();
         let is_for_round = node.running.is_some() && set.member(message.sender.id).is_some();
