@@ -122,7 +122,9 @@ impl Coordinator {
         let again: Vec<usize> = match (replied, record.schedule.level()) {
             _ if read.is_sequenced || self.planted.is(Planted::MgetLooksOnce) => Vec::new(),
             (Some(replied), Level::Linearizable) if read.times.iter().any(|(before, seen)| seen > before) => {
-                read.times.iter_mut().zip(&replied).for_each(|((before, _), as_of)| *before = *as_of);
+                for ((before, _), as_of) in read.times.iter_mut().zip(&replied) {
+                    *before = *as_of;
+                }
                 read.newest_before = replied.iter().copied().max().unwrap_or_default();
                 (0..replied.len()).collect()
             }
@@ -144,7 +146,9 @@ impl Coordinator {
             return true;
         }
         reached(Mark::ReadLooksAgain);
-        again.into_iter().for_each(|part| self.send_reads(id, part..part + 1));
+        for part in again {
+            self.send_reads(id, part..part + 1);
+        }
         true
     }
 
@@ -199,7 +203,9 @@ impl Coordinator {
             // The replies to the connection's other reads may be older than the sequencer's.
             if is_sequenced && let Some(connection) = self.connections.get_mut(&connection) {
                 let queued = connection.discard_early_replies(group).into_iter();
-                queued.filter(|read| read.record != id).for_each(|read| self.resend_read(read));
+                for read in queued.filter(|read| read.record != id) {
+                    self.resend_read(read);
+                }
             }
             self.advance_read_queue(connection, group, PartId { record: id, part }, as_of);
         }
@@ -234,7 +240,8 @@ impl Coordinator {
         of: ConnectionId,
         request: RequestId,
         body: Request,
-        (kind, split): (BundleKind, Split),
+        kind: BundleKind,
+        split: Split,
     ) {
         let connection = self.connections.entry(of).or_default();
         for (part, group) in split.groups().enumerate() {
@@ -261,9 +268,11 @@ impl Coordinator {
         leased: &GroupSet,
         outbox: &Outbox,
     ) -> Vec<(CoordinatorId, ReadBundle)> {
-        let sender = (self.incarnation, self.clock);
+        let (incarnation, clock) = (self.incarnation, self.clock);
         let mut bundles = Vec::new();
-        for id in self.requests.bundled.bundle_unsent(sender, routing, leased, outbox, &mut bundles) {
+        for id in
+            self.requests.bundled.bundle_unsent(incarnation, clock, routing, leased, outbox, &mut bundles)
+        {
             self.unbundle(id);
         }
         bundles
@@ -280,11 +289,15 @@ impl Coordinator {
     /// Handles the reply to a bundle.
     pub fn handle_bundle_reply(&mut self, from: NodeId, reply: BundleReply) {
         let incarnation = self.incarnation;
-        let first = reply.parts.first().filter(|_| reply.incarnation == incarnation);
-        let Some(id) = first.map(|part| part.id) else { return };
+        if reply.incarnation != incarnation {
+            return;
+        }
+        let Some(id) = reply.parts.first().map(|part| part.id) else { return };
         let Some(read) = self.requests.bundled.get_mut(id) else {
-            return replies_in(reply, from)
-                .for_each(|(id, reply)| self.handle_read_reply(incarnation, id, reply));
+            for (id, reply) in replies_in(reply, from) {
+                self.handle_read_reply(incarnation, id, reply);
+            }
+            return;
         };
         if !read.collect(reply) {
             return;
@@ -331,13 +344,16 @@ impl Coordinator {
         self.requests.insert(id, record);
         self.requests.set_state(id, State::Sent);
         self.set_timer(id);
-        replies
-            .into_iter()
-            .for_each(|(number, reply)| self.handle_read_reply(self.incarnation, number, reply));
+        for (number, reply) in replies {
+            self.handle_read_reply(self.incarnation, number, reply);
+        }
     }
 
-    /// The same for all such reads. None of them completes, because each lacks a result.
+    /// Moves the bundled reads that `is_such` selects to the general path. None of them completes,
+    /// because each lacks a result.
     pub(crate) fn unbundle_all(&mut self, is_such: impl Fn(&BundledRead) -> bool) {
-        self.requests.bundled.select(is_such).into_iter().for_each(|id| self.unbundle(id));
+        for id in self.requests.bundled.select(is_such) {
+            self.unbundle(id);
+        }
     }
 }

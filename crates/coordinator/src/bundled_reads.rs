@@ -14,7 +14,7 @@ use crate::life_cycle::attempt::{Part, PartId, PartOperation};
 use crate::life_cycle::schedule::{Clock, Schedule};
 use crate::life_cycle::{Record, RecordId};
 use crate::plan::Gather;
-use crate::reads::{PendingReads, ReadReply};
+use crate::reads::{NewRead, PendingReads, ReadReply};
 use bytes::Bytes;
 use maps::GroupSet;
 use metadata::routing::Routing;
@@ -198,7 +198,8 @@ impl BundledRead {
             let waiter = PartId { record: id, part: at };
             let deadline = record.schedule.step_deadline();
             let demand = linearizable(Some(&atomic), 0, &Dots::NONE);
-            reads.adopt((number, part.sent), waiter, part.group, read.clone(), demand, deadline);
+            let new = NewRead { part: waiter, group: part.group, read: read.clone(), demand, deadline };
+            reads.adopt(number, part.sent, new);
             if let (Some(result), Some((leader, _))) = (part.result, part.sent) {
                 let take = |place: usize| std::mem::replace(&mut self.values[place], Reply::Nil);
                 replies.push((number, reply_of(self.kind, &result, leader, split.places_of(at).map(take))));
@@ -215,7 +216,8 @@ impl BundledRead {
     /// it. Returns whether all of them are reachable.
     fn bundle(
         &mut self,
-        (incarnation, clock): (Incarnation, Clock),
+        incarnation: Incarnation,
+        clock: Clock,
         routing: &Routing,
         leased: &GroupSet,
         outbox: &Outbox,
@@ -269,7 +271,9 @@ impl BundledRead {
                 if places.len() != result.count as usize || places.len() > values.len() {
                     break;
                 }
-                places.zip(&mut values).for_each(|(place, value)| self.values[place] = value);
+                for (place, value) in places.zip(&mut values) {
+                    self.values[place] = value;
+                }
             }
             self.split.parts[at].result = Some(result);
             self.missing -= 1;
@@ -366,7 +370,8 @@ impl BundledReads {
     /// Adds the bundles of the unsent reads. Returns an ID of each read that lacks a leader.
     pub(crate) fn bundle_unsent(
         &mut self,
-        sender: (Incarnation, Clock),
+        incarnation: Incarnation,
+        clock: Clock,
         routing: &Routing,
         leased: &GroupSet,
         outbox: &Outbox,
@@ -375,7 +380,9 @@ impl BundledReads {
         let Some(first) = self.first_unsent.take() else { return Vec::new() };
         let unsent = self.reads.range_mut(first..);
         unsent
-            .filter_map(|(id, read)| (!read.bundle(sender, routing, leased, outbox, bundles)).then_some(*id))
+            .filter_map(|(id, read)| {
+                (!read.bundle(incarnation, clock, routing, leased, outbox, bundles)).then_some(*id)
+            })
             .collect()
     }
 
@@ -391,7 +398,9 @@ impl BundledReads {
             assert_eq!(read.missing + read.results().count(), parts.len(), "a bundled read has miscounted");
             let is_unsent = self.first_unsent.is_some_and(|first| *id >= first);
             assert!(parts.iter().all(|part| part.sent.is_none() == is_unsent), "a part will never be sent");
-            parts.iter().for_each(|part| count(read.started.connection, part.group));
+            for part in parts {
+                count(read.started.connection, part.group);
+            }
         }
     }
 }

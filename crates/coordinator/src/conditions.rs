@@ -82,7 +82,9 @@ impl Coordinator {
 
     /// Follows the worker's count of excused time.
     pub fn follow_excused(&mut self, excused: Excused) {
-        self.channels.all_mut().for_each(|channel| channel.note_progress(self.clock.excused));
+        for channel in self.channels.all_mut() {
+            channel.note_progress(self.clock.excused);
+        }
         self.clock.excused = excused;
     }
 
@@ -95,10 +97,9 @@ impl Coordinator {
         self.reads.folded(&watermark);
         self.stepped_down.folded(&watermark);
         self.recount_waits(routing);
-        self.requests
-            .parked_for(Reason::SessionRoom)
-            .into_iter()
-            .for_each(|id| self.decide(id, Ending::Done));
+        for id in self.requests.parked_for(Reason::SessionRoom) {
+            self.decide(id, Ending::Done);
+        }
         self.wake(Reason::WEAK_WRITES, routing);
     }
 
@@ -112,17 +113,23 @@ impl Coordinator {
 
     /// Records that this node runs a slow command, which may be a script that it was sent.
     pub fn target_is_busy(&mut self, node: NodeId) {
-        self.channels.all_mut().for_each(|channel| channel.target_is_busy(node, self.clock.now));
+        for channel in self.channels.all_mut() {
+            channel.target_is_busy(node, self.clock.now);
+        }
     }
 
     /// Records that the link to this node broke, for example because its process exited.
     pub fn target_is_lost(&mut self, node: NodeId) {
-        self.channels.all_mut().for_each(|channel| channel.target_is_lost(node));
+        for channel in self.channels.all_mut() {
+            channel.target_is_lost(node);
+        }
     }
 
     /// Resends the requests that were in flight to a node, because their frames may be lost.
     pub fn link_broke(&mut self, node: NodeId) {
-        self.channels.all_mut().for_each(|channel| channel.link_broke(node));
+        for channel in self.channels.all_mut() {
+            channel.link_broke(node);
+        }
         self.unbundle_all(|read| read.was_sent_to(node));
         self.reads.link_broke(node);
         self.leader_changed();
@@ -170,13 +177,14 @@ impl Coordinator {
 
     /// The latest time that may replace a dot of a session that is to stay within the cut.
     pub(super) fn fold_limit(&self) -> Option<Timestamp> {
-        self.conditions.stable_cut.filter(|_| !self.planted.is(Planted::FoldAheadOfCut))
+        if self.planted.is(Planted::FoldAheadOfCut) { None } else { self.conditions.stable_cut }
     }
 
-    /// The same for a request in flight, at its current level.
+    /// The `fold_limit` of a request in flight, if its current level has one.
     pub(crate) fn fold_limit_of(&self, record: &Record) -> Option<Timestamp> {
         let level = record.schedule.level();
-        self.fold_limit().filter(|_| level == Level::Eventual || self.uses_cut(record.connection, level))
+        let limit = self.fold_limit()?;
+        if level == Level::Eventual || self.uses_cut(record.connection, level) { Some(limit) } else { None }
     }
 
     /// Records the members whose writes are stranded. There are none on the minority side.

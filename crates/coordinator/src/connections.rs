@@ -153,7 +153,10 @@ impl GroupActivity {
 
     /// The read whose buffered reply waits for nothing any more.
     fn take_due_reply(&mut self) -> Option<PartId> {
-        let first = self.read_queue.first().filter(|_| self.writes == 0)?;
+        if self.writes != 0 {
+            return None;
+        }
+        let first = self.read_queue.first()?;
         let at = self.early.iter().position(|(early, _)| early == first)?;
         Some(self.early.swap_remove(at).0)
     }
@@ -228,7 +231,8 @@ impl Connection {
         operations.iter().any(|(group, _)| self.is_writing_beside(*group, counts_all))
     }
 
-    /// The same for an operation at one group.
+    /// Whether a write is in flight at a group other than this one. Announcements count only with
+    /// `counts_all`.
     pub(crate) fn is_writing_beside(&self, group: GroupId, counts_all: bool) -> bool {
         let is_writing =
             |busy: &GroupActivity| busy.writes + busy.weak > 0 && (counts_all || busy.has_record);
@@ -261,13 +265,13 @@ impl Connection {
         }
     }
 
-    /// The same for a linearizable read of several groups.
+    /// Whether a linearizable read of these groups may run concurrently with what is in flight.
     pub(crate) fn may_read_together(&self, mut groups: impl Iterator<Item = GroupId>) -> bool {
         let allows = |busy: &GroupActivity| busy.allows(OrderingClass::Read) && busy.writes == 0;
         groups.all(|group| self.busy.get(group).is_none_or(allows))
     }
 
-    /// The same for an operation at one group.
+    /// Whether an operation at this group may run concurrently with those in flight.
     pub(crate) fn allows(&self, group: GroupId, ordering: OrderingClass) -> bool {
         self.busy.get(group).is_none_or(|busy| busy.allows(ordering))
     }
@@ -302,7 +306,7 @@ impl Connection {
                 busy.weak_order = None;
             }
             OrderingClass::Weak(order) => {
-                busy.weak_order = order.filter(|_| busy.weak == 0 || busy.weak_order == order);
+                busy.weak_order = if busy.weak == 0 || busy.weak_order == order { order } else { None };
                 busy.weak += 1;
             }
         }
@@ -610,7 +614,9 @@ mod tests {
         }
         assert_eq!(may_begin(&connection), [true, false, true, false, false, false], "as behind writes");
         assert_eq!(connection.write_before(HERE), 9);
-        (0..3).for_each(|_| assert_eq!(connection.end(HERE, OrderingClass::Strong), None));
+        for _ in 0..3 {
+            assert_eq!(connection.end(HERE, OrderingClass::Strong), None);
+        }
         assert!(connection.is_quiet());
     }
 

@@ -63,7 +63,7 @@ use crate::precedence::Precedence;
 use crate::reads::PendingReads;
 use crate::stepped_down::SteppedDown;
 use crate::tasks::blocking::Registrations;
-use crate::tentative::PendingWeakWrites;
+use crate::tentative::{PendingWeakWrites, TimesToShare};
 use crate::transactions::script_paths::ScriptPaths;
 use crate::watch::Watches;
 use crate::write_channel::WriteChannels;
@@ -231,8 +231,8 @@ impl Coordinator {
         self.confirm_resent(outbox);
         self.precedence.queue_probes(&mut self.reads, now);
         self.reads.send(self.incarnation, now, routing, outbox);
-        let heard = (&self.heard, newest_stamp);
-        self.tentative.send(self.incarnation, &mut self.precedence, heard, now, routing, outbox);
+        let times = TimesToShare { heard: &self.heard, clock: newest_stamp };
+        self.tentative.send(self.incarnation, &mut self.precedence, times, now, routing, outbox);
         self.registrations.send(&mut self.requests, self.incarnation, now, routing, outbox);
     }
 
@@ -267,7 +267,9 @@ impl Coordinator {
                 (&reply.outcome, self.connections.get_mut(&reply.connection))
             {
                 connection.served = self.clock;
-                connection.backoff.iter_mut().for_each(|backoff| backoff.note_success());
+                if let Some(backoff) = &mut connection.backoff {
+                    backoff.note_success();
+                }
             }
             self.advance(reply.connection, routing);
         }
@@ -332,7 +334,10 @@ impl Coordinator {
     /// The pending write whose value a group's leader has left out of an append.
     pub fn omitted_write(&self, group: GroupId, omission: &Omission) -> Option<&EntryAction> {
         let is_own = (omission.coordinator, omission.incarnation) == (self.me, self.incarnation);
-        self.channels.get(group).filter(|_| is_own)?.action(omission.number)
+        if !is_own {
+            return None;
+        }
+        self.channels.get(group)?.action(omission.number)
     }
 }
 

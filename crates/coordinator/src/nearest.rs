@@ -27,10 +27,12 @@ pub(crate) enum Purpose {
 fn standing_for(purpose: Purpose, node: NodeId, outbox: &Outbox) -> Standing {
     let standings = outbox.standings();
     let is_usable = purpose == Purpose::Read || !standings.should_forward_writes();
-    match node == outbox.me() {
-        true if standings.own().is_current() && is_usable => Standing::Healthy,
-        true => standings.own().max(Standing::Impaired),
-        false => standings.of(node),
+    if node != outbox.me() {
+        standings.of(node)
+    } else if standings.own().is_current() && is_usable {
+        Standing::Healthy
+    } else {
+        standings.own().max(Standing::Impaired)
     }
 }
 

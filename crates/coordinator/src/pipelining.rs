@@ -166,7 +166,7 @@ fn join_behind_others(connection: &mut Connection, record: &mut Record) -> bool 
     let activity = &mut connection.sequenced;
     let is_write = planned.ordering == OrderingClass::Strong;
     let is_announcement = announces(&planned.operations);
-    let group = planned.operations.first().map(|(group, _)| *group).filter(|_| is_write);
+    let group = if is_write { planned.operations.first().map(|(group, _)| *group) } else { None };
     let would_wait = group.zip(activity.last_write).is_some_and(|(group, (last, has_record))| {
         if record.body.orders_writes { group != last } else { is_announcement && has_record }
     });

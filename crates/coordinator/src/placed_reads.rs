@@ -32,7 +32,9 @@ impl Coordinator {
         let reads = connection.reads_between_writes(group);
         let fit = self.channels.get(group).is_some_and(|channel| channel.has_room_for(reads.len()));
         if fit && reads.iter().all(|read| self.may_be_placed(*read)) {
-            reads.into_iter().for_each(|read| self.place(id, group, read));
+            for read in reads {
+                self.place(id, group, read);
+            }
         }
     }
 

@@ -65,6 +65,15 @@ pub(crate) struct PendingReads {
     checks_all: bool,
 }
 
+/// A read to add to the pending ones, with the part that waits for its reply.
+pub(crate) struct NewRead {
+    pub(crate) part: PartId,
+    pub(crate) group: GroupId,
+    pub(crate) read: Read,
+    pub(crate) demand: ReadRequirement,
+    pub(crate) deadline: Deadline,
+}
+
 impl PendingReads {
     /// Queues a read for the next `send` and returns its number.
     pub(crate) fn ask(
@@ -76,7 +85,7 @@ impl PendingReads {
         deadline: Deadline,
     ) -> u64 {
         let id = self.reserve(1);
-        self.adopt((id, None), part, group, read, demand, deadline);
+        self.adopt(id, None, NewRead { part, group, read, demand, deadline });
         id
     }
 
@@ -90,15 +99,8 @@ impl PendingReads {
     /// Adds a read with such a number. If a bundle has carried it, `sent` has its target and the
     /// end of its timeout.
     #[inline]
-    pub(crate) fn adopt(
-        &mut self,
-        (id, sent): (u64, Option<(NodeId, Mono)>),
-        part: PartId,
-        group: GroupId,
-        read: Read,
-        demand: ReadRequirement,
-        deadline: Deadline,
-    ) {
+    pub(crate) fn adopt(&mut self, id: u64, sent: Option<(NodeId, Mono)>, new: NewRead) {
+        let NewRead { part, group, read, demand, deadline } = new;
         let (only, mut target, mut timer, rejections) = Default::default();
         match sent {
             Some((node, due)) => {
@@ -221,16 +223,15 @@ impl PendingReads {
             };
             let due = read.deadline.due(outbox.excused());
             // Only a leader has no alternative. Its silence is more likely overload than loss.
-            match read.target.replace(target) == Some(target)
+            if read.target.replace(target) == Some(target)
                 && read.only.is_none()
                 && read.demand.is_linearizable()
             {
-                true => {
-                    read.timer.back_off(now, timeout);
-                    // The leader drops the read then, even if its client waits for a slow command.
-                    read.timer.expire_by(due.max(now + MIN_REQUEST_TIMEOUT));
-                }
-                false => read.timer.start(now, timeout),
+                read.timer.back_off(now, timeout);
+                // The leader drops the read then, even if its client waits for a slow command.
+                read.timer.expire_by(due.max(now + MIN_REQUEST_TIMEOUT));
+            } else {
+                read.timer.start(now, timeout);
             }
             // The replica can drop the read after this time, because the coordinator resends it.
             let until = if read.only.is_some() { due.min(read.timer.due()) } else { due };

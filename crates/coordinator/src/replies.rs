@@ -44,9 +44,11 @@ impl Coordinator {
         mut outcome: Outcome,
         observed: (&Dots, Lookups),
     ) {
-        let Some(channel) = self.channels.get(group).filter(|_| incarnation == self.incarnation) else {
+        if incarnation != self.incarnation {
             return;
-        };
+        }
+        let Some(channel) = self.channels.get(group) else { return };
+        let (dots, lookups) = observed;
         let merged = channel.merged_into(number);
         if !merged.is_empty() {
             match &mut outcome {
@@ -60,9 +62,11 @@ impl Coordinator {
                 }
                 Outcome::Failed(_) => {}
             }
-            merged.for_each(|earlier| self.write_replied(group, earlier, outcome.clone(), observed, None));
+            for earlier in merged {
+                self.write_replied(group, earlier, outcome.clone(), dots, lookups, None);
+            }
         }
-        self.write_replied(group, number, outcome, observed, None);
+        self.write_replied(group, number, outcome, dots, lookups, None);
     }
 
     /// Handles the sequencer's replies to a batch.
@@ -74,8 +78,8 @@ impl Coordinator {
             if matches!(outcome, Outcome::Done { .. }) {
                 self.script_paths.sequencer_replied(self.clock.now);
             }
-            let observed = (&dots, Lookups::default());
-            self.write_replied(SEQUENCER_CHANNEL, number, outcome, observed, Some((written, keys)));
+            let lookups = Lookups::default();
+            self.write_replied(SEQUENCER_CHANNEL, number, outcome, &dots, lookups, Some((written, keys)));
         }
     }
 
@@ -84,7 +88,8 @@ impl Coordinator {
         group: GroupId,
         number: u64,
         mut outcome: Outcome,
-        (dots, lookups): (&Dots, Lookups),
+        dots: &Dots,
+        lookups: Lookups,
         written: Option<Written>,
     ) {
         if matches!(&outcome, Outcome::Failed(failure) if self.handle_return(group, number, failure.kind)) {
@@ -113,17 +118,23 @@ impl Coordinator {
         observed.session.dots.join(dots);
         observed.session.see(as_of(&outcome).unwrap_or_default());
         observed.lookups.join(lookups);
-        let connection = self.connections.get_mut(&record.connection).filter(|_| !is_read);
+        let connection = if is_read { None } else { self.connections.get_mut(&record.connection) };
         match as_of(&outcome) {
             Some(at) if group == SEQUENCER_CHANNEL => {
                 // A reply from the dedup table does not name the shards, so it may be any of them.
                 let any_shard = || ((1..=self.shards).map(GroupId).collect(), Vec::new());
                 let (groups, keys) = written.unwrap_or_else(any_shard);
                 if !self.planted.is(Planted::RepliesNotHeard) {
-                    groups.iter().for_each(|group| self.heard.share(*group, at));
+                    for group in &groups {
+                        self.heard.share(*group, at);
+                    }
                 }
-                if let Some(connection) = connection.filter(|_| !groups.is_empty()) {
-                    groups.iter().chain([&HOME]).for_each(|group| connection.written.committed(*group, at));
+                if let Some(connection) = connection
+                    && !groups.is_empty()
+                {
+                    for group in groups.iter().chain([&HOME]) {
+                        connection.written.committed(*group, at);
+                    }
                 }
                 if self.conditions.reports_commits() {
                     observed.commits = groups.into_iter().map(|group| (group, at)).collect();
@@ -132,7 +143,9 @@ impl Coordinator {
             }
             Some(at) => {
                 self.known_times.note(group, at);
-                connection.into_iter().for_each(|connection| connection.written.committed(group, at));
+                if let Some(connection) = connection {
+                    connection.written.committed(group, at);
+                }
             }
             None if is_read => outcome = Outcome::Failed(placed_reads::lost()),
             None => {}
@@ -166,7 +179,7 @@ impl Coordinator {
         self.waiter_of(request).is_some()
     }
 
-    /// The same when a node offers a large reply.
+    /// Handles a node's offer of a large reply. Returns whether a request still waits for it.
     pub fn accept_offer(&mut self, request: Awaited) -> bool {
         if let Awaited::Read(id) = request {
             self.unbundle(id);
@@ -206,7 +219,9 @@ impl Coordinator {
             .requests
             .expanded_mut()
             .filter(|it| it.task.is_none() && connections.contains(&it.connection));
-        others.for_each(|record| record.schedule.allow_for_transfer(clock));
+        for record in others {
+            record.schedule.allow_for_transfer(clock);
+        }
     }
 
     /// Handles a reply to a read, from a leader or another replica.
@@ -237,7 +252,7 @@ impl Coordinator {
         let is_ordered =
             record.plan.ordering == OrderingClass::Read && !self.planted.is(Planted::ReadsOutOfOrder);
         if let Some(as_of) = as_of(&answered.outcome) {
-            let connection = self.connections.get_mut(&record.connection).filter(|_| is_ordered);
+            let connection = if is_ordered { self.connections.get_mut(&record.connection) } else { None };
             match connection.map_or(ReplyOrder::Now, |it| it.reply_order(part.group, id, as_of)) {
                 ReplyOrder::Now => self.known_times.note(part.group, as_of),
                 ReplyOrder::Early => {
@@ -348,7 +363,10 @@ impl Coordinator {
         dot: Option<Dot>,
     ) -> Option<(GroupId, Dot)> {
         let dot = dot.filter(|dot| dot.number != NOTHING_LOGGED && !dot.origin.is_hints())?;
-        let part = self.tentative.waiter_of(id).filter(|_| incarnation == self.incarnation)?;
+        if incarnation != self.incarnation {
+            return None;
+        }
+        let part = self.tentative.waiter_of(id)?;
         let record =
             self.requests.peek(part.record).filter(|it| it.plan.ordering == OrderingClass::Either)?;
         let group = record.attempt.parts[part.part].group;

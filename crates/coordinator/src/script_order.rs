@@ -55,7 +55,11 @@ impl ScriptsInFlight {
 
     /// Records that the request with this ID has started at a group.
     pub(crate) fn overtake(&mut self, group: GroupId, id: RecordId) {
-        self.0.iter_mut().filter(|it| it.group != group).for_each(|it| it.overtaken_by = id);
+        for other in &mut self.0 {
+            if other.group != group {
+                other.overtaken_by = id;
+            }
+        }
     }
 
     /// Whether a request to another shard has started after the script with this ID.

@@ -49,7 +49,10 @@ impl SteppedDown {
 
     /// Adds a shard's writes to those that a read waits for, as far as they fit in a message.
     pub(super) fn add_to(&self, group: GroupId, awaited: &mut Dots) {
+        let Some(dots) = self.0.get(&group) else { return };
         let room = MAX_SESSION_DOTS.saturating_sub(awaited.len());
-        self.0.get(&group).into_iter().flat_map(Dots::iter).take(room).for_each(|dot| awaited.add(dot));
+        for dot in dots.iter().take(room) {
+            awaited.add(dot);
+        }
     }
 }

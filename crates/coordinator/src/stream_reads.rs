@@ -99,7 +99,9 @@ pub(super) fn split(across: &Across, routing: &Routing) -> (Gather, Vec<(GroupId
             Gather::Places(parts.into_iter().map(|(_, places)| places).collect())
         }
         Step::Write(Write::Stream(StreamWrite::ReadGroup { after, no_ack, .. })) => {
-            streams.iter_mut().zip(after).for_each(|(stream, after)| stream.delivers = after.is_none());
+            for (stream, after) in streams.iter_mut().zip(after) {
+                stream.delivers = after.is_none();
+            }
             Gather::Streams(Box::new(Merge { streams, no_ack: Some(no_ack.is_on()) }))
         }
         _ => Gather::Streams(Box::new(Merge { streams, no_ack: None })),

@@ -55,6 +55,14 @@ const MIN_TIME_AFTER_TIMEOUT: Duration = DEADLINE_MARGIN.saturating_mul(4);
 /// How long all replicas of a shard must be unreachable before this node stores hints for it.
 const HINT_DELAY: Duration = Duration::from_millis(250);
 
+/// What another node learns from this one before it gets a weak write.
+pub(crate) struct TimesToShare<'a> {
+    /// The times that this node has heard of each shard.
+    pub(crate) heard: &'a HeardTimes,
+    /// This node's newest stamp.
+    pub(crate) clock: Timestamp,
+}
+
 /// A weak write of a client.
 #[derive(Debug)]
 pub(crate) struct WeakWrite {
@@ -125,10 +133,13 @@ impl Entry {
         {
             return None;
         }
-        match is_forwarded && earlier.origin.is_hints() {
-            true if asked.can_be_hint() => Some(outbox.me()),
-            true if asked.session.is_some() => None,
-            _ => usual,
+        let follows_hint = is_forwarded && earlier.origin.is_hints();
+        if follows_hint && asked.can_be_hint() {
+            Some(outbox.me())
+        } else if follows_hint && asked.session.is_some() {
+            None
+        } else {
+            usual
         }
     }
 }
@@ -190,7 +201,7 @@ impl PendingWeakWrites {
         &mut self,
         incarnation: Incarnation,
         precedence: &mut Precedence,
-        (heard, clock): (&HeardTimes, Timestamp),
+        TimesToShare { heard, clock }: TimesToShare<'_>,
         now: Mono,
         routing: &Routing,
         outbox: &mut Outbox,
@@ -476,7 +487,7 @@ mod tests {
         tentative.send(
             INCARNATION,
             &mut Precedence::default(),
-            (&HeardTimes::default(), Timestamp::ZERO),
+            TimesToShare { heard: &HeardTimes::default(), clock: Timestamp::ZERO },
             Mono(1),
             &routing,
             &mut cut_off,
@@ -485,7 +496,7 @@ mod tests {
         tentative.send(
             INCARNATION,
             &mut Precedence::default(),
-            (&HeardTimes::default(), Timestamp::ZERO),
+            TimesToShare { heard: &HeardTimes::default(), clock: Timestamp::ZERO },
             Mono(2),
             &routing,
             &mut outbox(4, &[3]),
@@ -506,7 +517,7 @@ mod tests {
         tentative.send(
             INCARNATION,
             &mut Precedence::default(),
-            (&HeardTimes::default(), Timestamp::ZERO),
+            TimesToShare { heard: &HeardTimes::default(), clock: Timestamp::ZERO },
             Mono(1),
             &routing,
             &mut own,
@@ -519,7 +530,7 @@ mod tests {
         tentative.send(
             INCARNATION,
             &mut Precedence::default(),
-            (&HeardTimes::default(), Timestamp::ZERO),
+            TimesToShare { heard: &HeardTimes::default(), clock: Timestamp::ZERO },
             Mono(3),
             &routing,
             &mut own,
@@ -528,7 +539,7 @@ mod tests {
         tentative.send(
             INCARNATION,
             &mut Precedence::default(),
-            (&HeardTimes::default(), Timestamp::ZERO),
+            TimesToShare { heard: &HeardTimes::default(), clock: Timestamp::ZERO },
             Mono(20_000_000),
             &routing,
             &mut own,
@@ -547,7 +558,7 @@ mod tests {
         tentative.send(
             INCARNATION,
             &mut Precedence::default(),
-            (&HeardTimes::default(), Timestamp::ZERO),
+            TimesToShare { heard: &HeardTimes::default(), clock: Timestamp::ZERO },
             Mono(1),
             &routing,
             &mut own,
@@ -556,7 +567,7 @@ mod tests {
         tentative.send(
             INCARNATION,
             &mut Precedence::default(),
-            (&HeardTimes::default(), Timestamp::ZERO),
+            TimesToShare { heard: &HeardTimes::default(), clock: Timestamp::ZERO },
             Mono(999_999_999),
             &routing,
             &mut own,

@@ -409,7 +409,9 @@ fn a_write_that_no_replica_has_is_never_unknown() {
     alone.pass(51);
     assert_eq!(alone.kind(handed), Some(ErrorKind::Unknown));
     let refused = alone.ask("WITH k eventual DEADLINE 50 DO SET k v");
-    while let Some((id, _)) = alone.weak().last().cloned().filter(|_| alone.kind(refused).is_none()) {
+    while let Some((id, _)) = alone.weak().last().cloned()
+        && alone.kind(refused).is_none()
+    {
         alone.reject(id);
         alone.pass(5);
         if alone.now.0 > 1_200_000_000 {
@@ -458,7 +460,9 @@ fn stale_reads_are_resent_together() {
     alone.show(asked[0], 30);
     let again = alone.reads();
     assert_eq!(again.len(), 7);
-    again[4..].iter().for_each(|read| alone.show(*read, 30));
+    for read in &again[4..] {
+        alone.show(*read, 30);
+    }
     assert!(requests.iter().all(|request| alone.answers.contains_key(request)));
 }
 

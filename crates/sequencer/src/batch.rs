@@ -148,7 +148,9 @@ impl Batch {
                     .requests
                     .iter_mut()
                     .filter(|queued| queued.is_overdue(ctx.now.mono, ctx.outbox.excused()));
-                overdue.for_each(|queued| queued.fail(no_quorum()));
+                for queued in overdue {
+                    queued.fail(no_quorum());
+                }
                 if !self.requests.iter().any(Queued::is_live) {
                     self.fetcher = Fetcher::default();
                     self.shipping.cancel();

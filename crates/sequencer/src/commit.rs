@@ -98,10 +98,9 @@ impl Batch {
             return (SequencerReply { number, outcome, dots, written, keys: Vec::new() }, execution);
         }
         for watch in queued.request.watches() {
-            shards
-                .get(&group_of(ctx.routing, &watch.key))
-                .into_iter()
-                .for_each(|shard| dots.join(&shard.dots));
+            if let Some(shard) = shards.get(&group_of(ctx.routing, &watch.key)) {
+                dots.join(&shard.dots);
+            }
         }
         let reply = match (&queued.request, self.run.results.get(&index)) {
             (CrossShardRequest::Steps { steps, .. }, _) if self.executed[index] => {
@@ -154,7 +153,9 @@ impl Batch {
                     ran.into_iter().flat_map(|ran| ran.transaction.writes()).flat_map(keys_of).collect()
                 }
             };
-            keys.iter().for_each(|key| *writers.entry(key).or_default() += 1);
+            for key in &keys {
+                *writers.entry(key).or_default() += 1;
+            }
             written.push(if queued.lists_keys { keys } else { BTreeSet::new() });
         }
         for (reply, keys) in self.replies.iter_mut().zip(written) {
@@ -206,7 +207,9 @@ impl Batch {
             replies.push(reply);
             *bytes += more;
         }
-        unsent.into_iter().for_each(|(to, (replies, _))| send(to, replies));
+        for (to, (replies, _)) in unsent {
+            send(to, replies);
+        }
     }
 
     /// Keeps the copies that later batches could not get from this worker's replicas.
@@ -241,13 +244,16 @@ impl Batch {
                 _ => {}
             }
         }
-        let parts =
-            self.participants.values().filter(|_| !ctx.config.planted.is(Planted::OverwrittenCopyKept));
-        let later = parts.flat_map(|known| &known.part.steps).filter_map(Step::as_write).map(keys_of);
         let mut is_flushed = self.needs_all_shards;
-        for keys in later {
-            is_flushed |= keys.is_empty();
-            keys.into_iter().for_each(|key| cache.remove(key));
+        if !ctx.config.planted.is(Planted::OverwrittenCopyKept) {
+            let parts = self.participants.values();
+            let later = parts.flat_map(|known| &known.part.steps).filter_map(Step::as_write).map(keys_of);
+            for keys in later {
+                is_flushed |= keys.is_empty();
+                for key in keys {
+                    cache.remove(key);
+                }
+            }
         }
         if is_flushed {
             *cache = CopyCache::default();

@@ -100,7 +100,9 @@ impl LocalShard<'_> {
         // A shared copy has no index of expiries.
         let mut state = ShardState::new(copy.first_slot(), copy.slot_count());
         state.hold_expiry(holds_expiry(groups));
-        copy.freeze().into_iter().for_each(|(slot, content)| state.replace_slot(slot, content));
+        for (slot, content) in copy.freeze() {
+            state.replace_slot(slot, content);
+        }
         state.advance(at.max(copy.last()));
         state.sweep_fields(usize::MAX);
         Sandbox::on(state, protocol)
@@ -182,7 +184,7 @@ impl Copies {
     ) -> Option<KeyCopy> {
         let floor = self.floor(group);
         let local = self.local(group, floor, groups);
-        let cached = cache.and_then(|cache| cache.get(key)).filter(|_| floor == Timestamp::ZERO);
+        let cached = if floor == Timestamp::ZERO { cache.and_then(|cache| cache.get(key)) } else { None };
         match cached.filter(|cached| local.is_none_or(|local| !local.has_reached(cached.source))) {
             Some(cached) => {
                 if !matches!(cached.source, CopySource::Replica(_)) {

@@ -83,7 +83,9 @@ impl Fetcher {
             if let Some(local) = copies.local(group, want.since, ctx.groups) {
                 let found: Vec<_> =
                     std::mem::take(&mut want.keys).into_iter().map(|key| (local.copy(&key), key)).collect();
-                found.into_iter().for_each(|(copy, key)| copies.put(key, group, copy));
+                for (copy, key) in found {
+                    copies.put(key, group, copy);
+                }
                 want.is_whole = false;
             }
             if want.is_whole || !want.keys.is_empty() {
@@ -194,18 +196,20 @@ impl Fetcher {
         let mut pinned = pinned.into_iter();
         for (key, fetched) in items {
             self.page_bytes += 64 + key.len() + fetched.weight_bytes();
-            match item_of(&fetched, &mut pinned).filter(|_| copy.state.covers(slot_of(&key))) {
-                Some(item) => copy.state.put(&key, item),
-                None => self.is_exhausted = true,
+            match item_of(&fetched, &mut pinned) {
+                Some(item) if copy.state.covers(slot_of(&key)) => copy.state.put(&key, item),
+                _ => self.is_exhausted = true,
             }
         }
         self.is_exhausted |= self.page_bytes > MAX_TRANSFERRED_BYTES;
         copy.as_of = copy.as_of.min(as_of);
         match next {
-            _ if self.is_exhausted => self.wants.values_mut().for_each(|want| {
-                want.is_whole = false;
-                want.pages = None;
-            }),
+            _ if self.is_exhausted => {
+                for want in self.wants.values_mut() {
+                    want.is_whole = false;
+                    want.pages = None;
+                }
+            }
             Some(next) => want.pages = Some((copy, next)),
             None => {
                 reached(Mark::ShardFetched);

@@ -39,7 +39,9 @@ impl Batch {
                 }
             }
         }
-        missing.into_iter().for_each(|(group, key)| self.want_if_small(group, key, cache, ctx));
+        for (group, key) in missing {
+            self.want_if_small(group, key, cache, ctx);
+        }
     }
 
     /// Requests a copy of a key, unless its calls will be shipped.
@@ -84,7 +86,10 @@ impl Batch {
                 counts_costs && self.shipping.is_shard_cheaper(group) && !self.fetcher.is_exhausted;
             if takes_shard || must_copy && calls.key.is_none() {
                 if self.fetcher.is_exhausted {
-                    return self.requests.iter_mut().for_each(|queued| queued.reply(too_much_data()));
+                    for queued in &mut self.requests {
+                        queued.reply(too_much_data());
+                    }
+                    return;
                 }
                 self.fetcher.want_shard(group, self.since(group, None));
             }

@@ -194,7 +194,10 @@ impl Supplier<'_> {
         let mut items = Vec::new();
         let mut bytes = 0;
         let mut next = Some(Cursor::from_number(cursor)?);
-        while let Some(from) = next.filter(|_| bytes < MAX_BATCH_BYTES / 4 && self.pinned < PINS_PER_REPLY) {
+        while let Some(from) = next
+            && bytes < MAX_BATCH_BYTES / 4
+            && self.pinned < PINS_PER_REPLY
+        {
             let (found, after) = shard.state().scan_in(database, from, KEYS_PER_STEP, MAX_BATCH_BYTES);
             for (key, item) in found {
                 let fetched = self.encode_or_pin(key, item);
@@ -218,7 +221,9 @@ impl Supplier<'_> {
         let Some(at) = self.pins.iter().position(|pin| pin.digest == id.digest) else {
             return BatchMessage::Chunk { shard: self.group, id, records: None, next: None };
         };
-        self.pins.range_mut(at..).for_each(|pin| pin.used_at = self.now);
+        for pin in self.pins.range_mut(at..) {
+            pin.used_at = self.now;
+        }
         let mut records = BytesMut::new();
         let next = encode_chunk(&mut records, &self.pins[at].item, id.offset as usize, self.chunk_bytes);
         BatchMessage::Chunk {
@@ -349,7 +354,9 @@ mod tests {
         let mut machine = StateMachine::shard(Slot(0), 16_384);
         let mut state = ShardState::new(Slot(0), 16_384);
         let item = large_list();
-        (0..keys).for_each(|number| state.put(&key(number), item.clone()));
+        for number in 0..keys {
+            state.put(&key(number), item.clone());
+        }
         assert!(machine.restore_loaded(Some(state), &machine.freeze().tables));
         let StateMachine::Shard(shard) = machine else { panic!("a shard") };
         shard

@@ -234,7 +234,10 @@ impl Sequencer {
 
     fn begin_batch(&mut self, ctx: &mut SequencerContext<'_>) -> bool {
         let serves = ctx.groups.get(&HOME).is_some_and(|home| home.view().serves);
-        let Some(home) = ctx.replica(HOME).filter(|_| serves && ctx.knows_time) else { return false };
+        if !serves || !ctx.knows_time {
+            return false;
+        }
+        let Some(home) = ctx.replica(HOME) else { return false };
         self.queue.follow_returns(home.dedup(), ctx.config.planted);
         let after = self.newest.max(home.batches().decided()).time;
         let time = ctx.clock.next(ctx.now.wall_ms);
@@ -315,10 +318,14 @@ impl Sequencer {
     pub fn receive(&mut self, message: BatchMessage, stats: &mut BatchStats) {
         match &message {
             BatchMessage::Vote { .. } => {}
-            BatchMessage::Answers(reply) => reply.answers.iter().for_each(|answer| match answer {
-                Answer::Copy(_) => stats.copied_bytes += answer.weight_bytes() as u64,
-                Answer::Results { .. } => stats.shipped_bytes += answer.weight_bytes() as u64,
-            }),
+            BatchMessage::Answers(reply) => {
+                for answer in &reply.answers {
+                    match answer {
+                        Answer::Copy(_) => stats.copied_bytes += answer.weight_bytes() as u64,
+                        Answer::Results { .. } => stats.shipped_bytes += answer.weight_bytes() as u64,
+                    }
+                }
+            }
             _ => stats.copied_bytes += message.weight_bytes() as u64,
         }
         if let BatchMessage::Items { shard, as_of, .. } = &message {
@@ -332,7 +339,10 @@ impl Sequencer {
     /// Whether this is a vote that the batch lacks.
     pub fn awaits(&self, request: Awaited) -> bool {
         let (Awaited::Vote(shard, id, attempt), Some(batch)) = (request, &self.batch) else { return false };
-        let participant = batch.participants.get(&shard).filter(|_| batch.id == id);
+        if batch.id != id {
+            return false;
+        }
+        let participant = batch.participants.get(&shard);
         participant.is_some_and(|it| it.part.attempt == attempt && !it.has_replied())
     }
 

@@ -137,11 +137,11 @@ impl<'a> Loader<'a> {
         let voted = target.1.as_ref().and_then(|key| self.voted_version(target.0, key));
         let answer = shipping.answer(&target).filter(|answer| answer.time == time);
         let remote = self.remote.entry(target.clone()).or_default();
-        let at = match answer.filter(|_| planted.is(Planted::AnswerOfOtherCalls)) {
-            Some(answer) => {
+        let at = match answer {
+            Some(answer) if planted.is(Planted::AnswerOfOtherCalls) => {
                 answer.calls.iter().position(|other| *other == call).unwrap_or(remote.calls.len())
             }
-            None => remote.calls.len(),
+            _ => remote.calls.len(),
         };
         let answer =
             answer.filter(|answer| remote.known == remote.calls.len() && answer.calls.get(at) == Some(&call));
@@ -333,8 +333,16 @@ impl Loader<'_> {
         let calls = writes.cloned().chain([Step::Read(read.clone())]).map(Call::of);
         let mut last = None;
         match &mut listed.copy {
-            Some(copy) => calls.for_each(|call| last = copy.call(None, &call, usize::MAX)),
-            None => calls.for_each(|call| last = self.call((group, None), call)),
+            Some(copy) => {
+                for call in calls {
+                    last = copy.call(None, &call, usize::MAX);
+                }
+            }
+            None => {
+                for call in calls {
+                    last = self.call((group, None), call);
+                }
+            }
         }
         last
     }

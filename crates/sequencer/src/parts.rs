@@ -152,7 +152,9 @@ impl Batch {
         self.rounds += u32::from(!self.run.needs_locks);
         self.checks = 0;
         if self.rounds >= WHOLE_SHARDS_FROM_ROUND {
-            drafts.values_mut().for_each(|draft| draft.part.locks_shard = true);
+            for draft in drafts.values_mut() {
+                draft.part.locks_shard = true;
+            }
         }
         for (group, Draft { mut part, watchers, upload }) in drafts {
             part.may_pass_memory_limit =
@@ -184,7 +186,8 @@ impl Batch {
         }
     }
 
-    /// The same watches may now belong to requests at other indexes, and the same placeholders may
+    /// Keeps the participants' parts, but takes their watchers and uploads from the drafts. The
+    /// same watches may now belong to requests at other indexes, and the same placeholders may
     /// stand for other values.
     fn keep_parts(&mut self, drafts: SmallMap<GroupId, Draft>) {
         for (participant, draft) in self.participants.values_mut().zip(drafts.into_values()) {
@@ -245,7 +248,9 @@ impl Batch {
         let mut drafts: SmallMap<GroupId, Draft> =
             self.participants.keys().map(|group| (*group, Draft::default())).collect();
         if self.needs_all_shards {
-            shards(ctx.routing).for_each(|group| drafts.entry(group).or_default().part.locks_shard = true);
+            for group in shards(ctx.routing) {
+                drafts.entry(group).or_default().part.locks_shard = true;
+            }
         } else {
             self.draft_reads(&mut drafts);
         }
@@ -352,10 +357,14 @@ fn add_effect(
     {
         return flush(routing.shard_of(slot).group(), database);
     }
-    shards(routing).for_each(|group| flush(group, Database::MAIN));
+    for group in shards(routing) {
+        flush(group, Database::MAIN);
+    }
     if *write == Write::Key(KeyWrite::Flush) {
         for database in Database::numbered().filter(|database| *database != Database::SCRIPTS) {
-            database.slot().into_iter().for_each(|slot| flush(routing.shard_of(slot).group(), database));
+            if let Some(slot) = database.slot() {
+                flush(routing.shard_of(slot).group(), database);
+            }
         }
     }
 }

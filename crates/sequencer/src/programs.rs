@@ -179,7 +179,9 @@ impl Batch {
                     queued.reply(too_large(Limit::MovedValues, MAX_TRANSFERRED_BYTES))
                 }
                 None => {
-                    ran.transaction.writes().for_each(|write| self.run.watched.note(write));
+                    for write in ran.transaction.writes() {
+                        self.run.watched.note(write);
+                    }
                     self.run.results.insert(index, ran);
                 }
             }

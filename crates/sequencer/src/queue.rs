@@ -217,7 +217,9 @@ impl Queue {
         let mut bytes = 0;
         let mut limit = MAX_BATCH_REQUESTS;
         let closed = self.closed.get_or_insert_default();
-        while let Some(next) = self.waiting.front_mut().filter(|_| batch.len() < 16 * MAX_BATCH_REQUESTS) {
+        while batch.len() < 16 * MAX_BATCH_REQUESTS
+            && let Some(next) = self.waiting.front_mut()
+        {
             if closed.contains(&next.position, next.series) {
                 next.give_back(ReturnReason::Follows);
             } else if self.is_backlogged && now >= next.busy_at.due(excused) {
@@ -288,7 +290,9 @@ mod tests {
 
     fn queue_of(count: u64) -> Queue {
         let mut queue = Queue::default();
-        (1..=count).for_each(|number| add(&mut queue, number));
+        for number in 1..=count {
+            add(&mut queue, number);
+        }
         queue
     }
 

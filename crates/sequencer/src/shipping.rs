@@ -194,9 +194,9 @@ impl Shipping {
                 }
                 (Answer::Copy(_), None) => {}
                 (Answer::Results { version, bytes, results, needs_copy }, key) => {
-                    key.iter().for_each(|key| {
-                        charges.add(key, version, bytes, if calls.is_empty() { 0 } else { cost })
-                    });
+                    if let Some(key) = &key {
+                        charges.add(key, version, bytes, if calls.is_empty() { 0 } else { cost });
+                    }
                     self.has_results |= !calls.is_empty();
                     let answered = Answered { version, bytes, time: wanted.time, calls, results, needs_copy };
                     let before = self.answers.insert((group, key), answered);

@@ -26,7 +26,7 @@ use proto::tentative::Dots;
 use shard::arbitration::keys_of;
 use shard::split::{Cause, counted};
 
-/// The same votes are checked at most this often. Two checks suffice unless a shard has lost its
+/// One set of votes is checked at most this often. Two checks suffice unless a shard has lost its
 /// locks, because a later sequencer has aborted the batch.
 const MAX_CHECKS: u32 = 4;
 
@@ -112,10 +112,12 @@ impl Batch {
     /// Whether all copies and answers of the run are current. Drops the others, and requests small
     /// ones again.
     fn check_inputs(&mut self, cache: &mut CopyCache, ctx: &SequencerContext<'_>) -> bool {
+        if ctx.config.planted.is(Planted::StaleCopyCounts) {
+            return true;
+        }
         let mut are_current = true;
         let mut wanted = Vec::new();
-        let is_trusted = ctx.config.planted.is(Planted::StaleCopyCounts);
-        for (&group, participant) in self.participants.iter().filter(|_| !is_trusted) {
+        for (&group, participant) in &self.participants {
             let Some(vote) = participant.vote() else { continue };
             for (key, &version) in participant.part.reads.iter().zip(&vote.versions) {
                 // The previous batch is applied later, but its contents are older.
@@ -155,7 +157,9 @@ impl Batch {
                 }
             }
         }
-        wanted.into_iter().for_each(|(group, key)| self.want_if_small(group, key, cache, ctx));
+        for (group, key) in wanted {
+            self.want_if_small(group, key, cache, ctx);
+        }
         are_current
     }
 
@@ -200,7 +204,9 @@ impl Batch {
         let mut dots = Dots::NONE;
         let were_read =
             self.participants.values().filter(|known| self.needs_all_shards || !known.part.reads.is_empty());
-        were_read.filter_map(|known| known.vote()).for_each(|vote| dots.join(&vote.dots));
+        for vote in were_read.filter_map(|known| known.vote()) {
+            dots.join(&vote.dots);
+        }
         dots
     }
 
@@ -255,9 +261,13 @@ impl Batch {
         let growers = self.growers(group, is_disk, ctx);
         // The next attempt must differ from the rejected one.
         if growers.is_empty() && !is_news {
-            self.requests.iter_mut().for_each(|queued| queued.fail(failure.clone()));
+            for queued in &mut self.requests {
+                queued.fail(failure.clone());
+            }
         }
-        growers.into_iter().for_each(|index| self.requests[index].fail(failure.clone()));
+        for index in growers {
+            self.requests[index].fail(failure.clone());
+        }
     }
 
     /// Fails the requests with an upload in a shard that lacks one. Returns whether there were any.
@@ -299,7 +309,9 @@ impl Batch {
     }
 
     fn reply_to_all(&mut self, error: &Reply) {
-        self.requests.iter_mut().for_each(|queued| queued.reply(error.clone()));
+        for queued in &mut self.requests {
+            queued.reply(error.clone());
+        }
     }
 
     /// The requests exceed a limit together. They continue in batches of half the size, so that
@@ -308,7 +320,9 @@ impl Batch {
         let live: Vec<usize> =
             (0..self.requests.len()).filter(|index| self.requests[*index].is_live()).collect();
         let half = live.len().div_ceil(2);
-        self.requests.iter_mut().for_each(|queued| queued.batch_limit = queued.batch_limit.min(half.max(1)));
+        for queued in &mut self.requests {
+            queued.batch_limit = queued.batch_limit.min(half.max(1));
+        }
         self.truncate(live.get(half).copied().unwrap_or(usize::MAX), queue);
     }
 }

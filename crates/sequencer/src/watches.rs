@@ -22,7 +22,11 @@ impl WatchedKeys {
     pub(crate) fn note(&mut self, write: &Write) {
         match (!self.0.is_empty()).then(|| keys_of_write(write)) {
             None => {}
-            Some(None) => self.0.values_mut().for_each(|is_written| *is_written = true),
+            Some(None) => {
+                for is_written in self.0.values_mut() {
+                    *is_written = true;
+                }
+            }
             Some(Some(keys)) => {
                 for key in keys {
                     self.0.entry(key.clone()).and_modify(|is_written| *is_written = true);
@@ -33,7 +37,9 @@ impl WatchedKeys {
 
     /// Records that the batch's writes of a key change nothing.
     pub(crate) fn note_unchanged(&mut self, key: &Bytes) {
-        self.0.get_mut(key).into_iter().for_each(|is_written| *is_written = false);
+        if let Some(is_written) = self.0.get_mut(key) {
+            *is_written = false;
+        }
     }
 
     /// Whether an earlier request of the batch writes one of these keys.

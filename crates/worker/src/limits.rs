@@ -63,5 +63,6 @@ pub(crate) const MAX_WATCH_PAGE_BYTES: usize = 1024 * 1024;
 /// The large replies that one worker keeps until their coordinators have fetched them. They share
 /// the memory of the values that they contain. Further reads get `TRYAGAIN`.
 pub const MAX_PARCEL_BYTES: usize = 1024 * 1024 * 1024;
-/// The same by number, also for those that one worker waits for.
+/// The number of large replies that one worker keeps for their coordinators, and also the number
+/// that it waits for.
 pub(crate) const MAX_PARCELS: usize = 1_024;

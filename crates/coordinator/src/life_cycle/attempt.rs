@@ -190,8 +190,11 @@ impl Coordinator {
             writes = split_for_weak_step(record, *request);
         }
         // No later request can overtake an atomic read, so it is a series of its own.
-        let mut connection =
-            self.connections.get_mut(&record.connection).filter(|_| record.attempt.atomic_read.is_none());
+        let mut connection = if record.attempt.atomic_read.is_none() {
+            self.connections.get_mut(&record.connection)
+        } else {
+            None
+        };
         let mut failed = Vec::new();
         record.attempt.missing = writes.len();
         for (at, (part, action)) in record.attempt.parts.iter_mut().zip(writes).enumerate() {
@@ -211,7 +214,9 @@ impl Coordinator {
                         until: record.schedule.step_deadline(),
                     });
                     part.what = PartOperation::Tentative(number);
-                    connection.iter_mut().for_each(|it| it.record_weak_write(group, number));
+                    if let Some(connection) = &mut connection {
+                        connection.record_weak_write(group, number);
+                    }
                 }
                 Err(_) if self.conditions.has_no_room() => failed.push((waiter, no_room())),
                 Err(mut action) => {
@@ -231,7 +236,9 @@ impl Coordinator {
                 }
             }
         }
-        failed.into_iter().for_each(|(waiter, failure)| self.part_done(waiter, Outcome::Failed(failure)));
+        for (waiter, failure) in failed {
+            self.part_done(waiter, Outcome::Failed(failure));
+        }
     }
 
     /// Sends these parts of a read, and counts them as missing.
@@ -332,7 +339,9 @@ impl Coordinator {
             };
             failed.push((PartId { record: id, part: at }, failure));
         }
-        failed.into_iter().for_each(|(waiter, failure)| self.part_done(waiter, Outcome::Failed(failure)));
+        for (waiter, failure) in failed {
+            self.part_done(waiter, Outcome::Failed(failure));
+        }
     }
 
     /// Records the outcome of a part that has left its transport.
@@ -356,7 +365,9 @@ impl Coordinator {
         if plan.ordering == OrderingClass::Read && attempt.atomic_read.is_none() {
             self.advance_read_queue(connection, group, id, certificate.map(|it| it.as_of));
         }
-        if let Some(certificate) = certificate.filter(|_| group != SEQUENCER_CHANNEL) {
+        if let Some(certificate) = certificate
+            && group != SEQUENCER_CHANNEL
+        {
             self.hear(group, &certificate);
         }
         if is_last && !(may_continue && (self.continue_scan(id.record) || self.repeat_atomic_read(id.record)))

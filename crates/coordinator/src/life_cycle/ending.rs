@@ -136,10 +136,13 @@ impl Coordinator {
                 self.end_wait_for_dots(id);
                 self.set_timer(id);
             }
-            State::Sent => match self.can_withdraw(id) {
-                true => self.decide(id, Ending::NotApplied(Obstacle::StepEnded)),
-                false => self.decide(id, Ending::Unknown),
-            },
+            State::Sent => {
+                if self.can_withdraw(id) {
+                    self.decide(id, Ending::NotApplied(Obstacle::StepEnded));
+                } else {
+                    self.decide(id, Ending::Unknown);
+                }
+            }
             State::Parked(Reason::SessionRoom) => self.decide(id, Ending::Done),
             State::Parked(Reason::Replicas) => self.count_replicas(id),
             State::Parked(Reason::Element) => self.time_out_blocking(id),
@@ -163,14 +166,19 @@ impl Coordinator {
         let is_strong = |part: &Part| part.outcome.is_none() && matches!(part.what, PartOperation::Write(_));
         let mut ids: Vec<RecordId> = self.requests.ids().collect();
         ids.retain(|id| {
-            let write = self.requests.get_mut(*id).filter(|record| match record.state().is_in_flight() {
-                true => record.attempt.parts.iter().any(is_strong),
-                false => record.task.is_none() && record.body.may_write_strongly(),
+            let write = self.requests.get_mut(*id).filter(|record| {
+                if record.state().is_in_flight() {
+                    record.attempt.parts.iter().any(is_strong)
+                } else {
+                    record.task.is_none() && record.body.may_write_strongly()
+                }
             });
             write.map(|record| record.schedule.expire(self.clock)).is_some()
         });
         ids.sort_unstable();
-        ids.into_iter().for_each(|id| self.check_time(id, routing));
+        for id in ids {
+            self.check_time(id, routing);
+        }
     }
 
     /// Steps a request down if only the write that was just rejected had kept it at its step.
@@ -200,14 +208,17 @@ impl Coordinator {
         // A request that steps down has new parts.
         hopeless.sort_unstable();
         hopeless.dedup_by_key(|part| part.record);
-        hopeless.into_iter().for_each(|part| self.give_up(part));
+        for part in hopeless {
+            self.give_up(part);
+        }
     }
 
     /// Gives up a part that is out of reach. The attempt goes on if a node may have another part.
     pub(crate) fn give_up(&mut self, PartId { record, part }: PartId) {
-        match self.can_withdraw(record) {
-            true => self.decide(record, Ending::NotApplied(Obstacle::OutOfReach(part))),
-            false => self.expire_parts(record, part..part + 1),
+        if self.can_withdraw(record) {
+            self.decide(record, Ending::NotApplied(Obstacle::OutOfReach(part)));
+        } else {
+            self.expire_parts(record, part..part + 1);
         }
     }
 
@@ -222,14 +233,17 @@ impl Coordinator {
         }
         record.attempt.missing = 0;
         record.attempt.observed = Observed::default();
-        record.attempt.atomic_read.iter_mut().for_each(|read| read.restart());
+        if let Some(read) = &mut record.attempt.atomic_read {
+            read.restart();
+        }
         self.send_parts(id, writes);
     }
 
     /// The session that a request leaves behind if it completes now.
     fn session_after(&self, id: RecordId) -> Session {
         let Some(record) = self.requests.peek(id) else { return impossible() };
-        let connection = self.connections.get(&record.connection).filter(|_| record.shares_session());
+        let connection =
+            if record.shares_session() { self.connections.get(&record.connection) } else { None };
         let mut session = connection.map_or(&record.session, |it| &it.session).clone();
         if record.schedule.level() != Level::Eventual {
             session.join(&record.attempt.observed.session);
@@ -258,7 +272,9 @@ impl Coordinator {
     fn discard_result(&mut self, id: RecordId) {
         let Some(record) = self.requests.get_mut(id) else { return impossible() };
         let failed = Outcome::Failed(Reason::SessionRoom.failure(record));
-        record.attempt.parts.iter_mut().for_each(|part| part.outcome = Some(failed.clone()));
+        for part in &mut record.attempt.parts {
+            part.outcome = Some(failed.clone());
+        }
         record.attempt.observed = Observed::default();
         self.finish(id, &self.session_after(id));
     }
@@ -272,11 +288,15 @@ impl Coordinator {
             (Gather::Steps(steps), Some(Outcome::Done { reply, .. })) => {
                 observed.lookups.join(steps.lookups(reply).unwrap_or_default());
             }
-            _ => parts.iter().chain(&later).for_each(|part| observed.lookups.join(part.lookups)),
+            _ => {
+                for part in parts.iter().chain(&later) {
+                    observed.lookups.join(part.lookups);
+                }
+            }
         }
         self.channels.end_uploads(id);
-        if let Some(connection) =
-            self.connections.get_mut(&record.connection).filter(|_| record.shares_session())
+        if record.shares_session()
+            && let Some(connection) = self.connections.get_mut(&record.connection)
         {
             connection.session.clone_from(session);
         }
@@ -306,7 +326,9 @@ impl Coordinator {
                 self.explain(failure, &record.session);
             }
             Outcome::Done { reply, certificate } => {
-                record.plan.scripts.into_iter().for_each(|scripts| self.script_paths.observe(scripts, true));
+                if let Some(scripts) = record.plan.scripts {
+                    self.script_paths.observe(scripts, true);
+                }
                 // The position of a sequential read depends on what it observed, not on watermarks
                 // that arrived in the meantime.
                 if !writes && level == Level::Sequential {

@@ -80,11 +80,13 @@ pub(crate) enum Reason {
     Upload,
     /// The resolution of the tentative writes on which its session depends.
     Dependencies,
-    /// The same, because its session could get more dots than fit in a token.
+    /// The resolution of tentative writes, because its session could get more dots than fit in a
+    /// token.
     FullSession,
     /// The resolution of this node's weak writes of its keys (`precedence`).
     OwnWrites,
-    /// The same if this node holds all those writes, and their shards can commit.
+    /// The resolution of this node's weak writes of its keys, if this node holds all of them, and
+    /// their shards can commit.
     Backlog,
     /// Room in its session for the dots that its completed attempt has observed.
     SessionRoom,

@@ -112,9 +112,10 @@ impl RequestPlan {
 
     /// Replaces the operations by a request for the sequencer.
     pub(crate) fn send_to_sequencer(&mut self, (gather, operations): cross_shard::Plan) {
-        let kind = cross_shard::request_in(&operations).map(SequencedKind::of);
-        let kind =
-            kind.filter(|_| self.ordering != OrderingClass::Either).unwrap_or(SequencedKind::Exclusive);
+        let kind = match cross_shard::request_in(&operations) {
+            Some(request) if self.ordering != OrderingClass::Either => SequencedKind::of(request),
+            _ => SequencedKind::Exclusive,
+        };
         self.gather = gather;
         self.operations = operations;
         self.ordering = OrderingClass::Sequenced(kind);

@@ -37,9 +37,9 @@ impl Coordinator {
         if let Some(sent) = self.send_short(id, connection, &body, routing) {
             return self.requests.insert_short(id, ShortRecord::new(connection, request, body, sent));
         }
-        if let Some(split) = self.split_for_bundles(connection, &body, routing) {
+        if let Some((kind, split)) = self.split_for_bundles(connection, &body, routing) {
             self.next_seed();
-            return self.begin_bundled(id, connection, request, body, split);
+            return self.begin_bundled(id, connection, request, body, kind, split);
         }
         self.requests.insert(id, Record::new(connection, request, body, self.clock));
         self.connections.entry(connection).or_default().queue.push_back(id);
@@ -96,7 +96,9 @@ impl Coordinator {
     pub(crate) fn wake(&mut self, reasons: RangeInclusive<Reason>, routing: &Routing) {
         let connections: Vec<_> =
             self.requests.parked(reasons).map(|(_, record)| record.connection).collect();
-        connections.into_iter().for_each(|connection| self.advance(connection, routing));
+        for connection in connections {
+            self.advance(connection, routing);
+        }
     }
 
     /// Advances in turn the queues whose channels have room again. Returns whether there were any.
@@ -135,11 +137,14 @@ impl Coordinator {
             Reason::Order
         };
         let due = record.schedule.due(self.clock);
-        let reason = match self.clock.now >= due {
-            true => Some(reason),
-            false if self.conditions.awaits_protocol() => Some(Reason::Protocol),
-            false if is_ordered => self.check_order(id),
-            false => None,
+        let reason = if self.clock.now >= due {
+            Some(reason)
+        } else if self.conditions.awaits_protocol() {
+            Some(Reason::Protocol)
+        } else if is_ordered {
+            self.check_order(id)
+        } else {
+            None
         };
         let obstacle = reason.map(|reason| Obstacle::Waits(reason, due));
         obstacle.or_else(|| self.check_weak_writes(id, routing)).or_else(|| self.check_uploads(id, routing))
@@ -155,7 +160,8 @@ impl Coordinator {
         match self.channels.uploads.prepare(
             id,
             &mut record.plan.operations,
-            (self.me, self.incarnation),
+            self.me,
+            self.incarnation,
             routing,
         ) {
             Progress::Complete => None,
@@ -174,7 +180,9 @@ impl Coordinator {
         }
         if record.plan.ordering == OrderingClass::Strong && connection.has_queued_reads() {
             let groups: SmallVec<GroupId, 1> = record.plan.operations.iter().map(|it| it.0).collect();
-            groups.into_iter().for_each(|group| self.place_reads(of, group));
+            for group in groups {
+                self.place_reads(of, group);
+            }
         }
         let connection = self.connections.get_mut(&of).or_else(impossible)?;
         let keeps_waiting = pipelining::keeps_waiting(connection, &self.requests);

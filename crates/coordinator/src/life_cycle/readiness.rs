@@ -63,8 +63,8 @@ impl Coordinator {
         }
         let mut wait = reason_to_wait(session, is_write, level).map(|reason| (reason, ends));
         if level == Level::Linearizable || level == Level::Sequential && is_write {
-            let arrival = (schedule.arrived(), &mut connection.horizon);
-            self.precedence.look_up(&mut plan.wait, &plan.operations, arrival, now, routing);
+            let (arrived, horizon) = (schedule.arrived(), &mut connection.horizon);
+            self.precedence.look_up(&mut plan.wait, &plan.operations, arrived, horizon, now, routing);
             // If the session blocks the request anyway, passing this node's writes gains nothing.
             let never_passes = schedule.ends_weak() || wait.is_some() && session.is_causal;
             wait = wait.or(self.precedence.await_writes(&mut plan.wait, now, until, never_passes));
@@ -81,9 +81,10 @@ impl Coordinator {
             schedule.fix_step_end(self.clock);
         }
         let record = self.requests.peek(id)?;
-        Some(match self.waits_in_vain(record) {
-            true => Obstacle::Rejected(reason.failure(record)),
-            false => Obstacle::Waits(reason, ends),
+        Some(if self.waits_in_vain(record) {
+            Obstacle::Rejected(reason.failure(record))
+        } else {
+            Obstacle::Waits(reason, ends)
         })
     }
 
@@ -102,14 +103,14 @@ impl Coordinator {
             }
         }
         // Blocking commands and reads of changes need the newest state.
-        let limit_of_record = limit.filter(|_| record.parent.is_none());
+        let limit_of_record = if record.parent.is_none() { limit } else { None };
         self.watermarks
             .fold_session_until(shared, if record.shares_session() { limit_of_record } else { limit });
         match session_of(&record.body, shared, &self.key) {
             Ok(session) => record.session = session,
             Err(failure) => return Some(failure),
         }
-        let limit = limit_of_record.filter(|_| !matches!(record.body.command, Command::Changes(_)));
+        let limit = if matches!(record.body.command, Command::Changes(_)) { None } else { limit_of_record };
         self.watermarks.fold_session_until(&mut record.session, limit);
         None
     }

@@ -30,7 +30,8 @@ use worker::outcomes::{failure_for, plain};
 
 /// The delay before a request for an unavailable shard is sent again.
 const UNAVAILABLE_DELAY: Duration = Duration::from_millis(50);
-/// The same for a locked key, unless the leader reports its release earlier.
+/// The delay before a request for a locked key is sent again, unless the leader reports the key's
+/// release earlier.
 const LOCKED_DELAY: Duration = Duration::from_millis(300);
 
 /// What a request keeps from its earlier attempts.
@@ -152,15 +153,18 @@ impl Coordinator {
         retry.was_returned = true;
         retry.is_overtaken |= record.plan.scripts.is_some() && connection.scripts.is_overtaken(group, id);
         retry.needs_sequencer |= reason == ReturnReason::NeedsSequencer;
-        if let Some(scripts) = record.plan.scripts.filter(|_| retry.needs_sequencer) {
+        if retry.needs_sequencer
+            && let Some(scripts) = record.plan.scripts
+        {
             self.script_paths.observe(scripts, false);
         }
         if retry.needs_sequencer && retry.is_overtaken {
             return self.part_done(PartId { record: id, part: 0 }, Outcome::Failed(out_of_order()));
         }
-        let reads = match self.planted.is(Planted::ReadPassesReturnedWrite) {
-            true => Vec::new(),
-            false => connection.take_queued_reads(group),
+        let reads = if self.planted.is(Planted::ReadPassesReturnedWrite) {
+            Vec::new()
+        } else {
+            connection.take_queued_reads(group)
         };
         let unlimited = || Box::new(Backoff { window: MAX_WRITE_CHANNEL_WINDOW, ..Backoff::default() });
         let backoff = connection.backoff.get_or_insert_with(unlimited);
@@ -184,10 +188,9 @@ impl Coordinator {
         let queue = &mut self.connections.entry(record.connection).or_default().queue;
         let at = if record.parent.is_some() { 0 } else { queue.partition_point(|other| *other < id) };
         for changed in queue.front().copied().into_iter().chain([id]) {
-            self.requests
-                .get_mut(changed)
-                .into_iter()
-                .for_each(|record| record.schedule.rewind(record.retry.was_returned));
+            if let Some(record) = self.requests.get_mut(changed) {
+                record.schedule.rewind(record.retry.was_returned);
+            }
             self.requests.set_state(changed, State::Queued);
         }
         queue.insert(at, id);

@@ -187,7 +187,7 @@ impl Schedule {
 
     /// When the next step is to begin, if it has any time.
     pub(super) fn next_step_at(&self) -> Option<Mono> {
-        self.step_end.filter(|_| self.has_next_step())
+        if self.has_next_step() { self.step_end } else { None }
     }
 
     pub(super) fn is_overdue(&self) -> bool {
@@ -208,7 +208,8 @@ impl Schedule {
         self.steps[self.begun.saturating_sub(1)].level
     }
 
-    /// The same, unless the request has no steps: it was not planned, or runs a task.
+    /// The level of the current step, unless the request has no steps: it was not planned, or runs
+    /// a task.
     pub(crate) fn level_if_any(&self) -> Option<Level> {
         (!self.steps.is_empty()).then(|| self.level())
     }

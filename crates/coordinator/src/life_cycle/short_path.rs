@@ -252,7 +252,8 @@ impl Coordinator {
         None
     }
 
-    /// The same for an eventual write, which the replica has accepted if it has a dot.
+    /// Completes an eventual write if it is on the short path and its reply is a usual one.
+    /// Otherwise returns the outcome. The replica has accepted the write if it has a dot.
     pub(crate) fn finish_short_eventual(
         &mut self,
         id: RecordId,
@@ -270,7 +271,8 @@ impl Coordinator {
         None
     }
 
-    /// The same for a read.
+    /// Completes a read if it is on the short path and its reply is a usual one. Otherwise returns
+    /// the reply.
     pub(crate) fn finish_short_read(&mut self, waiter: PartId, answered: ReadReply) -> Option<ReadReply> {
         let is_usual = answered.observed.dots.is_empty() && answered.state == outcome::State::Committed;
         let (Outcome::Done { certificate, .. }, true) = (&answered.outcome, is_usual) else {

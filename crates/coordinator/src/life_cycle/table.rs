@@ -197,7 +197,11 @@ impl Requests {
     pub(super) fn take_due(&mut self, now: Mono) -> Vec<RecordId> {
         let due = self.timers.extract_if(..=(now, self.newest), |_| true);
         let due: Vec<RecordId> = due.map(|(_, id)| id).collect();
-        due.iter().for_each(|id| self.get_mut(*id).into_iter().for_each(|record| record.place.timer = None));
+        for id in &due {
+            if let Some(record) = self.get_mut(*id) {
+                record.place.timer = None;
+            }
+        }
         due
     }
 

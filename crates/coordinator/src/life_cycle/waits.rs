@@ -105,7 +105,7 @@ impl Waits {
         WaitCause::ALL.into_iter().max_by_key(|cause| spent[*cause as usize]).unwrap_or_default()
     }
 
-    /// The same for a request that was sent as soon as it arrived.
+    /// What a request that was sent as soon as it arrived has waited for longest.
     #[inline]
     pub(crate) fn cause_if_sent_at(arrived: Clock, end: End<'_>) -> WaitCause {
         unexplained(arrived, &end).map_or(WaitCause::Worker, |_| end.need())

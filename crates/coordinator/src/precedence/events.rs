@@ -32,7 +32,9 @@ impl Precedence {
     pub(crate) fn folded(&mut self, &Watermark { origin, number, .. }: &Watermark, reads: &mut PendingReads) {
         let is_covered = |dot: &Dot| dot.origin == origin && dot.number <= number;
         self.missed.retain(|dot| !is_covered(dot));
-        self.writes.groups().for_each(|group| self.writes.resolve(group, Dot { origin, number }));
+        for group in self.writes.groups() {
+            self.writes.resolve(group, Dot { origin, number });
+        }
         self.probes.retain(|id, (_, dot, _)| {
             if is_covered(dot) {
                 reads.forget(*id);
@@ -70,13 +72,19 @@ impl Coordinator {
         }
         let mut record = |key: &bytes::Bytes| {
             let write = self.describe_write(asked.group, dot, key);
-            self.precedence.unshared.iter_mut().for_each(|unshared| unshared.push(write));
+            if let Some(unshared) = &mut self.precedence.unshared {
+                unshared.push(write);
+            }
             self.add_own_write(write);
         };
         // The writes of a transaction have the same key.
         match asked.action.writes().next().map(|write| (write, single_key(write))) {
             Some((_, Some(key))) => record(key),
-            Some((write, None)) => write.scope().keys().into_iter().for_each(record),
+            Some((write, None)) => {
+                for key in write.scope().keys() {
+                    record(key);
+                }
+            }
             None => {}
         }
     }
@@ -98,14 +106,17 @@ impl Coordinator {
         for &(group, at) in heard {
             self.heard.note(group, at);
         }
-        writes.iter().for_each(|write| self.add_own_write(*write));
+        for write in writes {
+            self.add_own_write(*write);
+        }
     }
 
     /// Records a weak write of any worker's client.
     fn add_own_write(&mut self, write: OwnWrite) {
-        let resolved = match write.dot.origin.is_hints() {
-            true => self.precedence.resolved_hints.get(&write.group).copied().unwrap_or(0),
-            false => self.watermarks.newest_of(write.dot.origin),
+        let resolved = if write.dot.origin.is_hints() {
+            self.precedence.resolved_hints.get(&write.group).copied().unwrap_or(0)
+        } else {
+            self.watermarks.newest_of(write.dot.origin)
         };
         if !self.planted.is(Planted::StrongOvertakesWeak) {
             self.precedence.writes.add(write, resolved);
@@ -135,7 +146,10 @@ impl Coordinator {
     /// Updates which origins and shards are worth waiting for. Called once per tick.
     pub fn follow_reach(&mut self, routing: &Routing, outbox: &Outbox) {
         let overdue = self.precedence.probes.iter().filter(|(_, (.., deadline))| *deadline <= self.clock.now);
-        overdue.map(|(id, _)| *id).collect::<Vec<_>>().into_iter().for_each(|id| self.end_probe(id, None));
+        let overdue: Vec<_> = overdue.map(|(id, _)| *id).collect();
+        for id in overdue {
+            self.end_probe(id, None);
+        }
         let precedence = &mut self.precedence;
         let unreachable: Vec<NodeId> =
             routing.members().keys().copied().filter(|it| !outbox.may_hand_to(*it)).collect();
@@ -143,7 +157,9 @@ impl Coordinator {
             precedence.writes.groups().filter(|it| !outbox.is_available(*it, routing)).collect();
         // A wait that has failed for lack of a quorum says nothing about those after its return.
         let recovered = precedence.unavailable.clone().filter(|group| !unavailable.contains(*group));
-        recovered.for_each(|group| precedence.writes.forget_misses(group));
+        for group in recovered {
+            precedence.writes.forget_misses(group);
+        }
         precedence.has_news |=
             unreachable != precedence.unreachable || unavailable.clone().ne(precedence.unavailable.clone());
         precedence.unreachable = unreachable;
@@ -176,8 +192,8 @@ impl Coordinator {
         if is_done {
             forgotten.join(&forget(&mut record.attempt.observed.session));
         }
-        if let Some(connection) =
-            self.connections.get_mut(&record.connection).filter(|_| record.shares_session())
+        if record.shares_session()
+            && let Some(connection) = self.connections.get_mut(&record.connection)
             && !connection.session.is_causal
         {
             remove_covered(&mut connection.session.dots, &forgotten);

@@ -25,17 +25,23 @@ pub(super) fn visit(group: GroupId, operation: &Operation, visitor: &mut dyn FnM
         Operation::Read(read) => visit_keys(keys_of_read(read), shard, visitor),
         Operation::Write(write) => visit_keys(keys_of_write(write), shard, visitor),
         Operation::Atomic(EntryAction::Atomic(transaction)) => {
-            transaction.watches.iter().for_each(|watch| visitor(Access::Key(&watch.key)));
-            transaction.steps.iter().for_each(|step| visit_keys(keys_of_step(step), shard, visitor));
+            for watch in &transaction.watches {
+                visitor(Access::Key(&watch.key));
+            }
+            for step in &transaction.steps {
+                visit_keys(keys_of_step(step), shard, visitor);
+            }
         }
         Operation::Atomic(EntryAction::Run(program)) => visit_program(program, visitor),
         Operation::Atomic(EntryAction::Sequence { request, .. }) => match &**request {
             CrossShardRequest::Program(program) => visit_program(program, visitor),
             CrossShardRequest::Steps { watches, steps } => {
-                watches.iter().for_each(|watch| visitor(Access::Key(&watch.key)));
-                steps
-                    .iter()
-                    .for_each(|(of, step)| visit_keys(keys_of_step(step), Access::Shard(*of), visitor));
+                for watch in watches {
+                    visitor(Access::Key(&watch.key));
+                }
+                for (of, step) in steps {
+                    visit_keys(keys_of_step(step), Access::Shard(*of), visitor);
+                }
             }
         },
         Operation::Atomic(_) => visitor(shard),
@@ -43,13 +49,17 @@ pub(super) fn visit(group: GroupId, operation: &Operation, visitor: &mut dyn FnM
 }
 
 fn visit_program(program: &Program, visitor: &mut dyn FnMut(Access<'_>)) {
-    program.watches.iter().for_each(|watch| visitor(Access::Key(&watch.key)));
+    for watch in &program.watches {
+        visitor(Access::Key(&watch.key));
+    }
     for part in &program.parts {
         match part {
             Part::Step(step) => visit_keys(keys_of_step(step), Access::Anything, visitor),
             Part::Script(script) if script.keys.is_empty() => visitor(Access::Anything),
             Part::Script(script) => {
-                script.keys.iter().for_each(|key| visitor(Access::Key(&script.database.stored(key))));
+                for key in &script.keys {
+                    visitor(Access::Key(&script.database.stored(key)));
+                }
             }
             Part::ListReads | Part::ListCalls(_) => {}
         }
@@ -58,7 +68,11 @@ fn visit_program(program: &Program, visitor: &mut dyn FnMut(Access<'_>)) {
 
 fn visit_keys(keys: Option<Vec<&Bytes>>, otherwise: Access<'_>, visitor: &mut dyn FnMut(Access<'_>)) {
     match keys {
-        Some(keys) => keys.into_iter().for_each(|key| visitor(Access::Key(key))),
+        Some(keys) => {
+            for key in keys {
+                visitor(Access::Key(key));
+            }
+        }
         None => visitor(otherwise),
     }
 }

@@ -140,7 +140,8 @@ impl Precedence {
         &self,
         wait: &mut UnaskedWait,
         operations: &[(GroupId, Operation)],
-        (arrived, horizon): (Mono, &mut Option<Box<Horizon>>),
+        arrived: Mono,
+        horizon: &mut Option<Box<Horizon>>,
         now: Mono,
         routing: &Routing,
     ) {
@@ -159,7 +160,9 @@ impl Precedence {
                 Access::Shard(group) => add(group, None),
                 Access::Anything => {
                     wait.may_be_needless = true;
-                    self.writes.groups().for_each(|it| add(it, None));
+                    for group in self.writes.groups() {
+                        add(group, None);
+                    }
                 }
             });
         }
@@ -171,7 +174,9 @@ impl Precedence {
         let horizon = horizon.get_or_insert_with(|| Box::new(Horizon { at: now, dots: all() }));
         found.sort_unstable_by(|one, other| other.cmp(one));
         found.dedup_by_key(|(group, dot)| (*group, dot.origin));
-        found.iter_mut().for_each(|(_, dot)| dot.number = dot.number.min(horizon.dots.of(dot.origin)));
+        for (_, dot) in found {
+            dot.number = dot.number.min(horizon.dots.of(dot.origin));
+        }
     }
 
     /// Returns why and until when a request still waits for the writes that were looked up, if it
@@ -216,13 +221,12 @@ impl Precedence {
         }
         reached(Mark::StrongPassesWeak);
         self.passed += 1;
-        for (group, dot) in
-            awaited.extract_if(.., |(_, dot)| !is_held_here(*dot)).filter(|_| wait.limit.is_conclusive())
-        {
-            self.writes
-                .series_of(group, dot)
-                .into_iter()
-                .for_each(|it| it.missed = it.missed.max(dot.number));
+        for (group, dot) in awaited.extract_if(.., |(_, dot)| !is_held_here(*dot)) {
+            if wait.limit.is_conclusive()
+                && let Some(series) = self.writes.series_of(group, dot)
+            {
+                series.missed = series.missed.max(dot.number);
+            }
         }
         (!awaited.is_empty()).then_some((Reason::Backlog, until))
     }

@@ -38,7 +38,7 @@ impl Series {
 
 #[derive(Debug, Default)]
 pub(super) struct OwnWrites {
-    /// The same on all workers.
+    /// The seed of the keys' hashes. All workers have the same.
     seed: u64,
     shards: GroupMap<SmallMap<Origin, Series>>,
     keys: usize,
@@ -62,9 +62,10 @@ impl OwnWrites {
         let series = shard.entry(dot.origin).or_insert_with(|| Series { resolved, ..Series::default() });
         series.newest = series.newest.max(dot.number);
         let known = series.keys.len();
-        let number = match self.keys < MAX_ORDERED_KEYS {
-            true => series.keys.entry(hash).or_default(),
-            false => series.keys.get_mut(&hash).unwrap_or(&mut series.unnamed),
+        let number = if self.keys < MAX_ORDERED_KEYS {
+            series.keys.entry(hash).or_default()
+        } else {
+            series.keys.get_mut(&hash).unwrap_or(&mut series.unnamed)
         };
         *number = dot.number.max(*number);
         self.keys += series.keys.len() - known;
@@ -125,7 +126,10 @@ impl OwnWrites {
 
     /// Lets requests wait for a shard's writes again.
     pub(super) fn forget_misses(&mut self, group: GroupId) {
-        self.shards.get_mut(&group).into_iter().flat_map(SmallMap::values_mut).for_each(|it| it.missed = 0);
+        let Some(shard) = self.shards.get_mut(&group) else { return };
+        for series in shard.values_mut() {
+            series.missed = 0;
+        }
     }
 
     #[cfg(debug_assertions)]
@@ -157,7 +161,9 @@ mod tests {
         let mut table = OwnWrites::new(7);
         let limit = MAX_ORDERED_KEYS as u64;
         let awaited = |table: &OwnWrites, group| table.newest(group, Some(b"bystander")).next();
-        (1..=limit).for_each(|number| write(&mut table, number));
+        for number in 1..=limit {
+            write(&mut table, number);
+        }
         assert_eq!(awaited(&table, SHARD), None);
         write(&mut table, limit + 1);
         assert_eq!((awaited(&table, SHARD), awaited(&table, GroupId(2))), (Some(dot(limit + 1)), None));

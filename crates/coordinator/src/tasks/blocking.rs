@@ -129,7 +129,9 @@ impl Registrations {
         for (group, _) in &self.asking {
             // These may have been lost, or sent to the previous leader.
             let of_group = self.unconfirmed.range_mut((*group, RecordId(0))..=(*group, RecordId(u64::MAX)));
-            of_group.for_each(|(_, timer)| *timer = ResendTimer::default());
+            for (_, timer) in of_group {
+                *timer = ResendTimer::default();
+            }
         }
         if std::mem::take(&mut self.leaders_moved) {
             for id in [Reason::Element, Reason::SubRequest].map(|it| requests.parked_for(it)).concat() {
@@ -199,7 +201,7 @@ impl Coordinator {
         let tries: Vec<BlockingOperation> =
             steps.into_iter().map(|step| BlockingOperation { groups: groups(&step), step }).collect();
         record.task = Some(Task::Blocking(Box::new(BlockingTask {
-            to_try: (0..tries.len()).filter(|_| !queues_first).collect(),
+            to_try: if queues_first { VecDeque::new() } else { (0..tries.len()).collect() },
             tries,
             nothing: plain(Reply::NilArray),
             achieved: Achieved::default(),

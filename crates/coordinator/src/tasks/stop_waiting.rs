@@ -75,7 +75,9 @@ impl Coordinator {
             self.stop_blocking(id, stopped);
         }
         if let Some(id) = wait {
-            self.requests.get_mut(id).into_iter().for_each(|record| record.schedule.expire(self.clock));
+            if let Some(record) = self.requests.get_mut(id) {
+                record.schedule.expire(self.clock);
+            }
             self.count_replicas(id);
         }
     }

@@ -69,7 +69,9 @@ impl ConnectionWrites {
     fn at(&mut self, group: GroupId) -> &mut Session {
         if self.shards.len() >= MAX_WRITTEN_SHARDS && !self.shards.contains_key(&group) {
             let unplaced = self.unplaced.get_or_insert_default();
-            std::mem::take(&mut self.shards).values().for_each(|session| unplaced.join(&session.dots));
+            for session in std::mem::take(&mut self.shards).values() {
+                unplaced.join(&session.dots);
+            }
         }
         self.shards.entry(group).or_default()
     }
@@ -220,8 +222,9 @@ mod tests {
     fn writes_to_very_many_shards_are_tracked_without_their_shards() {
         let dot = |number| Dot { origin: Origin::first_of(NodeId(1)), number };
         let mut written = ConnectionWrites::default();
-        (1..=MAX_WRITTEN_SHARDS as u32)
-            .for_each(|group| written.tentative(GroupId(group), dot(u64::from(group))));
+        for group in 1..=MAX_WRITTEN_SHARDS as u32 {
+            written.tentative(GroupId(group), dot(u64::from(group)));
+        }
         assert_eq!((written.shards.len(), written.unplaced.is_some()), (MAX_WRITTEN_SHARDS, false));
         written.tentative(GroupId(1), dot(100));
         written.committed(GroupId(1_000), Timestamp(7));

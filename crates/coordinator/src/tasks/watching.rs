@@ -89,7 +89,7 @@ impl Coordinator {
             (.., Err(error)) => plain(error),
             (.., Ok(streams)) => {
                 let session = record.session.hlc;
-                let until = timeout_ms.filter(|_| blocks).map(|ms| end_of_wait(now, ms));
+                let until = if blocks { timeout_ms.map(|ms| end_of_wait(now, ms)) } else { None };
                 let clock = Timestamp::from_wall_ms(self.wall_ms + 1).max(session);
                 let terms = Terms { query, rights, session, clock, blocks, began: now, until, end: None };
                 self.watches.begin(record.connection, Watcher::new(streams, terms));

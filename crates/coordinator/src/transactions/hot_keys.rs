@@ -35,7 +35,10 @@ impl HotKeys {
 
     /// Records the keys of a command that needs the sequencer.
     pub(crate) fn record(&mut self, command: &Command, now: Mono) {
-        for (index, hash) in declared_keys(command).filter(|_| now < self.until) {
+        if now >= self.until {
+            return;
+        }
+        for (index, hash) in declared_keys(command) {
             self.entries.resize(MAX_HOT_SCRIPT_KEYS, Default::default());
             self.entries[index] = (hash, self.until);
         }

@@ -27,7 +27,9 @@ pub(crate) fn ask(body: &Request, operations: &mut [(GroupId, Operation)]) -> bo
     let has_script = program.has_script();
     // A retry with the same ID gets the stored reply, and may not expect the list.
     let lists_reads = has_script && body.lists_reads && body.client.is_none();
-    program.parts.extend(body.lists_calls.filter(|_| has_script).map(Part::ListCalls));
+    if has_script {
+        program.parts.extend(body.lists_calls.map(Part::ListCalls));
+    }
     program.parts.extend(lists_reads.then_some(Part::ListReads));
     lists_reads
 }

@@ -78,7 +78,8 @@ impl Exchange {
     /// Sends the pulls that are new or overdue, or whose leader has changed.
     pub(super) fn send(
         &mut self,
-        (id, scope): (PullId, &Scope),
+        id: PullId,
+        scope: &Scope,
         now: Mono,
         routing: &Routing,
         outbox: &mut Outbox,

@@ -218,8 +218,8 @@ impl Feed {
         shard.pending.extend(page.changes);
         if !shard.pending.is_empty() {
             shard.activity = Activity::Busy;
-        } else if let Some(renewed_ms) =
-            page.renewed_ms.filter(|_| was_held || shard.activity == Activity::Quiet)
+        } else if let Some(renewed_ms) = page.renewed_ms
+            && (was_held || shard.activity == Activity::Quiet)
             && shared_pulls.admit(group, shard.reached)
         {
             shard.activity = Activity::Asleep { renewed_ms };
@@ -233,7 +233,8 @@ impl Feed {
     pub(super) fn wake(
         &mut self,
         group: GroupId,
-        (changes, up_to): (&[StoredChange], Timestamp),
+        changes: &[StoredChange],
+        up_to: Timestamp,
         shared_pulls: &mut SharedPulls,
     ) -> bool {
         let Some(shard) = self.shards.get_mut(&group) else { return false };
@@ -263,7 +264,9 @@ impl Feed {
     /// Merges the changes that all shards have passed. Returns whether readers can make progress.
     /// They must have read all earlier changes.
     pub(super) fn merge(&mut self, shared_pulls: &SharedPulls, planted: Planted) -> bool {
-        self.shards.iter_mut().for_each(|(group, shard)| shard.follow(*group, shared_pulls));
+        for (group, shard) in &mut self.shards {
+            shard.follow(*group, shared_pulls);
+        }
         let times = self.shards.values().map(|shard| shard.reached);
         let up_to = if planted.is(Planted::WatchSkipsSlowShard) { times.max() } else { times.min() };
         let Some(up_to) = up_to.filter(|up_to| *up_to > self.up_to) else { return false };
@@ -306,32 +309,37 @@ impl Feed {
         let equal_bytes = (PULL_BYTES / self.shards.len()) as u32;
         let last_bytes: u64 = self.shards.values().map(|shard| u64::from(shard.last_page_bytes)).sum();
         let waited_since = self.waits_since.take();
-        for (&group, shard) in self.shards.iter_mut().filter(|_| !self.readers.is_empty()) {
-            let wanted = (self.wanted > shard.reached).then_some(self.wanted);
-            let mut since = ctx.now;
-            if let Some(until) = shard.sleeps_until() {
-                let Some(wanted) = wanted else { continue };
-                since = waited_since.unwrap_or(since);
-                if wanted <= until && ctx.now - since < SHARED_PULL_TIMEOUT {
-                    self.waits_since = Some(since);
-                    shared_pulls.want(group, wanted, number);
-                    continue;
+        if !self.readers.is_empty() {
+            for (&group, shard) in &mut self.shards {
+                let wanted = (self.wanted > shard.reached).then_some(self.wanted);
+                let mut since = ctx.now;
+                if let Some(until) = shard.sleeps_until() {
+                    let Some(wanted) = wanted else { continue };
+                    since = waited_since.unwrap_or(since);
+                    if wanted <= until && ctx.now - since < SHARED_PULL_TIMEOUT {
+                        self.waits_since = Some(since);
+                        shared_pulls.want(group, wanted, number);
+                        continue;
+                    }
+                    shard.wake(group, shared_pulls);
                 }
-                shard.wake(group, shared_pulls);
-            }
-            let after = shard.reached.max(self.from);
-            let skip = shard.skip();
-            // The pages of a busy shard double while the others leave room.
-            let has_room = last_bytes <= PULL_BYTES as u64 / 2;
-            let max_bytes =
-                equal_bytes.max(if has_room { 2 * shard.last_page_bytes } else { shard.last_page_bytes / 2 });
-            let kind = PullKind::Page { after, skip: skip as u64, wanted, max_bytes };
-            if skip == shard.pending.len() {
-                self.exchange.open(group, kind, since, ctx.outbox.excused());
+                let after = shard.reached.max(self.from);
+                let skip = shard.skip();
+                // The pages of a busy shard double while the others leave room.
+                let has_room = last_bytes <= PULL_BYTES as u64 / 2;
+                let max_bytes = equal_bytes.max(if has_room {
+                    2 * shard.last_page_bytes
+                } else {
+                    shard.last_page_bytes / 2
+                });
+                let kind = PullKind::Page { after, skip: skip as u64, wanted, max_bytes };
+                if skip == shard.pending.len() {
+                    self.exchange.open(group, kind, since, ctx.outbox.excused());
+                }
             }
         }
         let id = PullId { incarnation: ctx.incarnation, number };
-        self.exchange.send((id, &self.scope), ctx.now, ctx.routing, ctx.outbox);
+        self.exchange.send(id, &self.scope, ctx.now, ctx.routing, ctx.outbox);
     }
 }
 

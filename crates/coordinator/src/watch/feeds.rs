@@ -87,7 +87,9 @@ impl Feeds {
         if !others.is_empty() {
             self.by_scope.insert(&feed.scope, others);
         }
-        feed.sleeps_in().for_each(|group| self.shared_pulls.leave(group));
+        for group in feed.sleeps_in() {
+            self.shared_pulls.leave(group);
+        }
         self.pulls -= feed.shard_count();
         self.bytes -= feed.counted_bytes;
         Some(feed.readers)
@@ -104,7 +106,8 @@ impl Feeds {
     pub(super) fn receive_keys(
         &mut self,
         group: GroupId,
-        (after, up_to): (Timestamp, Timestamp),
+        after: Timestamp,
+        up_to: Timestamp,
         keys: Option<&[Bytes]>,
         changes: &[StoredChange],
     ) {
@@ -120,7 +123,7 @@ impl Feeds {
             if self
                 .all
                 .get_mut(&number)
-                .is_some_and(|feed| feed.wake(group, (changes, up_to), &mut self.shared_pulls))
+                .is_some_and(|feed| feed.wake(group, changes, up_to, &mut self.shared_pulls))
             {
                 self.dirty.insert(number);
             }

@@ -166,7 +166,7 @@ impl Watches {
             Pulled::Page(page) => self.feeds.receive_page(group, number, page),
             Pulled::Retired(retired) => match retired {},
             Pulled::Keys { after, up_to, keys, changes } => {
-                self.feeds.receive_keys(group, (after, up_to), keys.as_deref(), &changes)
+                self.feeds.receive_keys(group, after, up_to, keys.as_deref(), &changes)
             }
             Pulled::TooOld { complete_after } => {
                 let position = self.feeds.get(number).and_then(|feed| feed.position_in(group));
@@ -233,7 +233,9 @@ impl Watches {
             if !has_advanced {
                 break;
             }
-            take(&mut self.woken).into_iter().for_each(|connection| self.advance_watcher(connection, ctx));
+            for connection in take(&mut self.woken) {
+                self.advance_watcher(connection, ctx);
+            }
         }
         for number in take(&mut self.unsent_probes).into_values() {
             self.probes.entry(number).and_modify(|probe| probe.pull(number, ctx));
@@ -274,8 +276,12 @@ impl Watches {
             }
             continues
         });
-        failed.into_iter().for_each(|((connection, _), group)| self.fail(connection, behind(group)));
-        self.pacing.check(ctx.now).into_iter().for_each(|connection| self.fail(connection, too_many()));
+        for ((connection, _), group) in failed {
+            self.fail(connection, behind(group));
+        }
+        for connection in self.pacing.check(ctx.now) {
+            self.fail(connection, too_many());
+        }
     }
 
     fn advance_watcher(&mut self, connection: ConnectionId, ctx: &WatchContext<'_>) {

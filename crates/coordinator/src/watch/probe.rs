@@ -41,14 +41,16 @@ impl Probe {
             Question::Time(_) => (Scope::Prefix(Bytes::new()), PullKind::Time),
         };
         let mut exchange = Exchange::default();
-        groups.into_iter().for_each(|group| exchange.open(group, kind, ctx.now, ctx.outbox.excused()));
+        for group in groups {
+            exchange.open(group, kind, ctx.now, ctx.outbox.excused());
+        }
         Probe { scope, exchange, readers: BTreeSet::new(), span: Span::default() }
     }
 
     /// Sends the pulls that are due. `number` is that of the probe.
     pub(super) fn pull(&mut self, number: u64, ctx: &mut WatchContext<'_>) {
         let id = PullId { incarnation: ctx.incarnation, number };
-        self.exchange.send((id, &self.scope), ctx.now, ctx.routing, ctx.outbox);
+        self.exchange.send(id, &self.scope, ctx.now, ctx.routing, ctx.outbox);
     }
 
     /// Adds a shard's reply. Returns the result once all shards have replied.

@@ -61,7 +61,9 @@ impl SharedPulls {
 
     /// Removes a sleeper. A shared pull without any ends with its next reply.
     pub(super) fn leave(&mut self, group: GroupId) {
-        self.all.get_mut(&group).into_iter().for_each(|pull| pull.sleepers -= 1);
+        if let Some(pull) = self.all.get_mut(&group) {
+            pull.sleepers -= 1;
+        }
     }
 
     /// Requests that a shard reaches a time for a sleeping feed.
@@ -107,7 +109,7 @@ impl SharedPulls {
             self.exchange.open(group, kind, ctx.now, ctx.outbox.excused());
         }
         let id = PullId { incarnation: ctx.incarnation, number: NUMBER };
-        self.exchange.send((id, &Scope::Prefix(Bytes::new())), ctx.now, ctx.routing, ctx.outbox);
+        self.exchange.send(id, &Scope::Prefix(Bytes::new()), ctx.now, ctx.routing, ctx.outbox);
     }
 }
 

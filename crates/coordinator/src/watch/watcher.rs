@@ -92,10 +92,13 @@ impl Watcher {
     /// Cuts the streams of a complete request at a common time. Returns whether all have reached
     /// it; the others continue.
     pub(super) fn align(&mut self) -> bool {
+        if self.readers.len() <= 1 {
+            return true;
+        }
         let last = |reader: &Reader| reader.entries.last().map(|(at, _)| *at);
         let limit = self.readers.iter().filter(|reader| reader.is_full).filter_map(last).min();
         let end = limit.or_else(|| self.readers.iter().filter_map(last).max());
-        let Some(end) = end.filter(|_| self.readers.len() > 1) else { return true };
+        let Some(end) = end else { return true };
         self.terms.end = Some(end);
         self.terms.blocks = false;
         let mut is_aligned = true;

@@ -102,9 +102,10 @@ impl WriteChannel {
                 deadline = deadline.max(self.deadline_of(pending.deadline).due(excused));
             }
         }
-        let action = match pairs.is_empty() {
-            true => EntryAction::Nothing,
-            false => EntryAction::Apply(Write::String(StringWrite::MSet { pairs })),
+        let action = if pairs.is_empty() {
+            EntryAction::Nothing
+        } else {
+            EntryAction::Apply(Write::String(StringWrite::MSet { pairs }))
         };
         (action, session, deadline)
     }

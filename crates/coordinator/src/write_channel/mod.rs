@@ -267,7 +267,7 @@ impl WriteChannel {
             self.timeout = outbox.round_trips().request_timeout(target);
             self.probe.start(now, self.timeout);
         } else if self.probe.is_due(now) && !outbox.is_held_up(target, self.timeout, now) {
-            self.send_probes(target, (coordinator, incarnation), now, outbox);
+            self.send_probes(target, coordinator, incarnation, now, outbox);
         }
         let mut previous =
             if self.sent == 0 { self.before_pending } else { self.pending[self.sent - 1].number };
@@ -280,11 +280,10 @@ impl WriteChannel {
             if pending.is_merged_into_next {
                 continue;
             }
-            let (action, session, deadline) = match self.sent == at {
-                true => {
-                    (pending.action.clone(), pending.session, self.deadline_of(pending.deadline).due(excused))
-                }
-                false => self.merged(self.sent..at + 1, excused),
+            let (action, session, deadline) = if self.sent == at {
+                (pending.action.clone(), pending.session, self.deadline_of(pending.deadline).due(excused))
+            } else {
+                self.merged(self.sent..at + 1, excused)
             };
             let position =
                 ChannelPosition { coordinator, incarnation, number: pending.number, previous, acknowledged };
@@ -313,7 +312,8 @@ impl WriteChannel {
     fn send_probes(
         &mut self,
         target: NodeId,
-        (coordinator, incarnation): (CoordinatorId, Incarnation),
+        coordinator: CoordinatorId,
+        incarnation: Incarnation,
         now: Mono,
         outbox: &mut Outbox,
     ) {
@@ -422,9 +422,9 @@ impl WriteChannel {
         // duplicated in transit, and the duplicate may still be accepted.
         let once = self.pending[at].sent_to.iter().filter(|node| **node == from).count() == 1;
         if from == outbox.me() && once {
-            self.pending
-                .range_mut(first..=at)
-                .for_each(|pending| pending.sent_to.retain(|node| *node != from));
+            for pending in self.pending.range_mut(first..=at) {
+                pending.sent_to.retain(|node| *node != from);
+            }
         }
         if self.target != Some(from) {
             return;
@@ -468,8 +468,11 @@ impl WriteChannel {
 
     /// The waiting part of a pending number, unless its client has gone or its script is withdrawn.
     pub(crate) fn retryable(&self, number: u64) -> Option<PartId> {
-        let pending = &self.pending[self.at(number).filter(|_| !self.withdrawals.is_abandoned(number))?];
-        pending.waiter.filter(|_| pending.action != EntryAction::Nothing)
+        let pending = &self.pending[self.at(number)?];
+        if self.withdrawals.is_abandoned(number) || pending.action == EntryAction::Nothing {
+            return None;
+        }
+        pending.waiter
     }
 
     /// The parts behind the last entry that any node has, the newest first.
@@ -505,7 +508,10 @@ impl WriteChannel {
     /// Withdraws a write that no node has, so that it can be retried at another level. Its number
     /// is not reused.
     pub(crate) fn withdraw(&mut self, number: u64) -> Option<EntryAction> {
-        let at = self.at(number).filter(|_| self.can_withdraw(number))?;
+        let at = self.at(number)?;
+        if !self.can_withdraw(number) {
+            return None;
+        }
         reached(Mark::WriteTakenBack);
         let action = self.pending[at].action.clone();
         self.abandon_entry(at);

@@ -151,7 +151,8 @@ impl Uploads {
         &mut self,
         id: RecordId,
         operations: &mut [(GroupId, Operation)],
-        (coordinator, incarnation): (CoordinatorId, Incarnation),
+        coordinator: CoordinatorId,
+        incarnation: Incarnation,
         routing: &Routing,
     ) -> Progress {
         let whole_bytes = self.whole_bytes();
@@ -178,7 +179,9 @@ impl Uploads {
             let mut numbers = transfer.values.iter().map(|value| value.number);
             let mut next =
                 || UploadId { coordinator, incarnation, number: numbers.next().unwrap_or_default() };
-            writes.into_iter().for_each(|write| write.refer_to_uploads(whole_bytes, &mut next));
+            for write in writes {
+                write.refer_to_uploads(whole_bytes, &mut next);
+            }
         }
         progress
     }

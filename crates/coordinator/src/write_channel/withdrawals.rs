@@ -112,7 +112,10 @@ impl WriteChannel {
     /// Withdraws the abandoned pops that this leader may not get.
     #[inline]
     pub(super) fn withdraw_abandoned(&mut self, leader: Option<NodeId>) {
-        let Some(leader) = leader.filter(|_| !self.withdrawals.abandoned.is_empty()) else { return };
+        if self.withdrawals.abandoned.is_empty() {
+            return;
+        }
+        let Some(leader) = leader else { return };
         let is_moved = |_: &u64, only: &mut Option<NodeId>| *only.get_or_insert(leader) != leader;
         for (number, _) in self.withdrawals.abandoned.extract_if(.., is_moved).collect::<Vec<_>>() {
             if let Some(pending) = self.at(number).map(|at| &mut self.pending[at]) {

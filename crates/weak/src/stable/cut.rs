@@ -27,14 +27,17 @@ impl Lens {
     pub(super) fn new(
         cut: &Cut,
         session: &Session,
-        (id, base): (GroupId, Timestamp),
+        id: GroupId,
+        base: Timestamp,
         own: Origin,
         planted: Planted,
     ) -> Lens {
         let time = cut.time.max(base).max(session.hlc);
         let mut bound = cut.dots.clone();
         if !planted.is(Planted::SessionDotsHidden) {
-            session.dots.iter().filter(|dot| dot.origin != own).for_each(|dot| bound.add(dot));
+            for dot in session.dots.iter().filter(|dot| dot.origin != own) {
+                bound.add(dot);
+            }
         }
         let is_shared = time == cut.time.max(base) && bound == cut.dots;
         let bound = (time <= cut.horizon && !planted.is(Planted::UnstableWriteShown)).then_some(bound);
@@ -58,7 +61,10 @@ impl Lens {
 
     /// The number up to which the request may see an origin's writes.
     pub(crate) fn last_of(&self, origin: Origin) -> u64 {
-        self.bound.as_ref().filter(|_| origin != self.own).map_or(u64::MAX, |bound| bound.of(origin))
+        match &self.bound {
+            Some(bound) if origin != self.own => bound.of(origin),
+            _ => u64::MAX,
+        }
     }
 
     /// Whether the request may see what was written in a session with this time and these dots.
@@ -102,7 +108,7 @@ mod tests {
     fn lens(session: &Session) -> Lens {
         let cut =
             Cut { time: Timestamp(10), dots: dots(&[(2, 5)]), horizon: Timestamp(11), ..Cut::default() };
-        Lens::new(&cut, session, (GroupId(1), Timestamp(3)), Origin::first_of(NodeId(1)), Planted::Nothing)
+        Lens::new(&cut, session, GroupId(1), Timestamp(3), Origin::first_of(NodeId(1)), Planted::Nothing)
     }
 
     #[test]

@@ -156,7 +156,9 @@ impl StableReads {
             stable.state =
                 Publication { epoch: 1, status, restart_cause: None, is_serving: true, cut, announced };
             stable.update_versions(groups);
-            stable.publisher.iter_mut().for_each(|publisher| publisher.note_use(now, Duration::ZERO));
+            if let Some(publisher) = &mut stable.publisher {
+                publisher.note_use(now, Duration::ZERO);
+            }
         }
         stable
     }
@@ -249,7 +251,7 @@ impl StableReads {
 
     /// The lens of a session on a shard that cannot be read before the time `base`.
     pub(crate) fn lens(&self, session: &Session, id: GroupId, base: Timestamp) -> Option<Lens> {
-        Some(Lens::new(self.cut_for(session)?, session, (id, base), self.own, self.planted))
+        Some(Lens::new(self.cut_for(session)?, session, id, base, self.own, self.planted))
     }
 
     /// Makes the cut cover `target` as soon as possible, for a request that waits until this time.
@@ -282,7 +284,9 @@ impl StableReads {
 
     /// Records that a peer had a causal request this long ago.
     pub fn note_use_elsewhere(&mut self, now: Mono, age: Duration) {
-        self.publisher.iter_mut().for_each(|publisher| publisher.note_use(now, age));
+        if let Some(publisher) = &mut self.publisher {
+            publisher.note_use(now, age);
+        }
     }
 
     /// Handles a sibling's message.
@@ -308,10 +312,10 @@ impl StableReads {
         from: NodeId,
         message: RegionMessage,
     ) {
-        let Some(publisher) = self.publisher.as_mut().filter(|_| self.site.region_peers.contains(&from))
-        else {
+        let Some(publisher) = &mut self.publisher else { return };
+        if !self.site.region_peers.contains(&from) {
             return;
-        };
+        }
         match message {
             RegionMessage::Report(report) => {
                 publisher.take_peer_report(from, report, ctx.facts.now.mono);
@@ -349,7 +353,9 @@ impl StableReads {
             self.reported = None;
             self.is_due = true;
             self.hurry = None;
-            shards(&mut ctx.replicas.groups).for_each(|group| group.machine_mut().end_versions());
+            for group in shards(&mut ctx.replicas.groups) {
+                group.machine_mut().end_versions();
+            }
             self.budget.forget_excess();
         }
         if (before.epoch, before.is_serving, &before.cut)
@@ -398,7 +404,9 @@ impl StableReads {
             let changes = changes_in(&ctx.replicas.groups);
             self.is_busy &=
                 changes.saturating_sub(std::mem::replace(&mut self.changes, changes)) >= BUSY_CHANGES;
-            self.hurry.iter_mut().for_each(|hurry| hurry.asked = Timestamp::ZERO);
+            if let Some(hurry) = &mut self.hurry {
+                hurry.asked = Timestamp::ZERO;
+            }
             self.is_due = true;
         } else {
             self.is_isolated = false;
@@ -438,7 +446,7 @@ impl StableReads {
         let own = self.own;
         self.change(ctx, |publisher, ctx, state| {
             publisher.follow_budgets(ctx, state);
-            is_announced = publisher.announce(ctx, (own, state), hurries);
+            is_announced = publisher.announce(ctx, own, state, hurries);
             publisher.update_status(state);
         });
         is_announced && hurries
@@ -536,7 +544,7 @@ impl StableReads {
             age_ms: cut_ms.map_or(0, |ms| now.wall_ms.saturating_sub(ms)),
             version_bytes: publisher.map_or(0, Publisher::version_bytes),
             restarts: publisher.map_or(0, Publisher::restarts),
-            restart_cause: self.state.restart_cause.filter(|_| !self.state.is_serving),
+            restart_cause: if self.state.is_serving { None } else { self.state.restart_cause },
         }
     }
 }

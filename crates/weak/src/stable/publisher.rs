@@ -236,7 +236,9 @@ impl Publisher {
             self.coverage(first, shards, state).zip(self.region_peers.all(&self.site, shards))
         {
             dots.join(&peers.iter().fold(covered, |all, peer| meet(&all, &peer.covered)));
-            peers.iter().for_each(|peer| dots.join(&peer.stable));
+            for peer in &peers {
+                dots.join(&peer.stable);
+            }
         }
         dots
     }
@@ -275,7 +277,8 @@ impl Publisher {
     pub(super) fn announce(
         &mut self,
         ctx: &mut StableContext<'_>,
-        (own, state): (Origin, &mut Publication),
+        own: Origin,
+        state: &mut Publication,
         hurries: bool,
     ) -> bool {
         let is_due = self.unsynced.is_none()

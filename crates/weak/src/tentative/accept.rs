@@ -121,10 +121,10 @@ impl Tentative {
         let timer = ctx.facts.config.execution_clock.start();
         let looked_at = self.check(ctx, id, request).and_then(|(parts, stored)| match stored {
             Some(stored) => Ok(stored),
-            None => self.estimate(ctx, id, (request, turn), parts),
+            None => self.estimate(ctx, id, request, turn, parts),
         });
         match looked_at {
-            Ok(accepted) => self.append_writes(ctx, id, (request, turn.lens), accepted, timer.stop()),
+            Ok(accepted) => self.append_writes(ctx, id, request, turn.lens, accepted, timer.stop()),
             Err(NotAccepted::Lacks(lack)) => return Err(lack),
             Err(NotAccepted::Rejected(outcome)) => reject(ctx, request, outcome),
             Err(NotAccepted::Over) => {}
@@ -162,9 +162,9 @@ impl Tentative {
                     && *required_replicas > ctx.facts.routing.committed_copies(id).max(1) =>
             {
                 let mut session = request.session.clone();
-                session
-                    .iter_mut()
-                    .for_each(|session| session.see(certificate.version.max(certificate.as_of)));
+                if let Some(session) = &mut session {
+                    session.see(certificate.version.max(certificate.as_of));
+                }
                 let with_basis = |draft| {
                     let basis = Basis::of(&draft, machine.into(), None);
                     (draft, basis)
@@ -207,7 +207,8 @@ impl Tentative {
         &mut self,
         ctx: &TentativeContext<'_>,
         id: GroupId,
-        (request, turn): (&WeakRequest, Turn<'_>),
+        request: &WeakRequest,
+        turn: Turn<'_>,
         parts: Vec<WeakAction>,
     ) -> Result<Accepted, NotAccepted> {
         let (Some(machine), Weak::Write { client, .. }) = (ctx.groups.shard(id), &request.what) else {
@@ -234,7 +235,7 @@ impl Tentative {
             if turn.may_wait && past.is_some() && ctx.stable.waits_for_changes() {
                 awaited.join(&estimate.hidden);
             }
-            if let Some(session) = session.as_mut().filter(|_| reads) {
+            if reads && let Some(session) = &mut session {
                 if estimate.lacks_copy {
                     return Err(MissingDependency::Operations.into());
                 }
@@ -242,8 +243,14 @@ impl Tentative {
                 // reply is sent only after they are.
                 let own = Dot { origin: self.origin, number: self.newest };
                 let safe = Some(machine.safe_time_for_key(&key));
-                let result = (&mut estimate.seen, &mut estimate.dots);
-                self.check_dependencies((id, machine), turn, own, safe, result)?;
+                self.check_dependencies(
+                    (id, machine),
+                    turn,
+                    own,
+                    safe,
+                    &mut estimate.seen,
+                    &mut estimate.dots,
+                )?;
                 session.see(estimate.seen);
                 session.dots.join(&estimate.dots);
             }
@@ -275,7 +282,8 @@ impl Tentative {
         &mut self,
         ctx: &mut TentativeContext<'_>,
         id: GroupId,
-        (request, lens): (&WeakRequest, Option<&Lens>),
+        request: &WeakRequest,
+        lens: Option<&Lens>,
         accepted: Accepted,
         execution: Execution,
     ) {
@@ -292,7 +300,7 @@ impl Tentative {
         // Readers of this write, and later requests in its session, need a state that lists its
         // origin.
         let is_seen = !ctx.facts.planted().is(Planted::ListingUnseen);
-        let listed = machine.listed_by(origin).filter(|_| is_seen).unwrap_or_default();
+        let listed = if is_seen { machine.listed_by(origin).unwrap_or_default() } else { Timestamp::ZERO };
         let listed = lens.map_or(listed, |lens| listed.min(lens.time()));
         if let Some(session) = &mut session {
             session.see(listed);
@@ -321,8 +329,10 @@ impl Tentative {
                 details: Some(Box::new(Details { heard, ..draft.details })),
                 write: draft.write,
             });
-            if shard.holdings.is_retry(&operation) {
-                operation.edit().details.iter_mut().for_each(|details| details.is_repeat = true);
+            if shard.holdings.is_retry(&operation)
+                && let Some(details) = &mut operation.edit().details
+            {
+                details.is_repeat = true;
             }
             let at = self.journal.push_operation(ctx.log, id, &mut operation);
             shard.holdings.insert(operation, at, ctx.facts.now.mono, false);

@@ -63,21 +63,25 @@ impl<'a> Scene<'a> {
     /// If the newest state serves the request although own writes have changed a key since the
     /// lens's time: the key's version before them. They still count as tentative.
     pub(super) fn version_beneath(self, source: Source<'_>, key: &[u8]) -> Option<Timestamp> {
-        source.machine.version_at(key, self.lens.filter(|_| self.past.is_none())?.time())
+        if self.past.is_some() {
+            return None;
+        }
+        source.machine.version_at(key, self.lens?.time())
     }
 
     /// Joins the dots of those writes. The version that stands for them is later than the lens.
     pub(super) fn join_own_writes(self, source: Source<'_>, key: &[u8], dots: &mut Dots) {
-        let lens = self.lens.filter(|_| self.past.is_none());
-        if let Some(changes) =
-            lens.and_then(|lens| source.machine.earlier_versions()?.after(key, lens.time()))
+        if self.past.is_none()
+            && let Some(lens) = self.lens
+            && let Some(versions) = source.machine.earlier_versions()
+            && let Some(changes) = versions.after(key, lens.time())
         {
             dots.join(&changes.own_needs.dots);
         }
     }
 
     fn stable_source(self, newest: Source<'a>) -> Option<StableSource<'a>> {
-        let lens = self.lens.filter(|_| self.past.is_some())?;
+        let (Some(lens), Some(_)) = (self.lens, self.past) else { return None };
         Some(StableSource { newest, committed: self.committed(newest), lens })
     }
 
@@ -85,9 +89,12 @@ impl<'a> Scene<'a> {
     pub(super) fn join_hidden(self, source: Source<'_>, key: &Bytes, view: &TakenView, hidden: &mut Session) {
         if let (TakenView::Stable(stable), Some(lens)) = (view, self.lens) {
             hidden.join(stable.hidden());
-            let changes =
-                source.machine.earlier_versions().and_then(|versions| versions.after(key, lens.time()));
-            changes.iter().filter(|it| it.strong_at > lens.time()).for_each(|it| hidden.see(it.strong_at));
+            if let Some(versions) = source.machine.earlier_versions()
+                && let Some(changes) = versions.after(key, lens.time())
+                && changes.strong_at > lens.time()
+            {
+                hidden.see(changes.strong_at);
+            }
         }
     }
 }

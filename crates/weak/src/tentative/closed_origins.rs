@@ -139,10 +139,14 @@ impl Tentative {
         self.own.saw(last);
         self.own.restore_time(id, last);
         let shard = self.shards.get_or_insert_with(id, Default::default);
-        resolved.iter().for_each(|mark| shard.holdings.recover_resolved(mark));
+        for mark in resolved.iter() {
+            shard.holdings.recover_resolved(mark);
+        }
         if ctx.facts.planted().is(Planted::CoverageInSnapshot) {
             let known = machine.origins().iter().filter(|origin| *origin != self.origin);
-            known.for_each(|origin| shard.holdings.cover(origin, self.watermarks.newest_of(origin) + 64));
+            for origin in known {
+                shard.holdings.cover(origin, self.watermarks.newest_of(origin) + 64);
+            }
         }
         let peers: Vec<NodeId> = ctx.outbox.reachable().collect();
         for peer in peers.into_iter().filter(|peer| ctx.facts.routing.replicas(id).contains(peer)) {

@@ -102,9 +102,10 @@ impl TentativeContext<'_> {
     /// Requests that the safe time of a shard that this node leads advance to `at`, for local
     /// readers.
     pub(super) fn want_time(&mut self, id: GroupId, at: Timestamp) {
-        let Some(group) = self.groups.running.get_mut(&id).filter(|_| self.facts.knows_time()) else {
+        if !self.facts.knows_time() {
             return;
-        };
+        }
+        let Some(group) = self.groups.running.get_mut(&id) else { return };
         if group.want_time(at, self.facts.now.wall_ms, self.clock) {
             self.dirty.insert(id);
         }

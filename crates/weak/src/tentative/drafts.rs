@@ -160,9 +160,10 @@ impl<'a> Trial<'a> {
         }
         let is_due = write.deadline_ms().is_some_and(|at_ms| at_ms <= at.wall_ms());
         let is_conditional = write.is_decided_by_origin();
-        let logged = match is_due && (!is_conditional || before.is_some() && after.is_none()) {
-            true => Write::Key(KeyWrite::Del { keys: vec![self.key.clone()] }),
-            false => write,
+        let logged = if is_due && (!is_conditional || before.is_some() && after.is_none()) {
+            Write::Key(KeyWrite::Del { keys: vec![self.key.clone()] })
+        } else {
+            write
         };
         self.is_rewritten |= is_due;
         self.renewal = match (logged.changes_only_expiry(), logged.is_expire_nx(), before) {
@@ -180,7 +181,7 @@ impl<'a> Trial<'a> {
                 Some(WeakSemantics::Assigns) => !logged.changes_only_expiry(),
                 _ => logged.removes_elements(),
             };
-        self.until_ms = after.unwrap_or(self.until_ms.filter(|_| !logged.replaces_value()));
+        self.until_ms = after.unwrap_or(if logged.replaces_value() { None } else { self.until_ms });
         self.writes.push(logged);
         reply
     }
@@ -244,12 +245,14 @@ impl<'a> Trial<'a> {
     /// What the origin must log, if anything. With a request ID, pass the reply, which a retry
     /// receives.
     pub fn finish(mut self, reply: Option<&Reply>) -> Option<Draft> {
-        let found = self.found.filter(|_| !self.writes.iter().any(Write::replaces_value));
+        let found = if self.writes.iter().any(Write::replaces_value) { None } else { self.found };
         let growth_bytes = self.state.bytes().saturating_sub(self.bytes_before) as usize;
         let extra_bytes = growth_bytes.saturating_sub(self.writes.iter().map(Write::weight_bytes).sum());
-        let reply = reply
-            .filter(|_| self.is_rewritten)
-            .map(|it| if self.returns_value { REPLY_IS_VALUE } else { it.clone() });
+        let reply = if self.is_rewritten {
+            reply.map(|it| if self.returns_value { REPLY_IS_VALUE } else { it.clone() })
+        } else {
+            None
+        };
         let write = self.writes.drain(..self.writes.len().min(1)).next()?;
         let details = Details {
             lifetime: Lifetime { until_ms: self.until_ms, renewed_by: None },

@@ -78,7 +78,9 @@ pub(super) fn request_promises(id: GroupId, machine: &ShardMachine, outbox: &mut
         machine.filters().hint_origins().filter(|(node, _)| outbox.is_current(*node)).collect();
     all.sort_by_key(|(_, promise)| *promise);
     let asked: Vec<NodeId> = all.into_iter().take(ASKED_PER_ROUND).map(|(node, _)| node).collect();
-    asked.iter().for_each(|node| outbox.send(*node, last_entry(id, machine, true)));
+    for node in &asked {
+        outbox.send(*node, last_entry(id, machine, true));
+    }
     asked
 }
 
@@ -109,7 +111,8 @@ impl Tentative {
         ctx: &mut TentativeContext<'_>,
         from: NodeId,
         id: GroupId,
-        (at, clock): (Timestamp, Timestamp),
+        at: Timestamp,
+        clock: Timestamp,
         wants_promise: bool,
     ) {
         let wall_ms = ctx.facts.now.wall_ms;

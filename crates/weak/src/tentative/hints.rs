@@ -104,7 +104,9 @@ impl Hints {
 
     /// Call this after the last `recover`.
     pub(super) fn finish_recovery(&mut self) {
-        self.shards.values_mut().for_each(|hinted| hinted.holdings.finish_recovery());
+        for hinted in self.shards.values_mut() {
+            hinted.holdings.finish_recovery();
+        }
     }
 
     pub(super) fn origin(&self) -> Origin {
@@ -128,7 +130,7 @@ impl Hints {
         memory.count_held(std::mem::replace(&mut self.counted_bytes, bytes), bytes);
     }
 
-    /// The same during a recount.
+    /// Adds all the memory here to the node's count, during a recount.
     pub(super) fn recount(&mut self, memory: &mut Memory) {
         self.counted_bytes = 0;
         self.count(memory);
@@ -145,7 +147,9 @@ impl Hints {
         hinted.resolved_up_to = number;
         hinted.overlays.clear();
         let resolved: Dots = [Dot { origin: self.origin, number }].into_iter().collect();
-        hinted.holdings.prune(&resolved).into_iter().for_each(|dot| journal.handed(group, dot));
+        for dot in hinted.holdings.prune(&resolved) {
+            journal.handed(group, dot);
+        }
         true
     }
 
@@ -358,7 +362,7 @@ impl Tentative {
         }
     }
 
-    /// The same for all shards.
+    /// Calls `send_hints` for each shard that has hints.
     pub(super) fn resend_hints(&mut self, ctx: &mut TentativeContext<'_>) {
         self.hints.wait_for_room = false;
         let held = self.hints.shards.iter().filter(|(_, hinted)| !hinted.holdings.is_empty());

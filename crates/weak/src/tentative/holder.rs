@@ -93,13 +93,14 @@ impl Tentative {
         duplicates.sort_unstable();
         self.with_keeper(ctx, id, |kept, keeper, machine| {
             if let Some(machine) = machine {
-                kept.follow(keeper, Some(machine), expired, (machine.resolved(), &duplicates));
+                kept.follow(keeper, Some(machine), expired, machine.resolved(), &duplicates);
             }
         });
     }
 
-    /// The same for writes that were left behind, and that the shard's leader reports as resolved.
-    /// Returns whether they can be dropped. If not, it asks for the summaries that are missing.
+    /// Updates the kept values for writes that were left behind, and that the shard's leader
+    /// reports as resolved. Returns whether they can be dropped. If not, it asks for the summaries
+    /// that are missing.
     pub(super) fn follow_report(
         &mut self,
         ctx: &mut TentativeContext<'_>,
@@ -115,14 +116,14 @@ impl Tentative {
                 keys = kept.unchecked_keys(keeper, report);
             }
             if keys.is_empty() {
-                kept.follow(keeper, None, Vec::new(), (&report.resolved, &[]));
+                kept.follow(keeper, None, Vec::new(), &report.resolved, &[]);
             }
         });
         if keys.is_empty() {
             return true;
         }
         // A repeated reply does not start a second series of queries.
-        if let Some((_, leader)) = ctx.facts.routing.group_leader(id).filter(|_| !is_repeat) {
+        if !is_repeat && let Some((_, leader)) = ctx.facts.routing.group_leader(id) {
             ctx.outbox.send(leader, Message::SummariesWanted { group: id, keys });
         }
         false
@@ -152,7 +153,9 @@ impl Tentative {
             ctx.heard.share(id, machine.last());
         }
         self.with_keeper(ctx, id, |kept, keeper, machine| {
-            machine.into_iter().for_each(|it| kept.keep_all(keeper, it))
+            if let Some(machine) = machine {
+                kept.keep_all(keeper, machine);
+            }
         });
     }
 
@@ -160,7 +163,9 @@ impl Tentative {
     pub(super) fn tick_holdings(&mut self, ctx: &mut TentativeContext<'_>, ids: &[GroupId]) {
         for &id in ids {
             self.with_keeper(ctx, id, |kept, keeper, machine| {
-                machine.into_iter().for_each(|it| kept.tick(keeper, it))
+                if let Some(machine) = machine {
+                    kept.tick(keeper, machine);
+                }
             });
         }
         ctx.memory.forget_held(ctx.facts.now.mono);

@@ -68,13 +68,15 @@ impl Tentative {
         let now = ctx.facts.now.mono;
         let origin = self.origin;
         for (id, shard) in self.shards.iter_mut() {
-            let is_left = is_left_behind(ctx, *id);
-            let Some((_, leader)) = ctx.facts.routing.group_leader(*id).filter(|_| is_left) else { continue };
+            if !is_left_behind(ctx, *id) {
+                continue;
+            }
+            let Some((_, leader)) = ctx.facts.routing.group_leader(*id) else { continue };
             if !shard.query.poll(now, ctx.outbox.round_trips().request_timeout(leader)) {
                 continue;
             }
             let leaves_early = ctx.facts.planted().is(Planted::LeavesWithReplica);
-            let since = shard.listed.filter(|_| leaves_early || shard.holdings.is_empty());
+            let since = if leaves_early || shard.holdings.is_empty() { shard.listed } else { None };
             ctx.outbox.send(leader, Message::OriginLeaving { group: *id, origin, since });
         }
     }
@@ -114,7 +116,8 @@ impl Tentative {
         &mut self,
         ctx: &mut TentativeContext<'_>,
         id: GroupId,
-        (origin, listed): (Origin, Option<Timestamp>),
+        origin: Origin,
+        listed: Option<Timestamp>,
         resolved: &Dots,
         at: Timestamp,
     ) {

@@ -19,8 +19,8 @@ use proto::tentative::{Dot, Dots, Operation, Origin};
 /// How often a write must arrive without progress before its predecessors count as lost. Holders
 /// resend it at most every 300 ms.
 const TRIES: u32 = 20;
-/// The same if the leader is the only member. It needs time only to resend its other origins'
-/// writes.
+/// Replaces `TRIES` if the leader is the only member. It needs time only to resend its other
+/// origins' writes.
 const TRIES_ALONE: u32 = 3;
 
 /// A leader's record of writes that arrived before their predecessors.
@@ -108,12 +108,16 @@ impl TooEarly {
         early.tries = 0;
         if lacking.iter().any(|held| self.is_coming(*held, present)) {
             // Any holder resends them before the next check.
-            lacking.iter().for_each(|held| self.sent.retain(|sent| sent.origin != held.origin));
+            for held in &lacking {
+                self.sent.retain(|sent| sent.origin != held.origin);
+            }
             return;
         }
         reached(Mark::LostPredecessor);
         self.earliest.remove(&dot.origin);
-        lacking.into_iter().for_each(|held| self.lost.add(held));
+        for held in lacking {
+            self.lost.add(held);
+        }
         operation.predecessor = operation.predecessor.min(here);
     }
 

@@ -228,7 +228,9 @@ impl Tentative {
             };
             newest = newest.max(resolved_dots.of(origin));
             own.saw(last);
-            resolved_dots.iter().for_each(|mark| shard.holdings.recover_resolved(mark));
+            for mark in resolved_dots.iter() {
+                shard.holdings.recover_resolved(mark);
+            }
         }
         let mut tentative = Tentative {
             origin,
@@ -333,9 +335,7 @@ impl Tentative {
     pub fn receive(&mut self, ctx: &mut TentativeContext<'_>, sender: CoordinatorId, message: Message) {
         let from = sender.node();
         match message {
-            Message::CopiesWanted { group, dots, as_of } => {
-                self.copies_wanted(ctx, from, group, (dots, as_of))
-            }
+            Message::CopiesWanted { group, dots, as_of } => self.copies_wanted(ctx, from, group, dots, as_of),
             Message::Copies { group, copies } => self.copies_received(ctx, from, group, copies),
             Message::HintPromiseWanted { group } => self.hint_promise_wanted(ctx, from, group),
             Message::HintPromise { group, promise } => self.hint_promised(ctx, from, group, promise),
@@ -349,13 +349,13 @@ impl Tentative {
             Message::ProposeTentative { group, operations } => self.submitted(ctx, from, group, operations),
             Message::HandOffHints { group, operations } => self.handle_hints(ctx, from, group, operations),
             Message::Heard { group, at, clock, wants_promise } => {
-                self.hear(ctx, from, group, (at, clock), wants_promise)
+                self.hear(ctx, from, group, at, clock, wants_promise)
             }
             Message::OriginLeaving { group, origin, since } => {
                 self.origin_leaving(ctx, from, group, origin, since)
             }
             Message::OriginState { group, origin, resolved, at, since } => {
-                self.left_behind(ctx, group, (origin, since), &resolved, at)
+                self.left_behind(ctx, group, origin, since, &resolved, at)
             }
             Message::SummariesWanted { group, keys } => Tentative::summaries_wanted(ctx, from, group, keys),
             Message::Summaries { group, report } => self.values_reported(ctx, group, &report),

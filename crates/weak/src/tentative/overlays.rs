@@ -58,11 +58,11 @@ impl Source<'_> {
     /// An origin uses whatever it has. Another holder may lack a part of what the origin saw.
     fn supply(&self, operation: &Operation) -> Supply {
         let copy = self.kept.copy_for(Some(self.machine), self.holdings, operation);
-        match operation.dot.origin == self.own {
-            true => copy.map_or(Supply::Nothing, Supply::Value),
-            false => copy
-                .filter(|copy| KeptValues::is_complete(copy, operation))
-                .map_or(Supply::Missing, Supply::Value),
+        if operation.dot.origin == self.own {
+            copy.map_or(Supply::Nothing, Supply::Value)
+        } else {
+            copy.filter(|copy| KeptValues::is_complete(copy, operation))
+                .map_or(Supply::Missing, Supply::Value)
         }
     }
 

@@ -209,7 +209,9 @@ mod tests {
     #[test]
     fn only_a_durable_prefix_counts_as_resolved() {
         let mut own = OwnWatermark::default();
-        (1..=3).for_each(|number| own.took(number));
+        for number in 1..=3 {
+            own.took(number);
+        }
         own.durable(SHARD, 2);
         own.durable(GroupId(2), 3);
         own.mark_resolved(SHARD, 2, Timestamp(20));

@@ -76,9 +76,12 @@ impl Tentative {
             return u64::MAX;
         }
         let replicas = ctx.facts.routing.replicas(id);
-        let first_unsent = |peer: &NodeId| match ctx.groups.was_sent_all_entries(id, *peer) {
-            true => self.first_unsent(*peer, id).map_or(u64::MAX, |dot| dot.number),
-            false => 0,
+        let first_unsent = |peer: &NodeId| {
+            if ctx.groups.was_sent_all_entries(id, *peer) {
+                self.first_unsent(*peer, id).map_or(u64::MAX, |dot| dot.number)
+            } else {
+                0
+            }
         };
         let peers =
             replicas.iter().filter(|peer| **peer != ctx.outbox.me() && ctx.outbox.may_hand_to(**peer));
@@ -170,7 +173,11 @@ fn with_time(mut operation: SharedOperation, time: Timestamp) -> SharedOperation
         let operation = operation.edit();
         operation.time = time;
         // The new time does not tell how long the write was in transit.
-        operation.details.iter_mut().flat_map(|it| &mut it.heard).for_each(|heard| heard.is_live = false);
+        if let Some(details) = &mut operation.details
+            && let Some(heard) = &mut details.heard
+        {
+            heard.is_live = false;
+        }
     }
     operation
 }

@@ -223,8 +223,10 @@ impl Tentative {
             return; // the sender repeats it
         }
         let Some(mark) = ctx.groups.shard(id).map(|machine| machine.resolved().of(origin)) else { return };
-        let is_anothers = origin != self.origin && !origin.is_hints();
-        let Some(shard) = self.shards.get(&id).filter(|_| is_anothers) else { return };
+        if origin == self.origin || origin.is_hints() {
+            return;
+        }
+        let Some(shard) = self.shards.get(&id) else { return };
         let here = shard.holdings.reached(origin).max(mark);
         if !operations.iter().all(|operation| is_valid(operation, id, &ctx.facts.routing))
             || covered > LAST_NUMBER
@@ -246,7 +248,7 @@ impl Tentative {
             reached(Mark::HeldAfterGap);
             return self.request_predecessors(ctx, from, id);
         }
-        let is_complete = self.hold(ctx, from, id, (origin, here), operations);
+        let is_complete = self.hold(ctx, from, id, origin, here, operations);
         self.propose_unresolved(ctx, id);
         let Some(shard) = self.shards.get_mut(&id) else { return impossible() };
         let reached = if is_complete { covered } else { shard.holdings.reached(origin) };
@@ -277,7 +279,8 @@ impl Tentative {
         ctx: &mut TentativeContext<'_>,
         from: NodeId,
         id: GroupId,
-        (origin, here): (Origin, u64),
+        origin: Origin,
+        here: u64,
         operations: Vec<SharedOperation>,
     ) -> bool {
         let shards = self.shards.ids().len();
@@ -352,8 +355,10 @@ impl Tentative {
         origin: Origin,
         number: u64,
     ) {
-        let own = self.origin;
-        let Some(shard) = self.shards.get_mut(&id).filter(|_| origin == own) else { return };
+        if origin != self.origin {
+            return;
+        }
+        let Some(shard) = self.shards.get_mut(&id) else { return };
         if shard.holdings.acknowledge(from, number) {
             self.streams.acknowledged(StreamId { peer: from, origin, group: id }, number);
             self.send_ready_replies(ctx);
@@ -384,7 +389,9 @@ impl Tentative {
             peers.extend((!holdings.holds(*origin)).then_some(*peer));
             holdings.holds(*origin)
         });
-        peers.into_iter().for_each(|peer| self.report_missing(ctx, peer, id));
+        for peer in peers {
+            self.report_missing(ctx, peer, id);
+        }
         if ctx.groups.led(id).is_some_and(|(_, leader_state)| leader_state.take_tentative_room()) {
             self.propose_unresolved(ctx, id);
         }

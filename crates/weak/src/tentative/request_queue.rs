@@ -126,7 +126,8 @@ impl Tentative {
         // While a quarantined replica is rebuilt, `shards` has its tentative writes, but its group
         // is gone.
         let is_here = ctx.groups.shard(id).is_some();
-        let why = match self.shards.get_mut(&id).filter(|_| is_here) {
+        let shard = if is_here { self.shards.get_mut(&id) } else { None };
+        let why = match shard {
             // The local coordinator sends a write here without a local replica only if it can reach
             // no replica. If the shard map still lists a replica that was just removed here, it
             // retries elsewhere.

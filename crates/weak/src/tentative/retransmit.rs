@@ -74,14 +74,19 @@ impl Tentative {
             ctx.outbox.send(node, Message::Watermark { watermarks });
         }
         self.resend_hints(ctx);
-        self.shards.values_mut().for_each(|shard| shard.informant = Default::default());
+        for shard in self.shards.values_mut() {
+            shard.informant = Default::default();
+        }
     }
 
     /// Handles the loss of the frames to a node. It gets this origin's unacknowledged writes again.
     pub fn link_broke(&mut self, node: NodeId, now: Mono) {
         self.relinked_at = now;
         self.streams.link_broke(node, |id| {
-            let shard = self.shards.get(&id.group).filter(|_| id.origin == self.origin)?;
+            if id.origin != self.origin {
+                return None;
+            }
+            let shard = self.shards.get(&id.group)?;
             Some(shard.holdings.acknowledged(node))
         });
         self.hints.link_broke(node);
@@ -153,18 +158,25 @@ impl Tentative {
                 shard.oldest.insert(origin, Oldest { number, leader, since: now, probe, submitted_at: None });
             }
             let forwards = may_be_recovered || shard.forwards(origin, now, ctx.outbox);
-            let Some(oldest) = shard.oldest.get_mut(&origin).filter(|_| forwards) else { continue };
+            if !forwards {
+                continue;
+            }
+            let Some(oldest) = shard.oldest.get_mut(&origin) else { continue };
             oldest.probe.shorten_to(timeout);
             if !oldest.probe.is_due(now) {
                 continue;
             }
-            match may_be_recovered {
-                true => oldest.probe.start(now, timeout),
-                false => oldest.probe.back_off(now, timeout),
+            if may_be_recovered {
+                oldest.probe.start(now, timeout);
+            } else {
+                oldest.probe.back_off(now, timeout);
             }
             for &peer in ctx.facts.routing.replicas(id).iter().filter(|peer| **peer != me) {
-                let sent =
-                    self.streams.sent(StreamId { peer, origin, group: id }).filter(|_| origin == self.origin);
+                let sent = if origin == self.origin {
+                    self.streams.sent(StreamId { peer, origin, group: id })
+                } else {
+                    None
+                };
                 ctx.outbox
                     .send(peer, probe(id, origin, sent.unwrap_or_else(|| shard.holdings.covered(origin))));
             }
@@ -240,7 +252,10 @@ impl Tentative {
             }
         }
         let is_behind = ctx.groups.shard(id).is_some_and(|machine| wanted > machine.safe_time());
-        let Some(view) = ctx.groups.view(id).filter(|_| is_behind) else { return };
+        if !is_behind {
+            return;
+        }
+        let Some(view) = ctx.groups.view(id) else { return };
         if view.serves {
             ctx.want_time(id, wanted);
         } else if view.leader.0 != 0 && !view.leads {

@@ -20,7 +20,7 @@ struct Sibling {
 
 impl Sibling {
     fn awaited(&self) -> Option<Progress> {
-        self.share.progress.filter(|_| !self.is_busy)
+        if self.is_busy { None } else { self.share.progress }
     }
 }
 
@@ -32,7 +32,9 @@ impl Shares {
     /// All siblings begin as active, because they may have recovered writes.
     pub(super) fn new(layout: Layout) -> Shares {
         let mut shares = Shares::default();
-        layout.siblings().for_each(|sibling| shares.activate(sibling, Progress::default()));
+        for sibling in layout.siblings() {
+            shares.activate(sibling, Progress::default());
+        }
         shares
     }
 

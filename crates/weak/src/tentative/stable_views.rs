@@ -62,7 +62,7 @@ impl<'a> StableSource<'a> {
         time: Timestamp,
     ) -> impl Iterator<Item = (OverlayWrite<'a>, Timestamp)> {
         let is_omitted = self.committed.arbitration.planted().is(Planted::ResolvedWritesOmitted);
-        let versions = self.newest.machine.earlier_versions().filter(|_| !is_omitted);
+        let versions = if is_omitted { None } else { self.newest.machine.earlier_versions() };
         versions.into_iter().flat_map(move |versions| versions.writes_after(key, time))
     }
 
@@ -77,9 +77,10 @@ impl<'a> StableSource<'a> {
         {
             if operation.dot.number > after.of(operation.dot.origin) {
                 progress.count += 1;
-                match lens.shows(operation) {
-                    true => shown.push(write),
-                    false => progress.hidden.see(at),
+                if lens.shows(operation) {
+                    shown.push(write);
+                } else {
+                    progress.hidden.see(at);
                 }
             }
         }
@@ -91,9 +92,10 @@ impl<'a> StableSource<'a> {
         {
             progress.count += 1;
             progress.dots.add(held.operation.dot);
-            match lens.shows(held.operation) {
-                true => shown.push(held),
-                false => progress.hidden.join(&session_of(held.operation)),
+            if lens.shows(held.operation) {
+                shown.push(held);
+            } else {
+                progress.hidden.join(&session_of(held.operation));
             }
         }
         for newest in
@@ -271,8 +273,10 @@ impl StableViews {
 
     /// The number of writes that a key's cached view has examined.
     pub(super) fn cached_writes(&self, lens: &Lens, key: &Bytes, viewer: Viewer) -> usize {
-        let cached = self.views.get(&(key.clone(), viewer)).filter(|_| self.lens.as_ref() == Some(lens));
-        cached.map_or(0, |cached| cached.progress.count)
+        match self.views.get(&(key.clone(), viewer)) {
+            Some(cached) if self.lens.as_ref() == Some(lens) => cached.progress.count,
+            _ => 0,
+        }
     }
 
     /// Drops the views, unless they belong to the node's cut at this time.

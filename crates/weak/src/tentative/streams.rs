@@ -272,7 +272,9 @@ mod tests {
 
     /// The numbers of the writes that fit into `room`. Group 1 has the first holdings.
     fn take(streams: &mut Streams, shards: &[Unresolved], room: usize, now: Mono) -> Vec<u64> {
-        (1..).zip(shards).for_each(|(group, _)| streams.wake(stream(group), u64::MAX, now));
+        for (group, _) in (1..).zip(shards) {
+            streams.wake(stream(group), u64::MAX, now);
+        }
         let taken =
             streams.take(PEER, room, now, |group| shards.get(group.0 as usize - 1), |_, _, it| it.clone());
         taken.iter().flat_map(|(_, operations)| operations).map(|operation| operation.dot.number).collect()

@@ -154,9 +154,12 @@ impl Shard {
         }
         // A replica keeps the first form of a write that it gets. The log may thus have let that
         // expire, although a renewal has moved its lifetime here.
-        let logged_lifetime = |earlier: &Operation| match self.may_have_arrived(earlier, resumed) {
-            true => earlier.lifetime(),
-            false => self.holdings.lifetime_of(earlier),
+        let logged_lifetime = |earlier: &Operation| {
+            if self.may_have_arrived(earlier, resumed) {
+                earlier.lifetime()
+            } else {
+                self.holdings.lifetime_of(earlier)
+            }
         };
         let now = ctx.clock.peek(ctx.facts.now.wall_ms);
         let is_late = operation.time.wall_ms() + LATE_MS < ctx.facts.now.wall_ms;
@@ -225,8 +228,10 @@ impl ValueCopies {
     ) -> Option<SharedOperation> {
         let dot = operation.dot;
         let origin = operation.dot.origin;
-        if spare_copy(&operation).is_some() {
-            operation.edit().details.iter_mut().for_each(|details| details.copy = None);
+        if spare_copy(&operation).is_some()
+            && let Some(details) = &mut operation.edit().details
+        {
+            details.copy = None;
         }
         if !operation.lifetime().is_some_and(|lifetime| operation.may_need_copy(&lifetime)) {
             return Some(operation);
@@ -332,10 +337,12 @@ impl Tentative {
         ctx: &mut TentativeContext<'_>,
         from: NodeId,
         id: GroupId,
-        (mut dots, as_of): (Vec<Dot>, Timestamp),
+        mut dots: Vec<Dot>,
+        as_of: Timestamp,
     ) {
         let is_origin = dots.first().is_some_and(|dot| dot.origin == self.origin);
-        let Some(shard) = self.shards.get_mut(&id).filter(|_| is_origin) else {
+        let shard = if is_origin { self.shards.get_mut(&id) } else { None };
+        let Some(shard) = shard else {
             return self.send_copies(ctx, from, id, &dots);
         };
         dots.truncate(MAX_COPIES_WANTED);
@@ -369,19 +376,21 @@ impl Tentative {
                 let operation = &shard.holdings.get(dot)?.operation;
                 let kept = &shard.kept;
                 let machine = ctx.groups.shard(id);
-                let copy = match dot.origin == self.origin {
-                    true => kept.copy_to_send(machine, &shard.holdings, operation)?,
+                let copy = if dot.origin == self.origin {
+                    kept.copy_to_send(machine, &shard.holdings, operation)?
+                } else {
                     // The origin is silent, so without a spare copy the whole value is at stake.
                     // What the log has resolved without this holder is in the value, or is
                     // recorded.
-                    false => {
-                        let resolved =
-                            machine.filter(|_| spare_copy(operation).is_none()).map(ShardMachine::resolved);
-                        let copy = kept.copy_for(machine, &shard.holdings, operation)?;
-                        Some(copy).filter(|it| {
-                            KeptValues::lacks_at_most(it, operation, resolved.unwrap_or(&Dots::NONE))
-                        })?
-                    }
+                    let resolved = if spare_copy(operation).is_none() {
+                        machine.map(ShardMachine::resolved)
+                    } else {
+                        None
+                    };
+                    let copy = kept.copy_for(machine, &shard.holdings, operation)?;
+                    Some(copy).filter(|it| {
+                        KeptValues::lacks_at_most(it, operation, resolved.unwrap_or(&Dots::NONE))
+                    })?
                 };
                 Some(encoded(operation, Some(copy), MAX_COPY_BYTES))
             });

@@ -73,7 +73,8 @@ impl Tentative {
         &mut self,
         ctx: &mut TentativeContext<'_>,
         id: GroupId,
-        (request, read): (&WeakRequest, &Read),
+        request: &WeakRequest,
+        read: &Read,
         turn: Turn<'_>,
     ) -> Result<(), MissingDependency> {
         let (Some(machine), Some(shard)) = (ctx.groups.shard(id), self.shards.get_mut(&id)) else {
@@ -92,7 +93,9 @@ impl Tentative {
         let scene = Scene { lens: turn.lens, past: past.as_ref() };
         let beneath = keys.iter().find_map(|key| scene.version_beneath(source, key));
         let mut own_dots = Dots::NONE;
-        keys.iter().for_each(|key| scene.join_own_writes(source, key, &mut own_dots));
+        for key in &keys {
+            scene.join_own_writes(source, key, &mut own_dots);
+        }
         keys.retain(|key| past.is_some() || source.holdings.has_key_after(key, machine.resolved()));
         let mut taken = Vec::with_capacity(keys.len());
         let has_all =
@@ -132,8 +135,14 @@ impl Tentative {
                 return Err(MissingDependency::Operations);
             }
             let needed = (!is_plain).then_some(safe);
-            let result = (&mut shown.seen, &mut shown.dots);
-            self.check_dependencies((id, machine), turn, self.own(), needed, result)?;
+            self.check_dependencies(
+                (id, machine),
+                turn,
+                self.own(),
+                needed,
+                &mut shown.seen,
+                &mut shown.dots,
+            )?;
         }
         reply(ctx, request, shown, as_of, timer.stop());
         Ok(())
@@ -144,7 +153,8 @@ impl Tentative {
         &mut self,
         ctx: &mut TentativeContext<'_>,
         id: GroupId,
-        (request, read): (&WeakRequest, &Read),
+        request: &WeakRequest,
+        read: &Read,
         turn: Turn<'_>,
     ) -> Result<(), MissingDependency> {
         let (Some(machine), Some(session)) = (ctx.groups.shard(id), &request.session) else { return Ok(()) };
@@ -155,11 +165,12 @@ impl Tentative {
             return Err(MissingDependency::Time(machine.last()));
         }
         let skips_writes = ctx.facts.planted().is(Planted::SequentialSkipsWrites);
-        if !skips_writes && self.awaits_resolution((id, machine), keys.as_deref(), session) {
+        if !skips_writes && self.awaits_resolution(id, machine, keys.as_deref(), session) {
             return Err(MissingDependency::Operations);
         }
         let unreadable_until = turn.lens.and_then(|_| {
-            let resolved = resolved_after(machine, keys.as_deref(), session, time).filter(|_| !skips_writes);
+            let resolved =
+                if skips_writes { None } else { resolved_after(machine, keys.as_deref(), session, time) };
             resolved.max(machine.expiry_delayed_until(keys.as_deref(), time))
         });
         match unreadable_until {
@@ -202,7 +213,8 @@ impl Tentative {
     /// Whether a session may depend on an unresolved write of these keys, or of any key.
     fn awaits_resolution(
         &self,
-        (id, machine): (GroupId, &ShardMachine),
+        id: GroupId,
+        machine: &ShardMachine,
         keys: Option<&[&Bytes]>,
         session: &Session,
     ) -> bool {
@@ -234,7 +246,10 @@ fn resolved_after(
     session: &Session,
     time: Timestamp,
 ) -> Option<Timestamp> {
-    let versions = machine.earlier_versions().filter(|_| !session.dots.is_empty())?;
+    if session.dots.is_empty() {
+        return None;
+    }
+    let versions = machine.earlier_versions()?;
     let matters =
         |(write, at): (OverlayWrite<'_>, Timestamp)| may_depend_on(session, write.operation).then_some(at);
     match keys {

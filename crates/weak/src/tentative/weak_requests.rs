@@ -163,7 +163,7 @@ impl Tentative {
         };
         // Otherwise it could wait for a time that the next write, with a newer dot, does not need.
         let fold_limit = request.may_be_pipelined(ctx).then_some(safe);
-        let lens = self.lens_for(ctx, (id, machine), request, fold_limit, may_wait);
+        let lens = self.lens_for(ctx, id, machine, request, fold_limit, may_wait);
         if let Some(session) = &request.session {
             let waits = !matches!(request.what, Weak::Write { .. })
                 || !ctx.facts.planted().is(Planted::CausalWriteDoesNotWait);
@@ -175,8 +175,7 @@ impl Tentative {
                 return Err(MissingDependency::Operations);
             }
             if waits
-                && let Err(missing) =
-                    self.check_writes((id, machine), lens.as_ref(), self.own(), &session.dots)
+                && let Err(missing) = self.check_writes(id, machine, lens.as_ref(), self.own(), &session.dots)
             {
                 let resolved = fold_limit.map(|_| self.watermarks.fold(&mut session.dots.clone()));
                 return Err(resolved.filter(|at| *at > safe).map_or(missing, MissingDependency::Time));
@@ -203,8 +202,8 @@ impl Tentative {
         turn: Turn<'_>,
     ) -> Result<(), MissingDependency> {
         match &request.what {
-            Weak::Read(read) => self.weak_read(ctx, id, (request, read), turn),
-            Weak::SequentialRead(read) => self.sequential_read(ctx, id, (request, read), turn),
+            Weak::Read(read) => self.weak_read(ctx, id, request, read, turn),
+            Weak::SequentialRead(read) => self.sequential_read(ctx, id, request, read, turn),
             Weak::Write { action, .. } if !ctx.facts.time.is_known() && action.depends_on_clock() => {
                 Err(MissingDependency::Clocks)
             }
@@ -217,7 +216,8 @@ impl Tentative {
     fn lens_for(
         &self,
         ctx: &TentativeContext<'_>,
-        (id, machine): (GroupId, &ShardMachine),
+        id: GroupId,
+        machine: &ShardMachine,
         request: &mut WeakRequest,
         fold_limit: Option<Timestamp>,
         may_wait: bool,
@@ -229,7 +229,8 @@ impl Tentative {
             what => ctx.stable.serves(request.coordinator.node()) && !is_wait_query(what),
         };
         let session = request.session.as_mut()?;
-        let Some(cut) = ctx.stable.cut_for(session).filter(|_| uses_cut) else {
+        let cut = if uses_cut { ctx.stable.cut_for(session) } else { None };
+        let Some(cut) = cut else {
             self.watermarks.fold_session_until(session, fold_limit);
             return None;
         };
@@ -277,7 +278,8 @@ impl Tentative {
     /// origin with the newest of its numbers that counts.
     fn check_writes(
         &self,
-        (id, machine): (GroupId, &ShardMachine),
+        id: GroupId,
+        machine: &ShardMachine,
         lens: Option<&Lens>,
         own: Dot,
         dots: &Dots,
@@ -291,10 +293,12 @@ impl Tentative {
         let dots = unstable.as_ref().unwrap_or(dots);
         let has_all =
             |own| self.shards.get(&id).is_some_and(|it| it.holdings.has_all(dots, resolved, origins, own));
-        match has_all(own) {
-            true => Ok(()),
-            false if has_all(Dot { number: u64::MAX, ..own }) => Err(MissingDependency::Release),
-            false => Err(MissingDependency::Operations),
+        if has_all(own) {
+            Ok(())
+        } else if has_all(Dot { number: u64::MAX, ..own }) {
+            Err(MissingDependency::Release)
+        } else {
+            Err(MissingDependency::Operations)
         }
     }
 
@@ -316,10 +320,12 @@ impl Tentative {
         Turn { lens, withheld, .. }: Turn<'_>,
         own: Dot,
         safe: Option<Timestamp>,
-        (seen, dots): (&mut Timestamp, &mut Dots),
+        seen: &mut Timestamp,
+        dots: &mut Dots,
     ) -> Result<(), MissingDependency> {
+        let (id, machine) = shard;
         // A compacted history leaves its dots to all keys of its slot, even if the lens hides it.
-        if let Some(lens) = lens.filter(|lens| lens.time() < shard.1.arbitration().compacted()) {
+        if let Some(lens) = lens.filter(|lens| lens.time() < machine.arbitration().compacted()) {
             *dots = lens.cap_dots(dots);
         }
         // A lagging replica holds writes that are resolved elsewhere. Their dots need no wait.
@@ -333,6 +339,6 @@ impl Tentative {
         if *seen > safe {
             return Err(MissingDependency::Time(*seen));
         }
-        self.check_writes(shard, lens, own, dots)
+        self.check_writes(id, machine, lens, own, dots)
     }
 }

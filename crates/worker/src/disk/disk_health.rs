@@ -150,10 +150,12 @@ impl DiskHealth {
 
     /// Whether the WAL makes entries durable.
     pub fn progress(&self, now: Mono) -> LogProgress {
-        match self.is_out || self.is_hung {
-            true => LogProgress::Stopped,
-            false if self.last_stall.is_some_and(|at| now - at < STALL_MEMORY) => LogProgress::Stalled,
-            false => LogProgress::Steady,
+        if self.is_out || self.is_hung {
+            LogProgress::Stopped
+        } else if self.last_stall.is_some_and(|at| now - at < STALL_MEMORY) {
+            LogProgress::Stalled
+        } else {
+            LogProgress::Steady
         }
     }
 

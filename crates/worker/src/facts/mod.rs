@@ -21,7 +21,7 @@ use proto::time::{ClockLead, Mono, Now};
 use proto::versions::Versions;
 use std::time::Duration;
 
-/// See the module documentation.
+/// What a worker knows about itself, the time, the cluster and its disk. Only the core changes it.
 pub struct Facts {
     /// The node's settings.
     pub config: Config,

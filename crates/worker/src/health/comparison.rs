@@ -72,9 +72,10 @@ pub fn slow_causes(members: &[Measurements]) -> Vec<Option<SlowCause>> {
     let baselines = causes.map(|cause| (cause, baseline(members, cause)));
     let is_slow = |member: &Measurements, cause: SlowCause, baseline: Option<Duration>| {
         member.of(cause).flatten().zip(baseline).is_some_and(|(value, baseline)| {
-            match member.reported_for == Some(cause) {
-                true => value >= (baseline * FACTOR_IF_STILL_SLOW).max(baseline + margin(cause) / 2),
-                false => exceeds(cause, value, baseline),
+            if member.reported_for == Some(cause) {
+                value >= (baseline * FACTOR_IF_STILL_SLOW).max(baseline + margin(cause) / 2)
+            } else {
+                exceeds(cause, value, baseline)
             }
         })
     };

@@ -50,7 +50,8 @@ impl Peer {
             self.held_since = now;
         }
         match (self.report, cause) {
-            (None, _) => return cause.filter(|_| is_persistent),
+            (None, _) if is_persistent => return cause,
+            (None, _) => {}
             (Some(_), Some(_)) if self.has_recovered(now) && !is_persistent => {}
             // A starved CPU, for example, also shows as a long round trip now and then.
             (Some((known, last_slow)), Some(cause)) if cause > known && now - last_slow < RECOVERY / 2 => {}
@@ -89,14 +90,18 @@ impl Detector {
         let due: Vec<(NodeId, SlowCause)> = causes.iter().filter_map(observe).collect();
         let lacking = (self.reported(now).count() + due.len()).saturating_sub(limit);
         let recovered = self.peers.values_mut().filter(|peer| peer.has_recovered(now));
-        recovered.take(lacking).for_each(|peer| peer.release(now));
+        for peer in recovered.take(lacking) {
+            peer.release(now);
+        }
         let room = limit.saturating_sub(self.reported(now).count());
         for (node, cause) in due.into_iter().take(room) {
             self.peers.entry(node).or_default().report(cause, now);
         }
         // The limit falls when members leave.
         let excess = self.peers.values_mut().filter(|peer| peer.is_reported()).skip(limit);
-        excess.for_each(|peer| peer.release(now));
+        for peer in excess {
+            peer.release(now);
+        }
     }
 
     /// Why this node reports a peer as slow, unless it has seen it recover.

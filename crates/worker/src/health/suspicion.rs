@@ -32,9 +32,10 @@ impl Suspicion {
         if self.slow_time.is_zero() {
             self.since = now;
         }
-        self.slow_time = match is_slow {
-            true => (self.slow_time + step).min(MIN_SLOW_TIME),
-            false => self.slow_time.saturating_sub(step / FORGIVENESS),
+        self.slow_time = if is_slow {
+            (self.slow_time + step).min(MIN_SLOW_TIME)
+        } else {
+            self.slow_time.saturating_sub(step / FORGIVENESS)
         };
         is_slow && self.slow_time == MIN_SLOW_TIME && now - self.since >= ONSET
     }

@@ -37,7 +37,8 @@ impl Cut {
         session.hlc <= self.horizon && self.admits_dots(&session.dots, own)
     }
 
-    /// The same for its dots alone. A region peer's stable dots are within this node's coverage.
+    /// Whether a session's dots can have come from this cut, or from a region peer's. A region
+    /// peer's stable dots are within this node's coverage.
     pub fn admits_dots(&self, dots: &Dots, own: Origin) -> bool {
         dots.iter().all(|it| {
             it.origin == own || it.number <= self.dots.of(it.origin).max(self.covered.of(it.origin))

@@ -68,7 +68,8 @@ impl Watermarks {
         self.fold_until(dots, None)
     }
 
-    /// The same, but keeps the dots whose time would be later than the node's `cut`, if it has one.
+    /// Removes the dots that a watermark covers, but keeps those whose time would be later than the
+    /// node's `cut`, if it has one. Returns the time that replaces the removed ones.
     pub fn fold_until(&self, dots: &mut Dots, cut: Option<Timestamp>) -> Timestamp {
         let mut latest = Timestamp::ZERO;
         dots.retain(|dot| match self.time_of(dot).filter(|at| cut.is_none_or(|cut| *at <= cut)) {

@@ -30,7 +30,7 @@ pub struct Fill {
     pub evicts: bool,
 }
 
-/// See the module documentation.
+/// Chooses the total size of a node's shards at which their leaders stop their growth.
 #[derive(Debug, Default)]
 pub struct Ceiling {
     /// The limit to which the other fields refer, and whether the node evicts.
@@ -60,9 +60,10 @@ impl Ceiling {
             return self.full_at.map_or(limit_bytes, |(bytes, _)| bytes.min(limit_bytes));
         }
         self.step_bytes = self.step_bytes.saturating_sub(freed_bytes);
-        self.excess_bytes = match used_bytes < limit_bytes {
-            true => self.excess_bytes.min(needed_bytes.saturating_sub(used_bytes) + self.step_bytes),
-            false => self.excess_bytes.saturating_sub(freed_bytes / 2),
+        self.excess_bytes = if used_bytes < limit_bytes {
+            self.excess_bytes.min(needed_bytes.saturating_sub(used_bytes) + self.step_bytes)
+        } else {
+            self.excess_bytes.saturating_sub(freed_bytes / 2)
         };
         let (since, freed_before) = self.reached.take().unwrap_or((now, 0));
         if needed_bytes >= limit_bytes.saturating_add(self.excess_bytes) {

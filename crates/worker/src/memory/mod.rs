@@ -301,7 +301,7 @@ impl Memory {
         self.limit_bytes
     }
 
-    /// The same with its source.
+    /// The limit in force, with its source.
     pub fn limit(&self) -> Limit {
         Limit { bytes: self.limit_bytes, source: self.limit_source }
     }
@@ -428,9 +428,10 @@ impl Memory {
 
     /// Whether a group may propose a write that adds this much.
     fn room(&mut self, group: GroupId, growth_bytes: u64) -> Room {
-        let at_voters = match self.nodes.is_active() {
-            true => self.nodes.room(group, growth_bytes, self.in_flight_bytes, Some(&self.workers)),
-            false => VoterRoom::Available,
+        let at_voters = if self.nodes.is_active() {
+            self.nodes.room(group, growth_bytes, self.in_flight_bytes, Some(&self.workers))
+        } else {
+            VoterRoom::Available
         };
         if at_voters <= VoterRoom::AfterEviction {
             // Shards on other nodes must not wait for their turn behind this one.
@@ -484,7 +485,7 @@ impl Memory {
         &self.nodes
     }
 
-    /// The same, for recording reports.
+    /// The limits and reports of all nodes, for recording reports.
     #[inline]
     pub fn nodes_mut(&mut self) -> &mut NodeLimits {
         &mut self.nodes
@@ -496,7 +497,7 @@ impl Memory {
         &self.workers
     }
 
-    /// The same, for recording reports.
+    /// What the node's workers use of its budgets, for recording reports.
     #[inline]
     pub fn workers_mut(&mut self) -> &mut Workers {
         &mut self.workers
@@ -555,7 +556,7 @@ impl GroupGrowth {
         self.room_with_staged(group, state, writes, 0, memory)
     }
 
-    /// The same for writes that also store `staged_bytes`, which later entries supply.
+    /// Whether there is room for writes that also store `staged_bytes`, which later entries supply.
     pub fn room_with_staged<'a>(
         &mut self,
         group: GroupId,
@@ -620,7 +621,9 @@ impl GroupGrowth {
     /// The Raft library has accepted the new writes. The last of them has this index.
     pub fn proposed(&mut self, last: LogIndex) {
         let new = self.in_flight.iter_mut().rev().take_while(|write| write.index.is_none());
-        new.for_each(|write| write.index = Some(last));
+        for write in new {
+            write.index = Some(last);
+        }
     }
 
     /// Everything up to this index is applied. `None` means that nothing is in flight any more.

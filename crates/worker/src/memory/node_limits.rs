@@ -249,7 +249,7 @@ impl NodeLimits {
 
     /// This node's need.
     pub fn needed_bytes(&self) -> u64 {
-        self.nodes.get(&self.me).filter(|_| self.is_active).map_or(0, |node| node.needed_bytes)
+        if self.is_active { self.nodes.get(&self.me).map_or(0, |node| node.needed_bytes) } else { 0 }
     }
 
     pub fn take_freed_bytes(&mut self) -> u64 {

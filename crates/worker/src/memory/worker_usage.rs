@@ -130,7 +130,9 @@ mod tests {
         let share = |me| {
             let mut workers = Workers::default();
             assert!(workers.set_own(usage(me)) && !workers.set_own(usage(me)));
-            (0..8).filter(|core| *core != me).for_each(|core| workers.set_sibling(CoreId(core), usage(core)));
+            for core in (0..8).filter(|core| *core != me) {
+                workers.set_sibling(CoreId(core), usage(core));
+            }
             workers.share_of(1_600)
         };
         assert_eq!((0..8).map(share).collect::<Vec<_>>(), [100, 100, 100, 899, 100, 100, 100, 100]);

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 /// A link that returns within this time causes no failure.
 const GRACE: Duration = Duration::from_millis(250);
-/// The same after this node's start, when no link exists yet.
+/// A link that appears within this time after this node's start causes no failure.
 const FIRST_GRACE: Duration = Duration::from_secs(2);
 
 /// The unreachable members.

@@ -89,7 +89,9 @@ impl Peers {
     /// A peer has reported which of the members that it reaches lack its metadata. An overlong list
     /// is ignored.
     pub fn reported_outdated(&mut self, node: NodeId, outdated: Vec<NodeId>) {
-        if let Some(peer) = self.peers.get_mut(&node).filter(|_| outdated.len() <= MAX_NODES) {
+        if outdated.len() <= MAX_NODES
+            && let Some(peer) = self.peers.get_mut(&node)
+        {
             peer.outdated = outdated;
         }
     }

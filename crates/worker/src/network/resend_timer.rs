@@ -50,8 +50,9 @@ impl ResendTimer {
         self.back_off_after(0, now, timeout);
     }
 
-    /// The same for a request that a client waits for. Its first repeats keep their interval.
-    /// Otherwise only two would fit into the default deadline, too few for a lossy link.
+    /// Starts it for a repeated attempt of a request that a client waits for. Its first repeats
+    /// keep their interval, and only later ones double it. Otherwise only two would fit into the
+    /// default deadline, too few for a lossy link.
     pub fn back_off_late(&mut self, now: Mono, timeout: Duration) {
         self.back_off_after(STEADY_REPEATS, now, timeout);
     }

@@ -179,7 +179,7 @@ impl RoundTrips {
         self.of(node).map_or(Duration::ZERO, RoundTrip::minimum)
     }
 
-    /// The same for the farthest peer that responds.
+    /// The shortest recent round trip to the farthest peer that responds.
     pub fn farthest(&self) -> Duration {
         self.farthest
     }
@@ -194,7 +194,7 @@ impl RoundTrips {
         self.of(node).map_or(Duration::ZERO, RoundTrip::upper_bound).clamp(MIN_REPLY_TIMEOUT, MAX_BACKOFF)
     }
 
-    /// The same for a message to several nodes.
+    /// How long to wait for the immediate replies to a message to several nodes.
     pub fn broadcast_timeout(&self) -> Duration {
         MIN_REPLY_TIMEOUT + self.farthest
     }
@@ -300,7 +300,9 @@ mod tests {
     #[test]
     fn one_slow_fsync_does_not_count_and_two_do() {
         let mut round_trips = RoundTrips::default();
-        [2, 3, 900].into_iter().for_each(|took| round_trips.record_fsync(ms(took)));
+        for took in [2, 3, 900] {
+            round_trips.record_fsync(ms(took));
+        }
         assert_eq!(round_trips.fsync(), ms(3));
         round_trips.record_fsync(ms(400));
         assert_eq!(round_trips.fsync(), ms(400));

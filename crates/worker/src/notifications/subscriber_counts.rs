@@ -280,7 +280,9 @@ mod tests {
     fn a_heartbeat_reveals_a_lost_report() {
         let mut pair = Pair::default();
         assert!(pair.send().is_empty());
-        (0..3).for_each(|n| pair.set(&n.to_string().repeat(REPORT_BYTES), 1));
+        for n in 0..3 {
+            pair.set(&n.to_string().repeat(REPORT_BYTES), 1);
+        }
         assert_eq!(pair.deliver(), 3);
         pair.set(&"0".repeat(REPORT_BYTES), 0);
         pair.send();

@@ -368,10 +368,9 @@ mod tests {
         assert_eq!(publish(&subscriptions, "news", false), (3, 2));
         assert_eq!(publish(&subscriptions, "none", false), (1, 1));
         assert_eq!(publish(&subscriptions, "news", true), (1, 1));
-        subscriptions
-            .of(two)
-            .into_iter()
-            .for_each(|subscription| subscriptions.set(two, subscription, false));
+        for subscription in subscriptions.of(two) {
+            subscriptions.set(two, subscription, false);
+        }
         assert_eq!(
             (publish(&subscriptions, "news", false), publish(&subscriptions, "none", false)),
             ((1, 1), (0, 0))

@@ -191,9 +191,9 @@ mod tests {
     fn shares(cores: u8, shards: u32, every: usize) -> Vec<usize> {
         let layout = Layout { me: CoreId::FIRST, last: CoreId(cores - 1), shards };
         let mut counts = vec![0; layout.count()];
-        (0..shards)
-            .step_by(every)
-            .for_each(|shard| counts[layout.core_of(ShardId(shard).group()).index()] += 1);
+        for shard in (0..shards).step_by(every) {
+            counts[layout.core_of(ShardId(shard).group()).index()] += 1;
+        }
         counts
     }
 

@@ -555,7 +555,9 @@ mod tests {
                 in_flight: Vec::new(),
                 events: Vec::new(),
             };
-            (0..off_ms.len()).for_each(|node| nodes.start(node));
+            for node in 0..off_ms.len() {
+                nodes.start(node);
+            }
             nodes
         }
 
@@ -625,7 +627,9 @@ mod tests {
         nodes.pass(1_000);
         for queued_ms in (0..3_000).step_by(50) {
             let is_new = |arrival_ms: u64, to: usize| arrival_ms == nodes.at_ms + 1 && to == 2;
-            nodes.in_flight.iter_mut().filter(|it| is_new(it.0, it.2)).for_each(|it| it.0 += queued_ms + 7);
+            for (arrival_ms, ..) in nodes.in_flight.iter_mut().filter(|it| is_new(it.0, it.2)) {
+                *arrival_ms += queued_ms + 7;
+            }
             nodes.pass(100);
             assert_eq!(nodes.off(2), 0, "with a queue of {queued_ms} ms");
         }
@@ -815,7 +819,9 @@ mod tests {
         assert!(!nodes.is_wrong(0, 1) && !nodes.is_wrong(1, 0));
         assert!(nodes.times.iter().flatten().all(ClusterTime::is_disputed));
         // Both nodes restart, so the earlier clock is used.
-        (0..2).for_each(|node| nodes.start(node));
+        for node in 0..2 {
+            nodes.start(node);
+        }
         nodes.pass(3_000);
         assert!((0..2).all(|node| nodes.off(node).abs() <= 5));
     }

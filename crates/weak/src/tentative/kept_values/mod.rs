@@ -144,8 +144,9 @@ impl Keeper<'_> {
         self.renewal_at(key, up_to, |_| self.now.wall_ms)
     }
 
-    /// The same, or if that value lived when another origin's value took its place at `born_ms`. A
-    /// single server would have continued it.
+    /// This origin's oldest renewal of a key, if the value that it renews still lives, or lived
+    /// when another origin's value took its place at `born_ms`. A single server would have
+    /// continued it.
     fn lost_renewal_of(&self, key: &Bytes, born_ms: Option<u64>, up_to: u64) -> Option<&SharedOperation> {
         self.renewal_at(key, up_to, |renewal| {
             let is_later = |born_ms: &u64| renewal.found().is_some_and(|found| found.born_ms < *born_ms);
@@ -285,8 +286,11 @@ impl KeptValues {
         key: &Bytes,
     ) -> Option<JournalEntry> {
         let Kept { value, only, .. } = self.by_key.get(key)?;
-        let next = holdings.of_origin(key, own, value.includes().of(own), u64::MAX).next();
-        let next = next.filter(|_| only.is_none_or(|only| only == own));
+        let next = if only.is_none_or(|only| only == own) {
+            holdings.of_origin(key, own, value.includes().of(own), u64::MAX).next()
+        } else {
+            None
+        };
         let others: Dots =
             next.map(|it| Dot { origin: own, number: it.operation.predecessor }).into_iter().collect();
         let encoded = value.encode(key, &holdings.unbroken(value.includes(), &others));
@@ -324,7 +328,9 @@ impl KeptValues {
     /// Journals the values that are ahead of the journal.
     pub(super) fn persist_changed(&mut self, keeper: &mut Keeper<'_>) {
         if keeper.log.is_some() {
-            std::mem::take(&mut self.changed).iter().for_each(|key| _ = self.persist(keeper, key));
+            for key in &std::mem::take(&mut self.changed) {
+                self.persist(keeper, key);
+            }
         }
     }
 
@@ -348,7 +354,9 @@ impl KeptValues {
                 break;
             };
             self.examined = held.operation.dot.number;
-            if let Some(key) = single_key(&held.operation.write).filter(|_| held.operation.is_renewal()) {
+            if let Some(key) = single_key(&held.operation.write)
+                && held.operation.is_renewal()
+            {
                 self.await_expiry(machine, key);
             }
         }
@@ -357,9 +365,10 @@ impl KeptValues {
             && self.renewed.first().is_some_and(|(at_ms, _)| *at_ms <= now.wall_ms + MARGIN_MS)
         {
             let (at_ms, key) = self.renewed.pop_first().expect("it was just seen");
-            let Some(value) = KeptValue::of(machine, &key).filter(|_| !self.by_key.contains_key(&key)) else {
+            let Some(value) = KeptValue::of(machine, &key) else { continue };
+            if self.by_key.contains_key(&key) {
                 continue;
-            };
+            }
             if value.item().and_then(Item::expires_at_ms) != Some(at_ms) {
                 self.await_expiry(machine, &key);
             } else if keeper.renewal_of(&key, u64::MAX).is_some() {
@@ -411,7 +420,8 @@ impl KeptValues {
         keeper: &mut Keeper<'_>,
         machine: Option<&ShardMachine>,
         expired: Vec<(Bytes, KeptValue)>,
-        (resolved_dots, duplicates): (&Dots, &[Dot]),
+        resolved_dots: &Dots,
+        duplicates: &[Dot],
     ) {
         let holdings = keeper.holdings;
         if self.by_key.is_empty() && !holdings.has_expiring() {
@@ -423,7 +433,9 @@ impl KeptValues {
                 continue;
             }
             let is_known = self.by_key.get(&key).is_some_and(|kept| kept.value.item() == value.item());
-            if let Some(machine) = machine.filter(|_| keeper.needs(&key, &value)) {
+            if let Some(machine) = machine
+                && keeper.needs(&key, &value)
+            {
                 self.keep(keeper, machine, &key, Kept::new(value, true));
                 new.extend((!is_known).then_some(key));
             }
@@ -435,12 +447,14 @@ impl KeptValues {
             if is_replay && holdings.has_key_after(key, resolved_dots) {
                 continue;
             }
-            if !self.resolve(keeper, machine, key, (resolved_dots, duplicates)) {
+            if !self.resolve(keeper, machine, key, resolved_dots, duplicates) {
                 self.changed.remove(key);
                 keeper.journal.release_value(keeper.group, key);
             }
         }
-        new.iter().for_each(|key| _ = self.persist(keeper, key));
+        for key in &new {
+            self.persist(keeper, key);
+        }
     }
 
     /// Adds a key's resolved writes to its value. Returns whether the value is still needed.
@@ -449,7 +463,8 @@ impl KeptValues {
         keeper: &mut Keeper<'_>,
         machine: Option<&ShardMachine>,
         key: &Bytes,
-        (resolved_dots, duplicates): (&Dots, &[Dot]),
+        resolved_dots: &Dots,
+        duplicates: &[Dot],
     ) -> bool {
         let holdings = keeper.holdings;
         let committed = machine.and_then(|machine| machine.state().stored(key));
@@ -459,9 +474,15 @@ impl KeptValues {
         let unapplied = || {
             let is_needed = committed.is_none() && holdings.continues(key, resolved_dots, keeper.now.wall_ms);
             let is_string = committed.is_some_and(|item| item.value.text().is_some());
-            let kept =
-                (!is_string).then(|| Kept::before_any(&holdings.covered_by(key, resolved_dots))).flatten();
-            kept.filter(|_| is_needed || machine.is_some_and(|machine| keeper.has_late_renewal(machine, key)))
+            if is_string {
+                return None;
+            }
+            let kept = Kept::before_any(&holdings.covered_by(key, resolved_dots))?;
+            if is_needed || machine.is_some_and(|machine| keeper.has_late_renewal(machine, key)) {
+                Some(kept)
+            } else {
+                None
+            }
         };
         let Some(mut kept) = self.remove(key).or_else(unapplied) else { return false };
         let has_duplicate = !duplicates.is_empty() && {
@@ -469,7 +490,9 @@ impl KeptValues {
             kept.value.exclude(resolved.filter(|dot| duplicates.binary_search(dot).is_ok()))
         };
         for ended in kept.add(key, machine, holdings, resolved_dots) {
-            if let Some(machine) = machine.filter(|_| !std::mem::take(&mut kept.is_recorded)) {
+            if let Some(machine) = machine
+                && !std::mem::take(&mut kept.is_recorded)
+            {
                 keeper.record_ended(machine, key, &ended);
             }
         }
@@ -480,7 +503,10 @@ impl KeptValues {
         // while a later one can restore the value.
         let may_return = is_current && keeper.can_restore(key, &kept, resolved_dots);
         kept.may_be_lost |= may_return;
-        if let Some(machine) = machine.filter(|_| !may_return && (kept.may_be_lost || !is_back)) {
+        if let Some(machine) = machine
+            && !may_return
+            && (kept.may_be_lost || !is_back)
+        {
             record_loss(
                 keeper,
                 machine,
@@ -514,8 +540,9 @@ impl KeptValues {
         self.value_for(machine, holdings, operation)?.into_copy(operation)
     }
 
-    /// The same as its origin sends it, dated as late as possible. While it travels, the earlier
-    /// writes can be resolved, and the origin's next promise then passes what they had seen.
+    /// The copy for a held write as its origin sends it, dated as late as possible. While it
+    /// travels, the earlier writes can be resolved, and the origin's next promise then passes what
+    /// they had seen.
     pub(super) fn copy_to_send(
         &self,
         machine: Option<&ShardMachine>,
@@ -562,7 +589,8 @@ impl KeptValues {
         KeptValues::lacks_at_most(copy, operation, &Dots::NONE)
     }
 
-    /// The same, apart from these writes of other origins.
+    /// Whether a copy has everything that a write's origin saw, apart from these writes of other
+    /// origins.
     pub(super) fn lacks_at_most(copy: &ValueCopy<Item>, operation: &Operation, others: &Dots) -> bool {
         let is_covered = |dot: Dot| dot.number <= copy.includes.of(dot.origin).max(others.of(dot.origin));
         copy.as_of >= operation.seen
@@ -579,7 +607,10 @@ impl KeptValues {
 /// Records a value if this origin has renewed it, with a number of at most `up_to`, and the
 /// committed value lacks a part of it.
 fn record_loss(keeper: &mut Keeper<'_>, machine: &ShardMachine, key: &Bytes, kept: &mut Kept, up_to: u64) {
-    let Some(item) = kept.value.item().filter(|_| !kept.is_recorded) else { return };
+    if kept.is_recorded {
+        return;
+    }
+    let Some(item) = kept.value.item() else { return };
     let Some(renewal) = keeper.lost_renewal_of(key, committed_birth_ms(machine, key), up_to).cloned() else {
         return;
     };

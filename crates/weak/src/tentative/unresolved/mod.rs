@@ -191,9 +191,13 @@ impl Unresolved {
                 renewals.extend(held.operation.is_renewal().then(|| held.operation.stamp()));
             }
         }
-        growths.into_iter().for_each(|(dot, bytes)| self.reserve(dot, bytes));
+        for (dot, bytes) in growths {
+            self.reserve(dot, bytes);
+        }
         renewals.sort_unstable();
-        renewals.into_iter().for_each(|(_, dot)| self.renew(dot, Planted::Nothing));
+        for (_, dot) in renewals {
+            self.renew(dot, Planted::Nothing);
+        }
     }
 
     /// If this durable write is a renewal, moves the lifetimes of the writes that it held.
@@ -273,7 +277,7 @@ impl Unresolved {
         self.by_origin.get(&origin).map_or(0, |writes| writes.covered)
     }
 
-    /// The same for all origins that have writes here, or had some.
+    /// The `covered` number of each origin that has writes here, or had some.
     pub(super) fn all_covered(&self) -> Dots {
         self.origins().map(|origin| Dot { origin, number: self.covered(origin) }).collect()
     }
@@ -284,7 +288,8 @@ impl Unresolved {
         whole.map(|(origin, writes)| Dot { origin: *origin, number: writes.covered }).collect()
     }
 
-    /// The same as `all_covered`, including the writes that are not durable yet.
+    /// The number of each origin up to which nothing is missing. Unlike `all_covered`, it includes
+    /// the writes that are not durable yet.
     pub(super) fn all_reached(&self) -> Dots {
         self.origins().map(|origin| Dot { origin, number: self.reached(origin) }).collect()
     }
@@ -572,7 +577,7 @@ impl Unresolved {
         self.visible_up_to(key, after, unsure, |_| u64::MAX)
     }
 
-    /// The same, up to a number for each origin.
+    /// The `visible` writes of a key, up to a number for each origin.
     pub(super) fn visible_up_to(
         &self,
         key: &Bytes,
@@ -633,8 +638,10 @@ impl Unresolved {
 
     /// The keys of those writes.
     pub(super) fn expiring_keys(&self) -> BTreeSet<&Bytes> {
-        let all =
-            self.by_origin.values().filter(|_| self.has_expiring()).flat_map(|it| it.operations.values());
+        if !self.has_expiring() {
+            return BTreeSet::new();
+        }
+        let all = self.by_origin.values().flat_map(|it| it.operations.values());
         all.filter(|held| is_expiring(&held.operation))
             .filter_map(|held| single_key(&held.operation.write))
             .collect()

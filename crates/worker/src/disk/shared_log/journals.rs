@@ -87,7 +87,7 @@ impl Journals {
 
     /// Translates the pin on the oldest WAL segment to this worker's indexes. `None` if only other
     /// workers' journals pin it.
-    pub(super) fn pin(&self, core: CoreId, (id, last): (GroupId, LogIndex)) -> Option<(GroupId, LogIndex)> {
+    pub(super) fn pin(&self, core: CoreId, id: GroupId, last: LogIndex) -> Option<(GroupId, LogIndex)> {
         if id != JOURNAL {
             return Some((id, last));
         }
@@ -154,8 +154,8 @@ mod tests {
         assert_eq!(journals.merge(first, added(2)), added(14));
         assert_eq!(journals.merge(second, mark(1)), mark(11), "the older of 12 and 13 counts");
         assert_eq!(journals.merge(second, mark(2)), mark(11));
-        assert_eq!(journals.pin(second, (JOURNAL, LogIndex(13))), None);
-        assert_eq!(journals.pin(first, (JOURNAL, LogIndex(13))), Some((JOURNAL, LogIndex(1))));
+        assert_eq!(journals.pin(second, JOURNAL, LogIndex(13)), None);
+        assert_eq!(journals.pin(first, JOURNAL, LogIndex(13)), Some((JOURNAL, LogIndex(1))));
         assert_eq!(journals.merge(first, mark(1)), mark(13));
         assert_eq!(journals.merge(first, mark(2)), mark(14));
         assert_eq!(journals.grown(first), (LogIndex(2), 0));

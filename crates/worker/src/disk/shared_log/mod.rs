@@ -182,7 +182,10 @@ impl SharedLog {
     pub fn pin(&self) -> Option<(GroupId, LogIndex)> {
         match &self.0 {
             Role::Owner(log, None) => log.pin(),
-            Role::Owner(log, Some(journals)) => journals.pin(CoreId::FIRST, log.pin()?),
+            Role::Owner(log, Some(journals)) => {
+                let (id, last) = log.pin()?;
+                journals.pin(CoreId::FIRST, id, last)
+            }
             Role::Remote { groups, stats, .. } => {
                 stats.pin.filter(|(id, last)| groups.get(id).is_some_and(|pushed| pushed.mark < *last))
             }
@@ -200,7 +203,7 @@ impl SharedLog {
         let shards = shards_of(sibling).map(|id| (id, (log.mark(id), log.bytes_since_snapshot(id))));
         LogStats {
             disk_bytes: log.disk_bytes(),
-            pin: log.pin().and_then(|pin| journals.pin(sibling.me, pin)),
+            pin: log.pin().and_then(|(id, last)| journals.pin(sibling.me, id, last)),
             grown: shards.chain([(JOURNAL, journals.grown(sibling.me))]).collect(),
         }
     }

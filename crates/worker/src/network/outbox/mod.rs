@@ -185,7 +185,7 @@ impl Outbox {
         &self.routes.round_trips
     }
 
-    /// The same, for the first worker to record its measurements.
+    /// The measured round trips, for the first worker to record its measurements.
     pub fn round_trips_mut(&mut self) -> &mut RoundTrips {
         &mut self.routes.round_trips
     }
@@ -232,10 +232,12 @@ impl Outbox {
 
     /// How many bytes of bulk data may be queued for a node now. One message may exceed it.
     pub fn bulk_room(&mut self, node: NodeId) -> usize {
-        match self.routes.hops.contains_key(&node) {
-            true => self.windows.entry(node).or_default().room(),
-            false if node == self.me => FRAME_TARGET_BYTES,
-            false => 0,
+        if self.routes.hops.contains_key(&node) {
+            self.windows.entry(node).or_default().room()
+        } else if node == self.me {
+            FRAME_TARGET_BYTES
+        } else {
+            0
         }
     }
 
@@ -291,12 +293,13 @@ impl Outbox {
         CoordinatorId::of(node, core.unwrap_or_default())
     }
 
-    /// The same for a node that may be this one.
+    /// The worker that has a node's replica of a group. The node may be this one.
     #[inline]
     pub fn any_worker_at(&self, node: NodeId, group: GroupId) -> CoordinatorId {
-        match node == self.me {
-            true => CoordinatorId::of(node, self.layout.core_of(group)),
-            false => self.worker_at(node, group),
+        if node == self.me {
+            CoordinatorId::of(node, self.layout.core_of(group))
+        } else {
+            self.worker_at(node, group)
         }
     }
 
@@ -341,7 +344,9 @@ impl Outbox {
 
     /// Queues a worker message for each sibling.
     pub fn post_to_all(&mut self, worker_message: impl Fn() -> WorkerMessage) {
-        self.layout.siblings().for_each(|to| self.post(to, worker_message()));
+        for to in self.layout.siblings() {
+            self.post(to, worker_message());
+        }
     }
 
     /// Takes the worker messages for a sibling, if there are any.
@@ -373,12 +378,14 @@ impl Outbox {
             let first = (to, CoreId::FIRST);
             if self.routes.hops.get(&to) == Some(&to) {
                 // They join this flush's frame for the same link.
-                messages.iter().for_each(|message| self.encode(first, |frame| frame.push(message)));
+                for message in &messages {
+                    self.encode(first, |frame| frame.push(message));
+                }
             } else {
                 self.sent += messages.len() as u64;
                 out.push(Output::Send {
                     to,
-                    frame: Frame { messages, ..self.header(now, first, to) }.encode(),
+                    frame: Frame { messages, ..self.header(now, to, CoreId::FIRST, to) }.encode(),
                 });
             }
         }
@@ -386,9 +393,10 @@ impl Outbox {
         let mut full = std::mem::take(&mut self.full);
         let mut frames = std::mem::take(&mut self.frames);
         for (to, frame) in full.iter_mut().chain(&mut frames).filter(|(_, frame)| frame.messages() > 0) {
-            let hop = self.routes.hops.get(&to.0).copied().unwrap_or(to.0);
+            let (node, core) = *to;
+            let hop = self.routes.hops.get(&node).copied().unwrap_or(node);
             self.sent += frame.messages() as u64;
-            out.push(Output::Send { to: hop, frame: frame.finish(&self.header(now, *to, hop)) });
+            out.push(Output::Send { to: hop, frame: frame.finish(&self.header(now, node, core, hop)) });
         }
         self.frames = frames;
     }
@@ -414,7 +422,7 @@ impl Outbox {
     }
 
     /// A frame without messages, whose first hop is `hop`.
-    fn header(&self, now: Now, (to, core): (NodeId, CoreId), hop: NodeId) -> Frame {
+    fn header(&self, now: Now, to: NodeId, core: CoreId, hop: NodeId) -> Frame {
         // A path through n nodes has at most n - 2 relays.
         let relays = if hop == to { 0 } else { self.routes.hops.len().saturating_sub(1) };
         Frame {

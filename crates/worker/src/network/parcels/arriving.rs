@@ -61,7 +61,8 @@ impl Arriving {
             return;
         }
         let is_new = |request: &Awaited| self.0.iter().all(|parcel| parcel.request != *request);
-        let Some(request) = request.filter(is_new).filter(|_| self.0.len() < MAX_PARCELS) else {
+        let request = if self.0.len() < MAX_PARCELS { request.filter(is_new) } else { None };
+        let Some(request) = request else {
             return outbox.answer(from, Message::Parcel(id, ParcelStep::Release));
         };
         let content = BytesMut::new();
@@ -88,7 +89,11 @@ impl Arriving {
         parcel.content.reserve(total_bytes - offset);
         parcel.content.extend_from_slice(chunk);
         let is_whole = parcel.content.len() == total_bytes;
-        self.0.iter_mut().filter(|it| it.from.node() == from.node()).for_each(|it| it.progressed = now);
+        for parcel in &mut self.0 {
+            if parcel.from.node() == from.node() {
+                parcel.progressed = now;
+            }
+        }
         if !is_whole {
             return None;
         }
@@ -141,7 +146,10 @@ impl Arriving {
     }
 
     fn fetch_next(&mut self, node: NodeId, now: Mono, outbox: &mut Outbox) {
-        let oldest = self.0.iter_mut().find(|parcel| parcel.from.node() == node);
-        oldest.into_iter().filter(|parcel| parcel.fetched.is_none()).for_each(|it| it.fetch(now, outbox));
+        if let Some(oldest) = self.0.iter_mut().find(|parcel| parcel.from.node() == node)
+            && oldest.fetched.is_none()
+        {
+            oldest.fetch(now, outbox);
+        }
     }
 }

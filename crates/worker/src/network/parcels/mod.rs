@@ -45,7 +45,8 @@ fn reply_in(message: &mut Message) -> Option<((Incarnation, Awaited), &mut Outco
     })
 }
 
-/// The same with the replies themselves. A vote has one for each step of its part.
+/// The request to which a message replies, and the replies themselves, if it can be a parcel. A
+/// vote has one for each step of its part.
 #[inline]
 fn replies_in(message: &mut Message) -> Option<((Incarnation, Awaited), &mut [Reply])> {
     if let Message::Batch { message: BatchMessage::Vote { shard, id, attempt, vote: Ok(vote) }, .. } = message

@@ -92,7 +92,9 @@ impl Offered {
         if let Some(known) = self.parcels.iter().find(|it| (it.to, it.request) == (to, request)) {
             *message = offer(known.id);
         } else if self.parcels.len() >= MAX_PARCELS || self.bytes() + weight_bytes > MAX_PARCEL_BYTES {
-            reply_in(message).into_iter().for_each(|(_, outcome)| reject(request.1, outcome));
+            if let Some((_, outcome)) = reply_in(message) {
+                reject(request.1, outcome);
+            }
         } else {
             self.count += 1;
             let id = ParcelId { incarnation: self.incarnation, number: self.count };

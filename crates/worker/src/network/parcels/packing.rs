@@ -15,15 +15,22 @@ use proto::wire::Wire;
 fn visit_strings(reply: &mut Reply, visit: &mut impl FnMut(&mut Bytes)) {
     match reply {
         Reply::Bulk(bytes) => visit(bytes),
-        Reply::Array(items) | Reply::Set(items) => items.iter_mut().for_each(|it| visit_strings(it, visit)),
+        Reply::Array(items) | Reply::Set(items) => {
+            for item in items {
+                visit_strings(item, visit);
+            }
+        }
         Reply::Map(pairs) | Reply::Pairs(pairs) | Reply::ByKey(pairs) => {
-            pairs.iter_mut().flat_map(|(key, value)| [key, value]).for_each(|it| visit_strings(it, visit));
+            for (key, value) in pairs {
+                visit_strings(key, visit);
+                visit_strings(value, visit);
+            }
         }
         _ => {}
     }
 }
 
-/// The same for the replies in a message, with the position of each string.
+/// Calls `visit` for each string of the replies in a message, with the string's position.
 fn visit_message(message: &mut Message, mut visit: impl FnMut(usize, &mut Bytes)) {
     let mut count = 0;
     for reply in replies_in(message).into_iter().flat_map(|(_, replies)| replies) {
