@@ -33,7 +33,9 @@ fn run_commands(text: &[u8], path: &[u8], check: impl Fn(&[u8])) {
         };
         let after = state.get(b"k").and_then(|item| item.value.document()).map(|document| document.text());
         assert!(!reply.is_error() || after == Some(text), "{command} has failed and changed the document");
-        after.into_iter().for_each(&check);
+        if let Some(after) = after {
+            check(after);
+        }
     }
 }
 
@@ -102,13 +104,14 @@ pub(crate) fn valid_values() -> Vec<Vec<u8>> {
     vec![DOCUMENT.to_vec(), spelled.to_vec()]
 }
 
-/// The same for `json_paths`.
+/// The first files of the corpus of `json_paths`.
 pub(crate) fn valid_paths() -> Vec<Vec<u8>> {
     let paths = ["$..a", "b.c.[0]", "$['a',\"b\"][-1,0:5:2,*]", "$..[?(@.a=='x' || !(@[0]<$.c) && @>=1.5)]"];
     paths.map(|path| path.as_bytes().to_vec()).into()
 }
 
-/// The same for `cbor_documents`: all plain forms, all typed arrays, and the deepest nesting.
+/// The first files of the corpus of `cbor_documents`: all plain forms, all typed arrays, and the
+/// deepest nesting.
 pub(crate) fn valid_cbor() -> Vec<Vec<u8>> {
     let scalars = b"\xa3\x61a\x85\xf6\xf5\x18\xff\x39\x01\x00\x63\"\xc3\xa9\x61b\xa0\
         \x61c\x83\xf9\x34\xcd\xfa\x3d\xcc\xcc\xcd\xfb\x3f\xb9\x99\x99\x99\x99\x99\x9a";

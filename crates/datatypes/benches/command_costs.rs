@@ -135,7 +135,9 @@ fn filled(size: usize) -> ShardState {
     fill("PFADD @sketch", &|number| number.to_string());
     run(&mut state, "COPY @hash @timed");
     fill_expiries(&mut state, size);
-    (1..=size).for_each(|number| run(&mut state, &format!("XADD @stream {number}-0 f v")));
+    for number in 1..=size {
+        run(&mut state, &format!("XADD @stream {number}-0 f v"));
+    }
     let text = "x".repeat(50 * size);
     run(&mut state, &format!("JSON.SET @document $ \"{text}\""));
     let rest = format!(
@@ -143,7 +145,9 @@ fn filled(size: usize) -> ShardState {
         XGROUP CREATE @stream fresh 0; XREADGROUP GROUP g c STREAMS @stream >"
     );
     let first = FIRST_INSERTIONS.replace('#', &(size / 2).to_string());
-    lines(&rest).chain(lines(&first)).for_each(|line| run(&mut state, line));
+    for line in lines(&rest).chain(lines(&first)) {
+        run(&mut state, line);
+    }
     state
 }
 

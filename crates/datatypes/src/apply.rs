@@ -33,7 +33,9 @@ pub fn apply(state: &mut ShardState, ts: Timestamp, write: &Write) -> Applied {
 #[inline]
 pub fn apply_reporting(state: &mut ShardState, ts: Timestamp, write: &Write, report: &mut Report) -> Applied {
     state.advance(ts);
-    if let Some((key, value)) = write.as_plain_set().filter(|_| !report.lists_events()) {
+    if let Some((key, value)) = write.as_plain_set()
+        && !report.lists_events()
+    {
         state.put_shared_string(key, value, ts, None);
         return Applied { reply: Reply::OK, version: ts };
     }
@@ -41,7 +43,9 @@ pub fn apply_reporting(state: &mut ShardState, ts: Timestamp, write: &Write, rep
         && pairs.len() > 1
         && !report.lists_events()
     {
-        pairs.iter().for_each(|(key, value)| state.put_shared_string(key, value, state.last(), None));
+        for (key, value) in pairs {
+            state.put_shared_string(key, value, state.last(), None);
+        }
         return Applied { reply: Reply::OK, version: Timestamp::ZERO };
     }
     apply_by_type(&mut Writer::new(state, report), write)

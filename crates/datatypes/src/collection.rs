@@ -48,7 +48,7 @@ pub(crate) fn bytes_of(state: &ShardState, key: &[u8]) -> u64 {
     state.bytes_of(key).unwrap_or(0)
 }
 
-/// The same, but a string counts with its chunks of zeros.
+/// Like `bytes_of`, but a string counts with its chunks of zeros.
 pub(crate) fn expanded_bytes_of(state: &ShardState, key: &[u8]) -> u64 {
     let len = state.get(key).and_then(|item| item.value.text()).map_or(0, |text| text.len());
     bytes_of(state, key).max(len as u64)
@@ -126,7 +126,8 @@ pub(crate) fn within<T>(
     Ok(all)
 }
 
-pub(crate) fn weight_of_pair((first, second): &(Reply, Reply)) -> usize {
+pub(crate) fn weight_of_pair(pair: &(Reply, Reply)) -> usize {
+    let (first, second) = pair;
     first.weight_bytes() + second.weight_bytes()
 }
 
@@ -135,20 +136,20 @@ pub(crate) fn bounded(replies: impl Iterator<Item = Reply>) -> Result<Vec<Reply>
     within(replies, Reply::weight_bytes, Limit::CollectionReply, MAX_COLLECTION_REPLY_BYTES)
 }
 
-/// The same for replies that come in pairs.
+/// Collects pairs of replies, unless they are too large together.
 pub(crate) fn bounded_pairs(
     pairs: impl Iterator<Item = (Reply, Reply)>,
 ) -> Result<Vec<(Reply, Reply)>, Reply> {
     within(pairs, weight_of_pair, Limit::CollectionReply, MAX_COLLECTION_REPLY_BYTES)
 }
 
-/// The same for popped elements. Replies to writes are replicated state and are included in
-/// snapshots.
+/// Collects popped elements, unless they are too large together. Replies to writes are replicated
+/// state and are included in snapshots.
 pub(crate) fn bounded_pops(replies: impl Iterator<Item = Reply>) -> Result<Vec<Reply>, Reply> {
     within(replies, Reply::weight_bytes, Limit::Popped, MAX_POPPED_BYTES)
 }
 
-/// The same in pairs.
+/// Collects pairs of popped elements, unless they are too large together.
 pub(crate) fn bounded_popped_pairs(
     pairs: impl Iterator<Item = (Reply, Reply)>,
 ) -> Result<Vec<(Reply, Reply)>, Reply> {

@@ -59,7 +59,8 @@ pub enum Assertion<'a> {
     Permanence,
     /// It would have deleted its key, or might have.
     Deletion,
-    /// The same from this time on, in milliseconds since the Unix epoch.
+    /// It would have deleted its key, or might have, from this time on, in milliseconds since the
+    /// Unix epoch.
     DeletionFrom(i64),
 }
 
@@ -94,13 +95,27 @@ impl Names<'_> {
 
     /// Visits the names in the order of the write.
     #[inline]
-    pub fn for_each(self, mut visit: impl FnMut(&Bytes)) {
+    pub fn visit(self, mut visit: impl FnMut(&Bytes)) {
         match self {
-            Names::Plain(names) => names.iter().for_each(visit),
-            Names::WithValues(fields) => fields.iter().for_each(|(field, _)| visit(field)),
-            Names::WithScores(members) => members.iter().for_each(|(_, member)| visit(member)),
+            Names::Plain(names) => {
+                for name in names {
+                    visit(name);
+                }
+            }
+            Names::WithValues(fields) => {
+                for (field, _) in fields {
+                    visit(field);
+                }
+            }
+            Names::WithScores(members) => {
+                for (_, member) in members {
+                    visit(member);
+                }
+            }
             Names::InObject(object) => {
-                json::member_names(object).for_each(|name| visit(&object.slice_ref(name)));
+                for name in json::member_names(object) {
+                    visit(&object.slice_ref(name));
+                }
             }
         }
     }

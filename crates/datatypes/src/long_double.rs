@@ -327,7 +327,9 @@ impl Big {
         }
         let Some(first) = groups.pop() else { return "0".to_owned() };
         let mut text = first.to_string();
-        groups.iter().rev().for_each(|group| text.push_str(&format!("{group:09}")));
+        for group in groups.iter().rev() {
+            text.push_str(&format!("{group:09}"));
+        }
         text
     }
 }

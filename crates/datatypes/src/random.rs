@@ -68,7 +68,9 @@ mod tests {
             let chosen = SeededRandom::new(seed).distinct(5, 20);
             assert_eq!(chosen, SeededRandom::new(seed).distinct(5, 20));
             assert!(chosen.len() == 5 && chosen.windows(2).all(|pair| pair[0] < pair[1]));
-            chosen.into_iter().for_each(|at| hits[at] += 1);
+            for at in chosen {
+                hits[at] += 1;
+            }
         }
         assert!(hits.iter().all(|&hits| (4700..5300).contains(&hits)), "{hits:?}");
         assert_eq!(SeededRandom::new(1).distinct(9, 3), [0, 1, 2]);

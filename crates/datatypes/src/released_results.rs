@@ -97,7 +97,9 @@ fn hash_of_results(templates: &Templates) -> u64 {
         hasher.update(&state.slot_digests()[0].1.to_le_bytes());
         for key in KEYS.map(str::as_bytes) {
             hasher.update(&state.bytes_of(key).unwrap_or(0).to_le_bytes());
-            if let Some(item) = state.get(key).filter(|_| step % 16 == 0) {
+            if let Some(item) = state.get(key)
+                && step % 16 == 0
+            {
                 let encoded = encode_item(key, item);
                 let decoded = decode_item(&encoded).expect("an item was encoded");
                 assert!(decoded.view() == item && decoded.digest(key) == item.digest(key), "step {step}");

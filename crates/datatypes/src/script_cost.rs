@@ -31,7 +31,7 @@ const HYPERLOGLOG_UNITS: u64 = 4_000;
 const BYTES_PER_UNIT: u64 = 32;
 /// Converts the estimates of `work`, which are pessimistic.
 const NS_PER_UNIT: u64 = 20;
-/// The same for those that are not.
+/// Converts the estimates of `work` that are not pessimistic.
 const NS_PER_EXACT_UNIT: u64 = 5;
 
 /// The cost of a command, as far as it is known before the command runs.

@@ -56,9 +56,9 @@ const PATTERN_BYTE: u64 = 16;
 const SKETCH: u64 = 20_000;
 /// Bytes that are copied or scanned in one nanosecond.
 const BYTES_AT_ONCE: u64 = 8;
-/// The same for bytes that are only compared.
+/// Bytes that are only compared in one nanosecond.
 const COMPARED_BYTES_AT_ONCE: u64 = 32;
-/// The same for names, which are hashed too.
+/// Bytes of names that are scanned and hashed in one nanosecond.
 const HASHED_BYTES_AT_ONCE: u64 = 2;
 /// Reading and printing a float takes the square of its decimal places, divided by this.
 const SQUARED_PLACES_AT_ONCE: u64 = 32;
@@ -140,7 +140,7 @@ pub(crate) enum Task<'a> {
     ScansDocuments(json::cost::Scans<'a>),
     /// A write returns a string and leaves it stored, so every step of a transaction can do so.
     ReturnsString(&'a Bytes),
-    /// The same for fields of a hash.
+    /// A write returns fields of a hash and leaves them stored.
     ReturnsFields(&'a Bytes, &'a [Bytes]),
     /// A read returns many strings, and has no bound of its own on its reply.
     ReturnsStrings(&'a [Bytes]),
@@ -247,7 +247,7 @@ pub fn potential_of_steps(steps: &[Step]) -> u64 {
     potential
 }
 
-/// The same for a write outside a transaction.
+/// Like `potential_of_steps`, for a write outside a transaction.
 #[inline]
 pub fn potential_of_write(write: &Write) -> u64 {
     let task = write_task(write);

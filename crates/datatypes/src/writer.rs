@@ -49,7 +49,9 @@ impl<'a> Writer<'a> {
 
     fn record(&mut self, key: &[u8], events: &[Event]) {
         if let Some((main, earlier)) = events.split_last() {
-            earlier.iter().for_each(|event| self.mention(key, *event));
+            for event in earlier {
+                self.mention(key, *event);
+            }
             self.report.add(key, Role::Main(*main));
         }
     }

@@ -21,7 +21,7 @@ pub struct ArchiveReport {
     pub is_unexpected: bool,
 }
 
-/// See the module documentation.
+/// What archivers have reported to this process. The latest restorable time counts.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ArchiveReports {
     first_call_s: Option<u64>,

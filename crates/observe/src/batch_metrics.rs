@@ -76,15 +76,15 @@ pub(crate) struct BatchMetrics {
 
 impl BatchMetrics {
     pub(crate) fn register(&self, r: &mut Registry) {
-        COUNTERS
-            .iter()
-            .zip(&self.counters)
-            .for_each(|((name, help, _), it)| r.register(*name, *help, it.clone()));
-        TIMES.iter().zip(&self.times).for_each(|((name, help, _), it)| r.register(*name, *help, it.clone()));
-        GAUGES
-            .iter()
-            .zip(&self.gauges)
-            .for_each(|((name, help, _), it)| r.register(*name, *help, it.clone()));
+        for ((name, help, _), counter) in COUNTERS.iter().zip(&self.counters) {
+            r.register(*name, *help, counter.clone());
+        }
+        for ((name, help, _), time) in TIMES.iter().zip(&self.times) {
+            r.register(*name, *help, time.clone());
+        }
+        for ((name, help, _), gauge) in GAUGES.iter().zip(&self.gauges) {
+            r.register(*name, *help, gauge.clone());
+        }
         let help = "Requests of this node's clients that a leader returned for a retry, by `reason`: \
                     needs_sequencer, locked, unavailable, busy, or follows for those behind them";
         r.register("returned_requests", help, self.returns.clone());

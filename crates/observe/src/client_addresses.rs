@@ -43,9 +43,13 @@ mod tests {
     fn an_address_is_forgotten_with_its_last_connection() {
         let [one, other] = [1, 2].map(|last| IpAddr::from([10, 0, 0, last]));
         let addresses = ClientAddresses::default();
-        [one, one, other].into_iter().for_each(|address| addresses.opened(address));
+        for address in [one, one, other] {
+            addresses.opened(address);
+        }
         assert_eq!(addresses.busiest(), Some((one, 2)));
-        [one, one].into_iter().for_each(|address| addresses.closed(address));
+        for address in [one, one] {
+            addresses.closed(address);
+        }
         assert_eq!(addresses.busiest(), Some((other, 1)));
         addresses.closed(other);
         assert_eq!(addresses.busiest(), None);

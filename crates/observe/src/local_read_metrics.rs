@@ -51,7 +51,9 @@ impl LocalReadMetrics {
             raise(&self.declined.get_or_create(&CauseLabels { cause }), total);
         }
         self.waited_s.clear();
-        status.holders.iter().for_each(|holder| self.update_holder(holder));
+        for holder in &status.holders {
+            self.update_holder(holder);
+        }
     }
 
     pub(crate) fn update_holder(&self, holder: &HolderStatus) {

@@ -224,7 +224,7 @@ const COUNTERS: [Reading; 12] = [
     ),
 ];
 
-/// The same for each peer that is not silent.
+/// A name, its description, and how to read its value for each peer that is not silent.
 type PeerReading = (&'static str, &'static str, fn(&RoundTripStatus) -> f64);
 
 const PEER_GAUGES: [PeerReading; 5] = [
@@ -358,14 +358,12 @@ fn set(gauge: &Gauge, value: u64) {
 
 impl NodeMetrics {
     pub(crate) fn register(&self, r: &mut Registry) {
-        GAUGES
-            .iter()
-            .zip(&self.gauges.0)
-            .for_each(|((name, help, _), gauge)| r.register(*name, *help, gauge.clone()));
-        COUNTERS
-            .iter()
-            .zip(&self.counters)
-            .for_each(|((name, help, _), counter)| r.register(*name, *help, counter.clone()));
+        for ((name, help, _), gauge) in GAUGES.iter().zip(&self.gauges.0) {
+            r.register(*name, *help, gauge.clone());
+        }
+        for ((name, help, _), counter) in COUNTERS.iter().zip(&self.counters) {
+            r.register(*name, *help, counter.clone());
+        }
         for ((name, help, _), family) in PEER_GAUGES.iter().zip(&self.peer_gauges) {
             r.register(*name, *help, family.clone());
         }
@@ -462,17 +460,23 @@ impl NodeMetrics {
 
     /// Takes the values of the node.
     pub fn update(&self, status: &Status, stats: &InfoStats) {
-        GAUGES.iter().zip(&self.gauges.0).for_each(|((_, _, read), gauge)| set(gauge, read(status, stats)));
+        for ((_, _, read), gauge) in GAUGES.iter().zip(&self.gauges.0) {
+            set(gauge, read(status, stats));
+        }
         for ((_, _, read), counter) in COUNTERS.iter().zip(&self.counters) {
             counter.inc_by(read(status, stats).saturating_sub(counter.get()));
         }
-        self.peer_gauges.iter().for_each(Family::clear);
+        for family in &self.peer_gauges {
+            family.clear();
+        }
         for (peer, link) in status.nodes.iter().filter_map(|node| Some((node.id, node.round_trip?))) {
             self.update_peer(peer, &link);
         }
         self.regions.clear();
         for node in &status.nodes {
-            node.region.iter().for_each(|region| self.update_region(node.id, region, node.may_vote));
+            if let Some(region) = &node.region {
+                self.update_region(node.id, region, node.may_vote);
+            }
         }
         self.batches.update(&stats.batches);
         self.local_reads.update(&status.local_reads);

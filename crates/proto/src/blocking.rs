@@ -43,7 +43,9 @@ impl Blocking {
     pub fn into_one(self) -> Option<Step> {
         let mut tries = self.tries.into_iter().map(|(_, step)| step);
         let mut first = tries.next()?;
-        tries.for_each(|other| join(&mut first, other));
+        for other in tries {
+            join(&mut first, other);
+        }
         Some(first)
     }
 }

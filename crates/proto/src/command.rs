@@ -176,14 +176,12 @@ impl Command {
     /// The only key of a command that supports the weak levels.
     fn weak_key(&self) -> Option<&Bytes> {
         let keys = match self {
-            Command::Write { write, .. } => {
-                return single_key(write).filter(|_| write.supports_weak_levels());
-            }
+            Command::Write { write, .. } if write.supports_weak_levels() => return single_key(write),
             Command::Read { read, .. } if let ReadScope::Keys(keys) = scope_of(read) => keys,
             Command::Del { keys } | Command::Exists { keys } | Command::MGet { keys } => keys,
             _ => return None,
         };
-        keys.first().filter(|_| keys.len() == 1)
+        if keys.len() == 1 { keys.first() } else { None }
     }
 
     /// The command for an operation that needs all these keys.

@@ -66,7 +66,7 @@ impl Database {
         self.tag().map_or_else(|| key.clone(), |tag| Bytes::from([&tag[..], key].concat()))
     }
 
-    /// The same for a borrowed key.
+    /// The name under which a borrowed key of this database is stored.
     #[inline]
     pub fn stored_name(self, key: &[u8]) -> Cow<'_, [u8]> {
         self.tag().map_or(Cow::Borrowed(key), |tag| Cow::Owned([&tag[..], key].concat()))

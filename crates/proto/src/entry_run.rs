@@ -75,9 +75,10 @@ impl RunBuilder {
     ) {
         let shares_header = client.is_none() && self.next_write == Some((proposed, *position));
         self.push(expected_bytes, |out| {
-            match shares_header {
-                true => out.push(NEXT_WRITE),
-                false => wire::put_write_header(proposed, position, client, out),
+            if shares_header {
+                out.push(NEXT_WRITE);
+            } else {
+                wire::put_write_header(proposed, position, client, out);
             }
             action.put(out);
         });
@@ -239,7 +240,9 @@ mod tests {
 
     fn run_of(parts: &[&[u8]]) -> Bytes {
         let mut run = RunBuilder::default();
-        parts.iter().for_each(|part| run.push(0, |out| out.extend_from_slice(part)));
+        for part in parts {
+            run.push(0, |out| out.extend_from_slice(part));
+        }
         run.finish()
     }
 

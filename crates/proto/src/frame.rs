@@ -163,7 +163,8 @@ impl FrameBuilder {
         message: &ConsensusMessage,
         entries: impl ExactSizeIterator<Item = &'a ConsensusEntry>,
     ) {
-        wire::put_consensus(group, replicas, message, entries, self.next());
+        let (from, to) = replicas;
+        wire::put_consensus(group, from, to, message, entries, self.next());
     }
 
     #[inline]
@@ -251,7 +252,9 @@ impl Frame {
     /// Encodes the frame. The caller keeps the messages within `MAX_FRAME_BYTES`.
     pub fn encode(&self) -> Bytes {
         let mut builder = FrameBuilder::default();
-        self.messages.iter().for_each(|message| builder.push(message));
+        for message in &self.messages {
+            builder.push(message);
+        }
         builder.finish(self)
     }
 
@@ -278,7 +281,7 @@ impl Frame {
         })
     }
 
-    /// The same frame with one relay fewer allowed; `None` if none is left.
+    /// A copy of an encoded frame with one relay fewer allowed; `None` if none is left.
     pub fn relayed(bytes: &[u8]) -> Option<Bytes> {
         let hops_left = bytes.get(HOPS_AT)?.checked_sub(1)?;
         let mut out = bytes.to_vec();

@@ -38,11 +38,11 @@ fn gather(bits: u64) -> u32 {
     bits as u32
 }
 
-fn step_of(degrees: f64, (from, to): (f64, f64)) -> u32 {
+fn step_of(degrees: f64, from: f64, to: f64) -> u32 {
     ((degrees - from) / (to - from) * f64::from(1 << STEPS)) as u32
 }
 
-fn middle_of(step: u32, (from, to): (f64, f64)) -> f64 {
+fn middle_of(step: u32, from: f64, to: f64) -> f64 {
     let scale = to - from;
     let edge = |step: u32| from + f64::from(step) / f64::from(1 << STEPS) * scale;
     ((edge(step) + edge(step + 1)) / 2.0).clamp(from, to)
@@ -57,14 +57,16 @@ pub fn encode(longitude: f64, latitude: f64) -> Option<u64> {
 pub fn encode_within(longitude: f64, latitude: f64, latitudes: (f64, f64)) -> Option<u64> {
     let is_on_map =
         (LONGITUDES.0..=LONGITUDES.1).contains(&longitude) && (LATITUDES.0..=LATITUDES.1).contains(&latitude);
-    let across = step_of(longitude, LONGITUDES);
-    let up = step_of(latitude, latitudes);
+    let across = step_of(longitude, LONGITUDES.0, LONGITUDES.1);
+    let up = step_of(latitude, latitudes.0, latitudes.1);
     is_on_map.then(|| spread(up) | spread(across) << 1)
 }
 
 /// The longitude and latitude of a score, in degrees.
 pub fn decode(place: u64) -> (f64, f64) {
-    (middle_of(gather(place >> 1), LONGITUDES), middle_of(gather(place), LATITUDES))
+    let longitude = middle_of(gather(place >> 1), LONGITUDES.0, LONGITUDES.1);
+    let latitude = middle_of(gather(place), LATITUDES.0, LATITUDES.1);
+    (longitude, latitude)
 }
 
 #[cfg(test)]

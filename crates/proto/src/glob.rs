@@ -232,7 +232,9 @@ fn class(pattern: &[u8], mut at: usize) -> (usize, ByteSet) {
             }
             [b']', ..] => break at + 1,
             [start, b'-', end, ..] => {
-                (start.min(end)..=start.max(end)).for_each(|byte| put(&mut set, byte));
+                for byte in start.min(end)..=start.max(end) {
+                    put(&mut set, byte);
+                }
                 at += 3;
             }
             [literal, ..] => {

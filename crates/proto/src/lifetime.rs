@@ -124,7 +124,7 @@ pub struct ValueCopy<Item = Bytes> {
 }
 
 impl<Item> ValueCopy<Item> {
-    /// The same copy with another form of its item.
+    /// This copy with another form of its item.
     pub fn with_item<Other>(&self, item: Other) -> ValueCopy<Other> {
         let includes = self.includes.clone();
         let dots = self.dots.clone();

@@ -25,7 +25,8 @@ pub const MAX_INLINE_BYTES: usize = 64 * 1024;
 pub const MAX_ARGUMENTS: usize = 1024 * 1024;
 /// All bytes of one command or transaction, without its large values.
 pub const MAX_COMMAND_BYTES: usize = 32 * 1024 * 1024;
-/// The same with its large values. This also limits a reply from a hash, and the value of DUMP.
+/// All bytes of one command or transaction, with its large values. This also limits a reply from a
+/// hash, and the value of DUMP.
 pub const MAX_LARGE_COMMAND_BYTES: usize = MAX_COMMAND_BYTES + MAX_LARGE_VALUE_BYTES;
 /// The largest oversized command, by announced length, that a node still reads and discards. The
 /// client gets an error and can continue. A larger command closes the connection.

@@ -41,7 +41,9 @@ impl Replies for Reply {
         match self {
             Reply::Error(text) | Reply::Abort(text) => *text = shortened_line(text).to_owned(),
             Reply::Array(items) | Reply::Set(items) | Reply::Push(items) => {
-                items.iter_mut().for_each(Reply::shorten);
+                for item in items {
+                    item.shorten();
+                }
             }
             other if other.fit() => {}
             other => *other = Reply::undeliverable(MAX_COMMAND_BYTES),
@@ -55,7 +57,9 @@ impl Replies for Option<Reply> {
     }
 
     fn shorten(&mut self) {
-        self.iter_mut().for_each(Reply::shorten);
+        if let Some(reply) = self {
+            reply.shorten();
+        }
     }
 }
 

@@ -128,7 +128,9 @@ impl Dots {
 
     /// Adds all dots of another set.
     pub fn join(&mut self, other: &Dots) {
-        other.iter().for_each(|dot| self.add(dot));
+        for dot in other.iter() {
+            self.add(dot);
+        }
     }
 
     /// Keeps the dots for which `keep` returns true.
@@ -140,7 +142,9 @@ impl Dots {
 impl FromIterator<Dot> for Dots {
     fn from_iter<I: IntoIterator<Item = Dot>>(dots: I) -> Dots {
         let mut all = Dots::NONE;
-        dots.into_iter().for_each(|dot| all.add(dot));
+        for dot in dots {
+            all.add(dot);
+        }
         all
     }
 }
@@ -241,9 +245,10 @@ impl Operation {
 
     /// Whether its origin had made or held the write with this dot before it.
     pub fn comes_after(&self, dot: Dot) -> bool {
-        match dot.origin == self.dot.origin {
-            true => dot.number < self.dot.number,
-            false => dot.number <= self.held.of(dot.origin),
+        if dot.origin == self.dot.origin {
+            dot.number < self.dot.number
+        } else {
+            dot.number <= self.held.of(dot.origin)
         }
     }
 
@@ -297,7 +302,10 @@ impl Operation {
     /// The deadline of its last command that has one, if none has taken effect at its origin. In
     /// the log it may.
     pub fn unforeseen_deadline_ms(&self) -> Option<u64> {
-        self.writes().rev().filter(|_| self.renewal() == Some(Renewal::None)).find_map(Write::deadline_ms)
+        if self.renewal() != Some(Renewal::None) {
+            return None;
+        }
+        self.writes().rev().find_map(Write::deadline_ms)
     }
 
     /// Whether, with this lifetime, it may leave a value that has expired by this time.

@@ -64,10 +64,10 @@ impl ExecutionClock {
         ExecutionTimer { clock: self, began_us: self.read_us() }
     }
 
-    /// The same clock, or one that stands still if the result is not needed.
+    /// This clock, or one that stands still if the result is not needed.
     #[inline]
     pub fn only_if(self, is_needed: bool) -> ExecutionClock {
-        ExecutionClock(self.0.filter(|_| is_needed))
+        if is_needed { self } else { ExecutionClock(None) }
     }
 
     #[inline]

@@ -153,7 +153,7 @@ impl Write {
         values_of!(self, iter_mut, mut)
     }
 
-    /// The same values, each with its key.
+    /// Its values, each with its key.
     pub fn values_by_key(&self) -> impl Iterator<Item = (&Bytes, &Bytes)> {
         // A write with values has one key, or one for each value.
         keys_of_write(self).unwrap_or_default().into_iter().cycle().zip(self.values())

@@ -71,7 +71,9 @@ proptest! {
         replies in proptest::collection::vec(reply(), 1..5), cuts in proptest::collection::vec(1..50usize, 1..10)
     ) {
         let mut bytes = BytesMut::new();
-        replies.iter().for_each(|reply| encode(reply, Version::Resp3, &mut bytes));
+        for reply in &replies {
+            encode(reply, Version::Resp3, &mut bytes);
+        }
         let mut whole = bytes.split().freeze();
         let mut decoder = ReplyDecoder::default();
         let mut buffer = BytesMut::new();

@@ -231,8 +231,12 @@ proptest! {
         damage: (usize, u8),
     ) {
         let (messages, entries) = samples(numbers);
-        messages.iter().for_each(|message| agrees_with_serde(message, damage));
-        entries.iter().for_each(|entry| agrees_with_serde(entry, damage));
+        for message in &messages {
+            agrees_with_serde(message, damage);
+        }
+        for entry in &entries {
+            agrees_with_serde(entry, damage);
+        }
     }
 
     /// Small ranges make neighbours that differ in one field, or in none.
@@ -243,7 +247,9 @@ proptest! {
         let mut fields = [[1; 8]; 2];
         let messages = changes.into_iter().map(|(kind, changed)| {
             fields[kind][0] += 1;
-            fields[kind].get_mut(changed).into_iter().for_each(|field| *field += 1);
+            if let Some(field) = fields[kind].get_mut(changed) {
+                *field += 1;
+            }
             [forward, reply][kind](fields[kind])
         });
         let frame = frame(Versions::OURS.newest, messages.collect());

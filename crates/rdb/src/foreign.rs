@@ -17,7 +17,7 @@ pub fn skip_module<R: BufRead>(input: &mut Input<R>) -> Result<(), Damaged> {
     skip_module_from(input, tag)
 }
 
-/// The same, after the tag of a piece has been read.
+/// Skips the rest of a module value, after the tag of a piece has been read.
 pub(crate) fn skip_module_from<R: BufRead>(input: &mut Input<R>, mut tag: u64) -> Result<(), Damaged> {
     loop {
         match tag {

@@ -231,7 +231,9 @@ fn decompressed(mut packed: &[u8], max_bytes: usize) -> Option<Vec<u8>> {
             return None;
         }
         // A reference can overlap its own output, so copy byte by byte.
-        (from..from + length).for_each(|at| whole.push(whole[at]));
+        for at in from..from + length {
+            whole.push(whole[at]);
+        }
     }
     Some(whole)
 }

@@ -183,8 +183,12 @@ mod tests {
         let long = vec![b'x'; 5_000];
         let texts: [&[u8]; 4] = [b"", b"short", &long[..100], &long];
         let mut pack = Listpack::new(BackLength::Long);
-        [0, 127, 128, -1, i64::MIN].into_iter().for_each(|number| pack.number(number));
-        texts.into_iter().for_each(|text| pack.text(text));
+        for number in [0, 127, 128, -1, i64::MIN] {
+            pack.number(number);
+        }
+        for text in texts {
+            pack.text(text);
+        }
         let bytes = pack.end();
         let mut packed = Packed::new(Encoding::Listpack, &bytes).expect("it has a head");
         let mut next = || packed.next().expect("it is whole").expect("there are more");

@@ -65,7 +65,9 @@ impl InnerCalls {
                 lines.extend(monitor::client_line(
                     host,
                     connection,
-                    (queued.row, &queued.argv, queued.database),
+                    queued.row,
+                    &queued.argv,
+                    queued.database,
                 ));
                 scripts += u32::from(queued.is_script);
                 while let Some(call) = listed.next_if(|call| call.script < scripts) {

@@ -132,7 +132,9 @@ fn never_block(command: &mut Command) {
         Command::Wait { timeout_ms, .. } => *timeout_ms = 0,
         Command::Changes(watch) => {
             watch.timeout_ms = Some(0);
-            watch.stored.iter_mut().for_each(|(_, command)| never_block(command));
+            if let Some((_, command)) = &mut watch.stored {
+                never_block(command);
+            }
         }
         _ => {}
     }

@@ -38,7 +38,8 @@ impl ForeignCommand {
     /// Records that it has ended after this time.
     pub(crate) fn record(
         &self,
-        (outcome, achieved): (&Outcome, &Achieved),
+        outcome: &Outcome,
+        achieved: &Achieved,
         total: Duration,
         wall_ms: u64,
         statistics: &mut Statistics,

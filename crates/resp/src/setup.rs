@@ -76,8 +76,8 @@ impl NodeSetup {
         self.start_with(cores, now, |interpreter| interpreter)
     }
 
-    /// The same for a driver that wraps each interpreter, for example to let scripts take virtual
-    /// time.
+    /// Like `start`, for a driver that wraps each interpreter, for example to let scripts take
+    /// virtual time.
     pub fn start_with<'a>(
         self,
         cores: impl IntoIterator<Item = &'a mut Core>,

@@ -102,17 +102,19 @@ impl Outbox {
 
     /// Passes a request to the first worker, whose driver has the links.
     pub(crate) fn queue_admin(&mut self, request: (ConnectionId, RequestId, AdminRequest)) {
-        match self.layout.is_first() {
-            true => self.admin_requests.push(request),
-            false => self.send(CoreId::FIRST, SiblingMessage::Admin(Box::new(request))),
+        if self.layout.is_first() {
+            self.admin_requests.push(request);
+        } else {
+            self.send(CoreId::FIRST, SiblingMessage::Admin(Box::new(request)));
         }
     }
 
-    /// The same for QUARTET FAULT.
+    /// Passes a request of QUARTET FAULT to the first worker, whose driver has the links.
     pub(crate) fn queue_fault(&mut self, request: FaultRequest) {
-        match self.layout.is_first() {
-            true => self.fault_commands.push(request),
-            false => self.send(CoreId::FIRST, SiblingMessage::Fault(request)),
+        if self.layout.is_first() {
+            self.fault_commands.push(request);
+        } else {
+            self.send(CoreId::FIRST, SiblingMessage::Fault(request));
         }
     }
 

@@ -140,7 +140,7 @@ impl Machine {
             let command = |is_protected: bool| {
                 scope.create_function(move |lua, mut arguments: arguments::Arguments| {
                     session
-                        .call((lua, meter, spare), *data.borrow_mut(), &mut arguments, is_protected)
+                        .call(lua, meter, spare, *data.borrow_mut(), &mut arguments, is_protected)
                         .map_err(|error| errors::raised(lua, meter, error))
                 })
             };

@@ -312,7 +312,10 @@ impl<'a> Pattern<'a> {
             }
         }
         let is_finished = self.captures.iter().all(|(kind, _)| *kind != Kind::Unfinished);
-        (steps.powf(1.0 / f64::from(exponent)) as usize).checked_sub(1).filter(|_| is_finished)
+        if !is_finished {
+            return None;
+        }
+        (steps.powf(1.0 / f64::from(exponent)) as usize).checked_sub(1)
     }
 
     pub(crate) fn capture_count(&self) -> usize {

@@ -67,7 +67,9 @@ impl Session {
     /// `redis.call`, or `redis.pcall` if `is_protected` is set.
     pub(crate) fn call(
         &self,
-        (lua, meter, spare): (&Lua, &Meter, &SpareStack),
+        lua: &Lua,
+        meter: &Meter,
+        spare: &SpareStack,
         data: &mut dyn Data,
         arguments: &mut arguments::Arguments,
         is_protected: bool,

@@ -142,7 +142,8 @@ fn capture_value(call: &Call<'_>, subject: &[u8], capture: Capture) -> mlua::Res
 /// The captures of a match. With `at_least` 1, a pattern without any yields the whole match.
 fn captures(
     call: &Call<'_>,
-    (pattern, subject): (&Pattern<'_>, &[u8]),
+    pattern: &Pattern<'_>,
+    subject: &[u8],
     whole: &Range<usize>,
     at_least: usize,
 ) -> mlua::Result<MultiValue> {
@@ -170,10 +171,9 @@ fn find(call: &Call<'_>, wants_positions: bool) -> mlua::Result<MultiValue> {
         let whole =
             if anchored.is_some() { pattern.match_at(&subject, from) } else { pattern.find(&subject, from) }?;
         match whole {
-            Some(whole) => Some((
-                whole.clone(),
-                captures(call, (&pattern, &subject), &whole, (!wants_positions).into())?,
-            )),
+            Some(whole) => {
+                Some((whole.clone(), captures(call, &pattern, &subject, &whole, (!wants_positions).into())?))
+            }
             None => None,
         }
     };
@@ -192,7 +192,7 @@ fn next_match(call: &Call<'_>) -> mlua::Result<(usize, MultiValue)> {
     let mut pattern = Pattern::compile(&call.bytes(2)?, call.meter)?;
     Ok(match pattern.find(&subject, from)? {
         Some(whole) => {
-            (whole.end + usize::from(whole.is_empty()), captures(call, (&pattern, &subject), &whole, 1)?)
+            (whole.end + usize::from(whole.is_empty()), captures(call, &pattern, &subject, &whole, 1)?)
         }
         None => (from, MultiValue::new()),
     })
@@ -220,8 +220,8 @@ fn gsub(call: &Call<'_>) -> mlua::Result<(LuaString, i64)> {
         let Some(whole) = whole else { break };
         out.put(&subject[copied..whole.start])?;
         match &template {
-            Some(template) => expand(call, template, (&pattern, &subject), &whole, &mut out)?,
-            None => look_up(call, (&pattern, &subject), &whole, &mut out)?,
+            Some(template) => expand(call, template, &pattern, &subject, &whole, &mut out)?,
+            None => look_up(call, &pattern, &subject, &whole, &mut out)?,
         }
         copied = whole.end;
         from = whole.end + usize::from(whole.is_empty());
@@ -235,7 +235,8 @@ fn gsub(call: &Call<'_>) -> mlua::Result<(LuaString, i64)> {
 fn expand(
     call: &Call<'_>,
     mut template: &[u8],
-    (pattern, subject): (&Pattern<'_>, &[u8]),
+    pattern: &Pattern<'_>,
+    subject: &[u8],
     whole: &Range<usize>,
     out: &mut Buffer<'_>,
 ) -> mlua::Result<()> {
@@ -258,7 +259,8 @@ fn expand(
 /// Writes the replacement that the function or table of `gsub` gives.
 fn look_up(
     call: &Call<'_>,
-    (pattern, subject): (&Pattern<'_>, &[u8]),
+    pattern: &Pattern<'_>,
+    subject: &[u8],
     whole: &Range<usize>,
     out: &mut Buffer<'_>,
 ) -> mlua::Result<()> {
@@ -270,7 +272,7 @@ fn look_up(
         let key = capture_value(call, subject, pattern.capture(0, whole)?)?;
         pcall.call((lua.named_registry_value::<Function>(INDEX)?, source, key))?
     } else {
-        pcall.call((source, captures(call, (pattern, subject), whole, 1)?))?
+        pcall.call((source, captures(call, pattern, subject, whole, 1)?))?
     };
     match value {
         error if !is_ok => Err(errors::rethrow(lua, error)),

@@ -26,7 +26,7 @@ impl Random {
         if bound == 0 { 0 } else { self.bits() % bound }
     }
 
-    /// The same for an index or a length.
+    /// An index or a length below `bound`, or 0 if there is none.
     pub fn index(&mut self, bound: usize) -> usize {
         self.below(bound as u64) as usize
     }

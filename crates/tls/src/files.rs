@@ -69,9 +69,8 @@ impl PemFile {
             let der = der.map_err(|_| self.error("it is not valid PEM"))?;
             // OpenSSL's trust settings follow the certificate.
             let has_trailer = section.label == "TRUSTED CERTIFICATE";
-            all.push(
-                first_element(&der).filter(|_| has_trailer).map_or(der.clone(), |own| own.to_vec().into()),
-            );
+            let own = if has_trailer { first_element(&der) } else { None };
+            all.push(own.map_or(der.clone(), |own| own.to_vec().into()));
         }
         if all.is_empty() {
             self.check_sections()?;

@@ -66,7 +66,7 @@ impl<S: Read + Write> Socket<S> {
         &self.tcp
     }
 
-    /// The same, for registering it.
+    /// The socket itself, for registering it.
     pub fn tcp_mut(&mut self) -> &mut S {
         &mut self.tcp
     }
@@ -321,9 +321,10 @@ mod tests {
         for is_announced in [true, false] {
             let (mut client, mut server) = pair();
             assert_eq!(client.write(b"last").unwrap(), 4);
-            match is_announced {
-                true => client.send_close_notify(),
-                false => client.tcp().shutdown(Shutdown::Write).unwrap(),
+            if is_announced {
+                client.send_close_notify();
+            } else {
+                client.tcp().shutdown(Shutdown::Write).unwrap();
             }
             assert_eq!(server.unread_bytes(1), 4);
             assert_eq!(server.read(&mut [0; 16]).unwrap(), 4);

@@ -46,7 +46,9 @@ mod tests {
             let mut source = || {
                 let len = 1 + random.below(20_000);
                 let mut text = TextEditor::new(Text::default(), len, random.below(4) > 0);
-                (0..random.below(30)).for_each(|_| text.write(random.below(len), &[random.below(256) as u8]));
+                for _ in 0..random.below(30) {
+                    text.write(random.below(len), &[random.below(256) as u8]);
+                }
                 text.finish()
             };
             let texts = [source(), source(), source()];

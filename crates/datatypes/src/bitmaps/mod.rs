@@ -233,9 +233,10 @@ fn put_number(bytes: &mut TextEditor, field: BitField, number: i128) {
 /// Applies the overflow mode to a number; `None` if the field must stay unchanged.
 fn fitted(field: BitField, number: i128, overflow: Overflow) -> Option<i128> {
     let width = u32::from(field.width_bits);
-    let (least, most) = match field.is_signed {
-        true => (-(1_i128 << (width - 1)), (1_i128 << (width - 1)) - 1),
-        false => (0, (1_i128 << width) - 1),
+    let (least, most) = if field.is_signed {
+        (-(1_i128 << (width - 1)), (1_i128 << (width - 1)) - 1)
+    } else {
+        (0, (1_i128 << width) - 1)
     };
     if (least..=most).contains(&number) {
         return Some(number);
@@ -342,7 +343,9 @@ mod tests {
                 bytes[at] ^= 1 << random.below(8);
             }
             if seed % 4 == 1 {
-                bytes.iter_mut().skip(1_024).take(2_048).for_each(|byte| *byte = 0);
+                for byte in bytes.iter_mut().skip(1_024).take(2_048) {
+                    *byte = 0;
+                }
             }
             let stored = text(&bytes);
             let in_bits = random.below(2) == 0;

@@ -96,7 +96,9 @@ fn fold(result: &mut Vec<u8>, first: &[u8], others: &[&[u8]], operator: impl Fn(
     result.extend(first.iter().zip(second).map(|(one, other)| operator(*one, *other)));
     result.extend_from_slice(&std::cmp::max_by_key(first, second, |source| source.len())[result.len()..]);
     for source in others.iter().skip(1) {
-        result.iter_mut().zip(*source).for_each(|(byte, other)| *byte = operator(*byte, *other));
+        for (byte, other) in result.iter_mut().zip(*source) {
+            *byte = operator(*byte, *other);
+        }
         result.extend_from_slice(source.get(result.len()..).unwrap_or_default());
     }
 }

@@ -78,7 +78,9 @@ impl<'a> EntryGrowth<'a> {
             known.edited_bytes += counted;
             bytes -= beyond - counted;
         }
-        write.scope().keys().into_iter().for_each(|key| self.enlarge(key, bytes));
+        for key in write.scope().keys() {
+            self.enlarge(key, bytes);
+        }
         bytes
     }
 

@@ -73,7 +73,8 @@ pub(crate) enum Size<'a> {
     },
     /// A combination of its sources.
     Combined(SetOperation),
-    /// The same as a sorted set, in which the members of a plain set weigh more.
+    /// A combination of its sources as a sorted set, in which the members of a plain set weigh
+    /// more.
     Scored(SetOperation),
     /// A range of this sorted set.
     Range(&'a Bytes, &'a RangeQuery),

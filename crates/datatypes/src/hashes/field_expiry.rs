@@ -143,7 +143,8 @@ pub(super) fn set(
     key: &[u8],
     fields: &[(Bytes, Bytes)],
     expiry: SetExpiry,
-    (of_key, of_fields): (Presence, Presence),
+    of_key: Presence,
+    of_fields: Presence,
 ) -> Result<Reply, Reply> {
     let time = Time::of(state);
     let old = look::<Hash>(state, key)?;

@@ -38,10 +38,10 @@ pub(crate) fn apply(state: &mut Writer<'_>, write: &HashWrite) -> Reply {
         }
         HashWrite::Persist { key, fields } => field_expiry::persist(state, key, fields),
         HashWrite::SetEx { key, fields, expiry, presence } => {
-            field_expiry::set(state, key, fields, *expiry, (Presence::Any, *presence))
+            field_expiry::set(state, key, fields, *expiry, Presence::Any, *presence)
         }
         HashWrite::SetExIf { key, fields, expiry, presence, key_presence } => {
-            field_expiry::set(state, key, fields, *expiry, (*key_presence, *presence))
+            field_expiry::set(state, key, fields, *expiry, *key_presence, *presence)
         }
         HashWrite::GetEx { key, fields, expiry } => field_expiry::get(state, key, fields, *expiry),
         HashWrite::GetDel { key, fields } => field_expiry::get(state, key, fields, SetExpiry::AtMs(0)),

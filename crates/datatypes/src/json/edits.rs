@@ -29,7 +29,7 @@ pub(super) fn edit(text: Option<&[u8]>, edit: &JsonEdit, budget: &mut Budget) ->
         Editor::new(root, edit, budget)
     };
     match &edit.change {
-        JsonChange::Set(value, presence) => match set(text, path, (value, *presence), budget)? {
+        JsonChange::Set(value, presence) => match set(text, path, value, *presence, budget)? {
             (_, None) if edit.needs_match => Err(errors::missing_path(path)),
             edited => Ok(edited),
         },
@@ -66,7 +66,8 @@ fn stored(text: Option<Vec<u8>>) -> Edited {
 pub(super) fn set(
     text: Option<&[u8]>,
     path: &Path,
-    (value, presence): (&[u8], Presence),
+    value: &[u8],
+    presence: Presence,
     budget: &mut Budget,
 ) -> Result<Edited, Reply> {
     let root = match text {
@@ -115,8 +116,9 @@ fn add_member(root: Node, path: &Path, value: &[u8], budget: &mut Budget) -> Res
 
 fn merge(text: Option<&[u8]>, path: &Path, patch: &[u8], budget: &mut Budget) -> Result<Edited, Reply> {
     let matches = text.map_or(Ok(Vec::new()), |text| select(Node::root(text), &path.segments(), budget))?;
-    let Some(text) = text.filter(|_| !matches.is_empty()) else {
-        return set(text, path, (&merged(None, patch, budget)?, Presence::Any), budget);
+    let text = match text {
+        Some(text) if !matches.is_empty() => text,
+        _ => return set(text, path, &merged(None, patch, budget)?, Presence::Any, budget),
     };
     let mut splices = Splices::default();
     let height = Node::root(patch).height();
@@ -149,7 +151,9 @@ impl<'a> Editor<'a> {
     fn delete(self) -> Result<Edited, Reply> {
         let deleted = outermost(self.matches);
         let mut splices = Splices::default();
-        deleted.iter().for_each(|node| splices.remove(*node, *node));
+        for node in &deleted {
+            splices.remove(*node, *node);
+        }
         Ok((count(deleted.len()), splices.apply(self.root.text())?))
     }
 
@@ -169,7 +173,9 @@ impl<'a> Editor<'a> {
         self.matches.retain(|node| cleared(node).is_some());
         let changed = outermost(self.matches);
         let mut splices = Splices::default();
-        changed.iter().for_each(|node| splices.replace(*node, cleared(node).unwrap_or_default()));
+        for node in &changed {
+            splices.replace(*node, cleared(node).unwrap_or_default());
+        }
         Ok((count(changed.len()), splices.apply(self.root.text())?))
     }
 
@@ -199,9 +205,10 @@ impl<'a> Editor<'a> {
         change: impl FnMut(Node<'a>, &mut Splices<'b>, &mut Budget) -> Result<Reply, Reply>,
     ) -> Result<Edited, Reply> {
         let (results, text) = self.change_each(&[kind], change)?;
-        let reply = match self.edit.path.is_legacy {
-            true => results.into_iter().flatten().next_back().unwrap_or(Reply::Nil),
-            false => Reply::Array(results.into_iter().map(|result| result.unwrap_or(Reply::Nil)).collect()),
+        let reply = if self.edit.path.is_legacy {
+            results.into_iter().flatten().next_back().unwrap_or(Reply::Nil)
+        } else {
+            Reply::Array(results.into_iter().map(|result| result.unwrap_or(Reply::Nil)).collect())
         };
         Ok((reply, text))
     }

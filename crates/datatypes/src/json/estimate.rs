@@ -62,7 +62,7 @@ impl Shape {
         }
     }
 
-    /// The same with this much more text of the most expensive kind.
+    /// This shape with this much more text of the most expensive kind.
     pub(super) fn with_added(self, bytes: u64) -> Shape {
         let height = self.height.max(Shape::WORST.height.min(bytes / 2));
         Shape { bytes: self.bytes + bytes, values: self.values + bytes / 2, height }

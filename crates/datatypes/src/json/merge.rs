@@ -53,5 +53,7 @@ fn merge_member(
 
 fn begin_member(member: Node<'_>, out: &mut Vec<u8>) {
     let opening: &[u8] = if out.ends_with(b"{") { b"\"" } else { b",\"" };
-    [opening, member.name(), b"\":"].into_iter().for_each(|piece| out.extend_from_slice(piece));
+    for piece in [opening, member.name(), b"\":"] {
+        out.extend_from_slice(piece);
+    }
 }

@@ -101,7 +101,7 @@ fn set_all(
     for (key, (path, value)) in keys.iter().zip(values) {
         let stored = look(state, key)?.map(DocumentRef::text);
         let text = changed.get(key).map(Vec::as_slice).or(stored);
-        let (_, text) = edits::set(text, path, (value, Presence::Any), budget)?;
+        let (_, text) = edits::set(text, path, value, Presence::Any, budget)?;
         let text = text.ok_or_else(|| errors::missing_path(path))?;
         budget.charge(text.len())?;
         changed.insert(key, text);

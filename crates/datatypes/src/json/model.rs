@@ -110,7 +110,9 @@ impl Model {
     fn change(&mut self, path: &str, change: impl Fn(&mut Value) -> Option<Value>) -> Value {
         let places = self.matches(path);
         let results = places.iter().map(|place| change(&mut self.at(place).clone())).collect();
-        Model::bottom_up(places).iter().for_each(|place| drop(change(self.at(place))));
+        for place in &Model::bottom_up(places) {
+            change(self.at(place));
+        }
         results
     }
 
@@ -134,14 +136,18 @@ impl Model {
         let mut places = self.matches(path);
         places.retain(|place| cleared(self.at(place)).is_some());
         let places = Model::outermost(places);
-        places.iter().for_each(|place| *self.at(place) = cleared(self.at(place)).unwrap());
+        for place in &places {
+            *self.at(place) = cleared(self.at(place)).unwrap();
+        }
         json!(places.len())
     }
 
     /// SET or MERGE of a member of each match of `parents`.
     fn store(&mut self, parents: &str, name: &str, store: impl Fn(&mut Value)) -> Value {
         let places = Model::outermost(self.matches(&format!("{parents}[{}]", json!(name))));
-        places.iter().for_each(|place| store(self.at(place)));
+        for place in &places {
+            store(self.at(place));
+        }
         let add = |parent: &mut Value| {
             store(parent.as_object_mut()?.entry(name).or_insert(Value::Null));
             Some(json!(1))

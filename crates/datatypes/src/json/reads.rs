@@ -74,9 +74,10 @@ impl Reader {
         let mut out = Printer::default();
         let mut put_matches = |out: &mut Printer, path: &Path| {
             let matches = select(root, &path.segments(), &mut self.budget)?;
-            match is_legacy {
-                true => out.put(matches.first().ok_or_else(|| errors::missing_path(path))?.text()),
-                false => out.put_array(&matches),
+            if is_legacy {
+                out.put(matches.first().ok_or_else(|| errors::missing_path(path))?.text())
+            } else {
+                out.put_array(&matches)
             }
         };
         match paths {

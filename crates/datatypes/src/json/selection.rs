@@ -78,7 +78,7 @@ impl<'a: 'b, 'b> Selection<'a, 'b> {
             &Selector::Slice(start, end, step) if step != 0 && parent.kind() == Kind::Array => {
                 let len = self.budget.count(parent)? as i64;
                 let first = self.matches.len();
-                self.keep_children(parent, |_, index, _| Ok(is_in_slice((start, end, step), len, index)))?;
+                self.keep_children(parent, |_, index, _| Ok(is_in_slice(start, end, step, len, index)))?;
                 if step < 0 {
                     self.matches[first..].reverse();
                 }
@@ -105,7 +105,7 @@ impl<'a: 'b, 'b> Selection<'a, 'b> {
 }
 
 /// Whether a slice of an array of this length has an index. The step is not 0.
-fn is_in_slice((start, end, step): (Option<i64>, Option<i64>, i64), len: i64, index: i64) -> bool {
+fn is_in_slice(start: Option<i64>, end: Option<i64>, step: i64, len: i64, index: i64) -> bool {
     let absolute = |bound: i64| if bound < 0 { bound + len } else { bound };
     if step > 0 {
         let first = start.map_or(0, absolute).max(0);

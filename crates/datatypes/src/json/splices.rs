@@ -35,7 +35,8 @@ impl<'a> Splices<'a> {
     /// Adds entries at the end of an array or object. Their text begins with a comma.
     pub(super) fn append(&mut self, container: Node<'_>, entries: &'a [u8]) {
         let is_first = container.inside().is_empty();
-        self.insert(container.close(), entries.strip_prefix(b",").filter(|_| is_first).unwrap_or(entries));
+        let entries = if is_first { entries.strip_prefix(b",").unwrap_or(entries) } else { entries };
+        self.insert(container.close(), entries);
     }
 
     /// Removes the children of one parent from `first` to `last`.

@@ -245,7 +245,9 @@ pub fn excerpt_of(item: ItemRef<'_>, Excerpt { ends, members }: &Excerpt) -> Ite
             let mut some = Set::default();
             // With one member more than are named, the set cannot become empty too early.
             let named = members.iter().filter(|member| set.contains(member)).map(Piece::from);
-            named.chain(set.iter().take(members.len() + 1)).for_each(|member| _ = some.insert(member));
+            for member in named.chain(set.iter().take(members.len() + 1)) {
+                some.insert(member);
+            }
             some.into_value()
         }
         Value::String(_) | Value::Hash(_) | Value::SortedSet(_) | Value::Stream(_) | Value::Document(_) => {

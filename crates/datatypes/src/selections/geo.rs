@@ -21,18 +21,21 @@ const EARTH_M: f64 = 6_372_797.560_856;
 /// The approximate number of cells that a search visits.
 const CELLS: usize = 64;
 
+/// A longitude and a latitude, in degrees.
+type Position = (f64, f64);
+
 fn geohash_of(score: Score) -> Option<u64> {
     let number = score.get();
     // A position at the edge of the map needs one more step.
     (number >= 0.0 && number < (1_u64 << (2 * geo::STEPS + 2)) as f64).then_some(number as u64)
 }
 
-fn position(sorted: Option<&SortedSet>, member: &[u8]) -> Option<(f64, f64)> {
+fn position(sorted: Option<&SortedSet>, member: &[u8]) -> Option<Position> {
     sorted?.score(member).and_then(geohash_of).map(geo::decode)
 }
 
 /// The haversine distance in metres.
-fn distance((lon1, lat1): (f64, f64), (lon2, lat2): (f64, f64)) -> f64 {
+fn distance((lon1, lat1): Position, (lon2, lat2): Position) -> f64 {
     let half = |one: f64, other: f64| sin((other - one).to_radians() / 2.0);
     let up = half(lat1, lat2);
     let across = half(lon1, lon2);
@@ -54,7 +57,7 @@ fn degrees_reply(degrees: f64) -> Reply {
     Reply::bulk(text.trim_end_matches('0').trim_end_matches('.').to_owned())
 }
 
-fn position_reply((longitude, latitude): (f64, f64), is_revised: bool) -> Reply {
+fn position_reply((longitude, latitude): Position, is_revised: bool) -> Reply {
     Reply::Array([longitude, latitude].map(if is_revised { Reply::Double } else { degrees_reply }).into())
 }
 
@@ -88,7 +91,8 @@ pub(crate) fn hashes(state: &ShardState, key: &[u8], members: &[Bytes]) -> Resul
 pub(crate) fn distance_of(
     state: &ShardState,
     key: &[u8],
-    (first, second): (&[u8], &[u8]),
+    first: &[u8],
+    second: &[u8],
     unit_m: f64,
 ) -> Result<Reply, Reply> {
     let sorted = look::<SortedSet>(state, key)?;
@@ -105,7 +109,7 @@ struct Area {
 
 impl Area {
     /// The bounding boxes of a search. There are two if it crosses the antimeridian.
-    fn around((longitude, latitude): (f64, f64), shape: Shape) -> Vec<Area> {
+    fn around((longitude, latitude): Position, shape: Shape) -> Vec<Area> {
         let (width, height) = match shape {
             Shape::Radius(radius) => (radius, radius),
             Shape::Box { width, height } => (width / 2.0, height / 2.0),
@@ -185,11 +189,11 @@ fn cells(areas: &[Area]) -> Vec<Range<u64>> {
 
 struct GeoMatch<'a> {
     ranked: Ranked<'a>,
-    position: (f64, f64),
+    position: Position,
     distance_m: f64,
 }
 
-fn center_of(sorted: &SortedSet, query: &GeoQuery) -> Option<(f64, f64)> {
+fn center_of(sorted: &SortedSet, query: &GeoQuery) -> Option<Position> {
     match &query.center {
         Center::At { longitude, latitude } => Some((*longitude, *latitude)),
         Center::Member(member) => position(Some(sorted), member),
@@ -197,7 +201,7 @@ fn center_of(sorted: &SortedSet, query: &GeoQuery) -> Option<(f64, f64)> {
 }
 
 /// The ranges of scores that a search visits, in ascending order.
-fn scores(center: (f64, f64), query: &GeoQuery) -> Vec<Range<u64>> {
+fn scores(center: Position, query: &GeoQuery) -> Vec<Range<u64>> {
     let areas = Area::around(center, query.shape);
     // A position on the eastern or northern edge has a score beyond those of all cells.
     let reaches_edge =
@@ -279,7 +283,8 @@ pub(crate) fn places(state: &ShardState, key: &[u8], query: &GeoQuery) -> Result
 
 pub(crate) fn store_places(
     state: &mut Writer<'_>,
-    (to, from): (&[u8], &[u8]),
+    to: &[u8],
+    from: &[u8],
     query: &GeoQuery,
     by_distance: bool,
     event: Event,

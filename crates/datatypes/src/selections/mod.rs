@@ -15,10 +15,10 @@ use storage::state::ShardState;
 pub(crate) fn apply(state: &mut Writer<'_>, write: &SelectionWrite) -> Reply {
     either(match write {
         SelectionWrite::GeoSearch { to, from, query, by_distance } => {
-            geo::store_places(state, (to, from), query, *by_distance, event(write))
+            geo::store_places(state, to, from, query, *by_distance, event(write))
         }
         SelectionWrite::Sorted { to, from, query } => {
-            sort::store_sorted(state, (to, from), query, event(write))
+            sort::store_sorted(state, to, from, query, event(write))
         }
     })
 }
@@ -37,7 +37,7 @@ pub(crate) fn read(state: &ShardState, read: &SelectionRead) -> Reply {
         SelectionRead::RevisedPositions { key, members } => geo::positions(state, key, members, true),
         SelectionRead::Hashes { key, members } => geo::hashes(state, key, members),
         SelectionRead::Distance { key, first, second, unit_m } => {
-            geo::distance_of(state, key, (first, second), *unit_m)
+            geo::distance_of(state, key, first, second, *unit_m)
         }
         SelectionRead::GeoSearch { key, query } => geo::places(state, key, query),
         SelectionRead::Sorted { key, query } => sort::answer(state, key, query),

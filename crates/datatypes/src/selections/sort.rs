@@ -98,7 +98,7 @@ impl<'a> Named<'a> {
         if let Named::String(text) = self { text.len() } else { self.as_slice().len() }
     }
 
-    /// The same in one piece. `copied_bytes` counts the chunked strings that this has joined.
+    /// This value in one piece. `copied_bytes` counts the chunked strings that this has joined.
     fn joined(self, copied_bytes: &mut usize) -> Result<Named<'a>, Reply> {
         let Named::String(text) = self else { return Ok(self) };
         if text.as_slice().is_some() {
@@ -247,7 +247,8 @@ pub(crate) fn answer(state: &ShardState, key: &[u8], query: &SortQuery) -> Resul
 
 pub(crate) fn store_sorted(
     state: &mut Writer<'_>,
-    (to, from): (&[u8], &[u8]),
+    to: &[u8],
+    from: &[u8],
     query: &SortQuery,
     event: Event,
 ) -> Result<Reply, Reply> {

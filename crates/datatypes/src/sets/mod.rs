@@ -116,7 +116,10 @@ fn ordered(set: &Set) -> Result<Reply, Reply> {
 
 fn scan_members(set: Option<&Set>, step: &ElementScan, small: Small) -> Result<Reply, Reply> {
     let whole = || {
-        let set = set.filter(|_| small == Small::Whole)?;
+        if small != Small::Whole {
+            return None;
+        }
+        let set = set?;
         compact::intset(set).or_else(|| compact::fits_set(set).then(|| set.iter().collect()))
     };
     let members = |position, count, max_bytes| Some(set?.scan(position, count, max_bytes));

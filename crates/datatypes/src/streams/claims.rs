@@ -25,7 +25,9 @@ fn claimed(entry: EntryView<'_>, only_ids: Flag) -> Reply {
 
 pub(super) fn claim(
     state: &mut Writer<'_>,
-    (key, name, consumer): (&[u8], &[u8], &[u8]),
+    key: &[u8],
+    name: &[u8],
+    consumer: &[u8],
     min_idle_ms: u64,
     ids: &[StreamId],
     options: &ClaimOptions,
@@ -52,8 +54,8 @@ pub(super) fn claim(
             continue;
         };
         // A repeated ID sees its earlier claim.
-        let repeated =
-            taken.get(id).filter(|_| is_revised).map(|times| (now_ms - at_ms >= min_idle_ms, *times));
+        let earlier = if is_revised { taken.get(id) } else { None };
+        let repeated = earlier.map(|times| (now_ms - at_ms >= min_idle_ms, *times));
         let pending =
             repeated.or(given.map(|given| (given.claimable_in_ms(min_idle_ms, now_ms) == 0, given.times)));
         if !pending.map_or(options.force, |(is_idle, _)| is_idle) {
@@ -71,25 +73,39 @@ pub(super) fn claim(
     }
     let last = group.last.max(options.last);
     if is_revised || !gone.is_empty() || !taken.is_empty() || last != group.last {
-        edit_as_consumer(state, (key, name, consumer), |group| {
+        edit_as_consumer(state, key, name, consumer, |group| {
             group.last = last;
-            gone.iter().for_each(|id| drop(group.remove_pending(*id)));
+            for id in &gone {
+                group.remove_pending(*id);
+            }
             if is_revised || !taken.is_empty() {
                 group.touch_consumer(consumer, now_ms, !taken.is_empty());
             }
-            taken.iter().for_each(|(id, times)| group.deliver(*id, consumer, at_ms, *times));
+            for (id, times) in &taken {
+                group.deliver(*id, consumer, at_ms, *times);
+            }
         });
     }
     Ok(Reply::Array(replies))
 }
 
+/// Which pending entries XAUTOCLAIM takes, and how it shows them.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct AutoClaimOptions {
+    pub(super) from: StreamId,
+    pub(super) most: u64,
+    pub(super) only_ids: Flag,
+}
+
 pub(super) fn auto_claim(
     state: &mut Writer<'_>,
-    (key, name, consumer): (&[u8], &[u8], &[u8]),
+    key: &[u8],
+    name: &[u8],
+    consumer: &[u8],
     min_idle_ms: u64,
-    (from, most): (StreamId, u64),
-    only_ids: Flag,
+    options: AutoClaimOptions,
 ) -> Result<Reply, Reply> {
+    let AutoClaimOptions { from, most, only_ids } = options;
     let ts = state.ts();
     let now_ms = ts.wall_ms();
     let (stream, group) = of_both(state, key, name, "")?;
@@ -118,12 +134,16 @@ pub(super) fn auto_claim(
         }
     }
     if is_revised || !gone.is_empty() || !taken.is_empty() {
-        edit_as_consumer(state, (key, name, consumer), |group| {
-            gone.iter().for_each(|id| drop(group.remove_pending(*id)));
+        edit_as_consumer(state, key, name, consumer, |group| {
+            for id in &gone {
+                group.remove_pending(*id);
+            }
             if is_revised || !taken.is_empty() {
                 group.touch_consumer(consumer, now_ms, !taken.is_empty());
             }
-            taken.iter().for_each(|(id, times)| group.deliver(*id, consumer, now_ms, *times));
+            for (id, times) in &taken {
+                group.deliver(*id, consumer, now_ms, *times);
+            }
         });
     }
     let gone = gone.into_iter().map(id_reply).collect();
@@ -133,7 +153,8 @@ pub(super) fn auto_claim(
 /// XNACK.
 pub(super) fn release(
     state: &mut Writer<'_>,
-    (key, name): (&[u8], &[u8]),
+    key: &[u8],
+    name: &[u8],
     ids: &[StreamId],
     deliveries: Deliveries,
     force: bool,

@@ -42,7 +42,7 @@ pub(super) fn of_group<'a>(
     Ok((stream, known))
 }
 
-/// The same for commands that need both.
+/// A stream and its group, for commands that have one error if either is missing.
 pub(super) fn of_both<'a>(
     state: &'a ShardState,
     key: &[u8],
@@ -73,7 +73,9 @@ pub(super) fn edit_group<R>(
 /// Changes a group for a consumer, which that may create.
 pub(super) fn edit_as_consumer(
     state: &mut Writer<'_>,
-    (key, group, consumer): (&[u8], &[u8], &[u8]),
+    key: &[u8],
+    group: &[u8],
+    consumer: &[u8],
     change: impl FnOnce(&mut Group),
 ) {
     let is_created = edit_group(state, key, group, &[], |group| {
@@ -95,7 +97,8 @@ fn start(stream: &Stream, from: StreamCursor) -> StreamId {
 
 pub(super) fn create(
     state: &mut Writer<'_>,
-    (key, group): (&[u8], &[u8]),
+    key: &[u8],
+    group: &[u8],
     from: StreamCursor,
     entries_read: Option<u64>,
     make_stream: bool,
@@ -116,7 +119,8 @@ pub(super) fn create(
 
 pub(super) fn set_id(
     state: &mut Writer<'_>,
-    (key, group): (&[u8], &[u8]),
+    key: &[u8],
+    group: &[u8],
     from: StreamCursor,
     read: Option<u64>,
 ) -> Result<Reply, Reply> {
@@ -128,7 +132,7 @@ pub(super) fn set_id(
     Ok(Reply::OK)
 }
 
-pub(super) fn destroy(state: &mut Writer<'_>, (key, group): (&[u8], &[u8])) -> Result<Reply, Reply> {
+pub(super) fn destroy(state: &mut Writer<'_>, key: &[u8], group: &[u8]) -> Result<Reply, Reply> {
     borrow(state, key)?.ok_or_else(needs_stream)?;
     let there = state.edit(key, &[Event::stream("xgroup-destroy")], |stream: &mut Stream| {
         let there = stream.remove_group(group);
@@ -139,12 +143,14 @@ pub(super) fn destroy(state: &mut Writer<'_>, (key, group): (&[u8], &[u8])) -> R
 
 pub(super) fn create_consumer(
     state: &mut Writer<'_>,
-    (key, group, consumer): (&[u8], &[u8], &[u8]),
+    key: &[u8],
+    group: &[u8],
+    consumer: &[u8],
 ) -> Result<Reply, Reply> {
     let ts = state.ts();
     let is_there = of_group(state, key, group)?.1.consumer(consumer).is_some();
     if !is_there {
-        edit_as_consumer(state, (key, group, consumer), |group| {
+        edit_as_consumer(state, key, group, consumer, |group| {
             group.touch_consumer(consumer, ts.wall_ms(), false);
         });
     }
@@ -153,7 +159,9 @@ pub(super) fn create_consumer(
 
 pub(super) fn delete_consumer(
     state: &mut Writer<'_>,
-    (key, group, consumer): (&[u8], &[u8], &[u8]),
+    key: &[u8],
+    group: &[u8],
+    consumer: &[u8],
 ) -> Result<Reply, Reply> {
     let (_, known) = of_group(state, key, group)?;
     if known.consumer(consumer).is_none() {
@@ -169,7 +177,8 @@ pub(super) fn delete_consumer(
 
 pub(super) fn acknowledge(
     state: &mut Writer<'_>,
-    (key, group): (&[u8], &[u8]),
+    key: &[u8],
+    group: &[u8],
     ids: &[StreamId],
 ) -> Result<Reply, Reply> {
     if borrow(state, key)?.and_then(|stream| stream.group(group)).is_none() {
@@ -199,8 +208,9 @@ fn entries_up_to(stream: &Stream, id: StreamId) -> Option<u64> {
     if counters.added == 0 {
         return Some(0);
     }
-    let Some(first) = stream.first().map(|entry| entry.id).filter(|_| id < counters.last) else {
-        return (id <= counters.last).then_some(counters.added);
+    let first = match stream.first() {
+        Some(entry) if id < counters.last => entry.id,
+        _ => return (id <= counters.last).then_some(counters.added),
     };
     let before = counters.added.saturating_sub(len);
     let is_whole = counters.newest_deleted == StreamId::ZERO || counters.newest_deleted < first;
@@ -211,10 +221,10 @@ fn entries_up_to(stream: &Stream, id: StreamId) -> Option<u64> {
     }
 }
 
-/// The same, but unknown before a deleted entry.
+/// Like `entries_up_to`, but unknown before a deleted entry.
 fn revised_entries_up_to(stream: &Stream, id: StreamId) -> Option<u64> {
     let precedes_gap = !stream.is_empty() && id != StreamId::ZERO && id < stream.counters().newest_deleted;
-    entries_up_to(stream, id).filter(|_| !precedes_gap)
+    if precedes_gap { None } else { entries_up_to(stream, id) }
 }
 
 /// Whether no entry at or after this ID was deleted.
@@ -229,7 +239,7 @@ pub(super) fn revised_lag(stream: &Stream, group: &Group) -> Option<u64> {
     if group.last < first && is_intact_from(stream, first) {
         return Some(stream.len() as u64);
     }
-    let counted = group.read.filter(|_| is_intact_from(stream, group.last));
+    let counted = if is_intact_from(stream, group.last) { group.read } else { None };
     let read = counted.or_else(|| revised_entries_up_to(stream, group.last))?;
     Some(stream.counters().added.saturating_sub(read))
 }
@@ -311,9 +321,11 @@ fn read_idle_and_new(
         taken.push((given.id, given.times + 1));
     }
     if !taken.is_empty() {
-        edit_as_consumer(state, (key, reader.group, reader.consumer), |group| {
+        edit_as_consumer(state, key, reader.group, reader.consumer, |group| {
             group.touch_consumer(reader.consumer, now_ms, true);
-            taken.iter().for_each(|(id, times)| group.deliver(*id, reader.consumer, now_ms, *times));
+            for (id, times) in &taken {
+                group.deliver(*id, reader.consumer, now_ms, *times);
+            }
         });
     }
     // A read delivers at least one entry, so after a claim it starts only while most room is left.
@@ -339,7 +351,7 @@ fn read_new(
     let is_revised = reader.no_ack.is_revised();
     if entries.is_empty() || left_bytes == 0 {
         if is_revised {
-            edit_as_consumer(state, (key, reader.group, reader.consumer), |group| {
+            edit_as_consumer(state, key, reader.group, reader.consumer, |group| {
                 group.touch_consumer(reader.consumer, ts.wall_ms(), false);
             });
         }
@@ -359,10 +371,12 @@ fn read_new(
     }
     let ids: Vec<StreamId> = entries.iter().map(|entry| entry.id).collect();
     let shown: Vec<Reply> = entries.into_iter().map(shown).collect();
-    edit_as_consumer(state, (key, reader.group, reader.consumer), |group| {
+    edit_as_consumer(state, key, reader.group, reader.consumer, |group| {
         group.touch_consumer(reader.consumer, ts.wall_ms(), !(is_revised && reader.no_ack.is_on()));
         if !reader.no_ack.is_on() {
-            ids.iter().for_each(|id| group.deliver(*id, reader.consumer, ts.wall_ms(), 1));
+            for id in &ids {
+                group.deliver(*id, reader.consumer, ts.wall_ms(), 1);
+            }
         }
         group.last = last;
         group.read = read;
@@ -396,9 +410,11 @@ fn read_held(
         shown_entries.push(reply);
         again.extend(entry.and(group.pending_entry(*id)).map(|given| (*id, given.times + 1)));
     }
-    edit_as_consumer(state, (key, reader.group, reader.consumer), |group| {
+    edit_as_consumer(state, key, reader.group, reader.consumer, |group| {
         group.touch_consumer(reader.consumer, ts.wall_ms(), false);
-        again.into_iter().for_each(|(id, times)| group.deliver(id, reader.consumer, ts.wall_ms(), times));
+        for (id, times) in again {
+            group.deliver(id, reader.consumer, ts.wall_ms(), times);
+        }
     });
     Ok(Some(shown_entries))
 }

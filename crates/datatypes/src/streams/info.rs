@@ -80,7 +80,8 @@ pub(super) fn pending(
     now_ms: u64,
     consumer: Option<&[u8]>,
     min_idle_ms: u64,
-    (first, last): (&StreamId, &StreamId),
+    first: &StreamId,
+    last: &StreamId,
     count: u64,
 ) -> Result<Reply, Reply> {
     let is_wanted =

@@ -49,31 +49,32 @@ pub(crate) fn apply(state: &mut Writer<'_>, write: &StreamWrite) -> Reply {
             set_id(state, key, *last, *added, *newest_deleted)
         }
         StreamWrite::CreateGroup { key, group, from, entries_read, make_stream } => {
-            groups::create(state, (key, group), *from, *entries_read, *make_stream)
+            groups::create(state, key, group, *from, *entries_read, *make_stream)
         }
         StreamWrite::SetGroup { key, group, from, entries_read } => {
-            groups::set_id(state, (key, group), *from, *entries_read)
+            groups::set_id(state, key, group, *from, *entries_read)
         }
-        StreamWrite::DestroyGroup { key, group } => groups::destroy(state, (key, group)),
+        StreamWrite::DestroyGroup { key, group } => groups::destroy(state, key, group),
         StreamWrite::CreateConsumer { key, group, consumer } => {
-            groups::create_consumer(state, (key, group, consumer))
+            groups::create_consumer(state, key, group, consumer)
         }
         StreamWrite::DeleteConsumer { key, group, consumer } => {
-            groups::delete_consumer(state, (key, group, consumer))
+            groups::delete_consumer(state, key, group, consumer)
         }
         StreamWrite::ReadGroup { keys, after, group, consumer, count, no_ack } => {
             let reader = groups::Reader { group, consumer, most: at_most(*count), no_ack: *no_ack };
             groups::read(state, keys, after, &reader)
         }
-        StreamWrite::Acknowledge { key, group, ids } => groups::acknowledge(state, (key, group), ids),
+        StreamWrite::Acknowledge { key, group, ids } => groups::acknowledge(state, key, group, ids),
         StreamWrite::Claim { key, group, consumer, min_idle_ms, ids, options } => {
-            claims::claim(state, (key, group, consumer), *min_idle_ms, ids, options)
+            claims::claim(state, key, group, consumer, *min_idle_ms, ids, options)
         }
         StreamWrite::AutoClaim { key, group, consumer, min_idle_ms, from, count, only_ids } => {
-            claims::auto_claim(state, (key, group, consumer), *min_idle_ms, (*from, *count), *only_ids)
+            let options = claims::AutoClaimOptions { from: *from, most: *count, only_ids: *only_ids };
+            claims::auto_claim(state, key, group, consumer, *min_idle_ms, options)
         }
         StreamWrite::Release { key, group, ids, deliveries, force } => {
-            claims::release(state, (key, group), ids, *deliveries, *force)
+            claims::release(state, key, group, ids, *deliveries, *force)
         }
     })
 }
@@ -81,7 +82,7 @@ pub(crate) fn apply(state: &mut Writer<'_>, write: &StreamWrite) -> Reply {
 pub(crate) fn read(state: &ShardState, now_ms: u64, read: &StreamRead) -> Reply {
     either(match read {
         StreamRead::Range { key, first, last, count, is_reverse } => {
-            range(state, key, (*first, *last), *count, *is_reverse)
+            range(state, key, *first, *last, *count, *is_reverse)
         }
         StreamRead::Len { key } => borrow(state, key).map(|stream| count(stream.map_or(0, Stream::len))),
         StreamRead::Read { keys, after, count } => read_new(state, keys, after, *count),
@@ -104,7 +105,7 @@ pub(crate) fn read(state: &ShardState, now_ms: u64, read: &StreamRead) -> Reply 
         }
         StreamRead::Pending { key, group, consumer, min_idle_ms, first, last, count } => {
             groups::of_both(state, key, group, "").and_then(|(_, group)| {
-                info::pending(group, now_ms, consumer.as_deref(), *min_idle_ms, (first, last), *count)
+                info::pending(group, now_ms, consumer.as_deref(), *min_idle_ms, first, last, *count)
             })
         }
     })
@@ -251,7 +252,9 @@ fn delete_each(
                 }
                 References::Delete => {
                     let names: Vec<_> = stream.groups().filter(holds).map(Group::name).cloned().collect();
-                    names.iter().for_each(|name| is_changed |= acknowledge(stream, name.as_slice()));
+                    for name in &names {
+                        is_changed |= acknowledge(stream, name.as_slice());
+                    }
                 }
                 References::Keep | References::Respect => {}
             }
@@ -309,7 +312,8 @@ fn set_id(
 fn range(
     state: &ShardState,
     key: &[u8],
-    (first, last): (StreamId, StreamId),
+    first: StreamId,
+    last: StreamId,
     count: Option<u64>,
     is_reverse: bool,
 ) -> Result<Reply, Reply> {

@@ -151,7 +151,9 @@ fn drop_references(stream: &mut Stream, count: usize) {
     };
     for (name, ids) in stream.groups().filter_map(of_group).collect::<Vec<_>>() {
         stream.edit_group(name.as_slice(), |group| {
-            ids.into_iter().for_each(|id| drop(group.remove_pending(id)))
+            for id in ids {
+                group.remove_pending(id);
+            }
         });
     }
 }
@@ -172,15 +174,21 @@ mod tests {
         for seed in 0..300 {
             let mut random = Random::new(seed);
             let mut stream = Stream::default();
-            (1..=400).for_each(|ms| stream.add(Entry::new(id(ms, 0), [].into_iter())));
+            for ms in 1..=400 {
+                stream.add(Entry::new(id(ms, 0), [].into_iter()));
+            }
             let mut some = |below: usize| random.index(below) as u64;
             for name in 0..some(4) {
                 let mut group = Group::new(Blob::from(&[name as u8][..]), id(200 + some(250), 0), None);
                 let bound = 1 + some(400) as usize;
-                (0..some(60)).for_each(|_| group.release(id(some(bound), 0), 1));
+                for _ in 0..some(60) {
+                    group.release(id(some(bound), 0), 1);
+                }
                 stream.add_group(group);
             }
-            (0..50).for_each(|_| _ = stream.remove(id(some(400), 0)));
+            for _ in 0..50 {
+                stream.remove(id(some(400), 0));
+            }
             let length = some(400);
             let from = id(some(400), 0);
             let limit = some(3) * 70;
@@ -210,10 +218,14 @@ mod tests {
         // With few pending entries they are looked up, and with many the stream is listed.
         for step in [100, 1] {
             let mut stream = Stream::default();
-            (1..=400).for_each(|ms| stream.add(Entry::new(id(ms, 0), [].into_iter())));
+            for ms in 1..=400 {
+                stream.add(Entry::new(id(ms, 0), [].into_iter()));
+            }
             let mut group = Group::new(Blob::from(&b"group"[..]), id(400, 0), None);
             let given = (100..=400).step_by(step);
-            given.clone().for_each(|ms| group.release(id(ms, 0), 1));
+            for ms in given.clone() {
+                group.release(id(ms, 0), 1);
+            }
             stream.add_group(group);
             _ = stream.remove(id(200, 0));
             let roughly = Flag::Extended(false, References::Delete);
@@ -227,7 +239,9 @@ mod tests {
     #[test]
     fn an_approximate_trim_removes_whole_nodes() {
         let mut stream = Stream::default();
-        (1..=555).for_each(|ms| stream.add(Entry::new(id(ms, 0), [].into_iter())));
+        for ms in 1..=555 {
+            stream.add(Entry::new(id(ms, 0), [].into_iter()));
+        }
         let trim = |kept, limit| Trim { kept: TrimStrategy::Newest(kept), roughly: true.into(), limit };
         assert_eq!((excess(&stream, trim(500, 0)), excess(&stream, trim(454, 0))), (0, 100));
         assert_eq!((excess(&stream, trim(0, 250)), excess(&stream, trim(0, 0))), (200, 500));

@@ -94,20 +94,26 @@ pub(crate) fn apply(state: &mut Writer<'_>, write: &StringWrite) -> Reply {
         StringWrite::IncrBy { key, delta } => counters::increase(state, key, *delta),
         StringWrite::IncrByFloat { key, delta } => counters::increase_float(state, key, delta),
         StringWrite::MSet { pairs } => {
-            pairs.iter().for_each(|(key, value)| set(state, key, value, SetExpiry::Never));
+            for (key, value) in pairs {
+                set(state, key, value, SetExpiry::Never);
+            }
             Reply::OK
         }
         StringWrite::MSetNx { pairs } => {
             let free = pairs.iter().all(|(key, _)| state.get(key).is_none());
             if free {
-                pairs.iter().for_each(|(key, value)| set(state, key, value, SetExpiry::Never));
+                for (key, value) in pairs {
+                    set(state, key, value, SetExpiry::Never);
+                }
             }
             Reply::Int(i64::from(free))
         }
         StringWrite::MSetEx { pairs, expiry, presence } => {
             let is_met = pairs.iter().all(|(key, _)| presence.allows(state.get(key).is_some()));
             if is_met {
-                pairs.iter().for_each(|(key, value)| set_among_others(state, key, value, *expiry));
+                for (key, value) in pairs {
+                    set_among_others(state, key, value, *expiry);
+                }
             }
             Reply::Int(i64::from(is_met))
         }

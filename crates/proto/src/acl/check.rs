@@ -75,7 +75,7 @@ impl Rights {
             Family::Wrapper => inner_command(argv),
             _ => {
                 self.check_one(row, argv, database)?;
-                argv.get(3..).filter(|_| row.name == "quartet|relay")
+                if row.name == "quartet|relay" { argv.get(3..) } else { None }
             }
         };
         // An inner command that does not resolve is rejected when it is parsed.
@@ -206,9 +206,10 @@ fn broadcast_prefixes(argv: &[Bytes]) -> Vec<&[u8]> {
 
 /// Invalidations name the changed keys of all databases.
 fn check_prefix(selector: &Selector, prefix: &[u8]) -> Result<(), Denial> {
-    match selector.has_all_databases() && selector.allows_prefix(prefix, Access::READ) {
-        true => Ok(()),
-        false => Err(Denial::Key(format!("{}*", shown(prefix)))),
+    if selector.has_all_databases() && selector.allows_prefix(prefix, Access::READ) {
+        Ok(())
+    } else {
+        Err(Denial::Key(format!("{}*", shown(prefix))))
     }
 }
 

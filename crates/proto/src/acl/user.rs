@@ -241,8 +241,8 @@ fn parse_hash(text: &[u8]) -> Result<PasswordHash, String> {
     let (pairs, rest) = text.as_chunks::<2>();
     let bytes: Option<Vec<u8>> =
         pairs.iter().map(|[high, low]| Some(digit(*high)? << 4 | digit(*low)?)).collect();
-    bytes
-        .filter(|_| rest.is_empty())
-        .and_then(|bytes| bytes.try_into().ok())
-        .ok_or_else(|| "A password hash must be 64 lowercase hexadecimal digits".to_owned())
+    match bytes.and_then(|bytes| bytes.try_into().ok()) {
+        Some(hash) if rest.is_empty() => Ok(hash),
+        _ => Err("A password hash must be 64 lowercase hexadecimal digits".to_owned()),
+    }
 }

@@ -95,7 +95,9 @@ impl Consistency {
 
     /// Fills in the options that a request does not set itself.
     pub fn fill(&self, request: &mut Request) {
-        if let Some(ladder) = self.ladder.filter(|_| !request.level_chosen) {
+        if let Some(ladder) = self.ladder
+            && !request.level_chosen
+        {
             request.ladder = ladder;
             request.level_chosen = true;
         }
@@ -155,11 +157,11 @@ pub fn acks(argument: &[u8]) -> Result<u8, Reply> {
 fn span(option: &str, argument: &[u8]) -> Result<u64, Reply> {
     let milliseconds =
         DurationFormat { bare_ms: Some(1), units: &[], blanks: false, max_ms: MAX_DEADLINE_MS };
-    milliseconds
-        .read(argument)
+    match milliseconds.read(argument) {
         // The Redis protocol does not allow leading zeros.
-        .filter(|_| !argument.starts_with(b"0"))
-        .ok_or_else(|| Reply::error(format!("ERR {option} must be from 1 to {MAX_DEADLINE_MS} milliseconds")))
+        Some(span_ms) if !argument.starts_with(b"0") => Ok(span_ms),
+        _ => Err(Reply::error(format!("ERR {option} must be from 1 to {MAX_DEADLINE_MS} milliseconds"))),
+    }
 }
 
 /// `SESSION TOKEN`

@@ -89,8 +89,14 @@ pub(super) const ROWS: &[Row] = &[
 ];
 
 fn number(argument: &[u8], error: &str) -> Result<f64, Reply> {
-    let text = std::str::from_utf8(argument).ok().filter(|_| is_float(argument));
-    text.and_then(|text| text.parse().ok()).ok_or_else(|| Reply::error(format!("ERR {error}")))
+    if let Ok(text) = std::str::from_utf8(argument)
+        && is_float(argument)
+        && let Ok(number) = text.parse()
+    {
+        Ok(number)
+    } else {
+        Err(Reply::error(format!("ERR {error}")))
+    }
 }
 
 const NOT_A_FLOAT: &str = "value is not a valid float";

@@ -88,9 +88,10 @@ pub fn check_arguments(argv: &[Bytes]) -> Result<usize, TooLong> {
     if long_bytes > allowed_bytes {
         return Err(TooLong::Value(MAX_ARGUMENT_BYTES));
     }
-    match argv.iter().map(Bytes::len).sum::<usize>() - long_bytes > MAX_COMMAND_BYTES {
-        true => Err(TooLong::Command(MAX_COMMAND_BYTES)),
-        false => Ok(long_bytes),
+    if argv.iter().map(Bytes::len).sum::<usize>() - long_bytes > MAX_COMMAND_BYTES {
+        Err(TooLong::Command(MAX_COMMAND_BYTES))
+    } else {
+        Ok(long_bytes)
     }
 }
 

@@ -243,7 +243,7 @@ impl StoredCall {
         integer(&argv[self.at + 2]).ok()
     }
 
-    /// The same request as an EVAL or EVAL_RO of this source. The level and all options stay.
+    /// This request as an EVAL or EVAL_RO of this source. The level and all options stay.
     pub fn as_eval(self, argv: &[Bytes], source: Bytes) -> Vec<Bytes> {
         let name: &'static [u8] = if self.is_read_only { b"EVAL_RO" } else { b"EVAL" };
         let mut words = argv.to_vec();
@@ -255,7 +255,7 @@ impl StoredCall {
         words
     }
 
-    /// The same call, of a script that must not write.
+    /// This call, for a script that must not write.
     pub fn read_only(self) -> StoredCall {
         StoredCall { is_read_only: true, ..self }
     }

@@ -178,7 +178,8 @@ pub(super) fn element_scan(argv: &[Bytes]) -> Result<ElementScan, Reply> {
     Ok(ElementScan { cursor, count, pattern })
 }
 
-/// The same with an option that has no argument. Also returns whether that was given.
+/// Parses a scan of elements that also has an option without an argument. Also returns whether that
+/// was given.
 pub(super) fn element_scan_with(argv: &[Bytes], option: &str) -> Result<(ElementScan, bool), Reply> {
     let mut others = argv[..3].to_vec();
     let mut is_given = false;

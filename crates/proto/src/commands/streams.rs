@@ -176,9 +176,10 @@ impl Options {
                 _ => (false, after),
             };
             self.roughly = roughly;
-            self.kept = Some(match maxlen {
-                true => TrimStrategy::Newest(not_negative(&after[0], "MAXLEN")?),
-                false => TrimStrategy::From(id(&after[0])?),
+            self.kept = Some(if maxlen {
+                TrimStrategy::Newest(not_negative(&after[0], "MAXLEN")?)
+            } else {
+                TrimStrategy::From(id(&after[0])?)
             });
             *rest = &after[1..];
         } else if is(word, "LIMIT") && !after.is_empty() {
@@ -321,7 +322,7 @@ fn xlen(_: &Row, argv: &[Bytes]) -> ParseResult {
     read(&argv[1], Read::Stream(StreamRead::Len { key: argv[1].clone() }))
 }
 
-fn range(argv: &[Bytes], (from, to): (&Bytes, &Bytes), is_reverse: bool) -> ParseResult {
+fn range(argv: &[Bytes], from: &Bytes, to: &Bytes, is_reverse: bool) -> ParseResult {
     let key = argv[1].clone();
     let first = first(from)?;
     let last = last(to)?;
@@ -334,11 +335,11 @@ fn range(argv: &[Bytes], (from, to): (&Bytes, &Bytes), is_reverse: bool) -> Pars
 }
 
 fn xrange(_: &Row, argv: &[Bytes]) -> ParseResult {
-    range(argv, (&argv[2], &argv[3]), false)
+    range(argv, &argv[2], &argv[3], false)
 }
 
 fn xrevrange(_: &Row, argv: &[Bytes]) -> ParseResult {
-    range(argv, (&argv[3], &argv[2]), true)
+    range(argv, &argv[3], &argv[2], true)
 }
 
 /// The arguments of XREAD and XREADGROUP.
@@ -385,9 +386,10 @@ impl ReadOptions {
                     let (keys, ids) = after.split_at(after.len() / 2);
                     reading.keys = keys.to_vec();
                     reading.ids = ids.to_vec();
-                    return match has_group && reading.group.is_none() {
-                        true => Err(Reply::error("ERR Missing GROUP option for XREADGROUP")),
-                        false => Ok(reading),
+                    return if has_group && reading.group.is_none() {
+                        Err(Reply::error("ERR Missing GROUP option for XREADGROUP"))
+                    } else {
+                        Ok(reading)
                     };
                 }
                 [_, _, ..] if is(word, "GROUP") && !has_group => return only_with_group("GROUP"),

@@ -33,9 +33,9 @@ pub const MODULE: (&str, i64) = ("ReJSON", 20_800);
 pub enum JsonError {
     /// What is wrong with a value, and at which byte.
     Value(&'static str, usize),
-    /// The same for a path.
+    /// What is wrong with a path, and at which byte.
     Path(&'static str, usize),
-    /// The same for a path that Redis may accept.
+    /// What is unsupported in a path that Redis may accept, and at which byte.
     UnsupportedPath(&'static str, usize),
     /// The value is nested deeper than `MAX_JSON_DEPTH`.
     TooDeep,

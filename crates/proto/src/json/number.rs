@@ -23,7 +23,7 @@ impl Number {
     /// The value of a number in JSON's grammar; `None` if a double cannot hold it.
     pub fn parse(text: &[u8]) -> Option<Number> {
         let text = std::str::from_utf8(text).ok()?;
-        let integer = text.parse().ok().filter(|_| text != "-0").and_then(Number::integer);
+        let integer = if text == "-0" { None } else { text.parse().ok().and_then(Number::integer) };
         integer.or_else(|| Number::float(text.parse().ok()?))
     }
 
@@ -77,10 +77,13 @@ impl fmt::Display for Number {
         };
         let scientific = format!("{value:e}");
         let exponent = scientific.split_once('e').and_then(|(_, exponent)| exponent.parse().ok());
-        match exponent.is_some_and(|exponent| PLAIN_EXPONENTS.contains(&exponent)) {
-            true if value.fract() == 0.0 => write!(f, "{value}.0"),
-            true => write!(f, "{value}"),
-            false => f.write_str(&scientific),
+        let is_plain = exponent.is_some_and(|exponent| PLAIN_EXPONENTS.contains(&exponent));
+        if !is_plain {
+            f.write_str(&scientific)
+        } else if value.fract() == 0.0 {
+            write!(f, "{value}.0")
+        } else {
+            write!(f, "{value}")
         }
     }
 }

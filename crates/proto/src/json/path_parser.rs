@@ -96,10 +96,12 @@ impl<'a> Parser<'a> {
     fn segment(&mut self) -> Parsed<Segment> {
         let is_recursive = self.skips("..");
         let has_dot = is_recursive || self.skips(".");
-        let selectors = match self.skips("[") {
-            true => self.bracketed()?,
-            false if has_dot => self.after_dot()?,
-            false => return self.error("expected '.' or '['"),
+        let selectors = if self.skips("[") {
+            self.bracketed()?
+        } else if has_dot {
+            self.after_dot()?
+        } else {
+            return self.error("expected '.' or '['");
         };
         Ok(Segment { is_recursive, selectors })
     }
@@ -249,7 +251,8 @@ impl<'a> Parser<'a> {
     fn operand_step(&mut self) -> Parsed<PathStep> {
         self.skips(".");
         let step = if self.skips("[") {
-            self.step()?.filter(|_| self.skips_token("]"))
+            let step = self.step()?;
+            if step.is_some() && self.skips_token("]") { step } else { None }
         } else if self.rest().starts_with(['.', '*']) {
             None
         } else {

@@ -56,12 +56,18 @@ impl Write {
                 keys.into_iter().map(|key| Write::Key(KeyWrite::Del { keys: vec![key] })).collect()
             }
             Write::String(StringWrite::Set { key, value, expiry, condition, get, integer_reply }) => {
-                let condition = plain(condition).filter(|_| !get && expiry != SetExpiry::Keep)?;
+                if get || expiry == SetExpiry::Keep {
+                    return None;
+                }
+                let condition = plain(condition)?;
                 let expiry = absolute(expiry);
                 vec![Write::String(StringWrite::Set { key, value, expiry, condition, get, integer_reply })]
             }
             Write::String(StringWrite::Put { key, value, expiry, condition }) => {
-                let condition = plain(condition).filter(|_| expiry != SetExpiry::Keep)?;
+                if expiry == SetExpiry::Keep {
+                    return None;
+                }
+                let condition = plain(condition)?;
                 vec![Write::String(StringWrite::Put { key, value, expiry: absolute(expiry), condition })]
             }
             Write::Key(KeyWrite::Delete { key, condition }) => {

@@ -153,7 +153,11 @@ impl JsonWrite {
     pub fn revise(&mut self) {
         match self {
             JsonWrite::Edit { edit, .. } => edit.path.revise(),
-            JsonWrite::MSet { values, .. } => values.iter_mut().for_each(|(path, _)| path.revise()),
+            JsonWrite::MSet { values, .. } => {
+                for (path, _) in values {
+                    path.revise();
+                }
+            }
             JsonWrite::Put { .. } => {}
         }
     }
@@ -245,7 +249,11 @@ pub enum JsonProperty {
 impl JsonRead {
     pub(super) fn revise(&mut self) {
         match self {
-            JsonRead::Get { paths, .. } => paths.iter_mut().for_each(Path::revise),
+            JsonRead::Get { paths, .. } => {
+                for path in paths {
+                    path.revise();
+                }
+            }
             JsonRead::MGet { path, .. } | JsonRead::Inspect { path, .. } => path.revise(),
         }
     }
@@ -310,7 +318,9 @@ impl Command {
         {
             *is_resp3 = version == Version::Resp3;
         } else if let Command::Transaction { commands, .. } = self {
-            commands.iter_mut().for_each(|command| command.reply_in(version));
+            for command in commands {
+                command.reply_in(version);
+            }
         }
     }
 }

@@ -63,7 +63,7 @@ impl TtlUnit {
         }
     }
 
-    /// The same unit during this lead.
+    /// This unit during this lead.
     pub fn during(self, lead: ClockLead) -> TtlUnit {
         let (is_unix, is_seconds, _) = self.parts();
         TtlUnit::Converted { is_unix, is_seconds, lead }

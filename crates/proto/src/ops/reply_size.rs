@@ -60,10 +60,14 @@ mod tests {
     #[test]
     fn a_reply_that_can_contain_stored_values_is_not_small() {
         let small = "set k v,incr k,mset a 1 b 2,del a b,rename a b,hset h f v,rpush l a,xadd s * f v,ttl k";
-        small.split(',').for_each(|line| assert!(command(line).has_small_reply(), "{line}"));
+        for line in small.split(',') {
+            assert!(command(line).has_small_reply(), "{line}");
+        }
         let large = "get k,set k v get,getset k v,getdel k,getex k ex 1,mget a b,lpop l,lmove a b left left,spop s,\
             zpopmin z,hgetdel h fields 1 f,xreadgroup group g c streams s >,sort k,eval x 0,keys *";
-        large.split(',').for_each(|line| assert!(!command(line).has_small_reply(), "{line}"));
+        for line in large.split(',') {
+            assert!(!command(line).has_small_reply(), "{line}");
+        }
         let with =
             |line| Command::Transaction { watches: vec![], commands: vec![command("incr k"), command(line)] };
         assert!(with("set k v").has_small_reply() && !with("get k").has_small_reply());

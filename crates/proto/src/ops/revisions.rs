@@ -81,10 +81,14 @@ impl Command {
             Command::Write { write, .. } => write.revise(protocol),
             Command::Across(across) => across.step.revise(protocol),
             Command::Blocking(blocking) => {
-                blocking.tries.iter_mut().for_each(|(_, step)| step.revise(protocol))
+                for (_, step) in &mut blocking.tries {
+                    step.revise(protocol);
+                }
             }
             Command::Transaction { commands, .. } => {
-                commands.iter_mut().for_each(|command| command.revise(protocol))
+                for command in commands {
+                    command.revise(protocol);
+                }
             }
             _ => {}
         }

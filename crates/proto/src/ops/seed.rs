@@ -4,7 +4,7 @@
 use super::{HashRead, KeyRead, KeySpaceRead, Read, SetRead, SetWrite, SortedSetRead, Write};
 
 impl Write {
-    /// The same operation with this seed, if it selects at random.
+    /// This write with this seed, if it selects at random.
     pub fn seeded(mut self, with: u64) -> Write {
         if let Write::Set(SetWrite::Pop { seed, .. }) = &mut self {
             *seed = with;
@@ -25,7 +25,7 @@ impl Read {
         )
     }
 
-    /// The same operation with this seed, if it selects at random.
+    /// This read with this seed, if it selects at random.
     pub fn seeded(mut self, with: u64) -> Read {
         match &mut self {
             Read::Set(SetRead::RandomMember { seed, .. })

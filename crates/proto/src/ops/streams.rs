@@ -164,7 +164,7 @@ pub enum StreamWrite {
     DeleteEx { key: Bytes, group: Option<Bytes>, ids: Vec<StreamId>, references: References },
     /// The revised XSETID, which also rejects an ID below that of a deleted entry.
     RevisedSetId { key: Bytes, last: StreamId, newest_deleted: Option<StreamId> },
-    /// The same with ENTRIESADDED, from `Versions::REVISED_XSETID` on.
+    /// The revised XSETID with ENTRIESADDED, from `Versions::REVISED_XSETID` on.
     RevisedSetCounters { key: Bytes, last: StreamId, added: u64, newest_deleted: Option<StreamId> },
     /// XNACK. With `force`, it also releases entries that are not pending.
     Release { key: Bytes, group: Bytes, ids: Vec<StreamId>, deliveries: Deliveries, force: bool },

@@ -86,7 +86,7 @@ impl Step {
         if let Step::Write(write) = self { Some(write) } else { None }
     }
 
-    /// The same, to change it.
+    /// Its write, if it is one, to change it.
     pub fn as_write_mut(&mut self) -> Option<&mut Write> {
         if let Step::Write(write) = self { Some(write) } else { None }
     }
@@ -111,7 +111,7 @@ impl Step {
         }
     }
 
-    /// The same operation with this seed, if it selects at random.
+    /// This step with this seed, if it selects at random.
     pub fn seeded(self, seed: u64) -> Step {
         match self {
             Step::Read(read) => Step::Read(read.seeded(seed)),

@@ -14,12 +14,19 @@ impl Message {
             | Message::ReadReply { outcome, .. }
             | Message::TentativeReply { outcome, .. } => visit(outcome.execution()),
             Message::SequencerReplies { replies, .. } => {
-                replies.iter().for_each(|reply| visit(reply.outcome.execution()));
+                for reply in replies {
+                    visit(reply.outcome.execution());
+                }
             }
-            Message::BundleReply(reply) => reply.parts.iter().for_each(|part| visit(part.execution)),
+            Message::BundleReply(reply) => {
+                for part in &reply.parts {
+                    visit(part.execution);
+                }
+            }
             Message::Batch { message: BatchMessage::Vote { vote: Ok(vote), .. }, .. } => {
-                (0..vote.replies.len())
-                    .for_each(|at| visit(vote.executions.get(at).copied().unwrap_or_default()));
+                for at in 0..vote.replies.len() {
+                    visit(vote.executions.get(at).copied().unwrap_or_default());
+                }
             }
             _ => {}
         }
@@ -39,9 +46,15 @@ impl Message {
             | Message::ReadReply { outcome, .. }
             | Message::TentativeReply { outcome, .. } => set(outcome),
             Message::SequencerReplies { replies, .. } => {
-                replies.iter_mut().for_each(|reply| set(&mut reply.outcome));
+                for reply in replies {
+                    set(&mut reply.outcome);
+                }
             }
-            Message::BundleReply(reply) => reply.parts.iter_mut().for_each(|part| part.execution = next()),
+            Message::BundleReply(reply) => {
+                for part in &mut reply.parts {
+                    part.execution = next();
+                }
+            }
             Message::Batch { message: BatchMessage::Vote { vote: Ok(vote), .. }, .. } => {
                 vote.executions = vote.replies.iter().map(|_| next()).collect();
             }

@@ -126,7 +126,9 @@ fn element(reply: &Reply, dialect: Dialect, out: &mut BytesMut) {
 
 fn sequence(kind: u8, items: &[Reply], dialect: Dialect, out: &mut BytesMut) {
     header(kind, length(items.len()), out);
-    items.iter().for_each(|item| element(item, dialect, out));
+    for item in items {
+        element(item, dialect, out);
+    }
 }
 
 fn pairs(items: &[(Reply, Reply)], each_an_array: bool, dialect: Dialect, out: &mut BytesMut) {

@@ -37,7 +37,10 @@ pub(super) fn number(kind: u8, input: &[u8]) -> Option<(usize, &[u8])> {
         value = value * 10 + usize::from(digit - b'0');
         rest = more;
     }
-    Some((value, rest.strip_prefix(b"\r\n").filter(|_| *first == kind)?))
+    if *first != kind {
+        return None;
+    }
+    Some((value, rest.strip_prefix(b"\r\n")?))
 }
 
 #[cfg(test)]

@@ -179,11 +179,12 @@ pub struct IncidentsStatus {
     pub failed_handshakes: u64,
     /// How many seconds ago a client was last rejected at the limit of connections.
     pub rejection_age_s: Option<u64>,
-    /// The same for a lack of file descriptors.
+    /// How many seconds ago a client was last rejected for a lack of file descriptors.
     pub descriptor_shortage_age_s: Option<u64>,
-    /// The same for the disconnection of a client that did not read its replies or messages.
+    /// How many seconds ago a client was last disconnected because it did not read its replies or
+    /// messages.
     pub slow_reader_age_s: Option<u64>,
-    /// The same for a replica whose state differed from another's.
+    /// How many seconds ago a replica's state was last found to differ from another's.
     pub divergence_age_s: Option<u64>,
     /// The other members that have started more than three times in the last 20 minutes.
     pub restarting_nodes: Vec<u64>,

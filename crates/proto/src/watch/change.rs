@@ -74,7 +74,9 @@ impl ItemSummary {
         for (item, _) in items.iter_mut().zip(keys).filter(|(_, key)| is_written(key)) {
             let Reply::Map(fields) = item else { continue };
             let version = fields.iter_mut().find(|(name, _)| *name == Reply::bulk("version"));
-            version.into_iter().for_each(|(_, value)| *value = Reply::Nil);
+            if let Some((_, value)) = version {
+                *value = Reply::Nil;
+            }
         }
     }
 }

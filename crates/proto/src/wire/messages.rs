@@ -24,7 +24,7 @@ const BUNDLE_REPLY: u8 = 68;
 /// The fields of a Raft message from `commit_term` to `context`. Only elections, rejections and
 /// read rounds use them.
 const UNUSED_FIELDS: [u8; 6] = [0; 6];
-/// The same fields of a commit notice, which sets only `reject`.
+/// The fields from `commit_term` to `context` of a commit notice, which sets only `reject`.
 const NOTICE_FIELDS: [u8; 6] = [0, 1, 0, 0, 0, 0];
 
 impl Wire for ForwardedWrite {
@@ -69,7 +69,7 @@ macro_rules! wire_message {
             fn put(&self, out: &mut Vec<u8>) {
                 match self {
                     Message::Consensus { group, from, to, message } => {
-                        put_consensus(*group, (*from, *to), message, message.entries.iter(), out);
+                        put_consensus(*group, *from, *to, message, message.entries.iter(), out);
                     }
                     $(Message::$variant { $($field),* } => {
                         out.push($number);
@@ -145,7 +145,8 @@ impl Wire for BundleKind {
 /// Appends a `Message::Consensus` that has these entries in place of the message's own.
 pub(crate) fn put_consensus<'a>(
     group: GroupId,
-    (from, to): (ReplicaId, ReplicaId),
+    from: ReplicaId,
+    to: ReplicaId,
     message: &ConsensusMessage,
     entries: impl ExactSizeIterator<Item = &'a ConsensusEntry>,
     out: &mut Vec<u8>,
@@ -167,7 +168,9 @@ pub(crate) fn put_consensus<'a>(
         _ => put_derived(&(commit_term, reject, reject_hint, request_snapshot, priority, context), out),
     }
     (entries.len() as u64).put(out);
-    entries.for_each(|entry| entry.put(out));
+    for entry in entries {
+        entry.put(out);
+    }
 }
 
 #[inline]

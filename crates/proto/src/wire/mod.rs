@@ -76,7 +76,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// The same for several bytes.
+    /// Skips these bytes if they are next.
     #[inline(always)]
     fn skip_all<const N: usize>(&mut self, expected: [u8; N]) -> bool {
         match self.rest.split_first_chunk() {

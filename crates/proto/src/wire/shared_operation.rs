@@ -13,7 +13,7 @@ use std::sync::Arc;
 const MAX_DUPLICATED_BYTES: usize = 512;
 /// The byte before the request ID of a write with details.
 const WITH_DETAILS: u8 = 2;
-/// The same if the details include what its node has heard.
+/// The byte before the request ID of a write whose details include what its node has heard.
 const WITH_HEARD: u8 = 3;
 const WITH_PARTS: u8 = 4;
 
@@ -69,9 +69,10 @@ impl SharedOperation {
 impl Wire for SharedOperation {
     #[inline]
     fn put(&self, out: &mut Vec<u8>) {
-        match self.0.encoded.is_empty() {
-            true => self.0.operation.put(out),
-            false => out.extend_from_slice(&self.0.encoded),
+        if self.0.encoded.is_empty() {
+            self.0.operation.put(out);
+        } else {
+            out.extend_from_slice(&self.0.encoded);
         }
     }
 
@@ -170,7 +171,7 @@ fn take_operation(input: &mut Reader<'_>, at_write: impl FnOnce(&[u8])) -> Optio
     let has_details = has_heard || input.skip(WITH_DETAILS);
     let client = input.take()?;
     let mut details: Option<Box<Details>> = if has_details { Some(input.take()?) } else { None };
-    if let Some(details) = details.as_mut().filter(|_| has_heard) {
+    if has_heard && let Some(details) = &mut details {
         details.heard = Some(Heard { time: input.take()?, is_live: input.skip(1) || input.derived()? });
         if has_parts {
             details.renewal =

@@ -100,7 +100,9 @@ impl<T: Wire> Wire for Vec<T> {
     #[inline]
     fn put(&self, out: &mut Vec<u8>) {
         (self.len() as u64).put(out);
-        self.iter().for_each(|item| item.put(out));
+        for item in self {
+            item.put(out);
+        }
     }
 
     #[inline]
@@ -145,7 +147,9 @@ impl Wire for Dots {
     #[inline]
     fn put(&self, out: &mut Vec<u8>) {
         (self.len() as u64).put(out);
-        self.iter().for_each(|dot| dot.put(out));
+        for dot in self.iter() {
+            dot.put(out);
+        }
     }
 
     #[inline]

@@ -25,7 +25,8 @@ pub fn json_of_cbor(cbor: &[u8]) -> Result<Vec<u8>, Unreadable> {
     convert(cbor, &SharedStrings::default())
 }
 
-/// The same with references. `strings` already has the definitions of this value.
+/// The normal text of one CBOR value that may refer to shared strings. `strings` already has the
+/// definitions of this value.
 pub(super) fn convert(cbor: &[u8], strings: &SharedStrings) -> Result<Vec<u8>, Unreadable> {
     let mut converter = Converter { input: Decoder::new(cbor), strings, text: BoundedText::default() };
     converter.value(0)?;

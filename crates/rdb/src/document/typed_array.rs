@@ -12,7 +12,7 @@ use proto::json::Number;
 pub(super) enum Element {
     /// An integer of this many bytes.
     Unsigned(usize),
-    /// The same in two's complement.
+    /// An integer of this many bytes, in two's complement.
     Signed(usize),
     Half(Half),
     Single,

@@ -60,7 +60,9 @@ impl PendingAudits {
     ) {
         match dispatch {
             Dispatch::Reply(reply) | Dispatch::ForcedReply(reply) | Dispatch::ReplyAndClose(reply) => {
-                records.into_iter().for_each(|record| self.security.audit.write(|| record.ended_with(reply)));
+                for record in records {
+                    self.security.audit.write(|| record.ended_with(reply));
+                }
             }
             Dispatch::NoReply => self.records.entry((connection.id(), request)).or_default().extend(records),
         }

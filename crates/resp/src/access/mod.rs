@@ -58,8 +58,9 @@ impl Connection {
     /// Hides the keys that its user may not read from the reply to this command, after `first`.
     #[inline]
     pub(super) fn hiding_keys(&self, row: &'static Row, first: ReplyTransform) -> ReplyTransform {
-        let Some(rights) = self.restrictions().filter(|_| row.lists_keys()) else {
-            return first;
+        let rights = match self.restrictions() {
+            Some(rights) if row.lists_keys() => rights,
+            _ => return first,
         };
         let listings = vec![(None, row, self.session().database)];
         ReplyTransform::HideKeys(Box::new(HiddenKeys { rights: rights.clone(), listings, first }))
@@ -105,11 +106,12 @@ fn authorize_restricted(
 ) -> Option<Reply> {
     let transaction = &connection.session().transaction;
     let is_in_multi = transaction.is_open();
-    let (database, context) = match is_in_multi {
-        true => (transaction.database(), Context::Transaction),
-        false => (connection.session().database, Context::TopLevel),
+    let (database, context) = if is_in_multi {
+        (transaction.database(), Context::Transaction)
+    } else {
+        (connection.session().database, Context::TopLevel)
     };
-    let error = check(security, connection, (row, argv, database), context, now).err()?;
+    let error = check(security, connection, row, argv, database, context, now).err()?;
     match row.family {
         Family::Transaction(TransactionCommand::Exec) if is_in_multi => {
             connection.session_mut().transaction = Default::default();
@@ -130,7 +132,9 @@ fn authorize_restricted(
 pub(crate) fn check(
     security: &Security,
     connection: &Connection,
-    (row, argv, database): (&Row, &[Bytes], Database),
+    row: &Row,
+    argv: &[Bytes],
+    database: Database,
     context: Context,
     now: Now,
 ) -> Result<(), Reply> {

@@ -66,7 +66,7 @@ pub(crate) const COMMANDS_PER_VISIT: usize = 16;
 pub(crate) const SKIPS_PER_COMMAND: usize = 32;
 /// Commands that all pipelining connections start in one turn of the event loop.
 pub(crate) const COMMANDS_PER_TURN: usize = 128;
-/// The same for connections that had nothing in flight.
+/// Commands that connections with nothing in flight start in one turn of the event loop.
 pub(crate) const IDLE_COMMANDS_PER_TURN: usize = 1_024;
 /// Further commands in a turn, for connections that add to a wave.
 pub(crate) const WAVE_COMMANDS_PER_TURN: usize = 256;
@@ -155,7 +155,7 @@ impl Admission {
         self.in_flight = self.in_flight + own - counted;
     }
 
-    /// The same for those that belong to a wave.
+    /// Updates a connection's commands that belong to a wave from `counted` to `own`.
     pub(crate) fn count_in_wave(&mut self, own: usize, counted: usize) {
         self.waves.count(own, counted);
     }
@@ -268,7 +268,9 @@ mod tests {
     ) {
         for _ in 0..windows * 100 {
             *now = *now + MS;
-            (0..per_ms).for_each(|_| admission.record(0, STRONG, NodeId(1), took));
+            for _ in 0..per_ms {
+                admission.record(0, STRONG, NodeId(1), took);
+            }
             admission.tick(has_queue, *now);
         }
     }
@@ -304,7 +306,9 @@ mod tests {
             let expected = GAIN * (70 + 150);
             assert!((expected..expected + expected / 20).contains(&admission.limit), "{}", admission.limit);
         }
-        (0..1_000).for_each(|node| admission.record(0, STRONG, NodeId(node), MS));
+        for node in 0..1_000 {
+            admission.record(0, STRONG, NodeId(node), MS);
+        }
         assert_eq!(admission.kinds[0][STRONG as usize].len(), MAX_NODES + 1);
     }
 
@@ -318,7 +322,9 @@ mod tests {
         ] {
             let mut admission = Admission::new(1);
             let mut now = Mono(0) + elapsed;
-            (0..count).for_each(|_| admission.record_batched());
+            for _ in 0..count {
+                admission.record_batched();
+            }
             admission.tick(true, now);
             assert_eq!(admission.limit, limit);
             windows(&mut admission, &mut now, 20, 1, MS, true);

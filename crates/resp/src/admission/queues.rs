@@ -95,7 +95,7 @@ impl Queues {
         }
     }
 
-    /// The same, even if a visit is already due.
+    /// Queues a connection for a flush, even if a visit is already due.
     pub(crate) fn flush_again(&mut self, id: ConnectionId) {
         self.unflushed.push(index_of(id));
     }

@@ -284,10 +284,15 @@ pub(crate) fn client_list(
     }
     let is_wanted = |id: u64| wanted.as_ref().is_none_or(|wanted| wanted.contains(&id));
     let at_hand = context.others().chain(connection).filter(|client| is_wanted(client.peer().id));
-    let elsewhere = context.core.layout().siblings().filter(|_| context.siblings.is_empty());
-    let lists = elsewhere.map(|worker| board.clients_of(worker));
+    let mut lists = Vec::new();
+    if context.siblings.is_empty() {
+        for worker in context.core.layout().siblings() {
+            lists.push(board.clients_of(worker));
+        }
+    }
+    lists.push(ListedClient::all(at_hand, now).collect());
     let mut text = String::new();
-    for list in lists.chain([ListedClient::all(at_hand, now).collect()]) {
+    for list in lists {
         for ListedClient { id, is_subscriber, line } in &*list {
             if is_wanted(*id) && wants_subscribers.is_none_or(|wanted| wanted == *is_subscriber) {
                 text.extend([line, "\n"]);

@@ -111,7 +111,8 @@ impl DeferredExec {
 
     /// The next command, if the transaction has committed.
     pub(crate) fn next_command(&mut self) -> Option<DeferredCommand> {
-        self.commands.pop_front().filter(|_| self.has_committed())
+        let command = self.commands.pop_front()?;
+        if self.has_committed() { Some(command) } else { None }
     }
 }
 

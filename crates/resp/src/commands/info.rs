@@ -158,7 +158,10 @@ fn fields(section: &str, node: &NodeFigures, context: &Context<'_>, shared: &Sha
                 format!("name={name},ver={version},api=1,filters=0,usedby=[],using=[],options=[]"),
             )]
         }
-        "cpu" => cpu(node.cpu_s(&*shared.host)),
+        "cpu" => {
+            let (user_s, system_s) = node.cpu_s(&*shared.host);
+            cpu(user_s, system_s)
+        }
         _ => Vec::new(),
     }
 }
@@ -270,6 +273,6 @@ fn stats(node: &NodeFigures, baseline: &Baseline, security: &Security) -> Vec<Fi
     fields
 }
 
-fn cpu((user_s, system_s): (f64, f64)) -> Vec<Field> {
+fn cpu(user_s: f64, system_s: f64) -> Vec<Field> {
     vec![field("used_cpu_user", format!("{user_s:.6}")), field("used_cpu_sys", format!("{system_s:.6}"))]
 }

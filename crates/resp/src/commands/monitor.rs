@@ -85,7 +85,9 @@ impl Monitors {
     #[inline]
     pub(crate) fn take_lines(&mut self, outbox: &mut Outbox) -> Vec<String> {
         for line in &self.lines {
-            self.workers.iter().for_each(|worker| outbox.send(*worker, SiblingMessage::Line(line.clone())));
+            for worker in &self.workers {
+                outbox.send(*worker, SiblingMessage::Line(line.clone()));
+            }
         }
         std::mem::take(&mut self.lines)
     }
@@ -110,7 +112,9 @@ impl Monitors {
 pub(crate) fn client_line(
     host: &dyn Host,
     connection: &Connection,
-    (row, argv, database): (&Row, &[Bytes], Database),
+    row: &Row,
+    argv: &[Bytes],
+    database: Database,
 ) -> Option<String> {
     let is_hidden = row.flags.contains(&"admin") || secrets::first_secret(row, argv).is_some();
     (!is_hidden).then(|| line(host, Origin::Client(connection.peer().remote), database, abridged(argv)))

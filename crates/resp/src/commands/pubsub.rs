@@ -102,9 +102,10 @@ impl DelayedMessages {
     pub(crate) fn release(&mut self, connections: &mut Connections, queues: &mut Queues, now: Mono) {
         self.0.retain(|at, until| {
             let Some(connection) = connections.at_mut(*at) else { return false };
-            let Some(request) = connection.awaited_request().filter(|_| connection.is_blocked()) else {
+            let Some(request) = connection.awaited_request() else { return false };
+            if !connection.is_blocked() {
                 return false;
-            };
+            }
             if now < *until {
                 return true;
             }

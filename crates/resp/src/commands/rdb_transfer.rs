@@ -92,8 +92,8 @@ impl RdbTransfers {
     ) -> Dispatch {
         let options = connection.session().sync;
         let backup = ["QUARTET", "BACKUP", "KEEP"].map(Bytes::from);
-        let command =
-            (resolve(&backup).expect("the table has it"), &backup[..], connection.session().database);
+        let row = resolve(&backup).expect("the table has it");
+        let database = connection.session().database;
         let started = if !options.is_file_only {
             Err(Reply::error(NO_STREAM))
         } else if !connection.pipeline().is_empty()
@@ -105,7 +105,7 @@ impl RdbTransfers {
             let has_keys = !options.omits_keys;
             let has_libraries = !options.omits_libraries;
             let members = core.metadata().members.keys().copied().collect();
-            access::check(security, connection, command, Context::TopLevel, now)
+            access::check(security, connection, row, &backup, database, Context::TopLevel, now)
                 .and_then(|()| host.start_rdb_file(RdbContent { members, has_keys, has_libraries }))
         };
         started.map_or_else(Dispatch::Reply, |file| {
@@ -135,11 +135,10 @@ impl RdbTransfers {
     /// Gives a connection the next part of its file, if it has one and has written the last.
     pub(crate) fn send_next_part(&mut self, connection: &mut Connection, queues: &mut Queues, now: Mono) {
         let transfer = self.0.get_mut(&connection.id()).filter(|transfer| transfer.is_written);
-        let Some(RdbTransfer { file, .. }) =
-            transfer.filter(|_| !connection.has_output() && !connection.is_closing())
-        else {
+        let Some(RdbTransfer { file, .. }) = transfer else { return };
+        if connection.has_output() || connection.is_closing() {
             return;
-        };
+        }
         let mut chunk = Vec::with_capacity(CHUNK_BYTES as usize);
         match file.take(CHUNK_BYTES).read_to_end(&mut chunk) {
             Ok(1..) => connection.send_file_part(chunk.into(), now),

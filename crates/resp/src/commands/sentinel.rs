@@ -65,16 +65,17 @@ impl Sentinel {
 
     /// The host and the port of a member's standalone port, or else of its main port.
     fn address(&self, node: NodeId, core: &Core) -> Option<[String; 2]> {
-        let standalone = match node == core.node() {
-            true => self.own.standalone.clone(),
-            false => locked(&self.others).get(&node).and_then(|ports| ports.standalone.clone()),
+        let standalone = if node == core.node() {
+            self.own.standalone.clone()
+        } else {
+            locked(&self.others).get(&node).and_then(|ports| ports.standalone.clone())
         };
         let main = &core.metadata().members.get(&node)?.resp;
         let address = standalone.as_ref().unwrap_or(main);
         Some([address.host.clone(), address.port.to_string()])
     }
 
-    /// The same of another member's sentinel port.
+    /// The host and the port of another member's sentinel port.
     fn sentinel_address(&self, node: NodeId) -> Option<[String; 2]> {
         locked(&self.others).get(&node)?.sentinel.as_ref().map(|it| [it.host.clone(), it.port.to_string()])
     }

@@ -18,7 +18,8 @@ pub(crate) fn rejection(port: Port, row: &Row) -> Option<Reply> {
     (port.is_standalone() && row.group == "cluster").then(|| Reply::error(DISABLED))
 }
 
-/// The same for the subcommands of CLUSTER that Redis has and the command table lacks.
+/// The error on the standalone port for the subcommands of CLUSTER that Redis has and the command
+/// table lacks.
 pub(crate) fn rejection_of_unsupported(port: Port, argv: &[Bytes]) -> Option<Reply> {
     let [command, subcommand, ..] = argv else { return None };
     let name = || format!("cluster|{}", String::from_utf8_lossy(subcommand));

@@ -64,9 +64,12 @@ fn keeps_an_administrator(security: &Security, file: &BTreeMap<String, User>) ->
 }
 
 fn parse_edit(security: &Security, command: AclCommand, argv: &[Bytes]) -> Result<Edit, String> {
-    let changeable = |name: &str| match security.users.is_fixed(name) {
-        true => Err(format!("The '{name}' user is set by --admin-password-file and cannot be changed")),
-        false => Ok(name.to_owned()),
+    let changeable = |name: &str| {
+        if security.users.is_fixed(name) {
+            Err(format!("The '{name}' user is set by --admin-password-file and cannot be changed"))
+        } else {
+            Ok(name.to_owned())
+        }
     };
     match (command, &argv[2..]) {
         (AclCommand::SetUser, [name, rules @ ..]) => {

@@ -57,7 +57,7 @@ pub(crate) fn parse(
     let key = &argv[1];
     let permit = |line: &[Bytes]| {
         let row = resolve(line)?;
-        access::check(security, connection, (row, line, database), Context::Transaction, now).map(|()| row)
+        access::check(security, connection, row, line, database, Context::Transaction, now).map(|()| row)
     };
     // The options are those of a write of the key.
     let options = &argv[..argv.len() - words.len() - 1];

@@ -80,7 +80,7 @@ impl Connection {
     pub(crate) fn overflows(&mut self, is_full: bool) -> bool {
         let bytes = self.input.unparsed_bytes();
         let overflows = bytes >= MAX_CONNECTION_REQUEST_BYTES || bytes > SMALL_BYTES && is_full;
-        if let Some(blocked) = self.blocked_mut().filter(|_| overflows) {
+        if overflows && let Some(blocked) = self.blocked_mut() {
             blocked.interruption.get_or_insert(Interruption::Overflow);
         }
         overflows

@@ -184,9 +184,10 @@ impl InputBuffer {
 
     /// Accepts only small commands unless the client has logged in. Call it between two commands.
     pub(super) fn set_logged_in(&mut self, is_logged_in: bool) {
-        match is_logged_in {
-            true => self.decoder.authenticated(),
-            false => self.decoder = RequestDecoder::unauthenticated(),
+        if is_logged_in {
+            self.decoder.authenticated();
+        } else {
+            self.decoder = RequestDecoder::unauthenticated();
         }
     }
 
@@ -205,7 +206,7 @@ impl InputBuffer {
         self.bytes.len()
     }
 
-    /// The same with the next command.
+    /// The unparsed bytes together with those of the next command.
     pub(super) fn ahead_bytes(&self) -> usize {
         self.bytes.len() + self.head.as_ref().map_or(0, |head| head.bytes)
     }

@@ -275,7 +275,8 @@ impl Connection {
     /// The large argument that is arriving, if its command can still start.
     #[inline]
     pub(crate) fn arriving_value(&self) -> Option<ArrivingValue> {
-        self.input.arriving_value().filter(|_| !self.is_closing())
+        let value = self.input.arriving_value()?;
+        if self.is_closing() { None } else { Some(value) }
     }
 
     /// The parsed bytes of the next command and of the open transaction, if they can still start.
@@ -397,8 +398,8 @@ impl Connection {
         self.last_command = now;
     }
 
-    /// The same for a command that may rely on an earlier one. Returns its error if that was
-    /// rejected.
+    /// Records the start of a command that may rely on an earlier one. Returns its error if that
+    /// was rejected.
     pub(crate) fn begin_command(&mut self, row: usize, now: Mono) -> Option<Reply> {
         self.note_command(row, now);
         self.session.rejections.command(&proto::commands::table()[row], self.input.taken())
@@ -479,23 +480,27 @@ impl Connection {
         }
     }
 
-    /// The same for a read in a run, which arrived at this time. Returns the length of the reply.
+    /// Appends the reply to a read in a run, which arrived at this time, after the replies still
+    /// pending. Returns the length of the reply.
     #[inline]
     pub(crate) fn reply_in_run(&mut self, reply: Reply, arrived: Mono, now: Mono) -> usize {
         self.progressed = now;
         self.pipeline.push_finished(reply, self.session.version, arrived, &mut self.out)
     }
 
-    /// The same for a message that other connections may get too.
+    /// Appends a message that other connections may get too, after the replies still pending.
     pub(crate) fn deliver(
         &mut self,
         message: &Reply,
         shared: Option<&mut broadcast::Broadcast<'_>>,
         now: Mono,
     ) {
-        match shared.filter(|_| self.pipeline.is_empty()) {
-            Some(shared) => self.out.push_shared(shared.encoded(self.session.version)),
-            None => self.reply(message.clone(), now),
+        if let Some(shared) = shared
+            && self.pipeline.is_empty()
+        {
+            self.out.push_shared(shared.encoded(self.session.version));
+        } else {
+            self.reply(message.clone(), now);
         }
     }
 

@@ -128,7 +128,9 @@ impl HiddenKeys {
                 (Some(_), _) => None,
                 (None, whole) => Some(whole),
             };
-            listing.into_iter().for_each(|listing| self.rights.hide_keys(row, database, listing));
+            if let Some(listing) = listing {
+                self.rights.hide_keys(row, database, listing);
+            }
         }
         reply
     }
@@ -143,7 +145,9 @@ impl ReplyTransform {
             (ReplyTransform::WaitAof, others) => Reply::Array(vec![Reply::Int(1), others]),
             (ReplyTransform::HideKeys(hidden), reply) => hidden.apply(reply),
             (ReplyTransform::Transaction { own, transforms }, Reply::Array(mut replies)) => {
-                own.into_iter().for_each(|(at, reply)| replies.insert(at, reply));
+                for (at, reply) in own {
+                    replies.insert(at, reply);
+                }
                 for (at, transform) in transforms {
                     replies[at] = transform.apply(std::mem::replace(&mut replies[at], Reply::Nil));
                 }
@@ -324,7 +328,7 @@ impl Pipeline {
         self.waiting.front().map(|pending| (RequestId(self.first), pending.version))
     }
 
-    /// The same command, if it is long enough to have a large value.
+    /// The command whose reply is sent next, if it is long enough to have a large value.
     pub(crate) fn first_if_large(&self) -> Option<RequestId> {
         let first = self.waiting.front()?;
         (first.request_bytes + first.queued_bytes as usize > MAX_ARGUMENT_BYTES)
@@ -438,7 +442,9 @@ impl Pipeline {
             Some(_) => {
                 self.push_reply(reply, version, started);
                 self.held_large_bytes += large_bytes;
-                self.waiting.back_mut().into_iter().for_each(|it| it.large_bytes = large_bytes as u32);
+                if let Some(last) = self.waiting.back_mut() {
+                    last.large_bytes = large_bytes as u32;
+                }
                 weight
             }
         }

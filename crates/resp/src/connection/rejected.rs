@@ -91,9 +91,10 @@ impl Rejections {
     /// Records whether a setting was rejected. `sends_reply`: the client receives the reply;
     /// otherwise a rejection has its effect until the setting is sent again.
     pub(crate) fn setting(&mut self, setting: Setting, is_rejected: bool, sends_reply: bool) {
-        let affected = match is_rejected {
-            true => AffectedRange { until: u64::MAX, is_unsent: sends_reply },
-            false => AffectedRange::default(),
+        let affected = if is_rejected {
+            AffectedRange { until: u64::MAX, is_unsent: sends_reply }
+        } else {
+            AffectedRange::default()
         };
         match setting {
             Setting::Consistency => self.consistency = affected,

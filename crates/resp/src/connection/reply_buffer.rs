@@ -23,7 +23,7 @@ pub(crate) struct ReplyBuffer {
     /// The chunks that other buffers have too (`broadcast`): where each ends, and its length.
     shared: VecDeque<(u64, usize)>,
     shared_bytes: usize,
-    /// The same for the values that count in `LargeReplies`.
+    /// The values that count in `LargeReplies`: where each ends, and its length.
     large: VecDeque<(u64, usize)>,
     /// Bytes of `chunks` that were ever written.
     written_bytes: u64,
@@ -80,7 +80,9 @@ impl ReplyBuffer {
             _ if !has_large_value(reply) => self.append(reply, version),
             Reply::Array(items) => {
                 self.tail.extend_from_slice(format!("*{}\r\n", items.len()).as_bytes());
-                items.iter().for_each(|item| self.push_large(item, version));
+                for item in items {
+                    self.push_large(item, version);
+                }
             }
             Reply::Map(pairs) => {
                 let (kind, count) =

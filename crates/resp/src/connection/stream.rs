@@ -176,7 +176,10 @@ impl Connection {
             self.last_written = now;
             self.unread_sweeps = 0;
         }
-        if let Some(received) = received.filter(|_| self.pipeline.is_empty() && self.out.is_empty()) {
+        if let Some(received) = received
+            && self.pipeline.is_empty()
+            && self.out.is_empty()
+        {
             self.session.rejections.sent(received);
         }
         count

@@ -15,9 +15,11 @@ pub const LINGER_TIMEOUT: Duration = Duration::from_secs(5);
 const PARTIAL_COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
 /// A client that reads no reply bytes for this long is closed.
 const UNREAD_TIMEOUT: Duration = Duration::from_millis(MAX_UNREAD_MS);
-/// The same for a client with large values in its replies, while the node has many of them.
+/// A client with large values in its replies is closed if it reads no reply bytes for this long,
+/// while the node has many such values.
 const CROWDED_TIMEOUT: Duration = Duration::from_millis(MAX_CROWDED_UNREAD_MS);
-/// The same for a client that keeps sending while it is at its limit of unread replies.
+/// A client that keeps sending while it is at its limit of unread replies is closed if it reads no
+/// reply bytes for this long.
 const STUCK_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Why a connection must end at once.

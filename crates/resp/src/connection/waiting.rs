@@ -146,7 +146,9 @@ impl Connection {
             }
             Awaited::Attempt | Awaited::Cluster => {}
             Awaited::Exec(at) => {
-                self.session.transaction.deferred.iter_mut().for_each(|exec| exec.record(at, &outcome))
+                if let Some(exec) = &mut self.session.transaction.deferred {
+                    exec.record(at, &outcome);
+                }
             }
             Awaited::Element(blocked) => return self.unblocked(request, blocked, outcome),
             Awaited::Versions { keys } => return self.session.transaction.watch(keys, outcome),

@@ -163,7 +163,9 @@ impl RespFrontend {
             && let Err(error) = access::check(
                 &self.shared.security,
                 connection,
-                (row, argv, connection.session().database),
+                row,
+                argv,
+                connection.session().database,
                 Context::TopLevel,
                 now,
             )
@@ -298,7 +300,9 @@ impl RespFrontend {
     ) -> usize {
         let matching: Vec<_> =
             self.connections.iter().filter(|it| is_match(it)).map(Connection::id).collect();
-        matching.iter().for_each(|id| self.disconnect(*id, core, now, why));
+        for id in &matching {
+            self.disconnect(*id, core, now, why);
+        }
         matching.len()
     }
 
@@ -341,7 +345,7 @@ impl RespFrontend {
     /// Releases everything that a connection has held.
     #[cold]
     pub(super) fn remove(&mut self, mut connection: Connection, core: &mut Core, now: Now) {
-        self.account((Share::default(), connection.accounted()));
+        self.account(Share::default(), connection.accounted());
         self.shared.buffers.release_privilege(connection.id());
         self.shared.buffers.claims.remove(connection.id());
         if let Some(transport) = self.connections.remove(connection.id()) {

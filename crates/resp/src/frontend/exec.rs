@@ -43,6 +43,13 @@ struct Prepared {
     own_replies: OwnReplies,
 }
 
+/// A queued command that the frontend runs itself.
+#[derive(Clone, Copy)]
+struct OwnCommand<'a> {
+    row: &'static Row,
+    argv: &'a [Bytes],
+}
+
 impl RespFrontend {
     /// MULTI, EXEC, DISCARD, UNWATCH.
     pub(super) fn transaction(
@@ -94,7 +101,9 @@ impl RespFrontend {
             if let Err(denied) = access::check(
                 &self.shared.security,
                 connection,
-                (row, argv, *database),
+                row,
+                argv,
+                *database,
                 Context::Transaction,
                 now,
             ) {
@@ -103,10 +112,17 @@ impl RespFrontend {
         }
         for watch in connection.restrictions().map_or(&[][..], |_| &watches) {
             let argv = [Bytes::from_static(b"WATCH"), watch.key.slice_ref(plain(&watch.key))];
-            let command = (resolve(&argv).expect("WATCH has one key"), &argv[..], Database::of(&watch.key));
-            if let Err(denied) =
-                access::check(&self.shared.security, connection, command, Context::Transaction, now)
-            {
+            let row = resolve(&argv).expect("WATCH has one key");
+            let database = Database::of(&watch.key);
+            if let Err(denied) = access::check(
+                &self.shared.security,
+                connection,
+                row,
+                &argv,
+                database,
+                Context::Transaction,
+                now,
+            ) {
                 return Dispatch::Reply(exec_aborted(denied));
             }
         }
@@ -274,8 +290,8 @@ impl RespFrontend {
                 }
                 Queued::Own(row, argv) => {
                     self.shared.statistics.end_round(); // they lack the effects of the commands before it
-                    let dispatch =
-                        self.run_queued(connection, (row, &argv), confirmations, core, others, now);
+                    let command = OwnCommand { row, argv: &argv };
+                    let dispatch = self.run_queued(connection, command, confirmations, core, others, now);
                     if changes_the_node(row, &argv) {
                         own_replies.note_effect();
                     }
@@ -294,7 +310,7 @@ impl RespFrontend {
     fn run_queued(
         &mut self,
         connection: &mut Connection,
-        (row, argv): (&'static Row, &[Bytes]),
+        OwnCommand { row, argv }: OwnCommand<'_>,
         confirmations: &mut Vec<Reply>,
         core: &mut Core,
         others: &mut [Sibling<'_>],
@@ -323,7 +339,9 @@ impl RespFrontend {
             connection.defer(exec);
             return self.park_client(connection, Need::AllWorkers);
         }
-        if let Some(sources) = exec.scripts_after_flush.take().filter(|_| exec.has_committed()) {
+        if let Some(sources) = exec.scripts_after_flush.take()
+            && exec.has_committed()
+        {
             self.shared.scripts.forget_everywhere(&mut self.outbox, core, now);
             for source in sources {
                 self.shared.scripts.keep_everywhere(&source, &mut self.outbox, core, now);
@@ -331,12 +349,18 @@ impl RespFrontend {
         }
         exec.own_replies.note_effect();
         while let Some((at, row, argv)) = exec.next_command() {
-            let audited = Audited::of(connection, row, &argv).filter(|_| self.shared.security.audit.is_on());
-            let dispatch = self.run_deferred(connection, &mut exec, (row, &argv), core, others, now);
-            audited.into_iter().for_each(|audited| self.audits.dispatched(connection, audited, &dispatch));
+            let audited =
+                if self.shared.security.audit.is_on() { Audited::of(connection, row, &argv) } else { None };
+            let command = OwnCommand { row, argv: &argv };
+            let dispatch = self.run_deferred(connection, &mut exec, command, core, others, now);
+            if let Some(audited) = audited {
+                self.audits.dispatched(connection, audited, &dispatch);
+            }
             if let Some(request) = connection.awaited_request() {
                 connection.await_reply(request, Awaited::Exec(Some(at)));
-                exec.calls.queued.get_mut(at).into_iter().for_each(|line| line.is_counted = true);
+                if let Some(line) = exec.calls.queued.get_mut(at) {
+                    line.is_counted = true;
+                }
                 return connection.defer(exec);
             }
             match exec.own_replies.admit(connection.reply_in_exec(dispatch)) {
@@ -362,16 +386,19 @@ impl RespFrontend {
         &mut self,
         connection: &mut Connection,
         exec: &mut DeferredExec,
-        (row, argv): (&'static Row, &[Bytes]),
+        queued: OwnCommand<'_>,
         core: &mut Core,
         others: &mut [Sibling<'_>],
         now: Now,
     ) -> Dispatch {
+        let OwnCommand { row, argv } = queued;
         // The user's permissions may have changed since the commit.
         if let Err(denied) = access::check(
             &self.shared.security,
             connection,
-            (row, argv, connection.session().database),
+            row,
+            argv,
+            connection.session().database,
             Context::Transaction,
             now,
         ) {
@@ -388,7 +415,7 @@ impl RespFrontend {
             _ if cluster_wide::is_cluster_wide(connection.peer().port, row) => {
                 self.run_everywhere(connection, argv, meta, core, others, now)
             }
-            _ => self.run_queued(connection, (row, argv), &mut exec.confirmations, core, others, now),
+            _ => self.run_queued(connection, queued, &mut exec.confirmations, core, others, now),
         }
     }
 

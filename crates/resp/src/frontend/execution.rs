@@ -185,7 +185,7 @@ impl RespFrontend {
         let line = self
             .monitors
             .is_active()
-            .then(|| monitor::client_line(&*self.shared.host, connection, (row, &head.argv, database)))
+            .then(|| monitor::client_line(&*self.shared.host, connection, row, &head.argv, database))
             .flatten();
         // Other commands of the frontend are too short to be worth a clock reading.
         let began =
@@ -226,7 +226,9 @@ impl RespFrontend {
             }
             Dispatch::NoReply => matches!(row.family, Family::Subscription(_)).then_some(Ending::Succeeded),
         };
-        ending.into_iter().for_each(|ending| self.shared.statistics.count_timed_call(meta.row, ending, took));
+        if let Some(ending) = ending {
+            self.shared.statistics.count_timed_call(meta.row, ending, took);
+        }
         dispatch
     }
 
@@ -261,9 +263,10 @@ impl RespFrontend {
             };
         }
         if let Some(rejection) = standalone::rejection(connection.peer().port, row) {
-            return Dispatch::Reply(match connection.session().transaction.is_open() {
-                true => connection.queue_known(rejection),
-                false => pubsub::restriction_error(connection, row).unwrap_or(rejection),
+            return Dispatch::Reply(if connection.session().transaction.is_open() {
+                connection.queue_known(rejection)
+            } else {
+                pubsub::restriction_error(connection, row).unwrap_or(rejection)
             });
         }
         if connection.session().transaction.must_queue(row) {
@@ -276,12 +279,12 @@ impl RespFrontend {
         connection.usage_mut().record_command(row);
         match row.family {
             Family::Wrapper if let Some(words) = with_multi::queued_words(argv) => {
-                let dispatch = self.with_multi(connection, (argv, words), meta, core, now);
+                let dispatch = self.with_multi(connection, argv, words, meta, core, now);
                 connection.keep_arguments(head.argv, &dispatch);
                 dispatch
             }
             Family::Data(_) | Family::Wrapper => {
-                let dispatch = self.data_command(connection, (row, argv), meta, core, now);
+                let dispatch = self.data_command(connection, row, argv, meta, core, now);
                 connection.keep_arguments(head.argv, &dispatch);
                 dispatch
             }
@@ -516,7 +519,9 @@ impl Connection {
 
     /// Sends several replies to one command.
     pub(crate) fn reply_all(&mut self, replies: Vec<Reply>, now: Now) -> Dispatch {
-        replies.into_iter().for_each(|reply| self.reply(reply, now.mono));
+        for reply in replies {
+            self.reply(reply, now.mono);
+        }
         Dispatch::NoReply
     }
 

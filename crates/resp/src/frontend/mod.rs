@@ -153,7 +153,9 @@ impl RespFrontend {
 
     /// Steps the core with the inputs, other than data requests, that clients have caused.
     fn step_core_inputs(&mut self, core: &mut Core, now: Now) {
-        std::mem::take(&mut self.shared.core_inputs).into_iter().for_each(|input| core.step(now, input));
+        for input in std::mem::take(&mut self.shared.core_inputs) {
+            core.step(now, input);
+        }
     }
 
     /// Records a frame from another node for `QUARTET TRACE`.
@@ -271,8 +273,10 @@ impl RespFrontend {
 
     /// Records such a request in the slow logs and the statistics, `total` after its arrival.
     pub fn foreign_ended(&mut self, command: &ForeignCommand, end: (&Outcome, &Achieved), total: Duration) {
+        let (outcome, achieved) = end;
         command.record(
-            end,
+            outcome,
+            achieved,
             total,
             self.shared.host.wall_ms(),
             &mut self.shared.statistics,
@@ -283,7 +287,9 @@ impl RespFrontend {
 
 /// Runs the commands that need all workers of a node. `workers` are in their order.
 pub fn run_parked(workers: &mut [Sibling<'_>], now: Now) {
-    workers.iter_mut().for_each(|worker| worker.frontend.add_to_totals());
+    for worker in workers.iter_mut() {
+        worker.frontend.add_to_totals();
+    }
     for at in 0..workers.len() {
         let mut others: Vec<_> =
             workers.iter_mut().map(|Sibling { core, frontend }| Sibling { core, frontend }).collect();

@@ -157,7 +157,8 @@ impl RespFrontend {
     pub(super) fn reply_in_run(
         &mut self,
         connection: &mut Connection,
-        (words, meta): (Vec<Bytes>, CommandMeta),
+        words: Vec<Bytes>,
+        meta: CommandMeta,
         DirectReadResult { reply, level, .. }: DirectReadResult,
         series: &mut Series,
         now: Now,
@@ -232,7 +233,9 @@ impl RespFrontend {
         let tally = self.tallies.of(connection);
         tally.spent(spent.execution, spent.waited * count, spent.cause);
         tally.count_several(table()[counted].name, class, took, count.into());
-        failure.into_iter().for_each(|(level, kind)| tally.failed(level, kind));
+        if let Some((level, kind)) = failure {
+            tally.failed(level, kind);
+        }
         if let Some(level) = level {
             if !words.is_empty() {
                 tally.served(level, took, count.into());
@@ -290,13 +293,13 @@ impl RespFrontend {
                 continue;
             }
             connection.deliver(message, broadcast.as_mut(), now.mono);
-            let shares = connection.recount();
+            let (share, before) = connection.recount();
             if connection.is_blocked() {
                 self.delayed_messages.add(*id, now.mono);
             }
             self.queues.flush_later(connection);
             let unread_bytes = connection.ordinary_reply_bytes();
-            self.account(shares);
+            self.account(share, before);
             if unread_bytes > MAX_SUBSCRIBER_UNREAD_BYTES {
                 let why = format!(
                     "it reads Pub/Sub messages too slowly (more than {MAX_SUBSCRIBER_UNREAD_BYTES} bytes unread)"
@@ -332,7 +335,7 @@ impl RespFrontend {
         }
     }
 
-    /// The same for the clients of this worker.
+    /// Sends a line to the MONITOR clients of this worker.
     pub(super) fn send_to_local_monitors(&mut self, line: String, core: &mut Core, now: Now) {
         self.push(&self.monitors.clients(&self.connections), &Reply::Status(line), core, now);
     }
@@ -391,8 +394,13 @@ impl RespFrontend {
             self.buffer_untracked_replies(&mut connection, now);
         }
         self.connections.put_back(connection);
-        let Some(to) = redirect.filter(|_| !redirected.is_empty()) else { return };
-        redirected.into_iter().for_each(|keys| self.invalidate(id, to, keys, core, now));
+        let Some(to) = redirect else { return };
+        if redirected.is_empty() {
+            return;
+        }
+        for keys in redirected {
+            self.invalidate(id, to, keys, core, now);
+        }
         if self.core_of(to) == self.layout.me {
             self.write_now(to, core, now);
         } else {

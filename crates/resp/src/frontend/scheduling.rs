@@ -41,7 +41,7 @@ impl RespFrontend {
         }
     }
 
-    /// The same for the connection with this [index](RespFrontend::next_index).
+    /// Records a readiness event for the connection with this [index](RespFrontend::next_index).
     pub fn ready_at(&mut self, at: usize, readiness: Readiness) {
         let Some(connection) = self.connections.at_mut(at) else { return };
         if connection.note_readiness(readiness) {
@@ -137,7 +137,8 @@ impl RespFrontend {
         if self.pump(&mut connection, turn).is_err() {
             self.remove(*connection, turn.core, turn.now);
         } else if connection.is_in(Queue::Run) {
-            self.account(connection.recount());
+            let (share, before) = connection.recount();
+            self.account(share, before);
             self.connections.put_back(connection);
         } else {
             self.end_visit(connection, turn.core, turn.now);
@@ -337,7 +338,8 @@ impl RespFrontend {
         if is_over {
             return self.remove(*connection, core, now);
         }
-        self.account(connection.recount());
+        let (share, before) = connection.recount();
+        self.account(share, before);
         connection.end_turn(self.shared.buffers.unread_allowance(), now.mono);
         self.shared.buffers.claims.follow(&connection, now.mono);
         let is_large = connection.accounted().request_bytes > SMALL_BYTES
@@ -362,7 +364,7 @@ impl RespFrontend {
     }
 
     /// Changes a connection's share of the accounts.
-    pub(super) fn account(&mut self, (now, before): (Share, Share)) {
+    pub(super) fn account(&mut self, now: Share, before: Share) {
         self.shared.buffers.requests.count(now.request_bytes, before.request_bytes);
         self.shared.buffers.replies.count(now.reply_bytes, before.reply_bytes);
         self.admission.count(now.in_flight, before.in_flight);

@@ -58,7 +58,7 @@ impl RespFrontend {
         if let Some(found) =
             core.read_in_run(connection.id(), connection.pipeline().next_request(), &parsed.request)
         {
-            return self.reply_in_run(connection, (head.argv, meta), found, series, now);
+            return self.reply_in_run(connection, head.argv, meta, found, series, now);
         }
         self.end_series(connection, series, now);
         match result.and_then(|it| self.submit(connection, it, meta, ReplyTransform::Unchanged, core, now)) {
@@ -74,7 +74,8 @@ impl RespFrontend {
     pub(super) fn data_command(
         &mut self,
         connection: &mut Connection,
-        (row, argv): (&Row, &[Bytes]),
+        row: &Row,
+        argv: &[Bytes],
         meta: CommandMeta,
         core: &mut Core,
         now: Now,
@@ -166,7 +167,8 @@ impl RespFrontend {
     pub(super) fn with_multi(
         &mut self,
         connection: &mut Connection,
-        (argv, words): (&[Bytes], &[Bytes]),
+        argv: &[Bytes],
+        words: &[Bytes],
         meta: CommandMeta,
         core: &mut Core,
         now: Now,
@@ -229,7 +231,7 @@ impl RespFrontend {
             }
             ScriptStep::Eval(eval) => {
                 let dispatch = resolve(&eval).map_or_else(Dispatch::Reply, |row| {
-                    self.data_command(connection, (row, &eval), meta, core, now)
+                    self.data_command(connection, row, &eval, meta, core, now)
                 });
                 connection.keep_arguments(head.argv, &dispatch);
                 return dispatch;

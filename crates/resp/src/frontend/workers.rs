@@ -79,11 +79,15 @@ impl RespFrontend {
         if !self.parking.needs_all_workers() {
             return;
         }
-        others.iter_mut().for_each(|other| self.shared.collect(&mut other.frontend.shared));
+        for other in others.iter_mut() {
+            self.shared.collect(&mut other.frontend.shared);
+        }
         for parked in self.parking.take_for_all_workers() {
             self.resume(parked, core, others, now);
         }
-        others.iter_mut().for_each(|other| other.frontend.shared.follow(&self.shared));
+        for other in others.iter_mut() {
+            other.frontend.shared.follow(&self.shared);
+        }
     }
 
     fn resume(&mut self, parked: Parked, core: &mut Core, others: &mut [Sibling<'_>], now: Now) {

@@ -96,7 +96,9 @@ impl Ledger {
             self.grants += 1;
             entry.granted_bytes = entry.wanted_bytes;
             entry.rank = None;
-            entry.waker.take().into_iter().for_each(Waker::wake);
+            if let Some(waker) = entry.waker.take() {
+                waker.wake();
+            }
         }
         self.metrics.large_requests_waiting.set(self.queue.len() as i64);
     }
@@ -145,7 +147,7 @@ impl Reservation {
         locked(&self.budget.0).entries.get(&self.ticket).is_none_or(|entry| entry.rank.is_none())
     }
 
-    /// The same for a task, which is woken once it has.
+    /// Ready if it has all the bytes that it wants. Otherwise the task is woken once it has.
     pub fn poll(&self, waker: &Waker) -> Poll<()> {
         let mut ledger = locked(&self.budget.0);
         match ledger.entries.get_mut(&self.ticket).filter(|entry| entry.rank.is_some()) {

@@ -122,7 +122,9 @@ mod tests {
         let mut rounds = of_two_workers();
         rounds.push(0, Detail::Figures);
         let (sibling, first) = rounds.ask().next().unwrap();
-        (1..=3).for_each(|request| rounds.push(request, Detail::Figures));
+        for request in 1..=3 {
+            rounds.push(request, Detail::Figures);
+        }
         assert_eq!((rounds.ask().count(), rounds.take_due(9, &|_| false).0), (0, vec![]));
         rounds.answered(sibling, first);
         assert_eq!(rounds.take_due(9, &|_| false), (vec![0], false));

@@ -90,7 +90,10 @@ pub(crate) fn admits(
         backups: _,
         core_inputs: _,
     } = shared;
-    let account = account.as_ref().filter(|_| *users_generation == security.users.generation())?;
+    let account = account.as_ref()?;
+    if *users_generation != security.users.generation() {
+        return None;
+    }
     let is_plain = progress.is_none()
         && *replies == ReplyMode::On
         && rejections.are_none()

@@ -186,7 +186,11 @@ impl Record {
     /// its port is 0 there.
     pub fn merged(&self) -> Record {
         let mut merged = self.clone();
-        merged.address.iter_mut().filter(|_| self.outcome != "ok").for_each(|address| address.set_port(0));
+        if let Some(address) = &mut merged.address
+            && self.outcome != "ok"
+        {
+            address.set_port(0);
+        }
         merged
     }
 

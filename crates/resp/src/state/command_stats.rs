@@ -40,7 +40,9 @@ impl ErrorCounts {
     /// Takes over the counts of `other`, and returns their sum.
     pub(crate) fn collect(&mut self, other: &mut ErrorCounts) -> u64 {
         let taken = std::mem::take(&mut other.0);
-        taken.iter().for_each(|(code, count)| self.add(code, *count));
+        for (code, count) in &taken {
+            self.add(code, *count);
+        }
         taken.values().sum()
     }
 }
@@ -141,7 +143,9 @@ impl CommandStats {
             calls.rejected += more.rejected;
             calls.failed += more.failed;
             calls.total_us += more.total_us;
-            more.buckets.iter().enumerate().for_each(|(at, count)| *slot(&mut calls.buckets, at) += count);
+            for (at, count) in more.buckets.iter().enumerate() {
+                *slot(&mut calls.buckets, at) += count;
+            }
         }
     }
 
@@ -235,9 +239,13 @@ mod tests {
     #[test]
     fn error_codes_are_limited_and_cannot_break_a_line() {
         let mut stats = CommandStats::default();
-        ["WRONGTYPE a", "a:b\r\nc", ""].into_iter().for_each(|error| stats.errors.count(error, 1));
+        for error in ["WRONGTYPE a", "a:b\r\nc", ""] {
+            stats.errors.count(error, 1);
+        }
         assert_eq!(stats.info("errorstats"), ["errorstat_ERR:count=2", "errorstat_WRONGTYPE:count=1"]);
-        (0..10 * MAX_ERROR_CODES).for_each(|number| stats.errors.count(&format!("E{number}"), 1));
+        for number in 0..10 * MAX_ERROR_CODES {
+            stats.errors.count(&format!("E{number}"), 1);
+        }
         assert_eq!(stats.info("errorstats").len(), MAX_ERROR_CODES);
     }
 }

@@ -63,7 +63,9 @@ impl Latency {
         }
         let mut all: Vec<Spike> = self.spikes.drain(..).chain(other.spikes.drain(..)).collect();
         all.sort_by_key(|spike| spike.at_s);
-        all.into_iter().for_each(|spike| self.note(spike));
+        for spike in all {
+            self.note(spike);
+        }
         self.longest_ms = self.longest_ms.max(std::mem::take(&mut other.longest_ms));
     }
 
@@ -78,11 +80,13 @@ impl Latency {
 
     /// LATENCY HISTORY event
     pub(crate) fn history(&self, event: &[u8]) -> Reply {
+        if !event.eq_ignore_ascii_case(EVENT.as_bytes()) {
+            return Reply::Array(Vec::new());
+        }
         let one = |spike: &Spike| {
             Reply::Array(vec![Reply::Int(spike.at_s as i64), Reply::Int(spike.took_ms as i64)])
         };
-        let is_kept = event.eq_ignore_ascii_case(EVENT.as_bytes());
-        Reply::Array(self.spikes.iter().filter(|_| is_kept).map(one).collect())
+        Reply::Array(self.spikes.iter().map(one).collect())
     }
 
     /// LATENCY RESET [event…]. Returns the number of events that were reset.
@@ -127,7 +131,9 @@ mod tests {
         let pair = |at, ms| Reply::Array(vec![Reply::Int(at), Reply::Int(ms)]);
         assert_eq!(latency.history(b"command"), Reply::Array(vec![pair(1, 50), pair(2, 20)]));
         assert_eq!(latency.history(b"fork"), Reply::Array(Vec::new()));
-        (3..3 + MAX_SPIKES as u64).for_each(|at_s| latency.note(Spike { at_s, took_ms: 1 }));
+        for at_s in 3..3 + MAX_SPIKES as u64 {
+            latency.note(Spike { at_s, took_ms: 1 });
+        }
         let Reply::Array(kept) = latency.history(b"COMMAND") else { panic!() };
         assert_eq!((kept.len(), &kept[0]), (MAX_SPIKES, &pair(3, 1)));
         assert_eq!(

@@ -53,7 +53,9 @@ mod tests {
         let mut peaks = Peaks::default();
         let row = proto::commands::lookup(b"get").unwrap();
         let mut add = |at_s, us| peaks.add(Peak { at_s, took: Duration::from_micros(us), row, cause: None });
-        [(0, 5), (1, 9), (1, 8), (2, 3), (600, 7), (601, 1)].into_iter().for_each(|(at_s, us)| add(at_s, us));
+        for (at_s, us) in [(0, 5), (1, 9), (1, 8), (2, 3), (600, 7), (601, 1)] {
+            add(at_s, us);
+        }
         let highest = [601, 901, 1_500, 1_501].map(|now_s| peaks.highest(now_s).map(|it| it.duration_us));
         assert_eq!(highest, [Some(9), Some(7), Some(1), None]);
     }

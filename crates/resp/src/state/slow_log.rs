@@ -25,7 +25,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The same truncation limits as in Redis.
+/// An entry is truncated at these limits, as in Redis.
 const MAX_ARGUMENTS: usize = 32;
 const MAX_ARGUMENT_BYTES: usize = 128;
 const DEFAULT_GET_COUNT: i64 = 10;

@@ -66,7 +66,7 @@ pub(crate) struct Statistics {
     slow_log: SlowLog,
     /// The spikes that are not yet in the node's totals.
     latency: Latency,
-    /// The same for the statistics by command and by error.
+    /// The statistics by command and by error that are not yet in the node's totals.
     commands: CommandStats,
     board: Arc<Board>,
     /// The sums of all workers, while a command runs that has waited for them.
@@ -159,7 +159,7 @@ impl Statistics {
         self.record_latency(spent.execution, wall_ms);
     }
 
-    /// The same for the latency alone.
+    /// Records a command as a latency spike, if it exceeds the threshold.
     #[inline]
     pub(crate) fn record_latency(&mut self, took: Duration, wall_ms: u64) {
         self.latency.record(took, wall_ms);

@@ -24,7 +24,7 @@ use worker::event::Event;
 pub(crate) struct Record {
     /// When, by this node's wall clock.
     at_ms: u64,
-    /// The same more exactly, for the order of the records of several cores.
+    /// When, by the monotonic clock. It is more exact, and orders the records of several cores.
     #[serde(skip)]
     at: Mono,
     /// The frame that was sent or received; none for anything else.
@@ -154,9 +154,10 @@ impl Trace {
         let is_own = self.kept.node == if came { frame.destination.0 } else { frame.source.0 };
         let what = words(&frame.messages);
         if is_own && !what.is_empty() {
-            let text = match came {
-                true => format!("from node {}: {what}", frame.source),
-                false => format!("to node {}: {what}", frame.destination),
+            let text = if came {
+                format!("from node {}: {what}", frame.source)
+            } else {
+                format!("to node {}: {what}", frame.destination)
             };
             self.note(Frame::name(bytes), came, text);
         }

@@ -75,9 +75,9 @@ pub fn check(argv: &[Bytes], metadata: &MetadataState, situation: &Situation) ->
     if is_dry_run {
         changes.clear();
     } else {
-        warnings
-            .iter()
-            .for_each(|warning| tracing::warn!("accepted a cluster change with a warning: {warning}"));
+        for warning in &warnings {
+            tracing::warn!("accepted a cluster change with a warning: {warning}");
+        }
     }
     Ok(Accepted { changes, warnings, is_dry_run })
 }

@@ -38,7 +38,7 @@ mod tests {
     fn a_flood_becomes_a_few_lines_and_a_count() {
         let mut throttle = Throttle::default();
         let start = Mono::default() + Duration::from_secs(5);
-        let logged_lines = (0..100).filter(|_| throttle.admit(start).is_some()).count();
+        let logged_lines = (0..100).filter_map(|_| throttle.admit(start)).count();
         assert_eq!(logged_lines, 5);
         assert_eq!(throttle.admit(start + PERIOD), Some(95));
     }

@@ -138,9 +138,11 @@ impl Decoder<'_> {
             Some(first)
                 if matches!(first, b'-' | b'0'..=b'9') || (allows_invalid && is_beyond_json(rest)) =>
             {
-                match number(rest).filter(|_| allows_invalid || !is_beyond_json(rest)) {
-                    Some((number, length)) => (Token::Scalar(Value::Number(number)), length),
-                    None => (Token::Invalid("invalid number"), 0),
+                match number(rest) {
+                    Some((number, length)) if allows_invalid || !is_beyond_json(rest) => {
+                        (Token::Scalar(Value::Number(number)), length)
+                    }
+                    _ => (Token::Invalid("invalid number"), 0),
                 }
             }
             Some(_) => (Token::Invalid("invalid token"), 0),

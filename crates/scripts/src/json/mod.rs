@@ -86,9 +86,9 @@ pub(crate) fn library(lua: &Lua, meter: &Arc<Meter>, settings: &Settings) -> mlu
         let shared = settings.clone();
         library.add(name, move |call| change(call, &mut shared.options()))
     };
-    setting("encode_max_depth", |call, set| integer(call, 1, &mut set.encode_depth, (1, LARGEST_SETTING)))?;
-    setting("decode_max_depth", |call, set| integer(call, 1, &mut set.decode_depth, (1, LARGEST_SETTING)))?;
-    setting("encode_number_precision", |call, set| integer(call, 1, &mut set.precision, (1, 14)))?;
+    setting("encode_max_depth", |call, set| integer(call, 1, &mut set.encode_depth, 1, LARGEST_SETTING))?;
+    setting("decode_max_depth", |call, set| integer(call, 1, &mut set.decode_depth, 1, LARGEST_SETTING))?;
+    setting("encode_number_precision", |call, set| integer(call, 1, &mut set.precision, 1, 14))?;
     setting("encode_keep_buffer", |call, set| switch(call, &mut set.keeps_buffer, SWITCH))?;
     setting("decode_invalid_numbers", |call, set| switch(call, &mut set.decodes_invalid_numbers, SWITCH))?;
     setting("decode_array_with_array_mt", |call, set| switch(call, &mut set.marks_arrays, SWITCH))?;
@@ -100,8 +100,8 @@ pub(crate) fn library(lua: &Lua, meter: &Arc<Meter>, settings: &Settings) -> mlu
         let set = &mut *shared.options();
         Ok((
             switch(call, &mut set.converts_sparse, SWITCH)?,
-            integer(call, 2, &mut set.sparse_ratio, (0, LARGEST_SETTING))?,
-            integer(call, 3, &mut set.sparse_safe, (0, LARGEST_SETTING))?,
+            integer(call, 2, &mut set.sparse_ratio, 0, LARGEST_SETTING)?,
+            integer(call, 3, &mut set.sparse_safe, 0, LARGEST_SETTING)?,
         ))
     })?;
     library.add("new", |call| {
@@ -119,12 +119,7 @@ fn only_argument<'a>(call: &'a Call<'_>) -> mlua::Result<&'a Value> {
 }
 
 /// Changes a number if the argument is given, and returns its value.
-fn integer(
-    call: &Call<'_>,
-    number: usize,
-    setting: &mut i64,
-    (least, most): (i64, i64),
-) -> mlua::Result<Value> {
+fn integer(call: &Call<'_>, number: usize, setting: &mut i64, least: i64, most: i64) -> mlua::Result<Value> {
     let wanted = call.integer_or(number, *setting)?;
     if !(least..=most).contains(&wanted) {
         return Err(call.bad_argument(1, &format!("expected integer between {least} and {most}")));

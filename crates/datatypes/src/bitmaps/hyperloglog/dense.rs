@@ -40,7 +40,9 @@ pub(super) fn join_into(registers: &mut [u8; REGISTERS], body: &Body) {
     for (values, group) in values.as_chunks_mut().0.iter_mut().zip(body.as_chunks().0) {
         *values = unpack(*group);
     }
-    registers.iter_mut().zip(&values).for_each(|(register, value)| *register = (*register).max(*value));
+    for (register, value) in registers.iter_mut().zip(&values) {
+        *register = (*register).max(*value);
+    }
 }
 
 /// Appends the body with these registers.

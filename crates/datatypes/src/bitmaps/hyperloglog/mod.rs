@@ -110,7 +110,9 @@ fn raise_sparse(body: &[u8], raises: &Raises) -> Result<Vec<u8>, Corrupted> {
     let mut registers = Registers::empty();
     registers.join(Sketch::Sparse(body))?;
     let mut bytes = registers.encode_dense();
-    raises.iter().for_each(|(at, value)| dense::raise(&mut bytes[HEADER_BYTES..], at, value));
+    for (at, value) in raises.iter() {
+        dense::raise(&mut bytes[HEADER_BYTES..], at, value);
+    }
     Ok(bytes)
 }
 

@@ -108,7 +108,9 @@ impl HyperLogLog {
         let mut bytes = b"HYLL\0\0\0\0\0\0\0\0\0\0\0\x80".to_vec();
         bytes.resize(DENSE_BYTES, 0);
         let body = &mut bytes[HEADER_BYTES..];
-        self.0.iter().enumerate().for_each(|(at, value)| set_register(body, at, *value));
+        for (at, value) in self.0.iter().enumerate() {
+            set_register(body, at, *value);
+        }
         bytes
     }
 
@@ -122,12 +124,16 @@ impl HyperLogLog {
     }
 
     fn join(&mut self, other: &HyperLogLog) {
-        self.0.iter_mut().zip(&other.0).for_each(|(one, other)| *one = (*one).max(*other));
+        for (one, other) in self.0.iter_mut().zip(&other.0) {
+            *one = (*one).max(*other);
+        }
     }
 
     fn count(&self) -> u64 {
         let mut with = [0_u32; 64];
-        self.0.iter().for_each(|value| with[usize::from(*value)] += 1);
+        for value in &self.0 {
+            with[usize::from(*value)] += 1;
+        }
         cardinality(&with)
     }
 }

@@ -78,7 +78,9 @@ pub(super) fn histogram(body: &[u8]) -> Result<Histogram, Corrupted> {
 pub(super) fn join_into(registers: &mut [u8; REGISTERS], body: &[u8]) -> Result<(), Corrupted> {
     Span::whole(body).for_each_run(body, |run, value| {
         if value > 0 {
-            registers[run.registers].iter_mut().for_each(|register| *register = (*register).max(value));
+            for register in &mut registers[run.registers] {
+                *register = (*register).max(value);
+            }
         }
     })
 }

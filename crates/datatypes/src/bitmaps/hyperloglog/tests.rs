@@ -123,7 +123,9 @@ fn commands_have_the_replies_events_and_bytes_of_the_model() {
             let bytes = (random.below(3) > 0).then(|| foreign_sketch(&mut random));
             for store in [&mut store, &mut model] {
                 store.state.remove(key, store.state.last());
-                bytes.iter().for_each(|bytes| store.set(key, bytes));
+                if let Some(bytes) = &bytes {
+                    store.set(key, bytes);
+                }
             }
         }
         for step in 0..12 {
@@ -160,7 +162,9 @@ fn raised_registers_are_encoded_as_in_the_model_at_every_boundary() {
         let mut registers = vec![0; REGISTERS];
         let mut bytes = [SPARSE_HEADER, EMPTY_BODY].concat();
         for some in raises.chunks(raises.len().div_ceil(15)) {
-            some.iter().for_each(|(at, value)| registers[*at] = registers[*at].max(*value));
+            for (at, value) in some {
+                registers[*at] = registers[*at].max(*value);
+            }
             let raised = Sketch::parse(&bytes).expect("a header").raised(some.iter().copied());
             bytes = raised.expect("valid runs").unwrap_or(bytes);
             assert!(bytes == HyperLogLog(registers.clone()).encode(), "{raises:?}");

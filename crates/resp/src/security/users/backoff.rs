@@ -79,9 +79,10 @@ impl Backoff {
         };
         let interval =
             (FIRST_DELAY * (1 << doublings.min(16))).min(Duration::from_millis(MAX_LOGIN_DELAY_MS));
-        match failures.passwords.contains(&self.hash(attempt.password)) {
-            true => interval.saturating_sub(waited),
-            false => (failures.latest_guess + interval) - now,
+        if failures.passwords.contains(&self.hash(attempt.password)) {
+            interval.saturating_sub(waited)
+        } else {
+            (failures.latest_guess + interval) - now
         }
     }
 

@@ -72,7 +72,10 @@ impl Security {
 
     /// Logs a new connection in by the names in its certificate, and records the result.
     pub fn log_in_by_certificate(&self, names: &[String], remote: SocketAddr) -> Option<Arc<Account>> {
-        let first = names.first().filter(|_| self.users.table().accepts_certificates())?;
+        let first = names.first()?;
+        if !self.users.table().accepts_certificates() {
+            return None;
+        }
         let account = self.users.table().named_by(names);
         match &account {
             Some(account) => self.logged_in(account, "certificate", remote),

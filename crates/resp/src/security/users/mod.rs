@@ -114,9 +114,11 @@ impl UserTable {
     /// The first enabled user among the names in a client certificate. The `admin` of the options
     /// always needs its password, because no command can revoke it.
     pub fn named_by(&self, certificate: &[String]) -> Option<Arc<Account>> {
+        if !self.accepts_certificates() {
+            return None;
+        }
         certificate
             .iter()
-            .filter(|_| self.accepts_certificates())
             .filter_map(|name| self.accounts.get(name))
             .find(|found| found.user.is_enabled && (found.created > 0 || found.user.name() == DEFAULT_USER))
             .cloned()
@@ -149,7 +151,8 @@ pub enum UsersPhase {
     Starting,
     /// It is asking the other nodes for changes. Clients wait.
     Awaited,
-    /// The same, but its own copy is damaged. Only `admin` may log in.
+    /// It is asking the other nodes for changes, and its own copy is damaged. Only `admin` may log
+    /// in.
     Locked,
     /// It has the cluster's users.
     Loaded,
@@ -300,7 +303,7 @@ impl NodeUsers {
             let is_blocked = blocked.contains(name);
             let is_unchanged =
                 before.stored.by_name.get(name) == rules && before.blocked.contains(name) == is_blocked;
-            if let Some(old) = old.filter(|_| is_unchanged) {
+            if is_unchanged && let Some(old) = old {
                 return old.clone();
             }
             let mut user = self.user(name, &stored);
@@ -309,15 +312,15 @@ impl NodeUsers {
             let logins_since =
                 old.filter(|old| !is_logged_out(old)).map_or(generation, |old| old.logins_since);
             // Storing the default user does not make it another user.
-            Account::new(
-                user,
-                rules.filter(|_| name != DEFAULT_USER).map_or(0, |it| it.created),
-                logins_since,
-            )
+            let created = if name == DEFAULT_USER { 0 } else { rules.map_or(0, |it| it.created) };
+            Account::new(user, created, logins_since)
         };
-        let names =
-            stored.by_name.keys().map(String::as_str).chain([DEFAULT_USER]).filter(|_| known.is_some());
-        let mut accounts: BTreeMap<_, _> = names.map(|name| (name.to_owned(), account_of(name))).collect();
+        let mut accounts = BTreeMap::new();
+        if known.is_some() {
+            for name in stored.by_name.keys().map(String::as_str).chain([DEFAULT_USER]) {
+                accounts.insert(name.to_owned(), account_of(name));
+            }
+        }
         accounts.extend(self.admin.clone().map(|admin| (ADMIN_USER.to_owned(), Account::new(admin, 0, 0))));
         let blocked = blocked.clone();
         let client_auth = before.client_auth;

@@ -175,9 +175,12 @@ impl Client {
         let matters = !self.mode.skips_own
             && request.accesses.contains(&Access::Script)
             && (self.mode.prefixes.is_some() || self.entries.values().any(|entry| entry.cached.is_some()));
-        let commits =
-            request.completion.iter().filter(|_| matters).flat_map(|completion| &completion.commits);
-        commits.copied().filter(|commit| !feed.has_reached(*commit)).collect()
+        match &request.completion {
+            Some(completion) if matters => {
+                completion.commits.iter().copied().filter(|commit| !feed.has_reached(*commit)).collect()
+            }
+            _ => Vec::new(),
+        }
     }
 
     pub(super) fn readiness(&mut self, id: RequestId, feed: &impl Feed, now: Mono) -> Readiness {
@@ -322,7 +325,9 @@ impl Client {
         if shown.oldest == shown.newest && !is_explained && feed.has_changed_since(key, shown.oldest) {
             missed = vec![(Timestamp(u64::MAX), None)];
         }
-        missed.into_iter().for_each(|(at, may_be_own)| self.outdate(key, at, may_be_own));
+        for (at, may_be_own) in missed {
+            self.outdate(key, at, may_be_own);
+        }
     }
 
     /// Repeats the invalidations that a reply does not reflect. They may have left before it,
@@ -356,7 +361,9 @@ impl Client {
     pub(super) fn flush(&mut self, readers: &mut Readers) {
         self.is_all_invalid = true;
         self.is_empty = true;
-        self.entries.values_mut().for_each(|entry| entry.cached = None);
+        for entry in self.entries.values_mut() {
+            entry.cached = None;
+        }
         self.release_all(readers);
     }
 
@@ -441,7 +448,9 @@ impl Client {
     }
 
     fn report(&mut self, key: &Bytes, at: Timestamp, may_be_own: Option<Cause>) {
-        if let Some(cause) = may_be_own.filter(|_| self.unattributed.len() < MAX_KEPT_INVALIDATIONS) {
+        if let Some(cause) = may_be_own
+            && self.unattributed.len() < MAX_KEPT_INVALIDATIONS
+        {
             let key = key.clone();
             let last_write = self.last_write;
             self.unattributed.push_back(Unattributed { key, at, cause, last_write });
@@ -484,7 +493,9 @@ impl Client {
     fn release_all(&mut self, readers: &mut Readers) {
         let unused =
             self.entries.extract_if(.., |_, entry| entry.cached.is_none() && entry.reads_in_flight == 0);
-        unused.for_each(|(key, _)| readers.remove(&key, self.id));
+        for (key, _) in unused {
+            readers.remove(&key, self.id);
+        }
     }
 
     /// Whether the client gets invalidations for this key if it reads it.
@@ -518,7 +529,9 @@ impl Client {
             return keys.iter().map(|key| Invalidation::Keys(vec![name(key)])).collect();
         }
         let mut by_prefix: BTreeMap<_, Vec<Bytes>> = BTreeMap::new();
-        keys.iter().for_each(|key| by_prefix.entry(self.prefix_of(key)).or_default().push(name(key)));
+        for key in &keys {
+            by_prefix.entry(self.prefix_of(key)).or_default().push(name(key));
+        }
         by_prefix.into_values().map(Invalidation::Keys).collect()
     }
 }

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
-/// See the module documentation.
+/// The shards whose changes the feed cannot report, because this node is cut off from them.
 #[derive(Debug, Default)]
 pub(super) struct Losses {
     shards: BTreeSet<GroupId>,

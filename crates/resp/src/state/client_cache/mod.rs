@@ -158,7 +158,9 @@ impl ClientCaches {
     /// Disables tracking for a client.
     pub(crate) fn forget(&mut self, id: ConnectionId) {
         if let Some(client) = self.clients.remove(&id) {
-            client.keys().for_each(|key| self.readers.remove(key, id));
+            for key in client.keys() {
+                self.readers.remove(key, id);
+            }
             self.delayed.remove(&id);
         }
     }
@@ -281,7 +283,9 @@ impl ClientCaches {
             if Database::of(key) == Database::SCRIPTS {
                 continue;
             }
-            self.clients.values_mut().for_each(|client| client.broadcast(key, *at, *cause));
+            for client in self.clients.values_mut() {
+                client.broadcast(key, *at, *cause);
+            }
             for id in self.readers.by_key.get(key).cloned().unwrap_or_default() {
                 let client = self.clients.get_mut(&id).expect("it has read the key");
                 client.changed(key, *at, *cause, &mut self.readers);

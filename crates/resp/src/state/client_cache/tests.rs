@@ -54,7 +54,7 @@ fn complete(caches: &mut ClientCaches, id: ConnectionId, as_of: u64, is_write: b
     complete_listing(caches, id, as_of, is_write, None);
 }
 
-/// The same with the keys that its scripts have read.
+/// Like `complete`, with the keys that the request's scripts have read.
 fn complete_listing(
     caches: &mut ClientCaches,
     id: ConnectionId,

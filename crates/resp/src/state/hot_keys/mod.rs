@@ -62,7 +62,9 @@ impl HotKeys {
 
     /// Notices the end of the tracking.
     pub(crate) fn poll(&mut self, host: &dyn Host, now: Mono) {
-        if let Some(tracker) = self.tracker.as_mut().filter(|_| now >= self.until) {
+        if let Some(tracker) = &mut self.tracker
+            && now >= self.until
+        {
             tracker.cpu_ms.1.get_or_insert_with(|| cpu_ms(host));
         }
     }
@@ -73,19 +75,27 @@ impl HotKeys {
             (b"start", true) => return Reply::error("ERR hotkey tracking session already in progress"),
             (b"start", false) => match Options::parse(&argv[2..]) {
                 Ok(options) => {
-                    workers.into_iter().for_each(|worker| worker.start(options.clone(), host, now))
+                    for worker in workers {
+                        worker.start(options.clone(), host, now);
+                    }
                 }
                 Err(why) => return Reply::error(format!("ERR {why}")),
             },
             (b"stop", true) => {
-                workers.iter_mut().for_each(|worker| worker.until = now.mono);
+                for worker in &mut workers {
+                    worker.until = now.mono;
+                }
                 workers[0].poll(host, now.mono);
             }
             (b"stop", false) => return Reply::Nil,
             (b"reset", true) => {
                 return Reply::error("ERR hotkey tracking session in progress, stop tracking first");
             }
-            (b"reset", false) => workers.into_iter().for_each(|worker| worker.tracker = None),
+            (b"reset", false) => {
+                for worker in workers {
+                    worker.tracker = None;
+                }
+            }
             _ => {
                 let reports = workers.iter().filter_map(|worker| worker.report(host, now.mono));
                 // The workers are one process.
@@ -147,7 +157,9 @@ impl Tracker {
             add(&mut self.totals.selected, shares);
             if is_sampled {
                 add(&mut self.totals.sampled, shares);
-                (0..2).filter(|at| metrics[*at]).for_each(|at| self.keys[at].add(key, shares[at]));
+                for at in (0..2).filter(|at| metrics[*at]) {
+                    self.keys[at].add(key, shares[at]);
+                }
             }
         }
     }
