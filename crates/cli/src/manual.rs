@@ -63,7 +63,9 @@ fn add(command: &Command, pages: &mut Vec<Page>) {
     // The text below the options of `--help`.
     let text = String::from_utf8(text).expect("help text is UTF-8").replace(".SH EXTRA", ".SH NOTES");
     pages.push(Page { file: man.get_filename(), text: text.into_bytes() });
-    command.get_subcommands().filter(|below| !below.is_hide_set()).for_each(|below| add(below, pages));
+    for below in command.get_subcommands().filter(|below| !below.is_hide_set()) {
+        add(below, pages);
+    }
 }
 
 #[cfg(test)]

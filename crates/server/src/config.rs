@@ -28,13 +28,14 @@ pub struct Config {
     pub advertise: Option<String>,
     /// Where Redis clients reach this node, if that is not `advertise` with the port listened on.
     pub advertise_resp: Option<Address>,
-    /// The same for HTTP clients.
+    /// Where HTTP clients reach this node, if that is not `advertise` with the port listened on.
     pub advertise_http: Option<Address>,
-    /// The same for peers.
+    /// Where peers reach this node, if that is not `advertise` with the port listened on.
     pub advertise_peer: Option<Address>,
-    /// The same for the standalone port.
+    /// Where clients reach the standalone port, if that is not `advertise` with the port listened
+    /// on.
     pub advertise_standalone: Option<Address>,
-    /// The same for the sentinel port.
+    /// Where clients reach the sentinel port, if that is not `advertise` with the port listened on.
     pub advertise_sentinel: Option<Address>,
     /// The master names to which SENTINEL answers.
     pub sentinel_names: Vec<String>,

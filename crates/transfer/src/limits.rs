@@ -7,7 +7,7 @@ pub(crate) const MAX_IMPORT_WAITING_BYTES: usize = 64 * 1024 * 1024;
 pub(crate) const MAX_IMPORT_LANE_JOBS: usize = 1_024;
 /// A batch of `quartet import` ends with the key that gives it this many commands.
 pub(crate) const MAX_IMPORT_BATCH_COMMANDS: usize = 256;
-/// The same in bytes.
+/// A batch of `quartet import` ends with the key that gives it this many bytes.
 pub(crate) const MAX_IMPORT_BATCH_BYTES: usize = 64 * 1024;
 /// The largest collection that `quartet import` writes with one request. A larger one is built
 /// under a temporary name.

@@ -97,7 +97,7 @@ pub(crate) fn leave(arguments: &Leave) -> Result<Exit, Failure> {
 /// `prefers_running`, a running node takes precedence over the nodes that it replaced.
 fn find(nodes: &[NodeStatus], name: &str, prefers_running: bool) -> Result<u64, Failure> {
     let is_host = |host: &str| {
-        let label = host.split('.').next().filter(|_| host.parse::<IpAddr>().is_err());
+        let label = if host.parse::<IpAddr>().is_ok() { None } else { host.split('.').next() };
         host.eq_ignore_ascii_case(name.trim_matches(['[', ']']))
             || label.is_some_and(|label| label.eq_ignore_ascii_case(name))
     };

@@ -42,13 +42,15 @@ pub(crate) fn run(arguments: &Recover) -> Result<Exit, Failure> {
     }
     if !plan.is_empty() && *force {
         execute(&plan, &cluster, &mut members)?;
-        let recovered = match rest.is_none() && everything.waiting == 0 {
-            true => "all groups have a leader again",
-            false => &format!("recovered {}", plan.names()),
+        let recovered = if rest.is_none() && everything.waiting == 0 {
+            "all groups have a leader again"
+        } else {
+            &format!("recovered {}", plan.names())
         };
-        let next = match plan.lost.is_empty() {
-            true => "the cluster now restores the replicas, and `quartet status` shows the progress",
-            false => "start new nodes with `quartet start --join HOST:PORT` to restore the replicas",
+        let next = if plan.lost.is_empty() {
+            "the cluster now restores the replicas, and `quartet status` shows the progress"
+        } else {
+            "start new nodes with `quartet start --join HOST:PORT` to restore the replicas"
         };
         output::print(format_args!("done: {recovered}; {next}"))?;
     }
@@ -147,11 +149,13 @@ impl Cluster {
             let first = connect::status(access)?;
             let members = first.nodes.iter().map(|node| Member::new(access, &first, node));
             let mut members = members.collect::<Result<Vec<_>, _>>()?;
-            let cluster =
-                Cluster::of(connect::in_parallel(&mut members, |member| match member.id == first.node {
-                    true => (member.id, Ok(first.clone())),
-                    false => (member.id, member.view(ATTEMPT_TIMEOUT).map_err(|error| error.message)),
-                }));
+            let cluster = Cluster::of(connect::in_parallel(&mut members, |member| {
+                if member.id == first.node {
+                    (member.id, Ok(first.clone()))
+                } else {
+                    (member.id, member.view(ATTEMPT_TIMEOUT).map_err(|error| error.message))
+                }
+            }));
             if cluster.views.is_empty() {
                 let why = format!("node {} is no longer a member; pass another node with --at", first.node);
                 return Err(Failure::bad_input(why));
@@ -299,9 +303,10 @@ impl Plan {
             ));
         }
         if self.is_empty() {
-            lines.push(match has_rest {
-                true => "the specified groups have a quorum and need no recovery".to_owned(),
-                false => "no group has lost its quorum: nothing to recover".to_owned(),
+            lines.push(if has_rest {
+                "the specified groups have a quorum and need no recovery".to_owned()
+            } else {
+                "no group has lost its quorum: nothing to recover".to_owned()
             });
             return lines;
         }

@@ -60,7 +60,9 @@ impl AdminRequest {
         let DryRun { warnings } =
             serde_json::from_str(json_of(&accepted(reply)?).map_err(Failure::bad_input)?)
                 .map_err(|error| Failure::bad_input(format!("cannot parse the node's reply: {error}")))?;
-        warnings.iter().for_each(|warning| output::eprint(format_args!("warning: {warning}")));
+        for warning in &warnings {
+            output::eprint(format_args!("warning: {warning}"));
+        }
         if checks.dry_run {
             output::eprint(format_args!("dry run: the cluster would accept this; nothing was changed"));
         }
@@ -112,7 +114,9 @@ fn print_blockers(access: &Access) -> Result<(), Failure> {
     if moves.paused {
         output::eprint(format_args!("waiting: moves are paused (`quartet plan --resume`)"));
     }
-    moves.blocked.iter().for_each(|why| output::eprint(format_args!("waiting: {why}")));
+    for why in &moves.blocked {
+        output::eprint(format_args!("waiting: {why}"));
+    }
     Ok(())
 }
 

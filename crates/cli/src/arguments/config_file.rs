@@ -102,7 +102,10 @@ pub(super) fn bare_value(rest: &str) -> String {
     let value = rest.split('#').next().unwrap_or_default().trim();
     // TOML also writes integers as 1_000 or 0x10.
     let integer = value.parse::<Value>().ok().and_then(|value| value.as_integer());
-    integer.filter(|_| value.contains(['_', 'x'])).map_or_else(|| value.to_owned(), |it| it.to_string())
+    match integer {
+        Some(integer) if value.contains(['_', 'x']) => integer.to_string(),
+        _ => value.to_owned(),
+    }
 }
 
 /// A bare path or name without its comment, which begins at a `#` after white space.

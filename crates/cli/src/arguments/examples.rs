@@ -294,7 +294,9 @@ mod tests {
     /// Collects a command and all its subcommands.
     fn all(command: &Command, found: &mut Vec<Command>) {
         found.push(command.clone());
-        command.get_subcommands().for_each(|below| all(below, found));
+        for below in command.get_subcommands() {
+            all(below, found);
+        }
     }
 
     #[test]

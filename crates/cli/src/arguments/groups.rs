@@ -27,7 +27,7 @@ const NODE_OPTIONS: Groups = &[
     ("TLS", "tls peer-"),
 ];
 
-/// The same for the options that the other commands share.
+/// The beginnings of the names of the options that commands other than `start` share.
 const CLIENT_OPTIONS: Groups =
     &[("Consistency", "consistency session max-staleness meta acks"), ("Source server", "source-")];
 
@@ -56,7 +56,10 @@ pub(super) fn apply(command: Command) -> Command {
 }
 
 fn with_heading(option: Arg, groups: Groups) -> Arg {
-    let name = option.get_long().filter(|_| option.get_help_heading().is_none()).unwrap_or_default();
+    if option.get_help_heading().is_some() {
+        return option;
+    }
+    let name = option.get_long().unwrap_or_default();
     match groups.iter().find(|(_, starts)| starts.split(' ').any(|start| name.starts_with(start))) {
         Some((heading, _)) => option.help_heading(*heading),
         None => option,

@@ -154,11 +154,12 @@ impl<'a> Choice<'a> {
                 others.join(", ")
             )
         });
-        let newest_backup = sources.backups().next_back().filter(|_| self.backup.is_none());
+        let newest_backup = if self.backup.is_none() { sources.backups().next_back() } else { None };
         let damage = newest_backup.and_then(|backup| backup.manifest.as_ref().err());
         let damage = damage
             .map(|why| format!("warning: using the archive, although the newest backup may be later: {why}"));
-        let ahead = ClockNote::near(sources.clock_notes(cluster), at).filter(|_| is_by_clock).map(|note| {
+        let note = if is_by_clock { ClockNote::near(sources.clock_notes(cluster), at) } else { None };
+        let ahead = note.map(|note| {
             let condition = if at < note.clock() { " and the difference already existed" } else { "" };
             format!(
                 "warning: the cluster's time was about {} s ahead of the archiver's clock at {}, and --time was taken as the cluster's time; if you took it from a clock{condition}, the state lacks the latest writes, and you need about --time {}",

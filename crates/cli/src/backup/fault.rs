@@ -48,7 +48,7 @@ impl Fault {
         Fault::new(if is_full { Kind::Outage } else { Kind::Rejection }, why)
     }
 
-    /// The same fault, after a description of what has failed.
+    /// Puts a description of what has failed before the reason.
     pub(super) fn during(self, what: &str) -> Fault {
         Fault { why: format!("{what}: {}", self.why), ..self }
     }

@@ -54,8 +54,11 @@ impl<'a> Predecessor<'a> {
     ) -> Result<Predecessor<'a>, Failure> {
         let mut loaded = match source {
             Source::Backup(backup) => Loaded::of_backup(sources, backup)?,
-            Source::Chain(chain) => match chain.base().filter(|_| !is_direct) {
-                Some(base) if base.shards.iter().map(|file| file.bytes).sum::<u64>() >= LARGE_BASE_BYTES => {
+            Source::Chain(chain) => match chain.base() {
+                Some(base)
+                    if !is_direct
+                        && base.shards.iter().map(|file| file.bytes).sum::<u64>() >= LARGE_BASE_BYTES =>
+                {
                     let keys = base.shards.iter().map(|file| file.keys).sum();
                     return Ok(Predecessor { cluster, at: Timestamp(base.at), keys });
                 }

@@ -28,7 +28,9 @@ impl<T: Send + 'static> Prefetch<T> {
     ) -> Prefetch<T> {
         let positions = 0..items.len();
         let mut shares: Vec<Vec<I>> = (0..threads.min(items.len())).map(|_| Vec::new()).collect();
-        items.into_iter().enumerate().for_each(|(at, item)| shares[at % threads].push(item));
+        for (at, item) in items.into_iter().enumerate() {
+            shares[at % threads].push(item);
+        }
         let work = Arc::new(work);
         let start = |share: Vec<I>| {
             let work = work.clone();
@@ -55,7 +57,9 @@ impl<T> Drop for Prefetch<T> {
     /// The threads must remove their temporary files before the process ends.
     fn drop(&mut self) {
         let threads: Vec<JoinHandle<()>> = self.threads.drain(..).map(|(_, thread)| thread).collect();
-        threads.into_iter().for_each(|thread| drop(thread.join()));
+        for thread in threads {
+            drop(thread.join());
+        }
     }
 }
 

@@ -89,10 +89,9 @@ fn of_location(
     let restored = choice.load(progress, |mut loaded, progress| {
         Ok((loaded.restore(data, options, progress)?, loaded.origin))
     })?;
-    choice
-        .remarks(time.is_some() && converted.is_none())
-        .iter()
-        .for_each(|remark| progress.eprint(format_args!("{remark}")));
+    for remark in choice.remarks(time.is_some() && converted.is_none()) {
+        progress.eprint(format_args!("{remark}"));
+    }
     Ok(restored)
 }
 
@@ -124,10 +123,9 @@ fn of_data_dirs(
             time::exact(earliest)
         )),
     })?;
-    [skipped, warnings(inspected.findings())]
-        .concat()
-        .iter()
-        .for_each(|warning| progress.eprint(format_args!("warning: {warning}")));
+    for warning in [skipped, warnings(inspected.findings())].concat() {
+        progress.eprint(format_args!("warning: {warning}"));
+    }
     if !inspected.findings().is_complete() && !accept_partial {
         return Err(rejected(
             "the data may be incomplete, so nothing was restored; add the directories of other nodes, or accept that with --accept-partial",
@@ -142,10 +140,9 @@ fn of_data_dirs(
 /// What may be missing.
 fn warnings(findings: &Findings) -> Vec<String> {
     let mut by_reason: BTreeMap<&str, Vec<String>> = BTreeMap::new();
-    findings
-        .missing_shards
-        .iter()
-        .for_each(|(shard, why)| by_reason.entry(why).or_default().push(shard.to_string()));
+    for (shard, why) in &findings.missing_shards {
+        by_reason.entry(why).or_default().push(shard.to_string());
+    }
     let shards = by_reason
         .iter()
         .map(|(why, shards)| format!("the keys of these shards are missing: {}; {why}", shards.join(", ")));

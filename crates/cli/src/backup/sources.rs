@@ -73,7 +73,7 @@ pub(super) struct Newest<'a> {
     pub(super) source: &'a Source,
 }
 
-/// See the module documentation.
+/// What a location can restore: its backups and the chains of its archives.
 pub(super) struct Sources {
     store: Arc<dyn Store>,
     wanted: Wanted,

@@ -134,9 +134,9 @@ fn a_file_of_another_log_index_fails_verification_despite_its_checksum() {
 #[test]
 fn keep_counts_and_removes_only_readable_backups_of_the_same_cluster() {
     for location in locations() {
-        (1..)
-            .zip(["old", "old", "new", "new", "new", "new"])
-            .for_each(|(hour, cluster)| location.make(hour, cluster));
+        for (hour, cluster) in (1..).zip(["old", "old", "new", "new", "new", "new"]) {
+            location.make(hour, cluster);
+        }
         location.change(&name(3), MANIFEST, Vec::clear);
         let mut repository = location.open();
         assert_eq!(prune(&mut *repository, &name(6), "new", 2).unwrap(), 3);
@@ -237,9 +237,13 @@ fn a_manifest_with_impossible_values_is_rejected() {
 #[test]
 fn newer_backups_without_a_manifest_are_reported_as_skipped() {
     for location in locations() {
-        (1..=4).for_each(|hour| location.make(hour, "a"));
+        for hour in 1..=4 {
+            location.make(hour, "a");
+        }
         let incomplete = [1, 3, 4].map(|hour| format!("{}/{MANIFEST}", name(hour)));
-        incomplete.iter().for_each(|file| location.store().remove(file).unwrap());
+        for file in &incomplete {
+            location.store().remove(file).unwrap();
+        }
         let skipped = StoredBackups::find(&location.store()).unwrap().skipped;
         assert_eq!(skipped, [4, 3].map(|hour| format!("{}/", name(hour))));
     }
@@ -253,7 +257,9 @@ fn a_cluster_narrows_the_backups_and_a_location_may_have_none() {
             sources.newest_backup().map(|backup| backup.dir.clone())
         };
         assert!(newest(None).unwrap_err().message.unwrap().contains("no backup"));
-        [(1, "a"), (2, "a"), (3, "b")].into_iter().for_each(|(hour, cluster)| location.make(hour, cluster));
+        for (hour, cluster) in [(1, "a"), (2, "a"), (3, "b")] {
+            location.make(hour, cluster);
+        }
         assert_eq!([None, Some("a")].map(|it| newest(it).unwrap()), [3, 2].map(|hour| name(hour) + "/"));
         assert!(newest(Some("c")).unwrap_err().message.unwrap().contains("only of a, b"));
     }
@@ -263,9 +269,9 @@ fn a_cluster_narrows_the_backups_and_a_location_may_have_none() {
 fn only_directories_with_files_are_subdirectories() {
     for location in locations() {
         let store = location.store();
-        ["a/1/x", "a/2/x", "a-b/1/x", "file", "z/x"]
-            .iter()
-            .for_each(|it| store.put(&format!("top/{it}"), b"").unwrap());
+        for it in ["a/1/x", "a/2/x", "a-b/1/x", "file", "z/x"] {
+            store.put(&format!("top/{it}"), b"").unwrap();
+        }
         let mut found = store.subdirectories("top/").unwrap();
         found.sort();
         assert_eq!(found, ["a", "a-b", "z"]);

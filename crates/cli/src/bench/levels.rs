@@ -21,9 +21,9 @@ pub(super) fn run(arguments: &Levels) -> Result<Exit, Failure> {
     let access = &arguments.shared.access;
     let view = cluster_status(access)?;
     let (local_tags, remote_tags) = select_tags(&view, view.node);
-    let node = view.nodes.iter().find(|node| node.id == view.node);
-    let Some(node) = node.filter(|_| !local_tags.is_empty() || !remote_tags.is_empty()) else {
-        return Err(scenario_failed("the cluster is not ready; run `quartet wait` first".to_owned()));
+    let node = match view.nodes.iter().find(|node| node.id == view.node) {
+        Some(node) if !local_tags.is_empty() || !remote_tags.is_empty() => node,
+        _ => return Err(scenario_failed("the cluster is not ready; run `quartet wait` first".to_owned())),
     };
     let connector = connect::connector(access)?;
     let options = Options {

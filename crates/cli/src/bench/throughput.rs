@@ -26,7 +26,9 @@ pub(super) fn run(arguments: &Bench) -> Result<Exit, Failure> {
         }
         Protocol::Etcd { serializable } => *serializable = arguments.serializable,
     }
-    if let Some(view) = view.filter(|_| arguments.follow_slots) {
+    if arguments.follow_slots
+        && let Some(view) = view
+    {
         options.leaders = slot_leaders(&view);
     }
     let results = measure(arguments, &target, &options).map_err(scenario_failed)?;

@@ -86,9 +86,10 @@ impl<R: BufRead> InputLines<R> {
             // In UTF-16 an LF byte may not be a line ending, so the whole input is read at once.
             let is_whole = !std::mem::replace(&mut self.has_begun, true)
                 && text::is_utf16(self.from.fill_buf().map_err(read_error)?);
-            let read = match is_whole {
-                true => self.from.read_to_end(&mut bytes),
-                false => self.from.read_until(b'\n', &mut bytes),
+            let read = if is_whole {
+                self.from.read_to_end(&mut bytes)
+            } else {
+                self.from.read_until(b'\n', &mut bytes)
             };
             if read.map_err(read_error)? == 0 {
                 return Ok(None);

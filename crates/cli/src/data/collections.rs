@@ -27,9 +27,15 @@ pub(super) fn print(executor: &Executor, key: &[u8], format: Format) -> Result<b
     };
     let mut out = Vec::new();
     match (rows, width) {
-        (rows, Some(width)) => cells(rows).chunks(width).for_each(|row| format.add_row(row, &mut out)),
+        (rows, Some(width)) => {
+            for row in cells(rows).chunks(width) {
+                format.add_row(row, &mut out);
+            }
+        }
         (Reply::Array(entries), None) => {
-            entries.into_iter().for_each(|entry| format.add_row(&cells(entry), &mut out))
+            for entry in entries {
+                format.add_row(&cells(entry), &mut out);
+            }
         }
         (_, None) => return Ok(false),
     }

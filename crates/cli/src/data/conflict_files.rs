@@ -51,7 +51,7 @@ pub(crate) fn run(arguments: &Conflicts) -> Result<Exit, Failure> {
     let is_gone =
         |node: &NodeStatus| node.state != "up" && (node.leaving == "removed" || node.replaced_by.is_some());
     for node in view.nodes.iter().filter(|node| !is_gone(node)) {
-        for why in read_node(arguments, (&view, node), &connector, &mut merged)? {
+        for why in read_node(arguments, &view, node, &connector, &mut merged)? {
             output::eprint(format_args!("cannot read all records of node {}: {why}", node.id));
             is_complete = false;
         }
@@ -60,16 +60,18 @@ pub(crate) fn run(arguments: &Conflicts) -> Result<Exit, Failure> {
         output::eprint(format_args!("no conflict records were found"));
     }
     merged.print()?;
-    match is_complete {
-        true => Ok(Exit::Done),
-        false => Err(Failure::new(Exit::Unreachable, "the list may be incomplete")),
+    if is_complete {
+        Ok(Exit::Done)
+    } else {
+        Err(Failure::new(Exit::Unreachable, "the list may be incomplete"))
     }
 }
 
 /// Adds a node's records. Returns what could not be read.
 fn read_node(
     arguments: &Conflicts,
-    (view, node): (&Status, &NodeStatus),
+    view: &Status,
+    node: &NodeStatus,
     connector: &Connector,
     merged: &mut Merged,
 ) -> Result<Vec<String>, Failure> {
@@ -205,10 +207,9 @@ fn quoted(word: &[u8]) -> String {
     let mut text = String::from('"');
     for chunk in word.utf8_chunks() {
         text += &escape(&chunk.valid().replace('\\', "\\\\").replace('"', "\\\""));
-        chunk
-            .invalid()
-            .iter()
-            .for_each(|byte| write!(text, "\\x{byte:02x}").expect("writing to a string cannot fail"));
+        for byte in chunk.invalid() {
+            write!(text, "\\x{byte:02x}").expect("writing to a string cannot fail");
+        }
     }
     text + "\""
 }

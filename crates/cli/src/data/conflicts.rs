@@ -15,8 +15,9 @@ use quartet_client::operations;
 use std::os::unix::ffi::OsStrExt;
 
 pub(crate) fn run(arguments: &Conflicts) -> Result<Exit, Failure> {
-    let Some(key) = arguments.key.as_ref().filter(|_| !arguments.all) else {
-        return super::conflict_files::run(arguments);
+    let key = match &arguments.key {
+        Some(key) if !arguments.all => key,
+        _ => return super::conflict_files::run(arguments),
     };
     let command = operations::conflicts(key.as_bytes());
     let key = key.to_string_lossy();

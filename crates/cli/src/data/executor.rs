@@ -55,7 +55,9 @@ impl Executor {
 
     pub(crate) fn perform(&self, command: Result<Command, Error>) -> Result<Answer, Failure> {
         let answer = self.client.perform(command?)?;
-        if let Some(achieved) = answer.achieved.as_ref().filter(|_| self.has_meta) {
+        if self.has_meta
+            && let Some(achieved) = &answer.achieved
+        {
             output::eprint(format_args!("{}", meta(achieved)));
         }
         Ok(answer)

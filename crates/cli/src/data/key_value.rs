@@ -175,16 +175,17 @@ pub(crate) fn cas(arguments: &Cas) -> Result<Exit, Failure> {
     };
     let command = operations::cas(arguments.key.as_bytes(), expected, new.as_bytes());
     let executor = Executor::of(&arguments.options)?;
-    match executor.perform(command)?.took_effect()? {
-        true => Ok(Exit::Done),
-        false => Err(Failure::new(
+    if executor.perform(command)?.took_effect()? {
+        Ok(Exit::Done)
+    } else {
+        Err(Failure::new(
             Exit::Rejected,
             format!(
                 "key {:?} {}; nothing was changed",
                 arguments.key,
                 if arguments.absent { "already exists" } else { "does not have the expected value" }
             ),
-        )),
+        ))
     }
 }
 

@@ -19,7 +19,9 @@ pub(crate) fn run(arguments: &Keys) -> Result<Exit, Failure> {
     let format = Format::of_stdout(arguments.null);
     each_page(&client, wanted.as_deref(), |keys| {
         let mut out = Vec::new();
-        keys.iter().for_each(|key| format.add_key(key, &mut out));
+        for key in keys {
+            format.add_key(key, &mut out);
+        }
         output::print_bytes(&out)
     })?;
     Ok(Exit::Done)
@@ -28,10 +30,7 @@ pub(crate) fn run(arguments: &Keys) -> Result<Exit, Failure> {
 /// Converts an argument to a pattern. An argument with `*`, `?` or `[` is already a pattern; any
 /// other is a prefix.
 fn pattern(wanted: &[u8]) -> Vec<u8> {
-    match wanted.iter().any(|byte| b"*?[".contains(byte)) {
-        true => wanted.to_vec(),
-        false => prefix_pattern(wanted),
-    }
+    if wanted.iter().any(|byte| b"*?[".contains(byte)) { wanted.to_vec() } else { prefix_pattern(wanted) }
 }
 
 /// The format of keys and values on stdout.
@@ -104,7 +103,9 @@ pub(crate) fn shell_quoted(bytes: &[u8]) -> String {
             let mut formatted = "$'".to_owned();
             for chunk in bytes.utf8_chunks() {
                 formatted.push_str(&escape(&chunk.valid().replace('\\', "\\\\").replace('\'', "\\'")));
-                chunk.invalid().iter().for_each(|byte| formatted.push_str(&format!("\\x{byte:02x}")));
+                for byte in chunk.invalid() {
+                    formatted.push_str(&format!("\\x{byte:02x}"));
+                }
             }
             formatted + "'"
         }

@@ -133,10 +133,7 @@ impl DemoCluster {
 
     /// Fails if the user has interrupted the demonstration (Ctrl-C).
     pub(super) fn check_interrupted(&self) -> Result<(), Failure> {
-        match self.stop.load(Ordering::Relaxed) {
-            true => Err(Failure::bad_input("interrupted")),
-            false => Ok(()),
-        }
+        if self.stop.load(Ordering::Relaxed) { Err(Failure::bad_input("interrupted")) } else { Ok(()) }
     }
 }
 

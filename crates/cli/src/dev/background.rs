@@ -56,9 +56,10 @@ pub(super) fn start(arguments: &Dev) -> Result<Exit, Failure> {
         plan.trust_certificates().map_err(DevError)?;
     }
     description.announce_addresses(&plan);
-    match arguments.json {
-        true => output::print_json(line.trim_end())?,
-        false => announce(&plan, description.first(), arguments, true)?,
+    if arguments.json {
+        output::print_json(line.trim_end())?;
+    } else {
+        announce(&plan, description.first(), arguments, true)?;
     }
     Ok(Exit::Done)
 }
@@ -108,9 +109,10 @@ pub(super) fn stop(arguments: &Dev) -> Result<Exit, Failure> {
         output::eprint(format_args!("no cluster is running in {dir}"));
         return Ok(Exit::Done);
     };
-    let process = Pid::from_raw(pid).filter(|_| pid > 0);
-    let result = process.map(|process| kill_process(process, Signal::TERM));
-    if let Some(Err(error)) = result {
+    if let Some(process) = Pid::from_raw(pid)
+        && pid > 0
+        && let Err(error) = kill_process(process, Signal::TERM)
+    {
         return Err(Failure::bad_input(format!("cannot stop process {pid}: {error}")));
     }
     let end = Instant::now() + STOP_TIMEOUT;

@@ -93,8 +93,12 @@ impl Cluster {
                 // The user did not ask for these ports, so they must not prevent the start.
                 let [standalone, sentinel] =
                     node.optional_ports().map(|(.., port)| availability::is_port_free(&node, port));
-                node.standalone = node.standalone.filter(|_| standalone);
-                node.sentinel = node.sentinel.filter(|_| sentinel);
+                if !standalone {
+                    node.standalone = None;
+                }
+                if !sentinel {
+                    node.sentinel = None;
+                }
             }
             cluster.nodes.push(Node { plan: node, process: None });
         }
@@ -312,12 +316,13 @@ impl Cluster {
             }
         };
         node.process = None;
-        match status.success() {
-            true => Ok(()),
-            false => Err(DevError(format!(
+        if status.success() {
+            Ok(())
+        } else {
+            Err(DevError(format!(
                 "node {id} exited with an error ({status}); {}",
                 last_log_line(&node.plan.log)
-            ))),
+            )))
         }
     }
 

@@ -136,11 +136,10 @@ pub(crate) fn run(arguments: &Dev) -> Result<Exit, Failure> {
         layout.ok_or_else(|| Failure::bad_input("cannot read the id of the cluster"))?.cluster.to_string();
     let description = description(&cluster, id);
     description.announce_addresses(cluster.plan());
-    match arguments.json {
-        true => output::print_json(
-            serde_json::to_string(&description).expect("strings and numbers are valid JSON"),
-        )?,
-        false => announce(cluster.plan(), description.first(), arguments, false)?,
+    if arguments.json {
+        output::print_json(serde_json::to_string(&description).expect("strings and numbers are valid JSON"))?;
+    } else {
+        announce(cluster.plan(), description.first(), arguments, false)?;
     }
     while !stop.load(Ordering::Relaxed) {
         for exit in cluster.exits() {
@@ -256,9 +255,10 @@ pub(super) fn announce_dashboard(plan: &Plan, node: u64) {
 pub(super) fn announce(plan: &Plan, first: u64, arguments: &Dev, is_detached: bool) -> Result<(), Failure> {
     let program = shell_quoted(plan.program.as_os_str());
     let stop = format!("{program} dev --stop --data {}", shell_quoted(plan.data.as_os_str()));
-    match is_detached {
-        true => output::eprint(format_args!("the cluster is ready; to stop it: {stop}")),
-        false => output::eprint(format_args!("the cluster is ready; Ctrl-C stops it")),
+    if is_detached {
+        output::eprint(format_args!("the cluster is ready; to stop it: {stop}"));
+    } else {
+        output::eprint(format_args!("the cluster is ready; Ctrl-C stops it"));
     }
     if !plan.verbose {
         output::eprint(format_args!("logs are in {}", plan.data.join("node-*.log").display()));

@@ -18,7 +18,7 @@ const PEER_OFFSET: u16 = 200;
 /// The distance from a node's RESP port to its standalone port, which is 7379 by default. It is not
 /// round, because a second cluster on the machine usually is a round distance away.
 const STANDALONE_OFFSET: u16 = 378;
-/// The same to its sentinel port.
+/// The distance from a node's RESP port to its sentinel port.
 const SENTINEL_OFFSET: u16 = 448;
 
 /// The validity of the nodes' certificate, which each start renews.
@@ -90,7 +90,7 @@ pub struct NodePlan {
     pub peer: String,
     /// `HOST:PORT` of the standalone port, if the node opens it.
     pub standalone: Option<String>,
-    /// The same of the sentinel port.
+    /// `HOST:PORT` of the sentinel port, if the node opens it.
     pub sentinel: Option<String>,
     /// Its data directory.
     pub data: PathBuf,

@@ -159,7 +159,9 @@ pub(super) fn run(command: &[OsString]) -> io::Result<u8> {
                 // Once the command has exited, the signal is meant for what it has left behind.
                 let mut targets = tree.child().map_or_else(|| tree.processes(), |child| vec![child]);
                 targets.retain(|pid| !is_for_group || group_of(*pid) != group);
-                targets.into_iter().for_each(|pid| _ = kill_process(pid, FORWARDED[usize::from(place)]));
+                for pid in targets {
+                    _ = kill_process(pid, FORWARDED[usize::from(place)]);
+                }
             }
             Err(error) if matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::Interrupted) => {}
             // The holder is gone.

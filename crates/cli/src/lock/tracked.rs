@@ -102,7 +102,9 @@ mod tests {
         let orphans = descendants.list(None);
         assert!(orphans.len() == 2 && orphans.contains(&grandchild), "{orphans:?}");
         assert!(descendants.may_have_orphans(false));
-        orphans.into_iter().for_each(|pid| _ = kill_process(pid, Signal::KILL));
+        for pid in orphans {
+            _ = kill_process(pid, Signal::KILL);
+        }
         let deadline = Instant::now() + Duration::from_secs(60);
         while descendants.may_have_orphans(false) {
             assert!(Instant::now() < deadline, "{:?} are still known", descendants.known);

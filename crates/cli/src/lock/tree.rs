@@ -93,7 +93,9 @@ impl Tree {
     }
 
     pub(super) fn signal_all(&mut self, signal: Signal) {
-        self.processes().into_iter().for_each(|pid| _ = kill_process(pid, signal));
+        for pid in self.processes() {
+            _ = kill_process(pid, signal);
+        }
     }
 
     /// The child, if it runs, and all other descendants of this process.

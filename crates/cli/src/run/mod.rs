@@ -79,9 +79,10 @@ pub(crate) fn run(arguments: &Run) -> Result<Exit, Failure> {
     drop(sender);
     let mut records: Vec<Record> = Vec::new();
     for record in receiver {
-        match arguments.json {
-            true => output::print_json(record.json())?,
-            false => output::print(format_args!("{}", record.result_line()))?,
+        if arguments.json {
+            output::print_json(record.json())?;
+        } else {
+            output::print(format_args!("{}", record.result_line()))?;
         }
         if let Some(history) = &mut history {
             history.add(&record)?;

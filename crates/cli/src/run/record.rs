@@ -28,7 +28,7 @@ pub(crate) struct SentRequest {
     pub(crate) request: Request,
     /// The time of sending, since the run began.
     pub(crate) sent: Duration,
-    /// The same by this machine's clock, since the Unix epoch.
+    /// The time of sending by this machine's clock, since the Unix epoch.
     pub(crate) sent_at_ms: u64,
     pub(crate) took: Duration,
 }

@@ -49,7 +49,9 @@ fn a_backup_under_load_is_consistent_and_restores_to_a_cluster_of_any_size() {
         vec!["SADD", "set", "m"],
         vec!["ZADD", "board", "1.5", "ann"],
     ];
-    still.iter().for_each(|words| drop(client.execute(words).expect("written")));
+    for words in &still {
+        drop(client.execute(words).expect("written"));
+    }
     assert_eq!(idempotent_incr(&cluster.node(1).resp), Reply::Int(1));
     let backups = cluster.dir.path().join("backups");
     let to = backups.to_str().expect("a UTF-8 path").to_owned();
@@ -137,7 +139,9 @@ fn a_backup_under_load_is_consistent_and_restores_to_a_cluster_of_any_size() {
 fn a_corrupt_backup_file_is_reported_and_not_restored() {
     let cluster = TestCluster::start(1);
     let client = cluster.client();
-    (0..100).for_each(|key| drop(client.execute(&["SET", &format!("k{key}"), "v"]).expect("written")));
+    for key in 0..100 {
+        drop(client.execute(&["SET", &format!("k{key}"), "v"]).expect("written"));
+    }
     let backups = cluster.dir.path().join("backups");
     let backup = made(&cluster.quartet(&["backup", backups.to_str().expect("a UTF-8 path")]));
     let file = backup.join(

@@ -18,7 +18,7 @@ fn cart(cluster: &TestCluster, name: &str, shape: Shape, node: u64, session: &st
     Cart::of(name, shape, pinned(cluster, node, session))
 }
 
-/// The same, in a session that stays at its node.
+/// A cart in a session that stays at its node.
 fn cart_that_stays(cluster: &TestCluster, name: &str, shape: Shape, node: u64, session: &str) -> Cart {
     Cart::of(name, shape, pinned(cluster, node, session).that_stays(true))
 }

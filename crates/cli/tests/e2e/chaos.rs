@@ -82,7 +82,9 @@ fn the_history_of_partitions_with_stable_reads_passes_the_check_command() {
         let mut partitions = Vec::new();
         for lone in 1..=3 {
             load.wait_for_ops(4 * PROGRESS_OPS);
-            cluster.ids().into_iter().filter(|id| *id != lone).for_each(|other| hosts.cut(lone, other));
+            for other in cluster.ids().into_iter().filter(|id| *id != lone) {
+                hosts.cut(lone, other);
+            }
             let began_ns = load.started.elapsed().as_nanos() as u64;
             load.wait_for_ops(8 * PROGRESS_OPS);
             partitions.push((lone.to_string(), began_ns..load.started.elapsed().as_nanos() as u64));
@@ -200,7 +202,9 @@ fn wall_clocks_jump_back_and_forth_while_a_node_is_killed() {
     let library = libfaketime().expect("this test needs the Debian package libfaketime");
     let dir = tempfile::tempdir().expect("a temporary directory");
     let clock = |id: u64| dir.path().join(format!("clock-{id}"));
-    (1..=3).for_each(|id| set_clock(&clock(id), 0));
+    for id in 1..=3 {
+        set_clock(&clock(id), 0);
+    }
     let host = |id: u64| Host {
         address: "127.0.0.1".to_owned(),
         launcher: vec![

@@ -152,7 +152,9 @@ fn whole_records_outlive_the_log_and_a_crash_and_are_listed_once() {
     let long = "v".repeat(1_000);
     lone.ok(&format!(r#"SET@causal "{{t}} \xff" "\x00{long}""#));
     majority.ok(r#"SET "{t} \xff" theirs"#);
-    [&mut lone, &mut majority].into_iter().for_each(|socket| socket.ok("SELECT 3"));
+    for socket in [&mut lone, &mut majority] {
+        socket.ok("SELECT 3");
+    }
     assert_eq!(
         [lone.call("HSET@causal cart f mine"), majority.call("HSET cart f theirs")],
         [Reply::Int(1), Reply::Int(1)]
@@ -178,7 +180,9 @@ fn whole_records_outlive_the_log_and_a_crash_and_are_listed_once() {
         (1..=3).all(|node| replica(node).snapshot >= resolved)
     });
     cluster.kill_all(&[1, 2, 3]);
-    (1..=3).for_each(|node| cluster.restart(node).expect("it starts"));
+    for node in 1..=3 {
+        cluster.restart(node).expect("it starts");
+    }
     cluster.wait_for_service();
 
     let listed = |cluster: &TestCluster, more: &[&str], code: i32| {

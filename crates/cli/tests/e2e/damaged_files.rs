@@ -90,7 +90,9 @@ fn recover(cluster: &mut TestCluster) -> String {
 #[ignore = "ci: starts processes"]
 fn a_damaged_snapshot_on_each_node_heals_without_an_operator() {
     let mut cluster = with_snapshots(3);
-    NODES.into_iter().for_each(|id| flip(&cluster, id, id - 1));
+    for id in NODES {
+        flip(&cluster, id, id - 1);
+    }
     start(&mut cluster, &NODES);
     cluster.wait_for_service();
     assert_increments(&cluster, [3; 3]);

@@ -377,7 +377,9 @@ fn faults_require_the_flag_and_the_password() {
     assert_eq!(request(&http, "GET", "/admin/faults", &basic, b"").status, 200);
     assert!(Socket::connect(&resp).error("DEBUG RELOAD").starts_with("NOAUTH"));
     let mut client = Socket::log_in(&resp, "default", "sesame");
-    ["SET k v", "DEBUG RELOAD", "DEBUG SLEEP 0.001"].into_iter().for_each(|line| client.ok(line));
+    for line in ["SET k v", "DEBUG RELOAD", "DEBUG SLEEP 0.001"] {
+        client.ok(line);
+    }
     assert_eq!(client.call("GET k"), Reply::bulk("v"));
     for line in ["RELOAD NOSAVE", "SLEEP", "SLEEP -1", "SLEEP nan", "SLEEP 11", "OBJECT k"] {
         assert!(client.error(&format!("DEBUG {line}")).starts_with("ERR "), "{line}");

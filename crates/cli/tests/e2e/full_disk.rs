@@ -10,7 +10,9 @@ use std::process::Command;
 
 /// Waits for that.
 fn disk_is(cluster: &TestCluster, word: &str) {
-    (1..=3).for_each(|id| cluster.until(id, word, |view| view.disk == word));
+    for id in 1..=3 {
+        cluster.until(id, word, |view| view.disk == word);
+    }
 }
 
 #[test]
@@ -99,7 +101,9 @@ fn nodes_start_and_serve_reads_on_a_completely_full_file_system() {
                 }
             }
             let ballast = disk.fill();
-            (1..=3).for_each(|id| cluster.restart(id).expect("the process starts"));
+            for id in 1..=3 {
+                cluster.restart(id).expect("the process starts");
+            }
             cluster.wait_for_service();
             disk_is(&cluster, state);
             let found = cluster.client().get("kept").expect("reads are served").expect("it is there");

@@ -36,7 +36,7 @@ fn client_impact(records: &[Record], span: &Range<Duration>) -> String {
     let mut gap_ns = 0;
     let mut failed = 0;
     for record in records.iter().filter(|record| span.contains(&Duration::from_nanos(record.invoke_ns))) {
-        let Some(at) = record.return_ns.filter(|_| record.status == Status::Ok) else {
+        let (Some(at), Status::Ok) = (record.return_ns, &record.status) else {
             failed += 1;
             continue;
         };
@@ -91,7 +91,9 @@ fn soak_a_cluster_grows_to_ten_nodes_and_shrinks_under_faults() {
             nodes.insert(node, cluster.spawn(node, &[FAULTS, "--join", &cluster.address(0, 200)]));
             are_up(node + 1);
         }
-        (after..before).for_each(|node| drop(quartet(&format!("drain {} --no-wait", node + 1))));
+        for node in after..before {
+            drop(quartet(&format!("drain {} --no-wait", node + 1)));
+        }
         quartet("plan --resume");
         if before == 1 {
             settles(); // a single replica survives no kill
@@ -108,7 +110,9 @@ fn soak_a_cluster_grows_to_ten_nodes_and_shrinks_under_faults() {
         are_up(before.max(after));
         settles();
         let moved_mib = (of_first + received(&cluster, 0..before.max(after)) - counted) >> 20;
-        (after..before).for_each(|node| drop(quartet(&format!("leave {}", node + 1))));
+        for node in after..before {
+            drop(quartet(&format!("leave {}", node + 1)));
+        }
         let span = begun..load.started.elapsed();
         let at_rest: Value =
             serde_json::from_str(&quartet("bench --load put --keys 300 --no-fill --for 2s --json"))

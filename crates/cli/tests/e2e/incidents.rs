@@ -39,7 +39,9 @@ fn doctor_leads_to_a_write_that_was_lost_in_a_partition() {
     assert!(stdout(&listed).starts_with("SET price 5\n"), "{}", stdout(&listed));
 
     cluster.kill_all(&[1, 2, 3, 4, 5]);
-    (1..=5).for_each(|node| cluster.restart(node).expect("it starts"));
+    for node in 1..=5 {
+        cluster.restart(node).expect("it starts");
+    }
     until("the note is back", || stdout(&cluster.quartet(&["doctor"])).contains("at least 1 acknowledged"));
 }
 
@@ -101,7 +103,9 @@ fn doctor_leads_to_the_script_that_has_delayed_other_clients() {
     assert!(waited_s >= 1.0 && web::metric(&http, "quartet_request_execution_seconds_total") < waited_s);
     wait_for_log(&cluster, leader, &format!("a command from a client of node {own} ran for"));
 
-    (1..=5).for_each(|node| cluster.socket(node).ok("SLOWLOG RESET"));
+    for node in 1..=5 {
+        cluster.socket(node).ok("SLOWLOG RESET");
+    }
     assert!(!stdout(&cluster.quartet(&["doctor"])).contains("EVAL"));
 }
 
@@ -133,7 +137,9 @@ fn doctor_leads_to_what_fills_the_memory() {
     // The list has the higher weight, and the hash uses more memory.
     let numbers = (0..20_000).map(|number| number.to_string());
     client.call_words(&["RPUSH", "numbers"].map(String::from).into_iter().chain(numbers).collect::<Vec<_>>());
-    (0..100).for_each(|field| drop(client.call(&format!("HSET pages {field} {}", "x".repeat(4_000)))));
+    for field in 0..100 {
+        drop(client.call(&format!("HSET pages {field} {}", "x".repeat(4_000))));
+    }
     let sizes =
         ["numbers", "pages"].map(|key| client.text(&format!("MEMORY USAGE {key}")).parse::<u64>().unwrap());
     assert!(sizes[0] < 120_000 && (400_000..440_000).contains(&sizes[1]), "{sizes:?}");
@@ -176,7 +182,9 @@ fn the_log_names_flushes_and_changes_of_settings() {
     let mut client = cluster.socket(2);
     client.ok("FLUSHALL");
     wait_for_log(&cluster, 2, "(user `default`) has sent FLUSHALL");
-    ["SELECT 3", "FLUSHDB", "SELECT 4", "MULTI"].into_iter().for_each(|line| client.ok(line));
+    for line in ["SELECT 3", "FLUSHDB", "SELECT 4", "MULTI"] {
+        client.ok(line);
+    }
     for line in ["FLUSHDB", "FLUSHALL bogus", "EXEC", "FLUSHALL@eventual"] {
         client.call(line);
     }

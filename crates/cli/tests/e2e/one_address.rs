@@ -124,7 +124,9 @@ fn lost_shards_are_recovered_one_by_one_through_one_node() {
     let pair = pairs.max_by_key(|pair| shared(pair).len()).expect("a pair");
     let lost = shared(&pair);
     assert!(lost.len() > 1, "six shards have more pairs than four nodes: {status}");
-    pair.iter().rev().for_each(|node| drop(nodes.remove(*node as usize - 1)));
+    for node in pair.iter().rev() {
+        drop(nodes.remove(*node as usize - 1));
+    }
     until("doctor names the loss", || {
         stdout(&run_admin(&cluster, &["doctor"])).contains("[shard_quorum_lost]")
     });

@@ -132,13 +132,17 @@ fn a_pipeline_survives_a_majority_paused_for_more_than_half_of_its_deadline() {
     stream.write_all(warm.as_bytes()).expect("sent");
     assert_eq!(answer(), "+OK");
     assert!((0..COMMANDS).all(|_| answer() == "$-1"));
-    (2..=3).for_each(|id| cluster.pause(id));
+    for id in 2..=3 {
+        cluster.pause(id);
+    }
     // The node reads all commands at once, and can start only the first few.
     let commands: String = (0..SETS).map(|n| format!("SET k{n} v\r\n")).collect();
     stream.write_all(commands.as_bytes()).expect("sent");
     // The length of the fault: just over half of the deadline.
     std::thread::sleep(Duration::from_secs(21));
-    (2..=3).for_each(|id| cluster.resume(id));
+    for id in 2..=3 {
+        cluster.resume(id);
+    }
     for n in 0..SETS {
         assert_eq!(answer(), "+OK", "command {n}");
     }

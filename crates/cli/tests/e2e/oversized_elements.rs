@@ -44,7 +44,9 @@ fn assert_whole(socket: &mut Socket) {
     for (line, byte, len) in LONG {
         assert!(socket.call(line) == Reply::bulk(vec![byte; len]), "{line}");
     }
-    (0..20).for_each(|key| assert_eq!(socket.call(&format!("GET key:{key}")), Reply::bulk(key.to_string())));
+    for key in 0..20 {
+        assert_eq!(socket.call(&format!("GET key:{key}")), Reply::bulk(key.to_string()));
+    }
     assert_eq!(socket.call("HGET doc after"), Reply::bulk("snapshot"));
     assert_eq!(socket.call("LINDEX {doc}list 2"), Reply::bulk("last"));
     assert_eq!(socket.call("XLEN {c}stream"), Reply::Int(1));

@@ -135,7 +135,9 @@ fn a_node_with_a_wrong_secret_is_not_ready_but_one_without_peers_is() {
     let right = file(&cluster, "right");
     let wrong = file(&cluster, "wrong");
     let mut nodes = [0, 1, 2].map(|node| Some(spawn(&cluster, node, &["--cluster-secret-file", &right])));
-    (0..3).for_each(|node| cluster.until(node, "service", hears_all));
+    for node in 0..3 {
+        cluster.until(node, "service", hears_all);
+    }
     nodes[2] = None;
     nodes[2] = Some(spawn(&cluster, 2, &["--cluster-secret-file", &wrong]));
     cluster.until(2, "a wait for leaders", |status| status["catching_up"] != 0);

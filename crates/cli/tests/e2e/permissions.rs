@@ -52,8 +52,11 @@ fn assert_denied(user: &mut Socket, row: &Row, why: &str) {
         assert!(user.error(&call).starts_with("NOPERM"), "{call} in MULTI");
         assert!(user.error("EXEC").starts_with("EXECABORT"), "{call} in MULTI");
     }
+    if row.name == "eval" {
+        return;
+    }
     // Without keys, in one shard, and at the sequencer.
-    for keys in ["0", "1 allowed", "3 allowed allowed2 allowed3"].iter().filter(|_| row.name != "eval") {
+    for keys in ["0", "1 allowed", "3 allowed allowed2 allowed3"] {
         let error = user.error(&format!("EVAL {SCRIPT} {keys} {call}"));
         let never_runs = row.flags.contains(&"noscript") || !matches!(row.family, Family::Data(_));
         assert!(

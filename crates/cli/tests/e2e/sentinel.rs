@@ -79,7 +79,9 @@ fn a_master_that_is_cut_off_sends_its_clients_away() {
 /// Connects, and sends these commands.
 fn client(address: &str, lines: &[&str]) -> Socket {
     let mut socket = Socket::connect(address);
-    lines.iter().for_each(|line| assert!(!socket.call(line).is_error(), "{line}"));
+    for line in lines {
+        assert!(!socket.call(line).is_error(), "{line}");
+    }
     socket
 }
 
@@ -102,7 +104,9 @@ fn a_node_without_the_majority_closes_only_plain_connections() {
     kept.push(client(&address, &["PING", "SELECT 0", "GET@eventual k"]));
     let mut late = client(&address, &["SUBSCRIBE news"]);
     assert_eq!(late.try_reply(), None, "a new connection that stays plain is closed too");
-    kept.iter_mut().for_each(|socket| assert_eq!(socket.call("ECHO open"), Reply::bulk("open")));
+    for socket in &mut kept {
+        assert_eq!(socket.call("ECHO open"), Reply::bulk("open"));
+    }
 }
 
 #[test]

@@ -112,7 +112,9 @@ fn an_endless_script_returns_the_error_of_its_budget_and_causes_no_election() {
     let mut clients: Vec<Socket> = (1..=2).map(|node| Socket::connect(&cluster.node(node).resp)).collect();
     let before = settled_terms(&mut cluster);
     // The second script waits at the leader behind the first, beyond the default deadline.
-    clients.iter_mut().for_each(|client| client.send_words(&["EVAL", ENDLESS, "1", "k"]));
+    for client in &mut clients {
+        client.send_words(&["EVAL", ENDLESS, "1", "k"]);
+    }
     for client in &mut clients {
         let reply = client.reply();
         assert!(matches!(&reply, Reply::Error(text) if text.contains("exceeded its budget")), "{reply:?}");

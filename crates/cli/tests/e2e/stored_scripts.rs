@@ -15,7 +15,7 @@ redis.register_function{function_name='read', flags={'no-writes'},
 const MISSING_SHA: &str = "0123456789012345678901234567890123456789";
 
 /// Sends a line in which `CMD` is the command and `SCRIPT` its first argument.
-fn run(node: &mut Socket, line: &str, (command, script): (&str, &str)) -> Reply {
+fn run(node: &mut Socket, line: &str, command: &str, script: &str) -> Reply {
     let line = line.replace("CMD", command);
     node.call_words(
         &line.split(' ').map(|word| if word == "SCRIPT" { script } else { word }).collect::<Vec<_>>(),
@@ -71,11 +71,11 @@ fn stored_scripts_return_what_eval_returns() {
     ];
     let mut loader = cluster.socket(1);
     for (number, lines) in scenarios.into_iter().enumerate() {
-        let replies = |call| {
+        let replies = |(command, script)| {
             let mut node = cluster.socket(2);
             assert_eq!(node.call("SET k 41"), Reply::OK);
             let mut replies: Vec<Reply> =
-                lines.iter().map(|line| comparable(run(&mut node, line, call))).collect();
+                lines.iter().map(|line| comparable(run(&mut node, line, command, script))).collect();
             replies.push(cluster.socket(2).call("GET k"));
             replies
         };
@@ -98,14 +98,14 @@ fn stored_scripts_return_what_eval_returns() {
     let mut node = cluster.socket(3);
     let write = load(&mut loader, INCREMENT, "read-only");
     for line in ["CMD@sequential SCRIPT 1 k", "WITH k sequential DO CMD SCRIPT 1 k"] {
-        assert_error(&run(&mut node, line, ("EVALSHA", MISSING_SHA)), "NOSCRIPT");
-        assert_error(&run(&mut node, line, ("EVALSHA", "short")), "NOSCRIPT");
-        assert_error(&run(&mut node, line, ("FCALL", "missing")), "ERR Function not found");
+        assert_error(&run(&mut node, line, "EVALSHA", MISSING_SHA), "NOSCRIPT");
+        assert_error(&run(&mut node, line, "EVALSHA", "short"), "NOSCRIPT");
+        assert_error(&run(&mut node, line, "FCALL", "missing"), "ERR Function not found");
         assert_error(
-            &run(&mut node, line, ("FCALL_RO", "increment")),
+            &run(&mut node, line, "FCALL_RO", "increment"),
             "ERR Can not execute a script with write",
         );
-        assert_error(&run(&mut node, line, ("EVALSHA_RO", &write)), "ERR Write commands are not allowed");
+        assert_error(&run(&mut node, line, "EVALSHA_RO", &write), "ERR Write commands are not allowed");
     }
     let Reply::Array(commands) = node.call("COMMAND") else { panic!("no list of commands") };
     let is_listed = |name: String| {
@@ -132,21 +132,21 @@ fn a_resent_call_of_a_stored_script_applies_once() {
     let cluster = cluster();
     let mut nodes = [1, 2, 3].map(|id| cluster.socket(id));
     let sha = load(&mut nodes[0], INCREMENT, "resent");
-    for call in [("EVALSHA", sha.as_str()), ("FCALL", "increment")] {
+    for (command, script) in [("EVALSHA", sha.as_str()), ("FCALL", "increment")] {
         for number in 1..=2 {
             let line = format!("WITH CMD linearizable ID CMD:{number} DO CMD SCRIPT 1 CMD");
             for node in nodes.iter_mut().rev() {
-                assert_eq!(run(node, &line, call), Reply::Int(number), "{call:?}");
+                assert_eq!(run(node, &line, command, script), Reply::Int(number), "{command} {script}");
             }
         }
-        assert_eq!(nodes[0].call_words(&["GET", call.0]), Reply::bulk("2"));
+        assert_eq!(nodes[0].call_words(&["GET", command]), Reply::bulk("2"));
     }
 
     // After NOSCRIPT a client sends the source with the same ID.
     let line = "WITH k linearizable ID fallback:1 DO CMD SCRIPT 1 k";
-    assert_error(&run(&mut nodes[1], line, ("EVALSHA", MISSING_SHA)), "NOSCRIPT");
-    assert_eq!(run(&mut nodes[1], line, ("EVAL", &format!("{INCREMENT} -- resent"))), Reply::Int(1));
-    assert_eq!(run(&mut nodes[2], line, ("EVALSHA", &sha)), Reply::Int(1));
+    assert_error(&run(&mut nodes[1], line, "EVALSHA", MISSING_SHA), "NOSCRIPT");
+    assert_eq!(run(&mut nodes[1], line, "EVAL", &format!("{INCREMENT} -- resent")), Reply::Int(1));
+    assert_eq!(run(&mut nodes[2], line, "EVALSHA", &sha), Reply::Int(1));
 
     let client = cluster.client().at(Level::Sequential);
     for (words, result) in [(["EVALSHA", &sha, "1", "k"], 2), (["FCALL", "increment", "1", "k"], 3)] {
@@ -178,11 +178,14 @@ fn a_script_that_cannot_be_read_is_not_reported_as_missing() {
         (!reply.is_error()).then(|| "node 3 still serves reads".to_owned())
     };
     cluster.wait_until(TIMEOUT, has_lease).expect("the quorum is lost");
-    for call in [("EVALSHA", sha.as_str()), ("FCALL", "increment")] {
-        assert_error(&run(&mut node, "WITH k sequential DEADLINE 200 DO CMD SCRIPT 1 k", call), "NOQUORUM");
-        assert_error(&run(&mut node, "CMD SCRIPT 1 k", call), "CLUSTERDOWN");
+    for (command, script) in [("EVALSHA", sha.as_str()), ("FCALL", "increment")] {
+        assert_error(
+            &run(&mut node, "WITH k sequential DEADLINE 200 DO CMD SCRIPT 1 k", command, script),
+            "NOQUORUM",
+        );
+        assert_error(&run(&mut node, "CMD SCRIPT 1 k", command, script), "CLUSTERDOWN");
         node.call("MULTI");
-        assert_error(&run(&mut node, "CMD SCRIPT 1 k", call), "CLUSTERDOWN");
+        assert_error(&run(&mut node, "CMD SCRIPT 1 k", command, script), "CLUSTERDOWN");
         assert_error(&node.call("EXEC"), "EXECABORT");
     }
 }

@@ -337,7 +337,9 @@ fn a_paused_node_commits_nothing_for_a_user_that_was_revoked_meanwhile() {
         until("the shard has a leader", || majority.call(&format!("DEL {key}")) == Reply::Int(0));
     }
 
-    writers.iter_mut().zip(0..).for_each(|(writer, n)| writer.send(&format!("SET key{n} v")));
+    for (writer, n) in writers.iter_mut().zip(0..) {
+        writer.send(&format!("SET key{n} v"));
+    }
     administrator.send("ACL SETUSER ann on");
     operator.send("CONFIG SET cluster-name mine");
     std::thread::scope(|scope| {

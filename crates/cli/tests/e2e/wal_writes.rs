@@ -22,7 +22,9 @@ fn a_node_fsyncs_each_batch_where_seccomp_refuses_durable_writes() {
     let syncs = || std::fs::metadata(&counted).expect("the start has fsyncs").len();
     let before = syncs();
     let mut socket = cluster.socket(1);
-    (0..50).for_each(|value| socket.ok(&format!("SET key {value}")));
+    for value in 0..50 {
+        socket.ok(&format!("SET key {value}"));
+    }
     assert!(syncs() >= before + 50);
 }
 

@@ -69,7 +69,9 @@ fn all_watchers_get_the_same_changes_through_faults_and_membership_changes() {
     let watch =
         |node| Running::start(&cluster.address(node, 0), &["watch", "w/", "--initial", "--deadline", "30s"]);
     let early: Vec<Running> = (0..3).map(watch).collect();
-    early.iter().for_each(|watch| assert_eq!([watch.json(), watch.json()][1]["event"], "synced"));
+    for watch in &early {
+        assert_eq!([watch.json(), watch.json()][1]["event"], "synced");
+    }
 
     let client = cluster.client(0..4);
     let rounds = Arc::new(AtomicU64::new(0));
@@ -110,7 +112,9 @@ fn all_watchers_get_the_same_changes_through_faults_and_membership_changes() {
     let exported: BTreeMap<_, _> =
         lines.filter_map(|line| Some((line["key"].as_str()?.to_owned(), line["value"].clone()))).collect();
     let (copies, changes): (Vec<_>, Vec<_>) = early.iter().chain([&late]).map(follow).unzip();
-    copies.iter().for_each(|copy| assert_eq!(*copy, exported));
+    for copy in &copies {
+        assert_eq!(*copy, exported);
+    }
     assert!(changes[0] == changes[1] && changes[0] == changes[2] && changes[0].ends_with(&changes[3]));
     let ids: BTreeSet<_> = changes[0].iter().map(|change| change["id"].as_str()).collect();
     assert!(ids.len() == changes[0].len() && changes[3].len() > 100);

@@ -14,7 +14,9 @@ fn ints<const N: usize>(numbers: [i64; N]) -> Reply {
 
 fn multi(socket: &mut Socket, commands: &[&str]) -> Reply {
     socket.ok("MULTI");
-    commands.iter().for_each(|line| assert!(!socket.call(line).is_error(), "{line}"));
+    for line in commands {
+        assert!(!socket.call(line).is_error(), "{line}");
+    }
     socket.call("EXEC")
 }
 

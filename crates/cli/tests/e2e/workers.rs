@@ -43,7 +43,9 @@ fn node_wide_commands_cover_all_workers() {
         clients.rotate_left(1);
         let [one, two, three] = &mut clients;
         assert_eq!(one.text("CONFIG RESETSTAT"), "OK");
-        (0..100).for_each(|key| assert_eq!(two.text(&format!("INCR k{key}")), round.to_string()));
+        for key in 0..100 {
+            assert_eq!(two.text(&format!("INCR k{key}")), round.to_string());
+        }
         let info = three.text("INFO");
         for line in ["quartet_cores:3\r", "db0:keys=100,", "answers_linearizable:100\r"] {
             assert!(info.contains(line), "{line} is not in {info}");
@@ -99,7 +101,9 @@ fn monitoring_pauses_no_worker_and_sees_every_earlier_command() {
         LATENCY LATEST,LATENCY HISTOGRAM,MEMORY STATS,MODULE LIST,SENTINEL MASTERS,QUARTET STATUS,QUARTET PLAN,\
         QUARTET SETTINGS,QUARTET DOCTOR,QUARTET REPLICA k1,QUARTET RELAY 1 QUARTET ACTIVITY";
     for client in &mut clients {
-        routine.split(',').for_each(|line| assert!(!client.text(line).starts_with("ERR"), "{line}"));
+        for line in routine.split(',') {
+            assert!(!client.text(line).starts_with("ERR"), "{line}");
+        }
     }
     for page in ["status", "members", "nodes", "activity", "slowlog", "doctor", "replicas/a", "replicas/b"] {
         assert_eq!(get(&format!("/admin/{page}")).status, 200, "{page}");
@@ -175,7 +179,9 @@ fn a_cross_shard_script_uses_a_large_value_of_other_workers() {
     }
     let push =
         "EVAL \"redis.call('incr', KEYS[2]) return redis.call('rpush', KEYS[1], 'job')\" 2 queue count";
-    clients.iter_mut().for_each(|client| client.send(push));
+    for client in &mut clients {
+        client.send(push);
+    }
     let mut lengths = clients.each_mut().map(Socket::next_text);
     lengths.sort_by_key(|length| length.parse::<usize>().ok());
     assert_eq!(lengths, [1, 2, 3].map(|more| (elements + more).to_string()));

@@ -86,9 +86,9 @@ fn less_common_commands_reply_as_in_redis() {
     let mut query = |line: &str| -> redis::Value {
         let mut words = line.split(' ');
         let mut command = redis::cmd(words.next().expect("a word"));
-        words.for_each(|word| {
+        for word in words {
             command.arg(word);
-        });
+        }
         command.query(&mut connection).unwrap_or_else(|error| panic!("{line}: {error}"))
     };
     let int = redis::Value::Int;
@@ -133,9 +133,9 @@ fn less_common_commands_reply_as_in_redis() {
     {
         let mut words = line.split(' ');
         let mut command = redis::cmd(words.next().expect("a word"));
-        words.for_each(|word| {
+        for word in words {
             command.arg(word);
-        });
+        }
         // Some return an error, as in Redis. None breaks the connection.
         let _answer: RedisResult<redis::Value> = command.query(&mut connection);
     }

@@ -110,7 +110,9 @@ fn a_disconnect_is_noticed_wherever_it_falls_in_a_pipeline() {
     // The end of the stream is behind more data than the socket buffers hold.
     let mut client = connect(&cluster, 1, 0);
     client.send("BLPOP jobs 0");
-    (0..3).for_each(|_| client.send_words(&[b"SET".as_slice(), b"after", &vec![b'x'; 7 << 20]]));
+    for _ in 0..3 {
+        client.send_words(&[b"SET".as_slice(), b"after", &vec![b'x'; 7 << 20]]);
+    }
     drop(client);
     until("the node drops the client", || is_only_client(&mut observer));
     assert_eq!(observer.call("EXISTS after"), Reply::Int(0));
@@ -126,7 +128,9 @@ fn a_disconnect_is_noticed_wherever_it_falls_in_a_pipeline() {
     let mut client = connect(&cluster, 1, 0);
     client.send("BLPOP jobs 0");
     let writes = MAX_CONNECTION_REQUEST_BYTES / (1 << 20) + 2;
-    (0..writes).for_each(|_| client.send_words(&[b"SET".as_slice(), b"large", &vec![b'x'; 1 << 20]]));
+    for _ in 0..writes {
+        client.send_words(&[b"SET".as_slice(), b"large", &vec![b'x'; 1 << 20]]);
+    }
     assert!(matches!(client.reply(), Reply::Error(text) if text.starts_with("UNBLOCKED too much")));
     assert!((0..writes).all(|_| !client.reply().is_error()));
 
@@ -148,7 +152,9 @@ fn a_long_freeze_of_the_node_does_not_count_as_unread_replies() {
     });
     std::thread::sleep(Duration::from_millis(300));
     cluster.pause(1);
-    clients.iter_mut().for_each(|client| client.send("MULTI\nSET a 1\nSET b 1\nEXEC\nPING"));
+    for client in &mut clients {
+        client.send("MULTI\nSET a 1\nSET b 1\nEXEC\nPING");
+    }
     std::thread::sleep(Duration::from_secs(125));
     cluster.resume(1);
     for client in &mut clients {

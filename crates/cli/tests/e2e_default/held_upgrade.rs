@@ -51,7 +51,9 @@ fn one_member_holds_a_new_cluster_and_its_backups_at_the_previous_version() {
     let _others = [0, 1].map(|node| cluster.spawn(node, &options));
     let holder = cluster.command(2, &options).env("QUARTET_HOLD_UPGRADE", "true").spawn();
     let holder = Process(holder.expect("it starts"));
-    (0..3).for_each(|node| wait_for_protocol(&cluster, node, OLDEST));
+    for node in 0..3 {
+        wait_for_protocol(&cluster, node, OLDEST);
+    }
     let status: Value =
         serde_json::from_slice(&cluster.quartet(2, &["status", "--json"]).stdout).expect("JSON");
     assert_eq!(notes(&cluster), json!([["upgrade_held", [status["node"]]]]));
@@ -59,7 +61,9 @@ fn one_member_holds_a_new_cluster_and_its_backups_at_the_previous_version() {
 
     drop(holder);
     let _restarted = cluster.spawn(2, &options);
-    (0..3).for_each(|node| wait_for_protocol(&cluster, node, NEWEST));
+    for node in 0..3 {
+        wait_for_protocol(&cluster, node, NEWEST);
+    }
     assert_eq!(notes(&cluster), json!([]));
     let finished = back_up(&cluster);
 

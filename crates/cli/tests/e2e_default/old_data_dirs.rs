@@ -262,7 +262,9 @@ fn data_dirs_of_the_first_release_open_intact_and_accept_writes() {
         FIRST.wait_for_reply(1, line, expected);
     }
     for node in 2..=3 {
-        KEPT.iter().for_each(|(line, expected)| FIRST.wait_for_reply(node, line, expected));
+        for (line, expected) in KEPT {
+            FIRST.wait_for_reply(node, line, expected);
+        }
     }
     FIRST.wait_for_reply(2, &format!("WITH seen causal AFTER {TOKEN} DO GET seen"), "by a session");
     assert!(
@@ -308,7 +310,9 @@ fn prepared_transactions_of_protocol_12_end_atomically_and_release_their_keys() 
     assert_eq!(first_reply(3, "STRLEN committed-snapshot-padding:21"), "600000");
     assert_eq!(first_reply(3, "EXISTS aborted-snapshot-padding:63"), "0");
 
-    (1..=3).for_each(|node| PREPARED.wait_until_ready(node));
+    for node in 1..=3 {
+        PREPARED.wait_until_ready(node);
+    }
     for (key, _) in keys() {
         PREPARED.call(3, &format!("APPEND {key} +plain")).expect("the key is writable");
     }
@@ -348,7 +352,9 @@ fn replayed(data: &Path, last: [u64; 2]) -> [StateMachine; 2] {
 
 fn apply(shard: &mut StateMachine, entry: Option<&LogEntry>) -> Applied {
     let mut bytes = Vec::new();
-    entry.into_iter().for_each(|entry| entry.put(&mut bytes));
+    if let Some(entry) = entry {
+        entry.put(&mut bytes);
+    }
     shard.apply(&bytes)
 }
 
@@ -379,7 +385,9 @@ fn replayed_with(
         for run in log.entries.iter().filter(|entry| Some(entry.index) > marked && entry.index.0 <= last) {
             // A change of the configuration is an empty entry for the state machine.
             let data = if run.kind == EntryKind::Normal { run.data.clone() } else { run.data.slice(..0) };
-            proto::entry_run::entries(&data).for_each(|entry| step(&mut shard, entry.as_ref()));
+            for entry in proto::entry_run::entries(&data) {
+                step(&mut shard, entry.as_ref());
+            }
         }
         shard
     })
@@ -449,7 +457,9 @@ fn assert_resolved_as_recorded(stored: &Stored, dir: &Path) {
         };
         listing.lines().map(loss).collect::<BTreeSet<_>>()
     };
-    (1..=5).for_each(|node| stored.wait_until_resolved(node));
+    for node in 1..=5 {
+        stored.wait_until_resolved(node);
+    }
     assert_eq!(comparable(&stored.quartet(&["export"])), comparable(&recorded("export.jsonl")));
     let expected = losses(&recorded("conflicts.jsonl"));
     let listed = || losses(&stored.quartet(&["conflicts", "--all", "--json"]));
@@ -502,7 +512,9 @@ fn large_values_of_protocol_16_open_whole() {
 fn five_data_dirs_of_protocol_14_open_whole() {
     let dir = FIVE_NODES.unpack();
     let _nodes = FIVE_NODES.start(dir.path(), [2, 1, 1, 2, 1]);
-    (1..=5).for_each(|node| FIVE_NODES.wait_until_resolved(node));
+    for node in 1..=5 {
+        FIVE_NODES.wait_until_resolved(node);
+    }
     for node in 1..=5 {
         for (lines, expected) in KEPT_BY_FIVE_NODES {
             FIVE_NODES.wait_for_reply(node, lines, expected);

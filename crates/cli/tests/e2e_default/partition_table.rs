@@ -317,8 +317,12 @@ fn an_eventual_write_is_held_by_a_node_that_reaches_no_replica() {
         frontend.set(&locks[index], "theirs", patient("linearizable")).expect("written");
     }
     heal(&mut cluster);
-    keys.iter().for_each(|key| settles(&cluster, key, Some("held")));
-    locks.iter().for_each(|key| settles(&cluster, key, Some("theirs")));
+    for key in &keys {
+        settles(&cluster, key, Some("held"));
+    }
+    for key in &locks {
+        settles(&cluster, key, Some("theirs"));
+    }
     // The node with the hint learns a little later that the write is resolved.
     let held = |cluster: &cli::dev::Cluster| match cluster.view(HOLDER) {
         Ok(view) => (view.hints > 0).then(|| format!("{} hints are held", view.hints)),

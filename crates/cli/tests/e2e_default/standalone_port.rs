@@ -45,7 +45,9 @@ fn a_node_is_one_server_on_its_standalone_port_and_a_cluster_on_its_main_port() 
         }
         assert!(client.text("CLUSTER NONSENSE").contains("unknown subcommand"));
         client.send("MULTI\nCLUSTER NODES\nMSET a 1 b 2");
-        (0..3).for_each(|_| assert!(!client.reply().is_error()));
+        for _ in 0..3 {
+            assert!(!client.reply().is_error());
+        }
         assert_eq!(client.call("EXEC"), Reply::Array(vec![Reply::error(DISABLED), Reply::OK]));
     }
     assert_eq!(main.call("AUTH sesame"), Reply::OK);

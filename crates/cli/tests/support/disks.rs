@@ -42,7 +42,7 @@ impl LoopDisk {
         LoopDisk::formatted(dir, "mkfs.ext4")
     }
 
-    /// The same with the file system that this program makes.
+    /// Makes and mounts a disk with the file system that the program `mkfs` makes.
     pub(crate) fn formatted(dir: &Path, mkfs: &str) -> LoopDisk {
         let image = dir.join("disk.img");
         let mount = dir.join("disk");

@@ -35,12 +35,12 @@ impl TestCluster {
         TestCluster::start_with(nodes, |_| {})
     }
 
-    /// The same, with further flags for each node.
+    /// Starts this many nodes with further flags for each, and waits until they serve.
     pub(crate) fn with_flags(nodes: usize, flags: &[&str]) -> TestCluster {
         TestCluster::start_with(nodes, |plan| plan.flags.extend(flags.iter().map(Into::into)))
     }
 
-    /// The same, with changes to the plan.
+    /// Starts this many nodes with changes to the plan, and waits until they serve.
     pub(crate) fn start_with(nodes: usize, change: impl FnOnce(&mut Plan)) -> TestCluster {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let ports = Ports::take();
@@ -89,7 +89,7 @@ impl TestCluster {
         self.client_with(Duration::from_secs(30))
     }
 
-    /// The same, with another deadline.
+    /// A client that has all addresses and this deadline.
     pub(crate) fn client_with(&self, deadline: Duration) -> Client {
         let options = Options { deadline, ..Options::default() };
         Client::connect_with(&self.addresses(), self.plan().connector(), options).expect("a client")
@@ -154,7 +154,7 @@ impl TestCluster {
         self.quartet_with_input(arguments, b"")
     }
 
-    /// The same, with bytes on its stdin.
+    /// Runs `quartet` with these arguments, `--at` this cluster's node 1, and `input` on its stdin.
     pub(crate) fn quartet_with_input(&self, arguments: &[&str], input: &[u8]) -> Output {
         let mut command = Command::new(QUARTET);
         command.arg(arguments[0]).args(["--at", &self.node(1).resp]).args(&arguments[1..]);

@@ -57,8 +57,8 @@ impl Mixed {
         Mixed::start_with(addresses, password, PAUSE)
     }
 
-    /// The same, with another pause between two operations of one thread, for a test that takes
-    /// long.
+    /// Starts the threads against these addresses, with this pause between two operations of one
+    /// thread, for a test that takes long.
     pub(crate) fn start_with(addresses: &[String], password: Option<&str>, pause: Duration) -> Mixed {
         let stop = Arc::<AtomicBool>::default();
         let done = Arc::<AtomicU64>::default();
@@ -138,15 +138,12 @@ impl Worker {
                 continue;
             };
             count += 1;
-            match self.operation(open, count) {
-                true => {
-                    done.fetch_add(1, Ordering::Relaxed);
-                    std::thread::sleep(self.pause);
-                }
-                false => {
-                    connection = None;
-                    self.life += 1;
-                }
+            if self.operation(open, count) {
+                done.fetch_add(1, Ordering::Relaxed);
+                std::thread::sleep(self.pause);
+            } else {
+                connection = None;
+                self.life += 1;
             }
         }
         self.records

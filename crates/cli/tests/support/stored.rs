@@ -11,9 +11,10 @@ use tempfile::TempDir;
 
 /// The data directories, backup, archive and export of a cluster of release 4c70e215.
 pub(crate) const WEAK_ARCHIVE: &str = "weak-4c70e215.tar.gz";
-/// The same of release 8c176bfe.
+/// The data directories, backup, archive and export of a cluster of release 8c176bfe.
 pub(crate) const PARTS_ARCHIVE: &str = "weak-8c176bfe.tar.gz";
-/// The same of release 8c176bfe, with values above 8 MiB.
+/// The data directories, backup, archive and export of a cluster of release 8c176bfe, with values
+/// above 8 MiB.
 pub(crate) const LARGE_ARCHIVE: &str = "large-8c176bfe.tar.gz";
 
 pub(crate) fn unpack(archive: &str) -> TempDir {

@@ -137,9 +137,10 @@ impl Admin {
             self.handle(from, message, host, now);
         }
         for (from, number, reply) in std::mem::take(&mut self.completed) {
-            match from == host.me() {
-                true => self.finish(number, reply, host, now),
-                false => host.send(from, AdminMessage::Reply { number, reply }),
+            if from == host.me() {
+                self.finish(number, reply, host, now);
+            } else {
+                host.send(from, AdminMessage::Reply { number, reply });
             }
         }
         let overdue: Vec<u64> =
@@ -151,7 +152,7 @@ impl Admin {
         for (client, request) in requests {
             match request {
                 Request::Relay { to, client: address, words } => {
-                    self.relay(client, (to, address, words), host, now);
+                    self.relay(client, to, address, words, host, now);
                 }
                 Request::Everywhere { words, gathered } => self.fan_outs.push(client, words, gathered),
                 Request::Doctor if self.waiting.len() < MAX_DOCTOR_REQUESTS => self.waiting.push(client),
@@ -198,7 +199,9 @@ impl Admin {
     fn relay(
         &mut self,
         client: Client,
-        (to, address, words): (NodeId, String, Vec<Bytes>),
+        to: NodeId,
+        address: String,
+        words: Vec<Bytes>,
         host: &mut impl Host,
         now: Mono,
     ) {
@@ -218,9 +221,10 @@ impl Admin {
     fn send(&mut self, pending: Pending, client: String, words: Vec<Bytes>, host: &mut impl Host) {
         let number = self.next_number;
         self.next_number = number.wrapping_add(1);
-        match pending.to == host.me() {
-            true => self.begin_here(Caller { node: pending.to, client: &client }, number, &words, host),
-            false => host.send(pending.to, AdminMessage::Request { number, client, words }),
+        if pending.to == host.me() {
+            self.begin_here(Caller { node: pending.to, client: &client }, number, &words, host);
+        } else {
+            host.send(pending.to, AdminMessage::Request { number, client, words });
         }
         self.pending.insert(number, pending);
     }
@@ -255,7 +259,9 @@ impl Admin {
                     let json =
                         |it: Survey| serde_json::to_vec(&it.report()).expect("the report serializes to JSON");
                     let reply = survey.map(json).map_or_else(|| Reply::error(NO_STATUS), Reply::bulk);
-                    clients.into_iter().for_each(|client| host.reply(client, reply.clone()));
+                    for client in clients {
+                        host.reply(client, reply.clone());
+                    }
                 }
             }
         }
@@ -270,7 +276,9 @@ impl Admin {
         let Some(mut check) = self.check.take() else { return };
         let earlier = std::mem::replace(&mut check.survey, json_in(own).and_then(Survey::new).ok());
         if let Some(survey) = &mut check.survey {
-            earlier.iter().for_each(|earlier| survey.follow(earlier));
+            if let Some(earlier) = &earlier {
+                survey.follow(earlier);
+            }
             for to in survey.others().into_iter().map(NodeId) {
                 match check_route(to, host) {
                     Ok(()) => self.request_status(to, now + STATUS_TIMEOUT, host),

@@ -165,7 +165,9 @@ fn both_ends_reject_commands_that_are_not_listed_or_too_long() {
 #[test]
 fn a_member_that_does_not_reply_holds_few_requests_for_a_limited_time() {
     let mut test = Test::new();
-    (0..=MAX_RELAYED_COMMANDS).for_each(|_| test.relay(2, "QUARTET STATUS"));
+    for _ in 0..=MAX_RELAYED_COMMANDS {
+        test.relay(2, "QUARTET STATUS");
+    }
     test.fails_with("TRYAGAIN ");
     test.relay(3, "QUARTET STATUS");
     assert_eq!(test.requests().len(), MAX_RELAYED_COMMANDS + 1);
@@ -178,7 +180,9 @@ fn a_member_that_does_not_reply_holds_few_requests_for_a_limited_time() {
 #[test]
 fn clients_that_arrive_during_a_health_check_share_the_next_one() {
     let mut test = Test::new();
-    (0..MAX_DOCTOR_REQUESTS + 2).for_each(|_| test.ask(Request::Doctor));
+    for _ in 0..MAX_DOCTOR_REQUESTS + 2 {
+        test.ask(Request::Doctor);
+    }
     test.fails_with("TRYAGAIN ");
     test.reply_with(&Cluster::of(3));
     assert_eq!(test.reports(), [""]);

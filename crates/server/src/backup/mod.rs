@@ -218,7 +218,7 @@ impl Manifest {
         Manifest::parse_up_to(versions::FORMAT_WITH_PROTOCOL, bytes, place)
     }
 
-    /// The same for the base of an archive.
+    /// Parses the manifest of an archive's base.
     ///
     /// # Errors
     /// The manifest is damaged or has a newer format.

@@ -62,7 +62,7 @@ pub fn restore(
     create(manifest, &mut |file| read(from, file), data, options, each)
 }
 
-/// The same with any source of the manifest's shards.
+/// Restores a backup as `restore` does, from any source of the manifest's shards.
 pub(super) fn create(
     mut manifest: Manifest,
     load: &mut LoadShard<'_>,

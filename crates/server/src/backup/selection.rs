@@ -6,7 +6,7 @@ use proto::database::{self, Database};
 use proto::ids::Slot;
 use std::ops::RangeInclusive;
 
-/// See the module documentation. The default keeps every key.
+/// The keys that a restore keeps. The default keeps every key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Selection {
     /// Only the keys of these hash slots are kept.

@@ -102,7 +102,9 @@ impl Source {
     /// Has the first node that replies choose a new time, and sends it to the others in parallel,
     /// so that a hanging node cannot make them miss it. Returns whether any node replied.
     fn take_snapshot(&mut self) -> Result<bool, SourceError> {
-        self.nodes.iter_mut().for_each(Node::release);
+        for node in &mut self.nodes {
+            node.release();
+        }
         self.unreachable = None;
         let verb = if self.lowest_indexes.is_some() { "BASE" } else { "KEEP" };
         let mut note = |kept| match kept {
@@ -141,7 +143,9 @@ impl Source {
                 let is_recent = |kept: &ShardSnapshot| {
                     lowest.get(kept.shard as usize).is_some_and(|it| kept.index >= *it)
                 };
-                self.states.iter_mut().for_each(|state| state.shards.retain(is_recent));
+                for state in &mut self.states {
+                    state.shards.retain(is_recent);
+                }
             }
             let count = self.states.iter().map(|state| state.count).max().unwrap_or_default();
             if self.shards().len() == count && count > 0 {

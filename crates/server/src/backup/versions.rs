@@ -45,7 +45,7 @@ pub(super) fn supported_manifest(from: &mut dyn Files) -> Result<Manifest, Serve
     supported(from.manifest()?)
 }
 
-/// The same for a manifest that was read.
+/// Returns the manifest, if this build can decode the files of its backup.
 pub(super) fn supported(manifest: Manifest) -> Result<Manifest, ServerError> {
     match protocol(&manifest.settings) {
         Some(version) if version > Versions::OURS.newest => Err(ServerError::new(format!(

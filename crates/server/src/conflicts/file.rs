@@ -50,7 +50,9 @@ impl ConflictFile {
         let (replayed, losses) = Default::default();
         let mut file = ConflictFile { limit_bytes, segments, newest, replayed, losses, metrics };
         file.report_size();
-        Series::ALL.into_iter().for_each(|series| file.load_ids(disk, series));
+        for series in Series::ALL {
+            file.load_ids(disk, series);
+        }
         file.replayed.sort_unstable();
         Ok(file)
     }
@@ -65,7 +67,9 @@ impl ConflictFile {
             let is_durable = disk.sync(&name.to_string()).is_ok();
             let mut first_error = None;
             for chunk in segment::chunks(disk, *name) {
-                self.replayed.extend(chunk.records.iter().filter(|_| is_durable).map(|record| record.id));
+                if is_durable {
+                    self.replayed.extend(chunk.records.iter().map(|record| record.id));
+                }
                 if series == Series::Lost && is_durable {
                     self.losses.add_all(&chunk.records, clock::wall_us() / 1_000);
                 }
@@ -101,14 +105,12 @@ impl ConflictFile {
     ) -> Result<(), DiskError> {
         let headers_bytes = segment::FIRST_BATCH_BYTES + segment::BATCH_HEADER_BYTES;
         let needed_bytes = (headers_bytes + records.iter().map(Stored::len_bytes).sum::<usize>()) as u64;
-        let result =
-            match needed_bytes <= self.limit_bytes / 2 && self.make_room(disk, series, needed_bytes)? {
-                true => self.write(disk, series, records),
-                false => {
-                    super::status::count_dropped(&self.metrics, series, records.len());
-                    Ok(())
-                }
-            };
+        let result = if needed_bytes <= self.limit_bytes / 2 && self.make_room(disk, series, needed_bytes)? {
+            self.write(disk, series, records)
+        } else {
+            super::status::count_dropped(&self.metrics, series, records.len());
+            Ok(())
+        };
         if series == Series::Lost && result.is_ok() {
             self.losses.add_all(records, clock::wall_us() / 1_000);
         }

@@ -101,9 +101,9 @@ impl ConflictQueue {
             self.changed.notify_all();
         }
         self.metrics.conflicts.queued_bytes.set(state.bytes as i64);
-        Series::ALL
-            .into_iter()
-            .for_each(|series| count_dropped(&self.metrics, series, dropped[series as usize]));
+        for series in Series::ALL {
+            count_dropped(&self.metrics, series, dropped[series as usize]);
+        }
     }
 
     /// Waits until the records so far are durable, unless the file cannot be written or the time is
@@ -114,7 +114,8 @@ impl ConflictQueue {
         self.wait_for(state, pushed, timeout)
     }
 
-    /// The same for the values that the tentative journal may release. Usually this takes no lock.
+    /// Waits until the values that the tentative journal may release are durable, unless the file
+    /// cannot be written. Usually this takes no lock.
     pub(crate) fn flush_values(&self) {
         if let push @ 1.. = self.value_push.swap(0, Ordering::Acquire) {
             self.wait_for(locked(&self.state), push, Duration::MAX);

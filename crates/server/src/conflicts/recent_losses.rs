@@ -18,7 +18,9 @@ pub(super) struct RecentLosses(BTreeMap<u64, u64>);
 impl RecentLosses {
     /// Counts these records of lost writes.
     pub(super) fn add_all(&mut self, records: &[Stored], now_ms: u64) {
-        records.iter().filter_map(Stored::decode).for_each(|record| self.add(record.at.wall_ms(), now_ms));
+        for record in records.iter().filter_map(Stored::decode) {
+            self.add(record.at.wall_ms(), now_ms);
+        }
     }
 
     /// A time after `now_ms` counts as now.

@@ -78,7 +78,7 @@ pub(crate) fn is_segment(file: &str) -> bool {
 /// An encoded record.
 #[derive(Clone, Debug)]
 pub(super) struct Stored {
-    /// The same on every replica and in every replay.
+    /// Identifies the record on every replica and in every replay.
     pub id: u64,
     body: Bytes,
 }

@@ -151,7 +151,9 @@ fn a_replay_adds_only_the_records_that_are_new() {
 #[test]
 fn a_torn_tail_is_ignored_and_other_damage_is_reported() {
     let mut node = Node::new();
-    (1..=3).for_each(|number| node.write([lost(number)]));
+    for number in 1..=3 {
+        node.write([lost(number)]);
+    }
     let whole = std::fs::read(node.path(FIRST)).expect("read");
     let batch_bytes = (whole.len() - FIRST_BATCH_BYTES) / 3;
     let listed = |bytes: &[u8]| {
@@ -198,7 +200,9 @@ fn the_limit_drops_routine_records_first_and_counts_all() {
         let files = std::fs::read_dir(node.dir.path()).expect("listed").flatten();
         assert!(files.map(|file| file.metadata().expect("a file").len()).sum::<u64>() <= LIMIT_BYTES);
     };
-    (1..=5).map(lost).chain((6..=40).map(routine)).for_each(&mut append);
+    for record in (1..=5).map(lost).chain((6..=40).map(routine)) {
+        append(record);
+    }
     let numbers = node.listed().0;
     let status = node.status();
     assert!(numbers.starts_with(&[1, 2, 3, 4, 5]) && numbers.ends_with(&[40]) && numbers.len() < 40);
@@ -207,7 +211,9 @@ fn the_limit_drops_routine_records_first_and_counts_all() {
         (RecordCounts { lost: 0, routine: 40 - numbers.len() as u64 }, None)
     );
     assert!(!node.pages()[0].lacks_oldest);
-    (41..=80).map(lost).for_each(&mut append);
+    for record in (41..=80).map(lost) {
+        append(record);
+    }
     append(record(81, Loss::Expired(writes(Database::MAIN, &format!("SET k {}", "v".repeat(200))))));
     let numbers = node.listed().0;
     let status = node.status();

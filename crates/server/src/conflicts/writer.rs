@@ -35,7 +35,9 @@ pub(crate) fn start(queue: Arc<ConflictQueue>) -> std::io::Result<JoinHandle<()>
         // Each round has its own view, so that the thread keeps no file open.
         while writer.round(&mut DataDirDisk::blocking(&queue.dir), ROUND_INTERVAL, || free_bytes(&queue.dir))
         {
-            if let Some(file) = writer.file.as_mut().filter(|_| started.elapsed() > REPLAY_TIME) {
+            if let Some(file) = &mut writer.file
+                && started.elapsed() > REPLAY_TIME
+            {
                 file.end_replay();
             }
         }
@@ -78,7 +80,9 @@ impl Writer {
             _ => {}
         }
         self.is_failing = result.is_err();
-        self.file.iter_mut().for_each(ConflictFile::report_losses);
+        if let Some(file) = &mut self.file {
+            file.report_losses();
+        }
         let is_last = round.is_last;
         self.queue.end_round(round);
         !is_last

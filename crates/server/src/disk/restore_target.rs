@@ -180,7 +180,9 @@ mod tests {
 
     fn dir_with(files: &[&str]) -> tempfile::TempDir {
         let dir = tempfile::tempdir().unwrap();
-        files.iter().for_each(|file| std::fs::write(dir.path().join(file), "x").unwrap());
+        for file in files {
+            std::fs::write(dir.path().join(file), "x").unwrap();
+        }
         dir
     }
 

@@ -177,7 +177,9 @@ mod tests {
                 DiskOp::Read { file: format!("f{id}"), offset: 1, len_bytes: 9 },
             ],
         };
-        (1..=3).for_each(|id| lanes.submit(write(id)));
+        for id in 1..=3 {
+            lanes.submit(write(id));
+        }
         lanes.submit(DiskJob {
             id: JobId(4),
             lane: Lane::Log,

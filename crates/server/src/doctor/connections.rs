@@ -26,15 +26,13 @@ fn connections(Status { node, process, .. }: &Status) -> Option<Finding> {
     if process.clients.saturating_mul(100) < limit.saturating_mul(HIGH_PERCENT) {
         return None;
     }
-    let (kind, mut message) = match process.clients >= limit || is_present(process.incidents.rejection_age_s)
-    {
-        true => (
+    let (kind, mut message) = if process.clients >= limit || is_present(process.incidents.rejection_age_s) {
+        (
             Kind::ConnectionsFull,
             format!("node {node} rejects new clients at its limit of {limit} connections"),
-        ),
-        false => {
-            (Kind::ConnectionsHigh, format!("node {node} has {} of its {limit} connections", process.clients))
-        }
+        )
+    } else {
+        (Kind::ConnectionsHigh, format!("node {node} has {} of its {limit} connections", process.clients))
     };
     let mut remedy = "raise --max-clients";
     if let Some(files) = connections.file_limit {

@@ -109,9 +109,10 @@ fn links(survey: &Survey, found: &mut Vec<Finding>) {
         let is_lossy = |at: &u64, to: &u64| {
             survey.statuses.get(at).and_then(|it| it.member(*to)).is_some_and(|it| it.is_link_lossy)
         };
-        let state = match is_lossy(a, b) || is_lossy(b, a) {
-            true => "bypass their direct link, which has been losing packets",
-            false => "have no direct link",
+        let state = if is_lossy(a, b) || is_lossy(b, a) {
+            "bypass their direct link, which has been losing packets"
+        } else {
+            "have no direct link"
         };
         found.push(Kind::LinkDown.finding(
             pairs.iter().flat_map(|(a, b)| [*a, *b]).collect::<BTreeSet<u64>>(),

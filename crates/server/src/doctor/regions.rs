@@ -7,9 +7,13 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The nodes without a region, if others have one.
 pub(super) fn missing(survey: &Survey) -> Option<Finding> {
     let (without, with): (Vec<_>, Vec<_>) = survey.first().hosts().partition(|host| host.region.is_none());
-    let effect = match without.first().filter(|_| !with.is_empty())?.may_vote {
-        true => "so votes are not spread over regions",
-        false => "which therefore cannot vote",
+    if with.is_empty() {
+        return None;
+    }
+    let effect = if without.first()?.may_vote {
+        "so votes are not spread over regions"
+    } else {
+        "which therefore cannot vote"
     };
     let nodes: Vec<u64> = without.iter().map(|host| host.id).collect();
     let message = format!("there is no region for {}, {effect}", node_list(&nodes));

@@ -36,7 +36,8 @@ impl Driver {
             self.pending_faults.begin(
                 client,
                 command,
-                (&members, self.worker.core.routing().geography()),
+                &members,
+                self.worker.core.routing().geography(),
                 is_allowed,
                 now,
             );
@@ -52,7 +53,9 @@ impl Driver {
             self.runtime.host.show_faults(view);
         }
         for ended in self.pending_faults.ended() {
-            ended.silent.iter().for_each(|node| self.runtime.links.drop_fault_requests(*node));
+            for node in &ended.silent {
+                self.runtime.links.drop_fault_requests(*node);
+            }
             match ended.client {
                 FaultClient::Resp(connection, request) => {
                     let reply = match ended.result {

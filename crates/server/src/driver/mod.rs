@@ -30,7 +30,7 @@ use crate::disk::threads::DiskThreads;
 use crate::error::ServerError;
 use crate::faults::{FaultClient, HeldFaults, PendingFaults, Playground};
 use crate::links::LinkEvent;
-use crate::workers::{Worker, WorkerThreads};
+use crate::workers::{StartedWorkers, Worker, WorkerThreads};
 use discovery::Discovery;
 use metadata::bootstrap::{BootstrapRound, Input as BootstrapInput, Output as BootstrapOutput, Stage};
 use mio::Token;
@@ -110,13 +110,14 @@ impl Driver {
     /// Creates the driver and starts connecting to all members.
     pub(crate) fn new(
         mut runtime: Runtime,
-        (worker, others): (Worker, WorkerThreads),
+        workers: StartedWorkers,
         bootstrap: Option<Box<BootstrapRound>>,
         discovery: Discovery,
         lanes: DiskThreads,
         me: NodeId,
         stop_delay: Duration,
     ) -> Driver {
+        let StartedWorkers { first: worker, others } = workers;
         let now = runtime.clock.mono();
         runtime.links.follow(worker.core.metadata(), now);
         Driver {
@@ -505,7 +506,9 @@ impl Driver {
             }
             Phase::Draining { until } => {
                 let is_empty = self.with_all(|workers, now| {
-                    workers.iter_mut().for_each(|worker| worker.resp.drain(&mut worker.core, now));
+                    for worker in &mut *workers {
+                        worker.resp.drain(&mut worker.core, now);
+                    }
                     workers.iter().all(|worker| worker.resp.is_empty())
                 });
                 (is_empty && self.runtime.calls.is_empty()) || now.mono >= until

@@ -78,7 +78,10 @@ impl Watchdog {
     fn count_cpu_wait(&self, samples: &mut [Sample], elapsed: Duration) {
         let queued_in_period = |(slot, seen): (&Slot, &mut Sample)| {
             let is_in_turn = !slot.turn.load(Ordering::Relaxed).is_multiple_of(2);
-            let total = slot.thread.get().filter(|_| is_in_turn).and_then(|it| cpu_waits::time_queued(it));
+            let total = match slot.thread.get() {
+                Some(thread) if is_in_turn => cpu_waits::time_queued(thread),
+                _ => None,
+            };
             let before = std::mem::replace(&mut seen.queued, total)?;
             total?.checked_sub(before)
         };

@@ -34,8 +34,11 @@ impl<C> HeldFaults<C> {
                 | FaultCommand::Isolate(_)
                 | FaultCommand::IsolateRegion(_)
         );
-        let lag = round_trip.filter(|_| cuts).map(|round_trip| CUT_LAG + CUT_LAG_ROUND_TRIPS * round_trip);
-        self.0.push_back((now + lag.unwrap_or_default(), client, command));
+        let due = match round_trip {
+            Some(round_trip) if cuts => now + (CUT_LAG + CUT_LAG_ROUND_TRIPS * round_trip),
+            _ => now,
+        };
+        self.0.push_back((due, client, command));
     }
 
     /// The next command that may begin. If very many wait, none is delayed.

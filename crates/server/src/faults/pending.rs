@@ -128,7 +128,8 @@ impl PendingFaults {
         &mut self,
         client: FaultClient,
         command: FaultCommand,
-        (members, geography): (&BTreeSet<NodeId>, &Geography),
+        members: &BTreeSet<NodeId>,
+        geography: &Geography,
         is_allowed: bool,
         now: Mono,
     ) {
@@ -237,9 +238,10 @@ impl PendingFaults {
         if !command.is_sent && command.unenforced(is_up).is_none() {
             return self.send_request(command, now);
         }
-        let is_over = match command.is_sent {
-            true => command.answers.len() == command.plan.recipients.len(),
-            false => command.unenforced(may_be_up).is_some(),
+        let is_over = if command.is_sent {
+            command.answers.len() == command.plan.recipients.len()
+        } else {
+            command.unenforced(may_be_up).is_some()
         };
         if !is_over && now < command.until {
             self.commands.insert(number, command);
@@ -307,12 +309,12 @@ impl Command {
         };
         let silent = who(&|reply| reply.is_none());
         if !silent.is_empty() {
-            let done = match self.is_sent {
-                false => ", and nothing was done",
-                true if self.plan.recipients.len() > silent.len() => {
-                    " and may still apply it; the others have applied it"
-                }
-                true => " and may still apply it",
+            let done = if !self.is_sent {
+                ", and nothing was done"
+            } else if self.plan.recipients.len() > silent.len() {
+                " and may still apply it; the others have applied it"
+            } else {
+                " and may still apply it"
             };
             return Some(FaultError::new(
                 FaultErrorKind::NoReply,
@@ -401,7 +403,8 @@ mod tests {
             fixture.pending_faults.begin(
                 client,
                 command,
-                (&NODES.into(), &Geography::default()),
+                &NODES.into(),
+                &Geography::default(),
                 true,
                 fixture.now,
             );
@@ -557,7 +560,8 @@ mod tests {
         pending_faults.begin(
             client,
             FaultCommand::List,
-            (&NODES.into(), &Geography::default()),
+            &NODES.into(),
+            &Geography::default(),
             false,
             Mono::default(),
         );

@@ -76,9 +76,9 @@ impl Playground {
     pub(crate) fn is_down(&mut self, node: NodeId) -> bool {
         let failed: Vec<_> = self.asked.extract_if(.., |(to, _), _| *to == node).collect();
         let has_failed = !failed.is_empty();
-        failed.into_iter().for_each(|(_, client)| {
-            drop(client.send(Reply::error(format!("UNREACHABLE node {node} is down"))))
-        });
+        for (_, client) in failed {
+            drop(client.send(Reply::error(format!("UNREACHABLE node {node} is down"))));
+        }
         has_failed
     }
 

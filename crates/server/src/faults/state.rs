@@ -41,9 +41,9 @@ impl Faults {
 
     /// Permanently delays the frames from `me` to these nodes, by milliseconds.
     pub(crate) fn set_distances(&mut self, me: NodeId, distances: &[(u64, u64)]) {
-        distances
-            .iter()
-            .for_each(|&(node, ms)| self.distances.delay(&[Delay { nodes: [me, NodeId(node)], ms }]));
+        for &(node, ms) in distances {
+            self.distances.delay(&[Delay { nodes: [me, NodeId(node)], ms }]);
+        }
     }
 
     /// Whether the node was started with `--allow-faults`.

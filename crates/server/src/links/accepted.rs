@@ -133,8 +133,10 @@ impl Accepted {
                 Err(error) if error.kind() == ErrorKind::WouldBlock => 0,
                 Err(error) if error.kind() == ErrorKind::Interrupted => continue,
                 Err(error) => {
-                    let rejected = tls_error(&error).filter(|_| self.peer.is_none()).map(Closing::Rejected);
-                    return Err(rejected.unwrap_or_else(|| Closing::Ended(error.to_string())));
+                    return Err(match tls_error(&error) {
+                        Some(why) if self.peer.is_none() => Closing::Rejected(why),
+                        _ => Closing::Ended(error.to_string()),
+                    });
                 }
             };
             read += n;

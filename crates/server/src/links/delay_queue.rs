@@ -47,7 +47,9 @@ impl DelayQueue {
 
     /// The delay has ended: everything may leave.
     pub(super) fn release(&mut self) {
-        self.frames.iter_mut().for_each(|(due, _)| *due = Mono::default());
+        for (due, _) in &mut self.frames {
+            *due = Mono::default();
+        }
     }
 
     /// Drops everything.

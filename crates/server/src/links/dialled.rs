@@ -246,8 +246,10 @@ impl Dialled {
                 Err(error) if error.kind() == ErrorKind::WouldBlock => 0,
                 Err(error) if error.kind() == ErrorKind::Interrupted => continue,
                 Err(error) => {
-                    let rejected = tls_error(&error).filter(|_| !self.is_up()).map(LinkError::Handshake);
-                    return Err(rejected.unwrap_or_else(|| LinkError::Broken(error.to_string())));
+                    return Err(match tls_error(&error) {
+                        Some(why) if !self.is_up() => LinkError::Handshake(why),
+                        _ => LinkError::Broken(error.to_string()),
+                    });
                 }
             };
             self.is_readable = n > 0;

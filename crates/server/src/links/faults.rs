@@ -61,11 +61,9 @@ impl Links {
 
     /// Drops the unsent fault requests for this node.
     pub(crate) fn drop_fault_requests(&mut self, to: NodeId) {
-        self.outgoing
-            .iter_mut()
-            .flatten()
-            .filter(|out| out.target == Target::Faults(to))
-            .for_each(|out| out.waiting.clear());
+        for out in self.outgoing.iter_mut().flatten().filter(|out| out.target == Target::Faults(to)) {
+            out.waiting.clear();
+        }
     }
 
     /// Whether a cut drops everything that this node sends there.

@@ -146,7 +146,9 @@ impl Links {
                 self.metrics.peer_bytes_in.inc_by(n as u64);
                 link.tick(now)
             });
-        answers.iter().for_each(|answer| link.send_now(answer));
+        for answer in &answers {
+            link.send_now(answer);
+        }
         if !answers.is_empty() {
             self.faults_changed(now);
         }

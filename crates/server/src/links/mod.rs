@@ -462,7 +462,10 @@ impl Links {
         if self.expects_full_stop && hello.is_of_previous_release() {
             self.events.push(LinkEvent::Outdated(unfinished_upgrade(format_args!("node {}", hello.node))));
         }
-        let Some(address) = self.members.heard(hello).filter(|_| hello.node != self.me.node) else { return };
+        let Some(address) = self.members.heard(hello) else { return };
+        if hello.node == self.me.node {
+            return;
+        }
         tracing::info!("node {} has moved to {address}", hello.node);
         let target = Target::Member(hello.node);
         let old = self.outgoing.iter_mut().find(|slot| slot.as_ref().is_some_and(|out| out.target == target));

@@ -113,7 +113,9 @@ impl Links {
     pub(super) fn retry_members(&mut self, now: Mono) {
         let members =
             self.outgoing.iter_mut().flatten().filter(|out| matches!(out.target, Target::Member(_)));
-        members.filter(|out| !out.is_rejected).for_each(|out| out.link.retry_now(now));
+        for out in members.filter(|out| !out.is_rejected) {
+            out.link.retry_now(now);
+        }
     }
 
     pub(super) fn settle(&mut self, at: usize, result: Result<Step, LinkError>, now: Mono) {

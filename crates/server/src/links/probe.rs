@@ -14,7 +14,8 @@ impl Links {
     pub(crate) fn probe(&mut self, address: &Address, now: Mono) -> Probe {
         let own_start = self.me.start;
         let Some(outgoing) = self.transient(address, now) else { return Probe::Unreachable };
-        match outgoing.peer.as_ref().filter(|_| outgoing.link.is_up()) {
+        let peer = if outgoing.link.is_up() { outgoing.peer.as_ref() } else { None };
+        match peer {
             Some(hello) if hello.start == own_start => Probe::Itself,
             Some(hello) => {
                 hello.cluster.map_or(Probe::Empty, |cluster| Probe::Member { cluster, node: hello.node })

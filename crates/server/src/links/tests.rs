@@ -87,7 +87,9 @@ fn until(nodes: &mut [&mut Node], mut holds: impl FnMut(&mut [&mut Node]) -> boo
     let begun = Instant::now();
     while !holds(nodes) {
         assert!(begun.elapsed() < Duration::from_secs(20), "timed out waiting for the condition");
-        nodes.iter_mut().for_each(|node| node.turn());
+        for node in &mut *nodes {
+            node.turn();
+        }
     }
 }
 
@@ -258,7 +260,9 @@ fn malformed_input_closes_the_connection_and_unauthenticated_ones_are_limited() 
         .map(|_| std::net::TcpStream::connect(node.at).expect("connected"))
         .collect();
     until(&mut [&mut node], |nodes| nodes[0].links.accepted.iter().flatten().count() >= MAX_UNAUTHENTICATED);
-    (0..20).for_each(|_| node.turn());
+    for _ in 0..20 {
+        node.turn();
+    }
     assert_eq!(node.links.accepted.iter().flatten().count(), MAX_UNAUTHENTICATED);
     // After the time limit they are gone.
     until(&mut [&mut node], |nodes| nodes[0].links.accepted.iter().flatten().count() == 0);
@@ -396,7 +400,9 @@ fn delayed_frames_count_against_the_queue_limit() {
     until(&mut [&mut one, &mut two], |nodes| is_up(nodes[0], 2) && is_up(nodes[1], 1));
     applies(&mut one, &FaultRequest::Delay(vec![Delay { nodes: [NodeId(1), NodeId(2)], ms: 1_000 }]));
     let large = Bytes::from(vec![0; MAX_LINK_QUEUE_BYTES / 4]); // shared, so it costs one quarter
-    (0..6).for_each(|_| one.send_now(NodeId(2), large.clone()));
+    for _ in 0..6 {
+        one.send_now(NodeId(2), large.clone());
+    }
     let link = &one.links.outgoing.iter().flatten().next().expect("a link").link;
     assert_eq!(link.held.len_bytes() + link.queue.len_bytes(), MAX_LINK_QUEUE_BYTES);
 }

@@ -9,7 +9,7 @@ pub(crate) fn fill(bytes: &mut [u8]) {
     getrandom::fill(bytes).expect("cannot get random bytes from the operating system");
 }
 
-/// The same as an array.
+/// An array of random bytes from the operating system. It panics where `fill` does.
 pub(crate) fn bytes<const N: usize>() -> [u8; N] {
     let mut bytes = [0; N];
     fill(&mut bytes);

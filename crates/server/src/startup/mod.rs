@@ -202,7 +202,7 @@ fn restart(
     removal::check(runtime, config, disk, identity.node)?;
     open_node::check_restart(config, &runtime.security, disk)?;
     let id = bootstrap::data_dir_id(disk)?;
-    let known = stored.set.member(id).filter(|_| stored.set.members.len() > 1);
+    let known = if stored.set.members.len() > 1 { stored.set.member(id) } else { None };
     advertised::settle(config, known.map(|member| member.peer.host.as_str()))?;
     if identity.incarnation == Incarnation(0) {
         // The directory was restored from a backup. The first start fills in the node's addresses,

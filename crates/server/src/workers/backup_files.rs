@@ -110,9 +110,10 @@ impl BackupFiles {
         }
         let in_memory = core.memory_limit_bytes().zip(core.point_in_time_in_memory());
         self.is_needed = in_memory.is_some() || self.job.is_some();
-        let Some((limit_bytes, (group, kept))) = in_memory.filter(|_| self.job.is_none()) else {
+        if self.job.is_some() {
             return Ok(());
-        };
+        }
+        let Some((limit_bytes, (group, kept))) = in_memory else { return Ok(()) };
         if self.moving != Some(kept.at)
             && crate::os::memory::resident().now_bytes <= limit_bytes + OVERHEAD_BYTES
         {

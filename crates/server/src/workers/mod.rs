@@ -50,6 +50,13 @@ struct Loan {
     take: Receiver<Worker>,
 }
 
+/// All workers of a node, once their threads have started.
+pub(crate) struct StartedWorkers {
+    /// The worker that the driver runs.
+    pub(crate) first: Worker,
+    pub(crate) others: WorkerThreads,
+}
+
 /// All worker threads except the first.
 pub(crate) struct WorkerThreads {
     loans: Vec<Loan>,
@@ -63,7 +70,7 @@ impl WorkerThreads {
     pub(crate) fn start(
         cores: Vec<(Core, RespFrontend)>,
         runtime: &mut Runtime,
-    ) -> io::Result<(Worker, WorkerThreads)> {
+    ) -> io::Result<StartedWorkers> {
         let listener = runtime.resp_listener.take().expect("the workers are started once");
         let mut listeners = vec![Listener { listener, port: Port::default() }];
         listeners.append(&mut runtime.more_listeners);
@@ -76,7 +83,8 @@ impl WorkerThreads {
         let mut parts = cores.into_iter().zip(Mailbox::all(wakers));
         let mut worker = |poll: &Poll| -> io::Result<Worker> {
             let ((core, resp), mailbox) = parts.next().expect("there is a core for each poll");
-            let sockets = ClientSockets::new(std::mem::take(&mut ports), poll.registry().try_clone()?)?;
+            let (listeners, negotiator) = std::mem::take(&mut ports);
+            let sockets = ClientSockets::new(listeners, negotiator, poll.registry().try_clone()?)?;
             Ok(Worker::new(core, resp, mailbox, sockets, runtime))
         };
         let first = worker(&runtime.poll)?;
@@ -98,7 +106,8 @@ impl WorkerThreads {
                     }
                 })?;
         }
-        Ok((first, WorkerThreads { loans, asked: BTreeMap::new(), metrics: runtime.metrics.clone() }))
+        let others = WorkerThreads { loans, asked: BTreeMap::new(), metrics: runtime.metrics.clone() };
+        Ok(StartedWorkers { first, others })
     }
 
     /// Waits until each thread has finished its turn, and takes its worker. A thread whose worker
@@ -107,8 +116,8 @@ impl WorkerThreads {
         self.borrow_unless(first, |_| false).expect("it waits for every worker")
     }
 
-    /// The same, unless a worker is running a slow command. The caller must then try again in each
-    /// turn.
+    /// Takes the workers as `borrow` does, unless one is running a slow command. The caller must
+    /// then try again in each turn.
     pub(crate) fn try_borrow(&mut self, first: &Worker) -> Option<Vec<Worker>> {
         self.borrow_unless(first, |core| first.watched.is_slow(core))
     }
@@ -169,9 +178,10 @@ fn serve(mut worker: Worker, mut poll: Poll, loan: &Loan, metrics: &Metrics) -> 
         }
         let now = worker.clock.now();
         worker.receive_messages(now);
-        match worker.mailbox.is_any_full() {
-            true => std::thread::sleep(PAUSE_WHILE_FULL),
-            false => worker.read_clients(now, &mut scratch),
+        if worker.mailbox.is_any_full() {
+            std::thread::sleep(PAUSE_WHILE_FULL);
+        } else {
+            worker.read_clients(now, &mut scratch);
         }
         worker.receive_messages(now);
         worker.serve_statistics(now);

@@ -111,7 +111,9 @@ impl Worker {
         resp::run_parked(&mut all, now);
         // The effects are in every mailbox before a client continues. The workers take no new
         // messages here, because one of those could be a slow command.
-        others.iter_mut().for_each(Worker::drain);
+        for worker in others {
+            worker.drain();
+        }
     }
 
     /// Flushes the core of a worker other than the first, and delivers its outputs.

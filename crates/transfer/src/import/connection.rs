@@ -149,10 +149,9 @@ impl Connection {
             };
             let give_up_at = *give_up_at.get_or_insert_with(|| Instant::now() + self.timeout);
             loop {
-                let Some(Reopening { others, .. }) =
-                    self.reopening.as_mut().filter(|_| Instant::now() < give_up_at)
-                else {
-                    return Err(RequestError::Connection(failure));
+                let others = match &mut self.reopening {
+                    Some(Reopening { others, .. }) if Instant::now() < give_up_at => others,
+                    _ => return Err(RequestError::Connection(failure)),
                 };
                 others.push_back(self.address.at.clone());
                 self.address.at = others.pop_front().expect("one was just added");

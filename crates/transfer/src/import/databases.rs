@@ -66,7 +66,10 @@ impl Databases {
     /// Reports the remaining skipped keys, and a source database without keys.
     pub(super) fn finish(mut self, report: &mut Report) {
         self.list_skipped(report);
-        let Some(only) = self.only.filter(|_| !self.has_imported) else { return };
+        if self.has_imported {
+            return;
+        }
+        let Some(only) = self.only else { return };
         report.add(match self.first {
             Some(other) => Issue::invalid(format!(
                 "the input has no keys in database {only}, but has some in database {other}; --db chooses the source, and --into-db the target"

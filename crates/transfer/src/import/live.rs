@@ -650,7 +650,7 @@ mod tests {
         }
     }
 
-    /// The same replies, with PEXPIRETIME as in Redis 7.0 and later.
+    /// The replies of `reply_to`, but with PEXPIRETIME as in Redis 7.0 and later.
     fn reply_with_times(request: &str) -> Reply {
         match request {
             "PEXPIRETIME h" => Reply::Int(4_102_444_800_000),
@@ -731,9 +731,12 @@ mod tests {
 
     #[test]
     fn expiries_of_fields_that_the_user_may_not_read_are_listed() {
-        let (parts, issues) = read(|request| match request.starts_with("HPEXPIRETIME") {
-            true => Reply::error("NOPERM no permission"),
-            false => reply_to(request),
+        let (parts, issues) = read(|request| {
+            if request.starts_with("HPEXPIRETIME") {
+                Reply::error("NOPERM no permission")
+            } else {
+                reply_to(request)
+            }
         });
         assert_eq!(parts.len(), 2, "{parts:?}");
         assert!(issues[0].starts_with("\"h\" in database 2: the expiries of its fields"), "{issues:?}");

@@ -25,9 +25,10 @@ pub(super) struct Report {
 impl Report {
     pub(super) fn add(&mut self, issue: Issue) {
         self.worst_exit = self.worst_exit.max(Some(issue.exit));
-        match self.issues.len() < MAX_IMPORT_REMARKS {
-            true => self.issues.push(issue),
-            false => self.more += 1,
+        if self.issues.len() < MAX_IMPORT_REMARKS {
+            self.issues.push(issue);
+        } else {
+            self.more += 1;
         }
     }
 
@@ -39,7 +40,9 @@ impl Report {
         self.kept += other.kept;
         self.more += other.more;
         self.worst_exit = self.worst_exit.max(other.worst_exit);
-        other.issues.into_iter().for_each(|issue| self.add(issue));
+        for issue in other.issues {
+            self.add(issue);
+        }
     }
 
     /// Prints the issues and counts. `end` is the error that aborted the import, if any.

@@ -126,9 +126,10 @@ impl Report {
     /// Adds a problem of a key.
     fn add_problem(&mut self, text: String) {
         self.has_key_problems = true;
-        match self.problems.len() < MAX_MIGRATION_DIFFERENCES {
-            true => drop(self.problems.insert(text)),
-            false => self.more_problems += 1,
+        if self.problems.len() < MAX_MIGRATION_DIFFERENCES {
+            self.problems.insert(text);
+        } else {
+            self.more_problems += 1;
         }
     }
 
@@ -140,14 +141,13 @@ impl Report {
                 let alternative = alternative_to(name).map(|text| format!("; {text}")).unwrap_or_default();
                 let name = name.to_uppercase().replace('|', " ");
                 let used = format!("clients have used {name}, which Quartet lacks{alternative}");
-                match skips_keys {
-                    true => {
-                        self.advice.insert(format!("note: {used}; make sure that only skipped keys need it"))
-                    }
-                    false => self.problems.insert(format!(
+                if skips_keys {
+                    self.advice.insert(format!("note: {used}; make sure that only skipped keys need it"));
+                } else {
+                    self.problems.insert(format!(
                         "{used}; once they have stopped, run CONFIG RESETSTAT on the source"
-                    )),
-                };
+                    ));
+                }
             }
         }
         Ok(())
@@ -365,7 +365,7 @@ fn encoding_name(kind: Kind, encoding: &Reply) -> String {
 /// The memory for these databases on a node with `local` of all `shards`. A numbered database is in
 /// one shard, and this node stands for those that get the largest.
 fn needed_bytes(sizes: &BTreeMap<u64, u64>, local: u64, shards: u64) -> u64 {
-    let largest = sizes.range(1..).map(|(_, bytes)| *bytes).max().filter(|_| local > 0).unwrap_or(0);
+    let largest = if local > 0 { sizes.range(1..).map(|(_, bytes)| *bytes).max().unwrap_or(0) } else { 0 };
     largest + (sizes.values().sum::<u64>() - largest) * local / shards
 }
 

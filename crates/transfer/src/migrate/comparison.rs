@@ -332,9 +332,10 @@ impl Comparison {
         if let Some(Reply::Error(text)) = &executed {
             return Err(server.rejection(text));
         }
-        match (found, executed.filter(|_| server.reopened() == reopened)) {
+        let is_same_connection = server.reopened() == reopened;
+        match (found, executed) {
             (None, _) => {}
-            (Some((_, (_, difference))), Some(Reply::Array(_))) => {
+            (Some((_, (_, difference))), Some(Reply::Array(_))) if is_same_connection => {
                 drop(self.findings.differences.insert(key, difference))
             }
             (Some(_), _) => drop(self.findings.changing.insert(key)),

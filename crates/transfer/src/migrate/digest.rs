@@ -47,17 +47,37 @@ impl Digest {
             Content::String(text) if let Some(count) = cardinality(text) => add(value, count),
             Content::String(text) | Content::Document(text) => add(value, text),
             Content::List(all) => {
-                (*elements..).zip(all).for_each(|it| add(value, it));
+                for it in (*elements..).zip(all) {
+                    add(value, it);
+                }
                 *elements += all.len() as u64;
             }
-            Content::Set(all) => all.iter().for_each(|it| add(value, it)),
-            Content::Hash(all) => all.iter().for_each(|it| add(value, it)),
+            Content::Set(all) => {
+                for it in all {
+                    add(value, it);
+                }
+            }
+            Content::Hash(all) => {
+                for it in all {
+                    add(value, it);
+                }
+            }
             Content::Expiries(all) => {
-                all.iter().for_each(|it| add(value, it));
+                for it in all {
+                    add(value, it);
+                }
                 *field_expires_at_ms = all.iter().map(|(_, at_ms)| *at_ms).chain(*field_expires_at_ms).min();
             }
-            Content::Ranges(all) => all.iter().for_each(|it| add(value, it)),
-            Content::Stream(all) => all.iter().for_each(|it| add(value, it)),
+            Content::Ranges(all) => {
+                for it in all {
+                    add(value, it);
+                }
+            }
+            Content::Stream(all) => {
+                for it in all {
+                    add(value, it);
+                }
+            }
             Content::SortedSet(all) => {
                 for (member, score) in all {
                     let score = score.get();

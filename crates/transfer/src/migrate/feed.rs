@@ -63,7 +63,9 @@ impl Observed {
     pub(super) fn retire(&self) {
         let mut observed = self.lock();
         observed.is_retired = true;
-        observed.link.iter().for_each(|(_, spool)| spool.close("the plan has changed"));
+        if let Some((_, spool)) = &observed.link {
+            spool.close("the plan has changed");
+        }
     }
 }
 
@@ -84,7 +86,9 @@ impl<'a> Feed<'a> {
     pub(super) fn run(mut self) -> Failure {
         loop {
             let Err(failure) = self.connect().and_then(|input| self.read(input));
-            self.observed.lock().link.take().into_iter().for_each(|(_, spool)| spool.close(""));
+            if let Some((_, spool)) = self.observed.lock().link.take() {
+                spool.close("");
+            }
             if failure.exit != Exit::Unreachable || self.observed.lock().is_retired {
                 return failure;
             }
@@ -144,9 +148,10 @@ impl<'a> Feed<'a> {
             let has_marks = !self.writer.marks().is_empty();
             let is_between = (has_marks || !self.writer.is_settled()) && !self.writer.is_in_transaction();
             if has_marks && is_between {
-                let repaired = match listing.is_some() || self.writer.marks().keys().is_empty() {
-                    true => self.list_stale_slots(&mut listing, &replid, point),
-                    false => self.repair(&mut repairs, &replid, point),
+                let repaired = if listing.is_some() || self.writer.marks().keys().is_empty() {
+                    self.list_stale_slots(&mut listing, &replid, point)
+                } else {
+                    self.repair(&mut repairs, &replid, point)
                 };
                 repaired.or_else(|failure| self.writer.settle().and(Err(failure)))?;
             }
@@ -221,14 +226,18 @@ impl<'a> Feed<'a> {
                 continue;
             }
             self.writer.push(key.database, vec![words(&[b"DEL", &key.name])], point)?;
-            if let Some(payload) = payload.filter(|_| !self.filter().skips(&key.name)) {
+            if let Some(payload) = payload
+                && !self.filter().skips(&key.name)
+            {
                 let owner = KeyInfo { database: key.database.into(), key: key.name.clone(), expires_at_ms };
                 self.load(point, |sink| rdb::read_payload(&payload, owner, sink))?;
             }
             replaced.push(key);
         }
         self.writer.flush()?;
-        replaced.iter().for_each(|key| self.writer.marks().remove(key));
+        for key in &replaced {
+            self.writer.marks().remove(key);
+        }
         Ok(())
     }
 
@@ -280,7 +289,9 @@ impl<'a> Feed<'a> {
         let mut point = self.writer.position().confirmed;
         let mut keys = Vec::new();
         while point.offset < self.writer.position().applied.offset {
-            self.next_action(input, &mut point)?.into_iter().for_each(|action| add_keys(action, &mut keys));
+            if let Ok(action) = self.next_action(input, &mut point)? {
+                add_keys(action, &mut keys);
+            }
         }
         if point != self.writer.position().applied {
             return Err(self.writer.stop("the source's replication stream has changed"));
@@ -409,10 +420,15 @@ impl<'a> Feed<'a> {
             return Err(self.writer.stop(&subject.too_long(kind, too_long).obstacle()));
         }
         // An expiry of 0 would delete the key even now.
-        match expires_at_ms.filter(|_| number == 1).map(|at_ms| Bytes::from(at_ms.max(1).to_string())) {
-            Some(at_ms) if kind == Kind::String => steps[0][0].extend(["PXAT".into(), at_ms]),
-            Some(at_ms) => steps.push(vec![vec!["PEXPIREAT".into(), key.clone(), at_ms]]),
-            None => {}
+        if number == 1
+            && let Some(at_ms) = expires_at_ms
+        {
+            let at_ms = Bytes::from(at_ms.max(1).to_string());
+            if kind == Kind::String {
+                steps[0][0].extend(["PXAT".into(), at_ms]);
+            } else {
+                steps.push(vec![vec!["PEXPIREAT".into(), key.clone(), at_ms]]);
+            }
         }
         self.observed.lock().copied_keys += u64::from(number == 1);
         steps.into_iter().try_for_each(|step| self.writer.push(database, step, point))
@@ -423,7 +439,11 @@ impl<'a> Feed<'a> {
 fn add_keys(action: Action, keys: &mut Vec<Key>) {
     match action {
         Action::Run(database, words) => keys.extend(keys_in(database, &words)),
-        Action::Parts(parts) => parts.into_iter().for_each(|part| add_keys(part, keys)),
+        Action::Parts(parts) => {
+            for part in parts {
+                add_keys(part, keys);
+            }
+        }
         Action::Restore(owner, _) => keys.push(Key { database: owner.database as u8, name: owner.key }),
         _ => {}
     }

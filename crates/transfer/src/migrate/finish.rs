@@ -53,7 +53,9 @@ pub(super) fn run(Finish { writers_stopped, sides }: &Finish) -> Result<Exit, Fa
     let drained = prepare(&mut comparison).and_then(|()| {
         comparison.interruption.catch()?;
         // A server that has restarted accepts writes again.
-        comparison.primaries.iter_mut().for_each(|(_, reader)| reader.server().set_reopening(None));
+        for (_, reader) in &mut comparison.primaries {
+            reader.server().set_reopening(None);
+        }
         stopped = Some(Instant::now());
         if *writers_stopped {
             return drain_quiet(&mut comparison, &mut source);
@@ -105,9 +107,10 @@ fn require_same_source(sides: &Sides, plan: &Plan, target: &mut Target) -> Resul
     }
     let mut source = Source::open(sides)?;
     let at = source.primaries_of(plan)?.swap_remove(0);
-    match Info::of(&mut source.connect(&at)?, "replication")?.continues(&target.position(0)?) {
-        true => Ok(()),
-        false => Err(rejected(format!("the cluster's data is not from {at}, but from {}", plan.source))),
+    if Info::of(&mut source.connect(&at)?, "replication")?.continues(&target.position(0)?) {
+        Ok(())
+    } else {
+        Err(rejected(format!("the cluster's data is not from {at}, but from {}", plan.source)))
     }
 }
 
@@ -167,9 +170,10 @@ fn drain_quiet(comparison: &mut Comparison, source: &mut Source) -> Result<Drain
     let has_deleted = counts.changes != changes_before
         && (comparison.plan.skip.is_empty()
             || deletions - deletions_before > counts.expiries.saturating_sub(counts_before.expiries));
-    match writes != writes_before || has_deleted {
-        true => Err(rejected("the source still gets writes, despite --writers-stopped")),
-        false => drained,
+    if writes != writes_before || has_deleted {
+        Err(rejected("the source still gets writes, despite --writers-stopped"))
+    } else {
+        drained
     }
 }
 
@@ -239,9 +243,10 @@ fn undo(at: &str, former: &[(String, String)]) -> String {
 
 /// The next plan, unless another command has changed the stored one.
 fn unchanged(found: Option<&Plan>, plan: &Plan, next: &Plan) -> Result<Option<Plan>, Failure> {
-    match found == Some(plan) || found == Some(next) {
-        true => Ok(Some(next.clone())),
-        false => Err(rejected("another `quartet migrate` has changed the migration")),
+    if found == Some(plan) || found == Some(next) {
+        Ok(Some(next.clone()))
+    } else {
+        Err(rejected("another `quartet migrate` has changed the migration"))
     }
 }
 
@@ -298,10 +303,10 @@ fn restore(sides: &Sides, plan: &Plan) -> bool {
     for (at, former) in &plan.former_settings {
         let restored = Source::login(sides).and_then(|source| source.connect(at)).and_then(|mut server| {
             former.iter().try_for_each(|(name, value)| {
-                match setting(&mut server, name)?.as_ref() == Some(value) {
-                    true => Ok(()),
-                    false => require(&mut server, &[b"CONFIG", b"SET", name.as_bytes(), value.as_bytes()])
-                        .map(drop),
+                if setting(&mut server, name)?.as_ref() == Some(value) {
+                    Ok(())
+                } else {
+                    require(&mut server, &[b"CONFIG", b"SET", name.as_bytes(), value.as_bytes()]).map(drop)
                 }
             })
         });

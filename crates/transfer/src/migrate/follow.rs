@@ -44,7 +44,7 @@ pub(super) fn run(arguments: &Follow) -> Result<Exit, Failure> {
     // From here on, the command outlasts any outage of the cluster.
     let mut target = target.patient();
     loop {
-        follow(arguments, &plan, (&source, &target), &mut progress)?;
+        follow(arguments, &plan, &source, &target, &mut progress)?;
         progress.eprint(format_args!("slots have moved on the source; reading their keys again"));
         plan = loop {
             // Another follower or an `abort` may have come first.
@@ -61,7 +61,8 @@ pub(super) fn run(arguments: &Follow) -> Result<Exit, Failure> {
 fn follow(
     arguments: &Follow,
     plan: &Plan,
-    (source, target): (&Source, &Target),
+    source: &Source,
+    target: &Target,
     progress: &mut Progress,
 ) -> Result<(), Failure> {
     let (ends, first_end) = sync_channel(1);
@@ -102,12 +103,14 @@ fn follow(
     let mut was_caught_up = false;
     loop {
         if let Ok(end) = first_end.recv_timeout(SAMPLE_INTERVAL) {
-            gauges.iter().for_each(|gauge| gauge.observed.retire());
+            for gauge in &gauges {
+                gauge.observed.retire();
+            }
             return end;
         }
         let is_moving = are_slots_moving.load(Ordering::Relaxed);
-        let reached =
-            gauges.iter_mut().map(|gauge| gauge.measure(source)).min().flatten().filter(|_| !is_moving);
+        let measured = gauges.iter_mut().map(|gauge| gauge.measure(source)).min().flatten();
+        let reached = if is_moving { None } else { measured };
         let _busy = reports.try_send(reached);
         let line = if is_moving {
             "waiting until no slot of the source moves; `redis-cli --cluster check` names open ones"
@@ -153,8 +156,10 @@ fn join(arguments: &Follow, source: &mut Source, target: &mut Target) -> Result<
         return Err(not_empty());
     }
     // Under another name, the command would start a copy.
-    for primary in primaries.iter().filter(|_| arguments.psync_command.eq_ignore_ascii_case("psync")) {
-        source.psync_obstacle(&primary.at)?.map_or(Ok(()), |why| Err(rejected(why)))?;
+    if arguments.psync_command.eq_ignore_ascii_case("psync") {
+        for primary in &primaries {
+            source.psync_obstacle(&primary.at)?.map_or(Ok(()), |why| Err(rejected(why)))?;
+        }
     }
     target.set_migrating(true)?;
     // A client has written just before. Another follower would have stored its plan first.
@@ -185,9 +190,12 @@ fn join(arguments: &Follow, source: &mut Source, target: &mut Target) -> Result<
             ..plan
         };
     }
-    target.change_plan(0, |found, _| match found == stored || found.as_ref() == Some(&plan) {
-        true => Ok(Some(plan.clone())),
-        false => Err(rejected("another `quartet migrate` has just changed the migration; try again")),
+    target.change_plan(0, |found, _| {
+        if found == stored || found.as_ref() == Some(&plan) {
+            Ok(Some(plan.clone()))
+        } else {
+            Err(rejected("another `quartet migrate` has just changed the migration; try again"))
+        }
     })?;
     with_current_slots(source, target, plan)
 }
@@ -248,7 +256,9 @@ fn watch_primaries(
                     .iter()
                     .zip(primaries)
                     .filter_map(|(link, now)| link.as_ref().filter(|(at, _)| *at != now.at));
-                former.for_each(|(_, spool)| spool.close("it is no longer the primary"));
+                for (_, spool) in former {
+                    spool.close("it is no longer the primary");
+                }
                 is_moving.store(false, Ordering::Relaxed);
                 steady_checks = 0;
             }

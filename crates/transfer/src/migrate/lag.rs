@@ -88,7 +88,7 @@ impl LagGauge {
         if self.reached.is_some_and(|at| at.elapsed() < CAUGHT_UP) {
             observed.copies = 0;
         }
-        self.reached.filter(|_| observed.unrepaired.1 == 0)
+        if observed.unrepaired.1 == 0 { self.reached } else { None }
     }
 
     fn behind_bytes(&self) -> u64 {

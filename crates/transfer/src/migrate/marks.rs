@@ -44,7 +44,7 @@ impl UsedKeys {
     }
 }
 
-/// See the module documentation.
+/// The keys of a feed whose copy may be wrong, until `repair` reads them again.
 #[derive(Debug, Default)]
 pub(super) struct Marks {
     keys: BTreeSet<Key>,

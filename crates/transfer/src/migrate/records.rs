@@ -76,12 +76,11 @@ impl Plan {
     /// Whether its feeds have the slots of these primaries. Fails if only one side has slots.
     pub(super) fn has_same_slots(&self, primaries: &[Primary]) -> Result<bool, Failure> {
         let slots = primaries.iter().map(|primary| &primary.slots);
-        match slots.clone().eq(&self.feeds) {
-            false if slots.chain(&self.feeds).any(Option::is_none) => {
-                Err(rejected(format!("the cluster follows another source, {}", self.source)))
-            }
-            is_same => Ok(is_same),
+        let is_same = slots.clone().eq(&self.feeds);
+        if !is_same && slots.chain(&self.feeds).any(Option::is_none) {
+            return Err(rejected(format!("the cluster follows another source, {}", self.source)));
         }
+        Ok(is_same)
     }
 }
 

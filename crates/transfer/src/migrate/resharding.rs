@@ -96,7 +96,7 @@ impl Listing {
         if info.text("master_replid") != replid {
             return Err(unreachable("it has begun a new replication history"));
         }
-        let names = listed(replies).filter(|_| info.databases().all(|database| database == 0));
+        let names = if info.databases().all(|database| database == 0) { listed(replies) } else { None };
         Ok(Listing { slots, offset: info.number("master_repl_offset"), names })
     }
 

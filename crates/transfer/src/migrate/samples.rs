@@ -63,7 +63,9 @@ mod tests {
             samples.offer(encoding.to_owned(), Sample { database: 0, name: Bytes::new(), bytes });
         };
         offer("common", MAX_MIGRATION_SAMPLE_BYTES);
-        (0..1_000).for_each(|_| offer("common", 100));
+        for _ in 0..1_000 {
+            offer("common", 100);
+        }
         offer("huge", MAX_MIGRATION_SAMPLE_BYTES + 1);
         offer("large", MAX_MIGRATION_SAMPLE_BYTES);
         offer("large", MAX_MIGRATION_SAMPLE_BYTES - 1);

@@ -146,9 +146,10 @@ impl Source {
     /// The address of each feed's primary.
     pub(super) fn primaries_of(&mut self, plan: &Plan) -> Result<Vec<String>, Failure> {
         let primaries = self.primaries()?;
-        match plan.has_same_slots(&primaries)? {
-            true => Ok(primaries.into_iter().map(|primary| primary.at).collect()),
-            false => Err(unreachable(SLOTS_MOVED)),
+        if plan.has_same_slots(&primaries)? {
+            Ok(primaries.into_iter().map(|primary| primary.at).collect())
+        } else {
+            Err(unreachable(SLOTS_MOVED))
         }
     }
 
@@ -189,7 +190,8 @@ fn monitored(sentinel: &mut Connection, chosen: Option<&String>) -> Result<Strin
         .iter()
         .filter_map(|it| text_field(it, "name"))
         .collect();
-    let name = chosen.or(names.first().filter(|_| names.len() == 1)).filter(|name| names.contains(name));
+    let only = if names.len() == 1 { names.first() } else { None };
+    let name = chosen.or(only).filter(|name| names.contains(name));
     name.cloned().ok_or_else(|| {
         Failure::bad_input(format!(
             "choose a primary with --sentinel; the sentinel monitors: {}",

@@ -164,7 +164,8 @@ impl Target {
         self.call_in(0, command)
     }
 
-    /// The same in a database. Between calls, database 0 is selected.
+    /// Runs a repeatable command that must succeed in a database. Between calls, database 0 is
+    /// selected.
     pub(super) fn call_in(&mut self, database: u8, command: Vec<Bytes>) -> Result<Reply, Failure> {
         let reply = self.repeat(&[select(database), command, select(0)])?.swap_remove(1);
         self.failing_since = None;

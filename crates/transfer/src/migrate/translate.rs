@@ -144,9 +144,10 @@ impl<'a> Filter<'a> {
             (b"function", [_, ..]) => return Ok(Action::Run(0, repeatable_function(words))),
             _ => {}
         }
-        let kept = match self.slots.is_some() || !self.skip.is_empty() {
-            true => self.keep_own_keys(&name, words),
-            false => Kept::All,
+        let kept = if self.slots.is_some() || !self.skip.is_empty() {
+            self.keep_own_keys(&name, words)
+        } else {
+            Kept::All
         };
         if kept == Kept::None {
             return Ok(Action::Nothing);

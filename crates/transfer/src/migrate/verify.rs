@@ -45,10 +45,9 @@ pub(super) fn run(sides: &Sides) -> Result<Exit, Failure> {
 
 /// Prints the differences, and fails if there are any.
 pub(super) fn require_equal(findings: &Findings) -> Result<(), Failure> {
-    findings
-        .differences
-        .iter()
-        .for_each(|(key, difference)| output::eprint(format_args!("{}", describe(key, difference))));
+    for (key, difference) in &findings.differences {
+        output::eprint(format_args!("{}", describe(key, difference)));
+    }
     match (findings.differences.len(), if findings.are_full() { "at least " } else { "" }) {
         (0, _) => Ok(()),
         (count, bound) => Err(rejected(format!(

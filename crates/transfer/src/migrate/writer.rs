@@ -143,7 +143,7 @@ impl Writer {
         self.add(Entry { database, step, point, is_boundary: !self.is_in_transaction, is_streamed: false })
     }
 
-    /// The same for a command of the stream. If it fails, its keys are repaired.
+    /// Queues a command of the stream, as `push` does. If it fails, its keys are repaired.
     pub(super) fn push_streamed(
         &mut self,
         database: u8,
@@ -353,9 +353,10 @@ fn is_failure(reply: &Reply) -> bool {
 }
 
 fn not_applied(why: &str) -> Failure {
-    let remedy = match why.starts_with("OOM") {
-        true => "raise the memory limit of its nodes, or empty it with `quartet migrate abort` and FLUSHALL",
-        false => "remove the cause",
+    let remedy = if why.starts_with("OOM") {
+        "raise the memory limit of its nodes, or empty it with `quartet migrate abort` and FLUSHALL"
+    } else {
+        "remove the cause"
     };
     let why = why.trim_end_matches('.');
     rejected(format!("the cluster rejected a write: {why}; {remedy}, and run `quartet migrate follow` again"))

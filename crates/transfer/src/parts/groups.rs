@@ -115,7 +115,7 @@ fn consumers(key: &Bytes, group: &Bytes, send: &mut SendCommand<'_>) -> Result<V
             let delivered_ms = u64::try_from(*idle_ms).map_or(0, |idle_ms| now_ms.saturating_sub(idle_ms));
             let pending = Pending { id, delivered_ms, deliveries: deliveries.unsigned_abs() };
             consumers.entry(consumer.clone()).or_default().push(pending);
-            next = id.next().filter(|_| page.len() >= PAGE);
+            next = if page.len() >= PAGE { id.next() } else { None };
         }
     }
     Ok(consumers

@@ -156,9 +156,9 @@ impl Pages {
                 let entries: Vec<_> =
                     items.into_iter().map(entry).collect::<Option<_>>().ok_or_else(unexpected)?;
                 let last = entries.last().and_then(|(id, _)| StreamId::parse(id, 0));
-                match last.and_then(StreamId::next).filter(|_| !is_last) {
-                    Some(next) => *from = next,
-                    None => self.position = Position::End,
+                match last.and_then(StreamId::next) {
+                    Some(next) if !is_last => *from = next,
+                    _ => self.position = Position::End,
                 }
                 return Ok(Some(Content::Stream(entries)).filter(|content| content.len() > 0));
             }

@@ -27,19 +27,21 @@ pub(crate) fn run(arguments: &arguments::Status) -> Result<Exit, Failure> {
         if let Reply::Error(text) = &reply {
             return Err(Failure::bad_input(text.as_str()));
         }
-        match arguments.json {
-            true => Ok(json_of(&reply).map_err(Failure::bad_input)?.to_owned()),
-            false => {
-                let view = connect::parse_status(&reply).map_err(Failure::bad_input)?;
-                Ok(table::shown(&table::render(&view, arguments.shards), colours))
-            }
+        if arguments.json {
+            Ok(json_of(&reply).map_err(Failure::bad_input)?.to_owned())
+        } else {
+            let view = connect::parse_status(&reply).map_err(Failure::bad_input)?;
+            Ok(table::shown(&table::render(&view, arguments.shards), colours))
         }
     };
     let clear = if arguments.watch { CLEAR } else { "" };
-    let print = |shown: String| match arguments.json {
-        true => output::print_json(shown),
-        // The table has escaped its text, and added colours.
-        false => output::print_bytes(format!("{clear}{shown}\n").as_bytes()),
+    let print = |shown: String| {
+        if arguments.json {
+            output::print_json(shown)
+        } else {
+            // The table has escaped its text, and added colours.
+            output::print_bytes(format!("{clear}{shown}\n").as_bytes())
+        }
     };
     if !arguments.watch {
         return print(fetch()?).map(|()| Exit::Done);

@@ -185,9 +185,10 @@ fn shards(view: &Status, all: bool, lines: &mut Vec<Line>) {
         let text = format!("{leaderless} of {} shards have no known leader on this node", view.shards.len());
         lines.push((Severity::Error, text));
     }
-    let chosen: Vec<&ShardStatus> = match all {
-        true => view.shards.iter().collect(),
-        false => view.shards.iter().filter(|shard| !is_led(shard)).take(MAX_SHOWN_SHARDS).collect(),
+    let chosen: Vec<&ShardStatus> = if all {
+        view.shards.iter().collect()
+    } else {
+        view.shards.iter().filter(|shard| !is_led(shard)).take(MAX_SHOWN_SHARDS).collect()
     };
     let headers =
         ["SHARD", "SLOTS", "LEADER", "REPLICAS", "TERM", "COMMITTED", "APPLIED", "LAG", "KEYS", "MEMORY"];
@@ -214,10 +215,12 @@ pub(crate) fn faults(cuts: &[CutDirection], delays: &[LinkDelay]) -> String {
         return "none".to_owned();
     }
     let shown = cuts.iter().filter_map(|&CutDirection { from, to }| {
-        match cuts.contains(&CutDirection { from: to, to: from }) {
-            true if from < to => Some(format!("{from}–{to} cut")),
-            true => None,
-            false => Some(format!("{from}→{to} cut")),
+        if !cuts.contains(&CutDirection { from: to, to: from }) {
+            Some(format!("{from}→{to} cut"))
+        } else if from < to {
+            Some(format!("{from}–{to} cut"))
+        } else {
+            None
         }
     });
     let slow = delays.iter().map(|LinkDelay { nodes: [a, b], ms }| format!("{a}–{b} {ms} ms"));

@@ -85,7 +85,9 @@ pub(super) fn all(
             if option.is_in(&args) {
                 continue;
             }
-            if let Some(first) = sources.location(name).filter(|_| !option.is_list()) {
+            if let Some(first) = sources.location(name)
+                && !option.is_list()
+            {
                 return Err(located(format!("{name} is already set in {first}; remove one of the two")));
             }
             for value in option.values(setting, variable("HOME")).map_err(located)? {

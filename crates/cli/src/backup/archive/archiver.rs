@@ -43,7 +43,7 @@ const STALL_TIME: Duration = Duration::from_secs(15);
 const LAST_READ_TIMEOUT: Duration = Duration::from_secs(10);
 const STOP_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// See the module documentation.
+/// Writes a cluster's chains, each of a base and its objects, to a store, step by step.
 pub(super) struct Archiver<C> {
     host: Arc<dyn Host>,
     store: Arc<dyn Store>,
@@ -139,10 +139,12 @@ impl<C: Cluster> Archiver<C> {
 
     /// Reads the next entries, and queues an object or begins a further chain if that is due.
     fn read(&mut self) -> Result<Duration, Fault> {
-        let interval = match self.chains.awaits_object() {
-            true => TIME_LEAD,
-            false if self.cluster.times().written_at > self.last_object.1 => OBJECT_INTERVAL,
-            false => IDLE_INTERVAL,
+        let interval = if self.chains.awaits_object() {
+            TIME_LEAD
+        } else if self.cluster.times().written_at > self.last_object.1 {
+            OBJECT_INTERVAL
+        } else {
+            IDLE_INTERVAL
         };
         let age = self.host.now() - self.last_object.0;
         let polled = self.cluster.poll(&mut self.object, self.reported, age + TIME_LEAD >= interval);
@@ -231,7 +233,9 @@ impl<C: Cluster> Archiver<C> {
         }
         let clock_ms = self.host.clock_ms();
         let now = self.host.now();
-        self.retention.iter_mut().for_each(|retention| retention.observe(cluster_time, clock_ms, now));
+        if let Some(retention) = &mut self.retention {
+            retention.observe(cluster_time, clock_ms, now);
+        }
         if self.uploader.waiting_bytes() > MAX_WAITING_BYTES {
             return;
         }
@@ -260,7 +264,9 @@ impl<C: Cluster> Archiver<C> {
         self.collect_uploads()?;
         self.collect_base()?;
         self.collect_inspection()?;
-        self.chains.sweep(&mut self.uploader).into_iter().for_each(|dir| self.leftovers.add(dir));
+        for dir in self.chains.sweep(&mut self.uploader) {
+            self.leftovers.add(dir);
+        }
         let restorable = self.chains.restorable();
         if restorable > self.reported && !self.inspector.is_recent(self.host.now()) {
             return Ok(());
@@ -279,7 +285,9 @@ impl<C: Cluster> Archiver<C> {
             }
             return Ok(());
         };
-        stored.iter().for_each(|upload| self.chains.note_stored(upload));
+        for upload in &stored {
+            self.chains.note_stored(upload);
+        }
         if !stored.is_empty() && self.setbacks.succeeded(Work::Storing) && fault.is_none() {
             self.host.print("the store accepts entries again");
         }

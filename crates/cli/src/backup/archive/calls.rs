@@ -222,7 +222,9 @@ impl<T: Clone + Send + 'static> Calls<T> {
         self.outdated.clone_from(&self.busy);
         let idle: Vec<u64> =
             view.nodes.iter().map(|node| node.id).filter(|id| !self.busy.contains(id)).collect();
-        idle.into_iter().for_each(|id| self.update_member(id));
+        for id in idle {
+            self.update_member(id);
+        }
     }
 
     /// Adds a member that is up and has no call in progress. One that has failed is replaced,
@@ -275,7 +277,11 @@ mod tests {
         calls.view = view_with(&new);
         calls.update_members();
         for listener in listeners {
-            std::thread::spawn(move || listener.incoming().for_each(drop));
+            std::thread::spawn(move || {
+                for stream in listener.incoming() {
+                    drop(stream);
+                }
+            });
         }
         let end = Instant::now() + Duration::from_secs(60);
         while !calls.fault().unwrap().why.contains(&new) {

@@ -40,7 +40,9 @@ impl ChainFiles {
 
     pub(super) fn list(store: &dyn Store, dir: &str) -> Result<ChainFiles, Fault> {
         let mut files = ChainFiles::empty(dir.to_owned());
-        store.entries(dir)?.into_iter().for_each(|file| files.add(file));
+        for file in store.entries(dir)? {
+            files.add(file);
+        }
         Ok(files)
     }
 
@@ -121,7 +123,7 @@ impl ChainFiles {
         let (manifest, rest): (Vec<_>, Vec<_>) =
             self.others.keys().cloned().partition(|file| file == BASE_MANIFEST);
         // Removing any file also removes a local directory that is empty.
-        let last = [BASE_MANIFEST.to_owned()].into_iter().filter(|_| store.is_local());
+        let last = store.is_local().then(|| BASE_MANIFEST.to_owned());
         let mut files = objects.chain(manifest).chain(rest).chain(last);
         files.try_for_each(|file| store.remove(&format!("{}{file}", self.dir)))
     }

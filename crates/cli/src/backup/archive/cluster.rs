@@ -84,9 +84,10 @@ impl BaseTarget {
     }
 
     fn name(&self, file: &str) -> Result<String, Fault> {
-        match self.is_cancelled.load(Ordering::Relaxed) {
-            true => Err(Fault::new(Kind::Outage, "its chain has ended")),
-            false => Ok(format!("{}{file}", self.dir)),
+        if self.is_cancelled.load(Ordering::Relaxed) {
+            Err(Fault::new(Kind::Outage, "its chain has ended"))
+        } else {
+            Ok(format!("{}{file}", self.dir))
         }
     }
 }

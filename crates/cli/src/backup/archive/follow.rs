@@ -54,7 +54,11 @@ pub(in crate::backup) fn follow(arguments: &Backup) -> Result<Exit, Failure> {
                 return Err(fault.during("the archiver cannot continue").into());
             }
         }
-        ready_file.iter_mut().filter(|_| archiver.has_archived()).for_each(ReadyFile::create);
+        if let Some(ready_file) = &mut ready_file
+            && archiver.has_archived()
+        {
+            ready_file.create();
+        }
     }
     let until = time::exact(archiver.stop()?);
     output::eprint(format_args!("stopped; the archive can be restored up to {until}"));

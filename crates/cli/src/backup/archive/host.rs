@@ -7,7 +7,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::sync::mpsc::{Receiver, TryRecvError, sync_channel};
 use std::time::{Duration, Instant, SystemTime};
 
-/// See the module documentation.
+/// The clocks, threads and output that the archiver uses. A test replaces them.
 pub(super) trait Host: Send + Sync {
     /// The monotonic time since some start.
     fn now(&self) -> Duration;

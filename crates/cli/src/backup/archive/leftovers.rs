@@ -48,8 +48,9 @@ impl Leftovers {
             }
             None => {}
         }
-        if let Some(dir) =
-            self.dirs.front().filter(|_| !self.task.is_running() && host.now() >= self.next_attempt)
+        if let Some(dir) = self.dirs.front()
+            && !self.task.is_running()
+            && host.now() >= self.next_attempt
         {
             let store = self.store.clone();
             let dir = dir.clone();

@@ -99,7 +99,9 @@ impl Cluster for LogReader {
         let mut replies = self.call(reported, wants_time);
         let mut polled = Polled::CaughtUp;
         for (_, reply) in &mut replies {
-            if let Some(json) = reply.metadata.take().filter(|_| reply.metadata_index >= self.metadata.0) {
+            if let Some(json) = reply.metadata.take()
+                && reply.metadata_index >= self.metadata.0
+            {
                 if json != self.metadata.1 {
                     object.add_metadata(before.min(reply.now)..reply.now, json.clone());
                 }

@@ -61,12 +61,15 @@ impl OpenChain {
 
     /// The time up to which it should be restorable.
     fn end(&self) -> Option<Timestamp> {
-        self.stored
-            .filter(|_| matches!(self.stage, Stage::Open | Stage::Ended) && self.is_passed_by(self.stored))
+        if matches!(self.stage, Stage::Open | Stage::Ended) && self.is_passed_by(self.stored) {
+            self.stored
+        } else {
+            None
+        }
     }
 
     fn restorable(&self) -> Option<Timestamp> {
-        self.end().filter(|_| self.confirmed.is_some())
+        if self.confirmed.is_some() { self.end() } else { None }
     }
 
     /// Whether it has just become restorable, or has just stored its last object.
@@ -89,7 +92,7 @@ pub(super) enum Change {
     Lost(String),
 }
 
-/// See the module documentation.
+/// The chains that this archiver has begun, and for which work is left.
 #[derive(Default)]
 pub(super) struct OpenChains {
     /// Oldest first.
@@ -188,18 +191,24 @@ impl OpenChains {
 
     /// Ends the open chains.
     pub(super) fn close(&mut self) {
-        self.open_mut().for_each(OpenChain::close);
+        for chain in self.open_mut() {
+            chain.close();
+        }
     }
 
     pub(super) fn note_stored(&mut self, upload: &Upload) {
-        let chain = self.list.iter_mut().find(|chain| chain.dir == upload.dir);
-        chain.into_iter().for_each(|chain| chain.stored = Some(upload.restorable));
+        if let Some(chain) = self.list.iter_mut().find(|chain| chain.dir == upload.dir) {
+            chain.stored = Some(upload.restorable);
+        }
     }
 
     /// The result of an open chain's base, once there is one. A failure ends that chain.
     pub(super) fn base_result(&mut self) -> Option<Result<(), Fault>> {
         self.list.iter_mut().find_map(|chain| {
-            let result = chain.copy.result().filter(|_| chain.stage == Stage::Open)?;
+            let result = chain.copy.result()?;
+            if chain.stage != Stage::Open {
+                return None;
+            }
             Some(result.map(|base| chain.base = Some(Arc::new(base))).inspect_err(|_| chain.close()))
         })
     }
@@ -235,10 +244,9 @@ impl OpenChains {
             };
             if chain.confirmed.replace(end).is_none() {
                 changes.extend(chain.base.as_ref().map(|base| Change::Confirmed(Timestamp(base.at))));
-                self.list[..at]
-                    .iter_mut()
-                    .filter(|older| older.stage == Stage::Open)
-                    .for_each(OpenChain::close);
+                for older in self.list[..at].iter_mut().filter(|older| older.stage == Stage::Open) {
+                    older.close();
+                }
             }
         }
         self.earlier = remaining.unwrap_or(self.earlier);
@@ -264,6 +272,8 @@ impl OpenChains {
     /// Stops waiting for cancelled copies, each of which stores at most one more file.
     pub(super) fn abandon_copies(&mut self) {
         let closed = self.list.iter_mut().filter(|chain| chain.stage != Stage::Open);
-        closed.for_each(|chain| chain.copy = Task::idle());
+        for chain in closed {
+            chain.copy = Task::idle();
+        }
     }
 }

@@ -26,7 +26,7 @@ pub(super) enum Work {
     Inspecting,
 }
 
-/// See the module documentation.
+/// Tracks the archiver's failures, to decide when it warns, pauses and gives up.
 #[derive(Debug, Default)]
 pub(super) struct Setbacks {
     /// Until then, a rejection means that the archiver was set up wrongly.

@@ -94,7 +94,9 @@ fn a_role_is_assumed_once_and_again_with_the_current_token_after_a_rejection() {
     let (_file, path) = secret_file("first+token\n");
     let store = with_role(&bucket, &sts, &path);
     accept_only(&bucket, "key-1");
-    (0..3).for_each(|_| assert_eq!(store.get("k").unwrap(), None));
+    for _ in 0..3 {
+        assert_eq!(store.get("k").unwrap(), None);
+    }
     std::fs::write(&path, "second").unwrap();
     accept_only(&bucket, "key-2");
     assert_eq!(store.put("k", b"v").unwrap(), Upload::Confirmed);

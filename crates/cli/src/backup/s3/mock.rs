@@ -66,7 +66,11 @@ impl Mock {
             state: Arc::new(Mutex::new(State { page: PAGE, ..State::default() })),
         };
         let state = mock.state.clone();
-        std::thread::spawn(move || listener.incoming().for_each(|stream| serve(&stream.unwrap(), &state)));
+        std::thread::spawn(move || {
+            for stream in listener.incoming() {
+                serve(&stream.unwrap(), &state);
+            }
+        });
         mock
     }
 
@@ -195,8 +199,8 @@ impl State {
             else {
                 return ok(text + "</ListBucketResult>");
             };
-            if let Some((dir, _)) =
-                key[prefix.len()..].split_once('/').filter(|_| query.contains_key("delimiter"))
+            if let Some((dir, _)) = key[prefix.len()..].split_once('/')
+                && query.contains_key("delimiter")
             {
                 text += &format!("<CommonPrefixes><Prefix>{prefix}{dir}/</Prefix></CommonPrefixes>");
                 from = format!("{prefix}{dir}0");

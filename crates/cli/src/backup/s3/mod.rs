@@ -158,8 +158,12 @@ impl Store {
             let text = self.signed(|credentials| {
                 let mut action = self.bucket.list_objects_v2(credentials);
                 action.with_prefix(prefix);
-                parameters.iter().for_each(|(name, value)| action.query_mut().insert(*name, *value));
-                from.iter().for_each(|token| action.with_continuation_token(token.as_str()));
+                for (name, value) in parameters {
+                    action.query_mut().insert(*name, *value);
+                }
+                if let Some(token) = &from {
+                    action.with_continuation_token(token.as_str());
+                }
                 self.transport.send(action, &[], xml)
             })?;
             let mut page = ListObjectsV2::parse_response(&with_namespace("ListBucketResult", &text))

@@ -33,8 +33,10 @@ impl Proxies {
     pub(super) fn for_url(&self, url: &Url) -> Result<Option<Proxy>, String> {
         let chosen = if url.scheme() == "https" { &self.https } else { &self.http };
         let mut exceptions = self.no_proxy.split([',', ' ', '\t']).filter(|entry| !entry.is_empty());
-        let is_direct = exceptions.any(|entry| covers(entry, url));
-        let Some((name, value)) = chosen.as_ref().filter(|_| !is_direct) else { return Ok(None) };
+        if exceptions.any(|entry| covers(entry, url)) {
+            return Ok(None);
+        }
+        let Some((name, value)) = chosen else { return Ok(None) };
         match Proxy::new(value.trim()) {
             Ok(proxy) if matches!(proxy.protocol(), ProxyProtocol::Http | ProxyProtocol::Https) => {
                 Ok(Some(proxy))

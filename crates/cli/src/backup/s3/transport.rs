@@ -129,9 +129,9 @@ impl Transport {
             // The other redirects may change the method, which would turn an upload into a read.
             let is_followed = matches!((status, A::METHOD), (307 | 308, _) | (301..=303, Method::Get));
             let is_same_region = header(&response, REGION_HEADER).is_none_or(|region| region == self.region);
-            let Some(location) = header(&response, "location").filter(|_| is_followed && is_same_region)
-            else {
-                return Err(self.explain(response));
+            let location = match header(&response, "location") {
+                Some(location) if is_followed && is_same_region => location,
+                _ => return Err(self.explain(response)),
             };
             url = redirected(&url, location, action).map_err(Error::Permanent)?;
             agent = self::agent(&url, &self.proxies).map_err(Error::Permanent)?;

@@ -29,7 +29,7 @@ pub(super) struct Entry {
     pub(super) bytes: Option<u64>,
 }
 
-/// See the module documentation.
+/// The files of a location, named by their path below it.
 pub(super) trait Store: Send + Sync {
     /// The path or URL of a file or directory, for messages.
     fn place(&self, name: &str) -> String;
@@ -61,7 +61,9 @@ pub(super) trait Store: Send + Sync {
     /// Visits each file in each subdirectory of a directory, with the name of the subdirectory.
     fn grandchildren(&self, dir: &str, visit: &mut dyn FnMut(&str, Entry)) -> Result<(), Fault> {
         for child in self.children(dir)? {
-            self.entries(&format!("{dir}{child}/"))?.into_iter().for_each(|file| visit(&child, file));
+            for file in self.entries(&format!("{dir}{child}/"))? {
+                visit(&child, file);
+            }
         }
         Ok(())
     }

@@ -101,7 +101,9 @@ impl Content {
         }
         let has_pairs = matches!(self, Content::Hash(_) | Content::SortedSet(_));
         out.number(texts.len() as u64 / if has_pairs { 2 } else { 1 });
-        texts.iter().for_each(|text| out.text(text.as_bytes()));
+        for text in texts {
+            out.text(text.as_bytes());
+        }
         (plain_type, out.0)
     }
 
@@ -161,7 +163,9 @@ fn encode_stream(values: &[String], group: &str, consumer: &str) -> Vec<u8> {
         out.text(&listpack(&["1", "0", "1", "f", "0", "2", "0", "0", value.as_str(), "4"]));
     }
     // The length, the last ID, and the number of groups.
-    [count, count, 0, 1].into_iter().for_each(|number| out.number(number));
+    for number in [count, count, 0, 1] {
+        out.number(number);
+    }
     out.text(group.as_bytes());
     // Its last ID, and the numbers of its pending entries and consumers.
     out.raw(&[0, 0, 0, 1]);

@@ -136,7 +136,9 @@ fn a_migration_copies_streams_and_verifies_64_mib() {
     fill(&mut source.socket, 1, EDGE);
     source.await_stream(&cluster, "streamed");
     expect_exit(&source.migrate(&cluster, "verify"), 0);
-    (0..2).for_each(|number| assert_filled(&mut socket(&cluster), number));
+    for number in 0..2 {
+        assert_filled(&mut socket(&cluster), number);
+    }
 
     source.socket.ok("ACL SETUSER default +dump");
     write(&mut source.socket, "HSET K f ?", "beyond", &noise(0, EDGE + 1));

@@ -68,7 +68,9 @@ fn is_stored(address: &str, level: &str, case: &Case) -> bool {
 fn assert_survives(mut cluster: TestCluster, check: impl Fn(&str, &str)) {
     eprintln!("restart");
     cluster.kill_all(&[1, 2, 3]);
-    (1..=3).for_each(|node| cluster.restart(node).expect("it starts"));
+    for node in 1..=3 {
+        cluster.restart(node).expect("it starts");
+    }
     cluster.wait_for_service();
     check(&cluster.node(1).resp, "linearizable");
 
@@ -114,7 +116,9 @@ fn probe(cluster: &TestCluster, way: Way, limit: Limit, random: &mut Random) -> 
     let size = if limit == Limit::String { edge.min(MAX_LARGE_VALUE_BYTES) } else { edge };
     let accepted = Case::new(limit, size, &name);
     let mut socket = connect(address, "linearizable", accepted.database);
-    accepted.setup().iter().for_each(|command| assert_eq!(first_error(&socket.call_words(command)), None));
+    for command in &accepted.setup() {
+        assert_eq!(first_error(&socket.call_words(command)), None);
+    }
     let mut state = || {
         let others = ["DBSIZE", "GET witness", "FUNCTION STATS"].map(|line| socket.call(line));
         (socket.call_words(&accepted.read()), others)

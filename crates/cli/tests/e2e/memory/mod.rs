@@ -23,7 +23,9 @@ fn allows_huge_pages(pid: u64) -> bool {
 fn filled() -> (TestCluster, Socket) {
     let cluster = TestCluster::start(1);
     let mut socket = Socket::connect(&cluster.node(1).resp);
-    (0..KEYS).for_each(|number| socket.ok(&format!("SET key:{number} {}", value(number))));
+    for number in 0..KEYS {
+        socket.ok(&format!("SET key:{number} {}", value(number)));
+    }
     (cluster, socket)
 }
 
@@ -54,9 +56,9 @@ fn a_node_at_its_limit_serves_a_backup_from_files_and_compacts_after_deletions()
 
     let passes = || metric(&cluster.node(1).http, "quartet_memory_compactions_total");
     let before = passes();
-    (0..KEYS)
-        .filter(|number| number % 10 > 0)
-        .for_each(|number| _ = socket.call(&format!("DEL key:{number}")));
+    for number in (0..KEYS).filter(|number| number % 10 > 0) {
+        _ = socket.call(&format!("DEL key:{number}"));
+    }
     until("a compaction", || passes() > before);
     assert_eq!(socket.call("GET key:10"), Reply::bulk(value(10)));
     assert!(!allows_huge_pages(pid), "huge pages would take the memory again");

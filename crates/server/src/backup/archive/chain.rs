@@ -156,9 +156,10 @@ impl ChainReplay {
                 next += 1;
             }
         }
-        match replay.is_complete() {
-            true => Ok(replay.finish()),
-            false => Err(rejected(format!("the entries from {next} on are missing"))),
+        if replay.is_complete() {
+            Ok(replay.finish())
+        } else {
+            Err(rejected(format!("the entries from {next} on are missing")))
         }
     }
 

@@ -276,8 +276,11 @@ fn a_node_that_rebuilds_cannot_vote() {
 
 #[test]
 fn filling_a_replica_that_does_not_vote_yet_is_no_risk() {
-    let moving = Cluster::of(4)
-        .all(|status| (0..2).for_each(|shard| status["shards"][shard]["next"] = json!([1, 2, 4])));
+    let moving = Cluster::of(4).all(|status| {
+        for shard in 0..2 {
+            status["shards"][shard]["next"] = json!([1, 2, 4]);
+        }
+    });
     moving.at(4, rebuild_shards).finds(&[]);
 }
 
@@ -331,7 +334,9 @@ fn a_broken_link_between_two_running_nodes_is_named() {
 fn a_drain_of_one_of_three_leaves_a_single_voter() {
     let cluster =
         Cluster::placed(3, [&[1, 2], &[1, 2]], &[1, 2]).member(3, "leaving", json!("drains")).all(|status| {
-            (0..2).for_each(|shard| status["shards"][shard]["followers"] = json!([2]));
+            for shard in 0..2 {
+                status["shards"][shard]["followers"] = json!([2]);
+            }
             status["directory_placement"]["followers"] = json!([2]);
         });
     let text = cluster.finds(&["single_voter"]);

@@ -106,10 +106,12 @@ pub(super) async fn authorize(
     let has_commands = commands::has_path(request.uri().path());
     let command = command_of(request.method(), request.uri());
     let row = command.as_ref().and_then(|(words, _)| resolve(words).ok());
-    let credentials = credentials(request.headers()).filter(|(user, _)| user != logout::LOGGED_OUT);
+    let mut credentials = credentials(request.headers()).filter(|(user, _)| user != logout::LOGGED_OUT);
     // On other routes, a proxy's own token must not replace the login by certificate.
     let takes_token = has_commands || client.certificate.names().is_empty();
-    let credentials = credentials.or_else(|| bearer_token(request.headers()).filter(|_| takes_token));
+    if credentials.is_none() && takes_token {
+        credentials = bearer_token(request.headers());
+    }
     let (account, login) = match log_in(&app.security, &client, credentials).await {
         Ok(Some(found)) => found,
         Ok(None) | Err(LoginError::Locked) if app.security.users.is_locked() => {
@@ -147,9 +149,12 @@ pub(super) async fn authorize(
     }
     // `Caller::order` records a change with its arguments.
     let is_order = request.method() == Method::POST && row.is_some_and(|row| row.name != "quartet|fault");
-    let audited = row
-        .filter(|_| !is_order)
-        .and_then(|row| caller.audit(row, &format!("{} {}", request.method(), request.uri().path())));
+    let audited = match row {
+        Some(row) if !is_order => {
+            caller.audit(row, &format!("{} {}", request.method(), request.uri().path()))
+        }
+        _ => None,
+    };
     request.extensions_mut().insert(caller);
     let response = next.run(request).await;
     if let Some(audited) = audited {
@@ -166,9 +171,10 @@ pub(super) fn metrics_login(password: &[u8]) -> Arc<User> {
 /// Whether this is a scrape with the login `metrics`. Any other request is an ordinary login, so a
 /// wrong password is recorded and delays further attempts.
 fn is_metrics_login(app: &AppState, client: &Client, request: &Request) -> bool {
-    let Some(login) = app.metrics_login.as_ref().filter(|_| request.uri().path() == "/metrics") else {
+    let Some(login) = &app.metrics_login else { return false };
+    if request.uri().path() != "/metrics" {
         return false;
-    };
+    }
     credentials(request.headers()).is_some_and(|(name, password)| {
         name == METRICS_LOGIN.as_bytes()
             && app.security.login_delay(&name, &password, client.remote, Duration::ZERO).is_zero()
@@ -232,14 +238,17 @@ fn record_login(security: &Security, client: &Client, account: &Account, login: 
 /// The user and the password of Basic authentication. An empty user is the default one.
 pub(super) fn credentials(headers: &HeaderMap) -> Option<(Vec<u8>, Vec<u8>)> {
     let (scheme, encoded) = headers.get(header::AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
+    if !scheme.eq_ignore_ascii_case("basic") {
+        return None;
+    }
     let decoded = base64::engine::general_purpose::STANDARD.decode(encoded.trim()).ok()?;
-    let colon =
-        decoded.iter().position(|byte| *byte == b':').filter(|_| scheme.eq_ignore_ascii_case("basic"))?;
+    let colon = decoded.iter().position(|byte| *byte == b':')?;
     let user = if colon == 0 { DEFAULT_USER.as_bytes() } else { &decoded[..colon] };
     Some((user.to_vec(), decoded[colon + 1..].to_vec()))
 }
 
-/// The same of a bearer token: `USER:PASSWORD`, or the password of the default user.
+/// The user and the password of a bearer token, which is `USER:PASSWORD` or the password of the
+/// default user.
 fn bearer_token(headers: &HeaderMap) -> Option<(Vec<u8>, Vec<u8>)> {
     let (scheme, token) =
         std::str::from_utf8(headers.get(header::AUTHORIZATION)?.as_bytes()).ok()?.split_once(' ')?;
@@ -382,7 +391,10 @@ impl Caller {
     }
 
     fn audit(&self, row: &Row, detail: &str) -> Option<PendingRecord> {
-        let event = Event::of(row).filter(|_| self.app.security.audit.is_on())?;
+        let event = Event::of(row)?;
+        if !self.app.security.audit.is_on() {
+            return None;
+        }
         let record =
             Record::new(event, self.account.user.name(), Some(self.remote), row.name).with_detail(detail);
         Some(PendingRecord(self.app.security.clone(), Some(record.ended("unknown"))))
@@ -398,9 +410,9 @@ impl Caller {
         if let Ok(row) = resolve(&words) {
             self.check(row, &words, Database::MAIN)?;
             audited = self.audit(row, "POST");
-            audited.iter_mut().for_each(|pending| {
-                pending.1 = pending.1.take().map(|record| record.with_arguments(row, &words))
-            });
+            if let Some(pending) = &mut audited {
+                pending.1 = pending.1.take().map(|record| record.with_arguments(row, &words));
+            }
         }
         let result = self.app.handoff.order(words).await;
         if let Some(audited) = audited {

@@ -51,7 +51,7 @@ pub(super) struct Page {
 #[derive(Serialize, ToSchema)]
 #[schema(as = ConflictRecord)]
 struct Record {
-    /// The same on every node. A file can contain a record more than once
+    /// The record's ID, which is the same on every node. A file can contain a record more than once
     id: String,
     key: Text,
     /// The key's database
@@ -71,11 +71,11 @@ struct Record {
     operation: String,
     /// The timestamp at which the write was accepted
     taken: String,
-    /// The same in milliseconds since the Unix epoch
+    /// When the write was accepted, in milliseconds since the Unix epoch
     taken_ms: u64,
     /// The timestamp at which the write was resolved
     decided: String,
-    /// The same in milliseconds since the Unix epoch
+    /// When the write was resolved, in milliseconds since the Unix epoch
     decided_ms: u64,
 }
 

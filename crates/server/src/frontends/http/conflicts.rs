@@ -42,13 +42,13 @@ pub(super) struct Conflict {
     operation: String,
     /// The timestamp at which the write was accepted
     taken: String,
-    /// The same in milliseconds since the Unix epoch
+    /// When the write was accepted, in milliseconds since the Unix epoch
     taken_ms: u64,
     /// What superseded the write
     superseded_by: SupersededBy,
     /// The timestamp at which the write was resolved
     decided: String,
-    /// The same in milliseconds since the Unix epoch
+    /// When the write was resolved, in milliseconds since the Unix epoch
     decided_ms: u64,
 }
 

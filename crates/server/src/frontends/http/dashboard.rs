@@ -89,9 +89,10 @@ mod tests {
         let mut names = Vec::new();
         for entry in std::fs::read_dir(directory).unwrap().map(Result::unwrap) {
             let name = entry.file_name().into_string().unwrap();
-            match entry.path().is_dir() {
-                true => names.extend(names_below(&entry.path()).iter().map(|file| format!("{name}/{file}"))),
-                false => names.push(name),
+            if entry.path().is_dir() {
+                names.extend(names_below(&entry.path()).iter().map(|file| format!("{name}/{file}")));
+            } else {
+                names.push(name);
             }
         }
         names

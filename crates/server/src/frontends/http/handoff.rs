@@ -207,7 +207,7 @@ impl Handoff {
         self.begin(|responder| Call::RunOn { node, words, route, responder })
     }
 
-    /// The same for other threads of the node, which may block.
+    /// A function with which the node's other threads, which may block, run a command on a member.
     pub(crate) fn into_relay(self) -> crate::backup::rdb_jobs::Relay {
         Box::new(move |node, words| self.run_on(node, words, Route::Links).blocking_recv().ok())
     }
@@ -297,7 +297,9 @@ impl Calls {
                     self.reject(call, USERS_CHANGED)
                 }
                 Call::Data { label, request, responder } => {
-                    label.command.iter().for_each(|command| resp.foreign_began(command));
+                    if let Some(command) = &label.command {
+                        resp.foreign_began(command);
+                    }
                     self.submit(label, request, responder, core, now)
                 }
                 Call::Commands { .. } if users.has_missed_revocation_since(login.generation) => {

@@ -86,7 +86,10 @@ impl Reader {
     }
 
     async fn run(&self, words: &[Bytes]) -> Option<Reply> {
-        let row = resolve(words).ok().filter(|_| self.caller.may(words, self.database))?;
+        let row = resolve(words).ok()?;
+        if !self.caller.may(words, self.database) {
+            return None;
+        }
         let request = self.options.request(parse_in(self.database, words).ok()?, Ladder::default());
         let label = self.caller.label(row.name, self.database, words);
         match self.caller.app.handoff.data(label, Request { touches: false, ..request }).await {

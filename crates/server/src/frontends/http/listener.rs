@@ -69,7 +69,8 @@ impl HttpThread {
                 match TcpListener::from_std(listener) {
                     Ok(listener) => {
                         serve(
-                            (listener, handshakes),
+                            listener,
+                            handshakes,
                             app,
                             streams,
                             max_clients.div_ceil(RESERVE_DIVISOR),
@@ -137,7 +138,8 @@ impl Drop for Counted {
 }
 
 async fn serve(
-    (listener, handshakes): (TcpListener, Option<Arc<Handshakes>>),
+    listener: TcpListener,
+    handshakes: Option<Arc<Handshakes>>,
     app: axum::Router,
     streams: Arc<EventStreams>,
     reserve: usize,

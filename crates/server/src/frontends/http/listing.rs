@@ -192,9 +192,10 @@ pub(super) async fn list(caller: &Caller, headers: &HeaderMap, uri: &Uri) -> Res
             break;
         }
     }
-    let details = match has_details {
-        true => key_details::read(caller, &reader.options, reader.database, level, &found.keys).await,
-        false => vec![KeyDetails::default(); found.keys.len()],
+    let details = if has_details {
+        key_details::read(caller, &reader.options, reader.database, level, &found.keys).await
+    } else {
+        vec![KeyDetails::default(); found.keys.len()]
     };
     let mut keys = Vec::new();
     for (key, details) in found.keys.into_iter().zip(details) {

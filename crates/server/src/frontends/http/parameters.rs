@@ -32,7 +32,7 @@ pub(super) struct HeaderOptions {
     idempotency_key: Option<String>,
 }
 
-/// The same options as query parameters.
+/// The options of a request as query parameters.
 #[derive(IntoParams)]
 #[into_params(parameter_in = Query)]
 #[allow(dead_code)] // schema only

@@ -152,7 +152,9 @@ fn tags(header: &str, text: &str, weak_counts: bool) -> Result<Tags, Problem> {
             return Err(bad());
         }
         let version = inner.parse().ok().filter(|version: &u64| version.to_string() == inner);
-        versions.extend(version.filter(|_| !is_weak || weak_counts).map(Timestamp));
+        if !is_weak || weak_counts {
+            versions.extend(version.map(Timestamp));
+        }
     }
 }
 

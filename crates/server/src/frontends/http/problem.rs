@@ -27,7 +27,7 @@ pub(super) struct Problem {
     pub title: &'static str,
     /// What happened and what to do.
     pub detail: String,
-    /// The same text, where Upstash's clients expect it.
+    /// The text of `detail`, where Upstash's clients expect it.
     pub error: String,
     /// True if the outcome is unknown: the write may have been applied, or may be applied later.
     #[serde(skip_serializing_if = "std::ops::Not::not")]

@@ -24,7 +24,7 @@ pub(super) fn bytes(uri: &Uri, name: &str) -> Result<Option<Bytes>, Problem> {
     }
 }
 
-/// The same, parsed. `expected` describes the valid values.
+/// The parsed value of a parameter. `expected` describes the valid values.
 pub(super) fn parsed<T: FromStr>(uri: &Uri, name: &str, expected: &str) -> Result<Option<T>, Problem> {
     let parse = |value: Bytes| std::str::from_utf8(&value).ok()?.parse().ok();
     bytes(uri, name)?.map(|value| parse(value).ok_or_else(|| invalid(name, expected))).transpose()

@@ -31,7 +31,7 @@ fn send(request: &'static str, password: Option<&str>) -> String {
     send_with_limit(1_000, request, password)
 }
 
-/// The same, with a connection limit.
+/// Sends a request to a frontend that has no core and this connection limit.
 fn send_with_limit(limit: usize, request: &'static str, password: Option<&str>) -> String {
     let poll = mio::Poll::new().expect("a poll");
     let waker = Arc::new(mio::Waker::new(poll.registry(), mio::Token(0)).expect("a waker"));

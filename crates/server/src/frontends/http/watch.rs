@@ -139,7 +139,9 @@ impl Watch {
         match self.caller.app.handoff.data(Label { name: row.name, command: None }, request).await.0 {
             Outcome::Done { mut reply, certificate } => {
                 if let (Some(rights), "describe", Reply::Array(items)) = (&rights, row.name, &mut reply) {
-                    items.iter_mut().zip(&argv[1..]).for_each(|(item, key)| restrict(item, key, rights));
+                    for (item, key) in items.iter_mut().zip(&argv[1..]) {
+                        restrict(item, key, rights);
+                    }
                 }
                 Ok((reply, position::after(certificate.as_of)))
             }

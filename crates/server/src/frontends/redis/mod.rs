@@ -48,7 +48,8 @@ pub(crate) struct ClientSockets {
 
 impl ClientSockets {
     pub(crate) fn new(
-        (listeners, negotiator): (Vec<Listener>, Negotiator),
+        listeners: Vec<Listener>,
+        negotiator: Negotiator,
         registry: Registry,
     ) -> io::Result<ClientSockets> {
         let listeners = Listeners::new(listeners, RESP, &registry)?;
@@ -96,9 +97,10 @@ impl ClientSockets {
 
     fn admit(&mut self, client: NewClient, frontend: &mut RespFrontend, now: Mono) {
         let accepted = AcceptedClient { admitted: frontend.admit(client.remote, now), client };
-        match accepted.admitted.worker == CoreId::FIRST {
-            true => self.open(accepted, frontend, now),
-            false => self.outgoing.push(accepted),
+        if accepted.admitted.worker == CoreId::FIRST {
+            self.open(accepted, frontend, now);
+        } else {
+            self.outgoing.push(accepted);
         }
     }
 

@@ -231,9 +231,10 @@ impl Writer {
         let json = serde_json::to_string(&line).expect("texts and numbers are valid JSON");
         let mut text = String::new();
         for character in json.chars() {
-            match proto::printable::is_control(character) {
-                true => text.push_str(&format!("\\u{:04x}", u32::from(character))),
-                false => text.push(character),
+            if proto::printable::is_control(character) {
+                text.push_str(&format!("\\u{:04x}", u32::from(character)));
+            } else {
+                text.push(character);
             }
         }
         let result = self.file.append(&text);

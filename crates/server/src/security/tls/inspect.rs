@@ -65,9 +65,10 @@ pub(super) fn check_issuer(file: &PemFile, now_s: i64) -> Result<(), FileError> 
 pub(super) fn check_has_ca(file: &PemFile) -> Result<(), FileError> {
     let can_issue =
         |der: &[u8]| is_issuer(der, der) || parse_x509_certificate(der).is_ok_and(|(_, it)| it.is_ca());
-    match file.certificates()?.iter().any(|der| can_issue(der)) {
-        true => Ok(()),
-        false => Err(file.error("it has no CA certificate; use that of the issuer")),
+    if file.certificates()?.iter().any(|der| can_issue(der)) {
+        Ok(())
+    } else {
+        Err(file.error("it has no CA certificate; use that of the issuer"))
     }
 }
 

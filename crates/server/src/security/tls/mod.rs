@@ -343,7 +343,11 @@ impl Certificates {
         let state = locked(&clients.state);
         let certificate = state.contents.certificate.clone();
         let mut all = Vec::new();
-        all.extend(state.defect().filter(|_| state.validities[0].end > now_s()));
+        if let Some(defect) = state.defect()
+            && state.validities[0].end > now_s()
+        {
+            all.push(defect);
+        }
         drop(state);
         for (host, _) in locked(&self.hosts)
             .iter()

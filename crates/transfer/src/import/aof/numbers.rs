@@ -17,7 +17,9 @@ pub(crate) fn plain(mut command: Vec<Bytes>) -> Vec<Bytes> {
             b"zrangestore" if (5..command.len()).any(|at| has(at, "byscore")) => (3, 2, bound),
             _ => return command,
         };
-    command.iter_mut().skip(first).take(count).for_each(|word| *word = rewrite(word));
+    for word in command.iter_mut().skip(first).take(count) {
+        *word = rewrite(word);
+    }
     command
 }
 

@@ -56,12 +56,13 @@ fn set_fields(key: &Bytes, mut rest: &[Bytes], state: &ShardState) -> Option<Vec
         expiry = Some((command, rest.first()?));
         rest = &rest[1..];
     }
-    let hash = state.get(key).and_then(|item| Hash::of(item.value.outside_page()?)).filter(|_| keeps_expiry);
+    let hash = state.get(key).and_then(|item| Hash::of(item.value.outside_page()?));
     let mut commands = vec![[&words(&[b"HSET", key])[..], pairs].concat()];
     for field in pairs.iter().step_by(2) {
         let expire = |command: &[u8], time: &[u8]| words(&[command, key, time, b"FIELDS", b"1", field]);
-        let kept = hash.and_then(|hash| hash.expiry_ms(field));
-        commands.extend(kept.map(|at_ms| expire(b"HPEXPIREAT", at_ms.to_string().as_bytes())));
+        if keeps_expiry && let Some(at_ms) = hash.and_then(|hash| hash.expiry_ms(field)) {
+            commands.push(expire(b"HPEXPIREAT", at_ms.to_string().as_bytes()));
+        }
         commands.extend(expiry.map(|(command, time)| expire(command, time)));
     }
     Some(commands)

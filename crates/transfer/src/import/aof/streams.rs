@@ -38,7 +38,9 @@ impl Trimming {
                 _ => break,
             };
             let Some(words) = rest.split_off(..length) else { break };
-            logged.command.extend(words.iter().filter(|_| is_kept).map(numbers::id));
+            if is_kept {
+                logged.command.extend(words.iter().map(numbers::id));
+            }
         }
         logged.command.extend(rest.split_off_first().map(numbers::id));
         logged.command.extend_from_slice(rest);

@@ -1,8 +1,8 @@
 //! Reads with `DUMP` what the ordinary commands of Redis do not return: the exact floats in the
 //! arrays of a document, and a compressed bitmap with its length.
 //!
-//! The same decoder makes the copy of a migration. So that a comparison can find its mistakes, the
-//! result is checked against ordinary replies.
+//! The decoder of these dumps also makes the copy of a migration. So that a comparison can find its
+//! mistakes, the result is checked against ordinary replies.
 
 use crate::import::collector::KeyInfo;
 use crate::import::item::ImportItem;

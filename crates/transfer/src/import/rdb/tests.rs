@@ -290,7 +290,9 @@ fn a_large_collection_is_split_and_oversized_elements_are_counted() {
     // A list of plain strings, as Redis wrote it before version 3.2.
     let mut file = b"REDIS0004\x01\x01l\x80".to_vec();
     file.extend(10_001u32.to_be_bytes());
-    (0..10_000).for_each(|_| file.extend(b"\x02ab"));
+    for _ in 0..10_000 {
+        file.extend(b"\x02ab");
+    }
     // One element of 9 MiB, which is skipped.
     file.push(0x80);
     file.extend((9u32 << 20).to_be_bytes());

@@ -260,5 +260,7 @@ fn for_a_month_the_reported_time_restores_or_doctor_warns() {
 #[test]
 #[ignore = "soak: takes minutes"]
 fn the_same_holds_for_many_months() {
-    (1..=40).for_each(Month::run);
+    for seed in 1..=40 {
+        Month::run(seed);
+    }
 }

@@ -43,7 +43,9 @@ fn truncate(world: &World, part: &str, halves: usize) {
 /// Archives a new cluster with so many keys for a while, and returns the keys that it has then.
 fn archive_another(world: &mut World, cluster: &str, keys: u64) -> u64 {
     *world.node() = Node::new(cluster.to_owned(), world.true_ms());
-    (0..keys).for_each(|_| world.node().write());
+    for _ in 0..keys {
+        world.node().write();
+    }
     world.run(2 * MINUTE);
     world.stop().unwrap();
     world.node().writes.len() as u64
@@ -332,7 +334,9 @@ fn a_successor_is_the_newest_although_the_clock_of_its_archiver_was_behind() {
 #[test]
 fn a_successor_is_restored_unless_it_has_under_a_tenth_of_the_keys() {
     let mut world = archiving(None);
-    (0..200).for_each(|_| world.node().write());
+    for _ in 0..200 {
+        world.node().write();
+    }
     world.stop().unwrap();
     let earlier = world.node().writes.len() as u64;
     *world.node() = Node::new("successor".to_owned(), world.true_ms());

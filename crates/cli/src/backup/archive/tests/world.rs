@@ -101,7 +101,9 @@ impl World {
     /// A cluster with some keys. Its archiver starts with the first step.
     pub(super) fn new(seed: u64, keep_for: Option<Duration>) -> World {
         let mut node = Node::new("cluster-0".to_owned(), START_MS);
-        (0..20).for_each(|_| node.write());
+        for _ in 0..20 {
+            node.write();
+        }
         World {
             host: VirtualHost::new(seed),
             store: Arc::default(),
@@ -124,7 +126,9 @@ impl World {
 
     /// Runs the archiver step by step.
     pub(super) fn run(&mut self, span: Duration) {
-        (0..span.as_secs().div_ceil(STEP.as_secs())).for_each(|_| self.step(STEP));
+        for _ in 0..span.as_secs().div_ceil(STEP.as_secs()) {
+            self.step(STEP);
+        }
     }
 
     /// Passes a long time, in which the archiver gets a few steps every half hour.
@@ -147,7 +151,9 @@ impl World {
             self.archiver = self.start().ok();
         }
         if let Some(Err(fault)) = self.archiver.as_mut().map(Archiver::step) {
-            self.archiver.take().into_iter().for_each(Archiver::close);
+            if let Some(archiver) = self.archiver.take() {
+                archiver.close();
+            }
             self.kill();
             self.exits.push(fault);
         }

@@ -106,10 +106,13 @@ impl Commands {
         if argv.is_empty() {
             return Err(malformed(format_args!("command {number} is empty")));
         }
-        match check_arguments(&argv).err().filter(|_| error.is_none()) {
-            Some(limit) if shape == Shape::Pipeline => error = Some(format!("ERR {limit}; it was not run")),
-            Some(limit) => return Err(too_large("an argument", limit_of(limit), "bytes")),
-            None => {}
+        if let Err(limit) = check_arguments(&argv)
+            && error.is_none()
+        {
+            if shape != Shape::Pipeline {
+                return Err(too_large("an argument", limit_of(limit), "bytes"));
+            }
+            error = Some(format!("ERR {limit}; it was not run"));
         }
         // EXEC ends a transaction even with a wrong number of arguments.
         if let Some(row) =

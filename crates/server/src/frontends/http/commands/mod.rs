@@ -83,7 +83,7 @@ pub(super) async fn run(
     body: Body,
 ) -> Response {
     let mut token = headers.get("session").or(headers.get(SYNC_TOKEN)).filter(|it| !it.is_empty()).cloned();
-    let mut response = respond(&caller, (&headers, &uri), body, &mut token).await.into_response();
+    let mut response = respond(&caller, &headers, &uri, body, &mut token).await.into_response();
     // Those clients forget their token if a response has none.
     if let Some(token) = response.headers().get("session").cloned().or(token) {
         response.headers_mut().insert(SYNC_TOKEN, token);
@@ -93,7 +93,8 @@ pub(super) async fn run(
 
 async fn respond(
     caller: &Caller,
-    (headers, uri): (&HeaderMap, &Uri),
+    headers: &HeaderMap,
+    uri: &Uri,
     body: Body,
     token: &mut Option<HeaderValue>,
 ) -> Result<Response, Problem> {

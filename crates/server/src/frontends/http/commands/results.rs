@@ -54,9 +54,9 @@ pub(super) fn body<'a>(
     match shape {
         _ if encoding == Encoding::Resp2 => {
             let mut encoded = BytesMut::new();
-            errors.for_each(|error| {
-                encode(&error.map_or_else(&mut next, Reply::error), Version::Resp2, &mut encoded)
-            });
+            for error in errors {
+                encode(&error.map_or_else(&mut next, Reply::error), Version::Resp2, &mut encoded);
+            }
             out = encoded.into();
         }
         Shape::Single => put_result(&next(), writes.contains(&true), encoding, &mut out).map_err(problem)?,
