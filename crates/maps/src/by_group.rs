@@ -32,7 +32,7 @@ impl<T> GroupMap<T> {
         self.values.get(id.0 as usize)?.as_deref().map(|(_, value)| value)
     }
 
-    /// The same, for changing it.
+    /// The value of a group, for changing it.
     pub fn get_mut(&mut self, id: &GroupId) -> Option<&mut T> {
         self.values.get_mut(id.0 as usize)?.as_deref_mut().map(|(_, value)| value)
     }
@@ -74,7 +74,7 @@ impl<T> GroupMap<T> {
         self.values.iter().flatten().map(|pair| (&pair.0, &pair.1))
     }
 
-    /// The same, for changing the values.
+    /// The entries in ID order, for changing the values.
     pub fn iter_mut(&mut self) -> impl Iterator<Item = (&GroupId, &mut T)> {
         self.values.iter_mut().flatten().map(|pair| (&pair.0, &mut pair.1))
     }
@@ -94,7 +94,7 @@ impl<T> GroupMap<T> {
         self.iter().map(|(_, value)| value)
     }
 
-    /// The same, for changing them.
+    /// The values in ID order, for changing them.
     pub fn values_mut(&mut self) -> impl Iterator<Item = &mut T> {
         self.iter_mut().map(|(_, value)| value)
     }
@@ -135,7 +135,9 @@ impl GroupSet {
 
     /// Adds groups.
     pub fn extend(&mut self, ids: impl IntoIterator<Item = GroupId>) {
-        ids.into_iter().for_each(|id| self.insert(id));
+        for id in ids {
+            self.insert(id);
+        }
     }
 
     /// Whether it has this group.

@@ -65,7 +65,7 @@ impl<V> ScopeMap<V> {
         }
     }
 
-    /// The same, for changing it.
+    /// The value of exactly this scope, for changing it.
     pub fn get_mut(&mut self, scope: &Scope) -> Option<&mut V> {
         self.of_kind(scope).get_mut(&scope.bytes()[..])
     }
@@ -107,11 +107,15 @@ impl<V> ScopeMap<V> {
 
     /// Changes the values of the scopes that contain a key.
     pub fn update_containing(&mut self, key: &[u8], mut update: impl FnMut(&mut V)) {
-        self.keys.get_mut(key).into_iter().for_each(&mut update);
+        if let Some(value) = self.keys.get_mut(key) {
+            update(value);
+        }
         let mut rest = Some(key);
         while let Some((length, _)) = rest.and_then(|rest| longest_prefix(&self.prefixes, rest)) {
-            if Database::of(&key[..length]) == Database::of(key) {
-                self.prefixes.get_mut(&key[..length]).into_iter().for_each(&mut update);
+            if Database::of(&key[..length]) == Database::of(key)
+                && let Some(value) = self.prefixes.get_mut(&key[..length])
+            {
+                update(value);
             }
             rest = length.checked_sub(1).map(|shorter| &key[..shorter]);
         }

@@ -61,12 +61,12 @@ impl<K, V> SmallMap<K, V> {
         self.values.iter()
     }
 
-    /// The same, mutably.
+    /// The values in the order of their keys, for changing them.
     pub fn values_mut(&mut self) -> slice::IterMut<'_, V> {
         self.values.iter_mut()
     }
 
-    /// The same, consuming the map.
+    /// Consumes the map, and returns the values in the order of their keys.
     pub fn into_values(self) -> vec::IntoIter<V> {
         self.values.into_iter()
     }
@@ -76,7 +76,7 @@ impl<K, V> SmallMap<K, V> {
         self.keys.iter().zip(&self.values)
     }
 
-    /// The same, with mutable values.
+    /// The entries in the order of their keys, for changing the values.
     pub fn iter_mut(&mut self) -> Zip<slice::Iter<'_, K>, slice::IterMut<'_, V>> {
         self.keys.iter().zip(&mut self.values)
     }
@@ -109,7 +109,7 @@ impl<K: Ord, V> SmallMap<K, V> {
         Some(&self.values[search(&self.keys, key).ok()?])
     }
 
-    /// The same, mutably.
+    /// The value of a key, for changing it.
     pub fn get_mut(&mut self, key: &K) -> Option<&mut V> {
         Some(&mut self.values[search(&self.keys, key).ok()?])
     }

@@ -78,7 +78,9 @@ impl AccessTable {
     #[inline]
     pub fn prefetch(&self, place: KeyPlace) {
         let [first, .., middle, _, _, _, last] = &self.sets[self.set_of(place.hash as u32)];
-        [first, middle, last].into_iter().for_each(hint);
+        for cell in [first, middle, last] {
+            hint(cell);
+        }
     }
 
     /// The cell of this hash, or else the least valuable one of its set.
@@ -172,9 +174,13 @@ mod tests {
         let mut table = AccessTable::new(Order::Lfu, 0);
         let item = storage::state::Item::string(b"v", Timestamp::from_wall_ms(5));
         assert_eq!(table.usage(b"hot", item.view()), (0, 5));
-        (0..40).for_each(|_| table.record(access_hash(b"hot"), 1 << 40, 1));
+        for _ in 0..40 {
+            table.record(access_hash(b"hot"), 1 << 40, 1);
+        }
         for (keys, count) in [(0..8_000_u32, 40), (8_000..16_000, 20)] {
-            keys.for_each(|key| table.record(access_hash(&key.to_le_bytes()), 1 << 41, 1_000));
+            for key in keys {
+                table.record(access_hash(&key.to_le_bytes()), 1 << 41, 1_000);
+            }
             assert_eq!(table.usage(b"hot", item.view()), (count, 1 << 40));
             table.age(1);
         }

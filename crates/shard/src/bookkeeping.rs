@@ -44,7 +44,7 @@ impl ShardMachine {
         Quota { history_bytes, reply_bytes, filter_bytes: self.filter_bytes() }
     }
 
-    /// The same for each kind of filter.
+    /// For each kind of filter, the probability that it matches by mistake.
     pub fn false_match_rates(&self) -> FalseMatchRates {
         FalseMatchRates {
             origins: self.filters.false_match_rate_of_origins(),
@@ -78,7 +78,9 @@ impl ShardMachine {
             None => {
                 self.state.record_births();
                 self.state.use_later_kinds();
-                self.change_history.iter_mut().for_each(|history| history.use_accounts());
+                if let Some(history) = &mut self.change_history {
+                    history.use_accounts();
+                }
                 self.filters = OriginFilters::new(seed);
                 self.follow_origins();
             }

@@ -60,13 +60,13 @@ impl ShardMachine {
             self.dedup.read(&position);
             return Applied::Read { position, read: read.clone() };
         }
-        let client = client.filter(|_| !matches!(action, EntryAction::Return(_)));
+        let client = if matches!(action, EntryAction::Return(_)) { None } else { client };
         let repeated = client.and_then(|client| self.dedup.ids.repeated(client));
         if let (Some(client), Some(_)) = (client, &repeated) {
             self.dedup.ids.note_retry(client, at);
         }
         // A duplicate forward rarely reaches the log, because leaders reject it.
-        let repeated = repeated.filter(|_| !self.arbitration.planted.is(Planted::RepeatAppliedAgain));
+        let repeated = if self.arbitration.planted.is(Planted::RepeatAppliedAgain) { None } else { repeated };
         let changes = matches!(
             action,
             EntryAction::Apply(_) | EntryAction::Atomic(_) | EntryAction::Prepare(_) | EntryAction::Commit(_)
@@ -222,9 +222,9 @@ impl ShardMachine {
         for write in transaction.writes() {
             versions.push(self.apply_write(at, write, dots).version);
         }
-        if let Some(sources) = sources {
+        if let Some((source_dots, folded)) = sources {
             let written: Vec<&Bytes> = transaction.writes().flat_map(arbitration::keys_of).collect();
-            self.arbitration.made_from(&sources, &written, &self.state, at);
+            self.arbitration.made_from(&source_dots, folded, &written, &self.state, at);
         }
         if let [only] = versions[..] { only } else { Timestamp::ZERO }
     }

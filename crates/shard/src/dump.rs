@@ -98,21 +98,27 @@ pub fn encode(value: &Value, kind: ValueType, back_length: BackLength, out: &mut
         Value::String(content) => {
             let (content, len) = (content.view(), content.view().len());
             out.number(len as u64);
-            (0..len)
-                .step_by(PIECE_BYTES)
-                .for_each(|at| out.raw(&content.slice(at..len.min(at + PIECE_BYTES))));
+            for at in (0..len).step_by(PIECE_BYTES) {
+                out.raw(&content.slice(at..len.min(at + PIECE_BYTES)));
+            }
         }
         Value::List(list) => {
             out.number(list.len() as u64);
-            list.iter().for_each(|element| out.text(element.as_slice()));
+            for element in list.iter() {
+                out.text(element.as_slice());
+            }
         }
         Value::Set(set) => {
             out.number(set.len() as u64);
-            set.iter().for_each(|member| out.text(member.as_slice()));
+            for member in set.iter() {
+                out.text(member.as_slice());
+            }
         }
         Value::Hash(hash) => {
-            let first_ms = hash.first_expiry_ms().filter(|_| kind == ValueType::RedisExpiringHash);
-            first_ms.iter().for_each(|first_ms| out.raw(&first_ms.to_le_bytes()));
+            let first_ms = if kind == ValueType::RedisExpiringHash { hash.first_expiry_ms() } else { None };
+            if let Some(first_ms) = first_ms {
+                out.raw(&first_ms.to_le_bytes());
+            }
             out.number(hash.len() as u64);
             for field in hash.iter() {
                 let expiry_ms = || hash.expiry_ms(field.name.as_slice());
@@ -204,12 +210,16 @@ fn encode_consumers(group: &Group, out: &mut dyn Output) {
         out.raw(&seen_ms.to_le_bytes());
         out.number((own.map_or(0, |own| own.pending_ids().len()) + released) as u64);
         let held = own.into_iter().flat_map(|own| own.pending_ids().iter().copied());
-        held.chain(group.claim_queue().take(released).map(|it| it.id)).for_each(|id| out.raw(&id_bytes(id)));
+        for id in held.chain(group.claim_queue().take(released).map(|it| it.id)) {
+            out.raw(&id_bytes(id));
+        }
     };
     if adds_unnamed {
         encode(b"", 0, None);
     }
-    group.consumers().for_each(|(name, consumer)| encode(name.as_slice(), consumer.seen_ms, Some(consumer)));
+    for (name, consumer) in group.consumers() {
+        encode(name.as_slice(), consumer.seen_ms, Some(consumer));
+    }
 }
 
 /// A listpack of stream entries. Entries with the same field names as the first store only values.
@@ -219,8 +229,12 @@ fn packed<'a>(entries: &[EntryView<'a>], back_length: BackLength) -> Vec<u8> {
     let common = names(&entries[0]);
     let mut pack = Listpack::new(back_length);
     // The counts of entries, deleted entries and shared fields.
-    [entries.len() as i64, 0, common.len() as i64].into_iter().for_each(|number| pack.number(number));
-    common.iter().for_each(|name| pack.text(name.as_slice()));
+    for number in [entries.len() as i64, 0, common.len() as i64] {
+        pack.number(number);
+    }
+    for name in &common {
+        pack.text(name.as_slice());
+    }
     pack.number(0);
     for entry in entries {
         let is_like_first = names(entry) == common;
@@ -229,11 +243,15 @@ fn packed<'a>(entries: &[EntryView<'a>], back_length: BackLength) -> Vec<u8> {
         pack.number(entry.id.number.wrapping_sub(first.number) as i64);
         let fields = entry.pieces().count() / 2;
         if is_like_first {
-            entry.pieces().skip(1).step_by(2).for_each(|value| pack.text(value.as_slice()));
+            for value in entry.pieces().skip(1).step_by(2) {
+                pack.text(value.as_slice());
+            }
             pack.number(fields as i64 + 3);
         } else {
             pack.number(fields as i64);
-            entry.pieces().for_each(|piece| pack.text(piece.as_slice()));
+            for piece in entry.pieces() {
+                pack.text(piece.as_slice());
+            }
             pack.number(2 * fields as i64 + 4);
         }
     }

@@ -154,7 +154,9 @@ impl ShardMachine {
             self.dedup.ids.keep_longer(by_ms);
             self.filters.keep_longer(by_ms);
         }
-        if let Some(entry) = entry.as_deref().filter(|_| self.followed.wants_writes()) {
+        if let Some(entry) = entry.as_deref()
+            && self.followed.wants_writes()
+        {
             self.follow_entry(entry);
         }
         if matches!(
@@ -171,7 +173,9 @@ impl ShardMachine {
         self.dedup.ids.age(at);
         self.two_phase.age(at);
         let applied = entry.as_deref_mut().map_or(Applied::Quietly, |entry| self.execute(at, entry));
-        if let Some(entry) = entry.as_deref().filter(|_| self.followed.wants_writes()) {
+        if let Some(entry) = entry.as_deref()
+            && self.followed.wants_writes()
+        {
             self.follow_result(entry, &applied);
         }
         if let (Some(before), Some(entry)) = (before, entry.as_deref()) {

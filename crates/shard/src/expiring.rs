@@ -107,7 +107,9 @@ impl ShardMachine {
             _ => usize::MAX,
         }));
         self.tally.expired_keys += expired.len() as u64;
-        expired.iter().for_each(|expired| self.notify_expired(&expired.key));
+        for expired in &expired {
+            self.notify_expired(&expired.key);
+        }
         if let Some(touched) = &mut self.touched {
             touched.expired.extend(expired.iter().map(|expired| Bytes::copy_from_slice(&expired.key)));
         }
@@ -122,7 +124,9 @@ impl ShardMachine {
         }
         self.arbitration.hold_expired(&expired, &self.filters);
         if self.saves_versions() {
-            expired.iter().for_each(|expired| self.keep_expiring(&expired.key, expired.item.clone()));
+            for expired in &expired {
+                self.keep_expiring(&expired.key, expired.item.clone());
+            }
         }
         arbitration::note_expired(&mut self.arbitration, expired);
     }
@@ -151,7 +155,9 @@ impl ShardMachine {
         }
         self.tally.evicted_keys += evicted.len() as u64;
         arbitration::note_expired(&mut self.arbitration, evicted);
-        if let Some(bytes) = victims.max_history_bytes.filter(|_| self.quota().is_none()) {
+        if let Some(bytes) = victims.max_history_bytes
+            && self.quota().is_none()
+        {
             self.arbitration.shrink_histories(bytes);
         }
     }

@@ -81,7 +81,10 @@ impl ShardMachine {
         let is_late = self.followed.wants_expiries()
             && operation.ends_by(operation.lifetime()?, at.wall_ms())
             && !operation.replaces_value();
-        let key = single_key(&operation.write).filter(|_| is_late)?;
+        if !is_late {
+            return None;
+        }
+        let key = single_key(&operation.write)?;
         Some((Bytes::copy_from_slice(key), KeptValue::before_entry(self, key, at)?))
     }
 

@@ -71,14 +71,14 @@ impl ShardTables {
         let (accounts, rest) = optional::<Vec<Account>>(rest)?;
         let (migration, rest) = optional::<Stage>(rest)?;
         let ((rules, of_hints, mixed), rest) = optional::<(u8, Option<Rows>, MixedParts<'_>)>(rest)?;
-        let (parts, rest) = optional::<(Timestamp, Vec<StoredParts>)>(rest)?;
+        let ((parts_since, parts), rest) = optional::<(Timestamp, Vec<StoredParts>)>(rest)?;
         let (uploads, rest) = optional::<Uploads>(rest)?;
         let ((summary, expired_values), _) = optional::<(Option<Summary>, ExpiredValues)>(rest)?;
         self.arbitration.expired_values = expired_values;
         (self.dedup.ids.restore(Some((ids, of_clients)))
             && self.arbitration.restore(later)
             && self.arbitration.restore_mixed(rules, filters.seed(), mixed)
-            && self.arbitration.restore_parts(parts)
+            && self.arbitration.restore_parts(parts_since, parts)
             && uploads.are_valid()
             && self.arbitration.expired_values.restore()
             && summary.is_some() == self.arbitration.has_exact_replies()
@@ -152,8 +152,8 @@ impl StateMachine {
         )
     }
 
-    /// The same for a backup. A restored cluster has no use for the history, staged values or
-    /// uploads.
+    /// Freezes the state for a backup. A restored cluster has no use for the history, staged values
+    /// or uploads, so they are left out.
     pub fn freeze_for_backup(&self) -> Frozen {
         self.freeze_with(None, &[], None)
     }
@@ -177,7 +177,7 @@ impl StateMachine {
         self.as_shard()?.change_history.as_deref()
     }
 
-    /// The same, to manage its backlog.
+    /// The history of changes, if any key is watched, to manage its backlog.
     pub fn change_history_mut(&mut self) -> Option<&mut ChangeHistory> {
         self.as_shard_mut()?.change_history.as_deref_mut()
     }
@@ -244,11 +244,14 @@ impl StateMachine {
             return false;
         }
         let mut state = ShardState::new(shard.state.first_slot(), shard.state.slot_count());
-        slots.into_iter().for_each(|(slot, content)| state.replace_slot(slot, content));
+        for (slot, content) in slots {
+            state.replace_slot(slot, content);
+        }
         self.restore_loaded(Some(state), tables)
     }
 
-    /// The same with slots that are already loaded.
+    /// Replaces the whole state by that of a snapshot whose slots are already loaded, as `restore`
+    /// does.
     pub fn restore_loaded(&mut self, state: Option<ShardState>, tables: &[u8]) -> bool {
         let StateMachine::Metadata(metadata) = self else {
             return state.map_or_else(impossible, |state| self.restore_shard(state, tables).is_some());
@@ -281,7 +284,10 @@ impl StateMachine {
             && counts.into_iter().all(|bytes| bytes <= MAX_COUNTED_BYTES)
             && (quota.is_none() || filters.are_for(&origins))
             && self.owns_tables(&decoded.arbitration, &two_phase, &batches);
-        let shard = self.as_shard_mut().filter(|_| is_valid)?;
+        if !is_valid {
+            return None;
+        }
+        let shard = self.as_shard_mut()?;
         state.hold_expiry(migration.is_migrating());
         if quota.is_some() {
             state.record_births();

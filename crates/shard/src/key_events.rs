@@ -40,12 +40,16 @@ impl ShardMachine {
     }
 
     fn pass_on(&mut self, before: &[Before], report: &mut Report, write: &Write, cause: Option<&Write>) {
-        cause.into_iter().for_each(|command| report.attribute_to(command));
+        if let Some(command) = cause {
+            report.attribute_to(command);
+        }
         if let Some(history) = &mut self.change_history {
-            history.record_write(&self.state, (before, report), cause.unwrap_or(write), None);
+            history.record_write(&self.state, before, report, cause.unwrap_or(write), None);
         }
         if self.notifications.is_enabled() {
-            report.events().for_each(|(key, event)| self.notify(event.class, event.name, key));
+            for (key, event) in report.events() {
+                self.notify(event.class, event.name, key);
+            }
         }
     }
 

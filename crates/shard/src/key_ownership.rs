@@ -24,7 +24,7 @@ impl StateMachine {
         keys.iter().all(|key| self.owns_key(key))
     }
 
-    /// The same for all keys of a read.
+    /// Whether this shard owns all keys of a read.
     pub fn owns_read(&self, read: &Read) -> bool {
         match read {
             Read::String(StringRead::Get { key }) => self.owns_key(key),
@@ -32,7 +32,7 @@ impl StateMachine {
         }
     }
 
-    /// The same for all keys of a write.
+    /// Whether this shard owns all keys of a write.
     pub fn owns_write(&self, write: &Write) -> bool {
         match write.scope() {
             WriteScope::Key(key) => self.owns_key(key),
@@ -41,7 +41,7 @@ impl StateMachine {
         }
     }
 
-    /// The same for all keys of a transaction.
+    /// Whether this shard owns all keys of a transaction.
     pub fn owns_steps(&self, watches: &[Watch], steps: &[Step]) -> bool {
         watches.iter().all(|watch| self.owns_key(&watch.key))
             && steps.iter().all(|step| match step {
@@ -55,7 +55,7 @@ impl StateMachine {
         self.owns_steps(&transaction.watches, &transaction.steps)
     }
 
-    /// The same for all keys of a batch's part.
+    /// Whether this shard owns all keys of a batch's part.
     pub fn owns_part(&self, part: &BatchPart) -> bool {
         part.reads.iter().all(|key| self.owns_key(key))
             && part.effects.iter().all(|effect| self.owns_write(&effect.write))

@@ -355,7 +355,7 @@ impl StateMachine {
         }
     }
 
-    /// The same, to change its local state.
+    /// The state machine of the shard, if it is one, to change its local state.
     #[inline]
     pub(crate) fn as_shard_mut(&mut self) -> Option<&mut ShardMachine> {
         if let StateMachine::Shard(shard) = self { Some(shard) } else { None }
@@ -453,7 +453,9 @@ impl ShardMachine {
     /// Records uses of the keys with these hashes.
     pub fn record_accesses(&mut self, hashes: &[u32], now_ms: u64) {
         if let Some(table) = &mut self.accesses {
-            hashes.iter().for_each(|hash| table.record(*hash, now_ms, self.state.len()));
+            for hash in hashes {
+                table.record(*hash, now_ms, self.state.len());
+            }
         }
     }
 
@@ -512,7 +514,9 @@ impl ShardMachine {
         if let Some(history) = &self.change_history {
             history.check_invariants(self.state.last());
         }
-        self.earlier_versions.iter().for_each(|versions| versions.check_invariants());
+        if let Some(versions) = &self.earlier_versions {
+            versions.check_invariants();
+        }
         assert!(self.safe_time() <= self.state.last(), "the safe time is ahead of the log");
         assert!(
             self.two_phase.prepared().is_none() || self.batches.prepared().is_none(),

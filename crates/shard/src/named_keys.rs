@@ -39,14 +39,18 @@ pub fn name_keys(entry: &LogEntry, mut report: impl FnMut(&Bytes)) -> Named {
         },
         LogEntry::Tentative { operation, .. } => of_writes([&operation.write], report),
         LogEntry::Evict { victims, .. } => {
-            victims.keys.iter().for_each(|(key, _)| report(key));
+            for (key, _) in &victims.keys {
+                report(key);
+            }
             Named::OnlyThese
         }
         // The batch may be acknowledged before this entry is applied. After that, its locks apply.
         LogEntry::BatchPrepare { part, .. } => {
             let mut locks = KeyLocks::default();
             locks.add(part);
-            locks.named().iter().for_each(report);
+            for key in locks.named() {
+                report(key);
+            }
             if locks.is_whole_shard() { Named::All } else { Named::OnlyThese }
         }
         LogEntry::Empty { .. }
@@ -77,7 +81,11 @@ fn of_writes<'a>(writes: impl IntoIterator<Item = &'a Write>, mut report: impl F
         match write.scope() {
             WriteScope::Key(key) => report(key),
             WriteScope::Shard => return Named::All,
-            scope => scope.keys().into_iter().for_each(&mut report),
+            scope => {
+                for key in scope.keys() {
+                    report(key);
+                }
+            }
         }
     }
     Named::OnlyThese

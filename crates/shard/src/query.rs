@@ -58,7 +58,11 @@ pub fn answer<'a>(shard: impl Into<Committed<'a>>, now_ms: u64, what: &Read) -> 
         shard.arbitration.join_dependencies(key, &mut answered.dots, &mut answered.seen);
     };
     match scope_of(what) {
-        ReadScope::Keys(keys) => keys.iter().for_each(join),
+        ReadScope::Keys(keys) => {
+            for key in keys {
+                join(key);
+            }
+        }
         ReadScope::Pair(first, second) => {
             join(first);
             join(second);

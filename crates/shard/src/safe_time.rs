@@ -59,9 +59,12 @@ impl ShardMachine {
     }
 
     fn safe_time_if(&self, is_blocked: impl FnOnce(&KeyLocks) -> bool) -> Timestamp {
-        let since = self.locked_since(is_blocked);
-        let since = since.filter(|_| !self.arbitration.planted.is(Planted::SafeTimeShowsHalf));
-        since.map_or(self.state.last(), |since| Timestamp(since.0.saturating_sub(1)))
+        match self.locked_since(is_blocked) {
+            Some(since) if !self.arbitration.planted.is(Planted::SafeTimeShowsHalf) => {
+                Timestamp(since.0.saturating_sub(1))
+            }
+            _ => self.state.last(),
+        }
     }
 
     /// The time of the entry that took the locks, if they block the operation. The part of a

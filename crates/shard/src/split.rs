@@ -4,7 +4,7 @@
 use crate::arbitration::keys_of;
 use bytes::Bytes;
 use datatypes::{apply, grows};
-use proto::batch::{BatchPart, Effect};
+use proto::batch::BatchPart;
 use proto::database::plain;
 use proto::hlc::Timestamp;
 use proto::limits::MAX_POPPED_BYTES;
@@ -149,8 +149,15 @@ pub fn counted_writes(part: &BatchPart) -> impl Iterator<Item = &Write> {
 
 /// The bytes of a part's staged values that count against the memory limit.
 pub fn counted_staged_bytes(part: &BatchPart) -> u64 {
-    let bytes = |effect: &Effect| effect.staged.filter(|_| effect.cause.as_deref().is_none_or(grows));
-    part.effects.iter().filter_map(bytes).fold(0, |sum, staged| sum.saturating_add(staged.bytes))
+    let mut bytes: u64 = 0;
+    for effect in &part.effects {
+        if let Some(staged) = effect.staged
+            && effect.cause.as_deref().is_none_or(grows)
+        {
+            bytes = bytes.saturating_add(staged.bytes);
+        }
+    }
+    bytes
 }
 
 /// The write that sets a key to the value of its copy.

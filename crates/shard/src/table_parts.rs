@@ -29,7 +29,7 @@ impl<'a> Parts<'a> {
     }
 
     pub(crate) fn push(&mut self, part: &impl Serialize, is_needed: bool) {
-        let digest = self.digest.as_deref_mut().filter(|_| is_needed);
+        let digest = if is_needed { self.digest.as_deref_mut() } else { None };
         postcard::serialize_with_flavor(part, Output { bytes: &mut self.bytes, digest })
             .expect("encoding to memory cannot fail");
         if is_needed {

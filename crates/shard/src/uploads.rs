@@ -227,7 +227,9 @@ mod tests {
     #[test]
     fn a_full_table_lets_its_uploads_finish() {
         let mut uploads = Uploads::default();
-        (0..MAX_UPLOADS as u64).for_each(|number| add(&mut uploads, number, 0, "ab").unwrap());
+        for number in 0..MAX_UPLOADS as u64 {
+            add(&mut uploads, number, 0, "ab").unwrap();
+        }
         assert_eq!(
             add(&mut uploads, u64::MAX, 0, "ab"),
             Err(Failure::new(ErrorKind::Retry, TOO_MANY_UPLOADS))

@@ -204,7 +204,9 @@ fn of_equal_times_the_greater_node_wins_whatever_the_order() {
     let two = operation(2, 1, 10, "SET k two");
     for order in [[&one, &two], [&two, &one]] {
         let mut shard = Shard::new();
-        order.iter().for_each(|operation| assert_ne!(shard.commit(operation), Verdict::TooEarly));
+        for operation in order {
+            assert_ne!(shard.commit(operation), Verdict::TooEarly);
+        }
         assert_eq!(shard.get("k").as_deref(), Some("two"));
     }
 }
@@ -215,13 +217,17 @@ fn a_deletion_during_a_partition_is_correct_in_both_resolution_orders() {
     let del = operation(2, 1, 11, "DEL k");
     for order in [[&set, &del], [&del, &set]] {
         let mut shard = Shard::new();
-        order.iter().for_each(|operation| assert_ne!(shard.commit(operation), Verdict::TooEarly));
+        for operation in order {
+            assert_ne!(shard.commit(operation), Verdict::TooEarly);
+        }
         assert_eq!(shard.get("k"), None);
     }
     let newer = operation(1, 1, 12, "SET k v");
     for order in [[&newer, &del], [&del, &newer]] {
         let mut shard = Shard::new();
-        order.iter().for_each(|operation| assert_ne!(shard.commit(operation), Verdict::TooEarly));
+        for operation in order {
+            assert_ne!(shard.commit(operation), Verdict::TooEarly);
+        }
         assert_eq!(shard.get("k").as_deref(), Some("v"));
     }
 }
@@ -284,7 +290,9 @@ fn a_removal_need_not_have_seen_adds_that_were_already_removed() {
     let took_two = Operation { held: dots([dot(2, 1)]), ..operation(4, 1, 4, "SREM s a") };
     for order in [[&one, &two, &took_one, &took_two], [&one, &took_one, &two, &took_two]] {
         let mut shard = Shard::new();
-        order.iter().for_each(|operation| assert_eq!(shard.commit(operation), Verdict::Applied));
+        for operation in order {
+            assert_eq!(shard.commit(operation), Verdict::Applied);
+        }
         assert_eq!(shard.answer(&members("s")).reply, Reply::Set(vec![]));
     }
 }
@@ -331,7 +339,9 @@ fn a_deleted_field_is_not_brought_back_by_an_older_assignment() {
     let del = operation(2, 1, 11, "HDEL h f");
     for order in [[&set, &del], [&del, &set]] {
         let mut shard = Shard::new();
-        order.iter().for_each(|operation| assert_ne!(shard.commit(operation), Verdict::TooEarly));
+        for operation in order {
+            assert_ne!(shard.commit(operation), Verdict::TooEarly);
+        }
         assert_eq!(shard.answer(&field("h", "f")).reply, Reply::Nil);
     }
 }
@@ -878,7 +888,9 @@ proptest! {
     ) {
         let mut shard = Shard::new();
         let mut origins = Origins::default();
-        decided.into_iter().for_each(|step| shard.run(&mut origins, step));
+        for step in decided {
+            shard.run(&mut origins, step);
+        }
         let now = shard.now();
         let mut held: Vec<Operation> = unresolved
             .into_iter()
@@ -949,7 +961,9 @@ fn incremental_removal_of_expired_keys_is_not_observable() {
     let begun = || {
         let mut shard = Shard::new();
         shard.at(1_000);
-        (0..KEYS).for_each(|n| _ = shard.strong(&format!("SET k{n} old PXAT {}", 5_000 - n % 7)));
+        for n in 0..KEYS {
+            shard.strong(&format!("SET k{n} old PXAT {}", 5_000 - n % 7));
+        }
         shard
     };
     let mut eager = begun();

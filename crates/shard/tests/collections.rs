@@ -264,7 +264,7 @@ fn content(state: &ShardState) -> Model {
     state.iter().map(|(key, _)| Bytes::copy_from_slice(key)).map(|key| (key.clone(), value(key))).collect()
 }
 
-/// The same state after it was cut into the pieces of a snapshot and put together again.
+/// A copy of a state that was cut into the pieces of a snapshot and put together again.
 fn sent(state: &ShardState) -> ShardState {
     let mut arrived = ShardState::new(Slot(0), SLOT_COUNT);
     for (slot, content) in state.freeze().into_iter().filter(|(_, content)| content.digest() != 0) {

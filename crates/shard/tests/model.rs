@@ -193,7 +193,9 @@ proptest! {
             if disturb {
                 snapshots.push((state.freeze(), state.slot_digests()));
                 let mut restored = empty();
-                twin.freeze().into_iter().for_each(|(slot, content)| restored.replace_slot(slot, content));
+                for (slot, content) in twin.freeze() {
+                    restored.replace_slot(slot, content);
+                }
                 restored.advance(twin.last());
                 twin = restored;
             }

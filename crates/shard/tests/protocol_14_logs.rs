@@ -90,7 +90,8 @@ fn a_deletion_holds_after_its_tombstone_was_dropped() {
     assert!(!replay.has_key("b"));
 }
 
-/// The same with a causal `SET b` and `DEL b`.
+/// A hint of a node without a replica arrived long after a causal `SET b` and `DEL b`, and no
+/// tombstone was kept for it.
 #[test]
 fn a_weak_deletion_holds_after_its_tombstone_was_dropped() {
     let replay = Replay::of(include_str!("fixtures/protocol-14/weak-deletion.txt"));

@@ -37,11 +37,13 @@ fn words(line: &str) -> Vec<Bytes> {
 #[track_caller]
 fn assert_recorded(name: &str, lines: &[String]) {
     let recorded = String::from_utf8(fixture(name)).expect("it is text");
-    lines.iter().zip(recorded.lines()).for_each(|(line, recorded)| assert_eq!(line, recorded, "{name}"));
+    for (line, recorded) in lines.iter().zip(recorded.lines()) {
+        assert_eq!(line, recorded, "{name}");
+    }
     assert_eq!(lines.len(), recorded.lines().count(), "{name}");
 }
 
-/// The same state, after its tables have passed through a snapshot.
+/// A copy of a state whose tables have passed through a snapshot.
 fn restored(shard: &StateMachine) -> StateMachine {
     let frozen = shard.freeze();
     let mut restored = new_shard();

@@ -164,7 +164,9 @@ fn life() -> Life {
 
 pub(crate) fn hex(bytes: &[u8]) -> String {
     bytes.chunks(64).fold(String::new(), |mut text, row| {
-        row.iter().for_each(|byte| write!(text, "{byte:02x}").expect("in-memory operations cannot fail"));
+        for byte in row {
+            write!(text, "{byte:02x}").expect("in-memory operations cannot fail");
+        }
         text.push('\n');
         text
     })
@@ -297,7 +299,9 @@ fn the_encoding_of_a_shard_with_a_quota_is_unchanged() {
     };
     set_quota(&mut before, 1_500);
     let ids = (1..=65).map(|number| id("busy", number)).chain(["a", "b", "c"].map(|name| id(name, 1)));
-    ids.for_each(|id| assert_eq!(error(before.strong(id, increment())), None));
+    for id in ids {
+        assert_eq!(error(before.strong(id, increment())), None);
+    }
     set_quota(&mut before, 4_000);
     for line in ["SET a 1", "PEXPIREAT a 900000", "GETDEL b", "GETDEL c", "SET d 1", "PEXPIREAT d 900000"] {
         before.strong(None, EntryAction::Apply(write(line)));

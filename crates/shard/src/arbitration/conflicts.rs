@@ -113,7 +113,9 @@ impl Conflicts {
 impl From<Vec<Conflict>> for Conflicts {
     fn from(all: Vec<Conflict>) -> Conflicts {
         let mut conflicts = Conflicts::default();
-        all.into_iter().for_each(|conflict| conflicts.note(conflict));
+        for conflict in all {
+            conflicts.note(conflict);
+        }
         conflicts
     }
 }

@@ -142,9 +142,10 @@ impl Contest<'_> {
         let planted = self.arbitration.planted;
         let heard = self.heard();
         let at = if planted.is(Planted::LateWriteIsPrompt) { operation.time } else { self.place.log_time() };
-        match operation.is_prompt_at(at) && !planted.is(Planted::PromptWriteLoses) {
-            true => heard.max(Timestamp(Timestamp::from_wall_ms(operation.time.wall_ms() + 1).0 - 1)),
-            false => heard,
+        if operation.is_prompt_at(at) && !planted.is(Planted::PromptWriteLoses) {
+            heard.max(Timestamp(Timestamp::from_wall_ms(operation.time.wall_ms() + 1).0 - 1))
+        } else {
+            heard
         }
     }
 
@@ -168,7 +169,8 @@ impl Contest<'_> {
         self.forgotten_whole().or_else(of_database)
     }
 
-    /// The same for a write that is not blind, without the flushes of databases.
+    /// Why a write that is not blind loses to a write of the whole key that the shard no longer has
+    /// a history of. The flushes of databases do not count.
     fn forgotten_whole(&self) -> Option<SupersedeReason> {
         self.below_floor().or_else(|| self.compacted_rival(Trace::Whole, self.operation.time))
     }
@@ -223,8 +225,9 @@ impl Contest<'_> {
         self.compacted_rival(trace, self.supersedes_up_to())
     }
 
-    /// The same if a weak write counts only when its time is after `weak_after`. Blind hints
-    /// have no filters, and a write that has taken effect can match only what came after it.
+    /// Why a write loses to a compacted write with this trace, if a weak write counts only when its
+    /// time is after `weak_after`. Blind hints have no filters, and a write that has taken effect
+    /// can match only what came after it.
     pub(super) fn compacted_rival(&self, trace: Trace<'_>, weak_after: Timestamp) -> Option<SupersedeReason> {
         if self.is_blind_hint() || self.has_taken_effect() {
             return None;
@@ -288,7 +291,8 @@ impl Contest<'_> {
 
     /// Why the write loses to this tentative write, if it counts as made with this stamp.
     pub(super) fn newer_than(&self, winner: Winner, stamp: Stamp) -> Option<SupersedeReason> {
-        winner.supersedes(stamp).filter(|_| !self.follows_retry_of(&winner))
+        let why = winner.supersedes(stamp)?;
+        if self.follows_retry_of(&winner) { None } else { Some(why) }
     }
 
     pub(super) fn follows_retry_of(&self, winner: &Winner) -> bool {
@@ -306,7 +310,8 @@ pub(super) fn has_observed(
     operation: &Operation,
     follows: Timestamp,
     retries: Option<&Retries>,
-    (dot, at): (Dot, Timestamp),
+    dot: Dot,
+    at: Timestamp,
 ) -> bool {
     dot.origin == operation.dot.origin
         || dot.number <= operation.held.of(dot.origin)

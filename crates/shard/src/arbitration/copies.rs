@@ -46,7 +46,9 @@ pub enum Forecast {
 
 /// What the log would do with this write at this time.
 pub(super) fn forecast(
-    (state, arbitration, filters): (&ShardState, &Arbitration, &OriginFilters),
+    state: &ShardState,
+    arbitration: &Arbitration,
+    filters: &OriginFilters,
     at: Timestamp,
     operation: &Operation,
     lifetime: Lifetime,
@@ -62,9 +64,10 @@ pub(super) fn forecast(
         key,
         known,
     };
-    match operation.has_parts() {
-        true => contest.forecast_by_parts(lifetime),
-        false => contest.forecast_as_released(lifetime),
+    if operation.has_parts() {
+        contest.forecast_by_parts(lifetime)
+    } else {
+        contest.forecast_as_released(lifetime)
     }
 }
 

@@ -91,7 +91,9 @@ impl ElementMarks {
             }
         }
         self.changed.get_or_insert_with(|| Box::new(StrongMarks::new(seed))).put(name, at, gc_floor);
-        self.strong.iter_mut().for_each(|strong| strong.forget_runs(gc_floor));
+        if let Some(strong) = &mut self.strong {
+            strong.forget_runs(gc_floor);
+        }
     }
 
     /// The lists of hashed marks.
@@ -121,7 +123,9 @@ impl ElementMarks {
             self.forget_some(name, gc_floor);
         }
         self.strong.get_or_insert_with(|| Box::new(StrongMarks::new(seed))).put(name, at, gc_floor);
-        self.changed.iter_mut().for_each(|changed| changed.forget_runs(gc_floor));
+        if let Some(changed) = &mut self.changed {
+            changed.forget_runs(gc_floor);
+        }
     }
 
     /// The marks that are not in `strong`.
@@ -159,8 +163,12 @@ impl ElementMarks {
         let ends = self.marks.iter().take(MARKS_CHECKED).chain(self.marks.iter().rev().take(MARKS_CHECKED));
         let looked_at = behind.chain(ends).filter(|(_, mark)| mark.newest() <= gc_floor);
         let old: Vec<Bytes> = looked_at.map(|(name, _)| name.clone()).collect();
-        old.iter().for_each(|name| drop(self.take_named(name)));
-        self.strong.iter_mut().chain(&mut self.changed).for_each(|strong| strong.forget_runs(gc_floor));
+        for name in &old {
+            self.take_named(name);
+        }
+        for strong in self.strong.iter_mut().chain(&mut self.changed) {
+            strong.forget_runs(gc_floor);
+        }
     }
 }
 
@@ -185,7 +193,9 @@ impl ElementMarks {
         assert_eq!(self.name_bytes, bytes, "the marks of elements have miscounted their names");
         let details = self.marks.values().filter(|mark| mark.detail.is_some()).count();
         assert_eq!(self.details, details, "the marks of elements have miscounted their details");
-        self.hashed().for_each(StrongMarks::check_invariants);
+        for marks in self.hashed() {
+            marks.check_invariants();
+        }
     }
 }
 

@@ -16,8 +16,8 @@ pub fn is_there(state: &ShardState, key: &[u8], name: &[u8]) -> bool {
     })
 }
 
-/// The same write, of only those elements that `keep` selects. A write that does not name several
-/// elements stays as it is.
+/// A copy of a write with only those elements that `keep` selects. A write that does not name
+/// several elements stays as it is.
 pub(super) fn part(write: &Write, keep: impl Fn(&[u8]) -> bool) -> Write {
     let kept = |members: &[Bytes]| members.iter().filter(|member| keep(member)).cloned().collect();
     match write {

@@ -133,7 +133,9 @@ impl Arbitration {
     /// The planted bug: the history of a deleted key is dropped at once.
     pub(crate) fn drop_deletions(&mut self, state: &ShardState) {
         let gone: Vec<_> = self.keys.names().filter(|key| state.get(key).is_none()).cloned().collect();
-        gone.iter().for_each(|key| self.forget(key));
+        for key in &gone {
+            self.forget(key);
+        }
     }
 }
 

@@ -14,7 +14,7 @@ use super::key_histories::KeyHistory;
 use super::later_history::LaterHistory;
 use super::overlay::{Fate, OverlayWrite};
 use super::parts::StoredParts;
-use super::resolver::{Context, rule};
+use super::resolver::{Context, Scene, rule};
 use super::resolving::unseen_attempt;
 use super::retries::FirstAttempt;
 use crate::origin_filters::{OriginFilters, Trace};
@@ -244,7 +244,7 @@ impl KeptValue {
             } else {
                 fate
             };
-            let scene = (&mut state, &mut arbitration, filters);
+            let scene = Scene { state: &mut state, arbitration: &mut arbitration, filters };
             rule(
                 scene,
                 Context::Overlay { at: STANDSTILL, base: self.as_of, fate },
@@ -309,8 +309,10 @@ impl KeptValue {
         if arbitration.flushed.max(arbitration.flush_of_database(key)) > renewal.seen {
             return true;
         }
-        let history = arbitration.keys.get(key).filter(|_| state.stored(key).is_none());
-        let Some(history) = history.filter(|it| it.whole > renewal.seen) else { return false };
+        let Some(history) = arbitration.keys.get(key) else { return false };
+        if state.stored(key).is_some() || history.whole <= renewal.seen {
+            return false;
+        }
         // Taking the last element of a later value leaves the same history as a deletion.
         let may_be_emptied = match item.value {
             Value::String(_) | Value::Document(_) => false,

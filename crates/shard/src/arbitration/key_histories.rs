@@ -458,7 +458,9 @@ impl KeyHistories {
 impl From<Vec<(Bytes, KeyHistory)>> for KeyHistories {
     fn from(pairs: Vec<(Bytes, KeyHistory)>) -> KeyHistories {
         let mut marks = KeyHistories::default();
-        pairs.into_iter().for_each(|(key, mark)| marks.put(&key, mark));
+        for (key, mark) in pairs {
+            marks.put(&key, mark);
+        }
         marks
     }
 }
@@ -482,7 +484,9 @@ impl KeyHistories {
         assert_eq!(self.order.len(), self.keys.len(), "the index has a history that was dropped");
         assert_eq!(self.weight, weight, "the histories have miscounted their weight");
         self.queue.check_invariants();
-        self.iter().for_each(|(_, history)| history.elements.check_invariants());
+        for (_, history) in self.iter() {
+            history.elements.check_invariants();
+        }
         let bytes: usize = self.iter().map(|(key, history)| history.bytes(key)).sum();
         assert_eq!(self.bytes, bytes, "the histories have miscounted their bytes");
     }

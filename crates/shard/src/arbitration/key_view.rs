@@ -12,7 +12,7 @@
 
 use super::copies::Supply;
 use super::overlay::{Fate, OverlayWrite};
-use super::resolver::{Context, rule};
+use super::resolver::{Context, Scene, rule};
 use super::resolving::{Attempt, attempt_at, unseen_attempt};
 use super::retries::FirstAttempt;
 use super::{Arbitration, Verdict};
@@ -108,7 +108,9 @@ impl KeyView {
         super::note_expired(&mut view.history, shard.state.overdue(key).into_iter().collect());
         view.advance(now_ms);
         view.ended_ms = None;
-        writes.iter().for_each(|held| view.add(shard, *held, supply));
+        for held in writes {
+            view.add(shard, *held, supply);
+        }
         view
     }
 
@@ -228,7 +230,8 @@ impl KeyView {
             }
             answer => answer,
         };
-        let scene = (&mut self.state, &mut self.history, &shard.shard.filters);
+        let scene =
+            Scene { state: &mut self.state, arbitration: &mut self.history, filters: &shard.shard.filters };
         let resolution = rule(scene, place, operation, lifetime, copy, &mut Report::new(false));
         if resolution.replaces {
             self.replaced = self.newest;
@@ -336,7 +339,7 @@ impl KeyView {
         if self.followed > 0 {
             shard.arbitration.join_dependencies(&self.key, dots, seen);
         }
-        let ended = self.ended_ms.filter(|_| !self.is_ahead_of(shard)).map(Timestamp::from_wall_ms);
+        let ended = if self.is_ahead_of(shard) { None } else { self.ended_ms.map(Timestamp::from_wall_ms) };
         *seen = self.shown.max(ended).unwrap_or_default().max(*seen);
     }
 

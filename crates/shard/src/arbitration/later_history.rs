@@ -116,7 +116,7 @@ impl WeakWrites {
 }
 
 impl KeyHistory {
-    /// The same history, of a key whose earlier writes may be in the filters.
+    /// Makes this the history of a key whose earlier writes may be in the filters.
     pub(super) fn with_unknown_past(mut self, is_partial: bool, forgotten: Timestamp) -> KeyHistory {
         self.later.coverage.is_partial = is_partial;
         self.later.forgotten = forgotten;
@@ -185,7 +185,7 @@ impl KeyHistory {
         self.strong.max(self.written_weakly_by_others(origin))
     }
 
-    /// The same without the strong writes.
+    /// The latest write of the key that was weak, and of another origin than this.
     pub(super) fn written_weakly_by_others(&self, origin: Origin) -> Timestamp {
         let tentative = self.later.weak.as_ref().map_or(Timestamp::ZERO, |weak| match weak.latest {
             Some((of, at)) if of != origin => at,

@@ -339,7 +339,8 @@ impl Arbitration {
         !self.keys.is_empty() || self.slots.have_dots() || self.expired_values.bytes() > 0
     }
 
-    /// The same without the records of strong writes of elements, which slow nothing down.
+    /// Whether a gc floor or a watermark could drop something that slows the shard down. The
+    /// records of strong writes of elements slow nothing down.
     pub fn wants_floor_soon(&self) -> bool {
         self.keys.has_indexed() || self.slots.have_dots()
     }
@@ -456,11 +457,12 @@ impl Arbitration {
         (!dots.is_empty() || folded > Timestamp::ZERO).then_some((dots, folded))
     }
 
-    /// Records that the entry at this time derived these keys from others, which had these
-    /// `sources`.
+    /// Records that the entry at this time derived these keys from others, whose `sources` are
+    /// `dots` and `folded`.
     pub(crate) fn made_from(
         &mut self,
-        (dots, folded): &(Dots, Timestamp),
+        dots: &Dots,
+        folded: Timestamp,
         keys: &[&Bytes],
         state: &ShardState,
         at: Timestamp,
@@ -475,7 +477,7 @@ impl Arbitration {
             let history = self.keys.take(key).or(new);
             if let Some(mut history) = history {
                 history.dots.join(dots);
-                history.folded = history.folded.max(*folded);
+                history.folded = history.folded.max(folded);
                 self.keys.put(key, history);
             }
         }
@@ -484,7 +486,7 @@ impl Arbitration {
     /// Like `made_from`, for dots that may come from other shards.
     pub(crate) fn inherit(&mut self, dots: &Dots, keys: &[&Bytes], state: &ShardState, at: Timestamp) {
         self.kept.join(dots);
-        self.made_from(&(dots.clone(), Timestamp::ZERO), keys, state, at);
+        self.made_from(dots, Timestamp::ZERO, keys, state, at);
     }
 
     /// Records that a key's whole value was replaced strongly at this time.
@@ -530,9 +532,10 @@ impl Arbitration {
     /// The history that an item without one counts as having. Its version is that of a strong
     /// write, unless its history was compacted.
     fn history_of_version(&self, key: &[u8], version: Timestamp, past: Past, has_expiry: bool) -> KeyHistory {
-        let mut history = match past.is_compacted() {
-            true => KeyHistory::new(self.flushed).with_unknown_past(true, self.commit_time(version)),
-            false => KeyHistory::new(version),
+        let mut history = if past.is_compacted() {
+            KeyHistory::new(self.flushed).with_unknown_past(true, self.commit_time(version))
+        } else {
+            KeyHistory::new(version)
         };
         history.parts = self.parts_of_version(key, version, past);
         if has_expiry && history.parts.is_some_and(|parts| parts.expiry == version) {

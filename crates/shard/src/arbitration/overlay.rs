@@ -98,7 +98,9 @@ pub fn read_views(
     if shows_writes {
         result.state = State::Tentative;
         result.dots = Dots::NONE;
-        views.iter().for_each(|(_, view)| view.join_dependencies(shard, &mut result.dots, &mut result.seen));
+        for (_, view) in views {
+            view.join_dependencies(shard, &mut result.dots, &mut result.seen);
+        }
         for key in keys.iter().flatten().filter(|key| !has_view(views, key)) {
             shard.arbitration.join_dependencies(key, &mut result.dots, &mut result.seen);
         }

@@ -102,16 +102,24 @@ impl Resolution {
     }
 }
 
+/// What a tentative write is resolved against: the tables of a shard, or copies for one key.
+pub(super) struct Scene<'a> {
+    pub(super) state: &'a mut ShardState,
+    pub(super) arbitration: &'a mut Arbitration,
+    pub(super) filters: &'a OriginFilters,
+}
+
 /// Applies a tentative write by the rules, without checking its order. `copy` is called if the
 /// write needs a value that has expired.
 pub(super) fn rule(
-    (state, arbitration, filters): (&mut ShardState, &mut Arbitration, &OriginFilters),
+    scene: Scene<'_>,
     place: Context,
     operation: &Operation,
     lifetime: Option<Lifetime>,
     copy: &mut dyn FnMut() -> Supply,
     report: &mut Report,
 ) -> Resolution {
+    let Scene { state, arbitration, filters } = scene;
     let Some(key) = single_key(&operation.write) else { return Resolution::nothing() };
     if operation.has_parts() {
         arbitration.adopt_parts(state, key);

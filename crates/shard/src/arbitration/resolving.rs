@@ -7,7 +7,7 @@
 use super::Verdict;
 use super::conflicts::Conflict;
 use super::copies::{self, Forecast, Supply};
-use super::resolver::{Context, Resolution, rule};
+use super::resolver::{Context, Resolution, Scene, rule};
 use super::retries::FirstAttempt;
 use crate::dedup::IdState;
 use crate::{Committed, ShardMachine};
@@ -63,15 +63,21 @@ pub(super) fn attempt_of(shard: &ShardMachine, operation: &Operation) -> Attempt
         IdState::Reused => Attempt::Reused,
         IdState::New if shard.quota().is_none() => Attempt::First,
         _ if shard.quota().is_none() => Attempt::Untracked,
-        state => match shard.filters.may_be_used(operation, id).unwrap_or(state != IdState::New) {
-            true if shard.filters.is_used(operation, id) => Attempt::Duplicate,
-            true => Attempt::ProbablyDuplicate,
-            false => Attempt::First,
-        },
+        state => {
+            let may_be_used = shard.filters.may_be_used(operation, id).unwrap_or(state != IdState::New);
+            if !may_be_used {
+                Attempt::First
+            } else if shard.filters.is_used(operation, id) {
+                Attempt::Duplicate
+            } else {
+                Attempt::ProbablyDuplicate
+            }
+        }
     }
 }
 
-/// The same as of an earlier time.
+/// Which attempt of its request a write is, as of the time of `committed`, which may be earlier
+/// than that of the shard.
 pub(super) fn attempt_at(committed: Committed<'_>, operation: &Operation) -> Attempt {
     let is_repeat = operation.details.as_ref().is_some_and(|details| details.is_repeat);
     match (&operation.client, committed.shard.earlier_versions()) {
@@ -102,7 +108,7 @@ pub(crate) fn is_first_attempt(shard: &ShardMachine, operation: &Operation) -> b
 pub fn forecast(shard: &ShardMachine, at: Timestamp, operation: &Operation, lifetime: Lifetime) -> Forecast {
     match attempt_of(shard, operation) {
         Attempt::Duplicate | Attempt::ProbablyDuplicate | Attempt::Reused => Forecast::NoEffect,
-        _ => copies::forecast((&shard.state, &shard.arbitration, &shard.filters), at, operation, lifetime),
+        _ => copies::forecast(&shard.state, &shard.arbitration, &shard.filters, at, operation, lifetime),
     }
 }
 
@@ -165,7 +171,11 @@ pub(crate) fn resolve(
         }
         Attempt::Reused => Resolution::superseded(operation.writes(), SupersedeReason::ReusedId),
         Attempt::First | Attempt::Untracked => {
-            let scene = (&mut shard.state, &mut shard.arbitration, &shard.filters);
+            let scene = Scene {
+                state: &mut shard.state,
+                arbitration: &mut shard.arbitration,
+                filters: &shard.filters,
+            };
             rule(
                 scene,
                 Context::Log(at),
@@ -182,11 +192,15 @@ pub(crate) fn resolve(
         return verdict;
     }
     shard.arbitration.resolved.add(operation.dot);
-    losses.into_iter().for_each(|loss| record(shard, at, operation, loss));
+    for loss in losses {
+        record(shard, at, operation, loss);
+    }
     if let (Attempt::First, Some(id)) = (attempt, &operation.client) {
         let has_reply = matches!(verdict, Verdict::Applied | Verdict::Superseded(SupersedeReason::Rejected));
-        let given = given_reply(shard, operation);
-        let reply = given.filter(|_| verdict == Verdict::Applied).unwrap_or(reply);
+        let reply = match given_reply(shard, operation) {
+            Some(given) if verdict == Verdict::Applied => given,
+            _ => reply,
+        };
         let certificate = Certificate { version, as_of: at, ..Certificate::default() };
         if has_reply {
             shard.dedup.ids.remember(id, Outcome::Done { reply, certificate }, at);

@@ -63,7 +63,9 @@ impl SlotDependencies {
 impl From<Vec<(u16, Timestamp, Dots)>> for SlotDependencies {
     fn from(slots: Vec<(u16, Timestamp, Dots)>) -> SlotDependencies {
         let mut marks = SlotDependencies::default();
-        slots.into_iter().for_each(|(slot, folded, dots)| marks.join(slot, &dots, folded));
+        for (slot, folded, dots) in slots {
+            marks.join(slot, &dots, folded);
+        }
         marks
     }
 }

@@ -71,15 +71,19 @@ pub(crate) fn apply(
         && at >= state.last()
     {
         if !arbitration.keys.is_empty() {
-            pairs.iter().for_each(|(key, _)| drop(arbitration.keys.take(key)));
+            for (key, _) in pairs {
+                arbitration.keys.take(key);
+            }
         }
         return (datatypes::apply_reporting(state, at, write, report), Dots::NONE);
     }
     let mut strong = StrongWrite { state, arbitration, at, write, report };
-    match write.is_flush() {
-        true => strong.flush(),
-        false if strong.arbitration.has_parts() => strong.apply_by_parts(),
-        false => strong.apply_as_released(),
+    if write.is_flush() {
+        strong.flush()
+    } else if strong.arbitration.has_parts() {
+        strong.apply_by_parts()
+    } else {
+        strong.apply_as_released()
     }
 }
 
@@ -118,7 +122,10 @@ impl StrongWrite<'_> {
         self.arbitration.record_flush_of(database, at);
         self.arbitration.note_flush(self.state, at);
         let names = self.arbitration.keys.names().filter(|key| Database::of(key) == database);
-        names.cloned().collect::<Vec<_>>().iter().for_each(|key| drop(self.arbitration.keys.take(key)));
+        let keys: Vec<_> = names.cloned().collect();
+        for key in &keys {
+            self.arbitration.keys.take(key);
+        }
         self.state.flush_database(database, at);
         (Applied { reply: Reply::OK, version: Timestamp::ZERO }, Dots::NONE)
     }
@@ -195,7 +202,9 @@ pub(crate) fn note_expired(arbitration: &mut Arbitration, expired: Vec<Expired>)
         }
         let mut history =
             known.unwrap_or_else(|| arbitration.history_of_version(&key, version, past, had_expiry));
-        history.parts.iter_mut().for_each(|parts| parts.deleted = Timestamp::ZERO);
+        if let Some(parts) = &mut history.parts {
+            parts.deleted = Timestamp::ZERO;
+        }
         history.advance(at, true);
         arbitration.keys.put(&key, history);
     }
@@ -207,7 +216,9 @@ pub(crate) fn note_expired_fields(arbitration: &mut Arbitration, hash: &Expired)
     let mut history = known.unwrap_or_else(|| {
         arbitration.history_of_version(&hash.key, hash.version, hash.past, hash.had_expiry)
     });
-    history.parts.iter_mut().for_each(|parts| parts.deleted = Timestamp::ZERO);
+    if let Some(parts) = &mut history.parts {
+        parts.deleted = Timestamp::ZERO;
+    }
     history.advance(hash.at, true);
     arbitration.keys.put(&hash.key, history);
 }

@@ -126,7 +126,9 @@ impl ShardMachine {
             EntryAction::Commit(part) => &mut part.transaction.watches,
             _ => return,
         };
-        watches.iter_mut().for_each(|watch| self.arbitration.renew(&self.state, watch));
+        for watch in watches {
+            self.arbitration.renew(&self.state, watch);
+        }
     }
 }
 

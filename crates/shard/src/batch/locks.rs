@@ -28,9 +28,15 @@ impl KeyLocks {
                 self.keys.push(key.clone());
             }
         };
-        part.watches.iter().map(|watch| &watch.key).chain(&part.reads).for_each(&mut lock);
-        part.effects.iter().flat_map(|effect| arbitration::keys_of(&effect.write)).for_each(&mut lock);
-        part.steps.iter().filter_map(keys_of_step).flatten().for_each(lock);
+        for key in part.watches.iter().map(|watch| &watch.key).chain(&part.reads) {
+            lock(key);
+        }
+        for key in part.effects.iter().flat_map(|effect| arbitration::keys_of(&effect.write)) {
+            lock(key);
+        }
+        for key in part.steps.iter().filter_map(keys_of_step).flatten() {
+            lock(key);
+        }
         self.keys.sort_unstable();
         self.keys.dedup();
     }

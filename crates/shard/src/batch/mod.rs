@@ -245,15 +245,20 @@ impl ShardMachine {
         // the batch may have missed it.
         let committed = Timestamp(at.0 - 1);
         let planted = self.arbitration.planted;
-        for shard in participants.into_iter().filter(|_| !planted.is(Planted::ForgottenEarly)).chain([HOME]) {
-            self.batches.commits.insert(shard, (id, committed));
-        }
-        for (position, mut outcome) in outcomes.into_iter().filter(|_| !planted.is(Planted::AnswersNotKept)) {
-            if let Outcome::Done { certificate, .. } = &mut outcome {
-                certificate.as_of = committed;
+        if !planted.is(Planted::ForgottenEarly) {
+            for shard in participants {
+                self.batches.commits.insert(shard, (id, committed));
             }
-            if self.dedup.place(&position) == ChannelOrder::Next {
-                self.dedup.applied(&position, outcome);
+        }
+        self.batches.commits.insert(HOME, (id, committed));
+        if !planted.is(Planted::AnswersNotKept) {
+            for (position, mut outcome) in outcomes {
+                if let Outcome::Done { certificate, .. } = &mut outcome {
+                    certificate.as_of = committed;
+                }
+                if self.dedup.place(&position) == ChannelOrder::Next {
+                    self.dedup.applied(&position, outcome);
+                }
             }
         }
         self.published.extend(messages);
@@ -277,11 +282,16 @@ impl ShardMachine {
         self.keep_saved(id);
         let mut prepared = self.batches.prepared.take_if(|prepared| prepared.part.id == id)?;
         // A forced recovery can lose chunks of a committed part. The whole part is lost then.
-        let committed = committed.filter(|_| !prepared.staged.are_missing(&prepared.part));
+        let committed = match committed {
+            Some(_) if prepared.staged.are_missing(&prepared.part) => None,
+            _ => committed,
+        };
         if let Some(committed) = committed {
             // The writes are applied without the history, which has them from the trial run.
             let mut history = self.change_history.take();
-            history.iter_mut().for_each(|history| self.record_part(history, &prepared, committed));
+            if let Some(history) = &mut history {
+                self.record_part(history, &prepared, committed);
+            }
             let notifications = self.notifications;
             self.notifications = prepared.notifications.unwrap_or(notifications);
             self.apply_part(at, &prepared);

@@ -50,7 +50,10 @@ impl StagedValues {
     }
 
     fn get(&self, effect: &Effect) -> Option<&Item> {
-        self.items.get(effect.staged?.index as usize).filter(|_| self.progress == Progress::Complete)
+        if self.progress != Progress::Complete {
+            return None;
+        }
+        self.items.get(effect.staged?.index as usize)
     }
 
     /// Whether this part refers to a value that is missing, by an effect or by an upload.
@@ -84,6 +87,8 @@ impl StagedValues {
 
     /// Frees the values in the background.
     pub(super) fn discard(&mut self, lazy_free: &mut LazyFree) {
-        std::mem::take(self).items.iter().for_each(|item| lazy_free.take_value(&item.value));
+        for item in &std::mem::take(self).items {
+            lazy_free.take_value(&item.value);
+        }
     }
 }

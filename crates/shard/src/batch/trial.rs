@@ -65,7 +65,7 @@ impl<'a> Trial<'a> {
         self.effect_reporting(effect, &mut Report::new(false));
     }
 
-    /// The same, adding its changes to a report.
+    /// Applies an effect to the copies, and adds its changes to a report.
     pub(crate) fn effect_reporting(&mut self, effect: &'a Effect, report: &mut Report) {
         self.write_reporting(&effect.write, report);
         self.prepared.staged.replace_placeholder(&mut self.scratch, effect);
@@ -76,7 +76,7 @@ impl<'a> Trial<'a> {
         self.write_reporting(write, &mut Report::new(false))
     }
 
-    /// The same, adding its changes to a report.
+    /// Applies a write to the copies, and adds its changes to a report.
     pub(crate) fn write_reporting(&mut self, write: &'a Write, report: &mut Report) -> Reply {
         let at = self.scratch.last();
         self.pending.push(write);
@@ -174,7 +174,7 @@ impl ShardMachine {
                 let item = prepared.original(&self.state, key)?;
                 // The expiries of the previous batch count from its own time, which is earlier.
                 let is_of_batch = self.batches.previous.is_some_and(|(_, at)| item.version == at);
-                item.changes_at_ms().filter(|_| !is_of_batch).map(|_| item.version.wall_ms())
+                if is_of_batch { None } else { item.changes_at_ms().map(|_| item.version.wall_ms()) }
             }
             _ => None,
         };
@@ -259,8 +259,12 @@ impl ShardMachine {
             !prepared.saved.is_empty() || part.writes().any(|write| footprint(write).depends_on_time);
         let scratch = (time_matters && !self.arbitration.planted.is(Planted::LockedKeyExpires)).then(|| {
             let mut trial = Trial::new(self, prepared);
-            part.effects.iter().for_each(|effect| trial.effect(effect));
-            part.steps.iter().filter_map(Step::as_write).for_each(|write| drop(trial.write(write)));
+            for effect in &part.effects {
+                trial.effect(effect);
+            }
+            for write in part.steps.iter().filter_map(Step::as_write) {
+                trial.write(write);
+            }
             trial.scratch
         });
         for effect in &part.effects {
@@ -276,7 +280,9 @@ impl ShardMachine {
             }
         }
         if let Some(scratch) = scratch {
-            written_keys(prepared).into_iter().for_each(|key| self.install(at, key, &scratch));
+            for key in written_keys(prepared) {
+                self.install(at, key, &scratch);
+            }
         }
     }
 
@@ -321,8 +327,11 @@ impl ShardMachine {
             self.state.get(key).filter(|item| item.past.is_quiet() && is_changed_only_quietly(scratch, key));
         let modified_at = quiet.map(ItemRef::modified_at);
         // A new birth would count as a write of the expiry.
-        let past =
-            self.state.get(key).filter(|_| is_written_here && self.arbitration.has_parts()).map(|it| it.past);
+        let past = if is_written_here && self.arbitration.has_parts() {
+            self.state.get(key).map(|it| it.past)
+        } else {
+            None
+        };
         self.state.put(key, with_version(item, at));
         if let Some(past) = past.filter(|past| !past.is_quiet()) {
             self.state.change_past(key, |_| past);

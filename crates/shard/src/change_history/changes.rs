@@ -117,7 +117,8 @@ impl Changes {
     /// Removes the changes between two times that match.
     pub(super) fn take(
         &mut self,
-        (first, last): (Timestamp, Timestamp),
+        first: Timestamp,
+        last: Timestamp,
         matches: impl Fn(&Entry) -> bool,
     ) -> Vec<Entry> {
         let range = self.all.range((first, 0)..=(last, u64::MAX));

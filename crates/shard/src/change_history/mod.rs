@@ -28,7 +28,7 @@ use serde::{Deserialize, Serialize, Serializer};
 use watch_backlog::WatchBacklogLimits;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-const ALL_TIMES: (Timestamp, Timestamp) = (Timestamp::ZERO, Timestamp(u64::MAX));
+const END_OF_TIME: Timestamp = Timestamp(u64::MAX);
 
 /// How a history finds changes and stays within its size. This is part of the log's semantics.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -156,7 +156,7 @@ impl ChangeHistory {
 
     /// Removes the changes after a time, so that the caller can add them again in another order.
     fn take_after(&mut self, time: Timestamp) -> Vec<Entry> {
-        self.changes.take((time.next(), ALL_TIMES.1), |_| true)
+        self.changes.take(time.next(), END_OF_TIME, |_| true)
     }
 
     /// Appends a change that `take_after` has returned.
@@ -184,7 +184,7 @@ impl ChangeHistory {
                 self.lost_up_to = self.lost_up_to.max(at);
             }
         });
-        self.changes.take(ALL_TIMES, |entry| is_flushed(&entry.change.key));
+        self.changes.take(Timestamp::ZERO, END_OF_TIME, |entry| is_flushed(&entry.change.key));
     }
 
     /// The account of each kept change.

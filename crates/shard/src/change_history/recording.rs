@@ -55,7 +55,8 @@ impl ChangeHistory {
     pub(crate) fn record_write<'a>(
         &mut self,
         state: &ShardState,
-        (before, report): (&'a [Before], &'a Report),
+        before: &'a [Before],
+        report: &'a Report,
         write: &Write,
         times: Option<(Timestamp, Timestamp)>,
     ) -> Vec<&'a Bytes> {
@@ -84,7 +85,10 @@ impl ChangeHistory {
     /// The expiry of a locked key may move to `now`. If it was dropped already, only some replicas
     /// still have it, so the others must not serve a watcher that is between its two times.
     fn move_dropped_expiries(&mut self, prepared: &PreparedPart, now: Timestamp) {
-        for (key, item) in prepared.saved.iter().filter(|_| self.rules == Rules::Accounts) {
+        if self.rules != Rules::Accounts {
+            return;
+        }
+        for (key, item) in &prepared.saved {
             if item.view().changes_at_ms().is_some_and(|ms| ms <= now.wall_ms()) {
                 self.scopes.update_containing(key, |recording| {
                     if recording.complete_after > prepared.locked_at {
@@ -178,7 +182,9 @@ impl ShardMachine {
         }
         let changed = self.record_trial(history, prepared, committed);
         unseen_expiries.retain(|expiry| !changed.contains(&expiry.change.key));
-        later.into_iter().chain(unseen_expiries).for_each(|entry| history.push_again(entry));
+        for entry in later.into_iter().chain(unseen_expiries) {
+            history.push_again(entry);
+        }
     }
 
     /// Returns the keys that the part has changed.
@@ -198,10 +204,12 @@ impl ShardMachine {
         }
         let mut trial = Trial::new(self, prepared);
         // Protocol 13 finds a write by its key's version, which may be the batch's time already.
-        for key in prepared.locks.named().iter().filter(|_| history.rules == Rules::OneQueue) {
-            if let Some(item) = trial.scratch.get(key).filter(|item| item.version == part.time) {
-                let earlier = Item::new(item.value.to_value(), Timestamp::ZERO, item.expires_at_ms());
-                trial.scratch.put(key, earlier);
+        if history.rules == Rules::OneQueue {
+            for key in prepared.locks.named() {
+                if let Some(item) = trial.scratch.get(key).filter(|item| item.version == part.time) {
+                    let earlier = Item::new(item.value.to_value(), Timestamp::ZERO, item.expires_at_ms());
+                    trial.scratch.put(key, earlier);
+                }
             }
         }
         let effects = part.effects.iter().map(|effect| (&effect.write, Some(effect)));
@@ -215,10 +223,11 @@ impl ShardMachine {
                 None => drop(trial.write_reporting(write, &mut report)),
             }
             let cause = effect.and_then(|effect| effect.cause.as_deref());
-            cause.into_iter().for_each(|command| report.attribute_to(command));
+            if let Some(command) = cause {
+                report.attribute_to(command);
+            }
             let times = Some((committed, self.state.last()));
-            let keys =
-                history.record_write(&trial.scratch, (&before, &report), cause.unwrap_or(write), times);
+            let keys = history.record_write(&trial.scratch, &before, &report, cause.unwrap_or(write), times);
             changed.extend(keys.into_iter().cloned());
         }
         changed

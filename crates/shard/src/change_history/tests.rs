@@ -41,7 +41,9 @@ fn a_dropped_change_affects_only_its_scopes() {
     let mut history = history(Rules::OneQueue);
     history.renew(&[prefix("quiet")], Timestamp(1), SMALL);
     history.renew(&[prefix("busy")], Timestamp(2), SMALL);
-    (3..9).for_each(|at| history.push(deletion("busy1", at)));
+    for at in 3..9 {
+        history.push(deletion("busy1", at));
+    }
     history.renew(&[prefix("busy1")], Timestamp(9), SMALL);
     let times = ["quiet", "busy", "busy1", "other"].map(|text| complete_after(&history, text));
     assert_eq!(times, [Some(1), Some(6), Some(6), None]);
@@ -54,11 +56,15 @@ fn the_largest_scope_loses_its_changes_also_in_a_restored_history() {
     first.renew(&[prefix(""), prefix("quiet")], Timestamp(1), 2_000);
     first.push(deletion("quiet", 2));
     first.use_accounts();
-    (3..50).for_each(|at| first.push(deletion("busy", at)));
+    for at in 3..50 {
+        first.push(deletion("busy", at));
+    }
     let stored: StoredChangeHistory = postcard::from_bytes(&postcard::to_vec(&first).unwrap()).unwrap();
     let mut second = stored.restore(Some(first.accounts())).unwrap();
     for history in [&mut first, &mut second] {
-        (50..100).for_each(|at| history.push(deletion("busy", at)));
+        for at in 50..100 {
+            history.push(deletion("busy", at));
+        }
         assert_eq!((complete_after(history, "quiet"), complete_after(history, "")), (Some(1), Some(91)));
     }
     assert_eq!(first.summary(), second.summary());
@@ -71,9 +77,13 @@ fn the_backlog_has_one_commit_of_any_size_for_a_limited_time() {
     let period = Duration::from_millis(WATCH_BACKLOG_MS);
     history.renew(&[prefix("")], Timestamp(1), SMALL);
     history.limit_backlog(1_000, Mono::default());
-    [2].into_iter().chain([3; 100]).chain(4..8).for_each(|at| history.push(deletion("k", at)));
+    for at in [2].into_iter().chain([3; 100]).chain(4..8) {
+        history.push(deletion("k", at));
+    }
     assert_eq!((readable_after(&history, ""), history.after(Timestamp(1)).count()), (1, 105));
-    (8..10).for_each(|at| history.push(deletion("k", at)));
+    for at in 8..10 {
+        history.push(deletion("k", at));
+    }
     assert_eq!(readable_after(&history, ""), 2, "the other commits have a limit");
 
     history.limit_backlog(1_000, Mono::default());

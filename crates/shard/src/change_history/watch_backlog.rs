@@ -46,7 +46,9 @@ impl ChangeHistory {
 
     /// Keeps the backlog for another period, because a watcher is in the middle of reading it.
     pub fn extend_backlog(&mut self, now: Mono) {
-        self.backlog.release.iter_mut().for_each(|(due, _)| *due = now + PERIOD);
+        if let Some((due, _)) = &mut self.backlog.release {
+            *due = now + PERIOD;
+        }
     }
 
     /// Forgets the oldest commits while the backlog is too large, and those up to a time.
@@ -56,7 +58,7 @@ impl ChangeHistory {
                 || Some(at) <= up_to
                 || self.changes.backlog_bytes().1 > self.backlog.max_bytes)
         {
-            for entry in self.changes.take((at, at), |entry| entry.account.is_none()) {
+            for entry in self.changes.take(at, at, |entry| entry.account.is_none()) {
                 self.scopes.update_containing(&entry.change.key, |recording| recording.lose_change(at));
             }
             self.lost_up_to = self.lost_up_to.max(at);

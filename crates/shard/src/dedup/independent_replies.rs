@@ -70,12 +70,16 @@ mod tests {
     #[test]
     fn only_recent_replies_without_dots_are_known() {
         let mut replies = IndependentReplies::default();
-        (1..=9).for_each(|at| replies.record(Timestamp(at), at % 4 != 0));
+        for at in 1..=9 {
+            replies.record(Timestamp(at), at % 4 != 0);
+        }
         assert_eq!(
             (0..=10).filter(|at| replies.contains(Timestamp(*at))).collect::<Vec<_>>(),
             [1, 2, 3, 5, 6, 7, 9]
         );
-        (10..10_000).for_each(|at| replies.record(Timestamp(at), at % 4 != 0));
+        for at in 10..10_000 {
+            replies.record(Timestamp(at), at % 4 != 0);
+        }
         assert!(!replies.contains(Timestamp(9)) && replies.contains(Timestamp(9_999)));
     }
 }

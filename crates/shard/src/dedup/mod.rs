@@ -248,8 +248,12 @@ mod tests {
     fn a_wrong_count_of_bytes_from_a_snapshot_causes_no_panic() {
         for wrong in [0, usize::MAX] {
             let mut dedup = DedupTable::default();
-            (1..=3).for_each(|number| dedup.applied(&position(number, number - 1, 0), done(1)));
-            dedup.coordinators.values_mut().for_each(|row| row.reply_bytes = wrong);
+            for number in 1..=3 {
+                dedup.applied(&position(number, number - 1, 0), done(1));
+            }
+            for row in dedup.coordinators.values_mut() {
+                row.reply_bytes = wrong;
+            }
             dedup.applied(&position(4, 3, 3), done(4));
             assert_eq!(dedup.place(&position(4, 3, 3)), ChannelOrder::Repeat(Some(done(4))));
         }
@@ -311,7 +315,9 @@ mod tests {
     fn the_check_finds_a_reply_above_the_mark() {
         let mut dedup = DedupTable::default();
         dedup.applied(&position(1, 0, 0), done(1));
-        dedup.coordinators.values_mut().for_each(|row| row.mark = 0);
+        for row in dedup.coordinators.values_mut() {
+            row.mark = 0;
+        }
         dedup.check_invariants();
     }
 

@@ -187,10 +187,12 @@ impl RequestIds {
             is_below = is_below
                 || has(HAS_FLOOR, 0) && zeros.any(|bit| has(HAS_FLOOR + 1 + bit, id.number >> bit | 1));
         }
-        match is_below {
-            true => IdState::BelowWindow,
-            false if self.lacks_room(client.is_none()) => IdState::NoRoom,
-            false => IdState::New,
+        if is_below {
+            IdState::BelowWindow
+        } else if self.lacks_room(client.is_none()) {
+            IdState::NoRoom
+        } else {
+            IdState::New
         }
     }
 
@@ -369,7 +371,9 @@ impl RequestIds {
         for (number, outcome) in &client.replies {
             self.by_reply_age.remove(&(time_of(outcome), name.clone(), *number));
         }
-        client.numbers().for_each(|number| self.depart(&name, number, client.last));
+        for number in client.numbers() {
+            self.depart(&name, number, client.last);
+        }
         Some((name, client))
     }
 
@@ -379,7 +383,9 @@ impl RequestIds {
         while self.counted_client_bytes() > quota.reply_bytes / 2 && self.clients.len() > 1 {
             reached(Mark::ClientReplacedByHashes);
             let Some((name, client)) = self.remove_oldest() else { break };
-            client.replies.iter().for_each(|(_, outcome)| self.note_drop(time_of(outcome), now));
+            for (_, outcome) in &client.replies {
+                self.note_drop(time_of(outcome), now);
+            }
             let floor = client.kept_from;
             let bits =
                 (0..64).filter(|bit| floor >> bit & 1 == 1).map(|bit| (HAS_FLOOR + 1 + bit, floor >> bit));
@@ -469,7 +475,9 @@ impl RequestIds {
     /// Compensates for a forward clock step of `by_ms`, which must not count as client idle time.
     pub(crate) fn keep_longer(&mut self, by_ms: u64) {
         let later = |time: Timestamp| Timestamp::from_wall_ms(time.wall_ms().saturating_add(by_ms));
-        self.clients.values_mut().for_each(|client| client.last = later(client.last));
+        for client in self.clients.values_mut() {
+            client.last = later(client.last);
+        }
         self.index_by_age();
         self.filter.shift(later);
     }
@@ -544,7 +552,7 @@ impl RequestIds {
         self.table_bytes().saturating_add(self.filter.bytes())
     }
 
-    /// The same without the filter.
+    /// About how much memory the table occupies without its filter.
     pub(crate) fn table_bytes(&self) -> u64 {
         self.counted_reply_bytes().saturating_add(self.counted_client_bytes())
     }
@@ -681,7 +689,9 @@ mod tests {
     fn the_newest_64_replies_of_a_client_are_kept_and_older_numbers_expire() {
         for quota in [None, Some(LARGE)] {
             let mut table = table(quota);
-            (1..=65).for_each(|number| assert!(write(&mut table, &id("c", number), 1, number)));
+            for number in 1..=65 {
+                assert!(write(&mut table, &id("c", number), 1, number));
+            }
             assert!(has_reply(&table, &id("c", 2)) && has_reply(&table, &id("c", 65)));
             assert_eq!(table.state_of(&id("c", 1)), IdState::BelowWindow);
             table.age(ms(65 + IDEMPOTENT_REPLY_RETENTION_MS));
@@ -727,8 +737,12 @@ mod tests {
     #[test]
     fn a_client_that_was_replaced_by_hashes_keeps_its_window_for_the_retention_time() {
         let mut table = table(Some(SMALL));
-        (1..=70).for_each(|number| assert!(write(&mut table, &id("c", 2 * number), 1, 1_000)));
-        (0..20).for_each(|name| assert!(write(&mut table, &id(name, 1), 1, 1_001)));
+        for number in 1..=70 {
+            assert!(write(&mut table, &id("c", 2 * number), 1, 1_000));
+        }
+        for name in 0..20 {
+            assert!(write(&mut table, &id(name, 1), 1, 1_001));
+        }
         assert!(!table.clients.contains_key(&b"c"[..]));
         table.keep_longer(5_000);
         assert!(write(&mut table, &id("c", 141), 1, 5_999 + IDEMPOTENT_REPLY_RETENTION_MS));
@@ -790,7 +804,9 @@ mod tests {
         let mut two = table(Some(SMALL));
         write(&mut one, &id("a", 1), 1, 5);
         write(&mut two, &id("b", 7), 1, 1);
-        (0..20).for_each(|name| assert!(write(&mut two, &id(name, 1), 1_000, 2)));
+        for name in 0..20 {
+            assert!(write(&mut two, &id(name, 1), 1_000, 2));
+        }
         write(&mut two, &id("a", 2), 1, 9);
         one.set_quota(SMALL, 7, ms(5));
         one.join(&two, ms(9));

@@ -19,7 +19,7 @@ const VALUE_BYTES: u64 = 96;
 pub(super) struct EarlierDeletions<P> {
     /// The time of the last entry that may have replaced each.
     replaced: BTreeMap<(P, Timestamp), Timestamp>,
-    /// The same in the order of the entries.
+    /// The contents of `replaced`, in the order of the entries.
     queue: VecDeque<(Timestamp, (P, Timestamp))>,
 }
 

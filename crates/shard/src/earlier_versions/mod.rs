@@ -81,7 +81,7 @@ pub struct KeyVersions {
     writes: VecDeque<u64>,
     /// The time of the newest change that no overlay can show: all but tentative writes.
     pub strong_at: Timestamp,
-    /// The same without expiries.
+    /// The time of the newest change that no overlay can show, not counting expiries.
     written_at: Timestamp,
     /// The time of the newest change other than an applied write of this node's origin.
     pub foreign_at: Timestamp,
@@ -157,7 +157,9 @@ impl EarlierVersions {
 
     /// Frees all earlier versions, large values incrementally.
     fn free(self, remains: &mut LazyFree) {
-        self.queue.into_iter().for_each(|earlier| earlier.free(remains));
+        for earlier in self.queue {
+            earlier.free(remains);
+        }
     }
 
     /// The oldest time at which the shard can be read.
@@ -356,7 +358,8 @@ impl EarlierVersions {
         versions.filter(move |it| it.key == key).filter_map(EarlierVersion::resolved)
     }
 
-    /// The same for all keys.
+    /// The tentative writes of all keys that were resolved after this time, each with the time of
+    /// its entry.
     pub fn all_writes_after(&self, time: Timestamp) -> impl Iterator<Item = (OverlayWrite<'_>, Timestamp)> {
         self.queue.iter().filter(move |it| it.at > time).filter_map(EarlierVersion::resolved)
     }

@@ -132,7 +132,9 @@ impl ShardMachine {
         }
         state.advance(time);
         if !is_locked {
-            keys.iter().for_each(|key| state.sweep_fields_of(key));
+            for key in keys {
+                state.sweep_fields_of(key);
+            }
         }
         PastState { state, arbitration }
     }

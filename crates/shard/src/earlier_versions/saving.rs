@@ -47,7 +47,10 @@ fn own_bytes(earlier: &Item, current: Option<ItemRef<'_>>, named_places: usize) 
     let edited = current
         .filter(|current| current.past.born_ms() == earlier.past.born_ms())
         .and_then(|current| current.value.outside_page());
-    let Some(edited) = edited.filter(|_| !earlier.value.is_in_one_piece()) else { return bytes };
+    let Some(edited) = edited else { return bytes };
+    if earlier.value.is_in_one_piece() {
+        return bytes;
+    }
     // Elements that leave a list or a stream together are neighbours. Others are scattered.
     let places = match edited {
         Value::List(_) | Value::Stream(_) => named_places,
@@ -198,7 +201,9 @@ impl ShardMachine {
         let (Some(part), Some(versions)) = (part, self.earlier_versions()) else { return };
         let keys: Vec<Bytes> =
             part.saved.keys().filter(|key| !versions.has_under_lock(key)).cloned().collect();
-        keys.iter().for_each(|key| self.keep_expiring(key, None));
+        for key in &keys {
+            self.keep_expiring(key, None);
+        }
     }
 
     /// Records that a batch's writes had no effect on a key that has expired under its lock. The
@@ -277,11 +282,9 @@ impl ShardMachine {
             {
                 let fate = if *took_effect { self.fate_of_applied(operation) } else { Fate::NoEffectYet };
                 let write = Box::new((Operation::clone(operation), fate));
-                versions
-                    .iter_mut()
-                    .take(1)
-                    .zip([write])
-                    .for_each(|(earlier, write)| earlier.write = Some(write));
+                if let Some(earlier) = versions.first_mut() {
+                    earlier.write = Some(write);
+                }
             }
             (_, Applied::Batch(BatchProgress::Applied(_, committed))) => {
                 let is_late = self.arbitration.planted.is(Planted::VersionDatedAtOutcome);
@@ -294,7 +297,9 @@ impl ShardMachine {
             (LogEntry::BatchCommit { .. } | LogEntry::BatchOutcome { .. }, _) => return,
             _ => {}
         }
-        versions.into_iter().for_each(|earlier| self.keep_version(earlier));
+        for earlier in versions {
+            self.keep_version(earlier);
+        }
     }
 
     /// The fate of the write that has just taken effect.
@@ -357,6 +362,9 @@ impl StateMachine {
         let planted = shard.arbitration.planted;
         let safe = if planted.is(Planted::CutPassesLock) { shard.state.last() } else { shard.safe_time() };
         let limit = shard.earlier_versions.as_mut().and_then(|versions| versions.stable_until(are_stable));
-        limit.filter(|_| !planted.is(Planted::CutPassesDots)).map_or(safe, |limit| limit.min(safe))
+        match limit {
+            Some(limit) if !planted.is(Planted::CutPassesDots) => limit.min(safe),
+            _ => safe,
+        }
     }
 }

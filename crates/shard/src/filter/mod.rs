@@ -107,7 +107,9 @@ impl Filter {
 
     /// Changes all times.
     pub(crate) fn shift(&mut self, later: impl Fn(Timestamp) -> Timestamp) {
-        self.generations_mut().for_each(|generation| generation.newest = later(generation.newest));
+        for generation in self.generations_mut() {
+            generation.newest = later(generation.newest);
+        }
     }
 
     /// Adds the names of another filter.

@@ -57,7 +57,10 @@ impl Before {
     /// The one event that describes the write's effect on the key, if it had one.
     pub(crate) fn event(&self, state: &ShardState, write: &Write) -> Option<&'static str> {
         let after = look(state, &self.key, write);
-        let event = name(write, &self.key, self.item, after).filter(|_| self.item != after)?;
+        let event = name(write, &self.key, self.item, after)?;
+        if self.item == after {
+            return None;
+        }
         Some(if after.is_some() || is_move(event) { event } else { "del" })
     }
 }

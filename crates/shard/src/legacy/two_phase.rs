@@ -100,7 +100,9 @@ impl TwoPhase {
 
     /// All participants have the outcome of these.
     pub(crate) fn forget(&mut self, ids: &[TransactionId]) {
-        ids.iter().for_each(|id| drop(self.committed.remove(id)));
+        for id in ids {
+            self.committed.remove(id);
+        }
     }
 }
 

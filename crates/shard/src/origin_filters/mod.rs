@@ -98,7 +98,9 @@ impl Row {
     fn advance(&mut self, promise: Timestamp) {
         if promise > self.promise {
             self.promise = promise;
-            self.filters_mut().into_iter().for_each(|filter| filter.release(promise));
+            for filter in self.filters_mut() {
+                filter.release(promise);
+            }
         }
     }
 }
@@ -168,7 +170,8 @@ impl OriginFilters {
         self.release_facts();
     }
 
-    /// The same for the members that may store hints.
+    /// Follows the list of the members that may store hints. A new one has seen everything up to
+    /// `forgotten`.
     pub(super) fn follow_hint_origins(&mut self, nodes: &[NodeId], forgotten: Timestamp) {
         let mut old = std::mem::take(&mut self.hint_origins);
         for &node in nodes {
@@ -253,7 +256,7 @@ impl OriginFilters {
             || self.may_be_undated(origin, key, trace, seen)
     }
 
-    /// The same among the writes whose times the shard no longer has.
+    /// Like `may_be_written`, but only among the writes whose times the shard no longer has.
     pub(super) fn may_be_undated(
         &self,
         origin: Origin,
@@ -273,9 +276,10 @@ impl OriginFilters {
     /// Whether this write's request ID, which is not in the dedup table, may have been used. `None`
     /// if no promise covers the write.
     pub(super) fn may_be_used(&self, operation: &Operation, id: &ClientRequestId) -> Option<bool> {
-        let (row, after) = match operation.dot.origin.is_hints() {
-            true => (&self.hints, earliest_attempt(operation.time)),
-            false => (self.row(operation.dot.origin)?, operation.seen),
+        let (row, after) = if operation.dot.origin.is_hints() {
+            (&self.hints, earliest_attempt(operation.time))
+        } else {
+            (self.row(operation.dot.origin)?, operation.seen)
         };
         let matches = row.ids.matches(Name::new(&id.client, id.number), after);
         (matches || after >= row.promise).then_some(matches)
@@ -299,7 +303,9 @@ impl OriginFilters {
 
     /// Call this when the quota has grown, so that new hashes keep all their bits.
     pub(super) fn start_over(&mut self) {
-        self.rows_mut().flat_map(Row::filters_mut).for_each(Filter::start_over);
+        for filter in self.rows_mut().flat_map(Row::filters_mut) {
+            filter.start_over();
+        }
     }
 
     /// The part of that which is not for the request IDs of hints.
@@ -315,7 +321,9 @@ impl OriginFilters {
     /// Takes one small step in shrinking the largest filter.
     pub(super) fn shrink(&mut self) {
         let filters = self.rows_mut().flat_map(Row::filters_mut);
-        filters.max_by_key(|filter| filter.shrinkable_bytes()).into_iter().for_each(Filter::shrink);
+        if let Some(largest) = filters.max_by_key(|filter| filter.shrinkable_bytes()) {
+            largest.shrink();
+        }
         self.recount();
     }
 
@@ -331,7 +339,8 @@ impl OriginFilters {
         self.rows().map(|(_, row)| of_row(row)).fold(0.0, f64::max)
     }
 
-    /// The same for the request IDs that are kept for hints.
+    /// The probability with which the filter of the request IDs that are kept for hints matches by
+    /// mistake.
     pub(super) fn false_match_rate_of_hints(&self) -> f64 {
         self.hints.ids.false_match_rate()
     }
@@ -339,7 +348,9 @@ impl OriginFilters {
     /// Adds the content to a state digest.
     pub(super) fn summarize(&self, out: &mut Vec<u64>) {
         out.extend(self.promises().map(|(_, promise)| promise.0).chain([self.hints.promise.0, self.seed]));
-        self.filters().for_each(|filter| filter.summarize(out));
+        for filter in self.filters() {
+            filter.summarize(out);
+        }
         if let Some(summary) = &self.summary {
             summary.summarize(out);
         }

@@ -101,13 +101,14 @@ impl<'a> Replay<'a> {
             }
         }
         if !oldest {
-            return match self.ledger.checkpoints().eq(groups) {
-                true => Ok(()),
-                false => Err(damage(
+            return if self.ledger.checkpoints().eq(groups) {
+                Ok(())
+            } else {
+                Err(damage(
                     file,
                     BLOCK_BYTES,
                     "the checkpoint does not match the preceding segments".to_owned(),
-                )),
+                ))
             };
         }
         for group in groups {

@@ -398,7 +398,9 @@ impl Log {
         let flight = self.flight.take().expect("a batch in flight");
         assert_eq!(flight.number, batch, "batches complete in order");
         self.ledger.segments.extend(flight.begins);
-        flight.effects.into_iter().for_each(|effect| self.ledger.apply(effect));
+        for effect in flight.effects {
+            self.ledger.apply(effect);
+        }
     }
 
     /// Returns the next maintenance job for `Lane::Bulk`: preallocate the next segment, or recycle

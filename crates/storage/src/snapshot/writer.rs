@@ -171,7 +171,9 @@ impl SnapshotWriter {
         self.unwritten.clear();
         let current = self.current.take().map(|(_, pieces)| pieces.into_slot());
         let rest = std::mem::take(&mut self.slots).map(|(_, slot)| slot);
-        current.into_iter().chain(rest).for_each(|slot| self.lazy_free.take_slot(slot));
+        for slot in current.into_iter().chain(rest) {
+            self.lazy_free.take_slot(slot);
+        }
         vec![DiskOp::Remove { file: temporary_name(self.group, self.footer.point.index) }]
     }
 

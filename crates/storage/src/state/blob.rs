@@ -77,7 +77,7 @@ impl Blob {
         }
     }
 
-    /// The same content with the bit set.
+    /// This blob with the bit of `marked` set.
     pub(super) fn mark(mut self) -> Blob {
         match &mut self.0 {
             Form::Inline { length, .. } => *length |= MARK,
@@ -108,7 +108,7 @@ impl Blob {
         Blob::allocated_bytes_for(self.as_slice().len())
     }
 
-    /// The same for content of this length.
+    /// The memory that content of this length occupies outside of a blob.
     pub(super) fn allocated_bytes_for(length: usize) -> u64 {
         if length <= INLINE_BYTES { 0 } else { block_bytes(length + 16) as u64 }
     }

@@ -45,7 +45,7 @@ pub(super) struct Chunk {
     content: Arc<Content>,
 }
 
-/// See the module documentation.
+/// A long string as chunks, of which those that have only zeros are not stored.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Chunks {
     len: usize,
@@ -61,7 +61,9 @@ impl Chunks {
 
     pub(super) fn of(bytes: &[u8]) -> Chunks {
         let mut chunks = Chunks::zeros(bytes.len());
-        bytes.chunks(CHUNK_BYTES).enumerate().for_each(|(index, bytes)| _ = chunks.push(index, bytes));
+        for (index, bytes) in bytes.chunks(CHUNK_BYTES).enumerate() {
+            chunks.push(index, bytes);
+        }
         chunks
     }
 

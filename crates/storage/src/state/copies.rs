@@ -93,7 +93,9 @@ impl ShardState {
         for (due_ms, slot, position, _) in self.expiry.due_by(self.expired_by_ms(at)) {
             let due = keys_at(self.slot(Slot(slot)), position)
                 .filter(|(_, item)| item.expires_at_ms() == Some(due_ms));
-            due.for_each(|(key, _)| drop(copy.take_out(key, at)));
+            for (key, _) in due {
+                copy.take_out(key, at);
+            }
         }
         let limit = MAX_FIELDS_EXPIRED_AT_ONCE;
         copy.remove_fields(&self.field_expiries.due_by(self.expired_by_ms(at), limit), at, limit);

@@ -88,7 +88,9 @@ pub(super) fn relocate<O: Order<Held = Long>>(
         if let Some(long) = tree.relocate(index, true, effort)
             && let Some(blobs) = Arc::get_mut(long)
         {
-            blobs.iter_mut().for_each(|blob| blob.relocate(effort));
+            for blob in blobs {
+                blob.relocate(effort);
+            }
             effort.relocate(long, |long| &**long, |long| *long = Arc::new((**long).clone()));
         }
         index = tree.next_to_relocate(index)?;

@@ -51,7 +51,7 @@ pub(super) trait Element: Clone + Debug + Send + Sync + 'static {
     /// The hash of the bytes of an element.
     fn digest(pair: Pair<'_>) -> u128;
 
-    /// The same for a packed element.
+    /// The hash of the bytes of a packed element.
     fn digest_of_row(row: Row<'_>) -> u128 {
         Self::digest(Pair { name: row.name.piece(), value: row.value.piece() })
     }

@@ -25,7 +25,7 @@ struct Overdue {
     latest_ms: u64,
 }
 
-/// See the module documentation.
+/// The expiry index of a shard: when its keys expire, and which expired keys still have an item.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Expiries {
     keys: ExpiryPages,
@@ -48,7 +48,7 @@ impl Expiries {
         Expiries::allocated_bytes_for(self.keys.len())
     }
 
-    /// The same for this many expiries.
+    /// The memory of this many expiries, in the index and in the records of their keys.
     pub(super) fn allocated_bytes_for(count: usize) -> u64 {
         count as u64 * (ExpiryPages::allocated_bytes_each() + allocation::in_pages(size_of::<u64>()))
     }
@@ -82,7 +82,9 @@ impl Expiries {
             counts.remove(due);
             counts.ahead = (counts.ahead.0 + 1, counts.ahead.1 + u128::from(due.0));
         }
-        counts.overdue.values_mut().for_each(|slot| slot.latest_ms = slot.latest_ms.min(ms));
+        for slot in counts.overdue.values_mut() {
+            slot.latest_ms = slot.latest_ms.min(ms);
+        }
         Expiries { passed_ms: ms, ..counts }
     }
 

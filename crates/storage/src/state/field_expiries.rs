@@ -44,7 +44,10 @@ impl FieldExpiries {
 impl ShardState {
     /// The earliest expiry of an existing field. It may be in the past.
     pub fn next_field_expiry_ms(&self) -> Option<u64> {
-        self.field_expiries.0.first().filter(|_| !self.holds_expiry).map(|(at_ms, _)| *at_ms)
+        if self.holds_expiry {
+            return None;
+        }
+        self.field_expiries.0.first().map(|(at_ms, _)| *at_ms)
     }
 
     /// The fields with an expiry up to this millisecond are hidden. Entries before protocol 17 saw
@@ -114,8 +117,11 @@ impl ShardState {
     pub(super) fn remove_fields(&mut self, keys: &[Blob], at: Timestamp, mut limit: usize) -> Vec<Expired> {
         let mut changed = Vec::new();
         for key in keys.iter().map(Blob::as_slice) {
+            if limit == 0 {
+                break;
+            }
             // A hash that has expired as a whole leaves the index with its item.
-            let Some(item) = self.unexpired(key).filter(|_| limit > 0) else { continue };
+            let Some(item) = self.unexpired(key) else { continue };
             let version = item.version;
             let past = item.past;
             let had_expiry = item.expires_at_ms().is_some();

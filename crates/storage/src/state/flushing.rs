@@ -15,7 +15,8 @@ use std::sync::Arc;
 
 /// The indexes are rebuilt if this many items are deleted for each that remains.
 const REINDEX_RATIO: usize = 2;
-/// The same for a slot. The ratio is higher, because its items are in memory twice for a while.
+/// A slot is rebuilt if this many items are deleted for each that remains. The ratio is higher than
+/// for the indexes, because its items are in memory twice for a while.
 const REBUILD_RATIO: usize = 16;
 /// The nanoseconds for passing over an item.
 const WORK_PER_ITEM: u64 = 20;
@@ -110,7 +111,8 @@ impl ShardState {
     }
 
     fn rebuild_indexes(&mut self) {
-        self.lazy_free.take_expiries(self.expiry.take());
+        let (len, expiries) = self.expiry.take();
+        self.lazy_free.take_expiries(len, expiries);
         self.field_expiries = FieldExpiries::default();
         self.shared_names.clear();
         for (slot, content) in self.freeze() {

@@ -82,7 +82,9 @@ mod tests {
 
     fn ordered(names: &[&[u8]]) -> Hash {
         let mut hash = Hash::created(true);
-        names.iter().for_each(|name| assert!(hash.insert(name, b"v")));
+        for name in names {
+            assert!(hash.insert(name, b"v"));
+        }
         hash
     }
 
@@ -126,9 +128,9 @@ mod tests {
             assert_ne!(item(&hash).digest(b"k"), item(&plain).digest(b"k"));
             assert!(hash.insert(&number.to_le_bytes(), b"v") && plain.insert(&number.to_le_bytes(), b"v"));
         }
-        (9..513_u32).for_each(|number| {
-            assert!(hash.remove(&number.to_le_bytes()) && plain.remove(&number.to_le_bytes()))
-        });
+        for number in 9..513_u32 {
+            assert!(hash.remove(&number.to_le_bytes()) && plain.remove(&number.to_le_bytes()));
+        }
         assert_eq!(encode_item(b"k", &item(&hash)), encode_item(b"k", &item(&plain)));
     }
 

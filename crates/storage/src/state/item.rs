@@ -132,8 +132,10 @@ impl<'a> ItemRef<'a> {
     /// The version of the last change that `WATCH` detects. It is the item's version, unless only a
     /// stream's groups or counters have changed since.
     pub fn modified_at(self) -> Timestamp {
-        let stream = self.value.outside_page().and_then(Stream::of).filter(|_| self.past.is_quiet());
-        stream.map_or(self.version, Stream::modified_at)
+        match self.value.outside_page().and_then(Stream::of) {
+            Some(stream) if self.past.is_quiet() => stream.modified_at(),
+            _ => self.version,
+        }
     }
 
     /// Whether a `WATCH` that saw this version of the key has nothing to detect.

@@ -7,7 +7,8 @@
 /// The slots in a run. A shard of the usual size has about as many runs.
 const RUN_SLOTS: usize = 32;
 
-/// See the module documentation. Slots are given by their index in the shard.
+/// The number of items in a shard, and in each run of its slots. Slots are given by their index in
+/// the shard.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct ItemCounts {
     total: usize,
@@ -56,7 +57,9 @@ mod tests {
     #[test]
     fn an_item_is_found_in_its_run() {
         let mut counts = ItemCounts::new(100);
-        [(0, 2), (31, 1), (70, 5), (99, 1)].into_iter().for_each(|(slot, items)| counts.add(slot, items));
+        for (slot, items) in [(0, 2), (31, 1), (70, 5), (99, 1)] {
+            counts.add(slot, items);
+        }
         counts.subtract(70, 3);
         let found: Vec<_> = (0..counts.total()).filter_map(|index| counts.locate(index)).collect();
         assert_eq!(found, [(0, 0), (0, 1), (0, 2), (64, 0), (64, 1), (96, 0)]);

@@ -144,8 +144,8 @@ impl<'a> ItemRef<'a> {
         let pieces = [&head[..head_bytes], key, &content_bytes, content];
         // Hashing one piece is several times cheaper, and so is clearing less memory.
         match head_bytes + key.len() + content_bytes.len() + content.len() {
-            ..=192 => hash_joined::<192>((&head, head_bytes), key, content),
-            193..=512 => hash_joined::<512>((&head, head_bytes), key, content),
+            ..=192 => hash_joined::<192>(&head, head_bytes, key, content),
+            193..=512 => hash_joined::<512>(&head, head_bytes, key, content),
             _ => hash_pieces(&pieces),
         }
     }
@@ -171,14 +171,17 @@ impl<'a> ItemRef<'a> {
 #[inline(never)]
 fn hash_pieces(pieces: &[&[u8]]) -> u128 {
     let mut hasher = Xxh3::new();
-    pieces.iter().for_each(|piece| hasher.update(piece));
+    for piece in pieces {
+        hasher.update(piece);
+    }
     hasher.digest128()
 }
 
 /// The hash of a string's record, which has at most `ROOM` bytes.
 #[inline(always)]
 fn hash_joined<const ROOM: usize>(
-    (head, head_bytes): (&[u8; MAX_HEAD_BYTES], usize),
+    head: &[u8; MAX_HEAD_BYTES],
+    head_bytes: usize,
     key: &[u8],
     content: &[u8],
 ) -> u128 {
@@ -265,34 +268,32 @@ fn encode_view(
                 return None;
             };
             out.put_u32_le(u32::try_from(chunks.len()).expect("strings are bounded"));
-            encode_run(out, (from, left_out), chunks.iter_from(from), |(index, bytes), out| {
+            encode_run(out, from, left_out, chunks.iter_from(from), |(index, bytes), out| {
                 out.put_u32_le(index as u32);
                 put_piece(out, trimmed(bytes));
             })
         }
-        Value::Set(set) => encode_run(out, (from, left_out), set.0.iter_from(from), |member, out| {
+        Value::Set(set) => encode_run(out, from, left_out, set.0.iter_from(from), |member, out| {
             put_piece(out, member.name.as_slice())
         }),
         Value::Hash(hash) if hash.has_expiries() => {
-            encode_run(out, (from, left_out), hash.fields().listed_from(from), |field, out| {
+            encode_run(out, from, left_out, hash.fields().listed_from(from), |field, out| {
                 put_field(field, out);
                 out.put_u64_le(hash.expiry_ms(field.name.as_slice()).unwrap_or(0));
             })
         }
-        Value::Hash(hash) => encode_run(out, (from, left_out), hash.fields().listed_from(from), put_field),
-        Value::List(list) => {
-            encode_run(out, (from, left_out), list.range(from..usize::MAX), |element, out| {
-                put_piece(out, element.as_slice())
-            })
-        }
+        Value::Hash(hash) => encode_run(out, from, left_out, hash.fields().listed_from(from), put_field),
+        Value::List(list) => encode_run(out, from, left_out, list.range(from..usize::MAX), |element, out| {
+            put_piece(out, element.as_slice())
+        }),
         Value::SortedSet(sorted) => {
-            encode_run(out, (from, left_out), sorted.scanned_from(from), |member, out| {
+            encode_run(out, from, left_out, sorted.scanned_from(from), |member, out| {
                 out.put_f64_le(member.score.get());
                 put_piece(out, member.name.as_slice());
             })
         }
         Value::Stream(stream) => {
-            encode_run(out, (from, left_out), stream.parts_from(from), |part: Part, out| part.encode(out))
+            encode_run(out, from, left_out, stream.parts_from(from), |part: Part, out| part.encode(out))
         }
         Value::Document(document) => {
             put_piece(out, document.view().text());
@@ -303,7 +304,8 @@ fn encode_view(
 
 fn encode_run<E>(
     out: &mut BytesMut,
-    (from, left_out): (usize, Option<&OnceCell<LeftOut>>),
+    from: usize,
+    left_out: Option<&OnceCell<LeftOut>>,
     mut elements: impl Iterator<Item = E>,
     encode: impl Fn(E, &mut BytesMut),
 ) -> Option<usize> {

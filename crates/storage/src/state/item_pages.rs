@@ -180,7 +180,7 @@ pub(super) struct Handle {
     is_held: bool,
 }
 
-/// See the module documentation.
+/// The items of one slot, as records in pages, ordered by position and key.
 #[derive(Clone, Default)]
 pub(super) struct ItemPages {
     tree: PageTree<ByKey>,
@@ -207,10 +207,11 @@ pub(super) fn allocated_bytes(key: &[u8], value: ValueRef<'_>) -> u64 {
     }
 }
 
-/// The same without the field names that the item shares with others.
+/// The memory that an item occupies, without the field names that it shares with others.
 pub(super) fn own_bytes(key: &[u8], value: ValueRef<'_>) -> u64 {
-    let Some(names) = value.shared_names().filter(|_| key.len() <= MAX_KEY_BYTES) else {
-        return allocated_bytes(key, value);
+    let names = match value.shared_names() {
+        Some(names) if key.len() <= MAX_KEY_BYTES => names,
+        _ => return allocated_bytes(key, value),
     };
     match value.inline() {
         Some((_, bytes, _)) if bytes.len() <= MAX_VALUE_BYTES => {
@@ -282,7 +283,9 @@ impl ItemPages {
             return self.tree.insert(spot, new);
         };
         self.tree.replace(old.spot, new);
-        old.names.into_iter().for_each(|index| self.names.release(index));
+        if let Some(index) = old.names {
+            self.names.release(index);
+        }
     }
 
     /// Drops the pages' reference to a value, so that an edit of the item need not copy it. The
@@ -297,7 +300,9 @@ impl ItemPages {
 
     pub(super) fn remove(&mut self, handle: Handle) {
         self.tree.remove(handle.spot);
-        handle.names.into_iter().for_each(|index| self.names.release(index));
+        if let Some(index) = handle.names {
+            self.names.release(index);
+        }
     }
 
     /// The number of items before a position.
@@ -366,7 +371,9 @@ impl ItemPages {
         for record in self.tree.range(0..usize::MAX) {
             let (key, _, names) = self.open(record);
             assert!(ByKey::rank(record) == position_of(key), "a key is stored at the wrong position");
-            names.into_iter().for_each(|index| references[usize::from(index)] += 1);
+            if let Some(index) = names {
+                references[usize::from(index)] += 1;
+            }
         }
         let counted =
             self.names.0.iter().map(|entry| entry.as_ref().map_or(0, |(_, references)| *references));

@@ -4,8 +4,8 @@ use super::{Blob, Group, Holder, Item, Value};
 use std::sync::Arc;
 
 impl Item {
-    /// The same item with `convert` applied to its expiry, to those of its fields, and to the times
-    /// of its consumer groups. The IDs of a stream are names, and stay.
+    /// This item with `convert` applied to its expiry, to those of its fields, and to the times of
+    /// its consumer groups. The IDs of a stream are names, and stay.
     pub fn with_times(self, convert: impl Fn(u64) -> u64) -> Item {
         let expires_at_ms = self.expires_at_ms().map(&convert);
         let Item { mut value, version, past, .. } = self;

@@ -103,7 +103,8 @@ impl LazyFree {
         }
     }
 
-    /// The same for a value that shares all but `own_bytes` of its memory with one that stays.
+    /// Like `take_value`, for a value that shares all but `own_bytes` of its memory with one that
+    /// stays.
     #[inline]
     pub fn take_shared_value(&mut self, value: &Value, own_bytes: u64) {
         if value.parts() >= SMALL_ELEMENTS {
@@ -121,7 +122,7 @@ impl LazyFree {
         }
     }
 
-    pub(super) fn take_expiries(&mut self, (len, expiries): (usize, Pages<()>)) {
+    pub(super) fn take_expiries(&mut self, len: usize, expiries: Pages<()>) {
         if len > 0 {
             self.push(Part::Nodes(Box::new(expiries)), 0, len);
         }

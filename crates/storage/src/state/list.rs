@@ -223,7 +223,9 @@ mod tests {
                         let more: Vec<Blob> =
                             (0..rng.index(80)).map(|_| random_content(&mut rng, longest).into()).collect();
                         list.push_all(end, more.iter().map(Piece::from));
-                        more.into_iter().for_each(|element| model.insert(end.index(model.len()), element));
+                        for element in more {
+                            model.insert(end.index(model.len()), element);
+                        }
                     }
                     1 => {
                         list.push(end, element.clone());
@@ -239,10 +241,16 @@ mod tests {
                     }
                     6..=8 => {
                         let share = [15, 500][rng.index(2)];
-                        let indices: Vec<usize> =
-                            (0..model.len()).filter(|_| rng.index(share) == 0).collect();
+                        let mut indices = Vec::new();
+                        for index in 0..model.len() {
+                            if rng.index(share) == 0 {
+                                indices.push(index);
+                            }
+                        }
                         list.remove_all(&indices);
-                        indices.iter().rev().for_each(|index| drop(model.remove(*index)));
+                        for index in indices.iter().rev() {
+                            model.remove(*index);
+                        }
                     }
                     9 => {
                         let kept = at / 20..model.len() - (model.len() - at) / 20;
@@ -272,7 +280,9 @@ mod tests {
         let mut list = List::default();
         list.push_all(ListEnd::Back, std::iter::repeat_n(Piece::from(&[b'x'; 24][..]), 2_000));
         let before = list.allocated_bytes();
-        (0..2_000).for_each(|step| list.insert(163 + step, &[b'y'; 24][..]));
+        for step in 0..2_000 {
+            list.insert(163 + step, &[b'y'; 24][..]);
+        }
         assert!(list.allocated_bytes() < before * 9 / 4, "{before} and {} bytes", list.allocated_bytes());
     }
 

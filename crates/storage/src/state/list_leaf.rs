@@ -97,7 +97,9 @@ impl ListLeaf {
         self.len = (new_end + len - old.end) as u32;
         let replaced = bytes.len() - from.0.len()..bytes.len() - rest.0.len();
         let mut cell = Vec::new();
-        new.iter().for_each(|element| Cell::of(element.as_slice()).put(&mut cell));
+        if let Some(element) = &new {
+            Cell::of(element.as_slice()).put(&mut cell);
+        }
         splice(bytes, replaced, &cell);
     }
 

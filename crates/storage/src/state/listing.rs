@@ -72,7 +72,7 @@ impl ShardState {
                 }
             }
         }
-        let end = slots().next_back().filter(|_| database == Database::MAIN);
+        let end = if database == Database::MAIN { slots().next_back() } else { None };
         (found, end.and_then(Cursor::after_slot))
     }
 

@@ -17,9 +17,9 @@ impl ShardState {
     /// keys in it that have expired.
     pub fn replace_slot(&mut self, slot: Slot, mut content: Arc<SlotState>) {
         let index = self.index(slot);
-        Arc::clone(&self.slots[index])
-            .iter()
-            .for_each(|(key, item)| self.remove_from_indexes(slot, key, item));
+        for (key, item) in Arc::clone(&self.slots[index]).iter() {
+            self.remove_from_indexes(slot, key, item);
+        }
         let mut next = Some(0);
         while let Some(from) = next {
             next = self.index_items(slot, &mut content, from);

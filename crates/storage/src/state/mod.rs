@@ -499,7 +499,7 @@ impl ShardState {
 
     /// Like [`ShardState::put`] of a string, without an allocation for a short one.
     pub fn put_string(&mut self, key: &[u8], value: &[u8], at: Timestamp, expires_at_ms: Option<u64>) {
-        self.store_string(key, value, (at, self.birth(at)), expires_at_ms, Kept::Nothing);
+        self.store_string(key, value, at, self.birth(at), expires_at_ms, Kept::Nothing);
     }
 
     /// Like `put_string`, but a large value is not copied.
@@ -524,19 +524,20 @@ impl ShardState {
 
     /// Like `put_string`, for a permanent value that was born at another time.
     pub fn put_string_with_past(&mut self, key: &[u8], value: &[u8], at: Timestamp, past: Past) {
-        self.store_string(key, value, (at, past), None, Kept::Nothing);
+        self.store_string(key, value, at, past, None, Kept::Nothing);
     }
 
     /// Like [`ShardState::put_changed`] of a string, which also keeps the key's expiry.
     pub fn replace_string(&mut self, key: &[u8], value: &[u8], at: Timestamp) {
-        self.store_string(key, value, (at, self.birth(at)), None, Kept::BirthAndExpiry);
+        self.store_string(key, value, at, self.birth(at), None, Kept::BirthAndExpiry);
     }
 
     fn store_string(
         &mut self,
         key: &[u8],
         value: &[u8],
-        (at, past): (Timestamp, Past),
+        at: Timestamp,
+        past: Past,
         expires_at_ms: Option<u64>,
         kept: Kept,
     ) {
@@ -732,8 +733,11 @@ impl ShardState {
 
     /// Converts the whole shard into a queue of memory to free.
     pub fn into_lazy_free(mut self) -> LazyFree {
-        self.slots.into_iter().for_each(|content| self.lazy_free.take_slot(content));
-        self.lazy_free.take_expiries(self.expiry.take());
+        for content in self.slots {
+            self.lazy_free.take_slot(content);
+        }
+        let (len, expiries) = self.expiry.take();
+        self.lazy_free.take_expiries(len, expiries);
         self.lazy_free
     }
 }

@@ -108,12 +108,10 @@ impl ShardState {
     /// The earliest expiry of an existing key or field, in milliseconds since the Unix epoch. There
     /// is none during a hold.
     pub fn next_expiry_ms(&self) -> Option<u64> {
-        self.expiry
-            .next_ms()
-            .filter(|_| !self.holds_expiry)
-            .into_iter()
-            .chain(self.next_field_expiry_ms())
-            .min()
+        if self.holds_expiry {
+            return None;
+        }
+        self.expiry.next_ms().into_iter().chain(self.next_field_expiry_ms()).min()
     }
 
     /// How many keys have an expiry, and the sum of these expiries in milliseconds since the Unix

@@ -152,7 +152,8 @@ impl<E: Element> Packed<E> {
         is_ordered: bool,
         len: usize,
         totals: impl FnOnce() -> Totals,
-        (names, shared): (&[&[u8]], Option<Names>),
+        names: &[&[u8]],
+        shared: Option<Names>,
         values: &[&[u8]],
     ) -> Option<Self> {
         let name_bytes = total_bytes(names);
@@ -174,9 +175,13 @@ impl<E: Element> Packed<E> {
         }
         if shared.is_none() {
             bytes.extend_from_slice(&(name_bytes as u16).to_le_bytes());
-            names.iter().for_each(|part| bytes.extend_from_slice(part));
+            for part in names {
+                bytes.extend_from_slice(part);
+            }
         }
-        values.iter().for_each(|part| bytes.extend_from_slice(part));
+        for part in values {
+            bytes.extend_from_slice(part);
+        }
         Some(Self::from_bytes(&bytes, shared, is_ordered))
     }
 
@@ -198,7 +203,7 @@ impl<E: Element> Packed<E> {
         let rows = Rows { names: Cells(&names), values: Cells(&values) };
         let totals = || totals.unwrap_or_else(|| Self::totals_of(rows));
         let names = [&names[..], order.map_or(&[][..], |order| order.0)];
-        if fits { Self::assemble(order.is_some(), len, totals, (&names, None), &[&values]) } else { None }
+        if fits { Self::assemble(order.is_some(), len, totals, &names, None, &[&values]) } else { None }
     }
 
     /// Appends a row to the two columns, unless they would exceed the limit.
@@ -270,7 +275,10 @@ impl<E: Element> Packed<E> {
     }
 
     fn stored_totals(&self) -> Option<Totals> {
-        let (sum, rest) = self.bytes()[1..].split_first_chunk().filter(|_| self.len() > UNSUMMED_ROWS)?;
+        let (sum, rest) = self.bytes()[1..].split_first_chunk()?;
+        if self.len() <= UNSUMMED_ROWS {
+            return None;
+        }
         Some(Totals {
             sum: u128::from_le_bytes(*sum),
             weight: u16::from_le_bytes(*rest.first_chunk()?).into(),
@@ -373,9 +381,12 @@ impl<E: Element> Packed<E> {
         let names = [&all.names.0[..all.names.0.len() - from.names.0.len()], &name, rest.names.0, &order];
         let values = [&all.values.0[..all.values.0.len() - from.values.0.len()], &value, rest.values.0];
         let old_names = &from.names.0[..from.names.0.len() - rest.names.0.len()];
-        let shared = self.shared_names().filter(|_| old_names == name).cloned();
+        let shared = match self.shared_names() {
+            Some(shared) if old_names == name => Some(Names::clone(shared)),
+            _ => None,
+        };
         let len = self.len() - old.len() + usize::from(new.is_some());
-        Self::assemble(self.is_ordered, len, totals, (&names, shared), &values)
+        Self::assemble(self.is_ordered, len, totals, &names, shared, &values)
     }
 
     /// Replaces no row or one by `new`. Returns `false`, and changes nothing, if that would exceed
@@ -408,8 +419,7 @@ impl<E: Element> Packed<E> {
     pub(super) fn share_names(&mut self, shared: Option<Names>) {
         let (names, values) = self.columns();
         debug_assert!(shared.as_ref().is_none_or(|shared| shared.slice == *names), "the names differ");
-        let copy =
-            Self::assemble(self.is_ordered, self.len(), || self.totals(), (&[names], shared), &[values]);
+        let copy = Self::assemble(self.is_ordered, self.len(), || self.totals(), &[names], shared, &[values]);
         *self = copy.expect("the same rows fit");
     }
 

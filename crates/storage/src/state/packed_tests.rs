@@ -33,7 +33,9 @@ fn adds(rng: &mut Random, step: usize) -> bool {
 /// Checks that a value encodes these elements, and that it survives a snapshot.
 fn check_encoding<E: Element>(value: Value, model: &Elements<E>) {
     let mut elements = BytesMut::new();
-    model.iter().for_each(|element| element.encode(&mut elements));
+    for element in model.iter() {
+        element.encode(&mut elements);
+    }
     if model.len() > 0 && elements.len() < 60_000 {
         #[cfg(debug_assertions)]
         value.check_invariants();
@@ -59,7 +61,12 @@ fn pairs_match_a_tree<E: Paired, P: elements::Element>(into_value: impl Fn(Pairs
             if adds(&mut rng, step) {
                 assert_eq!(pairs.insert(pair), model.insert(E::of(pair)).is_none());
             } else if step % 4 == 0 {
-                let indices: Vec<usize> = (0..model.len()).filter(|_| rng.index(12) == 0).collect();
+                let mut indices = Vec::new();
+                for index in 0..model.len() {
+                    if rng.index(12) == 0 {
+                        indices.push(index);
+                    }
+                }
                 pairs.remove_all(&indices);
                 model.remove_all(&indices);
             } else {
@@ -178,7 +185,9 @@ fn a_collection_that_is_built_at_once_equals_one_that_has_grown() {
 fn a_collection_is_packed_again_after_a_snapshot_and_after_it_has_shrunk() {
     let with = |members: u32| {
         let mut set = Set::default();
-        (0..members).for_each(|number| assert!(set.insert(number.to_string().as_bytes())));
+        for number in 0..members {
+            assert!(set.insert(number.to_string().as_bytes()));
+        }
         set
     };
     let is_packed = |set: &Set| set.0.packed().is_some();

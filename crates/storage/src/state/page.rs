@@ -88,7 +88,8 @@ struct Head<H> {
     held: Vec<H>,
 }
 
-/// See the module documentation.
+/// Short byte strings, called *records*, in one allocation. `H` is what a record may hold outside
+/// of the page.
 #[derive(Debug)]
 pub(super) struct Page<H>(Arc<HeaderSlice<Head<H>, [u8]>>);
 
@@ -124,7 +125,9 @@ impl<H: Clone> Page<H> {
     #[inline(always)]
     pub(super) fn hint(&self) {
         hint(&self.0.header.len);
-        self.0.slice.get(SMALLEST_BLOCK_BYTES - HEAD_BYTES - 1).into_iter().for_each(hint);
+        if let Some(byte) = self.0.slice.get(SMALLEST_BLOCK_BYTES - HEAD_BYTES - 1) {
+            hint(byte);
+        }
     }
 
     /// The room that the records take.
@@ -378,7 +381,9 @@ impl<H: Clone> Spread<H> {
             assert!(new.len() <= MAX_RECORD_BYTES, "long content is held outside of pages");
             spread.extend(page, 0..index);
             spread.tags.push(new.tag);
-            new.parts.iter().for_each(|part| spread.bytes.extend_from_slice(part));
+            for part in new.parts {
+                spread.bytes.extend_from_slice(part);
+            }
             spread.ends.push(spread.bytes.len() as u16 | new.mark());
             spread.extend(page, index..page.len());
             let held_at = spread.held.len() + page.held_before(index);

@@ -39,7 +39,7 @@ fn check(tree: &PageTree<Numbered>, model: &Model) {
     assert!(tree.range(3..usize::MAX).rev().map(plain).eq(model.iter().skip(3).rev().copied()));
 }
 
-fn put(tree: &mut PageTree<Numbered>, (number, padding, held): (u32, usize, Option<u32>)) {
+fn put(tree: &mut PageTree<Numbered>, number: u32, padding: usize, held: Option<u32>) {
     let new = NewRecord { tag: number as u8, parts: &[&number.to_le_bytes(), &vec![7; padding]], held };
     match tree.place(u64::from(number / 64), |record| number_of(record).cmp(&number)) {
         (spot, Some(_)) => tree.replace(spot, new),
@@ -67,18 +67,20 @@ fn a_tree_and_its_clones_match_a_sorted_vector() {
             assert_eq!(found.map(|spot| tree.index_of(spot)), known.ok());
             assert_eq!(tree.count_below(rank), model.partition_point(|it| it.0 / 64 < number / 64));
             assert_eq!(tree.partition_point(|it| number_of(it) < number), known.unwrap_or_else(|at| at));
-            let record = (number, rng.index(longest), (rng.index(3) == 0).then_some(step));
+            let padding = rng.index(longest);
+            let held = (rng.index(3) == 0).then_some(step);
+            let record = (number, padding, held);
             match (known, found) {
                 (Ok(at), Some(spot)) if !adds => {
                     tree.remove(spot);
                     model.remove(at);
                 }
                 (Ok(at), _) => {
-                    put(&mut tree, record);
+                    put(&mut tree, number, padding, held);
                     model[at] = record;
                 }
                 (Err(at), _) => {
-                    put(&mut tree, record);
+                    put(&mut tree, number, padding, held);
                     model.insert(at, record);
                 }
             }
@@ -87,7 +89,10 @@ fn a_tree_and_its_clones_match_a_sorted_vector() {
             }
         }
         assert!(model.len() < 500, "the tree has shrunk again");
-        clones.iter().chain([&(tree, model)]).for_each(|(tree, model)| check(tree, model));
+        clones.push((tree, model));
+        for (tree, model) in &clones {
+            check(tree, model);
+        }
     }
 }
 
@@ -100,7 +105,9 @@ fn pages_stay_full_whatever_the_order_of_insertions_and_removals() {
     for (number_at, least) in orders {
         let mut tree = PageTree::default();
         let mut rng = Random::new(1);
-        (0..8_000).for_each(|step| put(&mut tree, (number_at(step), 43, None)));
+        for step in 0..8_000 {
+            put(&mut tree, number_at(step), 43, None);
+        }
         assert!(fill(&tree) >= least, "{} % after insertions", fill(&tree));
         while tree.len() > 1_000 {
             tree.remove(tree.get(rng.index(tree.len())).expect("a record").0);
@@ -117,9 +124,21 @@ fn value(rng: &mut Random) -> Value {
     let mut hash = Hash::created(rng.index(2) == 0);
     let mut sorted = SortedSet::default();
     match rng.index(12) {
-        0 => elements.iter().for_each(|name| _ = set.insert(&name[..])),
-        1 => elements.iter().for_each(|name| _ = hash.insert(name, b"v")),
-        2 => elements.iter().for_each(|name| _ = sorted.insert(name, Score::default())),
+        0 => {
+            for name in &elements {
+                set.insert(&name[..]);
+            }
+        }
+        1 => {
+            for name in &elements {
+                hash.insert(name, b"v");
+            }
+        }
+        2 => {
+            for name in &elements {
+                sorted.insert(name, Score::default());
+            }
+        }
         3 => {
             let mut list = List::default();
             list.push_all(ListEnd::Back, elements.iter().map(|element| element[..].into()));
@@ -184,7 +203,9 @@ fn a_slot_stores_hashes_with_more_lists_of_names_than_its_table_has() {
         hash.into_value()
     };
     let key = |number: usize| format!("{{k}}{number}").into_bytes();
-    (0..900).for_each(|number| state.put(&key(number), Item::new(hash(number), Timestamp(1), None)));
+    for number in 0..900 {
+        state.put(&key(number), Item::new(hash(number), Timestamp(1), None));
+    }
     for number in (0..900).rev() {
         assert_eq!(state.remove(&key(number), Timestamp(1)).map(|item| item.value), Some(hash(number)));
         #[cfg(debug_assertions)]
@@ -197,7 +218,9 @@ fn compaction_moves_what_no_snapshot_shares_and_changes_nothing_else() {
     let mut rng = Random::new(9);
     let mut state = ShardState::new(slot_of(b"k"), 2);
     state.use_later_kinds();
-    (0..400).for_each(|number| state.put(format!("{{k}}{number}").as_bytes(), item(&mut rng)));
+    for number in 0..400 {
+        state.put(format!("{{k}}{number}").as_bytes(), item(&mut rng));
+    }
     state.put_string(b"{k}flat", &[1; 5_000], Timestamp(1), None);
     state.put(b"{k}chunked", Item::string(&[1; 50_000], Timestamp(1)).edited());
     let addresses = |state: &ShardState| -> Vec<*const u8> {

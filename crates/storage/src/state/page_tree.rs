@@ -18,7 +18,7 @@ use std::fmt::Debug;
 use std::ops::Range;
 use triomphe::Arc;
 
-/// See the module documentation.
+/// A persistent, counted B+ tree of pages, whose records are in the order `O`.
 #[derive(Clone, Debug)]
 pub(super) struct PageTree<O: Order> {
     root: Children<O::Held>,

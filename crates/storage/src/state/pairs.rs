@@ -63,8 +63,12 @@ impl<E: Element> Pairs<E> {
         let packed = Packed::of(first.iter(), None, None, |(_, name), put| put(pair(*name).row()));
         let unpacked = if packed.is_some() { &[] } else { &first[..] };
         let mut all = Pairs::Packed(packed.unwrap_or_default());
-        unpacked.iter().for_each(|(_, name)| _ = all.insert(pair(*name)));
-        names.for_each(|name| _ = all.insert(pair(name)));
+        for (_, name) in unpacked {
+            all.insert(pair(*name));
+        }
+        for name in names {
+            all.insert(pair(name));
+        }
         all
     }
 
@@ -200,7 +204,11 @@ impl<E: Element> Pairs<E> {
     /// Removes the elements with these ascending indexes.
     pub(super) fn remove_all(&mut self, indices: &[usize]) {
         match self {
-            Pairs::Packed(packed) => indices.iter().rev().for_each(|&index| packed.remove(index..index + 1)),
+            Pairs::Packed(packed) => {
+                for &index in indices.iter().rev() {
+                    packed.remove(index..index + 1);
+                }
+            }
             Pairs::Tree(tree) => Arc::make_mut(tree).remove_all(indices),
         }
         self.pack_if_shrunk();
@@ -261,7 +269,9 @@ impl<E: Element> Pairs<E> {
 
     #[cfg(debug_assertions)]
     pub(super) fn check_invariants(&self) {
-        self.insertion_order().iter().for_each(|order| order.check_invariants(self.len()));
+        if let Some(order) = self.insertion_order() {
+            order.check_invariants(self.len());
+        }
         let packed = match self {
             Pairs::Packed(packed) => packed,
             Pairs::Tree(tree) => return tree.check_invariants(),

@@ -56,17 +56,17 @@ impl Past {
         self.0 & QUIET != 0
     }
 
-    /// The same with this value of [`Past::is_quiet`].
+    /// A copy with this value of [`Past::is_quiet`].
     pub(super) fn with_quiet(self, is_quiet: bool) -> Past {
         Past(self.0 & !QUIET | if is_quiet { QUIET } else { 0 })
     }
 
-    /// The same with this value of [`Past::is_open`].
+    /// A copy with this value of [`Past::is_open`].
     pub fn with_open(self, is_open: bool) -> Past {
         Past(self.0 & !OPEN | if is_open { OPEN } else { 0 })
     }
 
-    /// The same with this value of [`Past::is_compacted`].
+    /// A copy with this value of [`Past::is_compacted`].
     pub fn with_compacted(self, is_compacted: bool) -> Past {
         Past(self.0 & !COMPACTED | if is_compacted { COMPACTED } else { 0 })
     }

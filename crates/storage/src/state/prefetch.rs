@@ -93,7 +93,9 @@ fn touch(access: Access, places: &[(&Arc<SlotState>, u64)]) {
     }
     for (slot, position) in places {
         let record = slot.pages().bytes_near(*position);
-        record.iter().step_by(CACHE_LINE_BYTES).chain(record.last()).for_each(hint);
+        for byte in record.iter().step_by(CACHE_LINE_BYTES).chain(record.last()) {
+            hint(byte);
+        }
     }
 }
 

@@ -43,7 +43,9 @@ pub(super) fn splice(bytes: &mut Vec<u8>, old: Range<usize>, new: &[u8]) {
         bytes.truncate(new_len);
     } else {
         let mut moved = Vec::with_capacity(block_bytes(new_len));
-        [&bytes[..old.start], new, &bytes[old.end..]].iter().for_each(|part| moved.extend_from_slice(part));
+        for part in [&bytes[..old.start], new, &bytes[old.end..]] {
+            moved.extend_from_slice(part);
+        }
         *bytes = moved;
     }
 }
@@ -548,7 +550,9 @@ mod tests {
     fn a_change_of_a_shared_rope_costs_less_than_twice_as_much_at_100_times_the_size() {
         let work = |len: usize| {
             let mut original = Rope::default();
-            (0..len).for_each(|number| insert(&mut original, number, 1));
+            for number in 0..len {
+                insert(&mut original, number, 1);
+            }
             let mut rope = original.clone();
             WORK.set(0);
             for index in [0, len / 3, len - 1] {

@@ -36,7 +36,9 @@ impl ShardState {
                     continue;
                 }
                 let items = content.pages().iter_from(index - first).take(count);
-                items.filter(|(_, item)| !self.is_overdue(*item)).for_each(|(key, item)| visit(key, item));
+                for (key, item) in items.filter(|(_, item)| !self.is_overdue(*item)) {
+                    visit(key, item);
+                }
                 index += count;
             }
             skip += stride;

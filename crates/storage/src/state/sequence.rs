@@ -394,7 +394,9 @@ impl<T: Clone> Sequence<T> {
 impl<T: Clone> FromIterator<T> for Sequence<T> {
     fn from_iter<I: IntoIterator<Item = T>>(items: I) -> Self {
         let mut sequence = Sequence::default();
-        items.into_iter().for_each(|item| sequence.push(item));
+        for item in items {
+            sequence.push(item);
+        }
         sequence
     }
 }
@@ -406,11 +408,14 @@ pub struct Iter<'a, T: Clone> {
     sequence: &'a Sequence<T>,
     next: usize,
     end: usize,
-    front: (&'a [T], usize),
-    back: (&'a [T], usize),
+    front: PlacedLeaf<'a, T>,
+    back: PlacedLeaf<'a, T>,
 }
 
-fn within<T>((items, start): (&[T], usize), index: usize) -> Option<&T> {
+/// The items of a leaf, and the index of its first one in the sequence.
+type PlacedLeaf<'a, T> = (&'a [T], usize);
+
+fn within<T>((items, start): PlacedLeaf<'_, T>, index: usize) -> Option<&T> {
     items.get(index.checked_sub(start)?)
 }
 
@@ -556,7 +561,9 @@ mod tests {
         let back: Sequence<u32> = (0..100_000).collect();
         assert_eq!(check_node(&back.root, true), 3);
         let mut front = Sequence::default();
-        (0..100_000).rev().for_each(|number| front.insert(0, number));
+        for number in (0..100_000).rev() {
+            front.insert(0, number);
+        }
         assert_eq!(check_node(&front.root, true), 3);
         assert!(front == back);
     }
@@ -566,7 +573,11 @@ mod tests {
         fn leaves(node: &Node<u32>, into: &mut Vec<*const u32>) {
             match node {
                 Node::Leaf(items) => into.push(items.as_ptr()),
-                Node::Inner(branches) => branches.iter().for_each(|branch| leaves(&branch.node, into)),
+                Node::Inner(branches) => {
+                    for branch in branches {
+                        leaves(&branch.node, into);
+                    }
+                }
             }
         }
         let original: Sequence<u32> = (0..100_000).collect();
@@ -587,7 +598,12 @@ mod tests {
         let mut rng = Random::new(5);
         for (len, share) in [(1, 50), (64, 3), (65, 99), (5_000, 1), (5_000, 30), (5_000, 97), (70_000, 60)] {
             let original: Sequence<u32> = (0..len).collect();
-            let indices: Vec<usize> = (0..len as usize).filter(|_| rng.index(100) < share).collect();
+            let mut indices = Vec::new();
+            for index in 0..len as usize {
+                if rng.index(100) < share {
+                    indices.push(index);
+                }
+            }
             let mut sequence = original.clone();
             sequence.remove_all(&indices);
             let left = |index: &u32| indices.binary_search(&(*index as usize)).is_err();

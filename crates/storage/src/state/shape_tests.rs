@@ -22,7 +22,8 @@ fn text(number: usize, length: usize) -> Vec<u8> {
 #[expect(clippy::print_stdout, reason = "the figures are documented")]
 fn check<C: Collection>(
     shape: &str,
-    (keys, size): (usize, usize),
+    keys: usize,
+    size: usize,
     most: f64,
     add: impl Fn(&mut C, usize, usize),
 ) {
@@ -55,7 +56,7 @@ fn small_hashes_are_compact() {
         hash.insert(name.as_bytes(), &value);
     };
     for (size, most) in [(5, 104.0), (20, 472.0), (100, 2_072.0)] {
-        check(&format!("hash of {size}"), (50, size), most, |hash, index, unique| {
+        check(&format!("hash of {size}"), 50, size, most, |hash, index, unique| {
             add(hash, format!("field_{index:02}"), index, unique);
         });
     }
@@ -63,10 +64,10 @@ fn small_hashes_are_compact() {
 
 #[test]
 fn small_sets_and_sorted_sets_are_compact() {
-    check("set of 20 integers", (100, 20), 116.0, |set: &mut Set, _, unique| {
+    check("set of 20 integers", 100, 20, 116.0, |set: &mut Set, _, unique| {
         set.insert((mix(unique) % 10_000_000).to_string().as_bytes());
     });
-    check("sorted set of 20", (100, 20), 430.0, |sorted: &mut SortedSet, _, unique| {
+    check("sorted set of 20", 100, 20, 430.0, |sorted: &mut SortedSet, _, unique| {
         let score = Score::new((mix(unique) % 1_000_000) as f64).expect("a number");
         sorted.insert(format!("user:{unique:07}").as_bytes(), score);
     });
@@ -74,10 +75,10 @@ fn small_sets_and_sorted_sets_are_compact() {
 
 #[test]
 fn large_sets_and_sorted_sets_are_compact() {
-    check("large set", (1, 2_000), 17.5, |set: &mut Set, _, unique| {
+    check("large set", 1, 2_000, 17.5, |set: &mut Set, _, unique| {
         set.insert(format!("user:{unique:07}").as_bytes());
     });
-    check("large sorted set", (1, 2_000), 53.5, |sorted: &mut SortedSet, _, unique| {
+    check("large sorted set", 1, 2_000, 53.5, |sorted: &mut SortedSet, _, unique| {
         sorted.insert(format!("user:{unique:07}").as_bytes(), Score::new(unique as f64).expect("a number"));
     });
 }
@@ -85,10 +86,10 @@ fn large_sets_and_sorted_sets_are_compact() {
 #[test]
 fn lists_and_streams_are_compact() {
     let push = |end| move |list: &mut List, _, unique| list.push(end, text(unique, 24).into());
-    check("list of 10", (100, 10), 282.0, push(ListEnd::Back));
-    check("large list", (1, 20_000), 26.5, push(ListEnd::Back));
-    check("large list, pushed at the head", (1, 20_000), 26.5, push(ListEnd::Front));
-    check("stream", (1, 20_000), 29.6, |stream: &mut Stream, index, _| {
+    check("list of 10", 100, 10, 282.0, push(ListEnd::Back));
+    check("large list", 1, 20_000, 26.5, push(ListEnd::Back));
+    check("large list, pushed at the head", 1, 20_000, 26.5, push(ListEnd::Front));
+    check("stream", 1, 20_000, 29.6, |stream: &mut Stream, index, _| {
         let sensor = (index % 999).to_string();
         let value = (mix(index) % 100_000).to_string();
         let trace = text(index, 16);

@@ -77,7 +77,9 @@ impl SharedNames {
 
     /// Counts a stored value as a holder again, after [`SharedNames::clear`].
     pub(super) fn hold_again(&mut self, value: ValueRef<'_>) {
-        if let Some(names) = value.shared_names().filter(|_| !self.is_off) {
+        if let Some(names) = value.shared_names()
+            && !self.is_off
+        {
             let new = || SharedList { names: Names::clone(names), holders: 0 };
             self.lists.entry(names.header.header).or_insert_with(new).holders += 1;
         }
@@ -124,7 +126,10 @@ impl SharedNames {
     /// Call this for a value that is no longer stored, with the result of [`held_by`].
     #[inline]
     pub(super) fn release(&mut self, held: Option<u64>) {
-        let Some(fingerprint) = held.filter(|_| !self.is_off) else { return };
+        let Some(fingerprint) = held else { return };
+        if self.is_off {
+            return;
+        }
         debug_assert!(self.lists.contains_key(&fingerprint), "a stored hash is not a holder");
         let Some(list) = self.lists.get_mut(&fingerprint) else { return };
         list.holders -= 1;
@@ -146,7 +151,11 @@ impl SharedNames {
     #[cfg(debug_assertions)]
     pub(super) fn check_invariants(&self, held: impl Iterator<Item = u64>) {
         let mut holders = BTreeMap::new();
-        held.filter(|_| !self.is_off).for_each(|fingerprint| *holders.entry(fingerprint).or_insert(0) += 1);
+        if !self.is_off {
+            for fingerprint in held {
+                *holders.entry(fingerprint).or_insert(0) += 1;
+            }
+        }
         let counted = self.lists.iter().map(|(fingerprint, list)| (*fingerprint, list.holders));
         assert!(counted.eq(holders), "a shard has miscounted the holders of shared names");
     }
@@ -183,9 +192,9 @@ mod tests {
     fn records(count: usize) -> ShardState {
         let mut state = shard();
         for number in 0..count {
-            ["name", "city", "age"]
-                .iter()
-                .for_each(|name| set(&mut state, number, name, &number.to_string()));
+            for name in ["name", "city", "age"] {
+                set(&mut state, number, name, &number.to_string());
+            }
         }
         state
     }
@@ -207,7 +216,9 @@ mod tests {
         assert_eq!(holders(&state), [8]);
         let hash = state.get(&key(4)).expect("a key").value.collection::<Hash>().expect("a hash");
         assert_eq!(hash.get(b"city"), Some(b"4"[..].into()));
-        (0..10).for_each(|number| drop(state.remove(&key(number), AT)));
+        for number in 0..10 {
+            state.remove(&key(number), AT);
+        }
         assert_eq!((holders(&state), state.allocated_bytes()), (vec![], 0));
         let mut state = records(10);
         state.flush(AT);
@@ -227,7 +238,9 @@ mod tests {
     #[test]
     fn names_that_only_one_key_has_are_not_shared() {
         let mut state = shard();
-        (0..20).for_each(|step| set(&mut state, step % 5, &format!("field {}", step % 5), &step.to_string()));
+        for step in 0..20 {
+            set(&mut state, step % 5, &format!("field {}", step % 5), &step.to_string());
+        }
         assert_eq!(holders(&state), [0; 0]);
     }
 

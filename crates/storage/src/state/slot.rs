@@ -202,7 +202,7 @@ impl SlotState {
         self.edit_at(key, 0, change)
     }
 
-    /// The same, unless the item has expired by this time.
+    /// Changes an item in place; `None` if there is none, or if it has expired by this time.
     pub(super) fn edit_at<R>(
         &mut self,
         key: &[u8],
@@ -253,20 +253,22 @@ impl SlotState {
         self.items_from(position).map(|(key, item)| (position_of(key), key, item))
     }
 
-    /// The same without the positions, which must be computed.
+    /// Keys and items, from a position on. Unlike `iter_from`, it does not compute their positions.
     pub(super) fn items_from(&self, position: u64) -> impl Iterator<Item = (&[u8], ItemRef<'_>)> {
         self.items.iter_from(if position == 0 { 0 } else { self.items.count_below(position) })
     }
 
-    /// The same, but it may leave out items that are not in this database.
+    /// Keys and items, from a position on. It may leave out items that are not in this database.
     pub(super) fn candidates_from(
         &self,
         database: Option<Database>,
         position: u64,
     ) -> impl Iterator<Item = (&[u8], ItemRef<'_>)> {
-        match self.main_keys.as_ref().filter(|_| database == Some(Database::MAIN)) {
-            Some(index) => Either::Packed(index.iter_from(position).flat_map(|at| keys_at(self, at))),
-            None => Either::Unpacked(self.items_from(position)),
+        match self.main_keys.as_ref() {
+            Some(index) if database == Some(Database::MAIN) => {
+                Either::Packed(index.iter_from(position).flat_map(|at| keys_at(self, at)))
+            }
+            _ => Either::Unpacked(self.items_from(position)),
         }
     }
 
@@ -313,7 +315,9 @@ impl SlotState {
         let places = self.iter_from(0).map(|(position, key, _)| (position, key));
         assert!(places.is_sorted_by(|one, next| one < next), "a slot's keys are out of order");
         let mut totals = Totals::default();
-        self.iter().for_each(|(key, item)| totals.add(key, item));
+        for (key, item) in self.iter() {
+            totals.add(key, item);
+        }
         assert_eq!(self.totals, totals, "a slot's digest or counts are not those of its items");
         let is_exact = self.main_keys.as_deref().is_none_or(|index| *index == self.find_main_keys());
         assert!(is_exact, "a slot's index differs from its keys of database 0");
@@ -364,12 +368,16 @@ mod tests {
     fn the_same_key_is_picked_whether_a_slot_has_grown_or_shrunk() {
         let with = |count: u64| {
             let mut slot = SlotState::default();
-            (0..count).for_each(|number| assert!(slot.put(&number.to_le_bytes(), item(number))));
+            for number in 0..count {
+                assert!(slot.put(&number.to_le_bytes(), item(number)));
+            }
             slot
         };
         let grown = with(300);
         let mut shrunk = with(600);
-        (300..600_u64).for_each(|number| drop(shrunk.remove(&number.to_le_bytes())));
+        for number in 300..600_u64 {
+            shrunk.remove(&number.to_le_bytes());
+        }
         assert!((0..100).all(|number| grown.pick(number) == shrunk.pick(number)));
     }
 

@@ -160,7 +160,9 @@ impl SortedTree {
         let (old, held) = self.members.insert(pair, |old| ranked_of(old).score);
         // The first order has a new copy of a long name, which the second must share.
         if old != Some(score) || held.is_some() {
-            old.into_iter().for_each(|old| self.remove_from_order(name, old));
+            if let Some(old) = old {
+                self.remove_from_order(name, old);
+            }
             self.add_to_order(name, score, held);
         }
         old

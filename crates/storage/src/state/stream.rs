@@ -341,8 +341,12 @@ mod tests {
     #[test]
     fn stream_round_trips_through_its_parts() {
         let mut stream = Stream::default();
-        (1..=3_000).for_each(|ms| stream.add(entry(ms)));
-        (1..=3_000).step_by(7).for_each(|ms| assert!(stream.remove(id(ms)) && !stream.remove(id(ms))));
+        for ms in 1..=3_000 {
+            stream.add(entry(ms));
+        }
+        for ms in (1..=3_000).step_by(7) {
+            assert!(stream.remove(id(ms)) && !stream.remove(id(ms)));
+        }
         stream.trim(10);
         stream.trim(1_500);
         stream.add_group(Group::new(Blob::from(&b"workers"[..]), id(2_500), Some(2)));
@@ -358,7 +362,9 @@ mod tests {
             assert!(group.remove_pending(id(2_010)).is_some() && group.remove_pending(id(2_010)).is_none());
             group.deliver(id(2_011), b"bob", 9_000, 2);
             assert_eq!(group.remove_consumer(b"cy"), Some(100 - 1));
-            [2_013, 2_001, 2_012, 2_013].into_iter().for_each(|ms| group.release(id(ms), 3));
+            for ms in [2_013, 2_001, 2_012, 2_013] {
+                group.release(id(ms), 3);
+            }
             let queue: Vec<u64> = group.claim_queue().map(|pending| pending.id.ms).collect();
             assert_eq!(queue[..5], [2_001, 2_012, 2_013, 2_000, 2_003]);
             assert_eq!((queue.last(), queue.len()), (Some(&2_011), group.pending().len()));

@@ -25,7 +25,9 @@ impl Entry {
     /// An entry of these names and values. Copies them.
     pub fn new<'a>(id: StreamId, fields: impl Iterator<Item = (&'a [u8], &'a [u8])>) -> Entry {
         let mut content = BytesMut::with_capacity(128);
-        fields.flat_map(|(name, value)| [name, value]).for_each(|piece| put_piece(&mut content, piece));
+        for piece in fields.flat_map(|(name, value)| [name, value]) {
+            put_piece(&mut content, piece);
+        }
         Entry { id, content: Blob::from(&content[..]) }
     }
 
@@ -89,7 +91,11 @@ impl<'a> EntryView<'a> {
     fn put_content(self, out: &mut BytesMut) {
         match self.form {
             Form::Whole(content) => out.put_slice(content.as_slice()),
-            Form::Packed { .. } => self.pieces().for_each(|piece| put_piece(out, piece.as_slice())),
+            Form::Packed { .. } => {
+                for piece in self.pieces() {
+                    put_piece(out, piece.as_slice());
+                }
+            }
         }
     }
 

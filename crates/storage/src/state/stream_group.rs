@@ -249,7 +249,9 @@ impl Group {
     /// Removes a consumer and its pending entries. Returns the number of those entries.
     pub fn remove_consumer(&mut self, name: &[u8]) -> Option<usize> {
         let pending_ids: Vec<StreamId> = self.consumer(name)?.pending_ids.iter().copied().collect();
-        pending_ids.iter().for_each(|id| drop(self.remove_pending(*id)));
+        for id in &pending_ids {
+            self.remove_pending(*id);
+        }
         let name = Blob::from(name);
         let consumer = self.consumers.remove(&name)?;
         self.sum = self.sum.wrapping_sub(self.digest_of_consumer(&name, &consumer));

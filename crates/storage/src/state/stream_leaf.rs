@@ -265,12 +265,10 @@ impl Leaf for StreamLeaf {
 
     fn items_from(&self, index: usize) -> Self::Items<'_> {
         match &self.content {
-            Content::Packed(bytes) => {
-                Either::Packed(match self.newest.filter(|_| index + 1 == self.len as usize) {
-                    Some(newest) => Entries::of(bytes).newest(newest),
-                    None => Entries::of(bytes).after(index),
-                })
-            }
+            Content::Packed(bytes) => Either::Packed(match self.newest {
+                Some(newest) if index + 1 == self.len as usize => Entries::of(bytes).newest(newest),
+                _ => Entries::of(bytes).after(index),
+            }),
             Content::Whole(entry) => Either::Unpacked((index == 0).then(|| entry.view()).into_iter()),
         }
     }

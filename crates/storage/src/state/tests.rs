@@ -231,7 +231,9 @@ fn random_key_skips_many_overdue_items() {
 
 fn set(members: std::ops::Range<u32>) -> Value {
     let mut set = Set::default();
-    members.for_each(|number| assert!(set.insert(&number.to_le_bytes()[..])));
+    for number in members {
+        assert!(set.insert(&number.to_le_bytes()[..]));
+    }
     set.into_value()
 }
 
@@ -330,7 +332,9 @@ fn overdue_items_are_indistinguishable_from_removed_ones() {
     assert!(lazy.overdue_len() > 100);
     // A replica restored from the shard's slots has the same overdue items.
     let mut copy = shard();
-    lazy.freeze().into_iter().for_each(|(slot, content)| copy.replace_slot(slot, content));
+    for (slot, content) in lazy.freeze() {
+        copy.replace_slot(slot, content);
+    }
     copy.advance(lazy.last());
     assert!(copy.expiry.due_by(u64::MAX).eq(lazy.expiry.due_by(u64::MAX)));
     assert_eq!((copy.overdue_len(), copy.expiries()), (lazy.overdue_len(), lazy.expiries()));

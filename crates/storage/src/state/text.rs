@@ -114,7 +114,7 @@ impl Text {
         Text::flat_up_to(MAX_VALUE_BYTES, content)
     }
 
-    /// The same in a state that allows large values.
+    /// A long string that was not edited, in a state that allows large values.
     pub(super) fn large(content: impl AsRef<[u8]> + Into<Box<[u8]>>) -> Text {
         Text::flat_up_to(MAX_LARGE_VALUE_BYTES, content)
     }
@@ -132,9 +132,10 @@ impl Text {
     /// Like `large`, without a copy if the result is flat.
     pub(super) fn adopt(content: &Bytes) -> Text {
         let (stored, sum) = summary_of(content);
-        match is_dense(content.len(), stored, MAX_LARGE_VALUE_BYTES) {
-            true => Text::of_flat_bytes(FlatBytes::Adopted(Box::new(content.clone())), stored, sum),
-            false => Text::of_chunks(Chunks::of(content), false),
+        if is_dense(content.len(), stored, MAX_LARGE_VALUE_BYTES) {
+            Text::of_flat_bytes(FlatBytes::Adopted(Box::new(content.clone())), stored, sum)
+        } else {
+            Text::of_chunks(Chunks::of(content), false)
         }
     }
 
@@ -260,7 +261,9 @@ impl Text {
             self.plain().is_some() || self.view().len() > CHUNK_BYTES,
             "a short string is stored as long"
         );
-        self.chunks().into_iter().for_each(Chunks::check_invariants);
+        if let Some(chunks) = self.chunks() {
+            chunks.check_invariants();
+        }
     }
 }
 

@@ -21,7 +21,9 @@ impl TextEditor {
     /// `may_be_long` is set.
     pub fn new(text: Text, min_len: usize, may_be_long: bool) -> TextEditor {
         let len = text.view().len().max(min_len);
-        if let Some(plain) = text.plain().filter(|_| len <= CHUNK_BYTES || !may_be_long) {
+        if let Some(plain) = text.plain()
+            && (len <= CHUNK_BYTES || !may_be_long)
+        {
             let mut bytes = Vec::with_capacity(len);
             bytes.extend_from_slice(plain.as_slice());
             bytes.resize(len, 0);

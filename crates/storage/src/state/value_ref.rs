@@ -183,7 +183,10 @@ impl<'a> ValueRef<'a> {
             }
             Form::Whole(Value::Set(set)) => Some((Inline::Set, set.0.packed()?.as_bytes()?, None)),
             Form::Whole(Value::Hash(hash)) => {
-                let packed = hash.fields().packed().filter(|_| !hash.has_expiries())?;
+                let packed = hash.fields().packed()?;
+                if hash.has_expiries() {
+                    return None;
+                }
                 let form = if hash.is_ordered() { Inline::OrderedHash } else { Inline::Hash };
                 Some((form, packed.as_bytes()?, packed.shared_names()))
             }

@@ -182,7 +182,9 @@ impl Disk for FaultyDisk {
         if std::mem::take(&mut self.fail_sync) {
             return Err(DiskError { sync: true, ..Self::error(file, "input/output error") });
         }
-        dirty.into_iter().for_each(|sector| self.files[number].write_back(sector));
+        for sector in dirty {
+            self.files[number].write_back(sector);
+        }
         Ok(())
     }
 

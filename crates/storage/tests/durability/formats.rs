@@ -26,7 +26,9 @@ fn dump(bytes: &[u8]) -> String {
         bytes.chunks(ROW_BYTES).enumerate().filter(|(_, row)| row.iter().any(|&byte| byte != 0))
     {
         write!(out, "{}:", number * ROW_BYTES).expect("written");
-        row.iter().for_each(|byte| write!(out, " {byte:02x}").expect("written"));
+        for byte in row {
+            write!(out, " {byte:02x}").expect("written");
+        }
         out.push('\n');
     }
     out

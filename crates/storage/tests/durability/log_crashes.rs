@@ -205,7 +205,9 @@ impl World {
         disk::run(&mut self.disk, &[op]).expect("a healthy disk");
         if self.log_ops.is_empty() {
             self.log.completed(self.batch.take().expect("in flight"));
-            self.sealed.drain(..).for_each(|record| self.completed.apply(&record));
+            for record in self.sealed.drain(..) {
+                self.completed.apply(&record);
+            }
         }
     }
 
@@ -243,7 +245,9 @@ impl World {
             self.disk.fail_sync = true;
             disk::run(&mut self.disk, &[op]).expect_err("the sync fails");
         }
-        if let Some(op) = self.bulk_ops.pop_front().filter(|_| self.rng.one_in(2)) {
+        if let Some(op) = self.bulk_ops.pop_front()
+            && self.rng.one_in(2)
+        {
             disk::run(&mut self.disk, &[op]).expect("a healthy disk");
         }
         self.lose_power();
@@ -258,7 +262,9 @@ impl World {
         }
         if recovered != self.completed {
             let mut with_flight = self.completed.clone();
-            self.sealed.iter().for_each(|record| with_flight.apply(record));
+            for record in &self.sealed {
+                with_flight.apply(record);
+            }
             assert!(in_flight, "something that was never sealed appeared, or something completed is lost");
             assert_eq!(recovered, with_flight, "neither all nor nothing of the batch in flight");
             coverage.in_flight_kept += 1;
@@ -347,7 +353,9 @@ fn survives_crashes(seeds: u64) {
 
 /// Appends a batch, completes it, and runs all maintenance that follows.
 pub(crate) fn append(disk: &mut FaultyDisk, log: &mut Log, records: &[Record]) -> Vec<DiskOp> {
-    records.iter().for_each(|record| log.push(record.clone()));
+    for record in records {
+        log.push(record.clone());
+    }
     let (number, ops) = log.seal().expect("a batch");
     disk::run(disk, &ops).expect("a healthy disk");
     log.completed(number);

@@ -14,7 +14,7 @@ use storage::snapshot::{
 };
 use storage::state::{Item, SlotState};
 
-/// The same slots, after a change of the one with this key.
+/// A copy of the slots, after a change of the one with this key.
 fn edited(slots: &Slots, key: &str, change: impl FnOnce(&mut SlotState)) -> Slots {
     let mut slots = slots.clone();
     let (_, state) = slots.iter_mut().find(|(slot, _)| *slot == slot_of(key.as_bytes())).expect("a slot");

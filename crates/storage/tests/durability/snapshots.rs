@@ -171,7 +171,9 @@ fn complete_slots_of_a_partial_snapshot_survive_a_crash() {
         let (mut partial, mut ops) = Partial::begin(GROUP);
         ops.push(DiskOp::SyncDir);
         for (slot, state) in &slots {
-            SlotPieces::new(state.clone()).for_each(|piece| ops.extend(partial.append(*slot, piece)));
+            for piece in SlotPieces::new(state.clone()) {
+                ops.extend(partial.append(*slot, piece));
+            }
         }
         let run = rng.below(ops.len() as u64 + 1) as usize;
         disk::run(&mut disk, &ops[..run]).expect("a healthy disk");

@@ -22,7 +22,8 @@ pub(super) enum Start {
     AsItIs,
     /// The key is absent, and a value that the write creates ends with its lifetime.
     Inheriting,
-    /// The same, but the value has expired in the log and can be restored from a copy.
+    /// As for `Inheriting`, the key is absent, but its value has expired in the log and can be
+    /// restored from a copy.
     Restoring,
     /// It only sets an expiry, found no key, and the value was created later.
     Stray,
@@ -218,8 +219,10 @@ impl Contest<'_> {
 
     /// Why a deadline that has passed loses: the value was created or strongly written after it.
     fn later_value(&self, deadline: u64, run: &Run<'_>, before: Before) -> Option<SupersedeReason> {
-        let end_ms =
-            self.end_ms(deadline).filter(|_| !self.arbitration.planted.is(Planted::LateExpiryApplies))?;
+        let end_ms = self.end_ms(deadline)?;
+        if self.arbitration.planted.is(Planted::LateExpiryApplies) {
+            return None;
+        }
         let strong = self.known.strong;
         let began_ms = before.began_ms;
         let why = match self.known.winner {

@@ -80,7 +80,9 @@ impl<'a> Resolver<'a> {
     fn end_with_value(&mut self) -> Resolution {
         if self.known.parts.deleted > Timestamp::ZERO {
             self.update_history(|history, _| {
-                history.parts.iter_mut().for_each(|parts| parts.deleted = Timestamp::ZERO)
+                if let Some(parts) = &mut history.parts {
+                    parts.deleted = Timestamp::ZERO;
+                }
             });
         }
         self.expire()
@@ -133,7 +135,9 @@ impl<'a> Resolver<'a> {
             return Resolution::superseded(operation.writes(), SupersedeReason::Rejected);
         }
         let is_restored = copy.is_some();
-        copy.into_iter().for_each(|copy| self.restore(copy, lifetime));
+        if let Some(copy) = copy {
+            self.restore(copy, lifetime);
+        }
         let additions =
             self.contest().remaining_additions(trial.as_ref().map_or(&Kept::new(), |trial| &trial.kept));
         self.removes = self.removes || self.contest().replaces_element();
@@ -153,7 +157,10 @@ impl<'a> Resolver<'a> {
         let replaces = run.replaces_key() && kept.is_empty() && ending.lost.is_none();
         let mut version = None;
         if exists && (is_restored || !run.steps.is_empty()) {
-            let born_ms = before.born_ms.filter(|_| !is_new).unwrap_or(operation.time.wall_ms());
+            let born_ms = match before.born_ms {
+                Some(born_ms) if !is_new => born_ms,
+                _ => operation.time.wall_ms(),
+            };
             let past =
                 Past::born_at(born_ms).with_open((before.is_open || !before.existed) && claim.is_none());
             version = self.leave_value(past, ending, &run, before, &mut losses);
@@ -189,7 +196,9 @@ impl<'a> Resolver<'a> {
             lists_removed: false,
         };
         if let Some(trial) = trial {
-            trial.commands.iter().for_each(|write| drop(stage.apply(write)));
+            for write in &trial.commands {
+                stage.apply(write);
+            }
             return trial;
         }
         // This is the usual past of a new value. `leave_value` corrects it otherwise.

@@ -44,11 +44,13 @@ impl Contest<'_> {
         };
         for write in self.operation.writes().filter(|write| adds_members(write)) {
             if let Written::Elements(names, _) = written(write) {
-                names.for_each(&mut add);
+                names.visit(&mut add);
             }
         }
         if !kept.is_empty() && self.item().is_some_and(|item| item.value.document().is_none()) {
-            kept.keys().for_each(add);
+            for name in kept.keys() {
+                add(name);
+            }
         }
         additions
     }
@@ -60,7 +62,8 @@ impl Contest<'_> {
         let weak = mark.iter().flat_map(|mark| &mark.adds).copied();
         (
             strong.unwrap_or_default(),
-            weak.filter(|add| !has_observed(self.operation, follows, self.retries(), *add)).collect(),
+            weak.filter(|&(dot, at)| !has_observed(self.operation, follows, self.retries(), dot, at))
+                .collect(),
         )
     }
 
@@ -69,7 +72,7 @@ impl Contest<'_> {
         let mut replaces = false;
         for write in self.operation.writes().filter(|write| !write.is_effect()) {
             if let Written::Elements(names, Manner::Overwrites) = written(write) {
-                names.for_each(|name| replaces = replaces || is_there(self.state, self.key, name));
+                names.visit(|name| replaces = replaces || is_there(self.state, self.key, name));
             }
         }
         replaces
@@ -103,7 +106,7 @@ impl Resolver<'_> {
                     newest(&mut history.winner, stamp, at);
                 }
                 for name in &step.names {
-                    note_element(history, &outcome, (step, name), (stamp, at));
+                    note_element(history, &outcome, step, name, stamp, at);
                     history.elements.forget_some(name, gc_floor);
                 }
             }
@@ -134,8 +137,10 @@ fn note_key(history: &mut KeyHistory, outcome: &Outcome<'_, '_>, no_claim: Times
 fn note_element(
     history: &mut KeyHistory,
     outcome: &Outcome<'_, '_>,
-    (step, name): (&Step<'_>, &Bytes),
-    (stamp, at): (Stamp, Timestamp),
+    step: &Step<'_>,
+    name: &Bytes,
+    stamp: Stamp,
+    at: Timestamp,
 ) {
     let is_kept = outcome.kept.contains_key(name);
     let is_spared = is_kept && step.role == Role::Removes && outcome.additions.contains_key(name);

@@ -71,7 +71,7 @@ impl Contest<'_> {
                 let weak = mark
                     .adds
                     .iter()
-                    .find(|add| !has_observed(self.operation, follows, self.retries(), **add));
+                    .find(|&&(dot, at)| !has_observed(self.operation, follows, self.retries(), dot, at));
                 self.unseen(mark.detail().added).or(weak.map(|&(dot, at)| SupersedeReason::Newer { dot, at }))
             }
             None => self.unseen(self.strong_addition(name)).or_else(|| self.unrecorded()),
@@ -88,8 +88,8 @@ impl Contest<'_> {
         let trace = Trace::Addition(name);
         let is_unfollowed = |dated: Dated| match dated.author {
             Author::Origin(origin) if dated.number > 0 => {
-                let addition = (Dot { origin, number: dated.number }, dated.at);
-                !has_observed(self.operation, self.follows(), self.retries(), addition)
+                let dot = Dot { origin, number: dated.number };
+                !has_observed(self.operation, self.follows(), self.retries(), dot, dated.at)
             }
             _ => true,
         };

@@ -124,7 +124,7 @@ impl<'a> Run<'a> {
         }
         self.reply = stage.apply(step.write);
         match (step.written, step.write) {
-            (Written::Elements(names, _), _) => names.for_each(|name| step.names.push(name.clone())),
+            (Written::Elements(names, _), _) => names.visit(|name| step.names.push(name.clone())),
             (Written::Nothing, Write::Json(JsonWrite::Edit { edit, .. })) => {
                 step.names.extend(edit.path.member().cloned())
             }

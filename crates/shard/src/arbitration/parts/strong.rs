@@ -82,15 +82,15 @@ impl StrongWrite<'_> {
             || shows_by_version
                 && !applied.reply.is_error()
                 && was_stored(self.state, key, self.at, &applied);
-        let effect = match is_changed {
-            true => {
-                let is_present = self.state.len() >= len && self.report.transient_keys().next().is_none();
-                let is_present = is_present
-                    && (!matches!(written, Written::Key) || was_stored(self.state, key, self.at, &applied));
-                Effect { is_modified: true, is_present, has_version: is_present }
-            }
-            false if self.asserts(key, &applied, written) => self.apply_assertion(key, written),
-            false => return (applied, dots),
+        let effect = if is_changed {
+            let is_present = self.state.len() >= len && self.report.transient_keys().next().is_none();
+            let is_present = is_present
+                && (!matches!(written, Written::Key) || was_stored(self.state, key, self.at, &applied));
+            Effect { is_modified: true, is_present, has_version: is_present }
+        } else if self.asserts(key, &applied, written) {
+            self.apply_assertion(key, written)
+        } else {
+            return (applied, dots);
         };
         match written {
             Written::Expiry if effect.is_present => {
@@ -106,7 +106,9 @@ impl StrongWrite<'_> {
     fn write_keys(&mut self, written: Written<'_>) -> (Applied, Dots) {
         let keys: BTreeSet<&Bytes> = self.write.scope().keys().into_iter().collect();
         let mut dots = Dots::NONE;
-        keys.iter().for_each(|key| self.join_dependencies(key, &mut dots));
+        for key in &keys {
+            self.join_dependencies(key, &mut dots);
+        }
         let sources = (reads_keys(self.write) && self.arbitration.keys.has_indexed())
             .then(|| keys.iter().copied().cloned().collect::<Vec<_>>())
             .and_then(|keys| self.arbitration.sources(&keys));
@@ -133,8 +135,8 @@ impl StrongWrite<'_> {
             self.record(key, prior, written, listing.removed.as_deref(), effect);
             recorded.push(key);
         }
-        if let Some(sources) = sources {
-            self.arbitration.made_from(&sources, &recorded, self.state, self.at);
+        if let Some((source_dots, folded)) = sources {
+            self.arbitration.made_from(&source_dots, folded, &recorded, self.state, self.at);
         }
         (applied, dots)
     }
@@ -331,10 +333,10 @@ impl StrongWrite<'_> {
         self.update(key, prior, effect, |history, parts| {
             match manner {
                 Manner::Overwrites => {
-                    names.for_each(|name| history.elements.put_strong(name, at, gc_floor, seed))
+                    names.visit(|name| history.elements.put_strong(name, at, gc_floor, seed))
                 }
                 Manner::Changes | Manner::Opaque => {
-                    names.for_each(|name| history.elements.put_changed(name, at, gc_floor, seed))
+                    names.visit(|name| history.elements.put_changed(name, at, gc_floor, seed))
                 }
             }
             if manner == Manner::Opaque {

@@ -116,10 +116,12 @@ impl Arbitration {
         past: Past,
     ) -> Option<PartTimes> {
         (self.has_parts() && version > self.parts_since).then(|| {
-            let expiry = match past.is_compacted() {
-                true if past.is_open() => Timestamp::ZERO,
-                false if has_written_expiry(version, past) => version,
-                _ => self.flush_of(key),
+            let expiry = if past.is_compacted() && past.is_open() {
+                Timestamp::ZERO
+            } else if !past.is_compacted() && has_written_expiry(version, past) {
+                version
+            } else {
+                self.flush_of(key)
             };
             PartTimes { expiry, ..PartTimes::default() }
         })
@@ -175,7 +177,7 @@ impl Arbitration {
     }
 
     /// The reverse of `stored_parts`, after all other parts. Returns `false` if they do not fit.
-    pub(crate) fn restore_parts(&mut self, (since, stored): (Timestamp, Vec<StoredParts>)) -> bool {
+    pub(crate) fn restore_parts(&mut self, since: Timestamp, stored: Vec<StoredParts>) -> bool {
         if !self.has_parts() {
             return true;
         }

@@ -47,12 +47,12 @@ impl Contest<'_> {
                 (Role::Changes, _) | (_, Written::Expiry | Written::Nothing) => {}
                 (Role::Assigns, Written::Elements(names, _)) => {
                     may_lose = self.rival_of_whole().is_some();
-                    names.for_each(|name| may_lose = may_lose || self.rival_of_element(name).is_some());
+                    names.visit(|name| may_lose = may_lose || self.rival_of_element(name).is_some());
                 }
                 (Role::Removes, Written::Elements(names, _)) => {
                     let may_be_there =
                         |name: &[u8]| self.item().is_none() || is_there(self.state, self.key, name);
-                    names.for_each(|name| {
+                    names.visit(|name| {
                         may_lose = may_lose || self.unfollowed_addition(name).is_some() && may_be_there(name)
                     });
                 }
@@ -91,7 +91,12 @@ impl Contest<'_> {
             kept.entry(name.clone()).or_insert(why);
         }
         let kept_content = kept.iter().find(|(name, _)| old.has(name)).map(|(_, why)| *why);
-        if let Some(why) = kept_content.filter(|_| !old.fits_in(&new)).or_else(|| self.tear(&run, &kept)) {
+        if let Some(why) = kept_content
+            && !old.fits_in(&new)
+        {
+            return Err(why);
+        }
+        if let Some(why) = self.tear(&run, &kept) {
             return Err(why);
         }
         let loss = undone
@@ -116,7 +121,9 @@ impl Contest<'_> {
         state.record_births();
         state.use_kinds_of(self.state);
         // The value of a copy has expired, and the run keeps its deadline.
-        start.into_iter().for_each(|item| state.put(self.key, Item::new(item.value.clone(), at, None)));
+        if let Some(item) = start {
+            state.put(self.key, Item::new(item.value.clone(), at, None));
+        }
         let stage = &mut Stage {
             state: &mut state,
             report: &mut Report::new(false),
@@ -150,13 +157,14 @@ impl Contest<'_> {
         if run.is_incomplete || may_compare_all && old.len() > MAX_COMPARED_ELEMENTS {
             return Err(SupersedeReason::Rejected);
         }
-        let names: Vec<Bytes> = match may_compare_all {
-            true => [old.names(), new.names()]
+        let names: Vec<Bytes> = if may_compare_all {
+            [old.names(), new.names()]
                 .into_iter()
                 .flatten()
                 .chain(run.steps.iter().flat_map(|step| step.names.clone()))
-                .collect(),
-            false => run.names(Role::Assigns).cloned().collect(),
+                .collect()
+        } else {
+            run.names(Role::Assigns).cloned().collect()
         };
         let of_whole = self.rival_of_whole();
         let lost = names
@@ -268,8 +276,9 @@ impl Contest<'_> {
         let sets_root = |step: &Step<'_>| {
             step.assigns_whole() || matches!(step.written, Written::Nothing) && step.names.is_empty()
         };
-        let Some(last) = run.steps.iter().rposition(sets_root).filter(|_| !kept.is_empty()) else {
-            return without_kept(&run.steps);
+        let last = match run.steps.iter().rposition(sets_root) {
+            Some(last) if !kept.is_empty() => last,
+            _ => return without_kept(&run.steps),
         };
         let nothing = Contents::of(None);
         match old {

@@ -49,7 +49,7 @@ impl Contest<'_> {
 
     fn recorded_rival(&self, name: &[u8], yields_to_newer: bool) -> Option<SupersedeReason> {
         let Some(history) = self.history() else { return self.unseen(self.known.strong) };
-        let newer = |winner| self.newer(winner).filter(|_| yields_to_newer);
+        let newer = |winner| if yields_to_newer { self.newer(winner) } else { None };
         if self.is_blind_hint() {
             // Marks of elements are forgotten one by one. The gc floor that makes up for that does
             // not hold for hints, so a hint must beat the newest write of any element.
@@ -71,16 +71,19 @@ impl Contest<'_> {
         let Some(element) = self.history().and_then(|history| history.elements.get(name)) else {
             // No record remains of the write that added the member.
             let horizon = self.arbitration.horizon();
-            let forgotten = || match self.is_blind_hint() {
-                true => (horizon > Timestamp::ZERO).then_some(SupersedeReason::Floor(horizon)),
-                false => self.unrecorded().or_else(compacted),
+            let forgotten = || {
+                if self.is_blind_hint() {
+                    (horizon > Timestamp::ZERO).then_some(SupersedeReason::Floor(horizon))
+                } else {
+                    self.unrecorded().or_else(compacted)
+                }
             };
             return self.unseen(self.history().map_or(self.known.strong, |it| it.whole)).or_else(forgotten);
         };
         let follows = self.follows();
         let retries = self.retries();
         let unobserved =
-            element.adds.iter().find(|add| !has_observed(self.operation, follows, retries, **add));
+            element.adds.iter().find(|&&(dot, at)| !has_observed(self.operation, follows, retries, dot, at));
         let newer = unobserved.map(|&(dot, at)| SupersedeReason::Newer { dot, at });
         let of_hint = || {
             (self.is_blind_hint() && self.known.forgotten > Timestamp::ZERO)

@@ -71,9 +71,12 @@ impl Contest<'_> {
         let is_atomic = is_transaction && !self.arbitration.planted.is(Planted::TransactionInParts);
         let is_open =
             item.map_or_else(|| body.clone().any(Write::may_create_key), |item| item.past.is_open());
-        let loses = |write: &Write| match write.changes_only_expiry() {
-            true => self.expiry_loses(lifetime, is_open),
-            false => self.supersession_of(write).filter(|it| it.is_whole || is_atomic).map(|it| it.why),
+        let loses = |write: &Write| {
+            if write.changes_only_expiry() {
+                self.expiry_loses(lifetime, is_open)
+            } else {
+                self.supersession_of(write).filter(|it| it.is_whole || is_atomic).map(|it| it.why)
+            }
         };
         // A single write on an existing value is checked when it is applied.
         if (is_atomic || !is_transaction && item.is_none() && operation.found().is_some())
@@ -110,7 +113,7 @@ impl Contest<'_> {
     /// The tentative write that has last set the key's expiry, from protocol 15 on.
     fn renewal(&self) -> Option<Winner> {
         let applies = self.arbitration.mixes_levels() || self.operation.heard().is_some();
-        self.known.expiry_winner.filter(|_| applies)
+        if applies { self.known.expiry_winner } else { None }
     }
 
     /// Whether the write replaces a value whose expiry a newer tentative write has set.
@@ -185,12 +188,14 @@ impl Resolver<'_> {
             self.restore(copy, lifetime);
         }
         let (body, expiry) = split(operation);
+        let expiry = if expiry_loses.is_none() { expiry } else { None };
         let mut result = Resolution::nothing();
-        for write in body.chain(expiry.filter(|_| expiry_loses.is_none())) {
+        for write in body.chain(expiry) {
             let creates = write.replaces_value() || self.state.get(key).is_none();
-            let mut part = match write.changes_only_expiry() {
-                true => self.assign_expiry(lifetime),
-                false => self.resolve_part(&write.with_expiry(lifetime.until_ms)),
+            let mut part = if write.changes_only_expiry() {
+                self.assign_expiry(lifetime)
+            } else {
+                self.resolve_part(&write.with_expiry(lifetime.until_ms))
             };
             if let (Some(_), Verdict::Superseded(why)) = (newer_expiry, part.verdict) {
                 // The record has what the client wrote, and not the expiry that it would have kept.
@@ -254,7 +259,7 @@ impl Resolver<'_> {
             // Its origin's earlier writes came in time, however late the log applies them.
             let Operation { dot, time, .. } = *self.operation;
             let history =
-                self.arbitration.keys.get(self.key).filter(|_| !lifetime.is_over_at(time.wall_ms()));
+                if lifetime.is_over_at(time.wall_ms()) { None } else { self.arbitration.keys.get(self.key) };
             let changed =
                 history.map_or(item.version, |it| it.written_by_others(dot.origin).max(it.later.forgotten));
             matches!(self.place, Context::Log(_)) && lifetime.is_over_at(changed.min(item.version).wall_ms())

@@ -104,7 +104,7 @@ impl<'a> Resolver<'a> {
             && self.operation.found().is_none()
             && self.operation.writes().nth(1).is_none()
             && !self.report.lists_events();
-        self.operation.write.as_plain_set().filter(|_| is_plain).map(|(_, value)| value)
+        if is_plain { self.operation.write.as_plain_set().map(|(_, value)| value) } else { None }
     }
 
     /// Does what `resolve_with` does for such a SET, with one access to the key.
@@ -222,7 +222,9 @@ impl<'a> Resolver<'a> {
         let Some(mut history) = self.arbitration.keys.take(self.key) else { return };
         for &name in names {
             let Some(mut element) = history.elements.take(name) else { continue };
-            element.adds.retain(|add| !has_observed(self.operation, follows, history.later.retries(), *add));
+            element.adds.retain(|&(dot, at)| {
+                !has_observed(self.operation, follows, history.later.retries(), dot, at)
+            });
             // A late assignment of a score must still lose to the strong write. A set's member is
             // only ever added.
             if is_set && self.arbitration.commit_time(element.strong) <= follows {
@@ -265,7 +267,9 @@ impl<'a> Resolver<'a> {
         resolution
             .losses
             .extend(why.map(|why| Loss::Superseded(vec![part(write, |name| loses.contains(name))], why)));
-        if let Some(why) = why.filter(|_| names.iter().all(|name| loses.contains(&name[..]))) {
+        if let Some(why) = why
+            && names.iter().all(|name| loses.contains(&name[..]))
+        {
             return Resolution { verdict: Verdict::Superseded(why), ..resolution };
         }
         self.note(|_, _| ());

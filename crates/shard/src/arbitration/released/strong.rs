@@ -116,7 +116,7 @@ impl StrongWrite<'_> {
             if looks || reveals_presence(self.write) {
                 self.arbitration.join_dependencies(key, &mut answered, &mut Timestamp::default());
             }
-            if let Some(mark) = self.arbitration.keys.get(key).filter(|_| looks) {
+            if looks && let Some(mark) = self.arbitration.keys.get(key) {
                 dots.join(&mark.dots);
                 folded = folded.max(mark.folded);
             }
@@ -187,7 +187,7 @@ impl StrongWrite<'_> {
         history.advance(at, is_modified);
         let part = footprint(self.write).part;
         if let Part::Named(names) = part {
-            names.for_each(|name| {
+            names.visit(|name| {
                 // An origin that has seen this write has seen all earlier adds of the element.
                 history.elements.put(name, ElementMark::strongly(at));
                 history.elements.forget_some(name, gc_floor);
@@ -247,7 +247,9 @@ impl StrongWrite<'_> {
         let result = self.execute(key);
         if self.report.has_changes() {
             self.mark(key, located, names, true);
-            self.report.transient_keys().for_each(|key| self.state.note_absence(key, self.at));
+            for key in self.report.transient_keys() {
+                self.state.note_absence(key, self.at);
+            }
         } else if self.counts_as_write(key, &result.0) {
             self.mark(key, located, names, self.state.get(key).is_some());
             self.state.note_absence(key, self.at);
@@ -264,7 +266,7 @@ impl StrongWrite<'_> {
             history.parts = None;
             history.strong = at;
             history.advance(at, is_modified);
-            names.for_each(|name| history.elements.put_strong(name, at, gc_floor, seed));
+            names.visit(|name| history.elements.put_strong(name, at, gc_floor, seed));
         });
     }
 
@@ -323,8 +325,8 @@ impl StrongWrite<'_> {
             for (key, located) in keys.into_iter().zip(located) {
                 self.mark(key, located, Names::Plain(std::slice::from_ref(member)), true);
             }
-            if let Some(sources) = sources {
-                self.arbitration.made_from(&sources, &keys, self.state, self.at);
+            if let Some((source_dots, folded)) = sources {
+                self.arbitration.made_from(&source_dots, folded, &keys, self.state, self.at);
             }
         }
         (applied, dots)
