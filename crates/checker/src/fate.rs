@@ -27,7 +27,8 @@ pub struct Dot {
 }
 
 impl From<(String, u64)> for Dot {
-    fn from((origin, number): (String, u64)) -> Dot {
+    fn from(pair: (String, u64)) -> Dot {
+        let (origin, number) = pair;
         Dot { origin, number }
     }
 }

@@ -268,11 +268,9 @@ impl Coordinator {
         leased: &GroupSet,
         outbox: &Outbox,
     ) -> Vec<(CoordinatorId, ReadBundle)> {
-        let (incarnation, clock) = (self.incarnation, self.clock);
         let mut bundles = Vec::new();
-        for id in
-            self.requests.bundled.bundle_unsent(incarnation, clock, routing, leased, outbox, &mut bundles)
-        {
+        let bundled = &mut self.requests.bundled;
+        for id in bundled.bundle_unsent(self.incarnation, self.clock, routing, leased, outbox, &mut bundles) {
             self.unbundle(id);
         }
         bundles

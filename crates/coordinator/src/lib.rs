@@ -283,7 +283,7 @@ impl Coordinator {
     }
 
     /// Completes a Pub/Sub request that has reached the subscribers of all nodes.
-    pub fn told(&mut self, (connection, request): (ConnectionId, RequestId), reply: Reply) {
+    pub fn told(&mut self, connection: ConnectionId, request: RequestId, reply: Reply) {
         self.replies.push(ClientReply {
             connection,
             request,

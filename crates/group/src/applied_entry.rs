@@ -15,6 +15,17 @@ use shard::arbitration::Verdict;
 use shard::{Applied, BatchProgress, ShardMachine, StateMachine};
 use storage::state::Item;
 
+/// Identifies a Raft entry among those of all groups.
+#[derive(Clone, Copy, Debug)]
+pub struct EntryId {
+    /// The group.
+    pub group: GroupId,
+    /// Its index.
+    pub index: LogIndex,
+    /// The term of the leader that proposed it.
+    pub term: Term,
+}
+
 /// An entry that a replica applied.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct AppliedEntry {
@@ -81,9 +92,11 @@ impl AppliedEntry {
     /// The record of an entry that is first at its index, and that a state has just applied. It may
     /// have changed these `keys`.
     pub fn of(
-        (group, index, term): (GroupId, LogIndex, Term),
-        (data, entry): (Bytes, Option<&LogEntry>),
-        (machine, keys): (&StateMachine, Vec<Bytes>),
+        id: EntryId,
+        data: Bytes,
+        entry: Option<&LogEntry>,
+        machine: &StateMachine,
+        keys: Vec<Bytes>,
         applied: &Applied,
     ) -> AppliedEntry {
         let fresh = matches!(
@@ -104,7 +117,7 @@ impl AppliedEntry {
             decision: Decision::of(applied),
             at,
             committed,
-            ..AppliedEntry::restored(group, index, term)
+            ..AppliedEntry::restored(id.group, id.index, id.term)
         };
         let Some(shard) = machine.as_shard() else { return record };
         let has_watches = matches!(entry, Some(LogEntry::Write { action: EntryAction::Atomic(it), .. }) if !it.watches.is_empty());

@@ -3,7 +3,7 @@
 //! After about a second of estimated work, a group leaves its remaining entries to the next flush.
 //! So a replica that catches up on slow commands still serves requests and writes snapshots.
 
-use crate::applied_entry::AppliedEntry;
+use crate::applied_entry::{AppliedEntry, EntryId};
 use crate::execution::slow_command;
 use crate::reads::reading;
 use crate::state_digests::EVERY_ENTRIES;
@@ -219,12 +219,8 @@ impl Group {
         }
         if let (Some(recorded), Some((data, keys))) = (&mut self.recorded, data) {
             let Place { index, term, offset } = place;
-            let record = AppliedEntry::of(
-                (self.id, index, term),
-                (data, entry.as_deref()),
-                (&self.machine, keys),
-                &applied,
-            );
+            let id = EntryId { group: self.id, index, term };
+            let record = AppliedEntry::of(id, data, entry.as_deref(), &self.machine, keys, &applied);
             recorded.push(AppliedEntry { offset, ..record });
         }
         self.notify(applied, execution, ctx);

@@ -39,7 +39,7 @@ impl Group {
             reached(Mark::FollowerCatchesUp);
             ctx.outbox.count_bulk(node, bytes);
             let entries = replica.entries(append.entries.clone());
-            ctx.outbox.send_consensus(self.id, (replica.id(), append.to), &append.message(), entries);
+            ctx.outbox.send_consensus(self.id, replica.id(), append.to, &append.message(), entries);
         }
         replica.is_lagging(node)
     }

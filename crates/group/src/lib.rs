@@ -45,7 +45,7 @@ mod two_phase;
 pub mod unix_time;
 pub mod watch_source;
 
-pub use applied_entry::{AppliedEntry, Decision, KeyAfterEntry};
+pub use applied_entry::{AppliedEntry, Decision, EntryId, KeyAfterEntry};
 pub use batch::vote_message;
 pub use context::{GroupContext, LeaderCounts};
 pub use membership::Report;

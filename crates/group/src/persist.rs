@@ -47,7 +47,8 @@ impl Group {
             } else {
                 ctx.outbox.send_consensus(
                     self.id,
-                    (self.replica.id(), append.to),
+                    self.replica.id(),
+                    append.to,
                     &append.message_or_notice(),
                     entries,
                 );
@@ -168,7 +169,7 @@ impl Group {
         ctx: &mut GroupContext<'_>,
     ) {
         for (to, message) in messages {
-            ctx.outbox.send_consensus(self.id, (self.replica.id(), to), &message, message.entries.iter());
+            ctx.outbox.send_consensus(self.id, self.replica.id(), to, &message, message.entries.iter());
         }
     }
 
@@ -178,8 +179,8 @@ impl Group {
             self.send_all(library.after_persist.drain(..), ctx);
         }
         if let Some(acknowledgement) = work.acknowledgement.take() {
-            let replicas = (self.replica.id(), acknowledgement.to);
-            ctx.outbox.send_consensus(self.id, replicas, &acknowledgement.message(), [].iter());
+            let message = acknowledgement.message();
+            ctx.outbox.send_consensus(self.id, self.replica.id(), acknowledgement.to, &message, [].iter());
         }
     }
 

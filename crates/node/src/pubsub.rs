@@ -10,7 +10,7 @@ use proto::reply::Reply;
 use proto::subscribers::{CountReport, Publication, SubscribersStep, Subscription, ToSubscribers};
 use worker::facts::Facts;
 use worker::network::Outbox;
-use worker::notifications::{CountExchange, Requester, SubscriberCounts, Subscriptions};
+use worker::notifications::{CountExchange, NewBroadcast, Requester, SubscriberCounts, Subscriptions};
 use worker::siblings::WorkerMessage;
 use worker::siblings::shared_counts::SharedCounts;
 
@@ -101,7 +101,7 @@ impl PubSub {
         self.share_counts(facts, outbox);
         let others = facts.metadata.members.keys().copied().filter(|node| *node != facts.me);
         for (to, number, report) in
-            self.count_exchange.reports((facts.me, &self.subscriber_counts), others, now)
+            self.count_exchange.reports(facts.me, &self.subscriber_counts, others, now)
         {
             let step = SubscribersStep::Counts(report);
             outbox.send(to, Message::Subscribers { incarnation, number, step });
@@ -147,12 +147,10 @@ impl PubSub {
         let others = facts.metadata.members.keys().filter(|node| **node != facts.me && facts.answers(**node));
         let others =
             others.map(|node| (*node, self.assumed_reply(facts, &outputs.outbox, *node, &order))).collect();
-        let times = (facts.config.identity.incarnation, now);
         let answer = self.subscriptions.broadcast(
-            order,
-            requester,
-            others,
-            times,
+            NewBroadcast { order, requester, others },
+            facts.config.identity.incarnation,
+            now,
             &mut outputs.outbox,
             &mut outputs.out,
         );
@@ -187,7 +185,7 @@ impl PubSub {
             SubscribersStep::Reply(_) => {}
             SubscribersStep::Counts(report) => {
                 let now = facts.now.mono;
-                if let Some(report) = self.count_exchange.accept(from, (incarnation, number), report, now) {
+                if let Some(report) = self.count_exchange.accept(from, incarnation, number, report, now) {
                     self.subscriber_counts.update(from, report);
                     self.share_counts(facts, &mut outputs.outbox);
                 }
@@ -237,7 +235,7 @@ pub(crate) fn reply_to_requester(
     reply: Reply,
 ) {
     if core == facts.layout.me {
-        coordinator.told((connection, request), reply);
+        coordinator.told(connection, request, reply);
     } else {
         outbox.post(core, WorkerMessage::BroadcastReply(requester, reply));
     }

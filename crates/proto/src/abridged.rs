@@ -136,7 +136,7 @@ mod tests {
                 let incarnation = Incarnation(1);
                 let position =
                     ChannelPosition { coordinator, incarnation, number, previous: 0, acknowledged: 0 };
-                run.push_write(0, (Timestamp(number), &position), &None, action);
+                run.push_write(0, Timestamp(number), &position, &None, action);
             }
             let index = LogIndex(index);
             let data = run.finish();

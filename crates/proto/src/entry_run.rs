@@ -69,7 +69,8 @@ impl RunBuilder {
     pub fn push_write(
         &mut self,
         expected_bytes: usize,
-        (proposed, position): (Timestamp, &ChannelPosition),
+        proposed: Timestamp,
+        position: &ChannelPosition,
         client: &Option<ClientRequestId>,
         action: &EntryAction,
     ) {
@@ -191,7 +192,7 @@ mod tests {
         for entry in entries {
             match entry {
                 LogEntry::Write { proposed, position, client, action } => {
-                    run.push_write(0, (*proposed, position), client, action);
+                    run.push_write(0, *proposed, position, client, action);
                 }
                 _ => run.push(0, |out| entry.put(out)),
             }

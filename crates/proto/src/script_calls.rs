@@ -110,7 +110,9 @@ impl Recorder {
     /// Records a call of the command with this name.
     pub fn call(
         &mut self,
-        (name, argv, database): (&'static str, &[Bytes], Database),
+        name: &'static str,
+        argv: &[Bytes],
+        database: Database,
         ending: Ending,
         reply: &Reply,
     ) {

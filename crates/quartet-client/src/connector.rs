@@ -139,12 +139,14 @@ pub(crate) fn failure(error: &io::Error) -> (Failed, String) {
 }
 
 /// Reclassifies a failure before the caller's command was sent.
-pub(crate) fn not_sent((how, what): (Failed, String)) -> (Failed, String) {
+pub(crate) fn not_sent(failed: (Failed, String)) -> (Failed, String) {
+    let (how, what) = failed;
     (if how == Failed::Denied { how } else { Failed::NotSent }, what)
 }
 
 /// Reclassifies a failure after the caller's command may have been sent.
-pub(crate) fn maybe_sent((how, what): (Failed, String)) -> (Failed, String) {
+pub(crate) fn maybe_sent(failed: (Failed, String)) -> (Failed, String) {
+    let (how, what) = failed;
     (if how == Failed::Denied { Failed::Broken } else { how }, what)
 }
 

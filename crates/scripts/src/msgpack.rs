@@ -59,7 +59,7 @@ fn pack(value: &Value, depth: usize, meter: &Meter, out: &mut Buffer<'_>) -> mlu
 fn pack_table(table: &Table, depth: usize, meter: &Meter, out: &mut Buffer<'_>) -> mlua::Result<()> {
     let mut count = 0_u32;
     let mut last = 0.0_f64;
-    table.for_each(|key: Value, _: Value| {
+    Table::for_each(table, |key: Value, _: Value| {
         let index = as_number(&key).filter(|index| *index >= 1.0 && index.fract() == 0.0);
         count += 1;
         last = last.max(index.unwrap_or(f64::INFINITY));
@@ -70,7 +70,7 @@ fn pack_table(table: &Table, depth: usize, meter: &Meter, out: &mut Buffer<'_>) 
         return (1..=count).try_for_each(|index| pack(&table.raw_get(index)?, depth, meter, out));
     }
     head(out, |to| encode::write_map_len(to, count))?;
-    table.for_each(|key: Value, value: Value| {
+    Table::for_each(table, |key: Value, value: Value| {
         pack(&key, depth, meter, out)?;
         pack(&value, depth, meter, out)
     })

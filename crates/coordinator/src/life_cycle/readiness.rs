@@ -63,7 +63,8 @@ impl Coordinator {
         }
         let mut wait = reason_to_wait(session, is_write, level).map(|reason| (reason, ends));
         if level == Level::Linearizable || level == Level::Sequential && is_write {
-            let (arrived, horizon) = (schedule.arrived(), &mut connection.horizon);
+            let arrived = schedule.arrived();
+            let horizon = &mut connection.horizon;
             self.precedence.look_up(&mut plan.wait, &plan.operations, arrived, horizon, now, routing);
             // If the session blocks the request anyway, passing this node's writes gains nothing.
             let never_passes = schedule.ends_weak() || wait.is_some() && session.is_causal;

@@ -157,7 +157,7 @@ pub(crate) fn push_entry(
                     &EntryAction::Nothing
                 }
             };
-            return run.push_write(run_bytes, (proposed, &forward.position), &forward.client, action);
+            return run.push_write(run_bytes, proposed, &forward.position, &forward.client, action);
         }
         Proposal::Tentative(operation) => {
             return run.push(run_bytes, |out| put_tentative(proposed, operation, out));

@@ -205,11 +205,11 @@ impl Data for ScriptData<'_, '_> {
         {
             match &reply {
                 Reply::Error(text) if is_denied || text == READ_ONLY || text == NOT_ALLOWED => {
-                    recorder.call((row.name, argv, database), Ending::Rejected, &reply);
+                    recorder.call(row.name, argv, database, Ending::Rejected, &reply);
                 }
                 // The driver serves this command.
                 Reply::Abort(text) if text.ends_with(NODE_COMMAND) => {}
-                _ => recorder.call((row.name, argv, database), Ending::of(&reply), &reply),
+                _ => recorder.call(row.name, argv, database, Ending::of(&reply), &reply),
             }
         }
         reply

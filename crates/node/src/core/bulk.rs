@@ -13,7 +13,7 @@ use proto::ids::{CoordinatorId, GroupId, NodeId};
 use proto::peer::{Awaited, ParcelId, ParcelStep};
 use std::collections::BTreeSet;
 use std::ops::Bound;
-use worker::network::parcels::Arriving;
+use worker::network::parcels::{Arriving, Chunk};
 
 /// The groups in which one peer lacks entries that were not sent to it.
 #[derive(Debug, Default)]
@@ -109,7 +109,7 @@ impl Core {
                 let is_own = incarnation == self.env.facts.config.identity.incarnation;
                 let is_awaited =
                     self.sequencer.awaits(request) || is_own && self.coordinator.accept_offer(request);
-                arriving.offered((sender, id), is_awaited.then_some(request), now, outbox);
+                arriving.offered(sender, id, is_awaited.then_some(request), now, outbox);
                 self.sequencer.wait_for_votes(&[request], now);
                 if let (Awaited::Read(read), true) = (request, is_awaited)
                     && let Some(group) = self.coordinator.group_of_read(read)
@@ -118,12 +118,12 @@ impl Core {
                 }
             }
             ParcelStep::Chunk { total_bytes, offset, bytes } => {
-                let place = (offset as usize, total_bytes as usize);
-                if let Some(reply) = arriving.add_chunk((sender, id), place, &bytes, now, outbox) {
+                let chunk = Chunk { offset: offset as usize, total_bytes: total_bytes as usize, bytes };
+                if let Some(reply) = arriving.add_chunk(sender, id, &chunk, now, outbox) {
                     self.message_of_peer(sender, reply);
                 }
             }
-            ParcelStep::Gone => arriving.gone((sender, id), now, outbox),
+            ParcelStep::Gone => arriving.gone(sender, id, now, outbox),
             ParcelStep::Fetch(_) | ParcelStep::Keep | ParcelStep::Release => {
                 outbox.parcel_step(sender, id, &step)
             }

@@ -174,7 +174,7 @@ impl Core {
         // As after any snapshot, the leader must learn where the log continues. It would otherwise
         // look for the entries after the replica's lost log, and send another snapshot.
         let response = ConsensusMessage::new(ConsensusKind::AppendResponse, group.view().term, index, index);
-        self.env.outputs.outbox.send_consensus(id, (group.replica_ref().id(), from), &response, [].iter());
+        self.env.outputs.outbox.send_consensus(id, group.replica_ref().id(), from, &response, [].iter());
         self.env.clock.merge_committed(group.machine().last());
         self.env.replicas.groups.insert(id, group);
         self.env.replicas.dirty.insert(id);

@@ -89,8 +89,8 @@ impl Core {
         let mut coordinator = Coordinator::new(outbox.coordinator(), incarnation, key, options);
         coordinator.set_now(now);
         let snapshots = Snapshots::new(&marks, &bases, &groups, now.mono);
-        let worker = (layout, tentative.own().origin);
-        let stable = StableReads::recover(worker, (seed, config.planted), cut, &mut groups, now.mono);
+        let origin = tentative.own().origin;
+        let stable = StableReads::recover(layout, origin, seed, config.planted, cut, &mut groups, now.mono);
         let memory = Memory::new(config.memory_limit_bytes);
         let facts = Facts {
             config,

@@ -85,7 +85,7 @@ impl Health {
             nodes.retain(is_active);
         }
         let voters: Vec<NodeId> = geography.voting_members().filter(is_active).collect();
-        self.slow_nodes.count(facts.me, (&regions, &voters), now, &mut outputs.events);
+        self.slow_nodes.count(facts.me, &regions, &voters, now, &mut outputs.events);
         mesh.set_lossy_links(self.slow_nodes.lossy_links());
         self.check_own_disk(facts, vitals);
         self.update_standings(facts, outputs);

@@ -7,7 +7,7 @@ use super::commands::write_of;
 use super::partition::seen_at;
 use crate::checkers::oracle::{self, Oracle, Picture, Weak, expire, picture};
 use bytes::Bytes;
-use group::AppliedEntry;
+use group::{AppliedEntry, EntryId};
 use instruments::Planted;
 use proto::conflict_record::Loss;
 use proto::hlc::Timestamp;
@@ -124,8 +124,8 @@ impl Miniature {
         let data = Bytes::from(postcard::to_vec(&entry).expect("encoding to memory cannot fail"));
         let keys = self.leader.keys_changed_by(Some(&entry));
         let applied = self.leader.apply(&data);
-        let place = (group(), LogIndex(self.log.len() as u64 + 1), Term(1));
-        let record = AppliedEntry::of(place, (data, Some(&entry)), (&self.leader, keys), &applied);
+        let id = EntryId { group: group(), index: LogIndex(self.log.len() as u64 + 1), term: Term(1) };
+        let record = AppliedEntry::of(id, data, Some(&entry), &self.leader, keys, &applied);
         if let Some(decision) = record.decision {
             self.story.push(format!(
                 "{}: {} {:?}, {:?}",

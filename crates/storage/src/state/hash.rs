@@ -211,7 +211,8 @@ impl Hash {
     }
 
     /// Appends a decoded field with its expiry. Returns `false` if it cannot follow the others.
-    pub(super) fn push(&mut self, (field, expiry_ms): (Pair<'_>, Option<u64>)) -> bool {
+    pub(super) fn push(&mut self, decoded: (Pair<'_>, Option<u64>)) -> bool {
+        let (field, expiry_ms) = decoded;
         let is_in_order = self.fields_mut().push(field);
         if let Some(at_ms) = expiry_ms {
             self.expire(field.name.as_slice(), at_ms);

@@ -124,8 +124,10 @@ impl StableReads {
     /// Continues from the cut that the journal has `recorded`. Call it before the groups apply
     /// their logs, which rebuilds the earlier versions.
     pub fn recover(
-        (layout, own): (Layout, Origin),
-        (seed, planted): (u64, Planted),
+        layout: Layout,
+        own: Origin,
+        seed: u64,
+        planted: Planted,
         recorded: Option<Cut>,
         groups: &mut GroupMap<Group>,
         now: Mono,
@@ -573,9 +575,10 @@ mod tests {
     fn a_session_that_has_seen_the_announced_cut_at_a_sibling_is_served_from_it() {
         let layout = Layout { me: CoreId(1), last: CoreId(1), shards: 2 };
         let at = |time| Cut { time: Timestamp(time), horizon: Timestamp(time), ..Cut::default() };
-        let worker = (layout, Origin::first_of(NodeId(1)));
+        let own = Origin::first_of(NodeId(1));
         let groups = &mut GroupMap::default();
-        let mut stable = StableReads::recover(worker, (0, Planted::Nothing), Some(at(10)), groups, Mono(0));
+        let mut stable =
+            StableReads::recover(layout, own, 0, Planted::Nothing, Some(at(10)), groups, Mono(0));
         stable.state.announced = at(20);
         let cut_for = |time| stable.cut_for(&Session::at(Timestamp(time))).cloned();
         assert_eq!([10, 11, 20, 21].map(cut_for), [10, 20, 20, 10].map(|time| Some(at(time))));

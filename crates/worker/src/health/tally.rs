@@ -53,7 +53,8 @@ impl Tally {
     pub fn count(
         &mut self,
         me: NodeId,
-        (regions, voters): (&[Vec<NodeId>], &[NodeId]),
+        regions: &[Vec<NodeId>],
+        voters: &[NodeId],
         now: Mono,
         events: &mut Vec<Event>,
     ) {
@@ -140,7 +141,7 @@ mod tests {
 
     fn marked(reports: &[(u64, &[u64])]) -> Vec<u64> {
         let mut tally = with_reports(reports);
-        tally.count(NodeId(1), (&[FIVE.into()], &FIVE), Mono(0), &mut Vec::new());
+        tally.count(NodeId(1), &[FIVE.into()], &FIVE, Mono(0), &mut Vec::new());
         tally.marked.keys().map(|node| node.0).collect()
     }
 
@@ -156,7 +157,7 @@ mod tests {
     #[test]
     fn only_the_reports_of_its_own_region_mark_a_node_for_its_round_trip() {
         let mut tally = with_reports(&[(1, &[3, 5]), (2, &[3, 5]), (3, &[5]), (4, &[5])]);
-        tally.count(NodeId(1), (&[FIVE[..3].into(), FIVE[3..].into()], &FIVE), Mono(0), &mut Vec::new());
+        tally.count(NodeId(1), &[FIVE[..3].into(), FIVE[3..].into()], &FIVE, Mono(0), &mut Vec::new());
         assert!(tally.marked.keys().eq(&[NodeId(3)]));
     }
 
@@ -164,7 +165,7 @@ mod tests {
     fn the_voters_of_all_regions_mark_a_node_for_its_disk() {
         let mut tally = with_reports_of(SlowCause::Disk, &[(1, &[3]), (2, &[3])]);
         let regions = [1, 2, 3].map(|node| vec![NodeId(node)]);
-        tally.count(NodeId(1), (&regions, &FIVE[..3]), Mono(0), &mut Vec::new());
+        tally.count(NodeId(1), &regions, &FIVE[..3], Mono(0), &mut Vec::new());
         assert!(tally.marked.keys().eq(&[NodeId(3)]));
     }
 
@@ -181,7 +182,8 @@ mod tests {
             let mut events = Vec::new();
             tally.count(
                 NodeId(1),
-                (&[FIVE.into()], &FIVE),
+                &[FIVE.into()],
+                &FIVE,
                 Mono(0) + Duration::from_secs(seconds),
                 &mut events,
             );

@@ -6,4 +6,4 @@ pub(crate) mod subscriptions;
 
 pub use changed_keys::{ChangedKeys, PendingChanges, changes_unknown};
 pub use subscriber_counts::{CountExchange, SubscriberCounts};
-pub use subscriptions::{Requester, Subscriptions};
+pub use subscriptions::{NewBroadcast, Requester, Subscriptions};

@@ -161,7 +161,8 @@ impl CountExchange {
     /// The reports for these nodes, with their numbers.
     pub fn reports(
         &mut self,
-        (me, counts): (NodeId, &SubscriberCounts),
+        me: NodeId,
+        counts: &SubscriberCounts,
         nodes: impl Iterator<Item = NodeId>,
         now: Mono,
     ) -> Vec<(NodeId, u64, CountReport)> {
@@ -186,7 +187,8 @@ impl CountExchange {
     pub fn accept(
         &mut self,
         from: NodeId,
-        (incarnation, number): (Incarnation, u64),
+        incarnation: Incarnation,
+        number: u64,
         mut report: CountReport,
         now: Mono,
     ) -> Option<CountReport> {
@@ -258,14 +260,14 @@ mod tests {
         }
 
         fn send(&mut self) -> Vec<(NodeId, u64, CountReport)> {
-            self.sender.0.reports((SENDER, &self.sender.1), [RECEIVER].into_iter(), self.now)
+            self.sender.0.reports(SENDER, &self.sender.1, [RECEIVER].into_iter(), self.now)
         }
 
         /// Returns the number of patterns at the receiver.
         fn deliver(&mut self) -> usize {
             for (_, number, report) in self.send() {
                 let mut accept =
-                    || self.receiver.0.accept(SENDER, (self.incarnation, number), report.clone(), self.now);
+                    || self.receiver.0.accept(SENDER, self.incarnation, number, report.clone(), self.now);
                 self.receiver.1.update(SENDER, accept().expect("it is new"));
                 assert_eq!(accept(), None, "a duplicate");
             }

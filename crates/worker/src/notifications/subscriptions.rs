@@ -31,6 +31,17 @@ type Client = (CoreId, ConnectionId);
 /// The client request that started a broadcast.
 pub type Requester = (CoreId, ConnectionId, RequestId);
 
+/// A request to broadcast, with its recipients.
+#[derive(Debug)]
+pub struct NewBroadcast {
+    /// What the nodes execute.
+    pub order: ToSubscribers,
+    /// The client request that waits for the reply, if there is one.
+    pub requester: Option<Requester>,
+    /// The other nodes, each with its assumed reply if it has one.
+    pub others: Vec<(NodeId, Option<Reply>)>,
+}
+
 /// A broadcast that waits for replies.
 #[derive(Debug)]
 struct Broadcast {
@@ -172,17 +183,17 @@ impl Subscriptions {
         receivers
     }
 
-    /// Executes a request here and sends it to `others`, each with its assumed reply if it has one.
-    /// Returns the reply if there is no node to wait for.
+    /// Executes a request here and sends it to the other nodes. Returns the reply if there is no
+    /// node to wait for.
     pub fn broadcast(
         &mut self,
-        order: ToSubscribers,
-        requester: Option<Requester>,
-        others: Vec<(NodeId, Option<Reply>)>,
-        (incarnation, now): (Incarnation, Mono),
+        request: NewBroadcast,
+        incarnation: Incarnation,
+        now: Mono,
         outbox: &mut Outbox,
         out: &mut Vec<Output>,
     ) -> Option<Reply> {
+        let NewBroadcast { order, requester, others } = request;
         let mut replies = vec![self.execute(&order, true, outbox, out)];
         let mut missing = BTreeSet::new();
         self.last += 1;

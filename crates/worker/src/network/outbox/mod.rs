@@ -273,7 +273,8 @@ impl Outbox {
     pub fn send_consensus<'a>(
         &mut self,
         group: GroupId,
-        (from, to): (ReplicaId, ReplicaId),
+        from: ReplicaId,
+        to: ReplicaId,
         message: &ConsensusMessage,
         entries: impl ExactSizeIterator<Item = &'a ConsensusEntry> + Clone,
     ) {

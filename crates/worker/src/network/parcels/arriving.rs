@@ -18,6 +18,17 @@ use proto::time::Mono;
 #[derive(Debug, Default)]
 pub struct Arriving(Vec<Parcel>);
 
+/// A piece of a parcel, as it arrives.
+#[derive(Debug)]
+pub struct Chunk {
+    /// Where it begins in the parcel.
+    pub offset: usize,
+    /// The length of the whole parcel.
+    pub total_bytes: usize,
+    /// Its content.
+    pub bytes: Bytes,
+}
+
 #[derive(Debug)]
 struct Parcel {
     id: ParcelId,
@@ -52,7 +63,8 @@ impl Arriving {
     /// Handles an offer. `request` is `None` if the coordinator no longer waits for that reply.
     pub fn offered(
         &mut self,
-        (from, id): (CoordinatorId, ParcelId),
+        from: CoordinatorId,
+        id: ParcelId,
         request: Option<Awaited>,
         now: Mono,
         outbox: &mut Outbox,
@@ -70,24 +82,25 @@ impl Arriving {
         self.fetch_next(from.node(), now, outbox);
     }
 
-    /// Handles a chunk at this offset of so many bytes. Returns the reply once it is whole.
+    /// Handles a chunk. Returns the reply once it is whole.
     pub fn add_chunk(
         &mut self,
-        (from, id): (CoordinatorId, ParcelId),
-        (offset, total_bytes): (usize, usize),
-        chunk: &Bytes,
+        from: CoordinatorId,
+        id: ParcelId,
+        chunk: &Chunk,
         now: Mono,
         outbox: &mut Outbox,
     ) -> Option<Message> {
         let at = self.position(from, id)?;
         let parcel = &mut self.0[at];
-        let fits = offset + chunk.len() <= total_bytes && total_bytes <= 2 * MAX_FORWARDED_REPLY_BYTES;
+        let Chunk { offset, total_bytes, ref bytes } = *chunk;
+        let fits = offset + bytes.len() <= total_bytes && total_bytes <= 2 * MAX_FORWARDED_REPLY_BYTES;
         if !fits || parcel.fetched.is_none() || offset != parcel.content.len() {
             return None;
         }
         // The sender has the whole reply, and the pages are touched only as they fill.
         parcel.content.reserve(total_bytes - offset);
-        parcel.content.extend_from_slice(chunk);
+        parcel.content.extend_from_slice(bytes);
         let is_whole = parcel.content.len() == total_bytes;
         for parcel in &mut self.0 {
             if parcel.from.node() == from.node() {
@@ -102,7 +115,7 @@ impl Arriving {
     }
 
     /// Handles the notice that the sender no longer has a parcel.
-    pub fn gone(&mut self, (from, id): (CoordinatorId, ParcelId), now: Mono, outbox: &mut Outbox) {
+    pub fn gone(&mut self, from: CoordinatorId, id: ParcelId, now: Mono, outbox: &mut Outbox) {
         if let Some(at) = self.position(from, id) {
             self.release(at, now, outbox);
         }

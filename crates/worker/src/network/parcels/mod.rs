@@ -11,7 +11,7 @@ mod arriving;
 mod offered;
 mod packing;
 
-pub use arriving::Arriving;
+pub use arriving::{Arriving, Chunk};
 pub(crate) use offered::Offered;
 
 use proto::ids::Incarnation;
