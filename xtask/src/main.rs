@@ -58,7 +58,8 @@ fn run(arguments: &[String]) -> Result<ExitCode> {
     let target = std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root.join("target"), Into::into);
     let rest = arguments.get(1..).unwrap_or_default();
     let wants_help = rest.iter().any(|word| word == "--help" || word == "-h");
-    match arguments.first().map(String::as_str).filter(|_| !wants_help) {
+    let task = if wants_help { None } else { arguments.first().map(String::as_str) };
+    match task {
         Some("tidy") => tidy::run(&root),
         Some("ci") => ci::run(&root, &target, &ci::Options::parse(rest)?),
         Some("package") => match rest.iter().find(|word| *word != "--pgo") {

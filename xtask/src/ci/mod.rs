@@ -60,7 +60,9 @@ pub(crate) fn run(root: &Path, target: &Path, options: &Options) -> Result<ExitC
     let mut counts = Counts::default();
     let rows = run_steps(&steps, &context, options, &progress, &mut counts)?;
     println!("\n=== {tier}: {}", format_duration(rows.iter().map(|row| row.duration).sum()));
-    rows.iter().for_each(|row| println!("{row}"));
+    for row in &rows {
+        println!("{row}");
+    }
     println!("{counts}");
     let has_failed = rows.iter().any(|row| matches!(row.outcome, Outcome::Failed(_)));
     Ok(if has_failed { ExitCode::FAILURE } else { ExitCode::SUCCESS })
@@ -127,7 +129,9 @@ fn run_step(step: &Step, context: &Context, counts: &mut Counts) -> Outcome {
 fn list(steps: &[Step], context: &Context) {
     for step in steps {
         println!("{}", step.name);
-        step.all_commands().for_each(|command| println!("    $ {command}"));
+        for command in step.all_commands() {
+            println!("    $ {command}");
+        }
         for tool in step.tools {
             println!("    needs {tool}{}", if tool.is_installed(context) { "" } else { " (missing)" });
         }

@@ -19,6 +19,7 @@ mod links;
 mod modules;
 mod outside;
 mod packed_assignments;
+mod plain_forms;
 mod planted;
 mod retired_terms;
 mod sizes;
@@ -69,6 +70,7 @@ const RULES: &[(&str, Rule)] = &[
     ("headers", headers::check),
     ("sizes", sizes::check),
     ("packed assignments", packed_assignments::check),
+    ("plain forms", plain_forms::check),
     ("dead files", dead_files::check),
     ("words", words::check),
     ("retired terms", retired_terms::check),

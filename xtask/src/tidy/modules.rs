@@ -95,7 +95,7 @@ fn inline_parents(code: &str, at: usize) -> String {
             '{' => {
                 let mut words = code[..index].split_whitespace().rev();
                 let name = words.next().map(str::to_owned);
-                open.push(name.filter(|_| words.next() == Some("mod")));
+                open.push(if words.next() == Some("mod") { name } else { None });
             }
             '}' => {
                 open.pop();

@@ -58,7 +58,9 @@ fn check_with(tree: &Tree, large: &[(&str, &str, usize, usize)]) -> Vec<Finding>
             count(&package.name, path, &code, &mut structs);
             sources.push(code);
         }
-        if let Some(env) = structs.get("Env").filter(|_| package.name == "node") {
+        if package.name == "node"
+            && let Some(env) = structs.get("Env")
+        {
             let functions = mutable_env_functions(&sources.join("\n"));
             if functions > MAX_MUTABLE_ENV_FUNCTIONS {
                 let message = format!(

@@ -28,7 +28,9 @@ pub(super) fn check(tree: &Tree) -> Vec<Finding> {
         }
     }
     for (path, text) in tree.ending(".md") {
-        links::prose(text).for_each(|(index, line)| look(path, index + 1, line));
+        for (index, line) in links::prose(text) {
+            look(path, index + 1, line);
+        }
     }
     found
 }
