@@ -188,9 +188,9 @@ impl Resolver<'_> {
             self.restore(copy, lifetime);
         }
         let (body, expiry) = split(operation);
-        let expiry = if expiry_loses.is_none() { expiry } else { None };
+        let winning_expiry = if expiry_loses.is_none() { expiry } else { None };
         let mut result = Resolution::nothing();
-        for write in body.chain(expiry) {
+        for write in body.chain(winning_expiry) {
             let creates = write.replaces_value() || self.state.get(key).is_none();
             let mut part = if write.changes_only_expiry() {
                 self.assign_expiry(lifetime)
@@ -221,7 +221,7 @@ impl Resolver<'_> {
             // The renewal has gone with its value, so the next value has its own expiry.
             self.update_history(|history, _| history.weak_writes().expiry_winner = None);
         }
-        let has_assigned_expiry = expiry.is_some() && expiry_loses.is_none();
+        let has_assigned_expiry = winning_expiry.is_some();
         if result.replaces && lifetime.renewed_by.is_some() || is_next_value && has_assigned_expiry {
             let stamp = self.contest().expiry_stamp(lifetime);
             self.update_history(|history, at| newest(&mut history.weak_writes().expiry_winner, stamp, at));
