@@ -19,7 +19,7 @@ use weak::Tentative;
 use worker::event::Event;
 use worker::facts::Facts;
 use worker::io::Output;
-use worker::memory::{Ceiling, Fill, LimitSource, Memory, WorkerUsage};
+use worker::memory::{Ceiling, Fill, Limit, LimitSource, Memory, WorkerUsage};
 use worker::network::Outbox;
 use worker::siblings::WorkerMessage;
 
@@ -225,16 +225,40 @@ pub(crate) fn recount_memory(
 }
 
 fn describe(memory: &Memory) -> String {
-    let full: Vec<NodeId> = memory.nodes().full_nodes().collect();
+    let nodes = memory.nodes();
+    let with_limit = |node| Some((node, nodes.limit_of(node)?.limit_bytes));
+    let full: Vec<(NodeId, u64)> = nodes.full_nodes().filter_map(with_limit).collect();
+    explain(&full, memory.limit())
+}
+
+/// Names the full nodes, which are given with their limits, and adds the remedy if the default
+/// limit is what has been reached.
+fn explain(full: &[(NodeId, u64)], own: Limit) -> String {
     let mut text = String::new();
     if !full.is_empty() {
-        let names: Vec<String> = full.iter().map(|node| format!("node {node}")).collect();
+        let names: Vec<String> = full.iter().map(|(node, _)| format!("node {node}")).collect();
         text = format!(" (at or near the limit: {})", names.join(", "));
     }
-    // No node is named if all have the same limit and the same shards.
-    let is_own = full.is_empty() || full.contains(&memory.nodes().me());
-    if is_own && memory.limit().source == LimitSource::Default {
+    // Nodes with the same limit fill up together, but any of them can be the first to report it.
+    // If they also have the same shards, possibly none is named.
+    let is_own_limit = full.is_empty() || full.iter().any(|(_, bytes)| Some(*bytes) == own.bytes);
+    if is_own_limit && own.source == LimitSource::Default {
         text += AT_DEFAULT_LIMIT;
     }
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_default_limit_is_explained_whichever_node_reaches_it_first() {
+        let own = Limit { bytes: Some(1_000), source: LimitSource::Default };
+        let named = " (at or near the limit: node 2)";
+        assert_eq!(explain(&[], own), AT_DEFAULT_LIMIT);
+        assert_eq!(explain(&[(NodeId(2), 1_000)], own), format!("{named}{AT_DEFAULT_LIMIT}"));
+        assert_eq!(explain(&[(NodeId(2), 400)], own), named);
+        assert_eq!(explain(&[(NodeId(2), 1_000)], Limit { source: LimitSource::Maxmemory, ..own }), named);
+    }
 }
