@@ -5,7 +5,7 @@
 
 use crate::arguments::Certs;
 use console::terminal::exit::{Exit, Failure};
-use console::terminal::output;
+use console::terminal::{output, text};
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer,
     KeyPair, KeyUsagePurpose, SerialNumber,
@@ -107,7 +107,7 @@ impl Authority {
         }
         let read = |path| PemFile::read(path).map_err(|error| error.to_string());
         identity(&read(&path)?, &read(&key_path)?).map_err(|error| error.to_string())?;
-        let pem = std::fs::read_to_string(&path).map_err(|error| at(&path, error))?;
+        let pem = text::read(&path).map_err(|error| at(&path, error))?;
         let issuer = Issuer::from_ca_cert_pem(&pem, key(&key_path)?).map_err(|error| at(&path, error))?;
         Ok(Authority { dir: dir.to_owned(), issuer, is_new })
     }
@@ -147,7 +147,7 @@ fn params(common_name: &str, days: u16) -> Result<CertificateParams, String> {
 
 /// Loads a private key, or creates it.
 fn key(path: &Path) -> Result<KeyPair, String> {
-    match std::fs::read_to_string(path) {
+    match text::read(path) {
         Ok(pem) => {
             KeyPair::from_pem(&pem).map_err(|_| at(path, "it is not a private key in PKCS #8 PEM format"))
         }

@@ -131,9 +131,9 @@ impl PemFile {
             ));
         };
         // The library's own errors would quote the key.
-        PrivateKeyDer::from_pem_slice(key.strict(&key.label).as_bytes()).map_err(|_| {
-            let is_encrypted = self.bytes.windows(9).any(|word| word == b"ENCRYPTED");
-            self.error(if is_encrypted {
+        let pem = key.strict(&key.label);
+        PrivateKeyDer::from_pem_slice(pem.as_bytes()).map_err(|_| {
+            self.error(if pem.contains("ENCRYPTED") {
                 "the key is encrypted; decrypt it with `openssl pkey`"
             } else {
                 "it is not valid PEM"
@@ -201,6 +201,17 @@ mod tests {
         {
             assert!(file("ca.pem", &format!("{first}{ignored}")).check_sections().is_err(), "{ignored}");
         }
+    }
+
+    #[test]
+    fn utf16_needs_a_byte_order_mark_and_der_is_not_taken_for_it() {
+        let certificate = rcgen::generate_simple_self_signed(["ca".to_owned()]).unwrap().cert;
+        let read = |bytes: &[u8]| PemFile { path: "ca.pem".into(), bytes: bytes.into() }.certificates();
+        let text = format!("\u{feff}{}", certificate.pem());
+        let utf16: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        assert_eq!(read(&utf16), Ok(vec![certificate.der().clone()]));
+        assert!(read(&utf16[2..]).unwrap_err().why.contains("UTF-16"));
+        assert!(read(certificate.der()).unwrap_err().why.contains("convert DER"));
     }
 
     #[test]

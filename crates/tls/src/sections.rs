@@ -26,7 +26,11 @@ impl Section {
 /// # Errors
 /// What is wrong, without quoting the file, which may be a key.
 pub(crate) fn split(bytes: &[u8]) -> Result<(Vec<Section>, bool), &'static str> {
-    let text = String::from_utf8_lossy(bytes);
+    let (text, ..) = encoding_rs::UTF_8.decode(bytes);
+    // DER contains NUL too, but no section. The caller explains how to convert it.
+    if text.contains('\0') && text.replace('\0', "").contains(BEGIN) {
+        return Err("it contains NUL, as in UTF-16 without a byte order mark; save the file as UTF-8");
+    }
     let lines: Vec<&str> =
         text.split(['\r', '\n']).filter(|line| !line.trim_start().starts_with('#')).collect();
     let text = lines.join("\n");

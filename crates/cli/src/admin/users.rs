@@ -26,8 +26,9 @@ fn apply(path: &Path, is_dry_run: bool, access: &Access) -> Result<Vec<String>, 
     let bytes = text::read_bytes(path)
         .map_err(|error| Failure::bad_input(format!("cannot read {}: {error}", path.display())))?;
     let contents = text::utf8(&bytes);
-    let users = file::parse(&contents)
-        .map_err(|error| Failure::bad_input(format!("{}: {error}; nothing was changed", path.display())))?;
+    let invalid = |why: String| Failure::bad_input(format!("{}: {why}; nothing was changed", path.display()));
+    text::reject_nul(&contents).map_err(invalid)?;
+    let users = file::parse(&contents).map_err(|error| invalid(error.to_string()))?;
     let removes_password = users.get("default").is_some_and(User::is_open) && has_password(access);
     let mut words: Vec<&[u8]> = vec![b"QUARTET", b"USERS", &contents];
     words.extend(is_dry_run.then_some(&b"DRYRUN"[..]));

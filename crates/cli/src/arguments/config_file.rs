@@ -37,6 +37,9 @@ pub(super) enum RawValue {
 pub(super) fn parse(bytes: &[u8]) -> Result<Vec<Setting>, (usize, String)> {
     // Invalid UTF-8 is harmless in a comment. In a value it is rejected later.
     let text = String::from_utf8_lossy(&text::utf8(bytes)).replace("\r\n", "\n").replace('\r', "\n");
+    if let Some(index) = text.lines().position(|line| line.contains('\0')) {
+        return Err((index + 1, format!("the line {}", text::CONTAINS_NUL)));
+    }
     let mut lines = text.lines().zip(1..);
     let mut settings = Vec::new();
     while let Some((text, line)) = lines.next() {

@@ -5,7 +5,6 @@
 
 use super::script::{NumberedLine, parse_file};
 use super::spreadsheet;
-use console::terminal::text;
 use std::collections::VecDeque;
 use std::io::BufRead;
 
@@ -30,8 +29,8 @@ impl<R: BufRead> Input<R> {
         reader.read_until(b'\n', &mut self.read)?;
         let line = &self.read[start..];
         let before = self.count;
-        let stands_alone = self.is_terminal
-            || !text::is_utf16(line) && std::str::from_utf8(line).is_ok_and(spreadsheet::stands_alone);
+        // The byte order mark of UTF-16 is not valid UTF-8, so such input is read at once.
+        let stands_alone = self.is_terminal || std::str::from_utf8(line).is_ok_and(spreadsheet::stands_alone);
         if line.ends_with(b"\n") && stands_alone {
             self.parsed.extend(parse_file(line).into_iter().map(|(_, line)| (before + 1, line)));
             self.count = before + 1;
@@ -64,7 +63,8 @@ mod tests {
 
     #[test]
     fn a_pipe_means_the_same_as_a_file() {
-        let utf16: Vec<u8> = "1,1,a ::: b\n1,2,a\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
+        let utf16: Vec<u8> =
+            "\u{feff}1,1,a ::: b\n1,2,a\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
         let texts = [
             "1, 1, a ::: b\n\n1, 2, a\r\nnonsense\n1,2,a",
             "1,1,a ::: b,c\n1,2,a,\n1,2,b,\n",
@@ -72,7 +72,9 @@ mod tests {
             "sep=;\n1;2;a\n1;1;a ::: b\n",
             "\u{feff}1,2,a\r1,2,b\r",
         ];
-        for bytes in texts.map(str::as_bytes).into_iter().chain([&utf16[..], b"1,2,\xff\n1,2,a\n"]) {
+        for bytes in
+            texts.map(str::as_bytes).into_iter().chain([&utf16[..], &utf16[2..], b"1,2,\xff\n1,2,a\n"])
+        {
             assert_eq!(Input::new(bytes, false).collect::<Vec<_>>(), parse_file(bytes), "{bytes:?}");
         }
     }

@@ -117,16 +117,16 @@ fn of_file(name: String, bytes: &[u8]) -> Script {
 /// Parses the lines of a file in any supported encoding.
 pub(super) fn parse_file(bytes: &[u8]) -> Vec<NumberedLine> {
     let bytes = text::utf8(bytes);
-    let lines: Vec<(usize, Option<&str>)> =
-        text::lines(&bytes).map(|(number, line)| (number, std::str::from_utf8(line).ok())).collect();
+    let lines: Vec<(usize, Result<&str, &str>)> =
+        text::lines(&bytes).map(|(number, line)| (number, text::valid_line(line))).collect();
     // In concatenated files, any line may start with a byte order mark.
     let texts: Vec<&str> =
         lines.iter().map(|(_, line)| line.unwrap_or_default().trim_start_matches('\u{feff}')).collect();
     let normalized = spreadsheet::normalize(&texts);
     let parsed = lines.iter().zip(normalized).filter_map(|((number, line), text)| {
         let request = match line {
-            Some(_) => line::parse(text.as_str()).transpose()?,
-            None => Err("the line is not valid UTF-8; save the file in that encoding".to_owned()),
+            Ok(_) => line::parse(text.as_str()).transpose()?,
+            Err(why) => Err(format!("the line {why}")),
         };
         Some((*number, request))
     });
@@ -159,6 +159,14 @@ pub(super) fn read_all(bytes: &[u8]) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn utf16_needs_a_byte_order_mark() {
+        let bytes: Vec<u8> = "\u{feff}1,2,a\n1,2,b\n".encode_utf16().flat_map(u16::to_be_bytes).collect();
+        assert_eq!(parse_file(&bytes), parse_file(b"1,2,a\n1,2,b\n"));
+        let rejected = |number| (number, Err(format!("the line {}", text::CONTAINS_NUL)));
+        assert_eq!(parse_file(&bytes[2..]), [rejected(1), rejected(2)]);
+    }
 
     #[test]
     fn lines_keep_their_numbers_and_a_bad_one_does_not_hide_the_others() {

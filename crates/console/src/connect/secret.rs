@@ -29,6 +29,8 @@ pub fn from_file_or_environment(file: Option<&Path>, name: &str) -> Result<Optio
             let bytes = text::read_bytes(file)
                 .map_err(|error| Failure::bad_input(format!("cannot read {}: {error}", file.display())))?;
             let bytes = text::utf8(&bytes);
+            text::reject_nul(&bytes)
+                .map_err(|why| Failure::bad_input(format!("{}: {why}", file.display())))?;
             let first = text::lines(&bytes).next().map_or(&[][..], |(_, line)| line);
             if has_further_text(&bytes) {
                 output::eprint(format_args!(
@@ -123,5 +125,8 @@ mod tests {
             assert!(read(bytes).unwrap_err().message.unwrap().contains("is empty"), "{bytes:?}");
         }
         assert!(read(b"s\xe9same\n").unwrap_err().message.unwrap().contains("UTF-8"));
+        for bytes in [b"p\0w\0\n\0", b"\0p\0w\0\n"] {
+            assert!(read(bytes).unwrap_err().message.unwrap().contains("UTF-16"), "{bytes:?}");
+        }
     }
 }

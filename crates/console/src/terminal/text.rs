@@ -1,14 +1,23 @@
-//! Decodes text as Windows, spreadsheets and editors save it: UTF-8 or UTF-16, with or without a
-//! byte order mark, with LF, CR LF or CR line endings, and with quoted cells.
+//! Decodes text as Windows, spreadsheets and editors save it: UTF-8, or UTF-16 with a byte order
+//! mark, with LF, CR LF or CR line endings, and with quoted cells.
 //!
-//! All user-written files are read through this module: request files, secrets, settings and
-//! histories. Legacy code pages cannot be told apart, so a line in one is rejected with its number.
+//! User-written files are read through this module: request files, secrets, settings and histories.
+//! PEM files are the exception, because `tls` is a lower layer. Legacy code pages cannot be told
+//! apart, so a line in one is rejected with its number. So is a line with NUL, which every ASCII
+//! character has in UTF-16.
+//!
+//! Limit: the decoder marks damage with U+FFFD. In a damaged UTF-16 file, a line that already had
+//! this character is therefore invalid too.
 
+use encoding_rs::{Encoding, UTF_8};
 use std::borrow::Cow;
 use std::io::{self, ErrorKind, Read};
 use std::path::Path;
 
 const UTF8_MARK: &[u8] = b"\xef\xbb\xbf";
+
+/// Why a line with NUL is rejected. It follows the line's name.
+pub const CONTAINS_NUL: &str = "contains NUL, as in UTF-16 without a byte order mark; save the file as UTF-8";
 
 /// The text of a file; `-` is stdin.
 pub fn read(file: &Path) -> io::Result<String> {
@@ -29,47 +38,49 @@ pub fn read_bytes(file: &Path) -> io::Result<Vec<u8>> {
 pub fn text(bytes: &[u8]) -> Result<String, String> {
     let mut text = String::with_capacity(bytes.len());
     for (number, line) in lines(&utf8(bytes)) {
-        let line = std::str::from_utf8(line)
-            .map_err(|_| format!("line {number} is not valid UTF-8; save the file in that encoding"))?;
-        text.push_str(line);
+        text.push_str(valid_line(line).map_err(|why| format!("line {number} {why}"))?);
         text.push('\n');
     }
     Ok(text)
 }
 
-/// Converts to UTF-8 and removes the byte order mark. Invalid input stays invalid.
+/// Converts to UTF-8 and removes the byte order mark. Invalid input stays invalid, so the caller
+/// checks the result with [`valid_line`], or with [`reject_nul`] if it accepts binary values.
 pub fn utf8(bytes: &[u8]) -> Cow<'_, [u8]> {
-    let little = |pair: &[u8]| u16::from_le_bytes([pair[0], pair[1]]);
-    let big = |pair: &[u8]| u16::from_be_bytes([pair[0], pair[1]]);
-    match bytes {
-        [0xff, 0xfe, rest @ ..] => Cow::Owned(from_utf16(rest, little)),
-        [0xfe, 0xff, rest @ ..] => Cow::Owned(from_utf16(rest, big)),
-        [1..=255, 0, ..] => Cow::Owned(from_utf16(bytes, little)),
-        [0, 1..=255, ..] => Cow::Owned(from_utf16(bytes, big)),
-        _ => Cow::Borrowed(bytes.strip_prefix(UTF8_MARK).unwrap_or(bytes)),
+    let (text, encoding, is_damaged) = UTF_8.decode(bytes);
+    if encoding == UTF_8 {
+        // The original bytes, because a password in an ACL file may be binary.
+        return Cow::Borrowed(bytes.strip_prefix(UTF8_MARK).unwrap_or(bytes));
     }
+    if is_damaged {
+        // This byte is invalid in UTF-8, so the line stays invalid.
+        let pieces: Vec<&[u8]> = text.split(char::REPLACEMENT_CHARACTER).map(str::as_bytes).collect();
+        return Cow::Owned(pieces.join(&0xff));
+    }
+    Cow::Owned(text.into_owned().into_bytes())
 }
 
-/// Whether text that starts with these bytes is UTF-16. A byte order mark or a NUL indicates it:
-/// every ASCII character has a NUL in UTF-16, and other text has none.
+/// Whether these bytes start with a byte order mark of UTF-16.
 pub fn is_utf16(bytes: &[u8]) -> bool {
-    matches!(bytes, [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [1..=255, 0, ..] | [0, 1..=255, ..])
+    Encoding::for_bom(bytes).is_some_and(|(encoding, _)| encoding != UTF_8)
 }
 
-fn from_utf16(bytes: &[u8], unit: impl Fn(&[u8]) -> u16) -> Vec<u8> {
-    let (pairs, odd) = bytes.split_at(bytes.len() / 2 * 2);
-    let mut text = Vec::with_capacity(bytes.len());
-    for letter in char::decode_utf16(pairs.chunks(2).map(unit)) {
-        match letter {
-            Ok(letter) => text.extend_from_slice(letter.encode_utf8(&mut [0; 4]).as_bytes()),
-            // This byte is invalid in UTF-8, so the line stays invalid.
-            Err(_) => text.push(0xff),
+/// The text of a converted line. An error follows the line's name.
+pub fn valid_line(line: &[u8]) -> Result<&str, &'static str> {
+    if line.contains(&0) {
+        return Err(CONTAINS_NUL);
+    }
+    std::str::from_utf8(line).map_err(|_| "is not valid UTF-8; save the file in that encoding")
+}
+
+/// Fails with the number of the first converted line that contains NUL.
+pub fn reject_nul(text: &[u8]) -> Result<(), String> {
+    for (number, line) in lines(text) {
+        if line.contains(&0) {
+            return Err(format!("line {number} {CONTAINS_NUL}"));
         }
     }
-    if !odd.is_empty() {
-        text.push(0xff);
-    }
-    text
+    Ok(())
 }
 
 /// Returns the lines without their endings, numbered from 1. A lone CR ends a line only if the text
@@ -140,8 +151,6 @@ mod tests {
             marked(UTF8_MARK, crlf.clone().into_bytes()),
             marked(b"\xff\xfe", utf16(&crlf, u16::to_le_bytes)),
             marked(b"\xfe\xff", utf16(WRITTEN, u16::to_be_bytes)),
-            utf16(WRITTEN, u16::to_le_bytes),
-            utf16(&crlf, u16::to_be_bytes),
         ];
         for bytes in saved {
             assert_eq!(text(&bytes).as_deref(), Ok(WRITTEN), "{bytes:?}");
@@ -154,6 +163,36 @@ mod tests {
             assert!(text(bytes).unwrap_err().starts_with("line 2 "), "{bytes:?}");
         }
         assert_eq!(text(b"").as_deref(), Ok("\n"));
+    }
+
+    #[test]
+    fn nul_is_rejected_with_its_line_number_and_a_hint_at_utf16() {
+        for (bytes, line) in [
+            (utf16(WRITTEN, u16::to_le_bytes), "line 1 "),
+            (utf16(WRITTEN, u16::to_be_bytes), "line 1 "),
+            (b"a\nb\0\n".to_vec(), "line 2 "),
+            (utf16("\u{feff}a\nb\0\n", u16::to_le_bytes), "line 2 "),
+        ] {
+            let error = text(&bytes).unwrap_err();
+            assert!(error.starts_with(line) && error.contains("UTF-16"), "{error}");
+            assert_eq!(reject_nul(&utf8(&bytes)), Err(error));
+            assert_eq!(is_utf16(&bytes), bytes.starts_with(b"\xff\xfe"));
+        }
+    }
+
+    #[test]
+    fn a_written_replacement_character_is_valid() {
+        for bytes in ["\u{fffd}".as_bytes(), &utf16("\u{feff}\u{fffd}", u16::to_be_bytes)] {
+            assert_eq!(text(bytes).as_deref(), Ok("\u{fffd}\n"));
+        }
+        assert!(text(b"\xef\xbf\xbd\n\xff").unwrap_err().starts_with("line 2 "));
+    }
+
+    #[test]
+    fn binary_values_keep_their_bytes() {
+        let converted = utf8(b"\xef\xbb\xbfuser a >s\xe9same\x80");
+        assert_eq!(&*converted, b"user a >s\xe9same\x80");
+        assert_eq!(reject_nul(&converted), Ok(()));
     }
 
     #[test]

@@ -81,7 +81,12 @@ impl Reader<'_, '_> {
             let issue = self.completeness.add(marker, number)?;
             return issue.map_or(Ok(()), |issue| (self.sink)(ImportItem::Issue(issue)));
         }
-        match line::read_marked(text) {
+        let parsed = if text.contains(&0) {
+            Err(format!("the line {}", text::CONTAINS_NUL))
+        } else {
+            line::read_marked(text)
+        };
+        match parsed {
             Ok((Line::Part(part), has_more)) => self.add_part(number, part, has_more),
             Ok((Line::Library(source), _)) => (self.sink)(ImportItem::Library(source)),
             Err(why) => {
@@ -247,7 +252,7 @@ mod tests {
     #[test]
     fn accepts_all_line_endings_and_encodings() {
         let read = ["1 b\"a\" 1", "3 b\"b\" 1"];
-        let utf16: Vec<u8> = LINES.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        let utf16: Vec<u8> = format!("\u{feff}{LINES}").encode_utf16().flat_map(u16::to_le_bytes).collect();
         let saved = [
             LINES.as_bytes().to_vec(),
             LINES.trim_end().as_bytes().to_vec(),
@@ -260,6 +265,15 @@ mod tests {
             assert_eq!(all(&bytes), read, "{:?}", String::from_utf8_lossy(&bytes));
         }
         assert!(matches!(&all(b"")[..], [warning] if warning.contains("the input is empty")));
+    }
+
+    #[test]
+    fn utf16_without_a_byte_order_mark_is_rejected() {
+        for unit in [u16::to_le_bytes, u16::to_be_bytes] {
+            let read = all(&LINES.encode_utf16().flat_map(unit).collect::<Vec<u8>>());
+            assert!(read[0].starts_with("line 1: "), "{read:?}");
+            assert!(read.iter().all(|issue| issue.contains("UTF-16")), "{read:?}");
+        }
     }
 
     const EXPORT: &str = r#"{"type":"begin","format":1}

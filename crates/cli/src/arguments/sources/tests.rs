@@ -74,7 +74,7 @@ fn every_encoding_line_ending_and_syntax_gives_the_same_options() {
     for text in [plain, toml] {
         let marked = format!("\u{feff}{}", text.replace('\n', "\r\n"));
         files.push(marked.encode_utf16().flat_map(u16::to_le_bytes).collect());
-        files.push(text.encode_utf16().flat_map(u16::to_be_bytes).collect());
+        files.push(format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_be_bytes).collect());
         let cr = text.replace('\n', "\r");
         files.extend([text.to_owned(), marked, format!("{cr}\n"), cr].map(String::into_bytes));
     }
@@ -102,6 +102,7 @@ fn an_invalid_or_ambiguous_line_is_an_error_with_file_and_line() {
         ("replicas = 3", "already set in"),
         ("allow-faults = maybe", "true or false"),
         ("[quartet]", "sections"),
+        ("#\0 \0a\0", "UTF-16"),
         ("join = a:1, b", "has no port"),
         ("join =", "at least one address"),
         ("join = [\"a:1\", 2]", "must be a string"),
@@ -124,6 +125,9 @@ fn an_invalid_or_ambiguous_line_is_an_error_with_file_and_line() {
     assert!(
         started(b"\ndata = K\xf6ln", &[], &[]).expect_err("Latin-1").contains("line 2: the value is not")
     );
+    let unmarked: Vec<u8> = "data = d".encode_utf16().flat_map(u16::to_be_bytes).collect();
+    let error = started(&unmarked, &[], &[]).expect_err("no byte order mark");
+    assert!(error.contains("line 1: ") && error.contains("UTF-16"), "{error}");
     assert!(started(b"data = ~/d", &[], &[]).expect_err("no home").contains("HOME"));
     assert!(!read("join = redis://ann:se,same@h:1").expect_err("a URL").contains("ann:se"));
     let sources = read("\nshards = 0").expect("a number").sources;

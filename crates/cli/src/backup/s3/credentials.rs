@@ -10,6 +10,7 @@ use super::profiles;
 use super::proxy::Proxies;
 use super::roles::{Container, WebIdentity};
 use console::terminal::exit::Failure;
+use console::terminal::text;
 use rusty_s3::Credentials;
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -143,11 +144,13 @@ pub(super) fn shared_file(setting: &impl Fn(&str) -> Option<String>) -> Option<P
 
 /// The text of a file with secrets, without white space at its ends.
 pub(super) fn read_secret(path: &Path, what: &str) -> Result<String, Failure> {
-    let mut text = String::new();
+    let cannot_read =
+        |why: String| Failure::bad_input(format!("cannot read the {what} {}: {why}", path.display()));
+    let mut bytes = Vec::new();
     std::fs::File::open(path)
-        .and_then(|file| file.take(MAX_FILE_BYTES).read_to_string(&mut text))
-        .map_err(|error| Failure::bad_input(format!("cannot read the {what} {}: {error}", path.display())))?;
-    Ok(text.trim_start_matches('\u{feff}').trim().to_owned())
+        .and_then(|file| file.take(MAX_FILE_BYTES).read_to_end(&mut bytes))
+        .map_err(|error| cannot_read(error.to_string()))?;
+    Ok(text::text(&bytes).map_err(cannot_read)?.trim().to_owned())
 }
 
 fn of_profile(path: &Path, profile: &str) -> Result<Credentials, Failure> {
@@ -160,4 +163,24 @@ fn of_profile(path: &Path, profile: &str) -> Result<Credentials, Failure> {
         )));
     };
     Ok(credentials(key, secret, value("aws_session_token")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_credentials_file_in_utf16_needs_a_byte_order_mark() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let read = |mark: &str| {
+            let text =
+                format!("{mark}[default]\r\naws_access_key_id = id\r\naws_secret_access_key = sesame\r\n");
+            let bytes: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+            std::fs::write(file.path(), bytes).unwrap();
+            of_profile(file.path(), "default")
+        };
+        assert_eq!(read("\u{feff}").unwrap(), Credentials::new("id", "sesame"));
+        let error = read("").unwrap_err().message.unwrap();
+        assert!(error.contains("line 1 ") && error.contains("UTF-16"), "{error}");
+    }
 }
