@@ -8,10 +8,10 @@
 //! iteration reads at least one byte, so a false count ends with the input.
 
 use super::Unreadable;
-use super::half::Half;
 use super::shared_strings::{DEFINITION, REFERENCE, SharedStrings};
 use super::text::BoundedText;
 use super::typed_array::Element;
+use half::f16;
 use minicbor::Decoder;
 use minicbor::data::Type;
 use proto::json::Number;
@@ -92,14 +92,14 @@ impl Converter<'_> {
         self.text.push_string(string)
     }
 
-    /// The decoder reads these only with a further dependency.
+    /// The decoder's own conversion depends on the CPU's features, and `to_f64_const` does not.
     fn half_float(&mut self) -> Result<(), Unreadable> {
         let at = self.input.position();
         let Some(&[_, high, low]) = self.input.input().get(at..at + 3) else {
             return Err(minicbor::decode::Error::end_of_input().into());
         };
         self.input.set_position(at + 3);
-        self.text.push_number(Number::Float(Half::Binary16.exact(u16::from_be_bytes([high, low]))))
+        self.text.push_number(Number::Float(f16::from_be_bytes([high, low]).to_f64_const()))
     }
 
     fn array(&mut self, depth: usize) -> Result<(), Unreadable> {
@@ -207,6 +207,35 @@ mod tests {
             ("d856 48 9a9999999999b93f", "[0.1]"),
             ("da00010000 44 cd3d 4940", "[0.10009765625,3.140625]"),
         ]);
+    }
+
+    /// Replicas store this text after `RESTORE`, so no release or CPU may change it.
+    #[test]
+    fn the_text_of_every_float_of_16_bits_is_fixed() {
+        let mut sums = [0; 3];
+        for bits in 0..=u16::MAX {
+            let swapped = bits.swap_bytes();
+            let forms = [
+                format!("f9 {bits:04x}"),
+                format!("d854 42 {swapped:04x}"),
+                format!("da00010000 42 {swapped:04x}"),
+            ];
+            for (sum, hex) in sums.iter_mut().zip(forms) {
+                *sum = crate::input::crc(*sum, &json_of_cbor(&bytes(&hex)).expect(&hex));
+            }
+        }
+        assert_eq!(sums, [0x956e_d4fe_a773_bb00, 0x23f2_8e44_277e_4ad3, 0x84d2_8cc6_8a88_87cc]);
+    }
+
+    #[test]
+    fn the_edges_of_binary16_have_their_values() {
+        let element = Element::of_tag(84).unwrap();
+        let values = [0x0001_u16, 0x0400, 0x3c01, 0x7bff, 0xfc00]
+            .map(|bits| element.number(&bits.to_le_bytes()).to_f64());
+        assert_eq!(
+            values,
+            [1.0 / 16_777_216.0, 1.0 / 16_384.0, 1025.0 / 1024.0, 65_504.0, f64::NEG_INFINITY]
+        );
     }
 
     #[test]

@@ -6,13 +6,12 @@
 //! |---|---|---|
 //! | 2 | early releases of the module | JSON text, followed by the fields of a former index |
 //! | 3 | Redis up to 8.6, Valkey, Quartet | JSON text |
-//! | 4 | Redis 8.8 to 8.12 | `cbor`, with `typed_array`s, whose floats may be `half` floats |
+//! | 4 | Redis 8.8 to 8.12 | `cbor`, with `typed_array`s, whose floats may have 16 bits |
 //! | 5 | the module's development after 8.12 | the same, with `shared_strings` |
 //!
 //! CBOR is converted to `text` as it is read.
 
 mod cbor;
-mod half;
 mod shared_strings;
 mod text;
 mod typed_array;

@@ -4,7 +4,7 @@
 //! little-endian order. A double holds each float exactly. Redis prints fewer digits, such as
 //! `250.3` for 250.25 in 16 bits, but computes and compares with the exact value.
 
-use super::half::Half;
+use half::{bf16, f16};
 use proto::json::Number;
 
 /// The type of an array's elements.
@@ -14,7 +14,10 @@ pub(super) enum Element {
     Unsigned(usize),
     /// An integer of this many bytes, in two's complement.
     Signed(usize),
-    Half(Half),
+    /// The 16 bits of IEEE 754, with five bits of exponent.
+    Binary16,
+    /// The upper half of a float of 32 bits.
+    Bfloat16,
     Single,
     Double,
 }
@@ -31,11 +34,11 @@ impl Element {
             77 => Element::Signed(2),
             78 => Element::Signed(4),
             79 => Element::Signed(8),
-            84 => Element::Half(Half::Binary16),
+            84 => Element::Binary16,
             85 => Element::Single,
             86 => Element::Double,
             // The RFC has no tag for this type, so Redis uses a private one.
-            65_536 => Element::Half(Half::Bfloat16),
+            65_536 => Element::Bfloat16,
             _ => return None,
         })
     }
@@ -44,7 +47,7 @@ impl Element {
     pub(super) fn bytes(self) -> usize {
         match self {
             Element::Unsigned(bytes) | Element::Signed(bytes) => bytes,
-            Element::Half(_) => 2,
+            Element::Binary16 | Element::Bfloat16 => 2,
             Element::Single => 4,
             Element::Double => 8,
         }
@@ -59,7 +62,8 @@ impl Element {
                 let unused_bits = 64 - 8 * bytes;
                 Number::Integer(((bits << unused_bits).cast_signed() >> unused_bits).into())
             }
-            Element::Half(format) => Number::Float(format.exact(bits as u16)),
+            Element::Binary16 => Number::Float(f16::from_bits(bits as u16).to_f64_const()),
+            Element::Bfloat16 => Number::Float(bf16::from_bits(bits as u16).to_f64_const()),
             Element::Single => Number::Float(f32::from_bits(bits as u32).into()),
             Element::Double => Number::Float(f64::from_bits(bits)),
         }
