@@ -4,7 +4,7 @@
 //! field to the newest. An index is one byte for up to 256 fields, and otherwise a u16 le. The
 //! digest of the hash covers these bytes, so they must not change.
 
-use super::either::Either;
+use either::Either;
 use proto::limits::MAX_ORDERED_FIELDS;
 use std::ops::Range;
 use xxhash_rust::xxh3::xxh3_128;
@@ -35,9 +35,9 @@ impl<'a> InsertionOrder<'a> {
     /// The indexes of the fields, oldest first.
     pub(super) fn indexes(self) -> impl Iterator<Item = usize> + use<'a> {
         if self.is_narrow() {
-            Either::Packed(self.0.iter().map(|index| usize::from(*index)))
+            Either::Left(self.0.iter().map(|index| usize::from(*index)))
         } else {
-            Either::Unpacked(self.0.as_chunks().0.iter().map(|index| usize::from(u16::from_le_bytes(*index))))
+            Either::Right(self.0.as_chunks().0.iter().map(|index| usize::from(u16::from_le_bytes(*index))))
         }
     }
 

@@ -7,11 +7,11 @@ use super::allocation::block_bytes;
 use super::blob::Blob;
 use super::cell::{Cell, Cells};
 use super::compaction::Effort;
-use super::either::Either;
 use super::fingerprint::{Fingerprint, Run};
 use super::piece::Piece;
 use super::rope::{LEAF_BYTES, LEAF_ITEMS, Leaf, MAX_PACKED_BYTES, Totals, is_small, splice};
 use super::weight;
+use either::Either;
 use std::iter::Map;
 use std::ops::Range;
 
@@ -163,8 +163,8 @@ impl Leaf for ListLeaf {
 
     fn items_from(&self, index: usize) -> Self::Items<'_> {
         match &self.content {
-            Content::Packed(bytes) => Either::Packed(Cells(bytes).after(index).map(Cell::piece as _)),
-            Content::Long(element) => Either::Unpacked((index == 0).then(|| element.into()).into_iter()),
+            Content::Packed(bytes) => Either::Left(Cells(bytes).after(index).map(Cell::piece as _)),
+            Content::Long(element) => Either::Right((index == 0).then(|| element.into()).into_iter()),
         }
     }
 

@@ -30,7 +30,6 @@ mod copies;
 mod cursor;
 mod databases;
 mod document;
-mod either;
 mod element_tree;
 mod elements;
 mod expiries;

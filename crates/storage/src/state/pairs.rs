@@ -6,7 +6,6 @@
 use super::allocation;
 use super::cell::Cell;
 use super::compaction::Effort;
-use super::either::Either;
 use super::element_tree::ElementTree;
 use super::elements::{Element, Pair, scan_step};
 use super::insertion_order::InsertionOrder;
@@ -14,6 +13,7 @@ use super::lazy_free::IncrementalFree;
 use super::packed::{MAX_ROWS, Packed, Row, Totals, has_shrunk};
 use super::piece::Piece;
 use super::slot::position_of;
+use either::Either;
 use std::sync::Arc;
 
 impl Pair<'_> {
@@ -131,25 +131,25 @@ impl<E: Element> Pairs<E> {
     /// The elements from an index on.
     pub(super) fn iter_from(&self, index: usize) -> impl Iterator<Item = Pair<'_>> {
         match self {
-            Pairs::Packed(packed) => Either::Packed(packed.rows().after(index).map(Pair::of)),
-            Pairs::Tree(tree) => Either::Unpacked(tree.iter_from(index)),
+            Pairs::Packed(packed) => Either::Left(packed.rows().after(index).map(Pair::of)),
+            Pairs::Tree(tree) => Either::Right(tree.iter_from(index)),
         }
     }
 
     /// Like [`Pairs::iter_from`], but in the insertion order if there is one.
     pub(super) fn listed_from(&self, index: usize) -> impl Iterator<Item = Pair<'_>> {
-        let Some(order) = self.insertion_order() else { return Either::Unpacked(self.iter_from(index)) };
+        let Some(order) = self.insertion_order() else { return Either::Right(self.iter_from(index)) };
         let indexes = order.indexes().skip(index);
-        Either::Packed(match self {
+        Either::Left(match self {
             // Rows are half the size of pairs, which may hold digits.
             Pairs::Packed(packed) => {
                 let mut rows = Vec::with_capacity(packed.len());
                 rows.extend(packed.rows());
-                Either::Packed(indexes.map(move |index| Pair::of(rows[index])))
+                Either::Left(indexes.map(move |index| Pair::of(rows[index])))
             }
             Pairs::Tree(tree) => {
                 let all: Vec<Pair<'_>> = tree.iter_from(0).collect();
-                Either::Unpacked(indexes.map(move |index| all[index]))
+                Either::Right(indexes.map(move |index| all[index]))
             }
         })
     }

@@ -5,7 +5,6 @@
 
 use super::allocation::Sizes;
 use super::compaction::{Effort, Place};
-use super::either::Either;
 use super::item::{Item, ItemRef};
 use super::item_pages::{self, Held, ItemPages};
 use super::main_keys::MainKeys;
@@ -13,6 +12,7 @@ use super::page_tree::Pages;
 use super::prefetch::hint;
 use super::value::Value;
 use super::{keys_at, weight};
+use either::Either;
 use proto::database::Database;
 use proto::hlc::Timestamp;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
@@ -266,9 +266,9 @@ impl SlotState {
     ) -> impl Iterator<Item = (&[u8], ItemRef<'_>)> {
         match self.main_keys.as_ref() {
             Some(index) if database == Some(Database::MAIN) => {
-                Either::Packed(index.iter_from(position).flat_map(|at| keys_at(self, at)))
+                Either::Left(index.iter_from(position).flat_map(|at| keys_at(self, at)))
             }
-            _ => Either::Unpacked(self.items_from(position)),
+            _ => Either::Right(self.items_from(position)),
         }
     }
 

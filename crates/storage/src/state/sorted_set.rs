@@ -9,7 +9,6 @@
 use super::allocation;
 use super::cell::Cell;
 use super::compaction::Effort;
-use super::either::Either;
 use super::elements::{Scored, scan_step};
 use super::lazy_free::IncrementalFree;
 use super::packed::{MAX_ROWS, Packed, Row, Totals, has_shrunk};
@@ -17,6 +16,7 @@ use super::piece::Piece;
 use super::slot::position_of;
 use super::sorted_tree::SortedTree;
 use super::weight;
+use either::Either;
 use proto::score::Score;
 use std::ops::Range;
 use std::sync::Arc;
@@ -145,9 +145,9 @@ impl SortedSet {
             Form::Packed(packed) => {
                 let mut members = Vec::with_capacity(ranks.len().min(packed.len()));
                 members.extend(packed.rows().after(ranks.start).take(ranks.len()).map(Ranked::of_row));
-                Either::Packed(members.into_iter())
+                Either::Left(members.into_iter())
             }
-            Form::Tree(tree) => Either::Unpacked(tree.range(ranks)),
+            Form::Tree(tree) => Either::Right(tree.range(ranks)),
         }
     }
 
@@ -176,9 +176,9 @@ impl SortedSet {
     pub fn scanned_from(&self, index: usize) -> impl Iterator<Item = Ranked<'_>> {
         match &self.0 {
             Form::Packed(packed) => {
-                Either::Packed(by_position(packed).into_iter().skip(index).map(|(_, it)| it))
+                Either::Left(by_position(packed).into_iter().skip(index).map(|(_, it)| it))
             }
-            Form::Tree(tree) => Either::Unpacked(tree.scanned_from(index)),
+            Form::Tree(tree) => Either::Right(tree.scanned_from(index)),
         }
     }
 

@@ -2,11 +2,11 @@
 
 use super::blob::Blob;
 use super::cell::{Cell, Cells};
-use super::either::Either;
 use super::item_encoding::put_piece;
 use super::piece::Piece;
 use super::weight;
 use bytes::{BufMut, BytesMut};
+use either::Either;
 use proto::stream_id::StreamId;
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -65,11 +65,11 @@ impl<'a> EntryView<'a> {
     pub fn pieces(self) -> impl Iterator<Item = Piece<'a>> {
         match self.form {
             Form::Packed { names, values } => {
-                Either::Packed(names.zip(values).flat_map(<[Cell<'a>; 2]>::from).map(Cell::piece))
+                Either::Left(names.zip(values).flat_map(<[Cell<'a>; 2]>::from).map(Cell::piece))
             }
             Form::Whole(content) => {
                 let mut rest = content.as_slice();
-                Either::Unpacked(std::iter::from_fn(move || {
+                Either::Right(std::iter::from_fn(move || {
                     let (length, behind) = rest.split_first_chunk::<4>()?;
                     let (piece, behind) = behind.split_at_checked(u32::from_le_bytes(*length) as usize)?;
                     rest = behind;

@@ -14,9 +14,9 @@
 use super::allocation::block_bytes;
 use super::cell::{Cell, Cells};
 use super::compaction::Effort;
-use super::either::Either;
 use super::rope::{Digest, LEAF_BYTES, LEAF_ITEMS, Leaf, MAX_PACKED_BYTES, Totals, is_small, splice};
 use super::stream_entry::{Entry, EntryView};
+use either::Either;
 use proto::stream_id::StreamId;
 use std::num::NonZeroU16;
 use std::ops::Range;
@@ -265,11 +265,11 @@ impl Leaf for StreamLeaf {
 
     fn items_from(&self, index: usize) -> Self::Items<'_> {
         match &self.content {
-            Content::Packed(bytes) => Either::Packed(match self.newest {
+            Content::Packed(bytes) => Either::Left(match self.newest {
                 Some(newest) if index + 1 == self.len as usize => Entries::of(bytes).newest(newest),
                 _ => Entries::of(bytes).after(index),
             }),
-            Content::Whole(entry) => Either::Unpacked((index == 0).then(|| entry.view()).into_iter()),
+            Content::Whole(entry) => Either::Right((index == 0).then(|| entry.view()).into_iter()),
         }
     }
 

@@ -12,10 +12,10 @@ use super::allocation::{self, block_bytes};
 use super::blob::Blob;
 use super::chunks::{CHUNK_BYTES, Chunks, hash_of};
 use super::compaction::Effort;
-use super::either::Either;
 use super::lazy_free::IncrementalFree;
 use super::weight;
 use bytes::Bytes;
+use either::Either;
 use proto::limits::{MAX_LARGE_VALUE_BYTES, MAX_VALUE_BYTES};
 use std::borrow::Cow;
 use std::fmt;
@@ -367,8 +367,8 @@ impl<'a> TextRef<'a> {
     /// The chunks with their indexes, from this index on. Chunks of zeros may be left out.
     pub fn chunks_from(self, index: usize) -> impl Iterator<Item = (usize, &'a [u8])> {
         match self.content() {
-            Ok(bytes) => Either::Packed(bytes.chunks(CHUNK_BYTES).enumerate().skip(index)),
-            Err(chunks) => Either::Unpacked(chunks.iter_from(chunks.stored_before(index))),
+            Ok(bytes) => Either::Left(bytes.chunks(CHUNK_BYTES).enumerate().skip(index)),
+            Err(chunks) => Either::Right(chunks.iter_from(chunks.stored_before(index))),
         }
     }
 
@@ -377,9 +377,9 @@ impl<'a> TextRef<'a> {
         let start = range.start;
         let end = range.end.min(self.len());
         let all = match self.content() {
-            Ok(bytes) => Either::Packed(std::iter::once((0, bytes))),
+            Ok(bytes) => Either::Left(std::iter::once((0, bytes))),
             Err(_) => {
-                Either::Unpacked(self.chunks_from(start / CHUNK_BYTES).map(|(at, it)| (at * CHUNK_BYTES, it)))
+                Either::Right(self.chunks_from(start / CHUNK_BYTES).map(|(at, it)| (at * CHUNK_BYTES, it)))
             }
         };
         all.take_while(move |(offset, _)| start.max(*offset) < end).map(move |(offset, bytes)| {
