@@ -230,11 +230,6 @@ impl NodeLimits {
         self.is_paused && self.learners.contains(id)
     }
 
-    /// This node.
-    pub fn me(&self) -> NodeId {
-        self.me
-    }
-
     pub fn has_reported(&self, node: NodeId) -> bool {
         self.nodes.get(&node).is_some_and(|node| node.has_reported)
     }
