@@ -23,7 +23,7 @@ KERNEL_PARTS = {
 OWN_PARTS = {
     "consensus: the Raft library and its adapter": r"/raft-|consensus/src/",
     "applying, on three nodes": r"storage/src/state|(shard|datatypes)/src/",
-    "encoding and decoding": r"/postcard-|/crc32c-|proto/src/(frame|peer|log_entry|encoding)",
+    "encoding and decoding": r"/postcard-|/crc32c-|proto/src/(peer|log/entry|encoding)",
     "WAL records": r"storage/src/log",
     "the Redis frontend": r"server/src/(front(end)?s/)?resp|proto/src/(resp|commands)",
     "coordinator, groups, outbox": r"(node|coordinator|group|worker|weak|sequencer|maps)/src/",

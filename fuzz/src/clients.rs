@@ -4,12 +4,12 @@
 use bytes::{BufMut, Bytes, BytesMut};
 use proto::commands::parse_request;
 use proto::ids::ClusterId;
-use proto::reply::Reply;
+use proto::request::session::{Session, TokenKey};
+use proto::request::superseded::Superseded;
 use proto::resp::{
     ReplyDecoder, RequestDecoder, Version, decode_reply_exact, encode_for_peer, encode_to_bytes,
 };
-use proto::session::{Session, TokenKey};
-use proto::superseded::Superseded;
+use proto::values::reply::Reply;
 use quartet_client::core::Core;
 
 /// All requests that come out of the decoder, and its error if there is one.

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::ids::{ClusterId, GroupId, Incarnation, LogIndex, NodeId, ReplicaId, Term};
 use proto::peer::{ConsensusEntry, EntryKind, SnapshotPoint};
-use proto::slots::slot_of;
+use proto::values::slots::slot_of;
 use std::sync::{Arc, OnceLock};
 use storage::disk::{Disk, run};
 use storage::identity::{self, IDENTITY_FILE, Identity};
@@ -141,12 +141,12 @@ pub fn archive_objects(bytes: &[u8]) {
 
 /// Such an object, without its checksum.
 pub(crate) fn valid_archive_object() -> Vec<u8> {
-    let end = proto::archive::LogPosition { index: LogIndex(9), last: Timestamp(5) };
+    let end = proto::status::archive::LogPosition { index: LogIndex(9), last: Timestamp(5) };
     let entries = vec![vec![7; 100].into(), Default::default()];
     let mut builder = server::backup::archive::ObjectBuilder::default();
     builder.add(
         proto::ids::ShardId(1),
-        &proto::archive::LogPage { entries, end, safe_time: end.last, flushes: vec![end.last] },
+        &proto::status::archive::LogPage { entries, end, safe_time: end.last, flushes: vec![end.last] },
     );
     let bytes = builder.finish("cluster".to_owned(), end.last).encode();
     bytes[..bytes.len() - size_of::<u128>()].to_vec()

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use checker::{Scope, SearchLimits, ShrinkLimits, check_history, counterexamples, parse_history, to_svg};
 use proto::acl::{User, file};
 use proto::commands::resolve;
-use proto::database::Database;
+use proto::values::database::Database;
 
 /// An arbitrary history. The checker may find it malformed, inconclusive or in violation. The
 /// report is deterministic, and records round-trip.

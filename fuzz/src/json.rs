@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 use proto::hlc::Timestamp;
-use proto::json::{JsonError, Path, normalize};
 use proto::ops::Step;
-use proto::reply::Reply;
+use proto::values::json::{JsonError, Path, normalize};
+use proto::values::reply::Reply;
 use serde_json::Value;
 use storage::state::{Document, Item, ShardState};
 

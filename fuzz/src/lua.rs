@@ -2,12 +2,12 @@
 //! every input compiles, and many loop, recurse or grow without end.
 
 use bytes::Bytes;
-use proto::database::Database;
 use proto::limits::{MAX_SCRIPT_REPLY_BYTES, MIN_SCRIPT_BUDGET};
-use proto::reply::Reply;
+use proto::request::script::{Budget, Data, Exceeded, Interpreter, Script};
 use proto::resp::Version;
 use proto::resp::{decode_reply_exact, encode_for_peer};
-use proto::script::{Budget, Data, Exceeded, Interpreter, Script};
+use proto::values::database::Database;
+use proto::values::reply::Reply;
 use scripts::LuaScripts;
 
 /// Deeper productions are replaced by the first one of their kind, which is a terminal.

@@ -4,10 +4,10 @@
 use crate::cluster::Cluster;
 use bytes::Bytes;
 use metadata::bootstrap::{BOOTSTRAP_VERSION, BootstrapMessage};
-use proto::frame::{Frame, FrameError, HEADER_BYTES};
 use proto::ids::NodeId;
-use proto::log_entry::LogEntry;
-use proto::versions::Versions;
+use proto::log::entry::LogEntry;
+use proto::peer::frame::{Frame, FrameError, HEADER_BYTES};
+use proto::peer::versions::Versions;
 use storage::log::SegmentSizes;
 use worker::io::Input;
 

@@ -10,7 +10,7 @@
 //!
 //! Not here: the consequences of a fate (`committed`, `tentative`).
 
-use proto::printable::escape;
+use proto::values::printable::escape;
 use std::fmt;
 
 use serde_json::{Map, Value};

@@ -10,7 +10,7 @@
 //!
 //! Not here: the meaning of operations (`register`), and reading files.
 
-use proto::printable::escape;
+use proto::values::printable::escape;
 use std::collections::BTreeMap;
 use std::fmt;
 

@@ -7,7 +7,7 @@
 //!
 //! Not here: order and time (`linearizable`, `search`), and expiry. Keys in a history have no TTL.
 
-use proto::printable::escape;
+use proto::values::printable::escape;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;

@@ -9,7 +9,7 @@
 //! Invariants: a host's own component starts at 1 and increases by one per event. The clock of a
 //! receive event is at least that of its send event in every component.
 
-use proto::printable::escape;
+use proto::values::printable::escape;
 use std::collections::BTreeMap;
 use std::fmt::{self, Write};
 

@@ -7,7 +7,7 @@
 //! Not here: the exit codes of commands. [`Class`] suggests codes, and the command line chooses its
 //! own.
 
-use proto::printable::escape;
+use proto::values::printable::escape;
 use std::fmt;
 
 use crate::level::Level;

@@ -9,7 +9,7 @@ use console::connect::secret::{
 use console::terminal::exit::{Exit, Failure};
 use console::terminal::output;
 use metadata::Address;
-use proto::versions::Versions;
+use proto::peer::versions::Versions;
 use server::config::{ClientAuth, Config, TlsFiles, TlsMode};
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;

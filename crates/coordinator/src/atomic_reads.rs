@@ -28,13 +28,13 @@ use instruments::marks::{Mark, reached};
 use instruments::{Planted, impossible};
 use maps::{GroupMap, GroupSet};
 use metadata::routing::Routing;
-use proto::command::{Command, Request};
 use proto::hlc::Timestamp;
 use proto::ids::{ConnectionId, CoordinatorId, GroupId, NodeId, RequestId};
-use proto::level::Level;
-use proto::outcome::Achieved;
+use proto::log::tentative::Dots;
 use proto::peer::{BundleKind, BundleReply, ReadBundle, ReadRequirement};
-use proto::tentative::Dots;
+use proto::request::command::{Command, Request};
+use proto::request::level::Level;
+use proto::request::outcome::Achieved;
 use std::collections::BTreeSet;
 use worker::network::Outbox;
 

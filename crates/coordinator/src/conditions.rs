@@ -15,13 +15,13 @@ use crate::life_cycle::ending::Ending;
 use crate::life_cycle::{Reason, Record};
 use instruments::Planted;
 use metadata::routing::Routing;
-use proto::command::InSession;
-use proto::error::{ErrorKind, Failure};
 use proto::hlc::Timestamp;
 use proto::ids::{ConnectionId, NodeId};
-use proto::level::Level;
-use proto::session::{Session, stranded_message};
-use proto::tentative::Watermark;
+use proto::log::tentative::Watermark;
+use proto::request::command::InSession;
+use proto::request::error::{ErrorKind, Failure};
+use proto::request::level::Level;
+use proto::request::session::{Session, stranded_message};
 use worker::time::Excused;
 
 /// The latest reports.

@@ -40,10 +40,10 @@ use crate::script_order::ScriptsInFlight;
 use crate::tasks::wait_command::ConnectionWrites;
 use proto::hlc::Timestamp;
 use proto::ids::GroupId;
-use proto::level::Level;
-use proto::returned::Series;
-use proto::sequencer::SEQUENCER_CHANNEL;
-use proto::session::Session;
+use proto::peer::sequencer::SEQUENCER_CHANNEL;
+use proto::request::level::Level;
+use proto::request::returned::Series;
+use proto::request::session::Session;
 use smallvec::SmallVec;
 use std::collections::VecDeque;
 

@@ -9,7 +9,7 @@ use crate::life_cycle::attempt::{PartId, PartOperation};
 use crate::life_cycle::{Reason, Record, RecordId, State, Task, Wakeup};
 use maps::IdMap;
 use proto::ids::ConnectionId;
-use proto::sequencer::SEQUENCER_CHANNEL;
+use proto::peer::sequencer::SEQUENCER_CHANNEL;
 
 impl Coordinator {
     /// Panics if an invariant does not hold.

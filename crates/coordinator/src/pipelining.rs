@@ -24,12 +24,12 @@ use crate::transactions::cross_shard;
 use crate::transactions::script_paths::ScriptHash;
 use instruments::Planted;
 use instruments::marks::{Mark, reached};
-use proto::command::{Command, InSession};
 use proto::ids::GroupId;
-use proto::log_entry::EntryAction;
+use proto::log::entry::EntryAction;
 use proto::ops::{KeyRead, Read, has_keys, keys_of_step, keys_of_write};
-use proto::returned::Series;
-use proto::sequencer::CrossShardRequest;
+use proto::peer::sequencer::CrossShardRequest;
+use proto::request::command::{Command, InSession};
+use proto::request::returned::Series;
 
 /// After this many requests in a row that joined without needing the sequencer themselves, the next
 /// one waits instead. The connection then returns to the direct path.

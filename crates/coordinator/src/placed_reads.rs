@@ -18,11 +18,11 @@ use crate::life_cycle::attempt::{PartId, PartOperation};
 use crate::plan::Gather;
 use instruments::impossible;
 use instruments::marks::{Mark, reached};
-use proto::error::{ErrorKind, Failure};
 use proto::hlc::Timestamp;
 use proto::ids::{ConnectionId, GroupId};
-use proto::log_entry::EntryAction;
-use proto::outcome::Outcome;
+use proto::log::entry::EntryAction;
+use proto::request::error::{ErrorKind, Failure};
+use proto::request::outcome::Outcome;
 
 impl Coordinator {
     /// Before a strong write, moves the reads that wait for an earlier write into the write

@@ -16,18 +16,18 @@ use crate::{Coordinator, placed_reads};
 use instruments::marks::{Mark, reached};
 use instruments::{Planted, impossible};
 use metadata::routing::Routing;
-use proto::error::{ErrorKind, Failure};
 use proto::hlc::Timestamp;
 use proto::ids::{ConnectionId, GroupId, Incarnation, NodeId};
-use proto::level::{Ladder, Level};
+use proto::log::tentative::{Dot, Dots, NOTHING_LOGGED};
 use proto::ops::{Read, keys_of_read};
-use proto::outcome;
-use proto::outcome::{Certificate, Lookups, Outcome, WrittenKey};
+use proto::peer::sequencer::{HOME, SEQUENCER_CHANNEL, SequencerReply};
 use proto::peer::{Awaited, RejectReason, RejectedRequest};
-use proto::returned::ReturnReason;
-use proto::sequencer::{HOME, SEQUENCER_CHANNEL, SequencerReply};
-use proto::session::Session;
-use proto::tentative::{Dot, Dots, NOTHING_LOGGED};
+use proto::request::error::{ErrorKind, Failure};
+use proto::request::level::{Ladder, Level};
+use proto::request::outcome;
+use proto::request::outcome::{Certificate, Lookups, Outcome, WrittenKey};
+use proto::request::returned::ReturnReason;
+use proto::request::session::Session;
 use std::collections::BTreeSet;
 
 /// The shards and keys that the sequencer's reply names as written.

@@ -15,8 +15,8 @@ use crate::life_cycle::attempt::{PartId, PartOperation};
 use crate::plan::Gather;
 use instruments::impossible;
 use proto::ops::{KeyRead, Read};
-use proto::outcome::Outcome;
-use proto::reply::Reply;
+use proto::request::outcome::Outcome;
+use proto::values::reply::Reply;
 
 /// Each round queries at most this multiple of the shards queried so far. If the new shards hold
 /// many keys, most of their replies are wasted.
@@ -81,7 +81,7 @@ pub(crate) fn until_first_failure(mut outcomes: Vec<Outcome>) -> Vec<Outcome> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proto::error::{ErrorKind, Failure};
+    use proto::request::error::{ErrorKind, Failure};
     use worker::combine;
     use worker::outcomes::plain;
 

@@ -4,9 +4,9 @@
 //! it is classified there. Each path then checks the command, and whether it would have to wait.
 
 use metadata::routing::Routing;
-use proto::command::{InSession, Request};
-use proto::level::Level;
 use proto::limits::MAX_DEADLINE_MS;
+use proto::request::command::{InSession, Request};
+use proto::request::level::Level;
 use worker::limits::DEFAULT_DEADLINE_MS;
 
 /// A request with a shorter deadline could miss it before it has a timer. The frontend leaves a

@@ -10,7 +10,7 @@
 use maps::SmallMap;
 use proto::ids::{GroupId, NodeId};
 use proto::limits::MAX_SESSION_DOTS;
-use proto::tentative::{Dot, Dots, Watermark};
+use proto::log::tentative::{Dot, Dots, Watermark};
 
 /// The newest such writes, by shard.
 #[derive(Debug, Default)]

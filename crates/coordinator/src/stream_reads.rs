@@ -13,16 +13,16 @@
 use crate::plan::{Gather, Operation};
 use bytes::Bytes;
 use metadata::routing::Routing;
-use proto::command::Across;
-use proto::database;
-use proto::error::ErrorKind;
 use proto::ids::GroupId;
 use proto::limits::MAX_COLLECTION_REPLY_BYTES;
 use proto::ops::{Read, Step, StreamRead, StreamWrite, Write};
-use proto::outcome::Outcome;
-use proto::reply::Reply;
-use proto::slots::slot_of;
-use proto::stream_id::StreamId;
+use proto::request::command::Across;
+use proto::request::error::ErrorKind;
+use proto::request::outcome::Outcome;
+use proto::values::database;
+use proto::values::reply::Reply;
+use proto::values::slots::slot_of;
+use proto::values::stream_id::StreamId;
 use std::collections::{BTreeMap, BTreeSet};
 use worker::outcomes::plain;
 
@@ -195,7 +195,7 @@ impl Merge {
 mod tests {
     use super::*;
     use crate::plan::gather;
-    use proto::error::Failure;
+    use proto::request::error::Failure;
 
     /// The outcome of reading `a` and `b` if `a` has an entry and the shard of `b` fails.
     fn outcome(delivers: bool, no_ack: bool, kind: ErrorKind) -> Result<Reply, ErrorKind> {

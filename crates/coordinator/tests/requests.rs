@@ -10,19 +10,19 @@ use metadata::address::Address;
 use metadata::bootstrap::{BootstrapNode, BootstrapSet, Pattern};
 use metadata::routing::Routing;
 use metadata::state::MetadataState;
-use proto::error::ErrorKind;
 use proto::hlc::Timestamp;
 use proto::ids::{
     ClusterId, ConnectionId, CoordinatorId, GroupId, Incarnation, NodeId, RequestId, ShardId, Term,
 };
-use proto::level::Level;
+use proto::log::tentative::{Dot, Dots, Origin, Watermark};
 use proto::ops::{KeyRead, Read};
-use proto::outcome::{Certificate, Lookups, Outcome, State};
 use proto::peer::{Message, ReadRequirement, RejectReason, RejectedRequest};
-use proto::reply::Reply;
-use proto::session::{Session, TokenKey};
-use proto::tentative::{Dot, Dots, Origin, Watermark};
+use proto::request::error::ErrorKind;
+use proto::request::level::Level;
+use proto::request::outcome::{Certificate, Lookups, Outcome, State};
+use proto::request::session::{Session, TokenKey};
 use proto::time::{Mono, Now};
+use proto::values::reply::Reply;
 use std::collections::BTreeMap;
 use worker::network::Outbox;
 
@@ -370,7 +370,7 @@ fn a_causal_write_that_was_not_accepted_steps_down_to_eventual() {
     let request = alone.ask("WITH k causal;40ms,eventual DO SET k v");
     let (id, _) = alone.weak()[0].clone();
     alone.messages.clear();
-    let behind = Outcome::Failed(proto::error::Failure::new(ErrorKind::Behind, "too far"));
+    let behind = Outcome::Failed(proto::request::error::Failure::new(ErrorKind::Behind, "too far"));
     alone.coordinator.handle_tentative_reply(ME, START, id, behind, &Session::default(), None);
     alone.pass(41);
     assert_eq!(alone.weak()[0].1, None);

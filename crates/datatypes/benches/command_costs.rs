@@ -7,12 +7,12 @@
 
 use bytes::Bytes;
 use datatypes::{apply, growth, read, script_cost, work};
-use proto::command::Command;
 use proto::commands::{Family, parse, table};
 use proto::hlc::Timestamp;
 use proto::ops::Step;
-use proto::slots::slot_of;
-use proto::versions::Versions;
+use proto::peer::versions::Versions;
+use proto::request::command::Command;
+use proto::values::slots::slot_of;
 use std::hint::black_box;
 use storage::state::ShardState;
 

@@ -21,8 +21,8 @@ use proto::ops::{
     SortedSetRead, SortedSetWrite, Step, StreamRead, StreamWrite, StringRead, StringWrite, Write,
     keys_of_step,
 };
-use proto::reply::Reply;
 use proto::scaling::Limit;
+use proto::values::reply::Reply;
 use storage::state::ShardState;
 
 /// A reply is at most this many times as heavy as the arguments or values that it is made from.

@@ -11,7 +11,7 @@ use crate::report::Report;
 use crate::writer::Writer;
 use proto::hlc::Timestamp;
 use proto::ops::{StringWrite, Write, single_key};
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use storage::state::ShardState;
 
 /// The result of a write.

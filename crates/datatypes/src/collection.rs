@@ -10,11 +10,11 @@
 use crate::limits::{MAX_COMBINED_ELEMENTS, MAX_SCAN_BYTES};
 use crate::report::Event;
 use crate::writer::Writer;
-use proto::glob::Pattern;
 use proto::limits::{MAX_COLLECTION_REPLY_BYTES, MAX_POPPED_BYTES};
 use proto::ops::{ElementScan, SetOperation};
-use proto::reply::Reply;
 use proto::scaling::Limit;
+use proto::values::glob::Pattern;
+use proto::values::reply::Reply;
 use std::borrow::Cow;
 use storage::state::{Collection, Item, ItemRef, Piece, ShardState, Stream};
 

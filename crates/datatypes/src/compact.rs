@@ -53,10 +53,10 @@ pub(crate) fn scan_effort(len: usize, count: u32) -> usize {
 mod tests {
     use crate::{apply, read};
     use bytes::Bytes;
-    use proto::command::Command;
     use proto::hlc::Timestamp;
-    use proto::reply::Reply;
-    use proto::slots::slot_of;
+    use proto::request::command::Command;
+    use proto::values::reply::Reply;
+    use proto::values::slots::slot_of;
     use storage::state::ShardState;
 
     /// The texts in the reply to the last read.

@@ -6,7 +6,7 @@
 use crate::json;
 use bytes::Bytes;
 use proto::ops::Write;
-use proto::score::Score;
+use proto::values::score::Score;
 
 /// The footprint of a write.
 #[derive(Clone, Copy, Debug)]

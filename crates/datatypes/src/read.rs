@@ -2,7 +2,7 @@
 
 use crate::{bitmaps, hashes, json, keys, lists, selections, sets, sorted_sets, streams, strings};
 use proto::ops::Read;
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use storage::state::ShardState;
 
 /// The reply to a read. Times to live count from `now_ms`, which is no earlier than the state's

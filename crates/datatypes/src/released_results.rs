@@ -7,9 +7,9 @@
 use crate::random::SeededRandom;
 use crate::{apply, read};
 use bytes::Bytes;
-use proto::command::Command;
 use proto::hlc::Timestamp;
-use proto::slots::slot_of;
+use proto::request::command::Command;
+use proto::values::slots::slot_of;
 use storage::state::{ShardState, decode_item, encode_item};
 use xxhash_rust::xxh3::Xxh3;
 

@@ -13,7 +13,7 @@ use crate::footprint::{Part, footprint};
 use crate::script_cost::price;
 use crate::work::{Combined, Task, read_task, write_task};
 use proto::ops::{Read, Write};
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use storage::state::ShardState;
 
 /// An element of a list that is compared.

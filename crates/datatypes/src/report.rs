@@ -5,8 +5,8 @@
 
 use crate::{bitmaps, json, keys, selections, sets, sorted_sets};
 use bytes::Bytes;
-use proto::key_events::KeyEvents;
 use proto::ops::Write;
+use proto::request::key_events::KeyEvents;
 use std::collections::BTreeMap;
 use storage::state::ShardState;
 

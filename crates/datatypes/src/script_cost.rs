@@ -1,4 +1,4 @@
-//! The work units that a script pays for a command (`proto::script::Budget`).
+//! The work units that a script pays for a command (`proto::request::script::Budget`).
 //!
 //! The interpreter charges for arguments and replies, which covers every command whose work is
 //! proportional to them. This file prices the work that neither shows, as each type describes it
@@ -18,7 +18,7 @@ use crate::work::{Combined, Task, Until, copied_by_edit, read_task, span, write_
 use bytes::Bytes;
 use proto::limits::MAX_SCAN_COUNT;
 use proto::ops::{SetOperation, SortQuery, Step, Write};
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use storage::state::ShardState;
 
 /// Any write: the leader and every replica apply it once more.

@@ -20,7 +20,6 @@ use crate::strings::content_of;
 use crate::{bitmaps, json, lists, streams};
 use bytes::Bytes;
 use proto::commands::number::MAX_FLOAT_BYTES;
-use proto::database::Database;
 use proto::limits::{
     MAX_COLLECTION_REPLY_BYTES, MAX_COMMAND_WORK, MAX_KEY_BYTES, MAX_POPPED_BYTES, MAX_SCAN_COUNT,
     MAX_STRING_BYTES, MAX_VALUE_BYTES,
@@ -28,8 +27,9 @@ use proto::limits::{
 use proto::ops::{
     BitOperation, BitRange, GeoQuery, RangeQuery, Read, SetOperation, SortQuery, Step, Trim, Write,
 };
-use proto::reply::Reply;
 use proto::scaling::Limit;
+use proto::values::database::Database;
+use proto::values::reply::Reply;
 use storage::state::{CHUNK_BYTES, Hash, ShardState, Stream};
 
 /// An element that is looked up in a collection, or whose distance is computed.

@@ -2,13 +2,13 @@
 
 use bytes::Bytes;
 use datatypes::keys::summary_of;
-use proto::conflict_record::Loss;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex, Term};
-use proto::log_entry::{EntryAction, LogEntry};
-use proto::outcome::Outcome;
-use proto::reply::Reply;
-use proto::tentative::Dot;
+use proto::log::entry::{EntryAction, LogEntry};
+use proto::log::tentative::Dot;
+use proto::request::conflict_record::Loss;
+use proto::request::outcome::Outcome;
+use proto::values::reply::Reply;
 use proto::watch::ItemSummary;
 use proto::wire::Wire;
 use shard::arbitration::Verdict;
@@ -33,7 +33,7 @@ pub struct AppliedEntry {
     pub group: GroupId,
     /// Its index.
     pub index: LogIndex,
-    /// Its position in the run at that index (`proto::entry_run`), from 0.
+    /// Its position in the run at that index (`proto::log::entry_run`), from 0.
     pub offset: u32,
     /// The term of the leader that proposed it.
     pub term: Term,

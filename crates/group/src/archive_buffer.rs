@@ -11,9 +11,9 @@
 
 use crate::limits::{ARCHIVE_LEASE, MAX_ARCHIVE_BUFFER_BYTES, MAX_ARCHIVERS};
 use bytes::Bytes;
-use proto::archive::{ArchiveLease, LogPage, LogPosition};
 use proto::hlc::Timestamp;
 use proto::ids::{LogIndex, ShardId};
+use proto::status::archive::{ArchiveLease, LogPage, LogPosition};
 use proto::time::Mono;
 use shard::StateMachine;
 use std::collections::{BTreeMap, VecDeque};

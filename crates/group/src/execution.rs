@@ -6,9 +6,9 @@
 
 use bytes::Bytes;
 use proto::ids::{CoordinatorId, GroupId};
-use proto::log_entry::ChannelPosition;
-use proto::script::Program;
-use proto::timing::Execution;
+use proto::log::entry::ChannelPosition;
+use proto::request::script::Program;
+use proto::request::timing::Execution;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use worker::event::Event;

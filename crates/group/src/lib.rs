@@ -60,14 +60,14 @@ use crate::reads::leader_reads::{LeaseTerms, RENEWAL_FROM_ROUND_TRIP};
 use crate::snapshot_transfer::{CompleteSnapshot, WantedSnapshot};
 use consensus::{Inadmissible, Replica, View, Work};
 use instruments::Planted;
-use proto::blocking::WaitingStep;
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, GroupId, LogIndex, NodeId, ReplicaId, Term};
+use proto::log::tentative::{Dot, Dots};
+use proto::log::two_phase::TwoPhaseStep;
+use proto::peer::blocking::WaitingStep;
+use proto::peer::subscribers::Publication;
 use proto::peer::{ConsensusKind, ConsensusMessage, Message, RejectReason, SnapshotPoint};
-use proto::subscribers::Publication;
-use proto::tentative::{Dot, Dots};
 use proto::time::{Mono, Now};
-use proto::two_phase::TwoPhaseStep;
 use shard::{Interest, ShardMachine, StateMachine};
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -258,8 +258,8 @@ impl Group {
     }
 
     /// The index and the time of the last applied entry, for an archiver.
-    pub fn log_position(&self) -> proto::archive::LogPosition {
-        proto::archive::LogPosition { index: self.applied.0, last: self.machine.last() }
+    pub fn log_position(&self) -> proto::status::archive::LogPosition {
+        proto::status::archive::LogPosition { index: self.applied.0, last: self.machine.last() }
     }
 
     /// The log position of a snapshot taken now.

@@ -5,8 +5,8 @@
 //! has a name. From then on, the simulator's coverage check fails a batch of runs that never
 //! reaches it.
 
+use proto::peer::sequencer::BatchMessage;
 use proto::peer::{ConsensusKind, ConsensusMessage, Message, ReadRequirement, RejectReason, SnapshotStep};
-use proto::sequencer::BatchMessage;
 
 /// Generates an enum of kinds from the patterns that they match.
 #[macro_export]

@@ -1,6 +1,6 @@
 //! A map from the scopes of watches that finds those of a key without visiting the others.
 
-use proto::database::Database;
+use proto::values::database::Database;
 use proto::watch::Scope;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::collections::BTreeMap;

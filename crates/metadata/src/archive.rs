@@ -59,13 +59,13 @@ impl Expectation {
     }
 
     /// What a status shows at this Unix time.
-    pub fn status(self, now_s: u64) -> Option<proto::archive::ArchiveStatus> {
+    pub fn status(self, now_s: u64) -> Option<proto::status::archive::ArchiveStatus> {
         let restored_age_s = match self {
             Expectation::Off => return None,
             Expectation::Expected => None,
             // A clock that was wrong during the restore must not prolong the first hour.
             Expectation::Restored { at_s } => Some(now_s.abs_diff(at_s)),
         };
-        Some(proto::archive::ArchiveStatus { restored_age_s })
+        Some(proto::status::archive::ArchiveStatus { restored_age_s })
     }
 }

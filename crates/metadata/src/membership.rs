@@ -8,7 +8,7 @@ use crate::placement::{Placement, PlannedReplica, ReplicaSet};
 use crate::state::{Member, Membership, MetadataState};
 use proto::ids::{GroupId, Incarnation, LogIndex, NodeId, ReplicaId, ReplicaNumber};
 use proto::limits::{MAX_NODES, MAX_REPLICAS, MAX_ZONE_BYTES};
-use proto::versions::Versions;
+use proto::peer::versions::Versions;
 use std::collections::BTreeSet;
 
 use ChangeOutcome::{Applied, Rejected, Unchanged};

@@ -11,7 +11,7 @@ use crate::map::{ShardMap, ShardPlacement};
 use crate::placement::{Placement, ReplicaSet};
 use crate::state::{Member, MetadataState};
 use proto::ids::{GroupId, NodeId, ShardId, Slot, Term};
-use proto::versions::Versions;
+use proto::peer::versions::Versions;
 use std::collections::BTreeMap;
 
 /// The routing table of one node.

@@ -13,8 +13,8 @@ use crate::limits::{
 use crate::regions;
 use crate::state::MetadataState;
 use proto::limits::MAX_REPLICAS;
-use proto::migration::{self, Stage};
-use proto::span::DurationFormat;
+use proto::log::migration::{self, Stage};
+use proto::values::span::DurationFormat;
 use std::time::Duration;
 
 /// The number of voting replicas of each shard.
@@ -136,7 +136,7 @@ pub fn change(name: &str, value: &str) -> Result<Change, String> {
 /// It is not a size, or out of range.
 pub fn watch_history(value: &str) -> Result<u64, String> {
     let range = MIN_WATCH_HISTORY_BYTES..=MAX_WATCH_HISTORY_BYTES;
-    proto::eviction::parse_bytes(value).filter(|bytes| range.contains(bytes)).ok_or_else(|| {
+    proto::peer::eviction::parse_bytes(value).filter(|bytes| range.contains(bytes)).ok_or_else(|| {
         let least = MIN_WATCH_HISTORY_BYTES >> 10;
         let most = MAX_WATCH_HISTORY_BYTES >> 20;
         format!("{WATCH_HISTORY} must be a size from {least}kb to {most}mb, such as 16mb")

@@ -19,7 +19,7 @@ use crate::users::Users;
 use bytes::Bytes;
 use proto::ids::{ClusterId, GroupId, Incarnation, NodeId, ReplicaId, ReplicaNumber};
 use proto::limits::{MAX_METADATA_BYTES, MAX_NODES, MAX_REPLICAS, MAX_SETTING_VALUE_BYTES, MAX_ZONE_BYTES};
-use proto::versions::Versions;
+use proto::peer::versions::Versions;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -286,8 +286,8 @@ impl MetadataState {
         if name == PROTOCOL_SETTING && self.protocol() > 13 && value.parse().unwrap_or(0) < self.protocol() {
             return ChangeOutcome::Unchanged;
         }
-        if name == proto::migration::SETTING
-            && !value.parse().is_ok_and(|next| self.migration().precedes(proto::migration::Stage(next)))
+        if name == proto::log::migration::SETTING
+            && !value.parse().is_ok_and(|next| self.migration().precedes(proto::log::migration::Stage(next)))
         {
             return ChangeOutcome::Unchanged;
         }

@@ -11,7 +11,7 @@ use metadata::routing::Routing;
 use metadata::settings;
 use metadata::state::{Change, ChangeOutcome, MetadataState, PROTOCOL_SETTING};
 use proto::ids::{ClusterId, GroupId, LogIndex, NodeId};
-use proto::versions::Versions;
+use proto::peer::versions::Versions;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) fn bootstrap_node(number: u16) -> BootstrapNode {

@@ -8,11 +8,11 @@
 use group::Replicas;
 use group::eviction::Eviction;
 use group::quotas::{QuotaContext, Quotas, budget_bytes};
-use proto::error::ErrorKind;
 use proto::ids::{CoordinatorId, CoreId, NodeId};
-use proto::outcome::Outcome;
+use proto::peer::quota::QuotaUse;
 use proto::peer::{MemoryReport, Message, NodeLimit};
-use proto::quota::QuotaUse;
+use proto::request::error::ErrorKind;
+use proto::request::outcome::Outcome;
 use proto::time::Mono;
 use std::time::Duration;
 use weak::Tentative;

@@ -6,9 +6,9 @@
 //! Invariant: the table has at most one row for each request that is in progress.
 
 use group::unix_time::{Conversion, ReplyTimes};
-use proto::command::Command;
 use proto::ids::{ConnectionId, RequestId};
-use proto::outcome::Outcome;
+use proto::request::command::Command;
+use proto::request::outcome::Outcome;
 use std::collections::BTreeMap;
 use worker::facts::Facts;
 use worker::io::Output;

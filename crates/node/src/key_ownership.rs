@@ -7,12 +7,12 @@
 use bytes::Bytes;
 use group::Replicas;
 use proto::ids::GroupId;
-use proto::log_entry::EntryAction;
+use proto::log::entry::EntryAction;
 use proto::ops::keys_of_step;
 use proto::peer::Message;
-use proto::sequencer::{BatchMessage, CrossShardRequest};
-use proto::shipped::Calls;
-use proto::slots::slot_of;
+use proto::peer::sequencer::{BatchMessage, CrossShardRequest};
+use proto::peer::shipped::Calls;
+use proto::values::slots::slot_of;
 use shard::StateMachine;
 use std::slice::from_ref;
 use worker::facts::Facts;

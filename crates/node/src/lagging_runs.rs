@@ -11,7 +11,7 @@ use group::Group;
 use maps::{GroupMap, GroupSet};
 use proto::hlc::Timestamp;
 use proto::ids::{ConnectionId, GroupId};
-use proto::level::Level;
+use proto::request::level::Level;
 use std::time::Duration;
 use storage::state::KeyPlace;
 

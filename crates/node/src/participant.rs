@@ -11,7 +11,7 @@ use instruments::impossible;
 use maps::{GroupMap, GroupSet, SmallMap};
 use proto::ids::{CoreId, GroupId, NodeId};
 use proto::peer::Message;
-use proto::sequencer::{BatchMessage, HOME};
+use proto::peer::sequencer::{BatchMessage, HOME};
 use proto::time::Mono;
 use sequencer::{KeySource, Sequencer};
 use std::mem::discriminant;

@@ -10,7 +10,7 @@
 use crate::outputs::Outputs;
 use coordinator::Coordinator;
 use proto::ids::{CoreId, NodeId};
-use proto::tentative::Watermark;
+use proto::log::tentative::Watermark;
 use proto::time::{ClockLead, Mono};
 use std::sync::Arc;
 use weak::Tentative;

@@ -4,9 +4,9 @@
 use crate::outputs::Outputs;
 use group::Replicas;
 use group::watch_source::{SourceContext, Sources};
-use proto::database::TAG_BYTES;
 use proto::ids::{CoordinatorId, GroupId};
 use proto::limits::MAX_WATCH_PREFIX_BYTES;
+use proto::values::database::TAG_BYTES;
 use proto::watch::{Pull, PullId};
 use worker::facts::Facts;
 use worker::memory::{Memory, elastic_share};

@@ -5,7 +5,7 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
-use proto::returned::ReturnReason;
+use proto::request::returned::ReturnReason;
 use std::sync::atomic::AtomicU64;
 use worker::status::BatchStats;
 

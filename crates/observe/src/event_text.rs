@@ -3,7 +3,7 @@
 use proto::ids::GroupId;
 use proto::ids::NodeId;
 use proto::peer::SlowCause;
-use proto::printable::escape;
+use proto::values::printable::escape;
 use tracing::Level;
 use worker::event::Event;
 

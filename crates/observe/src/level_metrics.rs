@@ -5,8 +5,8 @@ use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::registry::{Registry, Unit};
-use proto::error::ErrorKind;
-use proto::level::Level;
+use proto::request::error::ErrorKind;
+use proto::request::level::Level;
 
 /// The failures that are not the client's own mistake, with their labels.
 pub const FAILURES: [(ErrorKind, &str); 7] = [

@@ -39,7 +39,7 @@ pub fn to_stderr() {
 }
 
 fn write_field(line: &mut Writer<'_>, field: &Field, value: &dyn fmt::Debug) -> fmt::Result {
-    let text = proto::printable::message(&format!("{value:?}"));
+    let text = proto::values::printable::message(&format!("{value:?}"));
     match field.name() {
         "message" => line.write_str(&text),
         // The source location of a record from the `log` crate.

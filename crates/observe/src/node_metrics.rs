@@ -440,7 +440,7 @@ impl NodeMetrics {
     }
 
     /// Computes the lag of a migration in progress. It grows while nothing is reported.
-    pub fn update_migration_lag(&self, stage: proto::migration::Stage, now_ms: u64) -> Option<u64> {
+    pub fn update_migration_lag(&self, stage: proto::log::migration::Stage, now_ms: u64) -> Option<u64> {
         let lag_ms = stage
             .is_migrating()
             .then(|| now_ms.saturating_sub(self.migrated_ms.get().unsigned_abs().max(stage.0)));

@@ -8,9 +8,9 @@ use crate::metrics::OutcomeClass;
 use prometheus_client::encoding::{EncodeMetric, MetricEncoder, NoLabelSet};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::{MetricType, TypedMetric};
-use proto::error::ErrorKind;
-use proto::level::Level;
-use proto::timing::WaitCause;
+use proto::request::error::ErrorKind;
+use proto::request::level::Level;
+use proto::request::timing::WaitCause;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 

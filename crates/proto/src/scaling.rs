@@ -7,7 +7,7 @@
 //!
 //! Invariant: a release binary has only the real limits, and no code that selects others.
 
-use crate::reply::Reply;
+use crate::values::reply::Reply;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 macro_rules! limits {

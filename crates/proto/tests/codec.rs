@@ -4,10 +4,10 @@
 use bytes::{Bytes, BytesMut};
 use proptest::prelude::*;
 use proto::commands;
-use proto::reply::Reply;
 use proto::resp::{
     ReplyDecoder, RequestDecoder, Version, decode_reply_exact, encode, encode_for_peer, encode_to_bytes,
 };
+use proto::values::reply::Reply;
 
 fn reply() -> impl Strategy<Value = Reply> {
     let leaf = prop_oneof![

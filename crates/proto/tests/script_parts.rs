@@ -4,8 +4,8 @@
 use bytes::Bytes;
 use proto::acl::User;
 use proto::commands::parse;
-use proto::database::Database;
-use proto::script::{Part, Script};
+use proto::request::script::{Part, Script};
+use proto::values::database::Database;
 
 /// The fields of [`script`], in order.
 const SCRIPT_BYTES: &[u8] = b"\x08return 1\x01\x01k\x01\x01a\x00\x01\x07";

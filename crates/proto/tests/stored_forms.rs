@@ -6,28 +6,28 @@
 //! list; the test prints the missing lines.
 
 use bytes::Bytes;
-use proto::batch::{BatchCommit, BatchId, BatchPart, Effect, StagedChunk, StagedValue};
 use proto::commands;
-use proto::database::Database;
-use proto::eviction::Victims;
 use proto::hlc::Timestamp;
 use proto::ids::{ClusterId, CoordinatorId, GroupId, Incarnation, NodeId, ReplicaId};
-use proto::lifetime::{Details, Found, Lifetime, Supplied, ValueCopy};
-use proto::log_entry::{ChannelPosition, ClientRequestId, EntryAction, Fingerprint, LogEntry};
+use proto::log::batch::{BatchCommit, BatchId, BatchPart, Effect, StagedChunk, StagedValue};
+use proto::log::entry::{ChannelPosition, ClientRequestId, EntryAction, Fingerprint, LogEntry};
+use proto::log::lifetime::{Details, Found, Lifetime, Supplied, ValueCopy};
+use proto::log::tentative::{Dot, Dots, Operation, Origin, Watermark};
+use proto::log::two_phase::{Commit, Prepare, TransactionId};
+use proto::log::upload::{UploadId, UploadStep};
 use proto::ops::{
     AddOptions, Aggregate, Combination, Condition, End, ExpireCondition, HashWrite, KeyRead, KeyWrite,
     ListWrite, NameBound, Range, RangeQuery, Read, ScoreBound, ScoreEnd, ScriptResult, SetExpiry,
     SetOperation, SetWrite, SortedSetWrite, Step, StringWrite, Transaction, Watch, Write,
 };
-use proto::outcome::{Certificate, Outcome};
-use proto::reply::Reply;
-use proto::returned::{Return, ReturnReason, Series};
-use proto::score::Score;
-use proto::session::{Session, TokenKey};
-use proto::subscribers::Publication;
-use proto::tentative::{Dot, Dots, Operation, Origin, Watermark};
-use proto::two_phase::{Commit, Prepare, TransactionId};
-use proto::upload::{UploadId, UploadStep};
+use proto::peer::eviction::Victims;
+use proto::peer::subscribers::Publication;
+use proto::request::outcome::{Certificate, Outcome};
+use proto::request::returned::{Return, ReturnReason, Series};
+use proto::request::session::{Session, TokenKey};
+use proto::values::database::Database;
+use proto::values::reply::Reply;
+use proto::values::score::Score;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
@@ -334,7 +334,10 @@ fn samples() -> Vec<(String, LogEntry)> {
                 max_bytes: 9,
             },
         ),
-        ("quota", LogEntry::Quota { proposed, quota: proto::quota::Quota::of_parts([1, 2, 3]), seed: 4 }),
+        (
+            "quota",
+            LogEntry::Quota { proposed, quota: proto::peer::quota::Quota::of_parts([1, 2, 3]), seed: 4 },
+        ),
         (
             "promises",
             LogEntry::Promises {
@@ -345,7 +348,7 @@ fn samples() -> Vec<(String, LogEntry)> {
             },
         ),
         ("left", LogEntry::Left { proposed, origin: Origin::of_data_dir(NodeId(2), 2), since: at(5) }),
-        ("migration", LogEntry::Migration { proposed, stage: proto::migration::Stage(501) }),
+        ("migration", LogEntry::Migration { proposed, stage: proto::log::migration::Stage(501) }),
         ("rules", LogEntry::Rules { proposed, version: 15 }),
         ("hint origins", LogEntry::HintOrigins { proposed, nodes: vec![NodeId(4), NodeId(5)] }),
         ("put document", write(None, EntryAction::Apply(Write::Json(put_document)))),
@@ -393,7 +396,7 @@ fn samples() -> Vec<(String, LogEntry)> {
     all.push(("given up".to_owned(), LogEntry::Decided { proposed, id, committed: None }));
     all.push(("finished".to_owned(), LogEntry::Finished { proposed, ids: vec![id] }));
     for line in ["XTRIM s MAXLEN ~ 3", "XAUTOCLAIM s g c 100 5", "XSETID s 5", "XSETID s 5 ENTRIESADDED 7"] {
-        let mut command = proto::command::Command::of_keys(vec![b("s")], Step::Write(parsed(line)));
+        let mut command = proto::request::command::Command::of_keys(vec![b("s")], Step::Write(parsed(line)));
         command.revise(14);
         let Some(Step::Write(revised)) = command.into_step() else { panic!("{line} is a write") };
         all.push((format!("revised {line}"), write(None, EntryAction::Apply(revised))));
@@ -473,7 +476,7 @@ fn batches(proposed: Timestamp, position: ChannelPosition) -> [(&'static str, Lo
         steps: vec![Step::Write(parsed("INCR n"))],
         chunk: Some(StagedChunk { records: b("records"), is_last: true }),
         may_pass_memory_limit: false,
-        share: proto::batch::Share::WHOLE,
+        share: proto::log::batch::Share::WHOLE,
     };
     let certificate =
         Certificate { version: at(4), as_of: at(9), served_by: NodeId(3), ..Certificate::default() };
@@ -509,10 +512,12 @@ fn writes_with_details(proposed: Timestamp) -> [(&'static str, LogEntry); 4] {
         heard: None,
         renewal: None,
     };
-    let heard =
-        Details { heard: Some(proto::tentative::Heard { time: at(4), is_live: true }), ..Details::default() };
+    let heard = Details {
+        heard: Some(proto::log::tentative::Heard { time: at(4), is_live: true }),
+        ..Details::default()
+    };
     let repeat = Details { is_repeat: true, copy: Some(Supplied::Nothing), ..Details::default() };
-    let parts = Details { renewal: Some(proto::lifetime::Renewal::Conditional), ..heard.clone() };
+    let parts = Details { renewal: Some(proto::log::lifetime::Renewal::Conditional), ..heard.clone() };
     [
         ("tentative with details", full),
         ("tentative repeat", repeat),

@@ -2,21 +2,21 @@
 
 use bytes::Bytes;
 use proptest::prelude::*;
-use proto::command::Command;
-use proto::error::Failure;
-use proto::frame::Frame;
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, GroupId, Incarnation, LogIndex, NodeId, ReplicaId, Term};
-use proto::log_entry::{ChannelPosition, ClientRequestId, EntryAction, Fingerprint, LogEntry};
+use proto::log::entry::{ChannelPosition, ClientRequestId, EntryAction, Fingerprint, LogEntry};
+use proto::log::tentative::{Dot, Dots, Operation, Origin};
 use proto::ops::{Read, Write};
-use proto::outcome::{Certificate, Lookups, Outcome, State};
+use proto::peer::frame::Frame;
+use proto::peer::versions::Versions;
 use proto::peer::{
     BundleKind, BundlePart, BundleReply, ConsensusEntry, ConsensusKind, ConsensusMessage, EntryKind,
     ForwardedWrite, Message, PartResult, ReadBundle, ReadRequirement,
 };
-use proto::reply::Reply;
-use proto::tentative::{Dot, Dots, Operation, Origin};
-use proto::versions::Versions;
+use proto::request::command::Command;
+use proto::request::error::Failure;
+use proto::request::outcome::{Certificate, Lookups, Outcome, State};
+use proto::values::reply::Reply;
 use proto::wire::{Reader, SharedOperation, Wire};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -321,7 +321,7 @@ fn each_forward_of_a_frame_keeps_its_series_and_its_revision_of_the_users() {
         let mut message = forward([number, 1, 1, 1, 1, 1, 1, 1]);
         if let Message::ForwardWrite { forward, .. } = &mut message {
             forward.users_revision = revision;
-            forward.series = proto::returned::Series([0, 1, 1, 0, 4, u32::MAX][number as usize]);
+            forward.series = proto::request::returned::Series([0, 1, 1, 0, 4, u32::MAX][number as usize]);
         }
         message
     };
@@ -333,7 +333,7 @@ fn each_forward_of_a_frame_keeps_its_series_and_its_revision_of_the_users() {
 fn replies_keep_their_execution_times_within_a_run_and_alone() {
     let timed = |(number, (us, met_lock))| {
         let mut message = reply([number, 1, 1, 1, 1, 1, 1, 1]);
-        message.set_executions(|| proto::timing::Execution { us, met_lock });
+        message.set_executions(|| proto::request::timing::Execution { us, met_lock });
         message
     };
     let executions = [(7, false), (0, false), (u32::MAX, true), (0, true)];
@@ -348,11 +348,11 @@ fn consecutive_messages_share_headers_and_frames_without_that_still_decode() {
         let messages: Vec<Message> = (1..4).map(|number| message([number, 1, 1, 1, 1, 1, 1, 1])).collect();
         let plain = postcard::to_vec(&messages).unwrap();
         let shared = frame(Versions::OURS.newest, messages.clone()).encode();
-        assert!(shared.len() - proto::frame::HEADER_BYTES <= plain.len() - 2 * 7);
+        assert!(shared.len() - proto::peer::frame::HEADER_BYTES <= plain.len() - 2 * 7);
 
         // Messages that share no fields decode as well.
         let early = frame(Versions::FIRST, messages);
-        let mut bytes = [&early.encode()[..proto::frame::HEADER_BYTES], &plain].concat();
+        let mut bytes = [&early.encode()[..proto::peer::frame::HEADER_BYTES], &plain].concat();
         bytes[32..36].copy_from_slice(&(plain.len() as u32).to_le_bytes());
         let checksum = crc32c::crc32c_append(crc32c::crc32c(&bytes[..36]), &plain);
         bytes[36..40].copy_from_slice(&checksum.to_le_bytes());

@@ -4,9 +4,9 @@ use crate::error::{Error, ErrorKind};
 use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::ids::NodeId;
-use proto::level::Level;
-use proto::outcome::State;
-use proto::reply::Reply;
+use proto::request::level::Level;
+use proto::request::outcome::State;
+use proto::values::reply::Reply;
 use std::time::Duration;
 
 /// A reply and its metadata.

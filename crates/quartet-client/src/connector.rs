@@ -5,7 +5,7 @@ use crate::core::routing::split;
 use crate::error::Error;
 use bytes::Bytes;
 use percent_encoding::percent_decode_str;
-use proto::printable::redact_url;
+use proto::values::printable::redact_url;
 use std::{fmt, io};
 use tls::ClientTls;
 

@@ -3,7 +3,7 @@
 //! `Unknown` is never merged into another kind: a write that may have been applied must not appear
 //! to have failed.
 
-use proto::printable::escape;
+use proto::values::printable::escape;
 use std::fmt;
 
 /// The category of an [`Error`].

@@ -14,7 +14,7 @@ use crate::operations;
 use crate::options::SetOptions;
 use bytes::Bytes;
 use proto::limits::{MAX_CLOCK_OFFSET_MS, MAX_WATCH_PREFIX_BYTES};
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use std::time::{Duration, Instant};
 
 /// The range of a lock's time to live.

@@ -6,7 +6,7 @@ use crate::core::{Access, Command};
 use crate::error::Error;
 use crate::options::{Condition, SetOptions};
 use bytes::Bytes;
-use proto::slots::slot_of;
+use proto::values::slots::slot_of;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

@@ -18,8 +18,8 @@
 
 use crate::error::Error;
 use proto::limits::{MAX_JOINED_TOKENS, MAX_TOKEN_BYTES};
-use proto::session::{BETWEEN_TOKENS, Session as Claim};
-use proto::tentative::Dot;
+use proto::log::tentative::Dot;
+use proto::request::session::{BETWEEN_TOKENS, Session as Claim};
 use std::fmt;
 use std::str::FromStr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -210,8 +210,8 @@ mod tests {
     use super::*;
     use proto::hlc::Timestamp;
     use proto::ids::{ClusterId, NodeId};
-    use proto::session::TokenKey;
-    use proto::tentative::{Dot, Origin};
+    use proto::log::tentative::{Dot, Origin};
+    use proto::request::session::TokenKey;
 
     fn sealed(hlc: u64, dots: &[(u64, u64)]) -> String {
         let dot = |&(node, number)| Dot { origin: Origin::first_of(NodeId(node)), number };

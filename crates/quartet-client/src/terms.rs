@@ -6,7 +6,7 @@
 use crate::core::Call;
 use crate::options::DEFAULT_DEADLINE;
 use crate::session::{Session, SessionReset};
-use proto::level::Ladder;
+use proto::request::level::Ladder;
 use proto::time::Mono;
 use std::fmt;
 use std::panic::{AssertUnwindSafe, RefUnwindSafe};

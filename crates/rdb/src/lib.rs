@@ -42,7 +42,7 @@ use packed::{Encoding, Packed};
 use proto::commands::number::parse_u64;
 use proto::limits::MAX_LARGE_VALUE_BYTES;
 use proto::limits::{MAX_IMPORT_PACKED_BYTES, MAX_VALUE_BYTES};
-use proto::stream_id::StreamId;
+use proto::values::stream_id::StreamId;
 use std::io::BufRead;
 use stream::StreamVersion;
 use templates::Names;

@@ -9,7 +9,7 @@ use crate::packed::{Encoding, Packed};
 use crate::{Damaged, Elements};
 use bytes::Bytes;
 use proto::limits::{MAX_IMPORT_PACKED_BYTES, MAX_VALUE_BYTES};
-use proto::stream_id::StreamId;
+use proto::values::stream_id::StreamId;
 use std::collections::BTreeMap;
 use std::io::BufRead;
 

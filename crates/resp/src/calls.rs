@@ -12,8 +12,8 @@ use crate::state::statistics::Statistics;
 use crate::{Host, row_number};
 use bytes::Bytes;
 use proto::commands::lookup;
-use proto::reply::Reply;
-use proto::script_calls::{Ending, ScriptCalls};
+use proto::request::script_calls::{Ending, ScriptCalls};
+use proto::values::reply::Reply;
 
 /// The commands within a transaction or a script.
 #[derive(Debug, Default)]

@@ -11,9 +11,9 @@ use crate::connection::Connection;
 use crate::connection::table::Connections;
 use crate::{Mode, Sentinel};
 use node::Core;
-use proto::command::{Command, Request};
 use proto::commands::{Family, Row};
-use proto::level::Level;
+use proto::request::command::{Command, Request};
+use proto::request::level::Level;
 use proto::time::Mono;
 use std::time::Duration;
 

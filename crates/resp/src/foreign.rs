@@ -10,10 +10,10 @@ use bytes::Bytes;
 use core::net::SocketAddr;
 use observe::tally::Tally;
 use proto::commands::resolve;
-use proto::database::Database;
-use proto::error::ErrorKind;
-use proto::outcome::{Achieved, Outcome};
-use proto::script_calls::{Ending, abridged};
+use proto::request::error::ErrorKind;
+use proto::request::outcome::{Achieved, Outcome};
+use proto::request::script_calls::{Ending, abridged};
+use proto::values::database::Database;
 use std::time::Duration;
 
 /// A request of a client without a Redis connection.

@@ -12,7 +12,7 @@ use core::net::SocketAddr;
 use node::Core;
 use observe::metrics::Metrics;
 use proto::limits::{DEFAULT_MAX_CLIENTS, DEFAULT_SCRIPT_BUDGET};
-use proto::script::Interpreter;
+use proto::request::script::Interpreter;
 use proto::time::Mono;
 use scripts::LuaScripts;
 use std::sync::Arc;

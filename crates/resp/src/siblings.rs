@@ -10,7 +10,7 @@ use crate::{AdminRequest, FaultRequest, RespFrontend};
 use bytes::Bytes;
 use node::Core;
 use proto::ids::{ConnectionId, CoreId, RequestId};
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use std::sync::Arc;
 use worker::siblings::Layout;
 

@@ -3,14 +3,14 @@
 
 use crate::cluster::lines::{script, transaction, words};
 use crate::cluster::{Cluster, text};
-use proto::command::{Command, Request};
 use proto::commands::parse_request;
-use proto::error::ErrorKind;
 use proto::ids::{ConnectionId, GroupId, ShardId};
-use proto::outcome::Outcome;
 use proto::peer::Message;
-use proto::reply::Reply;
-use proto::sequencer::HOME;
+use proto::peer::sequencer::HOME;
+use proto::request::command::{Command, Request};
+use proto::request::error::ErrorKind;
+use proto::request::outcome::Outcome;
+use proto::values::reply::Reply;
 use std::cell::Cell;
 use std::rc::Rc;
 use worker::limits::MAX_BATCH_REQUESTS;
@@ -147,7 +147,8 @@ fn a_write_of_several_shards_steps_down_when_the_sequencer_cannot_execute_it() {
         let lost = cluster.group_of(key);
         lose_quorum(&mut cluster, lost);
         cluster.pass(1_000);
-        let ladder = proto::level::Ladder::parse(b"linearizable;1500ms, eventual").expect("a ladder");
+        let ladder =
+            proto::request::level::Ladder::parse(b"linearizable;1500ms, eventual").expect("a ladder");
         let body = Request { ladder, deadline_ms: Some(5_000), ..request("MSET a 1 b 2 c 3") };
         let sent = cluster.send_request(1, body);
         let outcome = cluster.outcome_of(1, sent, "MSET");

@@ -2,14 +2,14 @@
 
 use crate::cluster::{Cluster, text};
 use bytes::Bytes;
-use proto::blocking::WaitingStep;
-use proto::command::Request;
 use proto::commands::parse_request;
 use proto::ids::ConnectionId;
-use proto::outcome::Outcome;
 use proto::peer::Message;
-use proto::reply::Reply;
-use proto::subscribers::Subscription;
+use proto::peer::blocking::WaitingStep;
+use proto::peer::subscribers::Subscription;
+use proto::request::command::Request;
+use proto::request::outcome::Outcome;
+use proto::values::reply::Reply;
 use worker::io::Input;
 
 fn request(line: &str) -> Request {

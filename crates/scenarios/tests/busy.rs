@@ -5,14 +5,14 @@ use crate::cluster::lines::{script, transaction, words};
 use crate::cluster::{Cluster, text};
 use crate::rules::{only_without, reply_of};
 use instruments::Planted;
-use proto::command::Request;
-use proto::error::ErrorKind;
 use proto::ids::{CoreId, GroupId, NodeId, Term};
-use proto::level::Ladder;
 use proto::limits::MAX_BUSY_MS;
-use proto::outcome::Outcome;
 use proto::peer::{ConsensusKind, Message};
-use proto::reply::Reply;
+use proto::request::command::Request;
+use proto::request::error::ErrorKind;
+use proto::request::level::Ladder;
+use proto::request::outcome::Outcome;
+use proto::values::reply::Reply;
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -235,7 +235,7 @@ fn a_script_that_has_seen_two_leaders_die_is_not_sent_to_a_third() {
     let reached = Rc::new(Cell::new(None));
     let seen = reached.clone();
     cluster.tampers = Some(Box::new(move |to, message| {
-        if matches!(message, Message::ForwardWrite { forward, .. } if matches!(forward.action, proto::log_entry::EntryAction::Run(_)))
+        if matches!(message, Message::ForwardWrite { forward, .. } if matches!(forward.action, proto::log::entry::EntryAction::Run(_)))
         {
             seen.set(Some(to));
         }

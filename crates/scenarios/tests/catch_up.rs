@@ -7,7 +7,7 @@ use node::limits::MAX_LEADER_WAIT_MS;
 use proto::ids::GroupId;
 use proto::ids::{NodeId, ShardId};
 use proto::peer::{ConsensusKind, Message, SnapshotStep};
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use worker::io::Input;
 
 const RESTARTED: usize = 2;

@@ -3,8 +3,8 @@
 
 use crate::cluster::Cluster;
 use bytes::Bytes;
-use proto::reply::Reply;
-use proto::slots::slot_of;
+use proto::values::reply::Reply;
+use proto::values::slots::slot_of;
 use worker::io::Input;
 
 /// Five nodes with 16 shards. The first node has replicas of some.

@@ -7,7 +7,7 @@
 use crate::cluster::{Cluster, text};
 use node::Core;
 use proto::ids::NodeId;
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use worker::event::Event;
 
 const HOUR_MS: i64 = 3_600_000;

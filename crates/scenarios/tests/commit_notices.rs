@@ -1,9 +1,9 @@
 //! The followers of a quiet leader learn of a commit at once, and do not respond to that.
 
 use crate::cluster::{Cluster, text};
-use proto::outcome::Outcome;
 use proto::peer::{ConsensusKind, Message};
-use proto::reply::Reply;
+use proto::request::outcome::Outcome;
+use proto::values::reply::Reply;
 use std::cell::Cell;
 use std::rc::Rc;
 

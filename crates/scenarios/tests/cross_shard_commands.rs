@@ -4,10 +4,10 @@ use crate::cluster::lines::words;
 use crate::cluster::{Cluster, text};
 use bytes::Bytes;
 use proto::commands::parse_request;
-use proto::error::ErrorKind;
 use proto::ids::ConnectionId;
-use proto::outcome::Outcome;
-use proto::reply::Reply;
+use proto::request::error::ErrorKind;
+use proto::request::outcome::Outcome;
+use proto::values::reply::Reply;
 
 /// A cluster in which `a`, `b`, `c` and `d` are in four shards.
 fn started() -> Cluster {

@@ -2,11 +2,11 @@
 
 use crate::cluster::lines::{script, transaction};
 use crate::cluster::{Cluster, text};
-use proto::command::{Command, Request};
 use proto::hlc::Timestamp;
 use proto::ids::ConnectionId;
 use proto::ops::Watch;
-use proto::reply::Reply;
+use proto::request::command::{Command, Request};
+use proto::values::reply::Reply;
 
 fn eval(cluster: &mut Cluster, at: usize, keys: &str, source: &str) -> Reply {
     let request = cluster.send_request(at, Request::new(script(keys, source)));

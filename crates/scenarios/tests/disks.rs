@@ -1,10 +1,10 @@
 //! How a node handles full and hung disks. The simulator (`crates/sim`) adds random faults.
 
 use crate::cluster::{Cluster, text};
-use proto::error::ErrorKind;
 use proto::ids::{GroupId, ShardId};
-use proto::outcome::Outcome;
-use proto::reply::Reply;
+use proto::request::error::ErrorKind;
+use proto::request::outcome::Outcome;
+use proto::values::reply::Reply;
 use worker::io::Input;
 
 const MIB: u64 = 1 << 20;

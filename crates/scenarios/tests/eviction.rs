@@ -2,12 +2,12 @@
 
 use crate::cluster::{Cluster, text};
 use metadata::state::Change;
-use proto::error::ErrorKind;
-use proto::eviction::{MAXMEMORY, POLICIES, POLICY, PREFIXES};
 use proto::ids::GroupId;
-use proto::outcome::Outcome;
 use proto::peer::Message;
-use proto::reply::Reply;
+use proto::peer::eviction::{MAXMEMORY, POLICIES, POLICY, PREFIXES};
+use proto::request::error::ErrorKind;
+use proto::request::outcome::Outcome;
+use proto::values::reply::Reply;
 use std::ops::Range;
 use worker::io::Input;
 

@@ -2,7 +2,7 @@
 
 use crate::cluster::{Cluster, text};
 use proto::limits::MAX_FIELDS_EXPIRED_AT_ONCE;
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 
 fn numbers(numbers: &[i64]) -> Reply {
     Reply::Array(numbers.iter().copied().map(Reply::Int).collect())

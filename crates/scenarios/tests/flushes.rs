@@ -2,10 +2,10 @@
 
 use crate::cluster::lines::{script, transaction, words};
 use crate::cluster::{Cluster, text};
-use proto::command::Request;
 use proto::commands::parse_in;
-use proto::database::Database;
-use proto::reply::Reply;
+use proto::request::command::Request;
+use proto::values::database::Database;
+use proto::values::reply::Reply;
 
 const KEYS: usize = 600;
 

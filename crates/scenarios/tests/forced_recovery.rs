@@ -5,7 +5,7 @@ use instruments::Planted;
 use metadata::state::Change;
 use node::Core;
 use proto::ids::{GroupId, NodeId};
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use worker::io::Input;
 
 impl Cluster {

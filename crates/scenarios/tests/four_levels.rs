@@ -5,13 +5,13 @@
 
 use crate::cluster::{Cluster, text};
 use node::Core;
-use proto::error::ErrorKind;
-use proto::frame::Frame;
 use proto::ids::NodeId;
-use proto::level::Level;
-use proto::outcome::{Outcome, State};
 use proto::peer::Message;
-use proto::reply::Reply;
+use proto::peer::frame::Frame;
+use proto::request::error::ErrorKind;
+use proto::request::level::Level;
+use proto::request::outcome::{Outcome, State};
+use proto::values::reply::Reply;
 use worker::io::Input;
 
 /// Enough rounds until every tentative write is resolved and every node has the watermarks.

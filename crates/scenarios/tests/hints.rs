@@ -8,19 +8,19 @@
 use crate::cluster::{Cluster, text};
 use bytes::Bytes;
 use node::Core;
-use proto::conflict_record::Loss;
-use proto::error::ErrorKind;
-use proto::frame::Frame;
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, Incarnation, NodeId, Slot};
 use proto::limits::SLOT_COUNT;
-use proto::log_entry::{ChannelPosition, EntryAction, LogEntry};
+use proto::log::entry::{ChannelPosition, EntryAction, LogEntry};
+use proto::log::tentative::{Dot, Dots, Operation, Origin, SupersedeReason};
 use proto::ops::{StringRead, Write};
-use proto::outcome::State;
 use proto::peer::Message;
-use proto::reply::Reply;
-use proto::slots::slot_of;
-use proto::tentative::{Dot, Dots, Operation, Origin, SupersedeReason};
+use proto::peer::frame::Frame;
+use proto::request::conflict_record::Loss;
+use proto::request::error::ErrorKind;
+use proto::request::outcome::State;
+use proto::values::reply::Reply;
+use proto::values::slots::slot_of;
 use shard::arbitration::Verdict;
 use shard::{Applied, StateMachine};
 use worker::io::Input;
@@ -337,7 +337,7 @@ fn a_write_that_a_replica_may_have_accepted_does_not_become_a_hint() {
     cluster.until("it is answered", |cluster| cluster.answers.contains_key(&(HOLDER, request)));
     let outcome = cluster.answers.remove(&(HOLDER, request)).expect("checked above");
     assert!(
-        matches!(outcome, proto::outcome::Outcome::Failed(failure) if failure.kind == ErrorKind::Unknown)
+        matches!(outcome, proto::request::outcome::Outcome::Failed(failure) if failure.kind == ErrorKind::Unknown)
     );
     assert_eq!(hints(&cluster), 0);
 }
@@ -350,7 +350,7 @@ fn hints_count_toward_the_memory_limit() {
     let name = elsewhere(&cluster, "k");
     let line = format!("SET@eventual {name} {}", "v".repeat(100_000));
     let outcomes: Vec<_> = (0..11).map(|_| cluster.outcome(HOLDER, &line)).collect();
-    let Some(proto::outcome::Outcome::Failed(refused)) = outcomes.last() else {
+    let Some(proto::request::outcome::Outcome::Failed(refused)) = outcomes.last() else {
         panic!("no hint is rejected")
     };
     assert_eq!((refused.kind, hints(&cluster)), (ErrorKind::OutOfMemory, 10));
@@ -368,8 +368,8 @@ struct Shard {
 fn write(line: &str) -> Write {
     let argv: Vec<Bytes> = line.split(' ').map(|word| Bytes::copy_from_slice(word.as_bytes())).collect();
     match proto::commands::parse(&argv).expect("a command") {
-        proto::command::Command::Write { write, .. } => write,
-        proto::command::Command::Del { keys } => Write::Key(proto::ops::KeyWrite::Del { keys }),
+        proto::request::command::Command::Write { write, .. } => write,
+        proto::request::command::Command::Del { keys } => Write::Key(proto::ops::KeyWrite::Del { keys }),
         other => panic!("no write: {other:?}"),
     }
 }
@@ -432,8 +432,11 @@ impl Shard {
     /// Raises the gc floor, and drops everything that may go.
     fn floor(&mut self) {
         let gc_floor = self.machine.last();
-        let watermark =
-            proto::tentative::Watermark { origin: Origin::first_of(NodeId(1)), number: 99, at: gc_floor };
+        let watermark = proto::log::tentative::Watermark {
+            origin: Origin::first_of(NodeId(1)),
+            number: 99,
+            at: gc_floor,
+        };
         for _ in 0..2 {
             self.enter(&LogEntry::GcFloor {
                 proposed: Timestamp::ZERO,

@@ -4,11 +4,11 @@ use crate::cluster::Cluster;
 use bytes::Bytes;
 use metadata::state::Change;
 use proto::ids::ConnectionId;
-use proto::key_events::SETTING;
 use proto::peer::Message;
-use proto::reply::Reply;
-use proto::sequencer::BatchMessage;
-use proto::subscribers::Subscription;
+use proto::peer::sequencer::BatchMessage;
+use proto::peer::subscribers::Subscription;
+use proto::request::key_events::SETTING;
+use proto::values::reply::Reply;
 use worker::io::Input;
 
 /// A cluster with these event classes enabled, and a client at node 1 that subscribes to all

@@ -3,10 +3,10 @@
 use crate::cluster::{Cluster, text};
 use crate::remote_values::leader_of;
 use node::{InfoStats, WholeNode};
-use proto::error::ErrorKind;
 use proto::ids::NodeId;
 use proto::peer::{ConsensusKind, Message, SnapshotStep};
-use proto::reply::Reply;
+use proto::request::error::ErrorKind;
+use proto::values::reply::Reply;
 use std::cell::Cell;
 use std::rc::Rc;
 use worker::io::Input;

@@ -3,8 +3,8 @@
 
 use crate::cluster::Cluster;
 use proto::limits::SNAPSHOT_CHUNK_BYTES;
-use proto::outcome::Outcome;
 use proto::peer::Message;
+use proto::request::outcome::Outcome;
 use std::cell::Cell;
 use std::rc::Rc;
 

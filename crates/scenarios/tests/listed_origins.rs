@@ -6,13 +6,13 @@ use crate::cluster::{Cluster, text};
 use bytes::Bytes;
 use instruments::Planted;
 use node::Core;
-use proto::error::ErrorKind;
 use proto::ids::{GroupId, NodeId};
 use proto::ops::{Read, StringRead};
-use proto::outcome::Outcome;
 use proto::peer::Message;
-use proto::reply::Reply;
-use proto::slots::slot_of;
+use proto::request::error::ErrorKind;
+use proto::request::outcome::Outcome;
+use proto::values::reply::Reply;
+use proto::values::slots::slot_of;
 
 const SHARD: GroupId = GroupId(1);
 

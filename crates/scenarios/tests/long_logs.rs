@@ -3,7 +3,7 @@
 use crate::cluster::{Cluster, text};
 use node::Core;
 use proto::ids::{GroupId, LogIndex};
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use worker::io::Input;
 
 const BUDGET_BYTES: usize = 20_000;

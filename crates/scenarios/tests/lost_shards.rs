@@ -2,12 +2,12 @@
 
 use crate::cluster::Cluster;
 use crate::cluster::lines::{transaction, words};
-use proto::command::Request;
 use proto::commands::parse;
-use proto::error::ErrorKind;
 use proto::ids::{ConnectionId, GroupId, NodeId};
-use proto::outcome::Outcome;
-use proto::sequencer::HOME;
+use proto::peer::sequencer::HOME;
+use proto::request::command::Request;
+use proto::request::error::ErrorKind;
+use proto::request::outcome::Outcome;
 
 /// Five nodes, of which two were killed three seconds ago. Also returns a running node, and one key
 /// of each healthy shard and of each lost one.

@@ -2,9 +2,9 @@
 //! proposes them.
 
 use crate::cluster::Cluster;
-use proto::error::ErrorKind;
-use proto::outcome::Outcome;
-use proto::reply::Reply;
+use proto::request::error::ErrorKind;
+use proto::request::outcome::Outcome;
+use proto::values::reply::Reply;
 
 const KIB: u64 = 1024;
 const LIMIT: u64 = 8 * 1024 * KIB;

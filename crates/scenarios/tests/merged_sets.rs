@@ -3,13 +3,13 @@
 use crate::cluster::lines::words;
 use crate::cluster::{Cluster, text};
 use coordinator::limits::{MAX_MERGED_SET_BYTES, MAX_MERGED_SETS};
-use proto::command::Request;
-use proto::error::ErrorKind;
 use proto::hlc::Timestamp;
 use proto::ids::ConnectionId;
-use proto::outcome::Outcome;
 use proto::peer::Message;
-use proto::reply::Reply;
+use proto::request::command::Request;
+use proto::request::error::ErrorKind;
+use proto::request::outcome::Outcome;
+use proto::values::reply::Reply;
 
 fn follower(cluster: &Cluster) -> usize {
     let routing = cluster.cores[0].as_ref().expect("it runs").routing();

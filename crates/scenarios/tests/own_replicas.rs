@@ -7,7 +7,7 @@ use node::StartError;
 use proto::ids::{GroupId, Incarnation, NodeId, ReplicaId, ReplicaNumber};
 use proto::ops::{Read, StringRead};
 use proto::peer::Message;
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use storage::disk::Disk;
 use storage::log::{Log, LogOwner, Record, Recovered};
 

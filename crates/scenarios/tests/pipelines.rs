@@ -2,8 +2,8 @@
 
 use crate::cluster::{Cluster, text};
 use node::Core;
-use proto::outcome::Outcome;
-use proto::reply::Reply;
+use proto::request::outcome::Outcome;
+use proto::values::reply::Reply;
 
 /// Sends all lines at once. Returns the number of rounds until all complete, and the replies.
 pub(crate) fn pipeline(cluster: &mut Cluster, at: usize, lines: &[String]) -> (usize, Vec<Reply>) {

@@ -5,12 +5,12 @@ use crate::cluster::{Cluster, text};
 use bytes::Bytes;
 use instruments::Planted;
 use node::Core;
-use proto::error::ErrorKind;
 use proto::ids::{GroupId, ShardId};
 use proto::ops::{Read, StringRead};
-use proto::outcome::Outcome;
 use proto::peer::{ConsensusKind, Message};
-use proto::reply::Reply;
+use proto::request::error::ErrorKind;
+use proto::request::outcome::Outcome;
+use proto::values::reply::Reply;
 use std::time::Duration;
 
 const HONEST: &[u8] = b"honest-value";

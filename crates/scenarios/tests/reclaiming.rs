@@ -1,7 +1,7 @@
 //! An idle node frees the disk space of deleted values.
 
 use crate::cluster::{Cluster, text};
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use storage::disk::Disk;
 
 const MIB: u64 = 1 << 20;

@@ -3,12 +3,12 @@
 use crate::cluster::lines::{script, transaction, words};
 use crate::cluster::{Cluster, text};
 use node::WholeNode;
-use proto::command::{Command, Request};
 use proto::commands::parse;
 use proto::ids::{ConnectionId, NodeId};
-use proto::reply::Reply;
+use proto::peer::sequencer::HOME;
+use proto::request::command::{Command, Request};
 use proto::resp::{Version, encode_to_bytes};
-use proto::sequencer::HOME;
+use proto::values::reply::Reply;
 use worker::status::BatchStats;
 
 /// The leader of a key's shard.

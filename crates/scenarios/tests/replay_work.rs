@@ -3,7 +3,7 @@
 use crate::cluster::lines::transaction;
 use crate::cluster::{Cluster, text};
 use node::{InfoStats, WholeNode};
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use std::time::Duration;
 
 /// It counts as 10 ms of work, but takes almost none, because the copy shares its elements.

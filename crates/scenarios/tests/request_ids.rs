@@ -5,11 +5,11 @@ use crate::cluster::{Cluster, text};
 use crate::rules::only_without;
 use instruments::Planted;
 use node::WholeNode;
-use proto::command::Request;
-use proto::error::ErrorKind;
 use proto::ids::ConnectionId;
-use proto::log_entry::ClientRequestId;
-use proto::reply::Reply;
+use proto::log::entry::ClientRequestId;
+use proto::request::command::Request;
+use proto::request::error::ErrorKind;
+use proto::values::reply::Reply;
 
 const INCREMENT: &str = "WITH n linearizable ID other:1 DO INCR n";
 

@@ -2,7 +2,7 @@
 
 use crate::cluster::{Cluster, text};
 use proto::peer::Message;
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 
 /// Each write comes after one of another origin, which its own origin holds.
 fn write_in_turns(cluster: &mut Cluster) {

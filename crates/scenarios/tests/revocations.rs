@@ -4,9 +4,9 @@ use crate::cluster::{Cluster, text};
 use metadata::state::Change;
 use metadata::users::{Rules, UserChange};
 use proto::ids::{ConnectionId, GroupId, NodeId};
-use proto::outcome::Outcome;
 use proto::peer::Message;
-use proto::reply::Reply;
+use proto::request::outcome::Outcome;
+use proto::values::reply::Reply;
 use worker::io::Input;
 
 /// It leads neither the metadata group nor the only shard.

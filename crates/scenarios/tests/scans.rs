@@ -1,8 +1,8 @@
 //! SCAN over the shards of a cluster.
 
 use crate::cluster::Cluster;
-use proto::outcome::Outcome;
-use proto::reply::Reply;
+use proto::request::outcome::Outcome;
+use proto::values::reply::Reply;
 use std::collections::BTreeSet;
 
 /// The next cursor, and the keys.

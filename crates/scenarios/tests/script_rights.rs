@@ -3,8 +3,8 @@
 use crate::cluster::lines::script;
 use crate::cluster::{Cluster, text};
 use proto::acl::{Denial, User};
-use proto::command::{Command, Request};
-use proto::reply::Reply;
+use proto::request::command::{Command, Request};
+use proto::values::reply::Reply;
 use std::collections::BTreeSet;
 
 /// A script whose user may run everything but DEL, on the keys `a` and `b`.

@@ -3,7 +3,7 @@
 use crate::cluster::{Cluster, text};
 use proto::ids::GroupId;
 use proto::peer::Message;
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use std::cell::Cell;
 use std::rc::Rc;
 

@@ -3,7 +3,7 @@
 use crate::cluster::Cluster;
 use proto::ids::{GroupId, NodeId};
 use proto::peer::{Message, SnapshotStep};
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::rc::Rc;

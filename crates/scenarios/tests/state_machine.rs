@@ -12,14 +12,14 @@ use bytes::Bytes;
 use coordinator::plan::{Gather, gather};
 use datatypes::apply;
 use goldenscript::{Command, Context};
-use proto::command::Command as DataCommand;
 use proto::commands;
 use proto::hlc::Timestamp;
 use proto::ids::Slot;
 use proto::limits::SLOT_COUNT;
 use proto::ops::{KeyRead, Read, Step, Write};
-use proto::outcome::{Certificate, Outcome};
-use proto::reply::Reply;
+use proto::request::command::Command as DataCommand;
+use proto::request::outcome::{Certificate, Outcome};
+use proto::values::reply::Reply;
 use shard::query::{needs_empty_entry, read};
 use std::error::Error;
 use storage::state::ShardState;
@@ -55,7 +55,7 @@ impl StateMachine {
     /// every slot.
     fn run(&mut self, mut command: DataCommand) -> String {
         if self.revises {
-            command.revise(proto::versions::Versions::OURS.newest);
+            command.revise(proto::peer::versions::Versions::OURS.newest);
         }
         let key = |read| Read::Key(read);
         match command {

@@ -5,8 +5,8 @@ use crate::cluster::Cluster;
 use metadata::state::Change;
 use node::{InfoStats, WholeNode};
 use proto::ids::NodeId;
-use proto::outcome::Lookups;
-use proto::reply::Reply;
+use proto::request::outcome::Lookups;
+use proto::values::reply::Reply;
 use worker::io::Input;
 
 fn figures(cluster: &Cluster, at: usize) -> InfoStats {

@@ -2,13 +2,13 @@
 
 use crate::cluster::Cluster;
 use crate::cluster::lines::{script, transaction, words};
-use proto::command::Request;
 use proto::commands::parse_request;
-use proto::error::ErrorKind;
 use proto::ids::ConnectionId;
-use proto::outcome::Outcome;
 use proto::peer::Message;
-use proto::reply::Reply;
+use proto::request::command::Request;
+use proto::request::error::ErrorKind;
+use proto::request::outcome::Outcome;
+use proto::values::reply::Reply;
 use worker::io::Input;
 
 /// `a` and `d` share a shard. `b` and `c` have one each.
@@ -59,7 +59,7 @@ const WAYS: [fn(&str) -> Request; 3] =
     [request, |line| transaction(Vec::new(), &[line]), |line| Request::new(script("a", line))];
 
 fn run(cluster: &mut Cluster, request: Request) -> String {
-    let is_script = matches!(request.command, proto::command::Command::Script(_));
+    let is_script = matches!(request.command, proto::request::command::Command::Script(_));
     let request = cluster.send_request(1, request);
     let reply = cluster.reply_to(1, request);
     shown(&if is_script { before_lua(reply) } else { reply })

@@ -3,10 +3,10 @@
 //! The simulator (`crates/sim`) adds random faults. Here a failure is easy to read.
 
 use crate::cluster::{Cluster, text};
-use proto::error::ErrorKind;
-use proto::level::Level;
-use proto::outcome::Outcome;
-use proto::reply::Reply;
+use proto::request::error::ErrorKind;
+use proto::request::level::Level;
+use proto::request::outcome::Outcome;
+use proto::values::reply::Reply;
 
 #[test]
 fn a_write_through_one_node_is_read_through_another() {

@@ -3,16 +3,16 @@
 use crate::cluster::lines::{lua, words};
 use crate::cluster::{Cluster, text};
 use bytes::Bytes;
-use proto::command::{Command, Request};
 use proto::commands::{parse, parse_in};
-use proto::database::Database;
 use proto::hlc::Timestamp;
 use proto::limits::{DEFAULT_SCRIPT_BUDGET, MAX_SCRIPT_EFFECT_BYTES, MIN_SCRIPT_BUDGET};
-use proto::log_entry::ClientRequestId;
+use proto::log::entry::ClientRequestId;
 use proto::ops::Watch;
-use proto::outcome::Outcome;
-use proto::reply::Reply;
-use proto::script::Script;
+use proto::request::command::{Command, Request};
+use proto::request::outcome::Outcome;
+use proto::request::script::Script;
+use proto::values::database::Database;
+use proto::values::reply::Reply;
 
 fn started(nodes: u16, shards: u32) -> Cluster {
     let mut cluster = Cluster::new(nodes, shards);

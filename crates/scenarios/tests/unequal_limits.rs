@@ -3,12 +3,12 @@
 use crate::cluster::Cluster;
 use metadata::state::Change;
 use node::Core;
-use proto::error::{ErrorKind, Failure};
-use proto::eviction::POLICY;
 use proto::ids::NodeId;
-use proto::outcome::Outcome;
+use proto::peer::eviction::POLICY;
 use proto::peer::{ConsensusKind, Message};
-use proto::reply::Reply;
+use proto::request::error::{ErrorKind, Failure};
+use proto::request::outcome::Outcome;
+use proto::values::reply::Reply;
 use std::ops::Range;
 use worker::io::Input;
 

@@ -7,12 +7,12 @@ use instruments::Planted;
 use metadata::state::Change;
 use node::WholeNode;
 use proto::commands::parse_request;
-use proto::error::ErrorKind;
 use proto::ids::{ConnectionId, NodeId};
-use proto::outcome::Outcome;
 use proto::peer::Message;
-use proto::reply::Reply;
-use proto::slots::slot_of;
+use proto::request::error::ErrorKind;
+use proto::request::outcome::Outcome;
+use proto::values::reply::Reply;
+use proto::values::slots::slot_of;
 use weak::limits::MAX_DELAYED_REPLIES;
 use worker::io::Input;
 

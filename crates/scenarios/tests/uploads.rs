@@ -3,16 +3,16 @@
 
 use crate::cluster::lines::{script, words};
 use crate::cluster::{Cluster, text};
-use proto::command::{Command, Request};
 use proto::commands::parse;
-use proto::error::ErrorKind;
 use proto::ids::ConnectionId;
-use proto::log_entry::EntryAction;
-use proto::outcome::Outcome;
+use proto::log::entry::EntryAction;
+use proto::log::upload::Chunking;
+use proto::peer::sequencer::{BatchMessage, HOME};
 use proto::peer::{Message, ParcelStep};
-use proto::reply::Reply;
-use proto::sequencer::{BatchMessage, HOME};
-use proto::upload::Chunking;
+use proto::request::command::{Command, Request};
+use proto::request::error::ErrorKind;
+use proto::request::outcome::Outcome;
+use proto::values::reply::Reply;
 use shard::limits::UPLOAD_RETENTION_MS;
 use worker::io::Input;
 

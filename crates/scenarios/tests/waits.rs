@@ -3,9 +3,9 @@
 
 use crate::cluster::Cluster;
 use proto::ids::{ConnectionId, NodeId};
-use proto::outcome::Outcome;
 use proto::peer::Message;
-use proto::reply::Reply;
+use proto::request::outcome::Outcome;
+use proto::values::reply::Reply;
 use std::time::Duration;
 use worker::io::Input;
 

@@ -3,7 +3,7 @@
 use crate::cluster::Cluster;
 use crate::keyspace_notifications::{heard, subscribed};
 use crate::transactions::{exec, reply, watch};
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 
 const GROUP: &str = "XADD k 1 f v; XGROUP CREATE k g 0";
 const DELIVERY: &str = "XREADGROUP GROUP g c STREAMS k >";

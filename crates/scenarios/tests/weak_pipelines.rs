@@ -4,8 +4,8 @@ use crate::cluster::lines::transaction;
 use crate::cluster::{Cluster, text};
 use crate::pipelines::pipeline;
 use proto::ids::ConnectionId;
-use proto::outcome::Outcome;
-use proto::reply::Reply;
+use proto::request::outcome::Outcome;
+use proto::values::reply::Reply;
 use std::collections::BTreeMap;
 use worker::io::Input;
 

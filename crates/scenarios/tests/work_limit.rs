@@ -2,11 +2,11 @@
 
 use crate::cluster::lines::{script, transaction, words};
 use crate::cluster::{Cluster, text};
-use proto::command::Request;
 use proto::peer::Message;
-use proto::reply::Reply;
-use proto::script::{Data, Interpreter, Script};
-use proto::sequencer::BatchMessage;
+use proto::peer::sequencer::BatchMessage;
+use proto::request::command::Request;
+use proto::request::script::{Data, Interpreter, Script};
+use proto::values::reply::Reply;
 use shard::limits::MAX_BATCH_REPLY_BYTES;
 use std::cell::Cell;
 use std::rc::Rc;

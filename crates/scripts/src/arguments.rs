@@ -13,9 +13,9 @@ use crate::values::ToLua;
 use bytes::Bytes;
 use mlua::{Error, FromLua, Function, Lua, MultiValue, Thread, Value};
 use proto::limits::MAX_COMMAND_BYTES;
-use proto::reply::Reply;
 use proto::resp::Version;
 use proto::scaling::Limit;
+use proto::values::reply::Reply;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// A longer string is copied only after it was charged.

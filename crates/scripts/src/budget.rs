@@ -11,9 +11,9 @@
 use crate::limits::MAX_SCRIPT_VALUE_NESTING;
 use mlua::{Error, Lua, LuaString};
 use proto::limits::MAX_SCRIPT_MEMORY_BYTES;
-use proto::reply::Reply;
+use proto::request::script::{Budget, Exceeded};
 use proto::scaling::Limit;
-use proto::script::{Budget, Exceeded};
+use proto::values::reply::Reply;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 use std::sync::{Mutex, MutexGuard, PoisonError};

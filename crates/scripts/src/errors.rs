@@ -6,8 +6,8 @@
 use crate::budget::Meter;
 use crate::values::one_line;
 use mlua::{Error, Lua, Value};
-use proto::reply::Reply;
-use proto::script::Exceeded;
+use proto::request::script::Exceeded;
+use proto::values::reply::Reply;
 use std::fmt;
 
 /// The chunk name of the sandbox's own Lua code, whose lines no script is shown.

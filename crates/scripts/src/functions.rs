@@ -8,11 +8,11 @@ use crate::limits::LIBRARY_LOAD_BUDGET;
 use crate::machine::COMPILE_ERROR;
 use crate::{BudgetSetting, CpuClock, LuaScripts};
 use bytes::Bytes;
-use proto::database::Database;
-use proto::reply::Reply;
+use proto::request::script::{Budget, Data, Exceeded, Interpreter, Script};
+use proto::request::script_header::{CALL_OPTION, Header, NO_WRITES};
 use proto::resp::Version;
-use proto::script::{Budget, Data, Exceeded, Interpreter, Script};
-use proto::script_header::{CALL_OPTION, Header, NO_WRITES};
+use proto::values::database::Database;
+use proto::values::reply::Reply;
 
 /// A successfully loaded library.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -12,7 +12,7 @@
 use crate::budget::Meter;
 use mlua::{HookTriggers, Lua, VmState};
 use proto::limits::MAX_SCRIPT_MEMORY_BYTES;
-use proto::script::Exceeded;
+use proto::request::script::Exceeded;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;

@@ -9,9 +9,9 @@ use crate::{arguments, bits, errors, json, msgpack, redis, sorting, strings, str
 use bytes::Bytes;
 use mlua::{Function, Lua, LuaOptions, RegistryKey, StdLib, Table, Value};
 use proto::limits::{MAX_KNOWN_SCRIPT_BYTES, MAX_SCRIPT_MEMORY_BYTES};
-use proto::reply::Reply;
-use proto::script::{Budget, Data, Exceeded, Script};
-use proto::script_header::{CALL_OPTION, FLAGS, Header};
+use proto::request::script::{Budget, Data, Exceeded, Script};
+use proto::request::script_header::{CALL_OPTION, FLAGS, Header};
+use proto::values::reply::Reply;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -6,11 +6,11 @@ use crate::calls::as_number;
 use bytes::Bytes;
 use mlua::{IntoLua, Lua, Table, Value};
 use proto::limits::{MAX_NESTING, MAX_SCRIPT_LINE_BYTES, MAX_SCRIPT_REPLY_BYTES};
-use proto::reply::Reply;
+use proto::request::script::Exceeded;
 use proto::resp::Version;
 use proto::scaling::Limit;
-use proto::score::shortest_text;
-use proto::script::Exceeded;
+use proto::values::reply::Reply;
+use proto::values::score::shortest_text;
 
 /// Converts the reply of a command for a script.
 pub(crate) struct ToLua<'a> {

@@ -10,7 +10,7 @@ use maps::SmallMap;
 use proto::hlc::Timestamp;
 use proto::ids::GroupId;
 use proto::peer::Message;
-use proto::sequencer::BatchMessage;
+use proto::peer::sequencer::BatchMessage;
 use std::time::Duration;
 
 /// A batch is aborted if a shard has not responded for this long, and for the time that slow links

@@ -7,9 +7,9 @@
 use crate::limits::MAX_CHARGED_KEYS;
 use bytes::Bytes;
 use maps::SmallMap;
-use proto::batch::BatchId;
 use proto::hlc::Timestamp;
 use proto::ids::GroupId;
+use proto::log::batch::BatchId;
 use std::collections::BTreeMap;
 
 #[derive(Debug, Default)]

@@ -15,9 +15,9 @@ use crate::{SequencerContext, group_of};
 use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::ids::GroupId;
-use proto::reply::Reply;
-use proto::sequencer::CrossShardRequest;
-use proto::shipped::Calls;
+use proto::peer::sequencer::CrossShardRequest;
+use proto::peer::shipped::Calls;
+use proto::values::reply::Reply;
 use shard::limits::MAX_TRANSFERRED_BYTES;
 use std::collections::BTreeSet;
 

@@ -28,10 +28,10 @@ use datatypes::keys::too_large;
 use group::scripts::{Ran, Sandbox, Source};
 use instruments::marks::{Mark, reached};
 use proto::ops::keys_of_step;
-use proto::returned::ReturnReason;
+use proto::peer::sequencer::CrossShardRequest;
+use proto::request::returned::ReturnReason;
+use proto::request::script::{Part, Program};
 use proto::scaling::Limit;
-use proto::script::{Part, Program};
-use proto::sequencer::CrossShardRequest;
 use shard::limits::MAX_TRANSFERRED_BYTES;
 use std::collections::BTreeMap;
 

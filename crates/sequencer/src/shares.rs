@@ -9,9 +9,9 @@
 
 use crate::batch::Batch;
 use crate::parts::Participant;
-use proto::batch::{PartRejection, Share};
-use proto::reply::Reply;
+use proto::log::batch::{PartRejection, Share};
 use proto::scaling::Limit;
+use proto::values::reply::Reply;
 use shard::limits::MAX_BATCH_REPLY_BYTES;
 
 impl Participant {

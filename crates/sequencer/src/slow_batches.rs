@@ -4,7 +4,7 @@
 use crate::SequencerContext;
 use crate::batch::Batch;
 use bytes::Bytes;
-use proto::sequencer::CrossShardRequest;
+use proto::peer::sequencer::CrossShardRequest;
 use proto::time::Mono;
 use std::time::Duration;
 use worker::event::Event;
@@ -42,7 +42,7 @@ impl SlowBatches {
             .into_iter()
             .chain(batch.shipping.largest())
             .max_by_key(|(_, bytes)| *bytes)
-            .map(|(key, bytes)| (shown(proto::database::plain(key)), bytes as u64));
+            .map(|(key, bytes)| (shown(proto::values::database::plain(key)), bytes as u64));
         let requests = batch.requests.len();
         let runs = batch.run.number;
         ctx.events.push(Event::SlowBatch { took, requests, runs, script, largest_key });

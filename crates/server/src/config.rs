@@ -3,11 +3,11 @@
 use crate::error::ServerError;
 use crate::limits::{MAX_ALLOWED_HOSTS, MAX_LEVEL_PORTS, MAX_SENTINEL_NAMES};
 use metadata::Address;
-use proto::level::Ladder;
 use proto::limits::{
     DEFAULT_MAX_CLIENTS, DEFAULT_SCRIPT_BUDGET, MAX_CORES, MAX_NODES, MAX_REPLICAS, MAX_SCRIPT_BUDGET,
     MAX_SHARDS, MAX_ZONE_BYTES, MIN_SCRIPT_BUDGET,
 };
+use proto::request::level::Ladder;
 use resp::ClientPorts;
 use resp::limits::MAX_CONNECTIONS;
 pub use resp::security::ClientAuth;

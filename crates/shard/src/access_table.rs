@@ -4,8 +4,8 @@
 //! cache of key hashes that grows and shrinks with the shard. A key without a cell counts as last
 //! used when it was written. Counts are halved in each epoch (`eviction::ageing`).
 
-use proto::eviction::Order;
-use proto::reply::Reply;
+use proto::peer::eviction::Order;
+use proto::values::reply::Reply;
 use storage::state::{ItemRef, KeyPlace, hint};
 
 const CELLS_PER_SET: usize = 8;

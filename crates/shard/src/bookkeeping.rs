@@ -15,8 +15,8 @@ use crate::origin_filters::{OriginFilters, speaks_for};
 use instruments::Planted;
 use proto::hlc::Timestamp;
 use proto::ids::NodeId;
-use proto::quota::{FalseMatchRates, Quota};
-use proto::tentative::{Origin, Watermark};
+use proto::log::tentative::{Origin, Watermark};
+use proto::peer::quota::{FalseMatchRates, Quota};
 use serde::{Deserialize, Serialize};
 
 /// When the filters are full, the expired values keep this fraction of their quota.
@@ -94,10 +94,10 @@ impl ShardMachine {
     pub(super) fn set_rules(&mut self, version: u8) {
         if self.quota.is_some() {
             self.arbitration.set_rules(version, self.filters.seed(), self.state.last());
-            if version >= proto::versions::Versions::LARGE_VALUES {
+            if version >= proto::peer::versions::Versions::LARGE_VALUES {
                 self.state.allow_large_values();
             }
-            if version >= proto::versions::Versions::EXACT_REPLIES {
+            if version >= proto::peer::versions::Versions::EXACT_REPLIES {
                 self.state.use_exact_replies();
                 self.filters.begin_summary(self.arbitration.compacted());
             }

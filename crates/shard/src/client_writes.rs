@@ -13,16 +13,16 @@ use bytes::Bytes;
 use datatypes::replay_cost;
 use instruments::Planted;
 use instruments::marks::{Mark, reached};
-use proto::error::{ErrorKind, Failure};
 use proto::hlc::Timestamp;
-use proto::log_entry::{ChannelPosition, ClientRequestId, EntryAction};
+use proto::log::entry::{ChannelPosition, ClientRequestId, EntryAction};
+use proto::log::tentative::Dots;
+use proto::log::two_phase::Prepare;
 use proto::ops::{ScriptResult, Step, Transaction, Watch, Write};
-use proto::outcome::{Certificate, Outcome};
-use proto::reply::Reply;
-use proto::script_calls::ScriptCalls;
-use proto::stored_errors;
-use proto::tentative::Dots;
-use proto::two_phase::Prepare;
+use proto::request::error::{ErrorKind, Failure};
+use proto::request::outcome::{Certificate, Outcome};
+use proto::request::script_calls::ScriptCalls;
+use proto::values::reply::Reply;
+use proto::values::stored_errors;
 
 /// The outcome of a write that the entry at this time has applied.
 #[inline]

@@ -2,14 +2,14 @@
 
 use bytes::Bytes;
 use datatypes::aborts::dump_too_large;
-use proto::command::Command;
 use proto::commands::check_key;
-use proto::database::Database;
 use proto::limits::MAX_LARGE_VALUE_BYTES;
 use proto::ops::{ItemPart, KeyRead, Read};
-use proto::reply::Reply;
-use proto::slots::slot_of;
-use proto::stream_id::StreamId;
+use proto::request::command::Command;
+use proto::values::database::Database;
+use proto::values::reply::Reply;
+use proto::values::slots::slot_of;
+use proto::values::stream_id::StreamId;
 use rdb::output::{Listpack, Output, Payload, ValueType};
 use rdb::{BackLength, Dialect};
 use storage::state::{Consumer, EntryView, Group, Piece, Stream, Value, decode_item};

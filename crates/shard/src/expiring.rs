@@ -10,12 +10,12 @@ use crate::arbitration::{self, KeptValue};
 use crate::entries::written_by;
 use bytes::Bytes;
 use instruments::marks::{Mark, reached};
-use proto::eviction::Victims;
 use proto::hlc::Timestamp;
-use proto::key_events::KeyEvents;
 use proto::limits::MAX_FIELDS_EXPIRED_AT_ONCE;
-use proto::log_entry::LogEntry;
-use proto::migration::Stage;
+use proto::log::entry::LogEntry;
+use proto::log::migration::Stage;
+use proto::peer::eviction::Victims;
+use proto::request::key_events::KeyEvents;
 use storage::state::{Access, Expired, KeyPlace, prefetch};
 
 /// The number of items that every entry removes while overdue items remain. No entry sets an expiry
@@ -167,8 +167,8 @@ impl ShardMachine {
 mod tests {
     use super::*;
     use crate::StateMachine;
-    use proto::quota::first_quota;
-    use proto::slots::slot_of;
+    use proto::peer::quota::first_quota;
+    use proto::values::slots::slot_of;
 
     #[test]
     fn a_hold_survives_a_snapshot_and_an_old_entry_but_not_a_restore() {

@@ -8,9 +8,9 @@ use crate::entries::{changed_by, empties};
 use crate::{Applied, ShardMachine, StateMachine};
 use bytes::Bytes;
 use proto::hlc::Timestamp;
-use proto::log_entry::{EntryAction, LogEntry};
+use proto::log::entry::{EntryAction, LogEntry};
+use proto::log::tentative::{Dot, Operation};
 use proto::ops::{Write, single_key};
-use proto::tentative::{Dot, Operation};
 
 /// What the holder wants to learn.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -24,9 +24,9 @@ use instruments::{Planted, impossible};
 use metadata::state::MetadataState;
 use proto::hlc::Timestamp;
 use proto::ids::Slot;
-use proto::migration::Stage;
-use proto::slots::slot_of;
-use proto::versions::Versions;
+use proto::log::migration::Stage;
+use proto::peer::versions::Versions;
+use proto::values::slots::slot_of;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -422,7 +422,7 @@ fn recoded(slot: Slot, content: Arc<SlotState>) -> Result<Arc<SlotState>, String
 mod tests {
     use super::*;
     use proto::hlc::Timestamp;
-    use proto::slots::slot_of;
+    use proto::values::slots::slot_of;
     use storage::state::Item;
 
     #[test]

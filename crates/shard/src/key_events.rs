@@ -8,10 +8,10 @@ use crate::ShardMachine;
 use crate::legacy::changes::Before;
 use bytes::Bytes;
 use datatypes::Report;
-use proto::database::{Database, plain};
-use proto::key_events::KeyEvents;
 use proto::ops::Write;
-use proto::subscribers::Publication;
+use proto::peer::subscribers::Publication;
+use proto::request::key_events::KeyEvents;
+use proto::values::database::{Database, plain};
 
 impl ShardMachine {
     /// Calls `apply`, which applies this write, and passes on what it reports. `cause` is the

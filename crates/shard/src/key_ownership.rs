@@ -8,11 +8,11 @@ use crate::arbitration::Arbitration;
 use crate::batch::{Batches, PreparedPart};
 use crate::legacy::two_phase::TwoPhase;
 use bytes::Bytes;
-use proto::batch::BatchPart;
-use proto::eviction::Victims;
-use proto::log_entry::{EntryAction, LogEntry};
+use proto::log::batch::BatchPart;
+use proto::log::entry::{EntryAction, LogEntry};
 use proto::ops::{Read, Step, StringRead, Transaction, Watch, Write, WriteScope, keys_of_read};
-use proto::slots::slot_of;
+use proto::peer::eviction::Victims;
+use proto::values::slots::slot_of;
 
 impl StateMachine {
     /// Whether this is a shard that has the key's slot.

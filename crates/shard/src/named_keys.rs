@@ -7,7 +7,7 @@
 
 use crate::KeyLocks;
 use bytes::Bytes;
-use proto::log_entry::{EntryAction, LogEntry};
+use proto::log::entry::{EntryAction, LogEntry};
 use proto::ops::{Write, WriteScope};
 
 /// What an entry names, beyond the keys that [`name_keys`] has reported.

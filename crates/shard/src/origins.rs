@@ -16,7 +16,7 @@ use crate::arbitration::Arbitration;
 use crate::rebuilds::Rebuilds;
 use proto::hlc::Timestamp;
 use proto::ids::NodeId;
-use proto::tentative::Origin;
+use proto::log::tentative::Origin;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

@@ -14,11 +14,11 @@ use datatypes::work;
 use instruments::Planted;
 use proto::hlc::Timestamp;
 use proto::limits::MAX_STRING_REPLY_BYTES;
+use proto::log::tentative::Dots;
 use proto::ops::{KeyRead, KeySpaceRead, Read, ReadScope, StringRead, keys_of_read, scope_of};
-use proto::outcome::{Lookups, State};
-use proto::reply::Reply;
-use proto::slots::slot_of;
-use proto::tentative::Dots;
+use proto::request::outcome::{Lookups, State};
+use proto::values::reply::Reply;
+use proto::values::slots::slot_of;
 use storage::state::{ItemRef, ShardState};
 
 /// The result of a read.

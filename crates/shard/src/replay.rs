@@ -10,11 +10,11 @@ use crate::arbitration::keys_of;
 use crate::{Applied, BatchProgress, Frozen, StateMachine};
 use bytes::Bytes;
 use instruments::Planted;
-use proto::batch::BatchId;
-use proto::entry_run;
 use proto::hlc::Timestamp;
 use proto::ids::GroupId;
-use proto::log_entry::LogEntry;
+use proto::log::batch::BatchId;
+use proto::log::entry::LogEntry;
+use proto::log::entry_run;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// Whether the state as of `at` must be captured before this entry, which has the time `comes`.

@@ -2,9 +2,9 @@
 
 use crate::change_history::ChangeHistory;
 use crate::{AccessTable, ShardMachine, StateMachine};
-use proto::database::Database;
-use proto::memory_parts::MemoryParts;
-use proto::upload::UploadStep;
+use proto::log::upload::UploadStep;
+use proto::status::memory_parts::MemoryParts;
+use proto::values::database::Database;
 
 impl StateMachine {
     /// The weight of the state, which stands in for the size of its snapshot.

@@ -4,17 +4,17 @@
 use crate::arbitration::keys_of;
 use bytes::Bytes;
 use datatypes::{apply, grows};
-use proto::batch::BatchPart;
-use proto::database::plain;
 use proto::hlc::Timestamp;
 use proto::limits::MAX_POPPED_BYTES;
+use proto::log::batch::BatchPart;
 use proto::ops::{
     End, KeyWrite, ListWrite, Presence, SetWrite, SortedSetWrite, Step, StreamWrite, StringWrite, Write,
     single_key,
 };
-use proto::reply::Reply;
 use proto::scaling::Limit;
-use proto::stream_id::StreamId;
+use proto::values::database::plain;
+use proto::values::reply::Reply;
+use proto::values::stream_id::StreamId;
 use std::collections::BTreeMap;
 use storage::state::{Item, ItemRef, ShardState, Value, encode_item};
 

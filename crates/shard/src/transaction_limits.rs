@@ -7,7 +7,7 @@ use crate::{ShardMachine, query};
 use datatypes::aborts;
 use proto::hlc::Timestamp;
 use proto::ops::{KeyRead, Read, Step, keys_of_step};
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use storage::state::ShardState;
 
 /// Whether a transaction may be rejected whole when it is applied to this state.

@@ -1,5 +1,5 @@
 //! The large values that coordinators have uploaded to a shard, until a write uses them
-//! (`proto::upload`).
+//! (`proto::log::upload`).
 //!
 //! Uploads are replicated state, so they survive a failover. No read sees them, and no backup has
 //! them. An upload ends with the write that uses it, when its coordinator discards it, or when it
@@ -10,13 +10,13 @@
 use crate::limits::{MAX_UPLOADS, UPLOAD_RETENTION_MS};
 use bytes::{Bytes, BytesMut};
 use instruments::marks::{Mark, reached};
-use proto::error::{ErrorKind, Failure};
 use proto::hlc::Timestamp;
 use proto::limits::MAX_LARGE_VALUE_BYTES;
-use proto::log_entry::{ChannelPosition, EntryAction, LogEntry};
+use proto::log::entry::{ChannelPosition, EntryAction, LogEntry};
+use proto::log::upload::{UploadId, UploadStep};
 use proto::ops::{Step, Write};
-use proto::stored_errors::{TOO_MANY_UPLOADS, UPLOAD_LOST};
-use proto::upload::{UploadId, UploadStep};
+use proto::request::error::{ErrorKind, Failure};
+use proto::values::stored_errors::{TOO_MANY_UPLOADS, UPLOAD_LOST};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

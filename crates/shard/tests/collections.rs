@@ -14,8 +14,8 @@ use proto::ops::{
     AddOptions, End, HashRead, HashWrite, KeyRead, KeyWrite, ListRead, ListWrite, Range, RangeQuery, Read,
     ScoreEnd, SetRead, SetWrite, SortedSetRead, SortedSetWrite, Write,
 };
-use proto::reply::Reply;
-use proto::score::Score;
+use proto::values::reply::Reply;
+use proto::values::score::Score;
 use shard::query::read;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

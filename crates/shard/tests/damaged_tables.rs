@@ -4,16 +4,16 @@
 //! Each case changes one number or one length of valid tables.
 
 use crate::stored_tables::{dot, id, unhex, write};
-use proto::batch::{BatchId, BatchPart, Effect};
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, GroupId, Incarnation, NodeId, ReplicaId, Slot};
 use proto::limits::SLOT_COUNT;
-use proto::log_entry::{ChannelPosition, ClientRequestId, EntryAction, LogEntry};
+use proto::log::batch::{BatchId, BatchPart, Effect};
+use proto::log::entry::{ChannelPosition, ClientRequestId, EntryAction, LogEntry};
+use proto::log::tentative::{Operation, Watermark};
+use proto::log::two_phase::{Prepare, TransactionId};
 use proto::ops::{Step, Transaction};
-use proto::quota::Quota;
-use proto::slots::slot_of;
-use proto::tentative::{Operation, Watermark};
-use proto::two_phase::{Prepare, TransactionId};
+use proto::peer::quota::Quota;
+use proto::values::slots::slot_of;
 use proto::watch::Scope;
 use shard::StateMachine;
 use std::collections::BTreeMap;

@@ -12,7 +12,7 @@ use proto::limits::SLOT_COUNT;
 use proto::ops::{
     Condition, ExpireCondition, KeyRead, KeyWrite, Read, SetExpiry, StringRead, StringWrite, Write,
 };
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use shard::query::read;
 use std::collections::BTreeMap;
 use storage::state::ShardState;

@@ -12,9 +12,9 @@
 
 use crate::stored_tables::unhex;
 use proto::ids::{NodeId, Slot};
-use proto::outcome::Outcome;
-use proto::reply::Reply;
-use proto::tentative::SupersedeReason;
+use proto::log::tentative::SupersedeReason;
+use proto::request::outcome::Outcome;
+use proto::values::reply::Reply;
 use shard::arbitration::Verdict;
 use shard::{Applied, StateMachine};
 

@@ -7,11 +7,11 @@
 use crate::stored_tables::{Life, hex, new_shard, unhex, write};
 use bytes::{Buf, Bytes};
 use proto::hlc::Timestamp;
-use proto::log_entry::{EntryAction, LogEntry};
+use proto::log::entry::{EntryAction, LogEntry};
 use proto::ops::{Step, Transaction, Watch};
-use proto::outcome::Outcome;
-use proto::quota::Quota;
-use proto::reply::Reply;
+use proto::peer::quota::Quota;
+use proto::request::outcome::Outcome;
+use proto::values::reply::Reply;
 use proto::watch::Scope;
 use shard::{Applied, StateMachine};
 use std::path::Path;

@@ -1,13 +1,13 @@
 //! Request IDs with fingerprints: reuse, shortened hashes, snapshots and restores.
 
 use crate::stored_tables::{Life, dot, hex, new_shard, unhex, write};
-use proto::error::ErrorKind;
 use proto::hlc::Timestamp;
-use proto::log_entry::{ClientRequestId, EntryAction, Fingerprint, LogEntry};
-use proto::outcome::Outcome;
-use proto::quota::Quota;
-use proto::reply::Reply;
-use proto::tentative::SupersedeReason;
+use proto::log::entry::{ClientRequestId, EntryAction, Fingerprint, LogEntry};
+use proto::log::tentative::SupersedeReason;
+use proto::peer::quota::Quota;
+use proto::request::error::ErrorKind;
+use proto::request::outcome::Outcome;
+use proto::values::reply::Reply;
 use shard::arbitration::Verdict;
 
 const ROOMY: Quota = Quota::of_budget(1 << 20);

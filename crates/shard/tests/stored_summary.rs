@@ -3,10 +3,10 @@
 use crate::stored_tables::{Life, hex, new_shard, unhex, write};
 use proto::hlc::Timestamp;
 use proto::ids::NodeId;
-use proto::log_entry::{EntryAction, LogEntry};
-use proto::quota::Quota;
-use proto::tentative::Origin;
-use proto::versions::Versions;
+use proto::log::entry::{EntryAction, LogEntry};
+use proto::log::tentative::Origin;
+use proto::peer::quota::Quota;
+use proto::peer::versions::Versions;
 
 /// The tables have hashes of protocol 16, facts with and without their times, a silent origin and
 /// an expired value.

@@ -7,18 +7,18 @@
 //! The shard's history is short and leaves something in every table. Timestamps are small numbers.
 
 use bytes::Bytes;
-use proto::command::Command;
 use proto::commands;
-use proto::error::ErrorKind;
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, Incarnation, NodeId, ReplicaId, Slot};
 use proto::limits::SLOT_COUNT;
-use proto::log_entry::{ChannelPosition, ClientRequestId, EntryAction, LogEntry};
+use proto::log::entry::{ChannelPosition, ClientRequestId, EntryAction, LogEntry};
+use proto::log::tentative::{Dot, Operation, Origin, SupersedeReason, Watermark};
 use proto::ops::Write;
-use proto::outcome::Outcome;
-use proto::quota::Quota;
-use proto::reply::Reply;
-use proto::tentative::{Dot, Operation, Origin, SupersedeReason, Watermark};
+use proto::peer::quota::Quota;
+use proto::request::command::Command;
+use proto::request::error::ErrorKind;
+use proto::request::outcome::Outcome;
+use proto::values::reply::Reply;
 use proto::watch::Scope;
 use shard::arbitration::Verdict;
 use shard::{Applied, StateMachine};

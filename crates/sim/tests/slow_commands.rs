@@ -1,6 +1,6 @@
 //! Requests with the default deadline wait out a slow command, also in a busy frontend.
 
-use proto::level::Level;
+use proto::request::level::Level;
 use sim::clients::call::Call;
 use sim::clients::style::Style;
 use sim::params::Params;

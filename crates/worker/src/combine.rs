@@ -1,6 +1,6 @@
 //! Combines the replies of several shards to a command that counts or lists keys.
 
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 
 /// Selects the key of one shard, weighted by the shards' key counts.
 pub fn draw(seed: u64, replies: Vec<Reply>) -> Reply {

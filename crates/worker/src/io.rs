@@ -30,16 +30,16 @@
 
 use bytes::Bytes;
 use metadata::state;
-use proto::admin::AdminMessage;
-use proto::changed_keys::Change;
-use proto::command::Request;
-use proto::conflict_record::{ConflictRecord, Loss};
 use proto::hlc::Timestamp;
 use proto::ids::{ConnectionId, CoreId, GroupId, NodeId, RequestId};
 use proto::ops::Write;
-use proto::outcome::{Achieved, Outcome};
-use proto::reply::Reply;
-use proto::subscribers::Subscription;
+use proto::peer::admin::AdminMessage;
+use proto::peer::changed_keys::Change;
+use proto::peer::subscribers::Subscription;
+use proto::request::command::Request;
+use proto::request::conflict_record::{ConflictRecord, Loss};
+use proto::request::outcome::{Achieved, Outcome};
+use proto::values::reply::Reply;
 use storage::disk::{DiskJob, JobId, JobResult};
 
 use crate::event::Event;
@@ -80,7 +80,7 @@ pub enum Input {
         /// The client's connection.
         connection: ConnectionId,
     },
-    /// A complete frame has arrived on an authenticated peer link (`proto::frame`). That peer
+    /// A complete frame has arrived on an authenticated peer link (`proto::peer::frame`). That peer
     /// created or relayed it.
     Frame {
         /// The peer at the other end of the link.
@@ -150,7 +150,7 @@ pub enum Input {
         at: Timestamp,
     },
     /// Keeps or releases what an archiver needs.
-    Archive(Box<proto::archive::ArchiveOrder>),
+    Archive(Box<proto::status::archive::ArchiveOrder>),
     /// The backup as of this time has ended.
     ReleasePointInTime {
         /// The time.
@@ -171,7 +171,7 @@ pub enum Input {
     },
     /// Delivers a message to the subscribers of this node only. Only the first worker receives
     /// this.
-    PublishHere(proto::subscribers::Publication),
+    PublishHere(proto::peer::subscribers::Publication),
     /// A client subscribes or unsubscribes.
     Subscribe {
         /// The client's connection.
@@ -315,5 +315,5 @@ const _: () = {
     assert!(size_of::<Input>() <= 408);
     assert!(size_of::<Output>() <= 224);
     assert!(size_of::<proto::peer::Message>() <= 256);
-    assert!(size_of::<proto::log_entry::LogEntry>() <= 304);
+    assert!(size_of::<proto::log::entry::LogEntry>() <= 304);
 };

@@ -1,11 +1,11 @@
 //! The outcomes of requests that several components return.
 
-use proto::error::{ErrorKind, Failure};
 use proto::ids::NodeId;
-use proto::outcome::{Certificate, Outcome};
-use proto::reply::Reply;
-use proto::returned::ReturnReason;
-use proto::timing::Execution;
+use proto::request::error::{ErrorKind, Failure};
+use proto::request::outcome::{Certificate, Outcome};
+use proto::request::returned::ReturnReason;
+use proto::request::timing::Execution;
+use proto::values::reply::Reply;
 
 /// A reply for which no shard is needed.
 pub fn plain(reply: Reply) -> Outcome {

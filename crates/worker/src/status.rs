@@ -1,7 +1,7 @@
 //! What a worker reports besides `proto::status`: the location of a key, and counts of batches.
 
 use proto::ids::{LogIndex, NodeId};
-use proto::returned::ReturnReason;
+use proto::request::returned::ReturnReason;
 use serde::Serialize;
 use std::time::Duration;
 

@@ -83,8 +83,14 @@ const THIS: &str = "xtask/src/tidy/retired_terms.rs";
 /// Scripts that predate the linters are exempt from this rule too.
 const EXEMPT_SCRIPTS: &str = ".ci/unlinted.txt";
 /// Recorded data, replicated messages, and texts that others wrote.
-const EXEMPT_PATHS: &[&str] =
-    &["/fixtures/", "/tests/stored/", "proto/src/stored_errors.rs", "fuzz/corpus/", "LICENSE", "Cargo.lock"];
+const EXEMPT_PATHS: &[&str] = &[
+    "/fixtures/",
+    "/tests/stored/",
+    "proto/src/values/stored_errors.rs",
+    "fuzz/corpus/",
+    "LICENSE",
+    "Cargo.lock",
+];
 
 pub(super) fn check(tree: &Tree) -> Vec<Finding> {
     let scripts: Vec<&str> = tree.text(EXEMPT_SCRIPTS).unwrap_or_default().lines().collect();

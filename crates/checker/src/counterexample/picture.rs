@@ -8,7 +8,7 @@
 //! Invariant: the operations named in the violation are always drawn, however many others are
 //! omitted.
 
-use proto::printable::escape;
+use proto::values::printable::escape;
 use std::collections::BTreeMap;
 use std::fmt;
 

@@ -7,7 +7,7 @@
 //! Colours and the terminal width are not used. If labels would make the lines too long, the bars
 //! show only their letters.
 
-use proto::printable::escape;
+use proto::values::printable::escape;
 use std::fmt;
 
 use super::columns::columns;

@@ -87,7 +87,7 @@ pub(crate) fn run(arguments: &Settings) -> Result<Exit, Failure> {
     output::print(format_args!("{REPLACE_AFTER:<20} {}", span(now.replace_after_ms)))?;
     for (name, value) in &now.eviction {
         let value = if value.is_empty() { "(not set)" } else { value };
-        output::print(format_args!("{name:<20} {}", proto::printable::escape(value)))?;
+        output::print(format_args!("{name:<20} {}", proto::values::printable::escape(value)))?;
     }
     for (name, value) in [
         (STABLE_READS, &now.stable_reads),
@@ -96,7 +96,7 @@ pub(crate) fn run(arguments: &Settings) -> Result<Exit, Failure> {
         (ARCHIVE, &now.archive),
         (LOCAL_READS, &now.local_reads),
     ] {
-        output::print(format_args!("{name:<20} {}", proto::printable::escape(value)))?;
+        output::print(format_args!("{name:<20} {}", proto::values::printable::escape(value)))?;
     }
     Ok(Exit::Done)
 }

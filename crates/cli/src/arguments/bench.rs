@@ -3,7 +3,7 @@
 use clap::{ArgGroup, Args, Subcommand, ValueEnum};
 use console::connect::access::Access;
 use console::terminal::values::{delay, milliseconds};
-use proto::level::Level;
+use proto::request::level::Level;
 use std::path::PathBuf;
 use std::time::Duration;
 

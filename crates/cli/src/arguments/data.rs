@@ -3,7 +3,7 @@
 use clap::Args;
 use console::connect::access::{Access, ConsistencyOptions, DurabilityOptions};
 use console::terminal::values::{delay, seconds};
-use proto::stream_id::StreamId;
+use proto::values::stream_id::StreamId;
 use std::ffi::OsString;
 use std::time::Duration;
 

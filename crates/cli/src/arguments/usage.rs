@@ -8,7 +8,7 @@
 use clap::error::{ContextKind, ErrorKind};
 use clap::{ArgMatches, Command, Error, Parser};
 use console::connect::has_password;
-use proto::printable::{self, escape, redact_url};
+use proto::values::printable::{self, escape, redact_url};
 use std::ffi::OsString;
 use std::path::PathBuf;
 

@@ -53,7 +53,7 @@ fn report_size(restored: &Restored, selection: &Selection, progress: &mut Progre
         progress
             .eprint(format_args!("warning: no key begins with a --without-prefix, which is not a pattern"));
     }
-    if !restored.manifest.settings.contains_key(proto::eviction::MAXMEMORY)
+    if !restored.manifest.settings.contains_key(proto::peer::eviction::MAXMEMORY)
         && let Some(limit_bytes) = server::automatic_memory_limit_bytes()
         && restored.data_bytes >= limit_bytes
     {

@@ -5,8 +5,8 @@ use super::{check_errors, cluster_status, print_results, resolve, scenario_faile
 use crate::arguments::bench::Levels;
 use console::connect;
 use console::terminal::exit::{Exit, Failure};
-use proto::slots::slot_of;
 use proto::status::Status;
+use proto::values::slots::slot_of;
 use serde_json::{Value, json};
 use workload::histogram::Histogram;
 use workload::scenarios::Tls;

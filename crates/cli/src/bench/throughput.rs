@@ -7,7 +7,7 @@ use super::{
 use crate::arguments::bench::{Bench, KeyDistribution, Load, Store};
 use console::terminal::exit::{Exit, Failure};
 use console::terminal::progress::Progress;
-use proto::level::Level;
+use proto::request::level::Level;
 use proto::status::Status;
 use std::time::Duration;
 use workload::resp::Wait;

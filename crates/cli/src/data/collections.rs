@@ -22,7 +22,7 @@ pub(super) fn print(executor: &Executor, key: &[u8], format: Format) -> Result<b
         Some(b"set") => (read("SMEMBERS", &[])?, Some(1)),
         Some(b"zset") => (read("ZRANGE", &["0", "-1", "WITHSCORES"])?, Some(2)),
         Some(b"stream") => (read("XRANGE", &["-", "+"])?, None),
-        Some(name) if name == proto::json::TYPE_NAME.as_bytes() => (read("JSON.GET", &[])?, Some(1)),
+        Some(name) if name == proto::values::json::TYPE_NAME.as_bytes() => (read("JSON.GET", &[])?, Some(1)),
         _ => return Ok(false),
     };
     let mut out = Vec::new();

@@ -9,8 +9,8 @@ use console::connect::access::DurabilityOptions;
 use console::terminal::exit::{Exit, Failure};
 use console::terminal::output;
 use console::terminal::time::utc;
-use proto::printable::escape;
-use proto::superseded::{Superseded, SupersededBy};
+use proto::request::superseded::{Superseded, SupersededBy};
+use proto::values::printable::escape;
 use quartet_client::operations;
 use std::os::unix::ffi::OsStrExt;
 

@@ -8,7 +8,7 @@ use console::connect;
 use console::connect::scan::{each_page, prefix_pattern};
 use console::terminal::exit::{Exit, Failure};
 use console::terminal::output;
-use proto::printable::{escape, is_control};
+use proto::values::printable::{escape, is_control};
 use quartet_client::Bytes;
 use std::io::IsTerminal;
 use std::os::unix::ffi::OsStrExt;

@@ -13,7 +13,7 @@ use super::cluster::DemoCluster;
 use crate::data::conflicts;
 use console::terminal::exit::{Exit, Failure};
 use console::terminal::output;
-use proto::superseded::Superseded;
+use proto::request::superseded::Superseded;
 use quartet_client::blocking::{PinnedAnswer, PinnedSession};
 use quartet_client::{Error, Level, Reply, Session, State};
 use std::time::{Duration, Instant};

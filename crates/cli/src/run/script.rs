@@ -7,7 +7,7 @@ use super::line::{self, Line};
 use super::spreadsheet;
 use console::terminal::exit::Failure;
 use console::terminal::text;
-use proto::printable::redact_url;
+use proto::values::printable::redact_url;
 use std::collections::BTreeMap;
 use std::io::{IsTerminal, stdin};
 use std::path::Path;

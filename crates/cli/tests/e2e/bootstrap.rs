@@ -63,7 +63,7 @@ fn a_new_cluster_serves_every_command_from_its_first_reply_although_an_initial_m
         panic!("the status is text")
     };
     let status: serde_json::Value = serde_json::from_slice(&status).expect("the status is JSON");
-    assert_eq!(status["protocol"], proto::versions::Versions::OURS.newest);
+    assert_eq!(status["protocol"], proto::peer::versions::Versions::OURS.newest);
 }
 
 #[test]

@@ -6,7 +6,7 @@ use crate::support::harness::{TestCluster, expect_exit, stderr, stdout};
 use crate::support::socket::{Socket, eventually, until};
 use crate::support::split::{heal, isolate};
 use crate::support::web::{Response, basic, get, metric, request};
-use proto::superseded::Superseded;
+use proto::request::superseded::Superseded;
 use quartet_client::Reply;
 use quartet_client::blocking::Connection;
 use serde_json::Value;

@@ -4,7 +4,7 @@ use crate::support::harness::TestCluster;
 use crate::support::manual::ManualCluster;
 use crate::support::socket::{Socket, until};
 use crate::support::{split, web};
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 

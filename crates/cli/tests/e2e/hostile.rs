@@ -3,9 +3,9 @@
 
 use crate::support::TIMEOUT;
 use crate::support::harness::TestCluster;
-use proto::frame::Frame;
 use proto::ids::NodeId;
-use proto::versions::Versions;
+use proto::peer::frame::Frame;
+use proto::peer::versions::Versions;
 use quartet_client::SetOptions;
 use resp::limits::MAX_NODE_REPLY_BYTES;
 use seeded::Random;

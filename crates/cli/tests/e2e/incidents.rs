@@ -170,7 +170,8 @@ fn doctor_leads_to_what_fills_the_memory() {
     });
     doctor_with("database 3");
     let status = web::get(&cluster.node(2).http, "/admin/status").json();
-    let parts: proto::memory_parts::MemoryParts = serde_json::from_value(status["memory"].clone()).unwrap();
+    let parts: proto::status::memory_parts::MemoryParts =
+        serde_json::from_value(status["memory"].clone()).unwrap();
     assert_eq!(status["data_bytes"], parts.by_size().iter().map(|(_, bytes)| bytes).sum::<u64>());
     assert_eq!(parts.databases[0], sizes[0] + sizes[1]);
 }

@@ -3,7 +3,7 @@
 use crate::support::harness::{TestCluster, expect_exit};
 use crate::support::socket::{Socket, until};
 use crate::support::{split, web};
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 
 #[test]
 #[ignore = "ci: starts processes"]

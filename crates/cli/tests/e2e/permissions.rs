@@ -7,7 +7,7 @@ use crate::support::harness::TestCluster;
 use crate::support::socket::Socket;
 use crate::support::web;
 use proto::commands::{Family, Row, table};
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use quartet_client::Bytes;
 use serde_json::Value;
 

@@ -3,7 +3,7 @@
 use crate::support::harness::TestCluster;
 use crate::support::socket::{Socket, eventually, until};
 use crate::support::split;
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 
 fn start() -> TestCluster {
     TestCluster::start_with(3, |plan| {

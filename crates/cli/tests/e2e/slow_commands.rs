@@ -5,7 +5,7 @@ use crate::support::socket::{Socket, until};
 use crate::support::web;
 use datatypes::limits::MAX_COMBINED_ELEMENTS;
 use proto::limits::MAX_SCRIPT_BUDGET;
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use resp::limits::MAX_NODE_REPLY_BYTES;
 use std::time::{Duration, Instant};
 

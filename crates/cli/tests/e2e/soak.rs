@@ -4,7 +4,7 @@
 
 use crate::support::harness::TestCluster;
 use crate::support::workload::Load;
-use proto::slots::slot_of;
+use proto::values::slots::slot_of;
 use quartet_client::blocking::{Client, Connection};
 use quartet_client::{Options, Reply, SetOptions};
 use std::io::Write;

@@ -5,7 +5,7 @@ use crate::support::manual::ManualCluster;
 use crate::support::process::Process;
 use crate::support::socket::{Socket, until};
 use crate::support::{split, web};
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use serde_json::Value;
 use std::net::TcpStream;
 use std::process::Command;

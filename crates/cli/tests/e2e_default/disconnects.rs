@@ -2,7 +2,7 @@
 
 use crate::support::harness::TestCluster;
 use crate::support::socket::{Socket, until};
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use resp::limits::MAX_CONNECTION_REQUEST_BYTES;
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpStream};

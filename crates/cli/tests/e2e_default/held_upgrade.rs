@@ -4,7 +4,7 @@
 use crate::support::harness::{QUARTET, expect_exit, made, restore, run, stderr, stdout};
 use crate::support::manual::ManualCluster;
 use crate::support::process::Process;
-use proto::versions::Versions;
+use proto::peer::versions::Versions;
 use serde_json::{Value, json};
 use server::backup::{Files, MANIFEST};
 use std::path::{Path, PathBuf};

@@ -12,9 +12,9 @@ use cli::dev::start_arguments;
 use metadata::bootstrap::StoredBootstrap;
 use metadata::state::MetadataState;
 use proto::ids::{GroupId, NodeId, Slot};
-use proto::log_entry::LogEntry;
+use proto::log::entry::LogEntry;
 use proto::peer::EntryKind;
-use proto::versions::Versions;
+use proto::peer::versions::Versions;
 use proto::wire::Wire;
 use quartet_client::Reply;
 use quartet_client::blocking::Connection;
@@ -385,7 +385,7 @@ fn replayed_with(
         for run in log.entries.iter().filter(|entry| Some(entry.index) > marked && entry.index.0 <= last) {
             // A change of the configuration is an empty entry for the state machine.
             let data = if run.kind == EntryKind::Normal { run.data.clone() } else { run.data.slice(..0) };
-            for entry in proto::entry_run::entries(&data) {
+            for entry in proto::log::entry_run::entries(&data) {
                 step(&mut shard, entry.as_ref());
             }
         }

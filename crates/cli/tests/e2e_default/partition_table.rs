@@ -295,7 +295,7 @@ fn an_eventual_write_is_held_by_a_node_that_reaches_no_replica() {
     let mut cluster = TestCluster::start(5);
     let view = cluster.view(WITH_MAJORITY).expect("its status");
     let is_elsewhere = |key: &String| {
-        let slot = proto::slots::slot_of(key.as_bytes()).0;
+        let slot = proto::values::slots::slot_of(key.as_bytes()).0;
         let of_key =
             |shard: &&proto::status::ShardStatus| (shard.first_slot..=shard.last_slot).contains(&slot);
         let shard = view.shards.iter().find(of_key).expect("every slot has a shard");

@@ -2,7 +2,7 @@
 
 use crate::support::harness::TestCluster;
 use crate::support::socket::{Socket, until};
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 
 const SOMETIMES_LEAVES: &str =
     "EVAL \"if ARGV[1] == '1' then redis.call('INCR', 'b') end return redis.call('INCR', KEYS[1])\" 1 a";

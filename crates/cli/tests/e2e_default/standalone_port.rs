@@ -2,7 +2,7 @@
 
 use crate::support::harness::{TestCluster, expect_exit};
 use crate::support::socket::{Socket, until};
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 
 const DISABLED: &str = "ERR This instance has cluster support disabled";
 

@@ -3,8 +3,8 @@
 use super::TIMEOUT;
 use bytes::{Bytes, BytesMut};
 use console::connect::reply::text_of;
-use proto::reply::Reply;
 use proto::resp::{ReplyDecoder, Version, encode};
+use proto::values::reply::Reply;
 use std::fmt::Display;
 use std::io::{Read, Write};
 use std::net::TcpStream;

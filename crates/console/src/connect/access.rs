@@ -4,8 +4,8 @@
 use super::secret::Password;
 use crate::terminal::values::milliseconds;
 use clap::Args;
-use proto::level::Ladder;
 use proto::limits::MAX_REPLICAS;
+use proto::request::level::Ladder;
 use quartet_client::Session;
 use std::path::PathBuf;
 use std::time::Duration;

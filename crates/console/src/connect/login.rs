@@ -4,7 +4,7 @@
 use super::access::Access;
 use super::secret;
 use crate::terminal::exit::Failure;
-use proto::printable::redact_url;
+use proto::values::printable::redact_url;
 use quartet_client::blocking::Client;
 use quartet_client::{ClientTls, Connector, Options};
 use std::path::{Path, PathBuf};

@@ -1,6 +1,6 @@
 //! Formats tables with aligned columns.
 
-use proto::printable::escape;
+use proto::values::printable::escape;
 
 /// Formats a table whose columns are as wide as their widest cell, two spaces apart. Cells are
 /// escaped.

@@ -4,7 +4,7 @@
 //! input. Machine-readable data is escaped only when stdout is a terminal.
 
 use crate::terminal::exit::Failure;
-use proto::printable::{self, escape, is_control};
+use proto::values::printable::{self, escape, is_control};
 use std::fmt::{self, Write as _};
 use std::io::{self, ErrorKind, IsTerminal, Write};
 use std::process;

@@ -2,7 +2,7 @@
 //! overwritten in place, and cleared before any other message.
 
 use crate::terminal::output;
-use proto::printable::escape;
+use proto::values::printable::escape;
 use std::fmt;
 use std::io::{self, IsTerminal, Write};
 use std::time::{Duration, Instant};

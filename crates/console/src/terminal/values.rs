@@ -1,8 +1,8 @@
 //! Parses option values: durations, sizes and level ports.
 
-use proto::level::Ladder;
 use proto::limits::MAX_DEADLINE_MS;
-use proto::span::DurationFormat;
+use proto::request::level::Ladder;
+use proto::values::span::DurationFormat;
 use std::time::Duration;
 
 /// A duration in any unit, or a bare number of seconds.

@@ -39,10 +39,10 @@ use crate::tasks::blocking::BlockingTask;
 use crate::tasks::wait_command::WaitTask;
 use crate::tasks::watching::WatchTask;
 use crate::write_channel::channel_full;
-use proto::command::{Command, InSession, Request};
-use proto::error::{ErrorKind, Failure};
 use proto::ids::{ConnectionId, GroupId, RequestId};
-use proto::session::Session;
+use proto::request::command::{Command, InSession, Request};
+use proto::request::error::{ErrorKind, Failure};
+use proto::request::session::Session;
 use std::ops::RangeInclusive;
 use worker::outcomes::{behind, no_quorum};
 

@@ -13,11 +13,11 @@ use crate::transactions::cross_shard;
 use crate::transactions::script_paths::ScriptHash;
 use crate::{invalid, plan};
 use metadata::routing::Routing;
-use proto::command::{Command, InSession};
-use proto::error::Failure;
 use proto::ids::{GroupId, NodeId};
-use proto::level::Level;
-use proto::session::Session;
+use proto::request::command::{Command, InSession};
+use proto::request::error::Failure;
+use proto::request::level::Level;
+use proto::request::session::Session;
 
 /// How a request is executed.
 #[derive(Debug, Default)]

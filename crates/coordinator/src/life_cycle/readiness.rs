@@ -15,12 +15,12 @@ use crate::{Coordinator, invalid};
 use instruments::marks::{Mark, reached};
 use instruments::{Planted, impossible};
 use metadata::routing::Routing;
-use proto::command::{Command, InSession, Request};
-use proto::error::Failure;
-use proto::level::Level;
 use proto::limits::MAX_SESSION_DOTS;
-use proto::session::{Session, TokenKey};
-use proto::tentative::Dots;
+use proto::log::tentative::Dots;
+use proto::request::command::{Command, InSession, Request};
+use proto::request::error::Failure;
+use proto::request::level::Level;
+use proto::request::session::{Session, TokenKey};
 
 impl Coordinator {
     /// Determines the session of a queue's first request, at its current ladder step. Returns what

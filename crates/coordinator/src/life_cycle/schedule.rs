@@ -5,11 +5,11 @@
 //! step that ends before the deadline does not.
 
 use crate::write_channel::WriteChannel;
-use proto::command::{Command, Request};
-use proto::error::{ErrorKind, Failure};
-use proto::level::{Ladder, LadderStep, Level, MAX_LADDER_STEPS};
 use proto::limits::{MAX_DEADLINE_MS, MAX_VALUE_BYTES};
 use proto::ops::{BitmapWrite, JsonChange, JsonWrite, KeyWrite, ListWrite, SortedSetWrite, Step, Write};
+use proto::request::command::{Command, Request};
+use proto::request::error::{ErrorKind, Failure};
+use proto::request::level::{Ladder, LadderStep, Level, MAX_LADDER_STEPS};
 use proto::time::Mono;
 use smallvec::SmallVec;
 use std::time::Duration;
@@ -291,7 +291,7 @@ mod tests {
     use super::*;
     use bytes::Bytes;
     use proto::commands::parse_request;
-    use proto::level::Level::{Causal, Eventual, Linearizable, Sequential};
+    use proto::request::level::Level::{Causal, Eventual, Linearizable, Sequential};
 
     fn command(line: &str) -> Command {
         let argv: Vec<Bytes> = line.split(' ').map(|word| Bytes::copy_from_slice(word.as_bytes())).collect();

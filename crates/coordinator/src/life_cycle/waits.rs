@@ -5,13 +5,13 @@
 
 use crate::life_cycle::schedule::Clock;
 use crate::life_cycle::{Reason, State};
-use proto::error::ErrorKind;
 use proto::ids::NodeId;
-use proto::level::Level;
-use proto::outcome::Outcome;
-use proto::returned::ReturnReason;
+use proto::request::error::ErrorKind;
+use proto::request::level::Level;
+use proto::request::outcome::Outcome;
+use proto::request::returned::ReturnReason;
+use proto::request::timing::WaitCause;
 use proto::time::Mono;
-use proto::timing::WaitCause;
 use std::time::Duration;
 
 /// The waits of one request so far.

@@ -3,10 +3,10 @@
 use crate::plan::Operation;
 use bytes::Bytes;
 use proto::ids::GroupId;
-use proto::log_entry::EntryAction;
+use proto::log::entry::EntryAction;
 use proto::ops::{keys_of_read, keys_of_step, keys_of_write};
-use proto::script::{Part, Program};
-use proto::sequencer::CrossShardRequest;
+use proto::peer::sequencer::CrossShardRequest;
+use proto::request::script::{Part, Program};
 
 /// Something that a request may access.
 #[derive(Clone, Copy)]

@@ -8,7 +8,7 @@
 use crate::limits::MAX_ORDERED_KEYS;
 use maps::{GroupMap, IdMap, SmallMap};
 use proto::ids::GroupId;
-use proto::tentative::{Dot, Origin};
+use proto::log::tentative::{Dot, Origin};
 use worker::siblings::OwnWrite;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 

@@ -9,11 +9,11 @@
 
 use crate::Coordinator;
 use crate::connections::Connection;
-use proto::command::{Command, Request};
 use proto::hlc::Timestamp;
 use proto::ids::ConnectionId;
 use proto::ops::{Step, Write};
-use proto::reply::Reply;
+use proto::request::command::{Command, Request};
+use proto::values::reply::Reply;
 
 /// Clears the timeout of a queued request so that it does not block. Returns whether it is a
 /// blocking command that would have blocked.

@@ -31,12 +31,12 @@ use maps::SmallMap;
 use metadata::routing::Routing;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, NodeId, ShardId};
+use proto::log::tentative::{Dot, Dots};
 use proto::ops::{KeyRead, Read};
-use proto::outcome::{Achieved, Outcome};
 use proto::peer::ReadRequirement;
-use proto::reply::Reply;
-use proto::session::Session;
-use proto::tentative::{Dot, Dots};
+use proto::request::outcome::{Achieved, Outcome};
+use proto::request::session::Session;
+use proto::values::reply::Reply;
 use worker::levels::Watermarks;
 use worker::outcomes::plain;
 
@@ -216,7 +216,7 @@ impl Coordinator {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proto::tentative::{Origin, Watermark};
+    use proto::log::tentative::{Origin, Watermark};
 
     #[test]
     fn writes_to_very_many_shards_are_tracked_without_their_shards() {

@@ -9,9 +9,9 @@
 
 use crate::limits::MAX_HOT_SCRIPT_KEYS;
 use bytes::Bytes;
-use proto::command::Command;
-use proto::database::Database;
+use proto::request::command::Command;
 use proto::time::Mono;
+use proto::values::database::Database;
 use std::time::Duration;
 use xxhash_rust::xxh3::xxh3_64;
 

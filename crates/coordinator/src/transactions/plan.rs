@@ -8,13 +8,13 @@ use super::cross_shard::{self, ONLY_KEY_COMMANDS};
 use crate::invalid;
 use crate::plan::{Gather, Operation};
 use metadata::routing::Routing;
-use proto::command::Command;
-use proto::error::Failure;
 use proto::ids::{GroupId, Slot};
-use proto::log_entry::EntryAction;
+use proto::log::entry::EntryAction;
 use proto::ops::{Read, SelectionRead, SelectionWrite, Step, Transaction, Write};
-use proto::script::{Part, Program, Script};
-use proto::slots::slot_of;
+use proto::request::command::Command;
+use proto::request::error::Failure;
+use proto::request::script::{Part, Program, Script};
+use proto::values::slots::slot_of;
 
 /// The groups to which a transaction or a script goes, and what it does there.
 pub(crate) fn plan(

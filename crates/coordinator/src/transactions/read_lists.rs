@@ -4,14 +4,14 @@
 //! survives a failover.
 
 use crate::plan::Operation;
-use proto::command::{Command, Request};
 use proto::ids::GroupId;
-use proto::log_entry::EntryAction;
-use proto::outcome::{Outcome, ScriptReads};
-use proto::reply::Reply;
-use proto::script::Part;
-use proto::script_calls::ScriptCalls;
-use proto::sequencer::CrossShardRequest;
+use proto::log::entry::EntryAction;
+use proto::peer::sequencer::CrossShardRequest;
+use proto::request::command::{Command, Request};
+use proto::request::outcome::{Outcome, ScriptReads};
+use proto::request::script::Part;
+use proto::request::script_calls::ScriptCalls;
+use proto::values::reply::Reply;
 
 /// Makes the program of a plan list what the request asks for, if it has scripts. Returns whether
 /// it lists its reads.

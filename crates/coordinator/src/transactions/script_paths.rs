@@ -17,9 +17,9 @@ use crate::script_order::ScriptOrder;
 use crate::transactions::cross_shard;
 use crate::transactions::hot_keys::HotKeys;
 use metadata::routing::Routing;
-use proto::command::{Command, Request};
-use proto::database::Database;
+use proto::request::command::{Command, Request};
 use proto::time::Mono;
+use proto::values::database::Database;
 use std::collections::BTreeMap;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 

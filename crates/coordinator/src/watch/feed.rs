@@ -14,12 +14,12 @@ use super::{ReaderId, WatchContext};
 use instruments::Planted;
 use maps::SmallMap;
 use proto::acl::WatchRights;
-use proto::database::plain;
 use proto::hlc::Timestamp;
 use proto::ids::GroupId;
-use proto::reply::Reply;
-use proto::stream_id::StreamId;
 use proto::time::Mono;
+use proto::values::database::plain;
+use proto::values::reply::Reply;
+use proto::values::stream_id::StreamId;
 use proto::watch::{
     ItemSummary, Page, PullId, PullKind, RENEWAL_MS, Scope, StoredChange, UNUSED_MS, position,
 };

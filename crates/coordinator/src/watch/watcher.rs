@@ -10,9 +10,9 @@ use crate::limits::MAX_WATCH_READ_BYTES;
 use proto::acl::WatchRights;
 use proto::hlc::Timestamp;
 use proto::limits::MAX_COLLECTION_REPLY_BYTES;
-use proto::reply::Reply;
-use proto::stream_id::StreamId;
 use proto::time::Mono;
+use proto::values::reply::Reply;
+use proto::values::stream_id::StreamId;
 use proto::watch::{ChangeStream, Start, WatchQuery, position};
 
 const FROM_THE_FUTURE: &str =

@@ -6,8 +6,8 @@ use crate::write_channel::uploads::Uploads;
 use maps::{GroupMap, GroupSet};
 use metadata::routing::Routing;
 use proto::ids::{GroupId, Incarnation};
+use proto::log::upload::Chunking;
 use proto::time::Mono;
-use proto::upload::Chunking;
 use worker::network::Outbox;
 
 /// The channels by group, including `SEQUENCER_CHANNEL`.

@@ -1,4 +1,4 @@
-//! Sends the large values of a request ahead of it, in chunks (`proto::upload`).
+//! Sends the large values of a request ahead of it, in chunks (`proto::log::upload`).
 //!
 //! Chunks are entries of the write channels, so they are ordered, resent and deduplicated like any
 //! write. They begin when the request could otherwise start, and its values advance at the same
@@ -15,18 +15,18 @@ use crate::plan::Operation;
 use bytes::Bytes;
 use maps::SmallMap;
 use metadata::routing::Routing;
-use proto::error::{ErrorKind, Failure};
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, GroupId, Incarnation};
 use proto::limits::MAX_DEADLINE_MS;
-use proto::log_entry::EntryAction;
+use proto::log::entry::EntryAction;
+use proto::log::upload::{Chunking, UploadId, UploadStep};
 use proto::ops::{Step, Write};
-use proto::outcome::Outcome;
-use proto::sequencer::CrossShardRequest;
-use proto::slots::slot_of;
-use proto::stored_errors::UPLOAD_LOST;
+use proto::peer::sequencer::CrossShardRequest;
+use proto::request::error::{ErrorKind, Failure};
+use proto::request::outcome::Outcome;
 use proto::time::Mono;
-use proto::upload::{Chunking, UploadId, UploadStep};
+use proto::values::slots::slot_of;
+use proto::values::stored_errors::UPLOAD_LOST;
 use std::time::Duration;
 use worker::network::Outbox;
 use worker::time::Deadline;

@@ -8,11 +8,11 @@
 
 use super::{Pending, WriteChannel, is_command};
 use crate::limits::MAX_LEADERS_LOST_PER_SCRIPT;
-use proto::error::{ErrorKind, Failure};
 use proto::ids::NodeId;
 use proto::limits::MAX_BUSY_MS;
-use proto::log_entry::EntryAction;
-use proto::sequencer::CrossShardRequest;
+use proto::log::entry::EntryAction;
+use proto::peer::sequencer::CrossShardRequest;
+use proto::request::error::{ErrorKind, Failure};
 use proto::time::Mono;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

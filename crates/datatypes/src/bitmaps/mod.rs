@@ -13,7 +13,7 @@ use crate::strings::edits::max_len;
 use crate::writer::Writer;
 use bytes::Bytes;
 use proto::ops::{BitField, BitOperation, BitRange, BitStep, BitmapRead, BitmapWrite, Overflow};
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use std::ops::Range;
 use storage::state::{Item, ShardState, TextEditor, TextRef, Value};
 

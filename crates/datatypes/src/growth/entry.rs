@@ -120,10 +120,10 @@ fn ceiling_of_edits(state: &ShardState, key: &[u8], write: &Write) -> Option<u64
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proto::command::Command;
     use proto::hlc::Timestamp;
     use proto::ids::Slot;
     use proto::limits::SLOT_COUNT;
+    use proto::request::command::Command;
 
     fn write_of(line: &str) -> Write {
         let words: Vec<Bytes> = line.split(' ').map(|word| word.to_owned().into()).collect();

@@ -251,9 +251,9 @@ fn combined(mut sizes: impl Iterator<Item = u64>, operation: SetOperation) -> u6
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proto::command::Command;
     use proto::hlc::Timestamp;
-    use proto::slots::slot_of;
+    use proto::request::command::Command;
+    use proto::values::slots::slot_of;
 
     #[test]
     fn the_estimate_covers_the_write_that_unpacks_a_collection() {

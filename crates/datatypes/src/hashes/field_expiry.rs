@@ -12,8 +12,8 @@ use crate::report::Event;
 use crate::writer::Writer;
 use bytes::Bytes;
 use proto::ops::{ExpireCondition, HashWrite, Presence, SetExpiry, TtlUnit};
-use proto::reply::Reply;
 use proto::scaling::Limit;
+use proto::values::reply::Reply;
 use storage::state::{Hash, LiveFields};
 
 const NO_FIELD: i64 = -2;

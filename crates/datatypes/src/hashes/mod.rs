@@ -14,8 +14,8 @@ use crate::writer::Writer;
 use bytes::Bytes;
 use proto::commands::number::parse_i64;
 use proto::ops::{ElementScan, HashRead, HashWrite, Presence, SetExpiry};
-use proto::reply::Reply;
 use proto::scaling::Limit;
+use proto::values::reply::Reply;
 use storage::state::{Hash, LiveFields, Pair, Piece, ShardState};
 
 const SET: Event = Event::hash("hset");

@@ -7,8 +7,8 @@
 use super::node::Node;
 use crate::limits::{MAX_JSON_MATCHES, MAX_JSON_SCANNED_BYTES};
 use proto::limits::MAX_JSON_DEPTH;
-use proto::reply::Reply;
 use proto::scaling::Limit;
+use proto::values::reply::Reply;
 
 /// Visiting a value counts as scanning this many bytes more.
 const VISIT_BYTES: usize = 8;

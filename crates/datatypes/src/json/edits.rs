@@ -11,11 +11,11 @@ use super::selection::select;
 use super::splices::{Splices, outermost};
 use crate::collection::{bulk, count, too_large};
 use proto::commands::SizeLimit;
-use proto::json::{Number, Path, PathStep, Segment, unescape};
 use proto::limits::{MAX_JSON_DEPTH, MAX_POPPED_BYTES, MAX_VALUE_BYTES};
 use proto::ops::{JsonChange, JsonEdit, Presence};
-use proto::reply::Reply;
 use proto::scaling::Limit;
+use proto::values::json::{Number, Path, PathStep, Segment, unescape};
+use proto::values::reply::Reply;
 
 /// The reply, and the new text if the document has changed.
 pub(super) type Edited<R = Reply> = (R, Option<Vec<u8>>);

@@ -2,8 +2,8 @@
 //! not change.
 
 use super::node::Node;
-use proto::json::Path;
-use proto::reply::Reply;
+use proto::values::json::Path;
+use proto::values::reply::Reply;
 
 pub(super) fn missing_key() -> Reply {
     Reply::error("ERR could not perform this operation on a key that doesn't exist")

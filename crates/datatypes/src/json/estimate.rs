@@ -7,8 +7,8 @@
 use super::budget::Budget;
 use super::filter::follow;
 use super::node::Node;
-use proto::json::{Operand, Origin, PathStep, Segment, Selector, Term};
 use proto::limits::{MAX_JSON_DEPTH, MAX_VALUE_BYTES};
+use proto::values::json::{Operand, Origin, PathStep, Segment, Selector, Term};
 
 /// Scanning a byte.
 const SCANNED_BYTE: u64 = 2;

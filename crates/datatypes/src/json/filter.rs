@@ -6,8 +6,8 @@
 use super::budget::Budget;
 use super::node::{Kind, Node};
 use super::selection::child;
-use proto::json::{Comparison, Operand, Origin, PathStep, Term};
-use proto::reply::Reply;
+use proto::values::json::{Comparison, Operand, Origin, PathStep, Term};
+use proto::values::reply::Reply;
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 

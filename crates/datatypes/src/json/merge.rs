@@ -2,7 +2,7 @@
 
 use super::budget::Budget;
 use super::node::{Kind, Node};
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use std::collections::BTreeMap;
 
 /// The result of a patch on a value, which may be missing.

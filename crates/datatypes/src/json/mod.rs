@@ -1,6 +1,6 @@
 //! JSON documents.
 //!
-//! A document is stored as its normal text (`proto::json`), and has no tree. A path selects ranges
+//! A document is stored as its normal text (`proto::values::json`), and has no tree. A path selects ranges
 //! of that text (`node`, `selection`, `filter`). A read copies them (`reads`, `printing`), and a
 //! write replaces them (`edits`, `merge`, `splices`). So a document takes the memory of a string,
 //! and an edit takes time in proportion to the whole document. `budget` bounds that time, and
@@ -34,11 +34,11 @@ use crate::writer::Writer;
 use budget::Budget;
 use bytes::Bytes;
 use node::{Kind, Node};
-use proto::json::Path;
 use proto::limits::MAX_POPPED_BYTES;
 use proto::ops::{JsonChange, JsonEdit, JsonWrite, Presence};
-use proto::reply::Reply;
 use proto::scaling::Limit;
+use proto::values::json::Path;
+use proto::values::reply::Reply;
 use std::collections::BTreeMap;
 use storage::state::{Document, DocumentRef, Item, ItemRef, ShardState, Value};
 

@@ -2,7 +2,7 @@
 //! `serde_json`, and `serde_json_path` evaluates its paths.
 
 use super::tests::Store;
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use seeded::Random;
 use serde_json::{Map, Value, json};
 use serde_json_path::JsonPath;
@@ -287,7 +287,7 @@ fn random_commands_agree_with_the_model() {
             let Reply::Bulk(after) = store.call(&["JSON.GET", "k"]) else { panic!("seed {seed}: {line:?}") };
             assert_eq!(decoded(Reply::Bulk(after.clone())), model.0, "seed {seed}: {line:?} on {before}");
             assert_eq!(
-                proto::json::normalize(&after),
+                proto::values::json::normalize(&after),
                 Ok(after.clone()),
                 "seed {seed}: {line:?} on {before}"
             );

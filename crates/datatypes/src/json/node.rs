@@ -1,9 +1,9 @@
-//! Finds the values within normal text (`proto::json`), without building a tree.
+//! Finds the values within normal text (`proto::values::json`), without building a tree.
 //!
 //! The text is trusted to be normal. Other bytes give meaningless ranges, but those stay within the
 //! text, and every loop advances.
 
-use proto::json::{Number, unescape};
+use proto::values::json::{Number, unescape};
 use std::borrow::Cow;
 use std::ops::Range;
 

@@ -4,8 +4,8 @@ use super::node::{Node, string_end};
 use crate::collection::too_large;
 use proto::limits::MAX_STRING_REPLY_BYTES;
 use proto::ops::JsonFormat;
-use proto::reply::Reply;
 use proto::scaling::Limit;
+use proto::values::reply::Reply;
 
 /// The text of a reply so far.
 #[derive(Default)]

@@ -13,11 +13,11 @@ use super::selection::select;
 use super::{errors, look};
 use crate::collection::{bulk, count, too_large};
 use bytes::Bytes;
-use proto::json::{Path, unescape};
 use proto::limits::MAX_COLLECTION_REPLY_BYTES;
 use proto::ops::{JsonFormat, JsonProperty, JsonRead};
-use proto::reply::Reply;
 use proto::scaling::Limit;
+use proto::values::json::{Path, unescape};
+use proto::values::reply::Reply;
 use std::collections::BTreeSet;
 use storage::state::{DocumentRef, ShardState};
 

@@ -3,8 +3,8 @@
 use super::budget::Budget;
 use super::filter::Filter;
 use super::node::{Kind, Node};
-use proto::json::{PathStep, Segment, Selector};
-use proto::reply::Reply;
+use proto::values::json::{PathStep, Segment, Selector};
+use proto::values::reply::Reply;
 
 /// The values that these segments select.
 pub(super) fn select<'a>(

@@ -7,8 +7,8 @@
 use super::node::Node;
 use proto::commands::SizeLimit;
 use proto::limits::MAX_VALUE_BYTES;
-use proto::reply::Reply;
 use proto::scaling::Limit;
+use proto::values::reply::Reply;
 use std::borrow::Cow;
 use std::cmp::Reverse;
 use std::ops::Range;

@@ -7,9 +7,9 @@ use proto::commands::parse;
 use proto::hlc::Timestamp;
 use proto::limits::{MAX_JSON_DEPTH, MAX_VALUE_BYTES};
 use proto::ops::Step;
-use proto::reply::Reply;
+use proto::peer::versions::Versions;
 use proto::resp::Version;
-use proto::versions::Versions;
+use proto::values::reply::Reply;
 use storage::state::{ShardState, decode_item, encode_item};
 
 pub(super) struct Store {
@@ -287,7 +287,7 @@ fn an_expensive_path_is_stopped_before_it_changes_anything() {
     ));
     let mut budget = super::Budget::new();
     assert!(budget.charge(crate::limits::MAX_JSON_SCANNED_BYTES - 1_000).is_ok());
-    let path = proto::json::Path::parse(&"$..a".into()).unwrap();
+    let path = proto::values::json::Path::parse(&"$..a".into()).unwrap();
     let error = super::selection::select(super::Node::root(nested.as_bytes()), &path.segments(), &mut budget);
     assert!(shown(&error.unwrap_err()).starts_with("ERR the command would scan more than 512 MiB"));
 }

@@ -4,7 +4,7 @@
 use crate::report::Event;
 use crate::writer::Writer;
 use proto::ops::{ExpireCondition, SetExpiry, TtlUnit};
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use storage::state::{Item, ItemRef, ShardState};
 
 /// An expiry, evaluated at the entry that sets it.

@@ -14,13 +14,13 @@ use crate::report::{Event, Transfer};
 use crate::strings::{content, holds, integer_in};
 use crate::writer::Writer;
 use bytes::Bytes;
-use proto::database::Database;
 use proto::limits::MAX_COPIED_BYTES;
 use proto::ops::{Creation, ItemPart, KeyRead, KeyWrite, single_key};
-use proto::reply::Reply;
+use proto::peer::sequencer::Excerpt;
 use proto::scaling::Limit;
-use proto::sequencer::Excerpt;
-use proto::slots::slot_of;
+use proto::values::database::Database;
+use proto::values::reply::Reply;
+use proto::values::slots::slot_of;
 use proto::watch::ItemSummary;
 use storage::state::{
     Collection, Item, ItemRef, List, ListEnd, Piece, Set, ShardState, Value, decode_logged_item, encode_item,
@@ -72,7 +72,9 @@ pub(crate) fn apply(state: &mut Writer<'_>, write: &KeyWrite) -> Reply {
             Reply::Int(1)
         }
         // A shard completes such a write, or rejects it whole.
-        KeyWrite::Uploaded(_) => Reply::error(format!("TRYAGAIN {}", proto::stored_errors::UPLOAD_LOST)),
+        KeyWrite::Uploaded(_) => {
+            Reply::error(format!("TRYAGAIN {}", proto::values::stored_errors::UPLOAD_LOST))
+        }
         KeyWrite::Create(creation) => create(state, creation),
         KeyWrite::Move { to, .. } if state.get(to).is_some() => Reply::Int(0),
         KeyWrite::Move { from, to } => {

@@ -2,11 +2,11 @@
 
 use crate::limits::MAX_SCAN_BYTES;
 use bytes::Bytes;
-use proto::database::{Database, plain};
-use proto::glob::Pattern;
 use proto::ids::Slot;
 use proto::ops::{KeySpaceRead, TypeFilter};
-use proto::reply::Reply;
+use proto::values::database::{Database, plain};
+use proto::values::glob::Pattern;
+use proto::values::reply::Reply;
 use storage::state::{Cursor, ItemRef, ShardState};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -105,7 +105,7 @@ pub(super) fn keys_in_slot(state: &ShardState, slot: Slot, count: u32) -> Reply 
 mod tests {
     use super::*;
     use proto::hlc::Timestamp;
-    use proto::slots::slot_of;
+    use proto::values::slots::slot_of;
     use storage::state::{Item, Value};
 
     /// Scans a shard of one slot to its end. Each step inside the shard must report as many keys as

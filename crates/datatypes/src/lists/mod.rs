@@ -8,9 +8,9 @@ use crate::replay_cost::of_search;
 use crate::report::Event;
 use crate::writer::Writer;
 use bytes::Bytes;
-use proto::database::plain;
 use proto::ops::{End, ListRead, ListWrite};
-use proto::reply::Reply;
+use proto::values::database::plain;
+use proto::values::reply::Reply;
 use std::ops::Range;
 use storage::state::{List, ListEnd, Piece, ShardState};
 

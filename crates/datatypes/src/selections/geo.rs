@@ -1,4 +1,4 @@
-//! Geospatial commands, on sorted sets whose scores are geohashes (`proto::geo`).
+//! Geospatial commands, on sorted sets whose scores are geohashes (`proto::values::geo`).
 //!
 //! A search first finds the grid cells that its bounding box touches. Each cell is a range of
 //! scores, so only those members are visited. Trigonometry uses a bundled library instead of the
@@ -9,10 +9,10 @@ use crate::report::Event;
 use crate::writer::Writer;
 use bytes::Bytes;
 use libm::{asin, cos, sin};
-use proto::geo;
 use proto::ops::{Center, GeoQuery, Shape};
-use proto::reply::Reply;
-use proto::score::Score;
+use proto::values::geo;
+use proto::values::reply::Reply;
+use proto::values::score::Score;
 use std::ops::Range;
 use storage::state::{Ranked, ShardState, SortedSet};
 

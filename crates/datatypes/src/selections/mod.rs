@@ -9,7 +9,7 @@ use crate::collection::either;
 use crate::report::Event;
 use crate::writer::Writer;
 use proto::ops::{SelectionRead, SelectionWrite};
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use storage::state::ShardState;
 
 pub(crate) fn apply(state: &mut Writer<'_>, write: &SelectionWrite) -> Reply {

@@ -14,7 +14,7 @@ use crate::writer::Writer;
 use bytes::Bytes;
 use proto::limits::MAX_COLLECTION_REPLY_BYTES;
 use proto::ops::{ElementScan, SetOperation, SetRead, SetWrite};
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use storage::state::{Piece, Set, ShardState};
 
 const ADD: Event = Event::set("sadd");

@@ -14,14 +14,14 @@ use crate::random::SeededRandom;
 use crate::report::{Event, Transfer};
 use crate::writer::Writer;
 use bytes::Bytes;
-use proto::database::plain;
 use proto::limits::MAX_COLLECTION_REPLY_BYTES;
 use proto::ops::{
     AddOptions, ElementScan, NameBound, Range, RangeQuery, ScoreEnd, SetOperation, SortedSetRead,
     SortedSetWrite,
 };
-use proto::reply::Reply;
-use proto::score::Score;
+use proto::values::database::plain;
+use proto::values::reply::Reply;
+use proto::values::score::Score;
 use std::ops;
 use storage::state::{Ranked, ShardState, SortedSet};
 use unions::{combined, intersection_size};
@@ -174,7 +174,7 @@ fn scan_members(
 }
 
 fn shortest_text(score: Score) -> String {
-    proto::score::shortest_text(score.get())
+    proto::values::score::shortest_text(score.get())
 }
 
 fn score_reply(score: Score) -> Reply {

@@ -7,8 +7,8 @@
 use crate::collection::check_combination_size;
 use bytes::Bytes;
 use proto::ops::{Aggregate, Combination, SetOperation};
-use proto::reply::Reply;
-use proto::score::Score;
+use proto::values::reply::Reply;
+use proto::values::score::Score;
 use std::borrow::Cow;
 use storage::state::{Collection, Piece, Ranked, Set, ShardState, SortedSet, Value};
 

@@ -8,9 +8,9 @@ use crate::collection::count;
 use crate::writer::Writer;
 use proto::limits::MAX_POPPED_BYTES;
 use proto::ops::{ClaimOptions, Delivered, Deliveries, Flag};
-use proto::reply::Reply;
 use proto::scaling::Limit;
-use proto::stream_id::StreamId;
+use proto::values::reply::Reply;
+use proto::values::stream_id::StreamId;
 use std::collections::BTreeMap;
 use storage::state::EntryView;
 

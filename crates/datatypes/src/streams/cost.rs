@@ -6,7 +6,7 @@ use crate::growth::Addition;
 use crate::work::Task;
 use bytes::Bytes;
 use proto::ops::{References, StreamCursor, StreamRead, StreamWrite, Trim};
-use proto::stream_id::StreamId;
+use proto::values::stream_id::StreamId;
 use storage::state::{Group, ShardState, Stream};
 
 /// A consumer rarely receives more entries at once.

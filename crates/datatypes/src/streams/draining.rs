@@ -8,7 +8,7 @@ use crate::collection::borrow;
 use proto::limits::{MAX_COLLECTION_REPLY_BYTES, MAX_POPPED_BYTES};
 use proto::ops::{Read, Step, StreamCursor, StreamRead, StreamWrite, Write};
 use proto::scaling::Limit;
-use proto::stream_id::StreamId;
+use proto::values::stream_id::StreamId;
 use storage::state::{EntryView, ShardState, Stream};
 
 /// What a stream's name and a deleted entry count as.

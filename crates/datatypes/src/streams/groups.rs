@@ -10,11 +10,11 @@ use crate::collection::{borrow, count};
 use crate::report::Event;
 use crate::writer::Writer;
 use bytes::Bytes;
-use proto::database::plain;
 use proto::limits::MAX_POPPED_BYTES;
 use proto::ops::{ClaimIdle, Flag, StreamCursor};
-use proto::reply::Reply;
-use proto::stream_id::StreamId;
+use proto::values::database::plain;
+use proto::values::reply::Reply;
+use proto::values::stream_id::StreamId;
 use storage::state::{Blob, Edited, Group, ShardState, Stream};
 
 fn needs_stream() -> Reply {

@@ -3,8 +3,8 @@
 use super::groups::of_group;
 use super::{NODE_ENTRIES, at_most, id_reply, shown};
 use crate::collection::{borrow, bounded, count};
-use proto::reply::Reply;
-use proto::stream_id::StreamId;
+use proto::values::reply::Reply;
+use proto::values::stream_id::StreamId;
 use storage::state::{Blob, Consumer, Group, PendingEntry, ShardState, Stream};
 
 /// Computes the number of entries not yet delivered to a group, if it is known.

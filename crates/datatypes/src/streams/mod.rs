@@ -15,11 +15,11 @@ use crate::collection::{borrow, bounded, count, either};
 use crate::report::Event;
 use crate::writer::Writer;
 use bytes::Bytes;
-use proto::database::plain;
 use proto::limits::MAX_COLLECTION_REPLY_BYTES;
 use proto::ops::{NewId, References, StreamCursor, StreamRead, StreamWrite, Trim};
-use proto::reply::Reply;
-use proto::stream_id::StreamId;
+use proto::values::database::plain;
+use proto::values::reply::Reply;
+use proto::values::stream_id::StreamId;
 use storage::state::{Edited, Entry, EntryView, Group, Piece, ShardState, Stream};
 use trimming::Cut;
 

@@ -2,7 +2,7 @@
 
 use super::{NODE_ENTRIES, at_most};
 use proto::ops::{References, Trim, TrimStrategy};
-use proto::stream_id::StreamId;
+use proto::values::stream_id::StreamId;
 use std::ops::Range;
 use storage::state::{EntryView, Group, Stream};
 

@@ -5,7 +5,7 @@ use crate::long_double::LongDouble;
 use crate::report::Event;
 use crate::writer::Writer;
 use proto::commands::number::MAX_FLOAT_BYTES;
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use storage::state::Piece;
 
 pub(super) fn increase(state: &mut Writer<'_>, key: &[u8], delta: i64) -> Reply {

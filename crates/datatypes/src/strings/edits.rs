@@ -5,7 +5,7 @@ use crate::report::Event;
 use crate::writer::Writer;
 use bytes::Bytes;
 use proto::limits::{MAX_STRING_BYTES, MAX_VALUE_BYTES};
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use storage::state::ShardState;
 
 const APPEND: Event = Event::string("append");

@@ -2,8 +2,8 @@
 //! matches Redis's, because it is visible in the reply to IDX.
 
 use crate::limits::MAX_LCS_CELLS;
-use proto::reply::Reply;
 use proto::scaling::Limit;
+use proto::values::reply::Reply;
 
 /// The error for strings of these lengths, if their table would be too large.
 pub(super) fn rejection(first: usize, second: usize) -> Option<Reply> {

@@ -9,10 +9,10 @@ use super::{Eviction, EvictionContext};
 use crate::Group;
 use crate::limits::MAX_REPORTED_ACCESSES;
 use bytes::Bytes;
-use proto::command::Command;
 use proto::ops::{KeyRead, Read, StringRead, keys_of_read};
 use proto::peer::Message;
-use proto::slots::slot_of;
+use proto::request::command::Command;
+use proto::values::slots::slot_of;
 use shard::{StateMachine, access_hash, arbitration};
 
 impl Eviction {

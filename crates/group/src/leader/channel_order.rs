@@ -4,7 +4,7 @@
 
 use maps::SmallMap;
 use proto::ids::{CoordinatorId, Incarnation};
-use proto::log_entry::ChannelPosition;
+use proto::log::entry::ChannelPosition;
 
 /// The response to a forwarded write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -6,8 +6,8 @@
 //! delayed duplicate reopens it.
 
 use proto::ids::{CoordinatorId, Incarnation};
-use proto::log_entry::ChannelPosition;
-use proto::returned::Series;
+use proto::log::entry::ChannelPosition;
+use proto::request::returned::Series;
 use shard::DedupTable;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -24,9 +24,10 @@ pub struct ClosedSeries {
 impl ClosedSeries {
     /// Those of a state that has all entries of earlier leaders.
     pub fn of(dedup: &DedupTable) -> ClosedSeries {
-        let entry = |(coordinator, incarnation, number, record): (_, _, _, proto::returned::Return)| {
-            ((coordinator, incarnation, record.series), number)
-        };
+        let entry =
+            |(coordinator, incarnation, number, record): (_, _, _, proto::request::returned::Return)| {
+                ((coordinator, incarnation, record.series), number)
+            };
         ClosedSeries { newest: dedup.returns().map(entry).collect(), kept: 0 }
     }
 

@@ -5,7 +5,7 @@
 
 use super::proposal::Proposal;
 use maps::SmallMap;
-use proto::tentative::{Dot, Operation, Origin};
+use proto::log::tentative::{Dot, Operation, Origin};
 
 /// They still count toward the limits of the queue.
 #[derive(Debug, Default)]

@@ -18,15 +18,15 @@ use crate::two_phase::TwoPhaseLeader;
 use bytes::Bytes;
 use instruments::marks::{Mark, reached};
 use maps::SmallMap;
-use proto::batch::{BatchId, BatchPart};
-use proto::entry_run::RunBuilder;
-use proto::eviction::Victims;
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, Incarnation, ReplicaId, Term};
 use proto::limits::{MAX_RUN_BYTES, MAX_UNCOMMITTED_BYTES_PER_GROUP};
+use proto::log::batch::{BatchId, BatchPart};
+use proto::log::entry_run::RunBuilder;
+use proto::log::tentative::{Dot, Dots, Operation, Origin, Watermark};
+use proto::peer::eviction::Victims;
+use proto::peer::quota::Quota;
 use proto::peer::{ForwardedWrite, RejectedRequest};
-use proto::quota::Quota;
-use proto::tentative::{Dot, Dots, Operation, Origin, Watermark};
 use proto::time::Mono;
 use proto::wire::SharedOperation;
 use shard::Rebuild;
@@ -307,7 +307,7 @@ impl LeaderState {
     }
 
     /// Proposes a stage of migration, unless one is queued.
-    pub fn propose_migration(&mut self, stage: proto::migration::Stage) {
+    pub fn propose_migration(&mut self, stage: proto::log::migration::Stage) {
         if !self.proposals.iter().any(|queued| matches!(queued, Proposal::Migration(_))) {
             self.push(Proposal::Migration(stage));
         }
@@ -626,7 +626,7 @@ impl LeaderState {
 mod tests {
     use super::*;
     use proto::limits::MAX_RUN_ENTRIES;
-    use proto::log_entry::{ChannelPosition, EntryAction, LogEntry};
+    use proto::log::entry::{ChannelPosition, EntryAction, LogEntry};
     use proto::ops::{StringWrite, Write};
 
     fn forward(number: u64, previous: u64) -> ForwardedWrite {
@@ -664,7 +664,7 @@ mod tests {
         assert_eq!(accept(&mut leader_state, forward(1, 0)), Acceptance::Accepted);
         assert_eq!(accept(&mut leader_state, forward(2, 1)), Acceptance::Accepted);
         let entries = propose(&mut leader_state, Mono(0), || Timestamp(1)).entries;
-        assert_eq!(proto::entry_run::entries(&entries[0]).count(), 2);
+        assert_eq!(proto::log::entry_run::entries(&entries[0]).count(), 2);
         assert_eq!(
             accept(&mut leader_state, forward(2, 1)),
             Acceptance::Accepted,
@@ -683,7 +683,7 @@ mod tests {
         assert_eq!(accept(&mut leader_state, delayed), Acceptance::Stale);
         assert_eq!(accept(&mut leader_state, newer), Acceptance::Accepted);
         let entries = propose(&mut leader_state, Mono(0), || Timestamp(1)).entries;
-        let writes = entries.iter().flat_map(proto::entry_run::entries);
+        let writes = entries.iter().flat_map(proto::log::entry_run::entries);
         assert_eq!(writes.count(), 1, "the duplicate is not proposed again");
     }
 
@@ -778,7 +778,7 @@ mod tests {
         }
         let batch = propose(&mut leader_state, Mono(0), || Timestamp(1));
         let sizes: Vec<_> =
-            batch.entries.iter().map(|data| proto::entry_run::entries(data).count()).collect();
+            batch.entries.iter().map(|data| proto::log::entry_run::entries(data).count()).collect();
         assert_eq!(sizes, [3, 1, MAX_RUN_ENTRIES, 2]);
     }
 

@@ -5,15 +5,15 @@
 
 use bytes::Bytes;
 use instruments::marks::{Mark, reached};
-use proto::batch::{BatchCommit, BatchId, BatchPart};
-use proto::entry_run::RunBuilder;
-use proto::eviction::Victims;
 use proto::hlc::Timestamp;
 use proto::ids::ReplicaId;
-use proto::log_entry::{EntryAction, LogEntry};
+use proto::log::batch::{BatchCommit, BatchId, BatchPart};
+use proto::log::entry::{EntryAction, LogEntry};
+use proto::log::entry_run::RunBuilder;
+use proto::log::tentative::{Origin, Watermark};
 use proto::peer::ForwardedWrite;
-use proto::quota::Quota;
-use proto::tentative::{Origin, Watermark};
+use proto::peer::eviction::Victims;
+use proto::peer::quota::Quota;
 use proto::watch::Scope;
 use proto::wire::{SharedOperation, Wire, put_tentative};
 use shard::Rebuild;
@@ -74,7 +74,7 @@ pub(crate) enum Proposal {
     /// An origin leaves the list that it joined at this time.
     Left(Origin, Timestamp),
     /// The shard enters this stage of migration.
-    Migration(proto::migration::Stage),
+    Migration(proto::log::migration::Stage),
     /// The time was set forward by this many milliseconds.
     Stepped(u64),
     /// This shard's part of a batch.

@@ -6,8 +6,8 @@ use crate::quotas::budget_bytes;
 use crate::{Group, GroupContext};
 use instruments::Planted;
 use proto::hlc::Timestamp;
-use proto::key_events::KeyEvents;
-use proto::quota::first_quota;
+use proto::peer::quota::first_quota;
+use proto::request::key_events::KeyEvents;
 use std::collections::BTreeSet;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 

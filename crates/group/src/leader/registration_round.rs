@@ -8,9 +8,9 @@
 //! A shard without blocked clients sends nothing. The leader does not wait for a node that is
 //! unreachable or has stopped echoing its announcements.
 
-use proto::blocking::WaitingStep;
 use proto::ids::{CoordinatorId, GroupId, Incarnation, NodeId, Term};
 use proto::peer::Message;
+use proto::peer::blocking::WaitingStep;
 use proto::time::Mono;
 use std::collections::BTreeMap;
 use std::time::Duration;

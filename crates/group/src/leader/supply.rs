@@ -1,6 +1,6 @@
 //! What a key has for the clients that are blocked on it.
 
-use proto::blocking::Awaited;
+use proto::peer::blocking::Awaited;
 use storage::state::{Group, ShardState, Stream, Value};
 
 /// What a key has for the clients that are blocked on it.

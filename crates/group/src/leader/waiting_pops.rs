@@ -19,11 +19,11 @@
 use crate::leader::registration_round::RegistrationRound;
 use crate::leader::supply::Supply;
 use bytes::Bytes;
-use proto::blocking::{Awaited, WaitingStep};
-use proto::changed_keys::Touched;
 use proto::ids::{CoordinatorId, CoreId, GroupId, Incarnation, Term};
 use proto::limits::MAX_CORES;
 use proto::peer::Message;
+use proto::peer::blocking::{Awaited, WaitingStep};
+use proto::peer::changed_keys::Touched;
 use proto::time::Mono;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -6,11 +6,11 @@
 
 use crate::scripts::{Access, Sandbox};
 use datatypes::work;
-use proto::batch::Share;
 use proto::limits::MAX_COMMAND_WORK;
-use proto::log_entry::EntryAction;
+use proto::log::batch::Share;
+use proto::log::entry::EntryAction;
 use proto::ops::{Step, keys_of_step};
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use storage::state::ShardState;
 
 /// A write with more work than this waits until all earlier entries are applied. So its estimate

@@ -16,7 +16,7 @@ use metadata::routing::Routing;
 use planner::Planner;
 use proto::ids::{GroupId, NodeId, Term};
 use proto::peer::Message;
-use proto::quota::QuotaUse;
+use proto::peer::quota::QuotaUse;
 use proto::time::Mono;
 use std::time::Duration;
 use worker::config::Config;

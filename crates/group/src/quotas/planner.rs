@@ -14,7 +14,7 @@ use maps::SmallMap;
 use metadata::routing::Routing;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, NodeId};
-use proto::quota::{Quota, QuotaUse, first_quota};
+use proto::peer::quota::{Quota, QuotaUse, first_quota};
 use proto::time::Mono;
 use std::time::Duration;
 

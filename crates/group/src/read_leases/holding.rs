@@ -9,7 +9,7 @@ use crate::Group;
 use instruments::Planted;
 use instruments::marks::{Mark, reached};
 use proto::ids::{LogIndex, NodeId, Term};
-use proto::log_entry::{EntryAction, LogEntry};
+use proto::log::entry::{EntryAction, LogEntry};
 use proto::ops::{KeyRead, Read, ReadScope, WriteScope, scope_of};
 use proto::peer::{LeaseGrant, LeaseGrants, LeaseRequest};
 use proto::time::Mono;

@@ -9,10 +9,10 @@
 use crate::limits::NAMED_KEY_CELLS;
 use consensus::Replica;
 use instruments::Planted;
-use proto::entry_run;
 use proto::hlc::Timestamp;
 use proto::ids::{LogIndex, Term};
-use proto::log_entry::LogEntry;
+use proto::log::entry::LogEntry;
+use proto::log::entry_run;
 use proto::peer::{ConsensusEntry, EntryKind};
 use shard::named_keys::{Named, name_keys};
 use xxhash_rust::xxh3::xxh3_64;

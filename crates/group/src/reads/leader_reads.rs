@@ -29,9 +29,9 @@
 use instruments::marks::{Mark, reached};
 use instruments::{Planted, impossible};
 use proto::ids::{CoordinatorId, Incarnation, LogIndex, Term};
+use proto::log::tentative::Dots;
 use proto::ops::Read;
 use proto::peer::Message;
-use proto::tentative::Dots;
 use proto::time::Mono;
 use std::cell::Cell;
 use std::time::Duration;
@@ -406,10 +406,10 @@ impl Reads {
 mod tests {
     use super::*;
     use bytes::Bytes;
-    use proto::error::Failure;
     use proto::hlc::Timestamp;
     use proto::ops::StringRead;
-    use proto::outcome::{Lookups, Outcome, State};
+    use proto::request::error::Failure;
+    use proto::request::outcome::{Lookups, Outcome, State};
 
     const LEASE: LeaseTerms = LeaseTerms { enabled: true, span: Duration::from_millis(100) };
 

@@ -159,8 +159,8 @@ mod tests {
     use super::*;
     use bytes::Bytes;
     use proto::ids::{CoordinatorId, Incarnation};
+    use proto::log::tentative::Dots;
     use proto::ops::StringRead;
-    use proto::tentative::Dots;
 
     const MS: u64 = 1_000_000;
 

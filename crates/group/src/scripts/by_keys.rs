@@ -7,7 +7,7 @@ use proto::ops::{
     JsonRead, KeyRead, KeyWrite, ListRead, ListWrite, Presence, Read, SetExpiry, SetRead, SetWrite,
     SortedSetWrite, Step, StringRead, StringWrite, Write,
 };
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 
 impl Run<'_> {
     /// `None` if the command does not consist of such parts.

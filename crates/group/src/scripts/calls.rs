@@ -4,17 +4,17 @@ use super::{ELSEWHERE, Run};
 use crate::scripts::server_commands;
 use crate::unix_time::Conversion;
 use bytes::Bytes;
-use proto::command::Command;
 use proto::commands::number::parse_i64;
 use proto::commands::{Family, Row, lookup, parse_in, resolve};
-use proto::database::Database;
 use proto::ops::Step;
-use proto::reply::Reply;
+use proto::peer::subscribers::ToSubscribers;
+use proto::peer::versions::UPGRADE_INCOMPLETE;
+use proto::request::command::Command;
+use proto::request::script::{Budget, Data, Exceeded, NODE_COMMAND, Script};
+use proto::request::script_calls::Ending;
 use proto::resp::Version;
-use proto::script::{Budget, Data, Exceeded, NODE_COMMAND, Script};
-use proto::script_calls::Ending;
-use proto::subscribers::ToSubscribers;
-use proto::versions::UPGRADE_INCOMPLETE;
+use proto::values::database::Database;
+use proto::values::reply::Reply;
 use shard::dump;
 use shard::restore::{self, Restore};
 use worker::notifications::SubscriberCounts;
@@ -93,7 +93,7 @@ impl<'a, 'b> ScriptData<'a, 'b> {
 
     fn read_only_error(&self) -> Reply {
         Reply::error(if self.run.sandbox.state.holds_expiry() {
-            proto::migration::READ_ONLY
+            proto::log::migration::READ_ONLY
         } else {
             READ_ONLY
         })

@@ -9,9 +9,9 @@ use proto::limits::{
     MAX_SCRIPT_REPLY_BYTES,
 };
 use proto::ops::{Read, SelectionRead, Step};
-use proto::reply::Reply;
+use proto::request::script::Exceeded;
 use proto::scaling::Limit;
-use proto::script::Exceeded;
+use proto::values::reply::Reply;
 use shard::limits::MAX_TRANSFERRED_BYTES;
 use storage::state::Value;
 

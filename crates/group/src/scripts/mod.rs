@@ -12,7 +12,7 @@
 //! The scripts of one program share one budget, whose limits keep the entry within a peer frame. A
 //! program that exceeds a limit has no effect, whether in a script or in another command.
 //!
-//! See `proto::script::Interpreter` for the language, and `datatypes::script_cost` for the cost of
+//! See `proto::request::script::Interpreter` for the language, and `datatypes::script_cost` for the cost of
 //! commands.
 
 mod by_keys;
@@ -37,13 +37,13 @@ use loaded_keys::LoadedKeys;
 use maps::SmallMap;
 use proto::hlc::Timestamp;
 use proto::limits::MAX_SCRIPT_BUDGET;
-use proto::log_entry::EntryAction;
+use proto::log::entry::EntryAction;
 use proto::ops::{ScriptResult, Step, Transaction, Write, keys_of_step, keys_of_write};
-use proto::reply::Reply;
+use proto::request::script::{Budget, Exceeded, Interpreter, Part, Program};
+use proto::request::script_calls::Recorder;
 use proto::scaling::Limit;
-use proto::script::{Budget, Exceeded, Interpreter, Part, Program};
-use proto::script_calls::Recorder;
 use proto::time::ClockLead;
+use proto::values::reply::Reply;
 use shard::split::Cause;
 use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -413,9 +413,9 @@ struct Run<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proto::database::Database;
-    use proto::script::{Data, Script};
-    use proto::versions::Versions;
+    use proto::peer::versions::Versions;
+    use proto::request::script::{Data, Script};
+    use proto::values::database::Database;
 
     /// Uses this many work units, and returns this many bytes.
     struct Costly(u64, usize);

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use proto::ops::{Read, Step};
-use proto::shipped::{Call, CallResult};
+use proto::peer::shipped::{Call, CallResult};
 use storage::state::{Item, ShardState};
 
 /// The source of a program's keys.

@@ -18,8 +18,8 @@ use proto::ops::{
     BitmapWrite, Condition, KeyWrite, Read, SelectionRead, SetExpiry, SetWrite, SortedSetWrite, Step,
     StringWrite, Write,
 };
-use proto::reply::Reply;
-use proto::shipped::{Call, CallResult};
+use proto::peer::shipped::{Call, CallResult};
+use proto::values::reply::Reply;
 use shard::arbitration::keys_of;
 use shard::split::Cause;
 use storage::state::{Item, Value, encode_item};

@@ -8,10 +8,10 @@ use proto::commands::{
     Row, command_count, command_docs, command_getkeys, command_getkeysandflags, command_info, command_list,
     help,
 };
-use proto::reply::Reply;
-use proto::script::NODE_COMMAND;
-use proto::slots::slot_of;
-use proto::versions::REDIS_VERSION;
+use proto::peer::versions::REDIS_VERSION;
+use proto::request::script::NODE_COMMAND;
+use proto::values::reply::Reply;
+use proto::values::slots::slot_of;
 
 /// The reply at the script's time. `row` is what `resolve` returned for `argv`.
 pub(crate) fn reply(row: &Row, argv: &[Bytes], time_ms: u64) -> Reply {

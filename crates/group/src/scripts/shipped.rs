@@ -1,12 +1,12 @@
-//! Runs a shipped call (`proto::shipped`) on a sandbox that has its key, or its whole shard.
+//! Runs a shipped call (`proto::peer::shipped`) on a sandbox that has its key, or its whole shard.
 
 use super::Sandbox;
 use bytes::Bytes;
 use datatypes::{aborts, script_cost, work};
 use proto::hlc::Timestamp;
 use proto::ops::{Step, keys_of_step};
-use proto::shipped::{Call, CallResult};
-use proto::versions::Versions;
+use proto::peer::shipped::{Call, CallResult};
+use proto::peer::versions::Versions;
 use shard::query;
 use shard::split::apply_split;
 use storage::state::{ItemRef, ShardState, decode_item};

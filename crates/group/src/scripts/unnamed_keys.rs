@@ -4,12 +4,12 @@
 use super::Run;
 use bytes::Bytes;
 use datatypes::selections::sort;
-use proto::database::Database;
 use proto::limits::MAX_SCRIPT_KEY_BYTES;
 use proto::ops::{KeyWrite, SortQuery, Step, Write};
-use proto::reply::Reply;
+use proto::request::script::Exceeded;
 use proto::scaling::Limit;
-use proto::script::Exceeded;
+use proto::values::database::Database;
+use proto::values::reply::Reply;
 
 impl Run<'_> {
     /// Brings the keys of a `SORT` with patterns into the sandbox.

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use instruments::Planted;
 use proto::hlc::Timestamp;
 use proto::ids::LogIndex;
-use proto::log_entry::LogEntry;
+use proto::log::entry::LogEntry;
 use proto::peer::SnapshotPoint;
 use shard::arbitration::Verdict;
 use shard::replay::{PendingPart, ends_before};

@@ -1,11 +1,11 @@
 //! Rewrites the Unix times and durations in a command to those of the cluster.
 
 use super::{Conversion, ReplyTimes};
-use proto::command::Command;
 use proto::ops::{
     Content, Delivered, Flag, HashRead, HashWrite, ItemPart, KeyRead, KeyWrite, NewId, Read, SetExpiry, Step,
     StreamRead, StreamWrite, StringWrite, Write,
 };
+use proto::request::command::Command;
 use storage::state::{decode_logged_item, encode_item, for_log};
 
 impl Conversion {

@@ -5,8 +5,8 @@
 use super::Conversion;
 use super::commands::if_positive;
 use proto::commands::number::parse_u64;
-use proto::reply::Reply;
-use proto::script_calls::ScriptCalls;
+use proto::request::script_calls::ScriptCalls;
+use proto::values::reply::Reply;
 use storage::state::{decode_item, encode_item};
 
 /// Where the reply of a command has times.

@@ -111,9 +111,11 @@ impl Users {
     }
 
     /// Whether the connections of some user start with a ladder that has this level.
-    pub fn start_with(&self, level: proto::level::Level) -> bool {
+    pub fn start_with(&self, level: proto::request::level::Level) -> bool {
         let rules = self.by_name.values().flat_map(|user| &user.rules.0);
         let ladders = rules.filter_map(|rule| rule.strip_prefix("level="));
-        ladders.filter_map(|text| proto::level::Ladder::parse(text.as_bytes()).ok()).any(|it| it.has(level))
+        ladders
+            .filter_map(|text| proto::request::level::Ladder::parse(text.as_bytes()).ok())
+            .any(|it| it.has(level))
     }
 }

@@ -19,15 +19,15 @@ use metadata::bootstrap::BootstrapSet;
 use metadata::moves::{Planned, Situation};
 use metadata::routing::Routing;
 use metadata::state::MetadataState;
-use proto::archive::{LogPosition, ShardLog};
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex, NodeId, ReplicaId, ShardId};
-use proto::migration::Stage;
+use proto::log::migration::Stage;
 use proto::ops::{Read, keys_of_read};
-use proto::reply::Reply;
-use proto::slots::slot_of;
+use proto::request::timing::ExecutionClock;
+use proto::status::archive::{LogPosition, ShardLog};
 use proto::time::Now;
-use proto::timing::ExecutionClock;
+use proto::values::reply::Reply;
+use proto::values::slots::slot_of;
 use shard::ShardMachine;
 use std::sync::Arc;
 use std::time::Duration;
@@ -230,12 +230,12 @@ impl Core {
 
     /// Whether a session has seen nothing beyond the cuts of this worker and its node's region
     /// peers.
-    pub fn cut_admits(&self, session: &proto::session::Session) -> bool {
+    pub fn cut_admits(&self, session: &proto::request::session::Session) -> bool {
         self.stable.admits(session)
     }
 
     /// Whether this worker's cut covers a session.
-    pub fn cut_covers(&self, session: &proto::session::Session) -> bool {
+    pub fn cut_covers(&self, session: &proto::request::session::Session) -> bool {
         self.stable.covers(session)
     }
 

@@ -9,8 +9,8 @@
 
 use crate::core::Core;
 use bytes::Bytes;
-use proto::frame::{Addresses, Frame};
 use proto::ids::NodeId;
+use proto::peer::frame::{Addresses, Frame};
 use proto::peer::{LinkState, Message};
 use worker::event::Event;
 use worker::siblings::{RouteChange, WorkerMessage};

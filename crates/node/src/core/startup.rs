@@ -34,7 +34,7 @@ use metadata::routing::Routing;
 use proto::ids::GroupId;
 use proto::ops::single_key;
 use proto::peer::ConsensusEntry;
-use proto::session::TokenKey;
+use proto::request::session::TokenKey;
 use proto::time::Now;
 use shard::StateMachine;
 use storage::disk::Disk;

@@ -10,14 +10,14 @@ use group::Group;
 use group::quotas::budget_bytes;
 use metadata::map::ShardPlacement;
 use metadata::placement::Placement;
-use proto::database::Database;
 use proto::ids::{GroupId, NodeId, ReplicaId};
-use proto::memory_parts::MemoryParts;
+use proto::status::memory_parts::MemoryParts;
 use proto::status::{
     BookkeepingStatus, GroupStatus, LargeSlot, LocalReadsStatus, LogStatus, MetadataPlacement, NodeStatus,
     RequestIdStatus, RoundTripStatus, ShardStatus, Status, TransferStatus,
 };
 use proto::time::Now;
+use proto::values::database::Database;
 use std::time::Duration;
 use storage::log::Log;
 use storage::state::ShardState;
@@ -382,7 +382,7 @@ impl Core {
     }
 
     /// A restore notes its time by the wall clock.
-    fn archive_status(&self) -> Option<proto::archive::ArchiveStatus> {
+    fn archive_status(&self) -> Option<proto::status::archive::ArchiveStatus> {
         let facts = &self.env.facts;
         let clock_ms = facts.now.wall_ms.saturating_add_signed(-facts.time.ahead_of_clock_ms().unwrap_or(0));
         facts.metadata.archive().status(clock_ms / 1_000)

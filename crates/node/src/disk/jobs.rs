@@ -5,8 +5,8 @@
 //! Invariant: conflict records precede every later job (rule 8 of the contract, `worker::io`).
 
 use crate::disk::sealing::Batch;
-use proto::conflict_record::ConflictRecord;
 use proto::ids::GroupId;
+use proto::request::conflict_record::ConflictRecord;
 use std::collections::BTreeMap;
 use storage::disk::JobId;
 use worker::io::Output;

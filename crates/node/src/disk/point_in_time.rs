@@ -8,10 +8,10 @@
 use group::Replicas;
 use group::archive_buffer::ArchiveBuffer;
 use group::snapshots::{CapturedState, PointInTimeSnapshot};
-use proto::archive::{ArchiveLease, ArchiveOrder};
 use proto::hlc::Timestamp;
 use proto::ids::GroupId;
 use proto::peer::Message;
+use proto::status::archive::{ArchiveLease, ArchiveOrder};
 use proto::time::Mono;
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -404,7 +404,7 @@ fn recover_group(
         )));
     }
     if config.planted.is(Planted::AppliedAtRecovery) {
-        for mut entry in found.entries.iter().flat_map(|entry| proto::entry_run::entries(&entry.data)) {
+        for mut entry in found.entries.iter().flat_map(|entry| proto::log::entry_run::entries(&entry.data)) {
             machine.apply_decoded(entry.as_mut());
         }
     }

@@ -15,7 +15,7 @@ use metadata::bootstrap::{BootstrapSet, StoredBootstrap};
 use metadata::map::{ShardMap, ShardPlacement};
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, Incarnation, LogIndex, NodeId, ReplicaId, ReplicaNumber, Term};
-use proto::log_entry::LogEntry;
+use proto::log::entry::LogEntry;
 use proto::peer::{ConsensusEntry, EntryKind, SnapshotPoint};
 use shard::StateMachine;
 use storage::data_dir::{self, DataDirState, Phase};

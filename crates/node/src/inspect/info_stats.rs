@@ -4,7 +4,7 @@
 //! it, and an expired key at the leader that applied the expiry. So the statistics of all nodes can
 //! be summed.
 
-use proto::outcome::Lookups;
+use proto::request::outcome::Lookups;
 use std::time::Duration;
 use worker::status::BatchStats;
 

@@ -11,10 +11,10 @@ use group::snapshots::PointInTimeSnapshot;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex, ShardId};
 use proto::ops::Read;
-use proto::reply::Reply;
-use proto::slots::slot_of;
 use proto::status::Status;
 use proto::time::Now;
+use proto::values::reply::Reply;
+use proto::values::slots::slot_of;
 use std::borrow::Borrow;
 use worker::status::KeyLocation;
 

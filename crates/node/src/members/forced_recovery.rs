@@ -15,7 +15,7 @@ use consensus::sole_voter_changes;
 use metadata::state::{Change, MetadataState};
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex, NodeId, ReplicaId, Term};
-use proto::log_entry::LogEntry;
+use proto::log::entry::LogEntry;
 use proto::peer::{ConsensusEntry, EntryKind, SnapshotPoint};
 use storage::data_dir::DataDirState;
 use storage::log::{HardState, Log, Record, RecoveredGroup};

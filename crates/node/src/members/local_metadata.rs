@@ -9,7 +9,7 @@
 use bytes::Bytes;
 use group::Replicas;
 use proto::ids::{GroupId, LogIndex, NodeId};
-use proto::migration::Stage;
+use proto::log::migration::Stage;
 use proto::peer::{Announce, Message};
 use worker::facts::Facts;
 use worker::network::Outbox;

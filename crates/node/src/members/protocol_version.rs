@@ -11,8 +11,8 @@
 
 use metadata::state::{Change, PROTOCOL_SETTING};
 use proto::ids::NodeId;
+use proto::peer::versions::Versions;
 use proto::time::Mono;
-use proto::versions::Versions;
 use std::time::Duration;
 use worker::facts::Facts;
 use worker::network::Outbox;

@@ -7,9 +7,9 @@
 use super::selector::{Access, Selector};
 use crate::commands::number::parse_i64;
 use crate::commands::{Categories, Family, Row, inner_command, resolve, sort_patterns};
-use crate::database::{Database, plain};
-use crate::reply::Reply;
-use crate::subscribers::Subscription;
+use crate::peer::subscribers::Subscription;
+use crate::values::database::{Database, plain};
+use crate::values::reply::Reply;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 

@@ -25,7 +25,7 @@ pub use user::{User, check_name, exceeded_limit};
 pub use watches::WatchRights;
 
 use crate::limits::{MAX_CLIENT_NAME_BYTES, MAX_USER_NAME_BYTES};
-use crate::log_entry::ClientRequestId;
+use crate::log::entry::ClientRequestId;
 
 /// The user of connections that do not name one.
 pub const DEFAULT_USER: &str = "default";

@@ -1,6 +1,6 @@
 //! Errors in ACL rules, and the form in which a rule may be shown.
 
-use crate::printable::escape;
+use crate::values::printable::escape;
 use std::fmt;
 
 pub(super) const SYNTAX: &str = "Syntax error";

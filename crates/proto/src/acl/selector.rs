@@ -6,9 +6,9 @@
 
 use super::rule::SYNTAX;
 use crate::commands::{Categories, Row, alternative_to, lookup};
-use crate::database::Database;
-use crate::glob::Pattern;
 use crate::limits::MAX_PATTERN_BYTES;
+use crate::values::database::Database;
+use crate::values::glob::Pattern;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 

@@ -3,8 +3,8 @@
 
 use super::*;
 use crate::commands::resolve;
-use crate::database::Database;
-use crate::reply::Reply;
+use crate::values::database::Database;
+use crate::values::reply::Reply;
 use bytes::Bytes;
 
 fn words(line: &str) -> Vec<Bytes> {

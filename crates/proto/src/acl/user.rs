@@ -3,9 +3,9 @@
 use super::check::Rights;
 use super::rule::{RuleError, SYNTAX, UNMATCHED};
 use super::selector::{Names, Selector};
-use crate::level::Ladder;
 use crate::limits::{MAX_USER_BYTES, MAX_USER_NAME_BYTES};
-use crate::printable::is_control;
+use crate::request::level::Ladder;
+use crate::values::printable::is_control;
 use sha2::{Digest, Sha256};
 use std::fmt;
 use std::sync::Arc;

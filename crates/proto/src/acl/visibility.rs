@@ -5,8 +5,8 @@ use super::Rights;
 use super::selector::Access;
 use crate::commands::Row;
 use crate::commands::number::parse_i64;
-use crate::database::Database;
-use crate::reply::Reply;
+use crate::values::database::Database;
+use crate::values::reply::Reply;
 
 impl Row {
     /// Whether its reply names keys that its arguments do not.

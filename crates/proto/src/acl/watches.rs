@@ -5,7 +5,7 @@
 use super::Rights;
 use super::selector::{Access, Selector};
 use crate::commands::{Family, Row, inner_command, resolve};
-use crate::database::Database;
+use crate::values::database::Database;
 use crate::watch::WatchTarget;
 use bytes::Bytes;
 

@@ -1,11 +1,11 @@
 //! Helpers shared by the parsers: Redis's error replies, option matching and slots.
 
-use crate::command::Command;
 use crate::commands::number::parse_i64;
 use crate::ids::Slot;
 use crate::ops::{Read, Step, Write};
-use crate::reply::Reply;
-use crate::slots::slot_of;
+use crate::request::command::Command;
+use crate::values::reply::Reply;
+use crate::values::slots::slot_of;
 use bytes::Bytes;
 
 pub(crate) fn wrong_number(name: &str) -> Reply {

@@ -4,10 +4,10 @@ use super::arguments::{is, read, syntax, write};
 use super::number::parse_i64;
 use super::sets::{read_of_keys, write_to_keys};
 use super::{Family, Levels, Row};
-use crate::command::Command;
 use crate::limits::MAX_STRING_BYTES;
 use crate::ops::{BitField, BitOperation, BitRange, BitStep, BitmapRead, BitmapWrite, Overflow, Read, Write};
-use crate::reply::Reply;
+use crate::request::command::Command;
+use crate::values::reply::Reply;
 use bytes::Bytes;
 
 type ParseResult = Result<Command, Reply>;

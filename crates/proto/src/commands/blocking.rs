@@ -8,13 +8,13 @@ use super::sets::{counted_keys, numkeys_too_few};
 use super::sorted_sets::score_end;
 use super::strings::{Unit, expiry};
 use super::{Family, Levels, Row};
-use crate::blocking::Blocking;
-use crate::command::Command;
 use crate::ids::Slot;
 use crate::ops::{Condition, End, ListWrite, ScoreEnd, SortedSetWrite, Step, StringWrite, Write};
-use crate::reply::Reply;
-use crate::score::parse_hexadecimal;
-use crate::slots::slot_of;
+use crate::peer::blocking::Blocking;
+use crate::request::command::Command;
+use crate::values::reply::Reply;
+use crate::values::score::parse_hexadecimal;
+use crate::values::slots::slot_of;
 use bytes::Bytes;
 
 type ParseResult = Result<Command, Reply>;

@@ -8,11 +8,11 @@
 use super::arguments::{is, syntax};
 use super::number::parse_u64;
 use super::{ConnectionCommand, Family, Row};
-use crate::command::{Command, Request};
-use crate::level::{Ladder, Level};
 use crate::limits::{MAX_DEADLINE_MS, MAX_REPLICAS};
-use crate::reply::Reply;
-use crate::span::DurationFormat;
+use crate::request::command::{Command, Request};
+use crate::request::level::{Ladder, Level};
+use crate::values::reply::Reply;
+use crate::values::span::DurationFormat;
 use bytes::Bytes;
 
 pub(super) const ROWS: &[Row] = &[
@@ -177,7 +177,7 @@ fn session_resume(_: &Row, argv: &[Bytes]) -> Result<Command, Reply> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::level::Level;
+    use crate::request::level::Level;
 
     fn parse(line: &str) -> Result<Consistency, String> {
         let words: Vec<Bytes> = line.split_whitespace().map(|word| Bytes::from(word.to_owned())).collect();

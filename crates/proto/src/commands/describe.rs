@@ -3,11 +3,11 @@
 
 use super::arguments::{is, syntax, wrong_number};
 use super::{Categories, KeyRange, Row, key_specs, lookup, resolve, syntax, table};
-use crate::glob;
-use crate::level::Level;
 use crate::limits::MAX_DESCRIBED_COMMANDS;
-use crate::reply::Reply;
+use crate::request::level::Level;
 use crate::scaling::Limit;
+use crate::values::glob;
+use crate::values::reply::Reply;
 use bytes::Bytes;
 use std::sync::LazyLock;
 
@@ -79,7 +79,9 @@ pub fn command_list(arguments: &[Bytes]) -> Reply {
         [] => all().collect(),
         [word, kind, argument] if is(word, "FILTERBY") => {
             if is(kind, "MODULE") {
-                all().filter(|row| row.group == "json" && is(argument, crate::json::MODULE.0)).collect()
+                all()
+                    .filter(|row| row.group == "json" && is(argument, crate::values::json::MODULE.0))
+                    .collect()
             } else if is(kind, "ACLCAT") {
                 let category = Categories::named(argument).unwrap_or_default();
                 all().filter(|row| row.categories().intersects(category)).collect()

@@ -4,10 +4,10 @@ use super::arguments::{integer, invalid_expire, is, read, write, wrong_number};
 use super::number::parse_i64;
 use super::strings::Unit;
 use super::{Family, Levels, Row};
-use crate::command::Command;
 use crate::limits::MAX_FIELD_EXPIRY_MS;
 use crate::ops::{ExpireCondition, HashRead, HashWrite, Presence, Read, SetExpiry, TtlUnit, Write};
-use crate::reply::Reply;
+use crate::request::command::Command;
+use crate::values::reply::Reply;
 use bytes::Bytes;
 
 type ParseResult = Result<Command, Reply>;

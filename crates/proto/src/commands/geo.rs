@@ -4,13 +4,13 @@ use super::arguments::{integer, is, read, syntax, write};
 use super::number::is_float;
 use super::sets::write_to_keys;
 use super::{Family, Levels, Row, unknown_option};
-use crate::command::Command;
-use crate::geo;
 use crate::ops::{
     AddOptions, Center, GeoQuery, Read, SelectionRead, SelectionWrite, Shape, SortedSetWrite, Write,
 };
-use crate::reply::Reply;
-use crate::score::Score;
+use crate::request::command::Command;
+use crate::values::geo;
+use crate::values::reply::Reply;
+use crate::values::score::Score;
 use bytes::Bytes;
 
 type ParseResult = Result<Command, Reply>;

@@ -4,9 +4,9 @@ use super::arguments::{integer, is, read, syntax, write, wrong_number};
 use super::number::is_float;
 use super::sets::{element_scan_with, random_count};
 use super::{Family, Levels, Row};
-use crate::command::Command;
 use crate::ops::{HashRead, HashWrite, Read, Write};
-use crate::reply::Reply;
+use crate::request::command::Command;
+use crate::values::reply::Reply;
 use bytes::Bytes;
 
 type ParseResult = Result<Command, Reply>;

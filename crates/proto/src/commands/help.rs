@@ -1,7 +1,7 @@
 //! Builds the reply to `CONTAINER HELP` from the rows.
 
 use super::lookup;
-use crate::reply::Reply;
+use crate::values::reply::Reply;
 
 /// The lines of `OBJECT HELP`, `CLIENT HELP` and the like. `container` is a command with
 /// subcommands, in lower case.

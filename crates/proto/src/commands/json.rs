@@ -3,14 +3,14 @@
 use super::arguments::{integer, is, of_keys, read, syntax, write, wrong_number};
 use super::unsupported::not_supported;
 use super::{Family, Levels, Row, ServerCommand, SizeLimit};
-use crate::command::Command;
-use crate::json::{Number, Path, normalize};
 use crate::limits::MAX_PARSED_PATH_BYTES;
 use crate::ops::{
     JsonChange, JsonEdit, JsonFormat, JsonProperty, JsonRead, JsonWrite, Presence, Read, Step, Write,
 };
-use crate::reply::Reply;
+use crate::request::command::Command;
 use crate::scaling::Limit;
+use crate::values::json::{Number, Path, normalize};
+use crate::values::reply::Reply;
 use bytes::Bytes;
 
 type ParseResult = Result<Command, Reply>;

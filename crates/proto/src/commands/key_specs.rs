@@ -6,7 +6,7 @@
 
 use super::arguments::is;
 use super::{KeyRange, Row};
-use crate::reply::Reply;
+use crate::values::reply::Reply;
 use bytes::Bytes;
 
 pub(super) fn flags(uses: &'static str) -> Reply {

@@ -4,13 +4,13 @@ use super::arguments::{integer, invalid_expire, is, of_keys, one_slot, read, syn
 use super::number::parse_u64;
 use super::strings::LAST_WALL_MS;
 use super::{Family, Levels, PayloadCommand, Row, ServerCommand};
-use crate::command::Command;
-use crate::database::{Database, plain};
 use crate::ids::Slot;
 use crate::limits::{MAX_PATTERN_BYTES, MAX_SCAN_COUNT, SLOT_COUNT};
 use crate::ops::{ExpireCondition, ItemPart, KeyRead, KeyWrite, Read, Step, TtlUnit, TypeFilter, Write};
-use crate::reply::Reply;
+use crate::request::command::Command;
 use crate::scaling::Limit;
+use crate::values::database::{Database, plain};
+use crate::values::reply::Reply;
 use bytes::Bytes;
 
 type ParseResult = Result<Command, Reply>;

@@ -5,9 +5,9 @@ use super::blocking::first_of;
 use super::number::parse_i64;
 use super::sets::{count_not_negative, counted_keys, numkeys_too_few, write_to_keys};
 use super::{Family, Levels, Row};
-use crate::command::Command;
 use crate::ops::{End, ListRead, ListWrite, Read, Write};
-use crate::reply::Reply;
+use crate::request::command::Command;
+use crate::values::reply::Reply;
 use bytes::Bytes;
 
 type ParseResult = Result<Command, Reply>;

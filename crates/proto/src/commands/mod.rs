@@ -80,11 +80,11 @@ pub use with::{inner_command, parse_request_id};
 
 pub(crate) use key_positions::sort_patterns;
 
-use crate::command::{Command, Request};
-use crate::database::{Database, TAG_BYTES};
 use crate::limits::{MAX_KEY_BYTES, MAX_KEYS_PER_COMMAND};
-use crate::reply::Reply;
+use crate::request::command::{Command, Request};
 use crate::scaling::Limit;
+use crate::values::database::{Database, TAG_BYTES};
+use crate::values::reply::Reply;
 use bytes::Bytes;
 
 /// Parses arguments whose count has already been checked against the arity.

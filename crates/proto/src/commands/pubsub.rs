@@ -2,9 +2,9 @@
 //! client's subscriptions.
 
 use super::{Family, Row, ServerCommand, SubscriptionCommand};
-use crate::command::Command;
-use crate::reply::Reply;
-use crate::subscribers::{Publication, ToSubscribers};
+use crate::peer::subscribers::{Publication, ToSubscribers};
+use crate::request::command::Command;
+use crate::values::reply::Reply;
 use bytes::Bytes;
 
 type ParseResult = Result<Command, Reply>;

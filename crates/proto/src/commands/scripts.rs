@@ -5,11 +5,11 @@
 
 use super::arguments::integer;
 use super::{Family, FunctionCommand, Levels, Row, ScriptCommand, consistency, lookup, with};
-use crate::command::Command;
-use crate::database::{Database, plain};
-use crate::reply::Reply;
-use crate::script::Script;
-use crate::script_header::Header;
+use crate::request::command::Command;
+use crate::request::script::Script;
+use crate::request::script_header::Header;
+use crate::values::database::{Database, plain};
+use crate::values::reply::Reply;
 use bytes::Bytes;
 
 pub(super) const ROWS: &[Row] = &[

@@ -4,11 +4,11 @@
 use super::arguments::{integer, is, of_keys, read, syntax, write};
 use super::number::{parse_i64, parse_u64};
 use super::{Family, Levels, Row};
-use crate::command::Command;
 use crate::limits::{MAX_PATTERN_BYTES, MAX_SCAN_COUNT};
 use crate::ops::{ElementScan, Read, SetOperation, SetRead, SetWrite, Step, Write};
-use crate::reply::Reply;
+use crate::request::command::Command;
 use crate::scaling::Limit;
+use crate::values::reply::Reply;
 use bytes::Bytes;
 
 type ParseResult = Result<Command, Reply>;

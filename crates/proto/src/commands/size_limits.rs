@@ -4,15 +4,15 @@
 //! Unlike an invalid option, such an error therefore aborts the command's transaction or script.
 
 use super::long_arguments::TooLong;
-use crate::database::TAG_BYTES;
-use crate::json::JsonError;
 use crate::limits::{
     MAX_JSON_DEPTH, MAX_KEY_BYTES, MAX_KEYS_PER_COMMAND, MAX_LARGE_VALUE_BYTES, MAX_PARSED_PATH_BYTES,
     MAX_PATTERN_BYTES, MAX_SCRIPT_EFFECT_BYTES, MAX_VALUE_BYTES,
 };
 use crate::ops::{HashWrite, ListWrite, SetWrite, SortedSetWrite, Write};
-use crate::reply::Reply;
 use crate::scaling::Limit;
+use crate::values::database::TAG_BYTES;
+use crate::values::json::JsonError;
+use crate::values::reply::Reply;
 use bytes::Bytes;
 
 /// A limit that is checked before a command runs.

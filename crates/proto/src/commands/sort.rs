@@ -2,11 +2,11 @@
 
 use super::arguments::{integer, is, syntax};
 use super::{Family, Levels, Row};
-use crate::command::{Across, Command};
-use crate::database::Database;
 use crate::ops::{Read, SelectionRead, SelectionWrite, SortQuery, Step, Write};
-use crate::reply::Reply;
-use crate::slots::slot_of;
+use crate::request::command::{Across, Command};
+use crate::values::database::Database;
+use crate::values::reply::Reply;
+use crate::values::slots::slot_of;
 use bytes::Bytes;
 
 type ParseResult = Result<Command, Reply>;

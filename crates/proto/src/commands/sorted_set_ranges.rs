@@ -4,10 +4,10 @@
 use super::arguments::{integer, is, read, write};
 use super::sets::write_to_keys;
 use super::{Family, Levels, Row, unknown_option};
-use crate::command::Command;
 use crate::ops::{NameBound, Range, RangeQuery, Read, ScoreBound, SortedSetRead, SortedSetWrite, Write};
-use crate::reply::Reply;
-use crate::score::Score;
+use crate::request::command::Command;
+use crate::values::reply::Reply;
+use crate::values::score::Score;
 use bytes::Bytes;
 
 type ParseResult = Result<Command, Reply>;

@@ -8,12 +8,12 @@ use super::sets::{
     write_to_keys,
 };
 use super::{Family, Levels, Row};
-use crate::command::Command;
 use crate::ops::{
     AddOptions, Aggregate, Combination, Read, ScoreEnd, SetOperation, SortedSetRead, SortedSetWrite, Write,
 };
-use crate::reply::Reply;
-use crate::score::Score;
+use crate::request::command::Command;
+use crate::values::reply::Reply;
+use crate::values::score::Score;
 use bytes::Bytes;
 
 type ParseResult = Result<Command, Reply>;

@@ -3,12 +3,12 @@
 use super::arguments::{integer, is, read, subcommand_syntax, syntax, write};
 use super::streams::{ReadOptions, count, first, id, last, place};
 use super::{Family, Levels, Row, ServerCommand, SizeLimit, number};
-use crate::command::Command;
 use crate::limits::MAX_KEY_BYTES;
 use crate::ops::{ClaimOptions, Delivered, Deliveries, Flag, Read, Step, StreamRead, StreamWrite, Write};
-use crate::reply::Reply;
+use crate::request::command::Command;
 use crate::scaling::Limit;
-use crate::stream_id::StreamId;
+use crate::values::reply::Reply;
+use crate::values::stream_id::StreamId;
 use bytes::Bytes;
 
 type ParseResult = Result<Command, Reply>;

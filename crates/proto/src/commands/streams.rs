@@ -3,17 +3,17 @@
 use super::arguments::{integer, is, of_keys, one_slot, read, syntax, write, wrong_number};
 use super::unsupported::{not_supported, unknown_option};
 use super::{Family, Levels, Row, SizeLimit};
-use crate::blocking::Blocking;
-use crate::command::Command;
 use crate::limits::MAX_VALUE_BYTES;
 use crate::ops::{
     ClaimIdle, Flag, NewId, Read, References, Step, StreamCursor, StreamRead, StreamWrite, Trim,
     TrimStrategy, Write,
 };
-use crate::reply::Reply;
+use crate::peer::blocking::Blocking;
+use crate::request::command::Command;
 use crate::scaling::Limit;
-use crate::slots::slot_of;
-use crate::stream_id::StreamId;
+use crate::values::reply::Reply;
+use crate::values::slots::slot_of;
+use crate::values::stream_id::StreamId;
 use bytes::Bytes;
 
 type ParseResult = Result<Command, Reply>;

@@ -3,9 +3,9 @@
 use super::arguments::{integer, invalid_expire, is, of_keys, one_slot, read, syntax, write, wrong_number};
 use super::number::{is_float, parse_i64};
 use super::{Family, Levels, Row};
-use crate::command::Command;
 use crate::ops::{Condition, KeyWrite, Presence, Read, SetExpiry, Step, StringRead, StringWrite, Write};
-use crate::reply::Reply;
+use crate::request::command::Command;
+use crate::values::reply::Reply;
 use bytes::Bytes;
 
 type ParseResult = Result<Command, Reply>;

@@ -6,7 +6,7 @@
 //! every row's syntax against its arity.
 
 use super::Row;
-use crate::reply::Reply;
+use crate::values::reply::Reply;
 use bytes::Bytes;
 
 /// The kind of an argument.

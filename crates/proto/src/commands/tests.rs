@@ -274,7 +274,7 @@ fn a_suffix_or_with_sets_the_level() {
     let request = parse_request(&argv("WITH k causal AFTER abc.def MAXSTALE 7 ACKS 3 META DO GET k"))
         .expect("good")
         .request;
-    assert_eq!(request.session, crate::command::InSession::Token("abc.def".into()));
+    assert_eq!(request.session, crate::request::command::InSession::Token("abc.def".into()));
     assert_eq!((request.max_staleness_ms, request.wants_token, request.acks), (Some(7), true, Some(3)));
 }
 
@@ -430,7 +430,7 @@ fn the_operations_of_a_transaction_are_revised() {
     for line in ["zscan z 0", "xtrim s maxlen ~ 1", "xreadgroup group g c block 1 streams s >"] {
         let original = Command::Transaction { watches: Vec::new(), commands: vec![command(line)] };
         let mut revised = original.clone();
-        revised.revise(crate::versions::Versions::OURS.oldest);
+        revised.revise(crate::peer::versions::Versions::OURS.oldest);
         assert_ne!(revised, original);
     }
 }

@@ -4,7 +4,7 @@
 //! They are rejected by name and with an alternative, so that users do not mistake the error for a
 //! typo. `docs/reference/commands.md` lists them.
 
-use crate::reply::Reply;
+use crate::values::reply::Reply;
 use bytes::Bytes;
 
 use super::Row;

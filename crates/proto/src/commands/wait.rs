@@ -3,9 +3,9 @@
 use super::arguments::{integer, not_between};
 use super::number::parse_i64;
 use super::{Family, Row};
-use crate::command::Command;
 use crate::limits::MAX_DEADLINE_MS;
-use crate::reply::Reply;
+use crate::request::command::Command;
+use crate::values::reply::Reply;
 use bytes::Bytes;
 
 pub(super) const ROWS: &[Row] = &[

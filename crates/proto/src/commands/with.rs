@@ -9,11 +9,11 @@ use super::arguments::{is, syntax};
 use super::consistency::{Consistency, ladder, split};
 use super::number::parse_u64;
 use super::{Family, Meta, ParsedRequest, Row, parse_row, resolve};
-use crate::command::{Command, InSession, Request};
-use crate::database::Database;
 use crate::limits::MAX_CLIENT_NAME_BYTES;
-use crate::log_entry::ClientRequestId;
-use crate::reply::Reply;
+use crate::log::entry::ClientRequestId;
+use crate::request::command::{Command, InSession, Request};
+use crate::values::database::Database;
+use crate::values::reply::Reply;
 use crate::watch::WatchRequest;
 use bytes::Bytes;
 

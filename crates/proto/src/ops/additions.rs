@@ -3,8 +3,8 @@
 //! They are rejected until the whole cluster has their protocol version. An operation leaves this
 //! file when `Versions::OURS.oldest` reaches that version.
 
-use crate::command::Command;
-use crate::versions::Versions;
+use crate::peer::versions::Versions;
+use crate::request::command::Command;
 
 impl Command {
     /// The oldest of this build's peer protocol versions that supports the command. Nodes on an

@@ -1,6 +1,6 @@
 //! Operations on JSON documents. `datatypes::json` executes them.
 //!
-//! Every value in them is in normal text (`crate::json`). At the weak levels, each top-level member
+//! Every value in them is in normal text (`crate::values::json`). At the weak levels, each top-level member
 //! of a document acts like a field of a hash.
 
 #![allow(missing_docs)] // the fields are the arguments of the commands that the variants name
@@ -10,9 +10,9 @@ use super::scope::{ReadScope, WriteScope};
 use super::strings::Presence;
 use super::weight::all;
 use super::{Read, Step, Write};
-use crate::command::Command;
-use crate::json::Path;
+use crate::request::command::Command;
 use crate::resp::Version;
+use crate::values::json::Path;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 

@@ -7,10 +7,10 @@ use super::effects::WeakSemantics;
 use super::scope::{ReadScope, WriteScope};
 use super::strings::Condition;
 use super::weight::all;
-use crate::database::Database;
 use crate::ids::Slot;
+use crate::log::upload::UploadedWrite;
 use crate::time::ClockLead;
-use crate::upload::UploadedWrite;
+use crate::values::database::Database;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 

@@ -83,7 +83,7 @@ pub use streams::{
 pub use strings::{Condition, Presence, SetExpiry, StringRead, StringWrite};
 pub use transaction::{ScriptResult, Step, Transaction, Watch};
 
-use crate::database::Database;
+use crate::values::database::Database;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 

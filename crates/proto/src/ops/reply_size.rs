@@ -5,8 +5,8 @@
 //! that does not count as small only makes the first pipeline of a connection slower.
 
 use super::{Read, Step, Write};
-use crate::command::Command;
-use crate::subscribers::ToSubscribers;
+use crate::peer::subscribers::ToSubscribers;
+use crate::request::command::Command;
 
 impl Command {
     /// Whether the request alone bounds the size of the reply.
@@ -48,8 +48,8 @@ impl Read {
 
 #[cfg(test)]
 mod tests {
-    use crate::command::Command;
     use crate::commands::parse_request;
+    use crate::request::command::Command;
     use bytes::Bytes;
 
     fn command(line: &str) -> Command {

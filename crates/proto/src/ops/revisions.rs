@@ -13,8 +13,8 @@ use super::{
     HashRead, KeyRead, KeyWrite, Read, SelectionRead, SelectionWrite, SetRead, SortedSetRead, Step,
     StreamRead, StreamWrite, Write,
 };
-use crate::command::Command;
-use crate::versions::Versions;
+use crate::peer::versions::Versions;
+use crate::request::command::Command;
 use serde::{Deserialize, Serialize};
 use std::mem::take;
 

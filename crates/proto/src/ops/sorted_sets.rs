@@ -7,7 +7,7 @@ use super::effects::WeakSemantics;
 use super::scope::{ReadScope, WriteScope};
 use super::sets::{ElementScan, SetOperation};
 use super::weight::all;
-use crate::score::Score;
+use crate::values::score::Score;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -71,7 +71,7 @@ impl Range {
     pub fn removal(&self) -> (&'static str, [Bytes; 2]) {
         let score = |bound: &ScoreBound| {
             let prefix = if bound.exclusive { "(" } else { "" };
-            Bytes::from(format!("{prefix}{}", crate::score::shortest_text(bound.score.get())))
+            Bytes::from(format!("{prefix}{}", crate::values::score::shortest_text(bound.score.get())))
         };
         let name = |bound: &NameBound| match bound {
             NameBound::First => Bytes::from_static(b"-"),

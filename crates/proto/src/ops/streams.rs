@@ -7,7 +7,7 @@ use super::Flag;
 use super::effects::WeakSemantics;
 use super::scope::{ReadScope, WriteScope};
 use super::weight::{ID_BYTES, OPERATION_BYTES, all, pairs};
-use crate::stream_id::StreamId;
+use crate::values::stream_id::StreamId;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 

@@ -5,8 +5,8 @@
 
 use super::{Read, SelectionRead, SelectionWrite, SortQuery, StreamRead, StreamWrite, Write};
 use crate::hlc::Timestamp;
-use crate::reply::Reply;
-use crate::subscribers::Publication;
+use crate::peer::subscribers::Publication;
+use crate::values::reply::Reply;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -37,7 +37,7 @@ pub enum Step {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ScriptResult {
     /// Its reply.
-    #[serde(with = "crate::logged_replies")]
+    #[serde(with = "crate::log::logged_replies")]
     pub reply: Reply,
     /// The keys that it read. Its writes can depend on any of them.
     pub looked_at: Vec<Bytes>,

@@ -32,8 +32,8 @@ impl Read {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::command::Command;
     use crate::commands::parse_request;
+    use crate::request::command::Command;
 
     /// Frames, queues and proposals are bounded by weights, so an operation must not be longer than
     /// its weight.

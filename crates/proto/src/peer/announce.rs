@@ -2,7 +2,7 @@
 
 use crate::hlc::Timestamp;
 use crate::ids::{GroupId, Incarnation, LogIndex, NodeId, Term};
-use crate::tentative::Watermark;
+use crate::log::tentative::Watermark;
 use serde::{Deserialize, Serialize};
 
 /// A node's limits and load, for the replica planner.

@@ -6,8 +6,8 @@
 use crate::hlc::Timestamp;
 use crate::ids::{GroupId, Incarnation};
 use crate::ops::{KeyRead, Read, StringRead};
-use crate::outcome::Lookups;
-use crate::timing::Execution;
+use crate::request::outcome::Lookups;
+use crate::request::timing::Execution;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 

@@ -1,9 +1,9 @@
 //! The execution times within a message. They are not part of its own encoding, which is released.
 
 use super::Message;
-use crate::outcome::Outcome;
-use crate::sequencer::BatchMessage;
-use crate::timing::Execution;
+use crate::peer::sequencer::BatchMessage;
+use crate::request::outcome::Outcome;
+use crate::request::timing::Execution;
 
 impl Message {
     /// Visits the execution of each reply in this message.

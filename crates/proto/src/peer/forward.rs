@@ -2,9 +2,9 @@
 
 use crate::hlc::Timestamp;
 use crate::ids::NodeId;
-use crate::log_entry::{ClientRequestId, EntryAction};
-use crate::session::Session;
-use crate::tentative::Dots;
+use crate::log::entry::{ClientRequestId, EntryAction};
+use crate::log::tentative::Dots;
+use crate::request::session::Session;
 use serde::{Deserialize, Serialize};
 
 /// Requirements for the state that serves a read.
@@ -70,7 +70,7 @@ impl ReadRequirement {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ForwardedWrite {
     /// Its position in the coordinator's write channel.
-    pub position: crate::log_entry::ChannelPosition,
+    pub position: crate::log::entry::ChannelPosition,
     /// The remaining deadline, in milliseconds. The leader does not propose it after that.
     pub deadline_ms: u32,
     /// The time of the writer's session. The write is committed later than this.
@@ -85,7 +85,7 @@ pub struct ForwardedWrite {
     pub users_revision: u32,
     /// Its series. A frame states it relative to the write's number.
     #[serde(skip)]
-    pub series: crate::returned::Series,
+    pub series: crate::request::returned::Series,
 }
 
 /// Identifies a rejected request.

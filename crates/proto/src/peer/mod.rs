@@ -8,18 +8,29 @@
 //! Any message can be lost, duplicated or reordered. Raft tolerates that. For the other messages,
 //! the node that needs a reply resends its request.
 
+pub mod abridged;
+pub mod admin;
 mod announce;
+pub mod blocking;
 mod bundle;
+pub mod changed_keys;
 mod consensus;
+pub mod eviction;
 mod executions;
 mod forward;
+pub mod frame;
 mod group_bits;
 mod health;
 mod lease;
 mod memory;
 mod parcel;
+pub mod quota;
 mod region;
+pub mod sequencer;
+pub mod shipped;
 mod snapshot;
+pub mod subscribers;
+pub mod versions;
 
 pub use announce::{Announce, ClockReading, Echo, LinkState, StateDigest, Usage};
 pub use bundle::{BundleKind, BundlePart, BundleReply, PartResult, ReadBundle};
@@ -33,22 +44,22 @@ pub use parcel::{Awaited, ParcelId, ParcelStep};
 pub use region::{NodeReport, RegionMessage};
 pub use snapshot::{SnapshotPoint, SnapshotStep};
 
-use crate::admin::AdminMessage;
-use crate::blocking::WaitingStep;
-use crate::changed_keys::ChangedKeysStep;
-use crate::eviction::Victims;
 use crate::hlc::Timestamp;
 use crate::ids::{GroupId, Incarnation, LogIndex, ReplicaId};
-use crate::lifetime::{Supplied, ValuesReport};
-use crate::log_entry::ClientRequestId;
+use crate::log::entry::ClientRequestId;
+use crate::log::lifetime::{Supplied, ValuesReport};
+use crate::log::tentative::{Dot, Dots, Origin, PendingWatermark, Watermark};
+use crate::log::two_phase::TwoPhaseStep;
 use crate::ops::{Read, Step, Write};
-use crate::outcome::{Lookups, Outcome, State};
-use crate::quota::{Quota, QuotaUse};
-use crate::sequencer::{BatchMessage, SequencerReply};
-use crate::session::Session;
-use crate::subscribers::SubscribersStep;
-use crate::tentative::{Dot, Dots, Origin, PendingWatermark, Watermark};
-use crate::two_phase::TwoPhaseStep;
+use crate::peer::admin::AdminMessage;
+use crate::peer::blocking::WaitingStep;
+use crate::peer::changed_keys::ChangedKeysStep;
+use crate::peer::eviction::Victims;
+use crate::peer::quota::{Quota, QuotaUse};
+use crate::peer::sequencer::{BatchMessage, SequencerReply};
+use crate::peer::subscribers::SubscribersStep;
+use crate::request::outcome::{Lookups, Outcome, State};
+use crate::request::session::Session;
 use crate::watch::{Pull, PullId, Pulled};
 use crate::wire::SharedOperation;
 use bytes::Bytes;
@@ -565,7 +576,7 @@ pub enum Message {
         group: GroupId,
     },
     /// Keeps the number of a message that no supported version has.
-    Retired(crate::versions::Retired),
+    Retired(versions::Retired),
     /// Follows `Usage`, for the disk space that new replicas need.
     ShardWeights {
         /// The shards in that report whose weight is greater than their memory.

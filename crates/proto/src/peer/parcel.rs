@@ -2,8 +2,8 @@
 //! (`docs/internals/large-values.md`). Its sender offers it, and the coordinator fetches it in
 //! chunks as bulk data.
 
-use crate::batch::BatchId;
 use crate::ids::{GroupId, Incarnation};
+use crate::log::batch::BatchId;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 

@@ -3,8 +3,8 @@
 
 use super::GroupBits;
 use crate::hlc::Timestamp;
-use crate::session::Session;
-use crate::tentative::Dots;
+use crate::log::tentative::Dots;
+use crate::request::session::Session;
 use serde::{Deserialize, Serialize};
 
 /// How far the shards of one node are. All of it is durable there.

@@ -8,7 +8,7 @@
 
 use super::encode::{PEER_BY_KEY, PEER_PAIRS};
 use crate::limits::{MAX_INLINE_BYTES, MAX_LARGE_COMMAND_BYTES, MAX_NESTING, MAX_REPLY_ELEMENTS};
-use crate::reply::Reply;
+use crate::values::reply::Reply;
 use bytes::{Buf, Bytes, BytesMut};
 use std::fmt;
 

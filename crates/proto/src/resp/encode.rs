@@ -9,8 +9,8 @@
 
 use super::Version;
 use crate::limits::MAX_INLINE_BYTES;
-use crate::reply::Reply;
-use crate::score::{double_to_text, shortest_text};
+use crate::values::reply::Reply;
+use crate::values::score::{double_to_text, shortest_text};
 use bytes::{BufMut, Bytes, BytesMut};
 
 /// The receiver of the bytes.

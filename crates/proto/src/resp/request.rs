@@ -14,7 +14,7 @@ use super::look_ahead::{argument, number};
 use crate::commands::long_arguments::{check_arguments, check_length};
 use crate::commands::number::parse_i64;
 use crate::limits::{MAX_ARGUMENT_BYTES, MAX_ARGUMENTS, MAX_DISCARDED_COMMAND_BYTES, MAX_INLINE_BYTES};
-use crate::reply::Reply;
+use crate::values::reply::Reply;
 use bytes::{Buf, Bytes, BytesMut};
 use std::fmt;
 

@@ -50,7 +50,7 @@ pub struct Delay {
     pub duration_us: u64,
     /// How long ago that was.
     pub age_s: u64,
-    /// For a wait, the name of its [`crate::timing::WaitCause`].
+    /// For a wait, the name of its [`crate::request::timing::WaitCause`].
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cause: Option<String>,
 }

@@ -1,7 +1,7 @@
 //! The shards and the metadata group in a status, with their local replicas.
 
-use crate::migration::Stage;
-use crate::quota::{FalseMatchRates, Quota};
+use crate::log::migration::Stage;
+use crate::peer::quota::{FalseMatchRates, Quota};
 use serde::{Deserialize, Serialize};
 
 /// A shard.

@@ -10,10 +10,12 @@
 //!
 //! `console` tests them with a recorded reply of the previous release.
 
+pub mod archive;
 mod driver;
 mod groups;
 mod local_reads;
 mod members;
+pub mod memory_parts;
 
 pub use driver::{
     CertificateStatus, ConflictFileStatus, ConnectionsStatus, CutDirection, Delay, FaultsStatus,
@@ -27,9 +29,9 @@ pub use groups::{
 pub use local_reads::{ForwardedReads, HolderStatus, LocalReadsStatus};
 pub use members::{NodeStatus, RoundTripStatus, SlownessStatus};
 
-use crate::archive::ArchiveStatus;
-use crate::memory_parts::MemoryParts;
-use crate::migration::Stage;
+use crate::log::migration::Stage;
+use crate::status::archive::ArchiveStatus;
+use crate::status::memory_parts::MemoryParts;
 use serde::{Deserialize, Serialize};
 
 /// The cluster as one node sees it.

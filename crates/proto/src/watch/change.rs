@@ -2,10 +2,10 @@
 
 use super::position;
 use crate::commands::number::parse_u64;
-use crate::database::plain;
 use crate::hlc::Timestamp;
-use crate::reply::Reply;
-use crate::stream_id::StreamId;
+use crate::values::database::plain;
+use crate::values::reply::Reply;
+use crate::values::stream_id::StreamId;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;

@@ -1,7 +1,7 @@
 //! What a watch reports to an application, and its JSON form for HTTP and the command line.
 
 use super::change::{Change, NO_TYPE};
-use crate::stream_id::StreamId;
+use crate::values::stream_id::StreamId;
 use base64::Engine;
 use serde::ser::{Serialize, SerializeMap, Serializer};
 

@@ -9,9 +9,9 @@
 
 use super::change::{Change, field};
 use super::{KEY_STREAM, PREFIX_STREAM, WatchEvent};
-use crate::glob::pattern_of_prefix;
-use crate::reply::Reply;
-use crate::stream_id::StreamId;
+use crate::values::glob::pattern_of_prefix;
+use crate::values::reply::Reply;
+use crate::values::stream_id::StreamId;
 use bytes::Bytes;
 
 /// The keys that one `SCAN` examines.

@@ -6,7 +6,7 @@
 //! have left the history.
 
 use crate::hlc::Timestamp;
-use crate::stream_id::StreamId;
+use crate::values::stream_id::StreamId;
 
 const LAST: u64 = u32::MAX as u64;
 

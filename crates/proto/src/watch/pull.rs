@@ -6,7 +6,7 @@
 use super::{Scope, StoredChange};
 use crate::hlc::Timestamp;
 use crate::ids::Incarnation;
-use crate::versions::Retired;
+use crate::peer::versions::Retired;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 

@@ -5,13 +5,13 @@
 
 use super::{Scope, WatchTarget};
 use crate::acl::WatchRights;
-use crate::command::Command;
 use crate::commands::check_key;
-use crate::database::{Database, plain};
 use crate::limits::{MAX_WATCH_PREFIX_BYTES, MAX_WATCH_STREAMS};
 use crate::ops::{Read, Step, StreamCursor, StreamRead, StreamWrite, Write};
-use crate::reply::Reply;
-use crate::stream_id::StreamId;
+use crate::request::command::Command;
+use crate::values::database::{Database, plain};
+use crate::values::reply::Reply;
+use crate::values::stream_id::StreamId;
 use bytes::Bytes;
 
 /// A read of change streams.

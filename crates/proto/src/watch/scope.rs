@@ -1,8 +1,8 @@
 //! The keys of a watch: one key, or all keys of one database with a prefix.
 
-use crate::database::Database;
 use crate::ids::Slot;
-use crate::slots::{slot_of, slot_of_prefix};
+use crate::values::database::Database;
+use crate::values::slots::{slot_of, slot_of_prefix};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 

@@ -3,7 +3,7 @@
 use super::values::{APPLY, MSET};
 use super::{Reader, Wire, put_derived};
 use crate::hlc::Timestamp;
-use crate::log_entry::{ChannelPosition, ClientRequestId, LogEntry};
+use crate::log::entry::{ChannelPosition, ClientRequestId, LogEntry};
 
 // The variant numbers of `LogEntry`.
 const WRITE: u8 = 1;

@@ -15,12 +15,12 @@ use super::messages::take_deadline_ms;
 use super::{Reader, Wire};
 use crate::hlc::Timestamp;
 use crate::ids::{GroupId, Incarnation, NodeId};
-use crate::log_entry::ChannelPosition;
-use crate::outcome::{Certificate, Lookups, Outcome};
+use crate::log::entry::ChannelPosition;
+use crate::log::tentative::Dots;
 use crate::peer::{ForwardedWrite, Message};
-use crate::returned::Series;
-use crate::tentative::Dots;
-use crate::timing::Execution;
+use crate::request::outcome::{Certificate, Lookups, Outcome};
+use crate::request::returned::Series;
+use crate::request::timing::Execution;
 
 // No variant of `Message` has these numbers.
 const NEXT_FORWARD: u8 = 0x7e;

@@ -2,12 +2,12 @@
 
 use super::{Reader, Wire, put_derived, wire_struct};
 use crate::ids::{GroupId, LogIndex, ReplicaId, Term};
-use crate::outcome::State;
 use crate::peer::{
     BundleKind, BundlePart, BundleReply, ConsensusEntry, ConsensusKind, ConsensusMessage, EntryKind,
     ForwardedWrite, Message, PartResult, ReadBundle, ReadRequirement,
 };
-use crate::returned::Series;
+use crate::request::outcome::State;
+use crate::request::returned::Series;
 use bytes::Bytes;
 
 // The variant numbers of `Message`.

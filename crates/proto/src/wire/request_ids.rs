@@ -2,7 +2,7 @@
 //! fingerprint. An ID without a fingerprint thus keeps the form of protocol 16.
 
 use super::{Reader, Wire, put_slice};
-use crate::log_entry::{ClientRequestId, Fingerprint};
+use crate::log::entry::{ClientRequestId, Fingerprint};
 use bytes::Bytes;
 use serde::de::{Error, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};

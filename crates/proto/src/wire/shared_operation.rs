@@ -2,8 +2,8 @@
 //! bytes go to the other replicas, into their journals and into the leader's log entry.
 
 use super::{Reader, Wire, put_derived};
-use crate::lifetime::{Details, Lifetime, Renewal};
-use crate::tentative::{Heard, Operation};
+use crate::log::lifetime::{Details, Lifetime, Renewal};
+use crate::log::tentative::{Heard, Operation};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::ops::Deref;

@@ -3,12 +3,12 @@
 use super::{Reader, Wire, put_derived, put_slice, wire_struct};
 use crate::hlc::Timestamp;
 use crate::ids::{CoordinatorId, GroupId, Incarnation, LogIndex, NodeId, ReplicaId, Term};
-use crate::log_entry::{ChannelPosition, EntryAction};
+use crate::log::entry::{ChannelPosition, EntryAction};
+use crate::log::tentative::{Dot, Dots, Origin};
 use crate::ops::{Condition, Read, SetExpiry, StringRead, StringWrite, Write};
-use crate::outcome::{Certificate, Lookups, Outcome};
-use crate::reply::Reply;
+use crate::request::outcome::{Certificate, Lookups, Outcome};
 use crate::resp;
-use crate::tentative::{Dot, Dots, Origin};
+use crate::values::reply::Reply;
 use bytes::Bytes;
 
 /// The variant numbers of `Write::String(StringWrite::Set)` and `Read::String(StringRead::Get)`.

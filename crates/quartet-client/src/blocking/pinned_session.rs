@@ -11,9 +11,9 @@ use crate::options::Options;
 use crate::session::Session;
 use crate::terms::Terms;
 use bytes::Bytes;
-use proto::level::Level;
-use proto::printable::redact_url;
-use proto::reply::Reply;
+use proto::request::level::Level;
+use proto::values::printable::redact_url;
+use proto::values::reply::Reply;
 use std::fmt;
 use std::time::{Duration, Instant};
 

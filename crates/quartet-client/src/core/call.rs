@@ -18,9 +18,9 @@ use crate::error::{Error, ErrorKind};
 use crate::session::SessionReset;
 use crate::terms::Terms;
 use bytes::Bytes;
-use proto::reply::Reply;
-use proto::session::{BadToken, token_without_stranded_writes};
+use proto::request::session::{BadToken, token_without_stranded_writes};
 use proto::time::Mono;
+use proto::values::reply::Reply;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -492,7 +492,8 @@ mod tests {
 
     #[test]
     fn request_id_that_cannot_be_checked_is_kept_only_after_an_unknown_outcome() {
-        let uncertain = Reply::error(format!("TRYAGAIN {}", proto::stored_errors::REQUEST_ID_UNCERTAIN));
+        let uncertain =
+            Reply::error(format!("TRYAGAIN {}", proto::values::stored_errors::REQUEST_ID_UNCERTAIN));
         for is_resent in [false, true] {
             let mut core = core();
             let mut now = Mono(0);
@@ -688,7 +689,7 @@ mod tests {
 
     #[test]
     fn only_an_implicit_session_is_given_up() {
-        let stranded = format!("NOQUORUM {}", proto::session::stranded_message("smaller"));
+        let stranded = format!("NOQUORUM {}", proto::request::session::stranded_message("smaller"));
         for (error, next) in [(stranded, "smaller"), (format!("ERR {}", BadToken::Foreign), "new")] {
             for is_implicit in [false, true] {
                 let mut core = core();
@@ -717,7 +718,7 @@ mod tests {
         let mut now = Mono(0);
         let mut call = begin(&mut core, "INCR@causal k");
         call.allow_session_reset();
-        let stranded = format!("BEHIND {}", proto::session::stranded_message("smaller"));
+        let stranded = format!("BEHIND {}", proto::request::session::stranded_message("smaller"));
         for error in ["BEHIND not new enough", &stranded] {
             let attempt = attempt(&mut core, &mut call, &mut now);
             answer(&mut core, &mut call, now, &attempt, Reply::error(error));

@@ -12,18 +12,18 @@ use super::lanes::RequestId;
 use crate::error::Error;
 use crate::terms::Terms;
 use bytes::Bytes;
-use proto::command::Command as Parsed;
 use proto::commands::long_arguments::{TooLong, check_arguments, check_length, long_bytes};
 use proto::commands::{AclCommand, ConnectionCommand, Family, StoredCall, parse_request, resolve};
 use proto::ids::Slot;
-use proto::level::{Ladder, Level};
 use proto::limits::{
     MAX_COMMAND_BYTES, MAX_DEADLINE_MS, MAX_KEY_BYTES, MAX_LARGE_COMMAND_BYTES, MAX_VALUE_BYTES,
 };
 use proto::ops::Step;
-use proto::reply::Reply;
-use proto::session::NEW_SESSION;
-use proto::slots::slot_of;
+use proto::request::command::Command as Parsed;
+use proto::request::level::{Ladder, Level};
+use proto::request::session::NEW_SESSION;
+use proto::values::reply::Reply;
+use proto::values::slots::slot_of;
 use std::time::Duration;
 
 /// Commands that change a node's settings, statistics or injected faults, but no data. A retry

@@ -2,8 +2,8 @@
 
 use super::Failed;
 use bytes::Bytes;
-use proto::reply::Reply;
-use proto::versions::OWN_CLIENT_NAME;
+use proto::peer::versions::OWN_CLIENT_NAME;
+use proto::values::reply::Reply;
 
 /// The error message for an address at which an HTTP server replies. This usually means that the
 /// node's HTTP port was given instead of its Redis protocol port.

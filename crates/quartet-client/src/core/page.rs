@@ -10,7 +10,7 @@ use crate::answer::Answer;
 use crate::error::{Error, ErrorKind};
 use crate::terms::Terms;
 use bytes::Bytes;
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use std::time::Duration;
 
 /// The reads, and their results once an attempt has succeeded.

@@ -13,7 +13,7 @@ use crate::answer::{self, Achieved, Answer};
 use crate::error::{Error, ErrorKind};
 use crate::terms::Terms;
 use bytes::Bytes;
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use std::time::Duration;
 
 /// The result of an operation in a pinned session.
@@ -106,7 +106,7 @@ impl PinnedCall {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proto::level::Level;
+    use proto::request::level::Level;
 
     fn call(words: &[&'static str], access: Access) -> PinnedCall {
         let words = words.iter().map(|word| Bytes::from_static(word.as_bytes())).collect();

@@ -6,7 +6,7 @@
 use crate::answer::Answer;
 use crate::error::ErrorKind;
 use proto::ids::Slot;
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 
 /// The meaning of a reply for its call.
 #[derive(Debug, PartialEq)]

@@ -4,7 +4,7 @@ use super::Client;
 use crate::boot_clock;
 use crate::error::Error;
 use crate::lock::{Claim, LockOptions, Next};
-use proto::level::Level;
+use proto::request::level::Level;
 use std::time::{Duration, Instant};
 
 /// A lock that this client has taken. The client does nothing in the background: call

@@ -14,8 +14,8 @@ use super::typed_array::Element;
 use half::f16;
 use minicbor::Decoder;
 use minicbor::data::Type;
-use proto::json::Number;
 use proto::limits::MAX_JSON_DEPTH;
+use proto::values::json::Number;
 
 /// The normal text of one CBOR value without references to shared strings.
 ///
@@ -255,7 +255,7 @@ mod tests {
         for innermost in ["80", "a0", "d840 40"] {
             for outer in ["81", "a1 60"] {
                 let nested = |depth: usize| json_of_cbor(&bytes(&(outer.repeat(depth - 1) + innermost)));
-                assert!(proto::json::normalize(&nested(MAX_JSON_DEPTH).unwrap()).is_ok());
+                assert!(proto::values::json::normalize(&nested(MAX_JSON_DEPTH).unwrap()).is_ok());
                 assert_eq!(nested(MAX_JSON_DEPTH + 1), Err(Unreadable::TooDeep));
             }
         }

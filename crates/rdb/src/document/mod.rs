@@ -24,8 +24,8 @@ use crate::foreign::{END, STRING, module_encoding, module_id, module_type, skip_
 use crate::input::{Input, Text};
 use crate::output::Output;
 use bytes::Bytes;
-use proto::json::{JsonError, TYPE_NAME};
 use proto::limits::MAX_COMMAND_BYTES;
+use proto::values::json::{JsonError, TYPE_NAME};
 use std::fmt;
 use std::io::BufRead;
 

@@ -1,10 +1,10 @@
-//! Writes JSON as normal text (`proto::json`), so that its size is that of the stored document.
+//! Writes JSON as normal text (`proto::values::json`), so that its size is that of the stored document.
 //!
 //! Invariant: the text never exceeds `MAX_VALUE_BYTES`, which is checked before each write.
 
 use super::Unreadable;
-use proto::json::Number;
 use proto::limits::MAX_VALUE_BYTES;
+use proto::values::json::Number;
 use std::fmt::{self, Display, Write};
 
 /// The text of a document so far.

@@ -5,7 +5,7 @@
 //! `250.3` for 250.25 in 16 bits, but computes and compares with the exact value.
 
 use half::{bf16, f16};
-use proto::json::Number;
+use proto::values::json::Number;
 
 /// The type of an array's elements.
 #[derive(Clone, Copy, Debug)]

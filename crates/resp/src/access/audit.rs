@@ -7,7 +7,7 @@ use crate::security::audit::{Event, Record};
 use bytes::Bytes;
 use proto::commands::{Family, Row, TransactionCommand};
 use proto::ids::{ConnectionId, RequestId};
-use proto::outcome::Outcome;
+use proto::request::outcome::Outcome;
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::sync::Arc;

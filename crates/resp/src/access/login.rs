@@ -8,8 +8,8 @@ use crate::security::Security;
 use crate::security::users::{Account, DENIED, LOCKED, LoginError};
 use bytes::Bytes;
 use proto::acl::DEFAULT_USER;
-use proto::reply::Reply;
 use proto::time::Mono;
+use proto::values::reply::Reply;
 use std::sync::Arc;
 
 const WRONG_PASSWORD: &str = "WRONGPASS invalid username-password pair or user is disabled.";

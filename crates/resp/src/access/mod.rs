@@ -20,9 +20,9 @@ use crate::state::client_cache::ClientCaches;
 use bytes::Bytes;
 use proto::acl::{Denial, Rights};
 use proto::commands::{ConnectionCommand, Family, Row, TransactionCommand, inner_command, resolve};
-use proto::database::Database;
-use proto::reply::Reply;
 use proto::time::Now;
+use proto::values::database::Database;
+use proto::values::reply::Reply;
 use proto::watch::{WatchRequest, WatchTarget};
 use std::sync::Arc;
 

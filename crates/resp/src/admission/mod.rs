@@ -51,10 +51,10 @@ pub(super) mod rejected_client;
 mod waves;
 
 use crate::limits::{MAX_COMMANDS_IN_FLIGHT, MAX_CONNECTION_READ_AHEAD_BYTES, MAX_READ_AHEAD_BYTES};
-use proto::error::{ErrorKind, Failure};
 use proto::ids::NodeId;
-use proto::level::Level;
 use proto::limits::{MAX_DEADLINE_MS, MAX_NODES};
+use proto::request::error::{ErrorKind, Failure};
+use proto::request::level::Level;
 use proto::time::Mono;
 use std::time::Duration;
 use waves::Waves;

@@ -4,8 +4,8 @@
 use crate::connection::Connection;
 use crate::{LINGER_TIMEOUT, Peer, Transport};
 use proto::ids::ConnectionId;
-use proto::reply::Reply;
 use proto::time::Mono;
+use proto::values::reply::Reply;
 
 /// A client that was sent the error and has not closed its side yet.
 #[derive(Debug)]

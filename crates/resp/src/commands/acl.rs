@@ -9,8 +9,8 @@ use bytes::Bytes;
 use proto::acl::{Selector, User};
 use proto::commands::number::parse_i64;
 use proto::commands::{AclCommand, Categories, Row, lookup, resolve, table};
-use proto::printable::escape;
-use proto::reply::Reply;
+use proto::values::printable::escape;
+use proto::values::reply::Reply;
 
 const DEFAULT_LOG_COUNT: usize = 10;
 const DEFAULT_PASSWORD_BITS: i64 = 256;

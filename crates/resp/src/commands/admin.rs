@@ -8,7 +8,7 @@ use crate::siblings::Outbox;
 use crate::{Gathered, Host};
 use bytes::Bytes;
 use proto::ids::{ConnectionId, NodeId, RequestId};
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 
 /// A request of an authenticated client that the driver must take to other nodes.
 #[derive(Debug)]

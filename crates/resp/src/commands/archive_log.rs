@@ -5,7 +5,7 @@
 //! ```
 //!
 //! The archiver names its position in every shard, so that all nodes can drop what it has, and
-//! wants each shard's entries from only one of them. The reply is a `proto::archive::LogReply` in
+//! wants each shard's entries from only one of them. The reply is a `proto::status::archive::LogReply` in
 //! postcard.
 //!
 //! The call also makes the cluster expect an archiver. So that needs no further permission, and
@@ -16,10 +16,10 @@ use crate::support::backups;
 use metadata::archive::Expectation;
 use observe::archive_reports::ArchiveReport;
 use observe::metrics::Metrics;
-use proto::archive::{ArchiveLease, ArchiveOrder, LogPosition, LogReply};
 use proto::hlc::Timestamp;
 use proto::ids::{LogIndex, ShardId};
-use proto::reply::Reply;
+use proto::status::archive::{ArchiveLease, ArchiveOrder, LogPosition, LogReply};
+use proto::values::reply::Reply;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use worker::io::Input;

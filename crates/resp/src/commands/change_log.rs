@@ -6,8 +6,8 @@
 
 use crate::connection::Connection;
 use proto::commands::Row;
-use proto::database::Database;
-use proto::printable::escape;
+use proto::values::database::Database;
+use proto::values::printable::escape;
 
 /// Logs this command if it is a flush. `database` is `None` within a script, which may have
 /// selected another.

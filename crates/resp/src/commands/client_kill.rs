@@ -9,8 +9,8 @@ use bytes::Bytes;
 use node::Core;
 use proto::commands::number::{parse_i64, parse_u64};
 use proto::commands::{not_supported, unknown_option, unsupported_option};
-use proto::reply::Reply;
 use proto::time::{Mono, Now};
+use proto::values::reply::Reply;
 use worker::io::Input;
 
 const NAME: &str = "client|kill";

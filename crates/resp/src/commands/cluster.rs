@@ -16,8 +16,8 @@ use node::{Core, InfoStats};
 use proto::commands::{ClusterCommand, help};
 use proto::ids::{ClusterId, NodeId, Slot};
 use proto::limits::SLOT_COUNT;
-use proto::reply::Reply;
-use proto::slots::slot_of;
+use proto::values::reply::Reply;
+use proto::values::slots::slot_of;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 

@@ -7,7 +7,7 @@ use crate::Port;
 use crate::state::hot_keys::Report;
 use proto::acl::Rights;
 use proto::commands::{ConnectionCommand, Family, Row, ServerCommand};
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use std::sync::Arc;
 
 /// Whether a command is one of them.

@@ -17,14 +17,14 @@ use proto::acl::DEFAULT_USER;
 use proto::commands::consistency::Consistency;
 use proto::commands::number::parse_i64;
 use proto::commands::{ConnectionCommand, Row, help, unsupported_option};
-use proto::database::Database;
-use proto::reply::Reply;
 use proto::resp::Version;
 use proto::time::Mono;
+use proto::values::database::Database;
+use proto::values::reply::Reply;
 
 /// The Redis version that this frontend reports. Some libraries enable `CLIENT TRACKING` only from
 /// 7.4.
-pub(crate) const REDIS_VERSION: &str = proto::versions::REDIS_VERSION;
+pub(crate) const REDIS_VERSION: &str = proto::peer::versions::REDIS_VERSION;
 
 /// Runs a command of [`proto::commands::Family::Connection`].
 pub(crate) fn run(

@@ -5,7 +5,7 @@ use crate::limits::MAX_DEBUG_SLEEP_MS;
 use crate::{Host, Sibling};
 use bytes::Bytes;
 use node::Core;
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use std::time::Duration;
 
 const NOT_ALLOWED: &str = "ERR DEBUG is not allowed on this node; for testing, start it with --allow-faults (as `quartet dev` does)";

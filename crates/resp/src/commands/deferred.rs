@@ -14,8 +14,8 @@ use crate::connection::replies::error_reply;
 use crate::connection::{Connection, ParsedCommand};
 use bytes::Bytes;
 use proto::commands::{AclCommand, ConnectionCommand, Family, Row, ServerCommand};
-use proto::outcome::Outcome;
-use proto::reply::Reply;
+use proto::request::outcome::Outcome;
+use proto::values::reply::Reply;
 use std::collections::VecDeque;
 
 /// A command, and its position in the reply of EXEC.

@@ -9,14 +9,14 @@ use crate::connection::dispatch::Planned;
 use crate::connection::pipeline::ReplyTransform;
 use bytes::Bytes;
 use node::Core;
-use proto::command::Command;
 use proto::commands::long_arguments::long_bytes;
 use proto::commands::{PayloadCommand, parse_in};
-use proto::database::Database;
 use proto::hlc::Timestamp;
 use proto::ops::{Creation, KeyWrite, Watch, Write};
-use proto::reply::Reply;
-use proto::slots::slot_of;
+use proto::request::command::Command;
+use proto::values::database::Database;
+use proto::values::reply::Reply;
+use proto::values::slots::slot_of;
 use shard::restore::{BUSY, Restore};
 use shard::{dump, restore};
 

@@ -14,7 +14,7 @@ use crate::state::statistics::Baseline;
 use bytes::Bytes;
 use node::InfoStats;
 use observe::metrics::Metrics;
-use proto::level::Level;
+use proto::request::level::Level;
 use proto::status::{BookkeepingStatus, Status};
 use std::fmt::Write;
 
@@ -152,7 +152,7 @@ fn fields(section: &str, node: &NodeFigures, context: &Context<'_>, shared: &Sha
         }
         "quartet" => weak_writes(status, &shared.metrics),
         "modules" => {
-            let (name, version) = proto::json::MODULE;
+            let (name, version) = proto::values::json::MODULE;
             vec![field(
                 "module",
                 format!("name={name},ver={version},api=1,filters=0,usedby=[],using=[],options=[]"),

@@ -14,8 +14,8 @@ use metadata::placement::ReplicaSet;
 use metadata::state::MetadataState;
 use node::Core;
 use proto::ids::GroupId;
-use proto::reply::Reply;
 use proto::status::Status;
+use proto::values::reply::Reply;
 use worker::io::Input;
 
 const NO_LEADER: &str = "this node knows no leader, so nothing was changed; repeat the command";

@@ -7,8 +7,8 @@ use crate::connection::buffers::Buffers;
 use crate::state::context::Shared;
 use crate::{Host, NodeFigures, Resident};
 use node::Core;
-use proto::reply::Reply;
 use proto::status::Status;
+use proto::values::reply::Reply;
 
 const MIB: u64 = 1024 * 1024;
 

@@ -10,12 +10,12 @@ use bytes::Bytes;
 use metadata::state::Change;
 use node::Core;
 use observe::metrics::Metrics;
-use proto::command::Command;
 use proto::commands::number::parse_u64;
 use proto::commands::parse_in;
-use proto::database::Database;
-use proto::migration::SETTING;
-use proto::reply::Reply;
+use proto::log::migration::SETTING;
+use proto::request::command::Command;
+use proto::values::database::Database;
+use proto::values::reply::Reply;
 use worker::io::Input;
 
 const SYNTAX: &str = "ERR syntax error; this command is for `quartet migrate`";

@@ -11,10 +11,10 @@ use crate::siblings::{Outbox, SiblingMessage};
 use bytes::Bytes;
 use core::net::SocketAddr;
 use proto::commands::Row;
-use proto::database::Database;
 use proto::ids::{ConnectionId, CoreId, RequestId};
-use proto::reply::Reply;
-use proto::script_calls::{ListedCall, abridged};
+use proto::request::script_calls::{ListedCall, abridged};
+use proto::values::database::Database;
+use proto::values::reply::Reply;
 use std::collections::BTreeSet;
 use std::fmt::{Debug, Write};
 

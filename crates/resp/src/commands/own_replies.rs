@@ -4,8 +4,8 @@
 //! thousands of times.
 
 use proto::limits::MAX_COLLECTION_REPLY_BYTES;
-use proto::reply::Reply;
 use proto::scaling::Limit;
+use proto::values::reply::Reply;
 
 /// The size of those replies so far.
 #[derive(Clone, Copy, Debug, Default)]

@@ -8,8 +8,8 @@ use crate::limits::MAX_CLIENT_PAUSE_MS;
 use bytes::Bytes;
 use proto::commands::number::parse_i64;
 use proto::commands::{Family, Row, inner_command, resolve};
-use proto::reply::Reply;
 use proto::time::Mono;
+use proto::values::reply::Reply;
 use std::time::Duration;
 
 /// The pause of a node's clients. The default has ended.

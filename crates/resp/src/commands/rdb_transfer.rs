@@ -15,8 +15,8 @@ use bytes::Bytes;
 use node::Core;
 use proto::commands::resolve;
 use proto::ids::ConnectionId;
-use proto::reply::Reply;
 use proto::time::{Mono, Now};
+use proto::values::reply::Reply;
 use std::collections::BTreeMap;
 use std::io::{self, Read};
 

@@ -5,13 +5,13 @@ use crate::limits::{MAX_SHOWN_ITEMS, MAX_SHOWN_VALUE_BYTES};
 use crate::support::{Text, json_of};
 use bytes::Bytes;
 use node::Core;
-use proto::command::Command;
 use proto::commands::parse_in;
-use proto::database::{Database, plain};
-use proto::json::TYPE_NAME as DOCUMENT;
 use proto::ops::Read;
-use proto::reply::Reply;
-use proto::superseded::Superseded;
+use proto::request::command::Command;
+use proto::request::superseded::Superseded;
+use proto::values::database::{Database, plain};
+use proto::values::json::TYPE_NAME as DOCUMENT;
+use proto::values::reply::Reply;
 use serde_json::{Value, json};
 
 /// Of one element of a collection.

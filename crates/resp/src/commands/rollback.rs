@@ -18,12 +18,12 @@ use crate::state::client_cache::{ClientCaches, Mode};
 use bytes::Bytes;
 use proto::commands::consistency::Consistency;
 use proto::commands::{ConnectionCommand, Family, Row, TrackingCommand};
-use proto::database::Database;
 use proto::ids::{ConnectionId, RequestId};
-use proto::outcome::Outcome;
-use proto::reply::Reply;
+use proto::peer::subscribers::Subscription;
+use proto::request::outcome::Outcome;
 use proto::resp::Version;
-use proto::subscribers::Subscription;
+use proto::values::database::Database;
+use proto::values::reply::Reply;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 

@@ -20,9 +20,9 @@ use metadata::Address;
 use node::Core;
 use proto::commands::{Family, Row, SentinelCommand};
 use proto::ids::NodeId;
-use proto::reply::Reply;
-use proto::subscribers::Publication;
+use proto::peer::subscribers::Publication;
 use proto::time::Mono;
+use proto::values::reply::Reply;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

@@ -17,7 +17,7 @@ use proto::commands::{
     command_info, command_list, help, unknown_option,
 };
 use proto::ids::CoreId;
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use std::time::Duration;
 
 const ALREADY_SAVED: Reply =
@@ -190,7 +190,7 @@ fn encoded(json: serde_json::Result<Vec<u8>>) -> Reply {
 
 /// The reply to MODULE LIST. Clients look for the JSON commands there.
 pub(super) fn modules() -> Reply {
-    let (name, version) = proto::json::MODULE;
+    let (name, version) = proto::values::json::MODULE;
     let fields = [
         ("name", Reply::bulk(name)),
         ("ver", Reply::Int(version)),

@@ -9,7 +9,7 @@
 use crate::Port;
 use bytes::Bytes;
 use proto::commands::{Row, alternative_to};
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 
 const DISABLED: &str = "ERR This instance has cluster support disabled";
 

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use proto::commands::TrackingCommand;
 use proto::commands::number::parse_i64;
 use proto::ids::{ConnectionId, NodeId};
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use std::collections::BTreeSet;
 use worker::io::Input;
 

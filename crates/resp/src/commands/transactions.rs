@@ -14,20 +14,20 @@ use crate::connection::Connection;
 use crate::connection::dispatch::Dispatch;
 use crate::connection::pipeline::ReplyTransform;
 use bytes::Bytes;
-use proto::command::Command;
 use proto::commands::consistency::Consistency;
 use proto::commands::long_arguments::long_bytes;
 use proto::commands::{AclCommand, ConnectionCommand, Family, Row, ServerCommand, SizeLimit};
-use proto::database::Database;
 use proto::hlc::Timestamp;
 use proto::limits::{
     MAX_COMMAND_BYTES, MAX_LARGE_COMMAND_BYTES, MAX_PARSED_PATH_BYTES, MAX_TRANSACTION_COMMANDS,
 };
 use proto::ops::{KeyWrite, Watch, Write};
-use proto::outcome::Outcome;
-use proto::reply::Reply;
+use proto::request::command::Command;
+use proto::request::outcome::Outcome;
 use proto::scaling::Limit;
 use proto::time::Now;
+use proto::values::database::Database;
+use proto::values::reply::Reply;
 
 const NOT_ALLOWED: &str = "ERR Command not allowed inside a transaction";
 
@@ -445,7 +445,7 @@ impl Connection {
 mod tests {
     use super::*;
     use proto::commands::{parse, resolve, table};
-    use proto::outcome::Certificate;
+    use proto::request::outcome::Certificate;
 
     fn argv(line: &str) -> Vec<Bytes> {
         line.split(' ').map(|word| Bytes::copy_from_slice(word.as_bytes())).collect()
@@ -536,7 +536,7 @@ mod tests {
         assert!(matches!(again, Outcome::Done { reply, .. } if reply == Reply::OK));
         let versions: Vec<_> = transaction.watches.iter().map(|watch| (watch.version, watch.as_of)).collect();
         assert_eq!(versions, [(Some(Timestamp(5)), Timestamp(9)), (None, Timestamp(9))]);
-        let lost = Outcome::Failed(proto::error::Failure::unknown());
+        let lost = Outcome::Failed(proto::request::error::Failure::unknown());
         transaction.watch(keys(), lost);
         assert!(transaction.is_watch_lost);
     }

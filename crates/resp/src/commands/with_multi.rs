@@ -10,13 +10,13 @@ use crate::connection::Connection;
 use crate::security::Security;
 use crate::security::users::log::Context;
 use bytes::Bytes;
-use proto::command::Command;
 use proto::commands::long_arguments::check_arguments;
 use proto::commands::number::parse_u64;
 use proto::commands::{Family, ParsedRequest, inner_command, parse_request_in, resolve};
 use proto::limits::MAX_TRANSACTION_COMMANDS;
-use proto::reply::Reply;
+use proto::request::command::Command;
 use proto::time::Now;
+use proto::values::reply::Reply;
 
 /// The words after `DO MULTI`, if these arguments of WITH have that form.
 pub(crate) fn queued_words(argv: &[Bytes]) -> Option<&[Bytes]> {

@@ -11,10 +11,10 @@ use super::waiting::Wait;
 use super::{Awaited, Connection, SMALL_BYTES};
 use crate::limits::MAX_CONNECTION_REQUEST_BYTES;
 use bytes::Bytes;
-use proto::error::{ErrorKind, Failure};
 use proto::ids::RequestId;
-use proto::outcome::Outcome;
-use proto::reply::Reply;
+use proto::request::error::{ErrorKind, Failure};
+use proto::request::outcome::Outcome;
+use proto::values::reply::Reply;
 
 const TOO_MUCH_INPUT: &str = "UNBLOCKED too much input is pipelined behind this blocking command; nothing was consumed; read its reply before sending more";
 

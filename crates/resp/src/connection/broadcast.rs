@@ -4,8 +4,8 @@
 //! limit of each subscriber counts them in full.
 
 use bytes::{Bytes, BytesMut};
-use proto::reply::Reply;
 use proto::resp::{Version, encode};
+use proto::values::reply::Reply;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 

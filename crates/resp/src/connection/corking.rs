@@ -70,9 +70,9 @@ mod tests {
     use super::*;
     use crate::Peer;
     use proto::ids::{ConnectionId, RequestId};
-    use proto::outcome::{Achieved, Certificate, Outcome};
-    use proto::reply::Reply;
+    use proto::request::outcome::{Achieved, Certificate, Outcome};
     use proto::resp::Version;
+    use proto::values::reply::Reply;
 
     /// A connection whose commands arrived at these times.
     fn connection_with(arrivals: &[Mono]) -> Connection {

@@ -1,10 +1,10 @@
 //! The input and result types of command handlers, and errors that several share.
 
 use super::pipeline::ReplyTransform;
-use proto::command::Command;
 use proto::commands::Row;
-use proto::reply::Reply;
+use proto::request::command::Command;
 use proto::time::Mono;
+use proto::values::reply::Reply;
 
 /// Metadata of the command being executed.
 #[derive(Clone, Copy, Debug)]

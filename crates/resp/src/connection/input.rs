@@ -7,9 +7,9 @@ use super::{READ_PER_TURN_BYTES, SMALL_BYTES};
 use bytes::{Bytes, BytesMut};
 use proto::commands::{Row, resolve};
 use proto::limits::MAX_ARGUMENT_BYTES;
-use proto::reply::Reply;
 use proto::resp::{ProtocolError, RequestDecoder};
 use proto::time::Mono;
+use proto::values::reply::Reply;
 use std::collections::VecDeque;
 use std::time::Duration;
 

@@ -2,8 +2,8 @@
 
 use super::Connection;
 use bytes::Bytes;
+use proto::peer::subscribers::Subscription;
 use proto::resp::Version;
-use proto::subscribers::Subscription;
 use proto::time::Mono;
 
 /// Redis lists the length of a client's output in blocks of this size.

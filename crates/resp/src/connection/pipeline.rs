@@ -19,16 +19,16 @@ use bytes::{Buf, Bytes, BytesMut};
 use observe::metrics::OutcomeClass;
 use proto::acl::Rights;
 use proto::commands::{Meta, Row, table};
-use proto::database::Database;
-use proto::error::{ErrorKind, Failure};
 use proto::ids::{NodeId, RequestId, Slot};
-use proto::level::Level;
 use proto::limits::{MAX_ARGUMENT_BYTES, MAX_VALUE_BYTES};
-use proto::outcome::{Achieved, Outcome};
-use proto::reply::Reply;
+use proto::request::error::{ErrorKind, Failure};
+use proto::request::level::Level;
+use proto::request::outcome::{Achieved, Outcome};
+use proto::request::timing::{Execution, WaitCause};
 use proto::resp::{Version, encode};
 use proto::time::Mono;
-use proto::timing::{Execution, WaitCause};
+use proto::values::database::Database;
+use proto::values::reply::Reply;
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
@@ -625,7 +625,7 @@ fn admit(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proto::outcome::Certificate;
+    use proto::request::outcome::Certificate;
 
     fn done(reply: Reply) -> Outcome {
         Outcome::Done { reply, certificate: Certificate::default() }

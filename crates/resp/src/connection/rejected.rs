@@ -13,7 +13,7 @@
 
 use bytes::Bytes;
 use proto::commands::{Family, Row};
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 
 /// A setting that a client's next commands rely on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

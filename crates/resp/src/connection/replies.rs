@@ -3,9 +3,9 @@
 use crate::support::known_age_ms;
 use observe::metrics::OutcomeClass;
 use proto::commands::Meta;
-use proto::error::{ErrorKind, Failure};
-use proto::outcome::{Achieved, Certificate, Outcome};
-use proto::reply::Reply;
+use proto::request::error::{ErrorKind, Failure};
+use proto::request::outcome::{Achieved, Certificate, Outcome};
+use proto::values::reply::Reply;
 
 /// The reply format that a client requested.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -56,7 +56,7 @@ pub fn error_reply(failure: &Failure, level_chosen: bool) -> Reply {
         ErrorKind::Retry | ErrorKind::Returned(_) => format!("TRYAGAIN {message}"),
         ErrorKind::OutOfMemory => {
             // Clients match Redis's text. The coordinator may have added the nodes that are full.
-            let nodes = message.strip_prefix(proto::stored_errors::OUT_OF_MEMORY).unwrap_or_default();
+            let nodes = message.strip_prefix(proto::values::stored_errors::OUT_OF_MEMORY).unwrap_or_default();
             format!("OOM command not allowed when used memory > 'maxmemory'.{nodes}")
         }
         ErrorKind::DiskFull => format!("DISKFULL {message}"),
@@ -104,9 +104,9 @@ fn metadata_line(certificate: &Certificate, achieved: &Achieved) -> Reply {
 mod tests {
     use super::*;
     use proto::ids::NodeId;
-    use proto::level::Level;
-    use proto::outcome::State;
-    use proto::tentative::{Dot, Dots, Origin};
+    use proto::log::tentative::{Dot, Dots, Origin};
+    use proto::request::level::Level;
+    use proto::request::outcome::State;
 
     #[test]
     fn each_failure_kind_has_its_error_code() {

@@ -5,8 +5,8 @@ use crate::large::has_large_value;
 use crate::state::command_stats::ErrorCounts;
 use crate::support::WriteQueue;
 use bytes::{Buf, Bytes, BytesMut};
-use proto::reply::Reply;
 use proto::resp::{Version, encode};
+use proto::values::reply::Reply;
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind, Write};
 

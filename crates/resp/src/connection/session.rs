@@ -7,8 +7,8 @@ use crate::commands::transactions::Transaction;
 use crate::security::users::Account;
 use bytes::Bytes;
 use proto::commands::consistency::Consistency;
-use proto::database::Database;
 use proto::resp::Version;
+use proto::values::database::Database;
 use std::sync::Arc;
 
 /// The mode set by CLIENT REPLY.

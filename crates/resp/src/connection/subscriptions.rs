@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 use imbl::OrdSet;
-use proto::subscribers::Subscription;
+use proto::peer::subscribers::Subscription;
 
 /// A variant of `Subscription`.
 pub(crate) type Kind = fn(Bytes) -> Subscription;

@@ -10,7 +10,7 @@ use super::stream::ClientSide;
 use crate::commands::scripts::ScriptCache;
 use bytes::Bytes;
 use proto::ids::RequestId;
-use proto::outcome::Outcome;
+use proto::request::outcome::Outcome;
 use proto::time::Mono;
 
 #[derive(Debug, Default)]

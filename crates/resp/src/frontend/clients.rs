@@ -17,10 +17,10 @@ use bytes::Bytes;
 use core::net::SocketAddr;
 use node::Core;
 use proto::commands::resolve;
-use proto::error::{ErrorKind, Failure};
 use proto::ids::ConnectionId;
-use proto::reply::Reply;
+use proto::request::error::{ErrorKind, Failure};
 use proto::time::{Mono, Now};
+use proto::values::reply::Reply;
 use std::time::Duration;
 use worker::io::Input;
 

@@ -18,14 +18,14 @@ use crate::security::users::log::Context;
 use crate::{RespFrontend, Sibling, access, row_number};
 use bytes::Bytes;
 use node::Core;
-use proto::command::{Command, Request};
 use proto::commands::{
     AclCommand, Family, Meta, ParsedRequest, Row, ServerCommand, TransactionCommand, resolve,
 };
-use proto::database::{Database, plain};
-use proto::reply::Reply;
-use proto::subscribers::ToSubscribers;
+use proto::peer::subscribers::ToSubscribers;
+use proto::request::command::{Command, Request};
 use proto::time::Now;
+use proto::values::database::{Database, plain};
+use proto::values::reply::Reply;
 use std::collections::VecDeque;
 use worker::io::Input;
 

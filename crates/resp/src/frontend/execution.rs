@@ -24,14 +24,14 @@ use crate::state::slow_log::{LoggedCommand, Spent};
 use crate::{RespFrontend, Sibling, access, row_number};
 use bytes::Bytes;
 use node::Core;
-use proto::command::Command;
 use proto::commands::{
     AclCommand, ConnectionCommand, Family, ParsedRequest, Row, ScriptCommand, ServerCommand, StoredCall,
     lookup, parse_request_in, resolve, table,
 };
-use proto::reply::Reply;
-use proto::script_calls::Ending;
+use proto::request::command::Command;
+use proto::request::script_calls::Ending;
 use proto::time::Now;
+use proto::values::reply::Reply;
 use worker::io::Input;
 
 impl RespFrontend {

@@ -15,13 +15,13 @@ use crate::{RespFrontend, admission, row_number};
 use bytes::Bytes;
 use node::Core;
 use observe::metrics::OutcomeClass;
-use proto::command::{Command, Request};
 use proto::commands::{Meta, ParsedRequest, Row, lookup, parse_resolved, resolve, table};
-use proto::database::Database;
 use proto::ids::RequestId;
-use proto::reply::Reply;
-use proto::script_calls::{Detail, Ending};
+use proto::request::command::{Command, Request};
+use proto::request::script_calls::{Detail, Ending};
 use proto::time::Now;
+use proto::values::database::Database;
+use proto::values::reply::Reply;
 use proto::watch::WatchRequest;
 use std::time::Duration;
 use worker::io::Input;
@@ -295,7 +295,7 @@ impl RespFrontend {
             && !connection.session().is_feed
             && !parsed.request.command.restrict_to_reads()
         {
-            return Err(Reply::error(proto::migration::READ_ONLY));
+            return Err(Reply::error(proto::log::migration::READ_ONLY));
         }
         if let Some(account) = &connection.session().account {
             account.sign(&mut parsed.request);

@@ -17,9 +17,9 @@ use bytes::Bytes;
 use node::Core;
 use proto::commands::{ConnectionCommand, Family, Row, ServerCommand};
 use proto::ids::{ConnectionId, CoreId, RequestId};
-use proto::outcome::{Achieved, Certificate, Outcome};
-use proto::reply::Reply;
+use proto::request::outcome::{Achieved, Certificate, Outcome};
 use proto::time::{Mono, Now};
+use proto::values::reply::Reply;
 use std::sync::Arc;
 
 impl RespFrontend {

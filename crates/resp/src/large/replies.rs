@@ -11,7 +11,7 @@ use crate::limits::{MAX_LARGE_REPLY_BYTES, MAX_NODE_REPLY_BYTES};
 use crate::lock::{Mutex, locked};
 use bytes::Bytes;
 use proto::limits::MAX_VALUE_BYTES;
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 

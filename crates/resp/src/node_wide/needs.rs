@@ -8,7 +8,7 @@ use proto::commands::{
     ClusterCommand, ConnectionCommand, Family, Row, ServerCommand, TrackingCommand, TransactionCommand,
 };
 use proto::ids::CoreId;
-use proto::slots::slot_of;
+use proto::values::slots::slot_of;
 
 /// In the order of their cost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

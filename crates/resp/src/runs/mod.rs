@@ -18,11 +18,11 @@ pub(crate) use series::Series;
 
 use crate::connection::{Connection, ParsedCommand, ReplyMode, Session};
 use crate::state::context::Shared;
-use proto::command::Command;
 use proto::commands::consistency::Consistency;
 use proto::commands::{Family, Row, lookup};
-use proto::level::Level;
 use proto::ops::Read;
+use proto::request::command::Command;
+use proto::request::level::Level;
 use proto::resp::first_arguments;
 use proto::time::Mono;
 use proto::watch::WatchRequest;

@@ -7,9 +7,9 @@
 
 use crate::connection::pipeline::Answered;
 use crate::state::context::Shared;
-use proto::level::Level;
+use proto::request::level::Level;
+use proto::request::timing::{ExecutionClock, ExecutionTimer};
 use proto::time::Mono;
-use proto::timing::{ExecutionClock, ExecutionTimer};
 
 /// A read with a longer reply can take much longer than the others.
 const MAX_REPLY_BYTES: usize = 4 * 1024;

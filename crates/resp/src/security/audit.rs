@@ -9,8 +9,8 @@ use bytes::Bytes;
 use core::net::SocketAddr;
 use proto::acl::{User, file, redact};
 use proto::commands::{AclCommand, Categories, Family, Row};
-use proto::outcome::Outcome;
-use proto::reply::Reply;
+use proto::request::outcome::Outcome;
+use proto::values::reply::Reply;
 use serde::Serialize;
 use std::sync::Arc;
 
@@ -175,7 +175,7 @@ impl Record {
     pub(crate) fn ended_as(self, outcome: &Outcome) -> Record {
         match outcome {
             Outcome::Done { reply, .. } => self.ended_with(reply),
-            Outcome::Failed(failure) if failure.kind == proto::error::ErrorKind::Unknown => {
+            Outcome::Failed(failure) if failure.kind == proto::request::error::ErrorKind::Unknown => {
                 self.ended("unknown")
             }
             Outcome::Failed(_) => self.ended("failed"),

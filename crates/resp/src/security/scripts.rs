@@ -9,9 +9,9 @@ use super::audit::{Event, Record};
 use bytes::Bytes;
 use proto::acl::{DEFAULT_USER, Denial};
 use proto::commands::lookup;
-use proto::reply::Reply;
+use proto::request::script::{Budget, Data, Interpreter, Script};
 use proto::resp::Version;
-use proto::script::{Budget, Data, Interpreter, Script};
+use proto::values::reply::Reply;
 use std::sync::Arc;
 
 /// An interpreter whose scripts are observed.

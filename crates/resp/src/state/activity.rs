@@ -5,7 +5,7 @@
 
 use observe::level_metrics::{FAILURES, LevelMetrics};
 use observe::tally::BUCKETS;
-use proto::level::Level;
+use proto::request::level::Level;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, VecDeque};
 

@@ -6,8 +6,8 @@
 use crate::limits::MAX_ERROR_CODES;
 use bytes::Bytes;
 use proto::commands::{Row, table};
-use proto::reply::Reply;
-use proto::script_calls::{Ending, error_code};
+use proto::request::script_calls::{Ending, error_code};
+use proto::values::reply::Reply;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

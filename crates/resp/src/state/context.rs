@@ -29,8 +29,8 @@ use bytes::Bytes;
 use node::{Core, WholeNode};
 use observe::metrics::Metrics;
 use proto::ids::CoreId;
-use proto::reply::Reply;
 use proto::time::Now;
+use proto::values::reply::Reply;
 use std::sync::Arc;
 use worker::io::Input;
 

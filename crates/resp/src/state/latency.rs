@@ -5,7 +5,7 @@
 
 use super::settings::Settings;
 use bytes::Bytes;
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use std::collections::VecDeque;
 use std::time::Duration;
 

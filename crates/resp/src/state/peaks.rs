@@ -4,8 +4,8 @@
 //! slow log may read the status.
 
 use proto::commands::Row;
+use proto::request::timing::WaitCause;
 use proto::status::Delay;
-use proto::timing::WaitCause;
 use std::collections::VecDeque;
 use std::time::Duration;
 

@@ -6,9 +6,9 @@ use crate::Host;
 use crate::commands::memory;
 use bytes::Bytes;
 use proto::commands::{Family, ServerCommand, resolve};
-use proto::reply::Reply;
+use proto::request::script::{Budget, Data, Interpreter, NODE_COMMAND, Script};
 use proto::resp::Version;
-use proto::script::{Budget, Data, Interpreter, NODE_COMMAND, Script};
+use proto::values::reply::Reply;
 use std::sync::Arc;
 
 /// An interpreter whose scripts can inspect their node.

@@ -1,7 +1,7 @@
 //! The values that a parameter of CONFIG SET accepts. Ranges and error texts are those of Redis.
 
 use proto::commands::number::parse_i64;
-use proto::eviction::parse_bytes;
+use proto::peer::eviction::parse_bytes;
 
 /// The values of a parameter.
 #[derive(Clone, Copy, Debug)]

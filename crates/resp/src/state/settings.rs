@@ -14,9 +14,9 @@ use super::setting_values::Values::{
 use crate::commands::tracking::MAX_KEYS_SETTING;
 use crate::security::users::log::MAX_LEN_SETTING;
 use bytes::Bytes;
-use proto::glob;
 use proto::limits::{MAX_LARGE_COMMAND_BYTES, MAX_LARGE_VALUE_BYTES, MAX_SCRIPT_BUDGET, MIN_SCRIPT_BUDGET};
-use proto::reply::Reply;
+use proto::values::glob;
+use proto::values::reply::Reply;
 use scripts::BudgetSetting;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -245,7 +245,7 @@ impl Settings {
         for (name, value) in &changes {
             tracing::info!(
                 "CONFIG SET has set `{name}` to `{}` on this node",
-                proto::printable::escape(value)
+                proto::values::printable::escape(value)
             );
         }
         if let Some(units) = changes.remove(SCRIPT_BUDGET).and_then(|units| units.parse().ok()) {

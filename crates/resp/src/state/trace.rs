@@ -8,12 +8,12 @@ use crate::limits::{MAX_TRACE_RECORDS, MAX_TRACE_TEXT_BYTES};
 use bytes::Bytes;
 use instruments::kinds::MessageKind;
 use observe::event_text::describe;
-use proto::frame::Frame;
 use proto::ids::NodeId;
-use proto::outcome::Outcome;
 use proto::peer::Message;
-use proto::printable::escape;
+use proto::peer::frame::Frame;
+use proto::request::outcome::Outcome;
 use proto::time::{Mono, Now};
+use proto::values::printable::escape;
 use serde::Serialize;
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -229,7 +229,7 @@ mod tests {
     fn frame(source: u64, destination: u64, messages: Vec<Message>) -> Bytes {
         let source = NodeId(source);
         let destination = NodeId(destination);
-        let version = proto::versions::Versions::FIRST;
+        let version = proto::peer::versions::Versions::FIRST;
         Frame {
             version,
             source,

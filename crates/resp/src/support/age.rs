@@ -4,7 +4,7 @@
 //! from 1970. The frontends omit such an age. They never report it as 0, which would mean that the
 //! state was current.
 
-use proto::outcome::Achieved;
+use proto::request::outcome::Achieved;
 
 /// Ten years in milliseconds. No state is that old.
 const NO_AGE_MS: u64 = 10 * 366 * 24 * 3600 * 1000;

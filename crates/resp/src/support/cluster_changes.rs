@@ -144,7 +144,7 @@ mod tests {
         let mut metadata = MetadataState::genesis(&set);
         metadata
             .settings
-            .insert(PROTOCOL_SETTING.to_owned(), proto::versions::Versions::OURS.newest.to_string());
+            .insert(PROTOCOL_SETTING.to_owned(), proto::peer::versions::Versions::OURS.newest.to_string());
         let argv: Vec<Bytes> = line.split(' ').map(|word| Bytes::copy_from_slice(word.as_bytes())).collect();
         check(&argv, &metadata, &Situation { silent: [NodeId(3)].into(), ..Situation::default() })
     }

@@ -7,12 +7,12 @@
 
 use node::Core;
 use postcard::ser_flavors::Flavor;
-use proto::command::{Command, Request};
-use proto::log_entry::Fingerprint;
+use proto::log::entry::Fingerprint;
+use proto::peer::versions::Versions;
+use proto::request::command::{Command, Request};
+use proto::request::script::Script;
+use proto::request::script_header::{CALL_OPTION, Header};
 use proto::resp::Version;
-use proto::script::Script;
-use proto::script_header::{CALL_OPTION, Header};
-use proto::versions::Versions;
 use serde::Serialize;
 use std::convert::Infallible;
 use xxhash_rust::xxh3::Xxh3Default;

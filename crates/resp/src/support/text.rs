@@ -1,7 +1,7 @@
 //! Keys, values and replies as JSON, whatever their bytes.
 
 use base64::Engine;
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use serde::Serialize;
 use serde_json::Value;
 

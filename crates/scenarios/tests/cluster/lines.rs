@@ -1,11 +1,11 @@
 //! Builds commands, transactions and Lua scripts from lines of words.
 
 use bytes::Bytes;
-use proto::command::{Command, Request};
 use proto::commands::parse;
-use proto::database::Database;
 use proto::ops::Watch;
-use proto::script::Script;
+use proto::request::command::{Command, Request};
+use proto::request::script::Script;
+use proto::values::database::Database;
 
 pub(crate) fn words(line: &str) -> Vec<Bytes> {
     // `<9B>` stands for a word of that many bytes.

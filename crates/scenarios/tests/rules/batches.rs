@@ -7,18 +7,18 @@ use super::{
 use crate::cluster::lines::{script, transaction, words};
 use crate::cluster::{Cluster, text};
 use instruments::Planted;
-use proto::batch::{BatchCommit, BatchId, BatchPart};
-use proto::command::Request;
 use proto::commands::parse;
-use proto::eviction::Victims;
 use proto::hlc::Timestamp;
 use proto::ids::{ConnectionId, NodeId};
-use proto::log_entry::LogEntry;
+use proto::log::batch::{BatchCommit, BatchId, BatchPart};
+use proto::log::entry::LogEntry;
 use proto::ops::Watch;
-use proto::outcome::Outcome;
 use proto::peer::Message;
-use proto::reply::Reply;
-use proto::sequencer::{BatchMessage, HOME};
+use proto::peer::eviction::Victims;
+use proto::peer::sequencer::{BatchMessage, HOME};
+use proto::request::command::Request;
+use proto::request::outcome::Outcome;
+use proto::values::reply::Reply;
 use proto::watch::Scope;
 
 pub(super) const BOTH: [&str; 2] = ["INCR c", "INCR a"];

@@ -5,13 +5,13 @@ use crate::cluster::lines::{transaction, words};
 use crate::cluster::{Cluster, text};
 use instruments::Planted;
 use node::WholeNode;
-use proto::command::{Command, Request};
 use proto::commands::parse;
-use proto::error::ErrorKind;
 use proto::ids::ConnectionId;
-use proto::outcome::Outcome;
 use proto::peer::Message;
-use proto::reply::Reply;
+use proto::request::command::{Command, Request};
+use proto::request::error::ErrorKind;
+use proto::request::outcome::Outcome;
+use proto::values::reply::Reply;
 use proto::watch::WatchRequest;
 
 /// How many of the lists `a` and `b` are left, if this happens while a client waits at both.

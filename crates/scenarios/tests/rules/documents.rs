@@ -2,9 +2,9 @@
 
 use super::offline::{AWAY, HOME, cut_off, heal, weak_transaction};
 use crate::cluster::{Cluster, text};
-use proto::conflict_record::Loss;
-use proto::reply::Reply;
-use proto::tentative::SupersedeReason;
+use proto::log::tentative::SupersedeReason;
+use proto::request::conflict_record::Loss;
+use proto::values::reply::Reply;
 
 fn run(cluster: &mut Cluster, at: usize, lines: &str) {
     for line in lines.split("; ") {

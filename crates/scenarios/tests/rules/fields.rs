@@ -6,12 +6,12 @@ use super::{is_outcome, only_without};
 use crate::cluster::lines::{script, transaction};
 use crate::cluster::{Cluster, text};
 use instruments::Planted;
-use proto::command::Request;
-use proto::conflict_record::Loss;
 use proto::hlc::Timestamp;
 use proto::ops::{SetExpiry, StringWrite, Write};
-use proto::outcome::Outcome;
-use proto::reply::Reply;
+use proto::request::command::Request;
+use proto::request::conflict_record::Loss;
+use proto::request::outcome::Outcome;
+use proto::values::reply::Reply;
 use shard::ShardMachine;
 
 /// The keys `a` and `b` are in different shards.

@@ -4,9 +4,9 @@ use super::offline::{AWAY, HOME, LIMIT_BYTES, delete_many, has_write_from, heal,
 use super::only_without;
 use crate::cluster::Cluster;
 use instruments::Planted;
-use proto::conflict_record::{ConflictRecord, Loss};
 use proto::peer::Message;
-use proto::reply::Reply;
+use proto::request::conflict_record::{ConflictRecord, Loss};
+use proto::values::reply::Reply;
 use weak::limits::MAX_SPARE_COPY_BYTES;
 
 fn cluster() -> Cluster {

@@ -5,15 +5,15 @@ use super::{A, B, CLIENT, group, in_the_end, is_news, is_outcome, reply_of, send
 use crate::cluster::lines::{script, transaction, words};
 use crate::cluster::{Cluster, text};
 use instruments::Planted;
-use proto::command::Request;
 use proto::commands::parse;
 use proto::hlc::Timestamp;
 use proto::ids::ConnectionId;
 use proto::ops::Watch;
 use proto::peer::Message;
-use proto::reply::Reply;
-use proto::returned::Series;
-use proto::sequencer::BatchMessage;
+use proto::peer::sequencer::BatchMessage;
+use proto::request::command::Request;
+use proto::request::returned::Series;
+use proto::values::reply::Reply;
 use std::cell::Cell;
 use std::rc::Rc;
 

@@ -25,13 +25,13 @@ mod timing;
 use crate::cluster::Cluster;
 use crate::cluster::lines::words;
 use instruments::Planted;
-use proto::command::Request;
 use proto::ids::{ConnectionId, GroupId, ShardId, Slot};
-use proto::log_entry::LogEntry;
-use proto::outcome::Outcome;
+use proto::log::entry::LogEntry;
 use proto::peer::Message;
-use proto::reply::Reply;
-use proto::sequencer::BatchMessage;
+use proto::peer::sequencer::BatchMessage;
+use proto::request::command::Request;
+use proto::request::outcome::Outcome;
+use proto::values::reply::Reply;
 use shard::StateMachine;
 
 /// The nodes, and the shards that they lead.

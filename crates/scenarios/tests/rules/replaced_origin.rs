@@ -5,9 +5,9 @@ use super::{group, only_without};
 use crate::cluster::Cluster;
 use instruments::Planted;
 use metadata::limits::MIN_REPLACE_AFTER_MS;
-use proto::conflict_record::Loss;
 use proto::peer::Message;
-use proto::reply::Reply;
+use proto::request::conflict_record::Loss;
+use proto::values::reply::Reply;
 use weak::limits::MAX_SUMMARY_QUERY_BYTES;
 use worker::io::Input;
 

@@ -4,7 +4,7 @@
 use super::offline::{AWAY, HOME, cut_off, heal};
 use crate::cluster::{Cluster, text};
 use proto::peer::Message;
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 
 /// A write with a request ID, the writes that follow it, a read, and the reply of a single server.
 type Case = (&'static str, &'static [&'static str], &'static str, Reply);

@@ -5,15 +5,15 @@ use super::{A, B, CLIENT, each_leads_its_shard, in_the_end, is_outcome, reply_of
 use crate::cluster::lines::{script, transaction};
 use crate::cluster::{Cluster, text};
 use instruments::Planted;
-use proto::command::Request;
-use proto::error::ErrorKind;
 use proto::ids::ConnectionId;
-use proto::level::Level;
-use proto::log_entry::EntryAction;
-use proto::outcome::Outcome;
+use proto::log::entry::EntryAction;
 use proto::peer::Message;
-use proto::reply::Reply;
-use proto::sequencer::BatchMessage;
+use proto::peer::sequencer::BatchMessage;
+use proto::request::command::Request;
+use proto::request::error::ErrorKind;
+use proto::request::level::Level;
+use proto::request::outcome::Outcome;
+use proto::values::reply::Reply;
 use worker::limits::MAX_WRITE_CHANNEL_WINDOW;
 
 /// Appends to `a`, and needs the sequencer.

@@ -5,9 +5,9 @@ use crate::cluster::lines::script;
 use crate::cluster::{Cluster, text};
 use crate::remote_values::{fill, leader_of, remote_keys, settled};
 use instruments::Planted;
-use proto::command::Request;
 use proto::peer::Message;
-use proto::reply::Reply;
+use proto::request::command::Request;
+use proto::values::reply::Reply;
 
 /// A cluster with a long list that the sequencer lacks. Returns the sequencer, the list, and
 /// another such key.

@@ -3,11 +3,11 @@
 use super::offline::{AWAY, HOME, LIMIT_BYTES, cut_off, heal, pipeline};
 use crate::busy::lose_appends_to;
 use crate::cluster::Cluster;
-use proto::conflict_record::Loss;
-use proto::outcome::Outcome;
 use proto::peer::Message;
-use proto::reply::Reply;
-use proto::versions::Versions;
+use proto::peer::versions::Versions;
+use proto::request::conflict_record::Loss;
+use proto::request::outcome::Outcome;
+use proto::values::reply::Reply;
 use shard::ShardMachine;
 
 const RELEASED: u8 = Versions::EXACT_REPLIES - 1;

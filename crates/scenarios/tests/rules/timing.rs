@@ -4,10 +4,10 @@ use super::locks::{commit_without_outcome, request};
 use super::{A, B, CLIENT, with_one_leader_each};
 use crate::cluster::Cluster;
 use crate::cluster::lines::{script, transaction};
-use proto::command::Request;
 use proto::ids::{ConnectionId, NodeId};
 use proto::peer::Message;
-use proto::timing::{ExecutionClock, WaitCause};
+use proto::request::command::Request;
+use proto::request::timing::{ExecutionClock, WaitCause};
 use std::cell::Cell;
 use worker::io::{Busy, Input};
 

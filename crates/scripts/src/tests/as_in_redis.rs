@@ -99,7 +99,7 @@ fn the_other_libraries() {
         ("redis.acl_check_cmd('nope')", "ERR Invalid command passed to redis.acl_check_cmd()"),
         ("redis.log(9, 'x')", "ERR Invalid log level."),
         ("type(gcinfo())", "number"),
-        ("redis.REDIS_VERSION", proto::versions::REDIS_VERSION),
+        ("redis.REDIS_VERSION", proto::peer::versions::REDIS_VERSION),
         (
             "redis.call('ECHO', 1e21) .. ' ' .. redis.call('ECHO', 1e-7) .. ' ' .. redis.call('ECHO', 1.5e-5)",
             "1e+21 1e-7 0.000015",

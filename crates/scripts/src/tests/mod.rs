@@ -7,9 +7,9 @@ mod patterns;
 
 use super::*;
 use bytes::Bytes;
-use proto::database::Database;
+use proto::request::script::{Budget, Exceeded};
 use proto::resp::Version;
-use proto::script::{Budget, Exceeded};
+use proto::values::database::Database;
 use std::time::Duration;
 
 fn thread_cpu_time() -> Duration {

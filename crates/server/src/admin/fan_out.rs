@@ -5,11 +5,11 @@
 
 use super::{Client, Host};
 use bytes::Bytes;
-use proto::admin::AdminMessage;
 use proto::ids::NodeId;
 use proto::limits::MAX_FAN_OUTS;
-use proto::reply::Reply;
+use proto::peer::admin::AdminMessage;
 use proto::time::Mono;
+use proto::values::reply::Reply;
 use resp::Gathered;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! Administrative requests that involve other members: `QUARTET RELAY` and the health check.
 //!
 //! An operator often reaches only one node, through a port-forward or a load balancer. That node
-//! relays commands to the others in peer frames (`proto::admin`). So a client names a member by its
+//! relays commands to the others in peer frames (`proto::peer::admin`). So a client names a member by its
 //! id and never by an address, and the node opens no connection for it.
 //!
 //! [`Admin`] does no I/O and never blocks. The driver passes it requests and messages, and
@@ -28,12 +28,12 @@ use crate::limits::{MAX_DOCTOR_REQUESTS, MAX_RELAY_WAIT_MS};
 use bytes::Bytes;
 use fan_out::FanOuts;
 use policy::{Caller, authorize};
-use proto::admin::AdminMessage;
 use proto::commands::Row;
 use proto::ids::{ConnectionId, NodeId, RequestId};
 use proto::limits::MAX_RELAYED_COMMANDS;
-use proto::reply::Reply;
+use proto::peer::admin::AdminMessage;
 use proto::time::Mono;
+use proto::values::reply::Reply;
 use resp::limits::MAX_ADMIN_MESSAGES;
 use std::collections::BTreeMap;
 use std::time::Duration;

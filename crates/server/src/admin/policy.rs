@@ -7,7 +7,7 @@
 use bytes::Bytes;
 use proto::commands::{Row, resolve};
 use proto::ids::NodeId;
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use resp::support::check_relayed_size;
 
 /// These commands reply immediately, do not depend on the client's connection, and relay nothing

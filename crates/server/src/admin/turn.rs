@@ -3,11 +3,11 @@
 use super::{Admin, Client, Host, Request};
 use crate::workers::Worker;
 use bytes::Bytes;
-use proto::admin::AdminMessage;
 use proto::commands::Row;
 use proto::ids::{ConnectionId, NodeId, RequestId};
-use proto::reply::Reply;
+use proto::peer::admin::AdminMessage;
 use proto::time::Now;
+use proto::values::reply::Reply;
 use resp::Relayer;
 use worker::io::Input;
 

@@ -5,10 +5,10 @@
 
 use super::source::{Place, Source, SourceError};
 use super::{Manifest, ReadOnly, ShardFile, described};
-use proto::database::{Database, LIBRARIES, plain};
 use proto::hlc::Timestamp;
 use proto::ids::LogIndex;
-use proto::slots::{slot_of, slot_of_prefix};
+use proto::values::database::{Database, LIBRARIES, plain};
+use proto::values::slots::{slot_of, slot_of_prefix};
 use std::fs::File;
 use std::ops::RangeInclusive;
 use std::path::Path;

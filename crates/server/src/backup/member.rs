@@ -5,7 +5,7 @@
 
 use super::source::SourceError;
 use proto::hlc::Timestamp;
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};

@@ -123,7 +123,7 @@ pub(super) fn setting_changes(
     let mut changes = Vec::new();
     let mut metadata = MetadataState::genesis(set);
     let is_restored = |name: &str| {
-        ![PROTOCOL_SETTING, metadata::settings::VOTER_REGIONS, proto::migration::SETTING].contains(&name)
+        ![PROTOCOL_SETTING, metadata::settings::VOTER_REGIONS, proto::log::migration::SETTING].contains(&name)
     };
     for (name, value) in manifest.settings.iter().filter(|(name, _)| is_restored(name)) {
         let change = Change::Setting { name: name.clone(), value: value.clone() };

@@ -5,8 +5,8 @@
 use super::Files;
 use super::exported_keys::{Entry, Selection};
 use super::source::{Source, SourceError};
-use proto::database::Database;
 use proto::hlc::Timestamp;
+use proto::values::database::Database;
 use rdb::file::{FileWriter, Server};
 use rdb::output::ValueType;
 use rdb::{BackLength, Dialect};

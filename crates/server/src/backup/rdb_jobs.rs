@@ -12,7 +12,7 @@ use crate::limits::MAX_RDB_TRANSFERS;
 use bytes::Bytes;
 use observe::metrics::Metrics;
 use proto::ids::NodeId;
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use rdb::BackLength;
 use rdb::file::{FileVersion, Server};
 use resp::RdbFile;

@@ -2,8 +2,8 @@
 //!
 //! Stored scripts and functions are always kept.
 
-use proto::database::{self, Database};
 use proto::ids::Slot;
+use proto::values::database::{self, Database};
 use std::ops::RangeInclusive;
 
 /// The keys that a restore keeps. The default keeps every key.

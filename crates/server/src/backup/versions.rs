@@ -9,7 +9,7 @@ use super::{Files, Manifest};
 use crate::error::ServerError;
 use metadata::Change;
 use metadata::state::PROTOCOL_SETTING;
-use proto::versions::Versions;
+use proto::peer::versions::Versions;
 use resp::support::backups::protocol;
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;

@@ -4,14 +4,14 @@
 //! collection add its elements to whatever the key holds, and set no expiry of the key.
 
 use bytes::Bytes;
-use proto::conflict_record::{ConflictRecord, Loss};
-use proto::database::plain;
 use proto::limits::{MAX_LARGE_VALUE_BYTES, MAX_VALUE_BYTES};
 use proto::ops::{
     BitmapWrite, End, HashWrite, JsonChange, JsonEdit, JsonWrite, KeyWrite, ListWrite, SetExpiry, SetWrite,
     SortedSetWrite, StringWrite, Write,
 };
-use proto::reply::Reply;
+use proto::request::conflict_record::{ConflictRecord, Loss};
+use proto::values::database::plain;
+use proto::values::reply::Reply;
 use shard::dump;
 use storage::state::{TextRef, Value, decode_item};
 

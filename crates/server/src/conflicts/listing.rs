@@ -4,7 +4,7 @@
 //! then the routine records, each in the order in which they were written.
 
 use super::segment::{self, Name, Series};
-use proto::conflict_record::ConflictRecord;
+use proto::request::conflict_record::ConflictRecord;
 use std::fmt;
 use std::str::FromStr;
 use storage::disk::{Disk, DiskError};

@@ -6,7 +6,7 @@
 
 use crate::limits::MAX_CONFLICT_PAGE_BYTES;
 use bytes::{Buf, Bytes};
-use proto::conflict_record::{ConflictRecord, Loss};
+use proto::request::conflict_record::{ConflictRecord, Loss};
 use std::fmt;
 use storage::disk::{Disk, DiskError};
 

@@ -13,7 +13,7 @@ use super::status::count_dropped;
 use crate::disk::volume::Volume;
 use crate::disk::{DataDirDisk, free_bytes};
 use crate::limits::{MAX_CONFLICT_FILE_BYTES, MAX_CONFLICT_PAGE_BYTES};
-use proto::conflict_record::ConflictRecord;
+use proto::request::conflict_record::ConflictRecord;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::thread::JoinHandle;

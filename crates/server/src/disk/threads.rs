@@ -158,7 +158,7 @@ mod tests {
     use super::*;
     use bytes::Bytes;
     use mio::Token;
-    use proto::conflict_record::Loss;
+    use proto::request::conflict_record::Loss;
 
     #[test]
     fn jobs_of_a_lane_complete_in_order() {

@@ -40,7 +40,7 @@ fn connections(Status { node, process, .. }: &Status) -> Option<Finding> {
         remedy = RAISE_FILE_LIMIT;
     }
     if let Some((address, count)) = &connections.busiest_address {
-        message += &format!(", and {count} come from {}", proto::printable::escape(address));
+        message += &format!(", and {count} come from {}", proto::values::printable::escape(address));
     }
     Some(kind.finding([*node], message, format!("{FIND_LEAK}; otherwise {remedy}")))
 }

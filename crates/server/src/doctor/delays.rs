@@ -2,8 +2,8 @@
 
 use super::finding::{Finding, Kind};
 use super::survey::Survey;
+use proto::request::timing::WaitCause;
 use proto::status::{Delay, WorstDelays};
-use proto::timing::WaitCause;
 
 /// A command that runs for this long delays other clients noticeably.
 const NOTABLE_EXECUTION_US: u64 = 100_000;

@@ -111,7 +111,7 @@ fn revocations(survey: &Survey, found: &mut Vec<Finding>) {
         found.push(Kind::UsersOutdated.finding(outdated, message, action));
     }
     for status in survey.statuses.values().filter(|status| !status.security.blocked_users.is_empty()) {
-        let names = proto::printable::escape(&status.security.blocked_users.join(", ")).to_string();
+        let names = proto::values::printable::escape(&status.security.blocked_users.join(", ")).to_string();
         let message = format!("only node {} blocks these users: {names}", status.node);
         let action = "disable them on all nodes with ACL SETUSER NAME off, or run QUARTET UNBLOCK NAME there";
         found.push(Kind::UserBlocked.finding([status.node], message, action));

@@ -3,7 +3,7 @@
 
 use super::finding::{Finding, Kind, node_list};
 use super::survey::Survey;
-use proto::quota::FalseMatchRates;
+use proto::peer::quota::FalseMatchRates;
 use proto::status::Status;
 
 /// A false match is reported from this probability on. For an origin it supersedes a write, which

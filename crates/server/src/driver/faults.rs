@@ -5,8 +5,8 @@ use crate::error::ServerError;
 use crate::faults::{FaultClient, FaultCommand, FaultMessage};
 use crate::frontends::http::Label;
 use proto::commands::{parse_request, resolve};
-use proto::reply::Reply;
 use proto::time::Mono;
+use proto::values::reply::Reply;
 use resp::Relayer;
 use worker::levels::StableStatus;
 

@@ -5,9 +5,9 @@
 //! seconds: often enough to be near the end of the log, but not enough to fill a disk.
 
 use node::Core;
+use proto::peer::versions::Versions;
 use proto::status::Status;
 use proto::time::{Mono, Now};
-use proto::versions::Versions;
 use std::time::Duration;
 
 /// How often readiness is checked.

@@ -1,7 +1,7 @@
 //! Logs each change of the cluster's settings, when this node learns of it.
 
 use metadata::state::PROTOCOL_SETTING;
-use proto::printable::escape;
+use proto::values::printable::escape;
 use std::collections::{BTreeMap, BTreeSet};
 
 type Settings = BTreeMap<String, String>;

@@ -12,8 +12,8 @@ use bytes::Bytes;
 use metadata::geography::Geography;
 use metadata::regions;
 use proto::ids::NodeId;
-use proto::reply::Reply;
-use proto::span::DurationFormat;
+use proto::values::reply::Reply;
+use proto::values::span::DurationFormat;
 use std::collections::BTreeSet;
 use std::fmt;
 

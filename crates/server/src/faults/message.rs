@@ -19,7 +19,7 @@
 use super::{Delay, Direction};
 use crate::limits::MAX_FAULT_MESSAGE_BYTES;
 use bytes::{Buf, Bytes, BytesMut};
-use proto::admin::AdminMessage;
+use proto::peer::admin::AdminMessage;
 use serde::{Deserialize, Serialize};
 
 const MAGIC: &[u8; 4] = b"QTO2";

@@ -9,11 +9,11 @@
 use crate::frontends::http::Completion;
 use crate::limits::{MAX_FAULT_COMMANDS, MAX_FAULT_MESSAGE_BYTES};
 use bytes::Bytes;
-use proto::admin::AdminMessage;
 use proto::ids::NodeId;
-use proto::outcome::{Outcome, State};
-use proto::reply::Reply;
+use proto::peer::admin::AdminMessage;
+use proto::request::outcome::{Outcome, State};
 use proto::time::Mono;
+use proto::values::reply::Reply;
 use resp::support::{error_reply, json_of};
 use std::collections::BTreeMap;
 use tokio::sync::oneshot::error::TryRecvError;

@@ -57,8 +57,8 @@ use observe::metrics::Metrics;
 use proof::Role;
 use proto::ids::{ClusterId, Incarnation, NodeId};
 use proto::limits::{MAX_NODES, MAX_RELAY_QUEUE_BYTES};
+use proto::peer::versions::{Versions, unfinished_upgrade};
 use proto::time::Mono;
-use proto::versions::{Versions, unfinished_upgrade};
 use resolver::Resolver;
 use resp::support::Throttle;
 use resp::{ClientPorts, Readiness};
@@ -122,7 +122,7 @@ pub(crate) enum LinkEvent {
         /// Its sender.
         from: NodeId,
         /// A command or its reply.
-        message: proto::admin::AdminMessage,
+        message: proto::peer::admin::AdminMessage,
     },
     /// A fault request cannot reach this node, because its address refuses connections.
     ConnectionRefused(NodeId),

@@ -7,8 +7,8 @@ use crate::faults::{ActiveFaults, Delay, Direction, FaultRequest};
 use crate::os::clock::Clock;
 use crate::security::tls::Certificates;
 use mio::{Events, Poll};
-use proto::frame::Frame;
 use proto::limits::MAX_LINK_QUEUE_BYTES;
+use proto::peer::frame::Frame;
 use std::io::{ErrorKind, Read, Write};
 use std::time::Instant;
 

@@ -20,8 +20,8 @@ use metadata::bootstrap::{
 use mio::{Interest, Token};
 use proto::ids::ClusterId;
 use proto::limits::MAX_BOOTSTRAP_ADDRESSES;
+use proto::peer::versions::{Versions, unfinished_upgrade};
 use proto::time::Mono;
-use proto::versions::{Versions, unfinished_upgrade};
 use std::time::Duration;
 use storage::disk::{Disk, DiskError};
 

@@ -28,7 +28,7 @@ use metadata::bootstrap::{BootstrapOptions, BootstrapRound, BootstrapSet, Stored
 use metadata::{Address, Member};
 use node::Core;
 use proto::ids::{Incarnation, NodeId};
-use proto::level::Level;
+use proto::request::level::Level;
 use resp::{NodeSetup, RespFrontend};
 use std::mem::ManuallyDrop;
 use storage::identity::{self, Identity};
@@ -260,7 +260,7 @@ fn start_cores(
         .zip(&settings.bootstrap_set.members)
         .filter_map(|(node, member)| Some((NodeId(node), *runtime.bootstrap_versions.get(&member.id)?)))
         .collect();
-    settings.execution_clock = proto::timing::ExecutionClock::new(crate::os::clock::monotonic_us);
+    settings.execution_clock = proto::request::timing::ExecutionClock::new(crate::os::clock::monotonic_us);
     settings.holds_upgrade = config.holds_upgrade;
     limit.configure(&mut settings);
     let volume = crate::disk::volume::Volume::of(&config.data);

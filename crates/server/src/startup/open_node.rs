@@ -15,7 +15,7 @@ use crate::error::ServerError;
 use metadata::MetadataState;
 use proto::acl::DEFAULT_USER;
 use proto::ids::NodeId;
-use proto::printable::escape;
+use proto::values::printable::escape;
 use resp::security::{NodeUsers, Security, UserTable, UsersPhase};
 use std::sync::Arc;
 use storage::metadata_copy;

@@ -19,7 +19,7 @@ use crate::startup::bootstrap::{self, StartupAction, before_serving};
 use metadata::bootstrap::{BootstrapNode, BootstrapSet, JoinCheck, JoinCheckOutput, Probe};
 use metadata::{Address, Member, MetadataState};
 use proto::ids::NodeId;
-use proto::versions::{Versions, unfinished_upgrade};
+use proto::peer::versions::{Versions, unfinished_upgrade};
 use storage::disk::{Disk, DiskError};
 use storage::identity::Identity;
 

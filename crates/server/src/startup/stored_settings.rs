@@ -7,7 +7,7 @@ use crate::disk::DataDirDisk;
 use metadata::MetadataState;
 use metadata::bootstrap::{BootstrapSet, StoredBootstrap};
 use proto::ids::ClusterId;
-use proto::versions::Versions;
+use proto::peer::versions::Versions;
 use std::path::Path;
 use storage::{identity, metadata_copy};
 

@@ -7,13 +7,13 @@ use crate::limits::{MAX_CONFLICT_BYTES, MAX_CONFLICTS};
 use bytes::Bytes;
 use instruments::impossible;
 use proto::hlc::Timestamp;
+use proto::log::tentative::{Dot, Operation, SupersedeReason};
 use proto::ops::{
     AddOptions, BitmapWrite, End, HashWrite, JsonChange, JsonWrite, KeyWrite, ListWrite, SetExpiry, SetWrite,
     SortedSetWrite, StringWrite, Write,
 };
-use proto::reply::Reply;
-use proto::superseded::Superseded;
-use proto::tentative::{Dot, Operation, SupersedeReason};
+use proto::request::superseded::Superseded;
+use proto::values::reply::Reply;
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 use std::sync::Arc;

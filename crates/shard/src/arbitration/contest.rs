@@ -18,7 +18,7 @@ use bytes::Bytes;
 use instruments::Planted;
 use instruments::marks::Mark;
 use proto::hlc::Timestamp;
-use proto::tentative::{Dot, Operation, Stamp, SupersedeReason};
+use proto::log::tentative::{Dot, Operation, Stamp, SupersedeReason};
 use storage::state::ShardState;
 
 /// What the shard knew about a key before the write.

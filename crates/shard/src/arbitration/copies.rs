@@ -16,11 +16,11 @@ use crate::origin_filters::{OriginFilters, Trace};
 use bytes::Bytes;
 use instruments::Planted;
 use instruments::marks::Mark;
-use proto::conflict_record::Loss;
 use proto::hlc::Timestamp;
-use proto::lifetime::{Lifetime, Supplied, ValueCopy};
+use proto::log::lifetime::{Lifetime, Supplied, ValueCopy};
+use proto::log::tentative::{Dot, Operation, Stamp};
 use proto::ops::{Write, single_key};
-use proto::tentative::{Dot, Operation, Stamp};
+use proto::request::conflict_record::Loss;
 use storage::state::{Item, ItemRef, Past, ShardState, decode_item, decode_logged_item, encode_item};
 
 /// The answer when a write needs a copy of its value.

@@ -14,9 +14,9 @@
 use crate::limits::{MAX_HELD_VALUE_BYTES, SILENCE_MARGIN_MS};
 use crate::origin_filters::OriginFilters;
 use bytes::Bytes;
-use proto::conflict_record::{ConflictRecord, Loss};
 use proto::hlc::Timestamp;
-use proto::tentative::{Dot, Dots, NOTHING_LOGGED, Origin};
+use proto::log::tentative::{Dot, Dots, NOTHING_LOGGED, Origin};
+use proto::request::conflict_record::{ConflictRecord, Loss};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use storage::state::{Expired, Value, decode_item, encode_item};

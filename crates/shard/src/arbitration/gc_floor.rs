@@ -16,7 +16,7 @@ use crate::limits::MAX_KEY_HISTORIES;
 use instruments::impossible;
 use instruments::marks::{Mark, reached};
 use proto::hlc::Timestamp;
-use proto::tentative::Watermark;
+use proto::log::tentative::Watermark;
 use storage::state::ShardState;
 
 /// The maximum number of histories that one gc floor entry drops, or removes dots from.
@@ -144,7 +144,7 @@ mod tests {
     use super::*;
     use crate::arbitration::key_histories::KeyHistory;
     use proto::ids::NodeId;
-    use proto::tentative::{Dot, Dots, Origin};
+    use proto::log::tentative::{Dot, Dots, Origin};
 
     fn dot(node: u64, number: u64) -> Dot {
         Dot { origin: Origin::first_of(NodeId(node)), number }

@@ -24,9 +24,9 @@ use datatypes::Report;
 use datatypes::json::members;
 use instruments::Planted;
 use proto::hlc::Timestamp;
-use proto::lifetime::ValueCopy;
+use proto::log::lifetime::ValueCopy;
+use proto::log::tentative::{Dot, Dots, Operation};
 use proto::ops::{KeyWrite, Write};
-use proto::tentative::{Dot, Dots, Operation};
 use std::collections::{BTreeMap, BTreeSet};
 use storage::state::{Expired, Item, ItemRef, ShardState, Value, decode_item, encode_item};
 
@@ -189,7 +189,7 @@ impl KeptValue {
         let mut state = ShardState::sparse(STANDSTILL);
         state.record_births();
         state.use_later_kinds();
-        if self.rules.0 >= proto::versions::Versions::LARGE_VALUES {
+        if self.rules.0 >= proto::peer::versions::Versions::LARGE_VALUES {
             state.allow_large_values();
         }
         if let Some(item) = self.item.take() {
@@ -418,9 +418,9 @@ fn has_ended(item: ItemRef<'_>, operation: &Operation) -> bool {
 mod tests {
     use super::*;
     use proto::ids::NodeId;
-    use proto::lifetime::{Details, Lifetime};
+    use proto::log::lifetime::{Details, Lifetime};
+    use proto::log::tentative::Origin;
     use proto::ops::StringWrite;
-    use proto::tentative::Origin;
 
     #[test]
     fn a_write_is_added_once_although_earlier_ones_of_its_origin_may_be_missing() {

@@ -14,7 +14,7 @@ use super::retries::Retries;
 use super::strong_marks::StrongMarks;
 use bytes::Bytes;
 use proto::hlc::Timestamp;
-use proto::tentative::{Dot, Dots, Stamp, SupersedeReason};
+use proto::log::tentative::{Dot, Dots, Stamp, SupersedeReason};
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 use std::borrow::Cow;
@@ -496,7 +496,7 @@ impl KeyHistories {
 mod tests {
     use super::*;
     use proto::ids::NodeId;
-    use proto::tentative::Origin;
+    use proto::log::tentative::Origin;
 
     #[test]
     fn marks_without_dots_are_forgotten_first_and_each_kind_from_the_oldest() {

@@ -7,7 +7,7 @@ use super::key_histories::{KeyHistory, Winner};
 use super::retries::Retries;
 use crate::filter::Author;
 use proto::hlc::Timestamp;
-use proto::tentative::{Dot, Dots, Operation, Origin};
+use proto::log::tentative::{Dot, Dots, Operation, Origin};
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

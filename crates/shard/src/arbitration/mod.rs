@@ -78,12 +78,12 @@ use conflicts::Conflicts;
 use instruments::Planted;
 use key_histories::{KeyHistories, KeyHistory, StoredQueue};
 use later_history::LaterHistory;
-use proto::database::Database;
 use proto::hlc::Timestamp;
 use proto::ids::Slot;
-use proto::slots::slot_of;
-use proto::tentative::{Dot, Dots, Origin, SupersedeReason, Watermark};
-use proto::versions::Versions;
+use proto::log::tentative::{Dot, Dots, Origin, SupersedeReason, Watermark};
+use proto::peer::versions::Versions;
+use proto::values::database::Database;
+use proto::values::slots::slot_of;
 use serde::{Deserialize, Serialize};
 use slot_dependencies::SlotDependencies;
 use std::ops::Range;
@@ -272,12 +272,12 @@ impl Arbitration {
 
     /// Closes an origin: all its other writes count as resolved before.
     pub(crate) fn close(&mut self, origin: Origin) {
-        self.resolved.add(Dot { origin, number: proto::tentative::LAST_NUMBER });
+        self.resolved.add(Dot { origin, number: proto::log::tentative::LAST_NUMBER });
     }
 
     /// Whether an origin is closed.
     pub(crate) fn is_closed(&self, origin: Origin) -> bool {
-        self.resolved_number(origin) >= proto::tentative::LAST_NUMBER
+        self.resolved_number(origin) >= proto::log::tentative::LAST_NUMBER
     }
 
     /// The number of the newest resolved write, for all origins.

@@ -14,11 +14,11 @@ use bytes::Bytes;
 use datatypes::work;
 use instruments::Planted;
 use proto::hlc::Timestamp;
-use proto::lifetime::Lifetime;
 use proto::limits::MAX_FIELDS_EXPIRED_AT_ONCE;
+use proto::log::lifetime::Lifetime;
+use proto::log::tentative::{Dots, Operation};
 use proto::ops::{KeyRead, Read, keys_of_read, single_key};
-use proto::outcome::State;
-use proto::tentative::{Dots, Operation};
+use proto::request::outcome::State;
 use std::collections::BTreeSet;
 use storage::state::ShardState;
 

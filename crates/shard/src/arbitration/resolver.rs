@@ -14,12 +14,12 @@ use bytes::Bytes;
 use datatypes::Report;
 use instruments::Planted;
 use instruments::marks::{Mark, reached};
-use proto::conflict_record::Loss;
 use proto::hlc::Timestamp;
-use proto::lifetime::Lifetime;
+use proto::log::lifetime::Lifetime;
+use proto::log::tentative::{Dots, Operation, SupersedeReason};
 use proto::ops::{Write, single_key};
-use proto::reply::Reply;
-use proto::tentative::{Dots, Operation, SupersedeReason};
+use proto::request::conflict_record::Loss;
+use proto::values::reply::Reply;
 use storage::state::ShardState;
 
 /// Where a tentative write is resolved.

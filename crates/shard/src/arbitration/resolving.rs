@@ -15,13 +15,13 @@ use datatypes::Report;
 use datatypes::reply_limits::ReplyLimits;
 use instruments::Planted;
 use instruments::marks::{Mark, reached};
-use proto::conflict_record::{ConflictRecord, Loss};
 use proto::hlc::Timestamp;
-use proto::lifetime::{Lifetime, Supplied};
+use proto::log::lifetime::{Lifetime, Supplied};
+use proto::log::tentative::{Dot, Operation, SupersedeReason};
 use proto::ops::single_key;
-use proto::outcome::{Certificate, Outcome};
-use proto::reply::Reply;
-use proto::tentative::{Dot, Operation, SupersedeReason};
+use proto::request::conflict_record::{ConflictRecord, Loss};
+use proto::request::outcome::{Certificate, Outcome};
+use proto::values::reply::Reply;
 use storage::state::decode_logged_item;
 
 /// What a write's request ID says about it.

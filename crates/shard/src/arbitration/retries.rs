@@ -14,7 +14,7 @@ use super::key_histories::KeyHistory;
 use super::{Arbitration, pairs};
 use imbl::OrdMap;
 use proto::hlc::Timestamp;
-use proto::tentative::{Dot, Dots, Operation};
+use proto::log::tentative::{Dot, Dots, Operation};
 use serde::{Deserialize, Serialize};
 use storage::state::ShardState;
 
@@ -108,7 +108,7 @@ impl Arbitration {
 mod tests {
     use super::*;
     use proto::ids::NodeId;
-    use proto::tentative::Origin;
+    use proto::log::tentative::Origin;
 
     #[test]
     fn attempts_below_the_gc_floor_are_dropped() {

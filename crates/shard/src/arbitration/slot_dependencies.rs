@@ -4,8 +4,8 @@
 //! dots needs no pass over all slots. Snapshots store both together.
 
 use proto::hlc::Timestamp;
-use proto::slots::slot_of;
-use proto::tentative::Dots;
+use proto::log::tentative::Dots;
+use proto::values::slots::slot_of;
 use serde::{Deserialize, Serialize, Serializer};
 use std::collections::BTreeMap;
 
@@ -91,7 +91,7 @@ impl SlotDependencies {
 mod tests {
     use super::*;
     use proto::ids::NodeId;
-    use proto::tentative::{Dot, Origin};
+    use proto::log::tentative::{Dot, Origin};
 
     #[test]
     fn in_snapshots_each_slot_has_its_time_and_then_its_dots() {

@@ -24,12 +24,12 @@ use bytes::Bytes;
 use datatypes::footprint::{Assertion, Part, footprint};
 use datatypes::{Applied, Report};
 
-use proto::database::Database;
 use proto::hlc::Timestamp;
+use proto::log::tentative::Dots;
 use proto::ops::{KeyWrite, StringWrite, Write};
-use proto::reply::Reply;
-use proto::slots::slot_of;
-use proto::tentative::Dots;
+use proto::values::database::Database;
+use proto::values::reply::Reply;
+use proto::values::slots::slot_of;
 use storage::state::{Expired, ShardState};
 
 /// The nanoseconds in which a flush passes over a key or a history.

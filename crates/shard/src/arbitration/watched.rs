@@ -16,7 +16,7 @@ use crate::limits::{MAX_WATCHED_ABSENT_BYTES, WATCHED_ABSENT_RETENTION_MS};
 use crate::{ShardMachine, StateMachine};
 use bytes::Bytes;
 use proto::hlc::Timestamp;
-use proto::log_entry::EntryAction;
+use proto::log::entry::EntryAction;
 use proto::ops::{KeyRead, Read, Watch, Write};
 use std::collections::BTreeMap;
 use storage::state::ShardState;

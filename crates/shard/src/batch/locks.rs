@@ -5,7 +5,7 @@
 
 use crate::arbitration;
 use bytes::Bytes;
-use proto::batch::BatchPart;
+use proto::log::batch::BatchPart;
 use proto::ops::{Read, Write, keys_of_read, keys_of_step, keys_of_write};
 use serde::{Deserialize, Serialize};
 

@@ -6,7 +6,7 @@
 
 use crate::limits::MAX_TRANSFERRED_BYTES;
 use bytes::Bytes;
-use proto::batch::{BatchPart, Effect, StagedChunk};
+use proto::log::batch::{BatchPart, Effect, StagedChunk};
 use proto::ops::{KeyWrite, Write};
 use serde::{Deserialize, Serialize};
 use storage::state::{Item, LazyFree, ShardState, decode_item, decode_logged_chunk, encode_item};

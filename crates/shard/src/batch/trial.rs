@@ -16,16 +16,16 @@ use datatypes::aborts;
 use datatypes::footprint::footprint;
 use instruments::Planted;
 use instruments::marks::{Mark, reached};
-use proto::batch::{Effect, PartRejection, Share, Vote};
-use proto::database::Database;
 use proto::hlc::Timestamp;
+use proto::log::batch::{Effect, PartRejection, Share, Vote};
+use proto::log::tentative::Dots;
 use proto::ops::{
     HashRead, KeyRead, KeyWrite, Read, Step, StringWrite, Watch, Write, keys_of_read, keys_of_write,
 };
-use proto::reply::Reply;
+use proto::request::timing::ExecutionClock;
 use proto::scaling::Limit;
-use proto::tentative::Dots;
-use proto::timing::ExecutionClock;
+use proto::values::database::Database;
+use proto::values::reply::Reply;
 use proto::watch::ItemSummary;
 use storage::state::{Item, ItemRef, ShardState};
 

@@ -20,8 +20,8 @@ pub(crate) use changes::Account;
 pub(crate) use scopes::Recording;
 
 use changes::{Changes, Entry};
-use proto::database::Database;
 use proto::hlc::Timestamp;
+use proto::values::database::Database;
 use proto::watch::{Scope, StoredChange};
 use scopes::Scopes;
 use serde::{Deserialize, Serialize, Serializer};

@@ -15,7 +15,7 @@ use datatypes::Report;
 use datatypes::keys::summary_of;
 use instruments::Planted;
 use proto::hlc::Timestamp;
-use proto::log_entry::LogEntry;
+use proto::log::entry::LogEntry;
 use proto::ops::{Step, Write, keys_of_write, single_key};
 use proto::watch::{Scope, StoredChange};
 use std::collections::BTreeSet;

@@ -1,6 +1,6 @@
 //! The fingerprints of the numbers in one client's window of request IDs.
 
-use proto::log_entry::Fingerprint;
+use proto::log::entry::Fingerprint;
 
 /// The memory that is counted for a list that is not empty, and for each fingerprint with its
 /// number. Replicas must agree on these.

@@ -28,9 +28,9 @@ pub(crate) use request_ids::{IdState, RequestIds};
 
 use crate::limits::MAX_DEDUP_REPLY_BYTES;
 use proto::ids::{CoordinatorId, Incarnation};
-use proto::log_entry::ChannelPosition;
-use proto::outcome::Outcome;
-use proto::returned::Return;
+use proto::log::entry::ChannelPosition;
+use proto::request::outcome::Outcome;
+use proto::request::returned::Return;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
 
@@ -219,8 +219,8 @@ impl DedupTable {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proto::outcome::Certificate;
-    use proto::reply::Reply;
+    use proto::request::outcome::Certificate;
+    use proto::values::reply::Reply;
 
     fn position(number: u64, previous: u64, acknowledged: u64) -> ChannelPosition {
         ChannelPosition {
@@ -289,7 +289,7 @@ mod tests {
     #[test]
     fn a_return_outlasts_the_limit_of_bytes_until_it_is_acknowledged() {
         let mut dedup = DedupTable::default();
-        let record = Return { reason: Default::default(), series: proto::returned::Series(1) };
+        let record = Return { reason: Default::default(), series: proto::request::returned::Series(1) };
         let reply = Reply::bulk(vec![0; MAX_DEDUP_REPLY_BYTES]);
         dedup.applied(&position(1, 0, 0), done(1));
         dedup.applied(&position(2, 1, 0), Outcome::returned(record));

@@ -25,12 +25,12 @@ use crate::limits::{
 };
 use bytes::Bytes;
 use instruments::marks::{Mark, reached};
-use proto::error::{ErrorKind, Failure};
 use proto::hlc::Timestamp;
-use proto::log_entry::{ClientRequestId, Fingerprint};
-use proto::outcome::Outcome;
-use proto::quota::Quota;
-use proto::stored_errors;
+use proto::log::entry::{ClientRequestId, Fingerprint};
+use proto::peer::quota::Quota;
+use proto::request::error::{ErrorKind, Failure};
+use proto::request::outcome::Outcome;
+use proto::values::stored_errors;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::mem::take;
@@ -636,8 +636,8 @@ impl RequestIds {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proto::outcome::Certificate;
-    use proto::reply::Reply;
+    use proto::request::outcome::Certificate;
+    use proto::values::reply::Reply;
 
     const SMALL: Quota = Quota { history_bytes: 0, reply_bytes: 5_000, filter_bytes: 16_000 };
     const LARGE: Quota = Quota::of_budget(128 << 20);

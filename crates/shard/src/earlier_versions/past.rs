@@ -5,7 +5,7 @@ use crate::ShardMachine;
 use crate::arbitration::Arbitration;
 use bytes::Bytes;
 use proto::hlc::Timestamp;
-use proto::slots::slot_of;
+use proto::values::slots::slot_of;
 use storage::state::{Item, ShardState};
 
 /// The committed state that a request reads.
@@ -166,14 +166,14 @@ mod tests {
     use crate::StateMachine;
     use crate::arbitration::overlay::OverlayWrite;
     use crate::arbitration::{KeyView, Supply, is_there};
-    use proto::batch::{BatchId, BatchPart};
-    use proto::command::Command;
     use proto::ids::NodeId;
-    use proto::log_entry::LogEntry;
+    use proto::log::batch::{BatchId, BatchPart};
+    use proto::log::entry::LogEntry;
+    use proto::log::tentative::{Dot, Operation, Origin};
     use proto::ops::{HashWrite, Step, Write};
-    use proto::quota::first_quota;
-    use proto::tentative::{Dot, Operation, Origin};
-    use proto::versions::Versions;
+    use proto::peer::quota::first_quota;
+    use proto::peer::versions::Versions;
+    use proto::request::command::Command;
 
     static KEY: Bytes = Bytes::from_static(b"k");
 

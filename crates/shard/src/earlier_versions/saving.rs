@@ -11,13 +11,13 @@ use crate::{Applied, ShardMachine, StateMachine};
 use bytes::Bytes;
 use datatypes::growth::edited_places;
 use instruments::Planted;
-use proto::batch::BatchId;
 use proto::hlc::Timestamp;
 use proto::ids::Slot;
-use proto::log_entry::LogEntry;
+use proto::log::batch::BatchId;
+use proto::log::entry::LogEntry;
+use proto::log::tentative::{Dots, LAST_NUMBER, Operation, Origin};
 use proto::ops::single_key;
-use proto::slots::slot_of;
-use proto::tentative::{Dots, LAST_NUMBER, Operation, Origin};
+use proto::values::slots::slot_of;
 use smallvec::SmallVec;
 use storage::state::{Item, ItemRef, Value};
 

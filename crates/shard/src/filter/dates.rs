@@ -9,7 +9,7 @@
 
 use crate::limits::DATED_SPAN_MS;
 use proto::hlc::Timestamp;
-use proto::tentative::Origin;
+use proto::log::tentative::Origin;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

@@ -1,7 +1,7 @@
 //! Up to protocol 16, a limit fails single commands of a transaction, and the others take effect.
 
 use datatypes::reply_limits::ReplyLimits;
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use storage::state::ShardState;
 
 /// The error in place of a read, if the replies before it already have this many bytes.

@@ -4,7 +4,7 @@
 use super::{OriginFilters, Trace, hash_of_element};
 use crate::filter::Name;
 use proto::hlc::Timestamp;
-use proto::tentative::Origin;
+use proto::log::tentative::Origin;
 
 /// What such a hash says about a key. An element is given by its `hash_of_element`.
 #[derive(Clone, Copy, Debug)]

@@ -23,8 +23,8 @@ use crate::limits::IDEMPOTENT_REPLY_RETENTION_MS;
 use crate::origins::Origins;
 use proto::hlc::Timestamp;
 use proto::ids::NodeId;
-use proto::log_entry::ClientRequestId;
-use proto::tentative::{Operation, Origin};
+use proto::log::entry::ClientRequestId;
+use proto::log::tentative::{Operation, Origin};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 

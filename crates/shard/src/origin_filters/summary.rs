@@ -13,7 +13,7 @@ use super::{OriginFilters, Trace, hash_of_element, speaks_for};
 use crate::filter::{Author, Dated, Dates, Name, Subject};
 use crate::limits::SILENCE_MARGIN_MS;
 use proto::hlc::Timestamp;
-use proto::tentative::{Dot, Origin};
+use proto::log::tentative::{Dot, Origin};
 use serde::{Deserialize, Serialize};
 
 /// What a write has done to a key or an element. The number is its bit in the table.

@@ -9,19 +9,19 @@
 mod stream;
 
 use bytes::Bytes;
-use proto::command::Command;
 use proto::commands::number::{parse_i64, parse_u64};
 use proto::commands::{SizeLimit, check_key, parse_in};
-use proto::database::Database;
 use proto::limits::{
     MAX_COMMAND_BYTES, MAX_FIELD_EXPIRY_MS, MAX_FRAME_BYTES, MAX_LARGE_COMMAND_BYTES, MAX_LARGE_VALUE_BYTES,
     MAX_VALUE_BYTES,
 };
 use proto::ops::{KeyWrite, Write};
-use proto::reply::Reply;
+use proto::request::command::Command;
 use proto::scaling::Limit;
-use proto::slots::slot_of;
-use proto::stream_id::StreamId;
+use proto::values::database::Database;
+use proto::values::reply::Reply;
+use proto::values::slots::slot_of;
+use proto::values::stream_id::StreamId;
 use rdb::document::{SharedStrings, Unreadable};
 use rdb::{Bitmap, Counters, Damaged, Dialect, Elements, Input, Kind, Templates, Text};
 use stream::RestoredStream;

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use proto::commands::SizeLimit;
 use proto::hlc::Timestamp;
 use proto::limits::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
-use proto::stream_id::StreamId;
+use proto::values::stream_id::StreamId;
 use rdb::Damaged;
 use storage::state::{Blob, Collection, Entry, Group, Item, Stream, encode_item};
 

@@ -2,11 +2,11 @@
 
 use super::{Shard, dot, dots, operation};
 use proto::hlc::Timestamp;
-use proto::lifetime::Details;
-use proto::log_entry::{ClientRequestId, LogEntry};
-use proto::quota::Quota;
-use proto::tentative::{Heard, Operation};
-use proto::versions::Versions;
+use proto::log::entry::{ClientRequestId, LogEntry};
+use proto::log::lifetime::Details;
+use proto::log::tentative::{Heard, Operation};
+use proto::peer::quota::Quota;
+use proto::peer::versions::Versions;
 use shard::arbitration::KeptValue;
 use shard::arbitration::overlay::{Fate, OverlayWrite};
 

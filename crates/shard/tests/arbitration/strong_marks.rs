@@ -2,9 +2,9 @@
 
 use super::{Shard, field, operation, text};
 use proto::hlc::Timestamp;
-use proto::log_entry::LogEntry;
-use proto::quota::Quota;
-use proto::versions::Versions;
+use proto::log::entry::LogEntry;
+use proto::peer::quota::Quota;
+use proto::peer::versions::Versions;
 
 #[test]
 fn the_marks_of_strong_writes_begin_with_the_rules_and_travel_in_snapshots() {

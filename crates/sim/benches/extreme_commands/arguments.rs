@@ -6,7 +6,7 @@ use crate::Argv;
 use crate::values::{ELEMENTS, Sample};
 use bytes::Bytes;
 use proto::commands::{Row, command_docs};
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use seeded::Random;
 
 /// The key that holds the sample.

@@ -17,7 +17,7 @@ use bytes::Bytes;
 use node::{Exchange, Node};
 use peak_alloc::PeakAlloc;
 use proto::commands::{Family, Row, parse, table};
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use seeded::Random;
 use values::Sample;
 

@@ -8,7 +8,7 @@ use super::{Deployment, Launcher};
 use crate::clients::call::Call;
 use crate::clients::client::Client;
 use crate::clients::style::Style;
-use proto::level::Level::Causal;
+use proto::request::level::Level::Causal;
 
 /// Each till overwrites this many receipts.
 const RECEIPTS: u64 = 4;

@@ -8,9 +8,9 @@ use super::{Deployment, Launcher};
 use crate::clients::call::Call;
 use crate::clients::client::{CallError, CallResult, Client};
 use crate::clients::replies::{elements, number};
-use proto::level::Level;
 use proto::limits::MAX_VALUE_BYTES;
-use proto::reply::Reply;
+use proto::request::level::Level;
+use proto::values::reply::Reply;
 use std::cell::RefCell;
 use std::rc::Rc;
 

@@ -10,7 +10,7 @@ use crate::clients::client::{CallResult, Client};
 use crate::clients::replies::{elements, text, texts};
 use crate::clients::style::Style;
 use crate::world::schedule::SECOND;
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use std::collections::{BTreeMap, BTreeSet};
 
 const PAGES: u64 = 30;

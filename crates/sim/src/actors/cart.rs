@@ -11,7 +11,7 @@ use crate::clients::client::{CallError, CallResult, Client};
 use crate::clients::replies::{number, text};
 use crate::clients::style::Style;
 use crate::world::schedule::{Instant, SECOND};
-use proto::level::Level;
+use proto::request::level::Level;
 use std::cell::RefCell;
 use std::rc::Rc;
 

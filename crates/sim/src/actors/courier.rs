@@ -8,7 +8,7 @@ use super::editor::isolated_node;
 use super::{Deployment, Launcher};
 use crate::clients::call::Call;
 use crate::clients::client::Client;
-use proto::level::Level;
+use proto::request::level::Level;
 
 const COURIERS: usize = 3;
 

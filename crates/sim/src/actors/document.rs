@@ -5,7 +5,7 @@ use crate::checkers::contract::violation;
 use crate::clients::call::Call;
 use crate::clients::client::{CallError, Client};
 use crate::clients::replies::{elements, number};
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 
 const DAY_S: i64 = 86_400;
 

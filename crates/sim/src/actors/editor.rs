@@ -11,7 +11,7 @@ use crate::clients::call::Call;
 use crate::clients::client::Client;
 use crate::clients::style::Style;
 use crate::world::random::Random;
-use proto::level::Level;
+use proto::request::level::Level;
 
 const EDITORS: usize = 20;
 const LEVELS: [Level; 4] = [Level::Linearizable, Level::Linearizable, Level::Causal, Level::Eventual];

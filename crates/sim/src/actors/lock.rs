@@ -8,7 +8,7 @@ use crate::clients::call::Call;
 use crate::clients::client::Client;
 use crate::clients::replies::number;
 use crate::world::schedule::{Instant, MILLISECOND};
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use std::cell::Cell;
 use std::rc::Rc;
 

@@ -10,7 +10,7 @@ use crate::clients::call::Call;
 use crate::clients::client::Client;
 use crate::clients::replies::number;
 use crate::clients::style::Style;
-use proto::level::Level;
+use proto::request::level::Level;
 
 const INVARIANT: &str = "pipelined writes take effect once and in order";
 const COUNTERS: usize = 4;

@@ -30,7 +30,7 @@ use crate::clients::style::Style;
 use crate::faults::sickness::Sickness;
 use crate::world::World;
 use crate::world::random::Random;
-use proto::slots::slot_of;
+use proto::values::slots::slot_of;
 use std::fmt;
 
 /// The keys of actors contain this.

@@ -10,7 +10,7 @@ use crate::clients::call::Call;
 use crate::clients::client::{CallError, CallResult, Client};
 use crate::clients::replies::{number, text, texts};
 use crate::world::schedule::Instant;
-use proto::level::Level;
+use proto::request::level::Level;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;

@@ -11,7 +11,7 @@ use crate::clients::call::Call;
 use crate::clients::client::Client;
 use crate::clients::replies::number;
 use crate::clients::style::Style;
-use proto::level::Level;
+use proto::request::level::Level;
 
 pub(super) fn launch(launcher: &mut Launcher<'_>) {
     let deployment = launcher.deployment;

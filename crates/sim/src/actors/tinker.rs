@@ -9,7 +9,7 @@ use crate::clients::call::{Call, words};
 use crate::clients::client::Client;
 use crate::clients::style::Style;
 use crate::miniature::commands::{Draw, FAMILIES, is_weak};
-use proto::level::Level;
+use proto::request::level::Level;
 
 const TINKERS: usize = 8;
 const KEYS: u64 = 12;

@@ -12,7 +12,7 @@ use crate::world::schedule::{MILLISECOND, SECOND};
 use crate::world::{World, id_of};
 use group::limits::{BOOKKEEPING_SHARE, MAX_BOOKKEEPING_BYTES};
 use proto::ids::GroupId;
-use proto::quota::Quota;
+use proto::peer::quota::Quota;
 use std::collections::BTreeMap;
 
 /// How long that may take after quiescence, in nanoseconds.

@@ -10,7 +10,7 @@ use checker::{History, OpName};
 use group::AppliedEntry;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex};
-use proto::log_entry::LogEntry;
+use proto::log::entry::LogEntry;
 use proto::ops::{StringWrite, Write};
 use std::collections::BTreeMap;
 
@@ -121,8 +121,8 @@ impl CommitTimes {
 mod tests {
     use super::super::contents::Contents;
     use super::*;
-    use proto::batch::{BatchId, BatchPart, StagedChunk};
     use proto::ids::{ShardId, Term};
+    use proto::log::batch::{BatchId, BatchPart, StagedChunk};
     use proto::ops::{End, ListWrite, Step};
 
     const COMMITTED: Timestamp = Timestamp(25);

@@ -15,9 +15,9 @@ use bytes::Bytes;
 use group::AppliedEntry;
 use node::Core;
 use proto::ids::{GroupId, LogIndex};
-use proto::log_entry::{EntryAction, LogEntry};
+use proto::log::entry::{EntryAction, LogEntry};
 use proto::ops::{ListWrite, Read, StreamRead, StreamWrite, Write};
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use shard::arbitration::Verdict;
 use std::collections::{BTreeMap, BTreeSet};
 

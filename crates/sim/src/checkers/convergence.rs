@@ -14,7 +14,7 @@ use crate::world::wires::PIECE_NS;
 use crate::world::{World, id_of, number_of};
 use consensus::View;
 use proto::ids::{GroupId, LogIndex};
-use proto::upload::UploadId;
+use proto::log::upload::UploadId;
 use std::collections::BTreeMap;
 
 /// Where a replica is in its log.

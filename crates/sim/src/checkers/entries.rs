@@ -9,7 +9,7 @@ use crate::runner::verdict::Failure;
 use checker::{Application, ExactlyOnce, LogAgreement, LogObservation};
 use group::AppliedEntry;
 use proto::ids::{GroupId, LogIndex};
-use proto::log_entry::LogEntry;
+use proto::log::entry::LogEntry;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 /// Both checkers. Write channel sequence numbers and client request IDs are checked separately.

@@ -19,8 +19,8 @@ use checker::{Ending, Fate};
 use group::{AppliedEntry, Decision};
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex};
-use proto::log_entry::LogEntry;
-use proto::tentative::{Dot, Origin, SupersedeReason};
+use proto::log::entry::LogEntry;
+use proto::log::tentative::{Dot, Origin, SupersedeReason};
 use shard::arbitration::Verdict;
 use std::collections::BTreeMap;
 
@@ -199,8 +199,8 @@ mod tests {
     use super::*;
     use bytes::Bytes;
     use proto::ids::{NodeId, Term};
+    use proto::log::tentative::Operation;
     use proto::ops::{KeyWrite, Write};
-    use proto::tentative::Operation;
 
     fn dot(number: u64) -> Dot {
         Dot { origin: Origin::first_of(NodeId(1)), number }

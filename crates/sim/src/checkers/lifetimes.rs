@@ -20,12 +20,12 @@ use crate::workload::offline::elements::{
 };
 use bytes::Bytes;
 use group::{AppliedEntry, Decision};
-use proto::conflict_record::Loss;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex};
-use proto::log_entry::{EntryAction, LogEntry};
+use proto::log::entry::{EntryAction, LogEntry};
+use proto::log::tentative::{Dot, Operation, SupersedeReason};
 use proto::ops::{HashWrite, StringWrite, WeakSemantics, Write};
-use proto::tentative::{Dot, Operation, SupersedeReason};
+use proto::request::conflict_record::Loss;
 use shard::arbitration::Verdict;
 use std::collections::{BTreeMap, BTreeSet};
 use storage::state::{Item, Value};

@@ -7,13 +7,13 @@
 use super::precedence::holds;
 use bytes::Bytes;
 use group::AppliedEntry;
-use proto::conflict_record::Loss;
 use proto::hlc::Timestamp;
 use proto::ids::GroupId;
-use proto::log_entry::{ClientRequestId, LogEntry};
+use proto::log::entry::{ClientRequestId, LogEntry};
+use proto::log::tentative::{Dot, Operation};
 use proto::ops::single_key;
-use proto::tentative::{Dot, Operation};
-use proto::versions::Versions;
+use proto::peer::versions::Versions;
+use proto::request::conflict_record::Loss;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The attempts of all shards' requests. Every replica reports each entry.

@@ -68,7 +68,7 @@ use instruments::marks::Mark;
 use metadata::bootstrap::BootstrapSet;
 use node::Core;
 use proto::ids::{GroupId, LogIndex};
-use proto::tentative::Dot;
+use proto::log::tentative::Dot;
 use std::collections::BTreeSet;
 
 pub use fates::{NAMES as VERDICTS, Verdicts};

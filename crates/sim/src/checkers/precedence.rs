@@ -4,7 +4,7 @@
 //! Not here: whether a write was right about what its node had heard (`contract`).
 
 use proto::hlc::Timestamp;
-use proto::tentative::{Dot, Operation};
+use proto::log::tentative::{Dot, Operation};
 
 /// How long after its own time a live write is prompt.
 const PROMPT_MS: u64 = 1_000;

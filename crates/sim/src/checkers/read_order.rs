@@ -6,12 +6,12 @@
 //! order. No other checker detects that.
 
 use bytes::Bytes;
-use proto::command::Command;
 use proto::hlc::Timestamp;
 use proto::ids::{RequestId, Slot};
-use proto::level::{Ladder, Level};
 use proto::ops::{keys_of_read, keys_of_write};
-use proto::outcome::Certificate;
+use proto::request::command::Command;
+use proto::request::level::{Ladder, Level};
+use proto::request::outcome::Certificate;
 use std::collections::BTreeMap;
 
 /// The number of replies kept per slot: more than a client ever has in flight.

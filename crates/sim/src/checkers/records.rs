@@ -12,8 +12,8 @@ use crate::workload::offline::elements::{Element, elements_of, elements_of_item,
 use crate::world::id_of;
 use bytes::Bytes;
 use group::{AppliedEntry, Decision};
-use proto::conflict_record::{ConflictRecord, Loss};
-use proto::tentative::Dot;
+use proto::log::tentative::Dot;
+use proto::request::conflict_record::{ConflictRecord, Loss};
 use shard::arbitration::Verdict;
 use std::collections::{BTreeMap, BTreeSet};
 use storage::state::decode_item;

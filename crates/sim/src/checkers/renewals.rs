@@ -12,7 +12,7 @@ use crate::runner::verdict::Failure;
 use crate::workload::offline::elements::Element;
 use bytes::Bytes;
 use proto::hlc::Timestamp;
-use proto::tentative::Dot;
+use proto::log::tentative::Dot;
 
 /// An acknowledged renewal of a key from which nothing is removed.
 pub(crate) struct Renewal {

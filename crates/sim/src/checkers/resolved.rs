@@ -5,9 +5,9 @@ use super::lifetimes::Contents;
 use super::used_ids::Attempt;
 use group::{AppliedEntry, Decision};
 use proto::hlc::Timestamp;
-use proto::lifetime::{Found, Supplied};
+use proto::log::lifetime::{Found, Supplied};
+use proto::log::tentative::{Dot, Operation};
 use proto::ops::{KeyWrite, Write};
-use proto::tentative::{Dot, Operation};
 use shard::arbitration::Verdict;
 use std::fmt;
 

@@ -4,9 +4,9 @@
 use super::precedence::holds;
 use bytes::Bytes;
 use proto::hlc::Timestamp;
-use proto::log_entry::ClientRequestId;
+use proto::log::entry::ClientRequestId;
+use proto::log::tentative::{Dot, Operation};
 use proto::ops::single_key;
-use proto::tentative::{Dot, Operation};
 use std::collections::BTreeMap;
 
 /// The attempts of one key's requests.
@@ -46,9 +46,9 @@ impl Retried {
 mod tests {
     use super::*;
     use proto::ids::NodeId;
-    use proto::lifetime::Details;
+    use proto::log::lifetime::Details;
+    use proto::log::tentative::{Heard, Origin};
     use proto::ops::{KeyWrite, Write};
-    use proto::tentative::{Heard, Origin};
 
     #[test]
     fn only_a_write_after_the_retry_has_the_time_of_the_first_attempt() {

@@ -16,8 +16,8 @@ use crate::runner::verdict::Failure;
 use crate::workload::bulk::{Bulk, BulkWriter};
 use crate::world::schedule::{MILLISECOND, SECOND};
 use crate::world::{World, id_of};
-use proto::level::Level;
 use proto::peer::SlowCause;
+use proto::request::level::Level;
 use proto::status::NodeStatus;
 
 /// How long the idle traffic is measured, in nanoseconds.

@@ -1,8 +1,8 @@
 //! A model of the request IDs that one shard's log has used. Unlike the shard, it forgets none.
 
 use proto::hlc::Timestamp;
-use proto::log_entry::ClientRequestId;
-use proto::tentative::{Operation, SupersedeReason};
+use proto::log::entry::ClientRequestId;
+use proto::log::tentative::{Operation, SupersedeReason};
 use shard::arbitration::Verdict;
 use shard::limits::MAX_REPLIES_PER_CLIENT;
 use std::collections::BTreeSet;

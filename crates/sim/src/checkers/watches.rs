@@ -14,7 +14,7 @@ use bytes::Bytes;
 use group::{AppliedEntry, KeyAfterEntry};
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex};
-use proto::stream_id::StreamId;
+use proto::values::stream_id::StreamId;
 use proto::watch::{Change, ItemSummary, Scope, WatchEvent, position};
 use std::collections::{BTreeMap, BTreeSet};
 

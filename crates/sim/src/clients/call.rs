@@ -5,12 +5,12 @@
 //! suffix, `WITH`, or `CONSISTENCY` before it.
 
 use bytes::Bytes;
-use proto::command::Command;
 use proto::commands::consistency::Consistency;
 use proto::commands::{Family, Row, inner_command, parse, resolve};
-use proto::level::{Ladder, Level};
-use proto::log_entry::ClientRequestId;
-use proto::reply::Reply;
+use proto::log::entry::ClientRequestId;
+use proto::request::command::Command;
+use proto::request::level::{Ladder, Level};
+use proto::values::reply::Reply;
 use std::fmt;
 
 /// The name and the arguments of a command.

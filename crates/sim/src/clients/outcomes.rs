@@ -11,9 +11,9 @@ use super::call::Call;
 use super::replies::{elements, is_status};
 use proto::commands::{Family, Row};
 use proto::ids::RequestId;
-use proto::outcome::{Achieved, Outcome};
-use proto::reply::Reply;
+use proto::request::outcome::{Achieved, Outcome};
 use proto::resp::{Version, decode_reply_exact, encode_to_bytes};
+use proto::values::reply::Reply;
 use std::collections::BTreeMap;
 
 /// Where the successful reply to a call comes from.
@@ -160,7 +160,7 @@ fn is_sent_as(outcome: &Outcome, received: &Reply) -> bool {
 mod tests {
     use super::*;
     use proto::hlc::Timestamp;
-    use proto::outcome::Certificate;
+    use proto::request::outcome::Certificate;
 
     /// For each line that gets `OK`, the position of its outcome among the core's replies.
     fn positions(lines: &[&str], replies: &[Reply]) -> Result<Vec<Option<u64>>, String> {

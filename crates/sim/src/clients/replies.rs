@@ -1,8 +1,8 @@
 //! Reads replies as a client library does, so that RESP2 and RESP3 look the same.
 
 use bytes::Bytes;
-use proto::error::ErrorKind;
-use proto::reply::Reply;
+use proto::request::error::ErrorKind;
+use proto::values::reply::Reply;
 
 const PADDING: u8 = b'~';
 

@@ -12,9 +12,9 @@ use crate::world::{Event, World};
 use bytes::BytesMut;
 use checker::shiviz::{Host, Stamp};
 use proto::commands::consistency::Consistency;
-use proto::outcome::{Achieved, Certificate, Outcome};
-use proto::reply::Reply;
+use proto::request::outcome::{Achieved, Certificate, Outcome};
 use proto::resp::{Version, decode_reply, encode};
+use proto::values::reply::Reply;
 use resp::Port;
 use std::collections::{BTreeMap, VecDeque};
 
@@ -134,7 +134,9 @@ impl Socket {
 /// The outcome that stands for a reply of the frontend.
 fn outcome_of(reply: &Reply) -> Outcome {
     match reply {
-        Reply::Error(error) => Outcome::Failed(proto::error::Failure::new(error_kind(error), error.clone())),
+        Reply::Error(error) => {
+            Outcome::Failed(proto::request::error::Failure::new(error_kind(error), error.clone()))
+        }
         _ => Outcome::Done { reply: reply.clone(), certificate: Certificate::default() },
     }
 }

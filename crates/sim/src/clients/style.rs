@@ -3,7 +3,7 @@
 
 use crate::world::random::Random;
 use crate::world::schedule::MILLISECOND;
-use proto::level::Level;
+use proto::request::level::Level;
 
 /// How a client connects and sends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -5,12 +5,12 @@ use crate::faults;
 use crate::world::network::Shape;
 use instruments::kinds;
 use instruments::kinds::MessageKind;
-use proto::command::Command;
-use proto::error::{ErrorKind, Failure};
-use proto::level::Level;
 use proto::ops::{Read, Write};
-use proto::outcome::{Achieved, Outcome, State};
 use proto::peer::Message;
+use proto::request::command::Command;
+use proto::request::error::{ErrorKind, Failure};
+use proto::request::level::Level;
+use proto::request::outcome::{Achieved, Outcome, State};
 use worker::event::Event as Observation;
 
 /// The name of a fault in traces and tables.

@@ -19,9 +19,9 @@ use crate::world::network::Shape;
 use instruments::kinds::MessageKind;
 use instruments::marks::Mark;
 use kinds::{CommandKind, EventKind, FaultKind, ReplyKind, ShapeKind};
-use proto::command::Command;
-use proto::level::Level;
-use proto::outcome::{Achieved, Outcome};
+use proto::request::command::Command;
+use proto::request::level::Level;
+use proto::request::outcome::{Achieved, Outcome};
 use std::fmt;
 use worker::event::Event as Observation;
 

@@ -23,7 +23,7 @@ use node::restore::empty_shard;
 use proto::hlc::Timestamp;
 use proto::ids::ShardId;
 use proto::ops::{Read, StringRead, keys_of_read};
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use shard::{StateMachine, query};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -242,7 +242,7 @@ impl World {
         let now = self.now();
         let machines: Vec<_> = in_progress.backup.machines().collect();
         let read = |read: &Read| {
-            let slot = proto::slots::slot_of(keys_of_read(read)?.first()?);
+            let slot = proto::values::slots::slot_of(keys_of_read(read)?.first()?);
             let (_, machine) = machines.iter().find(|(place, _)| place.holds(slot))?;
             Some(query::read(machine.as_shard()?.state(), at.wall_ms(), read).reply)
         };
@@ -253,7 +253,7 @@ impl World {
             return self.fail(Failure::safety("a backup has all of a transaction or nothing", explanation));
         }
         for name in names {
-            let slot = proto::slots::slot_of(name.as_bytes());
+            let slot = proto::values::slots::slot_of(name.as_bytes());
             let Some((place, machine)) = machines.iter().find(|(place, _)| place.holds(slot)) else {
                 continue;
             };

@@ -5,8 +5,8 @@ use crate::clients::sockets::{Owner, SocketId, level_port};
 use crate::runner::verdict::Failure;
 use crate::world::World;
 use crate::world::schedule::MILLISECOND;
-use proto::outcome::Outcome;
-use proto::reply::Reply;
+use proto::request::outcome::Outcome;
+use proto::values::reply::Reply;
 
 /// The deadline of a request that has none of its own. It is far above every bound of the drills.
 const DEADLINE_MS: u64 = 30_000;

@@ -13,9 +13,9 @@ use crate::workload::lua::script;
 use crate::workload::transacting::number;
 use crate::world::World;
 use crate::world::random::Random;
-use proto::error::ErrorKind;
-use proto::outcome::Outcome;
-use proto::reply::Reply;
+use proto::request::error::ErrorKind;
+use proto::request::outcome::Outcome;
+use proto::values::reply::Reply;
 
 const INVARIANT: &str = "at the memory limit, a script can drain a queue";
 const JOB_BYTES: usize = 4_000;

@@ -13,7 +13,7 @@ use crate::workload::lua::script;
 use crate::world::World;
 use crate::world::random::Random;
 use crate::world::schedule::SECOND;
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 
 const INVARIANT: &str = "the traffic of a cross-shard request follows its work";
 /// The value has this many elements, of `ELEMENT_BYTES` each.

@@ -2,9 +2,9 @@
 
 use crate::world::{World, number_of};
 use metadata::map::ShardMap;
-use proto::sequencer::HOME;
-use proto::slots::slot_of;
-use proto::versions::Versions;
+use proto::peer::sequencer::HOME;
+use proto::peer::versions::Versions;
+use proto::values::slots::slot_of;
 use storage::state::Cursor;
 
 const KEY_PREFIX: &str = "{drill";

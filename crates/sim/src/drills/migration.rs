@@ -12,8 +12,8 @@ use crate::world::World;
 use crate::world::random::Random;
 use crate::world::schedule::{MILLISECOND, SECOND};
 use metadata::Change;
-use proto::migration::{SETTING, Stage};
-use proto::reply::Reply;
+use proto::log::migration::{SETTING, Stage};
+use proto::values::reply::Reply;
 use worker::io::Input;
 
 const INVARIANT: &str = "nothing expires during a migration, and everything that is due after it";

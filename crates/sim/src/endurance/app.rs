@@ -8,7 +8,7 @@ use super::ledger::Ledger;
 use crate::clients::call::Call;
 use crate::clients::client::{CallResult, Client};
 use crate::world::schedule::{Instant, MILLISECOND};
-use proto::level::{Ladder, Level};
+use proto::request::level::{Ladder, Level};
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 

@@ -8,8 +8,8 @@ use super::cases::Burst;
 use super::cluster::Cluster;
 use super::mix::{DAY_S, Retries};
 use crate::clients::call::Call;
-use proto::level::Level::{Eventual, Linearizable};
-use proto::reply::Reply;
+use proto::request::level::Level::{Eventual, Linearizable};
+use proto::values::reply::Reply;
 use std::rc::Rc;
 
 const WRITES_PER_STEP: usize = 20;

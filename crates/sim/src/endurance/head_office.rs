@@ -14,7 +14,7 @@ use crate::world::machine::Crash;
 use crate::world::{bootstrap, id_of};
 use metadata::settings::{self, REPLACE_AFTER, STABLE_READS};
 use metadata::state::Change;
-use proto::level::Level::{self, Causal, Eventual, Linearizable, Sequential};
+use proto::request::level::Level::{self, Causal, Eventual, Linearizable, Sequential};
 use std::ops::Range;
 use worker::levels::StableStatus;
 

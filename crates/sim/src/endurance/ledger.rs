@@ -7,7 +7,7 @@ use crate::actors::Bounds;
 use crate::clients::call::Call;
 use crate::clients::client::{CallResult, Client};
 use crate::clients::replies::{number, text, texts};
-use proto::level::Level;
+use proto::request::level::Level;
 use std::collections::BTreeMap;
 
 /// The lists through which a job passes: queued, active and done.

@@ -15,7 +15,7 @@ use crate::world::schedule::SECOND;
 use crate::world::{id_of, number_of};
 use metadata::state::Change;
 use proto::ids::ShardId;
-use proto::level::Level::{Causal, Eventual, Linearizable};
+use proto::request::level::Level::{Causal, Eventual, Linearizable};
 
 /// With far links, the nodes take turns among this many sites.
 const SITES: usize = 3;

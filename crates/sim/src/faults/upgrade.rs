@@ -4,7 +4,7 @@ use crate::params::Params;
 use crate::world::random::Random;
 use crate::world::schedule::{Instant, MILLISECOND};
 use crate::world::{Event, World};
-use proto::versions::Versions;
+use proto::peer::versions::Versions;
 use std::fmt;
 
 /// The time between the restarts of two nodes, and how long each is down.

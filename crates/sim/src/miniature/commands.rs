@@ -6,8 +6,8 @@
 
 use crate::clients::call::words;
 use crate::world::random::Random;
-use proto::command::Command;
 use proto::ops::{KeyWrite, StringWrite, Write};
+use proto::request::command::Command;
 
 /// The types of values, each with the command that creates one and those that write it.
 pub const FAMILIES: [(&str, &str); 8] = [

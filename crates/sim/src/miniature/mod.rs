@@ -13,7 +13,7 @@ use crate::world::random::Random;
 use expectations::PROGRAMS;
 use instruments::Planted;
 use partition::Run;
-use proto::quota::Quota;
+use proto::peer::quota::Quota;
 use world::Miniature;
 
 /// Runs the world of a seed. A third of them have arbitrary commands, and the others take turns

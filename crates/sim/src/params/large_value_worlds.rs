@@ -4,7 +4,7 @@
 use crate::params::{Params, actor_worlds, worlds};
 use crate::world::random::Random;
 use crate::world::schedule::MILLISECOND;
-use proto::upload::Chunking;
+use proto::log::upload::Chunking;
 
 pub(super) fn large_values(params: &mut Params, random: &mut Random) {
     let kinds: &[worlds::Shaping] = &[

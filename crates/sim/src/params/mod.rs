@@ -36,7 +36,7 @@ use crate::world::network::NetworkParams;
 use crate::world::random::Random;
 use crate::world::schedule::{MILLISECOND, SECOND};
 use instruments::fast_paths::{FastPath, FastPaths};
-use proto::upload::Chunking;
+use proto::log::upload::Chunking;
 use std::fmt;
 
 /// Small budgets for each shard. With the largest, a few histories and replies fit. With the

@@ -17,8 +17,8 @@ use crate::world::network::Shape;
 use crate::world::schedule::{Instant, MILLISECOND, SECOND};
 use crate::world::{Event, World, id_of};
 use proto::ids::{GroupId, Term};
-use proto::outcome::Outcome;
-use proto::slots::slot_of;
+use proto::request::outcome::Outcome;
+use proto::values::slots::slot_of;
 use std::collections::BTreeMap;
 
 const STEP_NS: u64 = 2 * MILLISECOND;

@@ -16,7 +16,7 @@ use bytes::Bytes;
 use proto::commands::{parse_request, resolve};
 use proto::hlc::Timestamp;
 use proto::limits::MAX_BUSY_MS;
-use proto::outcome::Outcome;
+use proto::request::outcome::Outcome;
 use resp::Port;
 use std::collections::{BTreeMap, VecDeque};
 

@@ -8,8 +8,8 @@ use crate::world::id_of;
 use crate::world::rules::RuleAction;
 use bytes::Bytes;
 use metadata::state::Change;
-use proto::frame::Frame;
 use proto::ids::{GroupId, LogIndex, ReplicaId, ReplicaNumber, Term};
+use proto::peer::frame::Frame;
 use proto::peer::{ConsensusKind, ConsensusMessage, Message};
 use worker::io::Input;
 
@@ -151,7 +151,7 @@ impl Cluster {
         let from = replica_on(leader);
         let to = replica_on(node);
         let frame = Frame {
-            version: proto::versions::Versions::FIRST,
+            version: proto::peer::versions::Versions::FIRST,
             source: id_of(leader),
             destination: id_of(node),
             cores: Default::default(),

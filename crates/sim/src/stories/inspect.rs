@@ -8,11 +8,11 @@ use super::output;
 use super::setup::SEGMENT_BYTES;
 use crate::world::cores::Node;
 use bytes::Bytes;
-use proto::entry_run;
 use proto::ids::{GroupId, Incarnation, LogIndex};
+use proto::log::entry_run;
 use proto::ops::{KeyRead, Read};
-use proto::reply::Reply;
-use proto::slots::slot_of;
+use proto::values::reply::Reply;
+use proto::values::slots::slot_of;
 use std::collections::BTreeMap;
 use storage::log::{Log, LogOwner, SegmentSizes};
 
@@ -100,7 +100,7 @@ impl Cluster {
         let kind = core.look(&Read::Key(KeyRead::Type { key: Bytes::from(key.to_owned()) }))?;
         let line = reading(&kind, key);
         match proto::commands::parse(&line.iter().map(|word| Bytes::from(word.clone())).collect::<Vec<_>>()) {
-            Ok(proto::command::Command::Read { read, .. }) => {
+            Ok(proto::request::command::Command::Read { read, .. }) => {
                 core.look(&read).map(|reply| output::reply(&reply))
             }
             _ => None,
@@ -250,7 +250,7 @@ fn reading(kind: &Reply, key: &str) -> Vec<String> {
         "set" => &["SMEMBERS", key],
         "list" => &["LRANGE", key, "0", "-1"],
         "zset" => &["ZRANGE", key, "0", "-1"],
-        proto::json::TYPE_NAME => &["JSON.GET", key],
+        proto::values::json::TYPE_NAME => &["JSON.GET", key],
         _ => &["GET", key],
     };
     words.iter().map(|word| (*word).to_owned()).collect()

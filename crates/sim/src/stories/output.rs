@@ -2,15 +2,15 @@
 //!
 //! Invariant: no times, indexes or absolute terms. They would change with every unrelated change.
 
-use proto::error::ErrorKind;
-use proto::level::Level;
-use proto::log_entry::{EntryAction, LogEntry};
+use proto::log::entry::{EntryAction, LogEntry};
+use proto::log::tentative::{Dot, Origin};
 use proto::ops::{HashWrite, KeyWrite, ListWrite, SetWrite, StringWrite, Write};
-use proto::outcome::{Achieved, Outcome, State};
-use proto::reply::Reply;
-use proto::stored_errors::REQUEST_ID_REUSED;
-use proto::superseded::{Superseded, SupersededBy};
-use proto::tentative::{Dot, Origin};
+use proto::request::error::ErrorKind;
+use proto::request::level::Level;
+use proto::request::outcome::{Achieved, Outcome, State};
+use proto::request::superseded::{Superseded, SupersededBy};
+use proto::values::reply::Reply;
+use proto::values::stored_errors::REQUEST_ID_REUSED;
 
 /// A reply, as `redis-cli` might show it, in one line.
 pub(super) fn reply(reply: &Reply) -> String {

@@ -12,7 +12,7 @@ use crate::world::World;
 use crate::world::schedule::MILLISECOND;
 use metadata::bootstrap::Pattern;
 use proto::limits::MAX_CORES;
-use proto::versions::Versions;
+use proto::peer::versions::Versions;
 use resp::Port;
 use std::collections::BTreeMap;
 use std::time::Duration;

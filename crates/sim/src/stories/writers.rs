@@ -7,7 +7,7 @@ use super::{Cluster, output, syntax};
 use crate::workload::bulk::{Bulk, BulkWriter};
 use crate::world::World;
 use crate::world::schedule::{MILLISECOND, SECOND};
-use proto::level::Level;
+use proto::request::level::Level;
 use std::collections::BTreeMap;
 use worker::limits::DEFAULT_DEADLINE_MS;
 

@@ -5,7 +5,7 @@
 
 use crate::coverage::message_name;
 use bytes::Bytes;
-use proto::frame::Frame;
+use proto::peer::frame::Frame;
 use proto::peer::{ConsensusKind, Message};
 use proto::wire::SharedOperation;
 

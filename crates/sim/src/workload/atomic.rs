@@ -13,15 +13,15 @@ use super::lua::script;
 use crate::clients::call::{Argv, Call};
 use crate::clients::sockets::SocketId;
 use bytes::Bytes;
-use proto::command::Command;
-use proto::error::ErrorKind;
 use proto::ids::{RequestId, Slot};
-use proto::level::Level;
 use proto::limits::SLOT_COUNT;
 use proto::ops::{Condition, KeyWrite, StringWrite, Write};
-use proto::outcome::Outcome;
-use proto::reply::Reply;
-use proto::slots::slot_of;
+use proto::request::command::Command;
+use proto::request::error::ErrorKind;
+use proto::request::level::Level;
+use proto::request::outcome::Outcome;
+use proto::values::reply::Reply;
+use proto::values::slots::slot_of;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// How long a client waits at a queue, in seconds.

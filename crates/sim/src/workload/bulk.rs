@@ -5,10 +5,10 @@ use crate::clients::call::Call;
 use crate::clients::sockets::{Owner, SocketId};
 use crate::world::World;
 use bytes::Bytes;
-use proto::error::ErrorKind;
-use proto::level::Level;
-use proto::outcome::Outcome;
-use proto::reply::Reply;
+use proto::request::error::ErrorKind;
+use proto::request::level::Level;
+use proto::request::outcome::Outcome;
+use proto::values::reply::Reply;
 
 /// What a client writes.
 #[derive(Clone, Copy, Debug)]

@@ -48,9 +48,9 @@ use checker::Record;
 use outcomes::weak_number;
 use proto::commands::consistency::Consistency;
 use proto::ids::RequestId;
-use proto::level::{Ladder, Level};
-use proto::log_entry::ClientRequestId;
-use proto::tentative::Dot;
+use proto::log::entry::ClientRequestId;
+use proto::log::tentative::Dot;
+use proto::request::level::{Ladder, Level};
 use request_ids::RequestIds;
 use std::collections::{BTreeMap, VecDeque};
 

@@ -8,11 +8,11 @@ use crate::world::id_of;
 use crate::world::schedule::Instant;
 use bytes::Bytes;
 use checker::{Record, Status};
-use proto::command::Command;
-use proto::error::ErrorKind;
 use proto::ids::RequestId;
-use proto::outcome::{Achieved, Outcome};
-use proto::stored_errors::REQUEST_ID_UNCERTAIN;
+use proto::request::command::Command;
+use proto::request::error::ErrorKind;
+use proto::request::outcome::{Achieved, Outcome};
+use proto::values::stored_errors::REQUEST_ID_UNCERTAIN;
 
 /// How often an idempotent write is sent before its client gives up on it, while faults are on.
 const MAX_ATTEMPTS: u32 = 12;

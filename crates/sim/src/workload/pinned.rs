@@ -17,12 +17,12 @@ use crate::world::random::Random;
 use crate::world::schedule::{Instant, MILLISECOND};
 use crate::world::{Event, World, id_of, number_of};
 use node::Core;
-use proto::database::Database;
-use proto::error::ErrorKind;
 use proto::ids::NodeId;
-use proto::level::Level;
-use proto::outcome::Outcome;
-use proto::session::Session;
+use proto::request::error::ErrorKind;
+use proto::request::level::Level;
+use proto::request::outcome::Outcome;
+use proto::request::session::Session;
+use proto::values::database::Database;
 
 const INVARIANT: &str = "a causal session that stays on its node stays available";
 const DEADLINE_MS: u64 = 1_000;

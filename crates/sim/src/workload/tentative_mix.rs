@@ -7,7 +7,7 @@
 
 use crate::faults::Kind;
 use crate::world::random::Random;
-use proto::level::{Ladder, Level};
+use proto::request::level::{Ladder, Level};
 use std::fmt;
 
 /// How clients use the weak levels.

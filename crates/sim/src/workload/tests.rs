@@ -4,11 +4,11 @@ use super::*;
 use crate::params::Params;
 use crate::workload::tentative_mix::WeakParams;
 use checker::Status;
-use proto::command::Command;
-use proto::error::{ErrorKind, Failure};
 use proto::hlc::Timestamp;
-use proto::outcome::{Achieved, Certificate, Outcome, State};
-use proto::reply::Reply;
+use proto::request::command::Command;
+use proto::request::error::{ErrorKind, Failure};
+use proto::request::outcome::{Achieved, Certificate, Outcome, State};
+use proto::values::reply::Reply;
 
 /// Two clients that only write. The second one numbers its writes and has a connection.
 fn writers() -> Workload {
@@ -97,7 +97,7 @@ fn next_weak_write(workload: &mut Workload, client: usize) -> (RequestId, Call, 
 }
 
 fn dot(number: u64) -> Dot {
-    Dot { origin: proto::tentative::Origin::first_of(proto::ids::NodeId(1)), number }
+    Dot { origin: proto::log::tentative::Origin::first_of(proto::ids::NodeId(1)), number }
 }
 
 fn taken(number: u64) -> Achieved {

@@ -10,7 +10,7 @@ use crate::runner::verdict::Failure;
 use crate::world::random::Random;
 use crate::world::schedule::{MILLISECOND, SECOND};
 use crate::world::{Event, World};
-use proto::outcome::Outcome;
+use proto::request::outcome::Outcome;
 use proto::time::ClockLead;
 use proto::watch::{Follower, Scope, WatchEvent, WatchTarget, position};
 
@@ -96,7 +96,7 @@ impl World {
             }
             #[cfg(feature = "planted")]
             let reply = if self.planted.is(instruments::Planted::ListingWithoutReplay) && name == "XRANGE" {
-                &proto::reply::Reply::Array(Vec::new())
+                &proto::values::reply::Reply::Array(Vec::new())
             } else {
                 reply
             };

@@ -23,8 +23,8 @@ use metadata::bootstrap::{
     BootstrapMessage, BootstrapRound, BootstrapSet, Input as BootstrapInput, Output as BootstrapOutput,
 };
 use node::Core;
-use proto::conflict_record::ConflictRecord;
-use proto::sequencer::HOME;
+use proto::peer::sequencer::HOME;
+use proto::request::conflict_record::ConflictRecord;
 use proto::time::Mono;
 use storage::disk::DiskJob;
 use storage::identity::Identity;

@@ -9,7 +9,7 @@
 use crate::world::{Event, World, number_of};
 use bytes::Bytes;
 use checker::shiviz::Stamp;
-use proto::frame::Frame;
+use proto::peer::frame::Frame;
 
 /// A choice of messages. An empty part matches anything.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

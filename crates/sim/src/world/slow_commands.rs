@@ -14,12 +14,12 @@
 use super::host::SimHost;
 use bytes::Bytes;
 use proto::commands::number::parse_u64;
-use proto::level::milliseconds;
 use proto::limits::MAX_BUSY_MS;
-use proto::reply::Reply;
+use proto::request::level::milliseconds;
+use proto::request::script::{Budget, Data, Interpreter, Script};
 use proto::resp::Version;
-use proto::script::{Budget, Data, Interpreter, Script};
 use proto::time::Mono;
+use proto::values::reply::Reply;
 use std::sync::Arc;
 use std::time::Duration;
 use worker::io::Output;

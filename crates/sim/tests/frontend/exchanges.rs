@@ -1,8 +1,8 @@
 //! The commands of HTTP requests.
 
 use super::*;
-use proto::command::InSession;
-use proto::error::ErrorKind;
+use proto::request::command::InSession;
+use proto::request::error::ErrorKind;
 use resp::limits::{MAX_CONNECTION_UNREAD_BYTES, MAX_HTTP_EXCHANGES};
 use resp::{ExchangeRequest, ExchangeResult, Replies, Responder};
 

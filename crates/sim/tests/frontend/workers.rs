@@ -58,5 +58,7 @@ fn relayed_commands_that_wait_for_a_slow_worker_are_limited() {
         }
         frontend.outbox().relayed_replies()
     });
-    assert!(matches!(&rejected[..], [(_, proto::reply::Reply::Error(text))] if text.starts_with("TRYAGAIN")));
+    assert!(
+        matches!(&rejected[..], [(_, proto::values::reply::Reply::Error(text))] if text.starts_with("TRYAGAIN"))
+    );
 }

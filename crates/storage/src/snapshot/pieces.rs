@@ -12,7 +12,7 @@ use bytes::{Bytes, BytesMut};
 use proto::hlc::Timestamp;
 use proto::ids::Slot;
 use proto::limits::SNAPSHOT_CHUNK_BYTES;
-use proto::slots::slot_of;
+use proto::values::slots::slot_of;
 use std::fmt;
 use std::sync::Arc;
 
@@ -259,7 +259,7 @@ mod tests {
     use super::*;
     use crate::state::{Blob, Collection, Hash, Item, List, ListEnd, Set, SortedSet};
     use proto::limits::MAX_VALUE_BYTES;
-    use proto::score::Score;
+    use proto::values::score::Score;
 
     fn slot_with(values: &[usize]) -> (Slot, Arc<SlotState>) {
         let mut state = SlotState::default();

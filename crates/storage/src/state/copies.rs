@@ -4,7 +4,7 @@ use super::{FieldExpiries, LazyFree, ShardState, SharedNames, keys_at};
 use proto::hlc::Timestamp;
 use proto::ids::Slot;
 use proto::limits::MAX_FIELDS_EXPIRED_AT_ONCE;
-use proto::slots::slot_of;
+use proto::values::slots::slot_of;
 use std::sync::Arc;
 
 impl ShardState {

@@ -1,10 +1,10 @@
-//! Per-database views of a shard's keys (`proto::database`).
+//! Per-database views of a shard's keys (`proto::values::database`).
 
 use super::expiries::Expiries;
 use super::{ItemRef, ShardState};
-use proto::database::Database;
 use proto::ids::Slot;
-use proto::slots::slot_of;
+use proto::values::database::Database;
+use proto::values::slots::slot_of;
 
 impl ShardState {
     /// The slots of this shard that may have keys of the database.

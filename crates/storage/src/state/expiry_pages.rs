@@ -8,8 +8,8 @@ use super::page::{INDEX_BYTES, NewRecord, Record};
 use super::page_nodes::Order;
 use super::page_tree::{PageTree, Pages};
 use super::slot::position_of;
-use proto::database::Database;
 use proto::ids::Slot;
+use proto::values::database::Database;
 use std::ops::Range;
 
 /// An expiry in milliseconds, a slot, a position in the slot, and whether the key is in a numbered

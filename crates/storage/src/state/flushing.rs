@@ -8,9 +8,9 @@
 //! each slot that loses an item gets the flush as its newest deletion.
 
 use super::{FieldExpiries, ShardState, SlotState};
-use proto::database::Database;
 use proto::hlc::Timestamp;
 use proto::ids::Slot;
+use proto::values::database::Database;
 use std::sync::Arc;
 
 /// The indexes are rebuilt if this many items are deleted for each that remains.
@@ -129,7 +129,7 @@ mod tests {
     use super::*;
     use crate::state::{Collection, Hash, Item};
     use bytes::Bytes;
-    use proto::slots::slot_of;
+    use proto::values::slots::slot_of;
 
     fn numbered() -> Database {
         Database::selected(1).expect("it exists")

@@ -21,7 +21,7 @@ use super::{allocation, weight};
 use bytes::Bytes;
 use proto::limits::MAX_FIELD_EXPIRY_MS;
 use proto::limits::MAX_VALUE_BYTES;
-use proto::score::Score;
+use proto::values::score::Score;
 use std::sync::Arc;
 
 /// The memory of a hash's place in its shard's index of field expiries.

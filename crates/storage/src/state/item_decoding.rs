@@ -21,7 +21,7 @@ use super::value::{Collection, Value};
 use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::limits::{MAX_FIELD_EXPIRY_MS, MAX_STRING_BYTES};
-use proto::score::Score;
+use proto::values::score::Score;
 use std::fmt;
 use std::sync::Arc;
 

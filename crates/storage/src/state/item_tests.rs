@@ -3,7 +3,7 @@
 use super::*;
 use bytes::BytesMut;
 use proto::limits::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
-use proto::stream_id::StreamId;
+use proto::values::stream_id::StreamId;
 use xxhash_rust::xxh3::xxh3_128;
 
 fn encoded(key: &[u8], item: &Item) -> BytesMut {
@@ -139,7 +139,7 @@ fn an_oversized_element_is_decoded_but_a_log_entry_has_one_only_after_its_marker
         let mut by_value = Hash::default();
         set.insert(&long[..]);
         list.push(ListEnd::Back, Blob::from(&long[..]));
-        sorted.insert(&long, proto::score::Score::new(1.0).expect("a number"));
+        sorted.insert(&long, proto::values::score::Score::new(1.0).expect("a number"));
         by_field.insert(&long, b"v");
         by_value.insert(b"f", &long);
         let string = Value::string(&vec![b'x'; len + size_of::<u64>()]);

@@ -199,7 +199,7 @@ impl QueueEntry {
 mod tests {
     use super::*;
     use crate::state::{Collection, Ranked, SortedSet};
-    use proto::score::Score;
+    use proto::values::score::Score;
 
     #[test]
     fn an_earlier_version_of_a_large_value_costs_only_what_has_changed_since() {

@@ -2,7 +2,7 @@
 
 use super::slot::position_of;
 use super::{Cursor, ItemRef, ShardState, cursor};
-use proto::database::Database;
+use proto::values::database::Database;
 
 impl ShardState {
     /// Every key with its item, in the order of slots and positions.

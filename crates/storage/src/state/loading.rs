@@ -94,7 +94,7 @@ mod tests {
     use super::*;
     use crate::state::Item;
     use proto::hlc::Timestamp;
-    use proto::slots::slot_of;
+    use proto::values::slots::slot_of;
 
     #[test]
     fn a_large_slot_is_indexed_in_steps() {

@@ -54,9 +54,9 @@ impl MainKeys {
 mod tests {
     use crate::state::{Cursor, ShardState};
     use bytes::Bytes;
-    use proto::database::Database;
     use proto::hlc::Timestamp;
-    use proto::slots::slot_of;
+    use proto::values::database::Database;
+    use proto::values::slots::slot_of;
 
     #[test]
     fn database_0_is_listed_without_passing_over_the_database_that_shares_its_slot() {

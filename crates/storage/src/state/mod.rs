@@ -137,7 +137,7 @@ use item_counts::ItemCounts;
 use past::Births;
 use proto::hlc::Timestamp;
 use proto::ids::Slot;
-use proto::slots::slot_of;
+use proto::values::slots::slot_of;
 use shared_names::{SharedNames, held_by};
 use std::sync::Arc;
 

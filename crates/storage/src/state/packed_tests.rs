@@ -8,7 +8,7 @@ use super::pairs::Pairs;
 use super::{Collection, Hash, Item, Pair, Piece, Set, SortedSet, Value, decode_item, encode_item};
 use bytes::BytesMut;
 use proto::hlc::Timestamp;
-use proto::score::Score;
+use proto::values::score::Score;
 use seeded::Random;
 
 /// One of 300 texts and integers. A few have up to `longest` bytes.

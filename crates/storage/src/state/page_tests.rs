@@ -9,8 +9,8 @@ use super::slot::position_of;
 use super::{Collection, Hash, Item, List, ListEnd, Past, Place, Set, ShardState, SortedSet, Value};
 use crate::state::packed_tests::random_content;
 use proto::hlc::Timestamp;
-use proto::score::Score;
-use proto::slots::slot_of;
+use proto::values::score::Score;
+use proto::values::slots::slot_of;
 use seeded::Random;
 
 /// A record begins with a number, whose higher bits are its rank. Many records have the same rank.

@@ -9,7 +9,7 @@
 use super::ShardState;
 use super::slot::{SlotState, position_at};
 use proto::ids::Slot;
-use proto::slots::slot_of;
+use proto::values::slots::slot_of;
 use std::hint::black_box;
 use std::sync::Arc;
 use xxhash_rust::xxh3::xxh3_64;

@@ -4,9 +4,9 @@
 
 use super::{Collection, Entry, Hash, Item, List, ListEnd, Set, ShardState, SortedSet, Stream};
 use proto::hlc::Timestamp;
-use proto::score::Score;
-use proto::slots::slot_of;
-use proto::stream_id::StreamId;
+use proto::values::score::Score;
+use proto::values::slots::slot_of;
+use proto::values::stream_id::StreamId;
 use xxhash_rust::xxh3::xxh3_64;
 
 fn mix(number: usize) -> u64 {

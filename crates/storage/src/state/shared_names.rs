@@ -166,7 +166,7 @@ mod tests {
     use super::*;
     use crate::state::{Collection, Hash, Item, ShardState, SlotState, decode_item, encode_item};
     use proto::hlc::Timestamp;
-    use proto::slots::slot_of;
+    use proto::values::slots::slot_of;
     use std::sync::Arc;
 
     const AT: Timestamp = Timestamp(1);

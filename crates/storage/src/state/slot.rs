@@ -13,8 +13,8 @@ use super::prefetch::hint;
 use super::value::Value;
 use super::{keys_at, weight};
 use either::Either;
-use proto::database::Database;
 use proto::hlc::Timestamp;
+use proto::values::database::Database;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
 /// The most keys of a slot among which [`SlotState::pick`] selects by index.

@@ -17,7 +17,7 @@ use super::slot::position_of;
 use super::sorted_tree::SortedTree;
 use super::weight;
 use either::Either;
-use proto::score::Score;
+use proto::values::score::Score;
 use std::ops::Range;
 use std::sync::Arc;
 

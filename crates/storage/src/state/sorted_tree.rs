@@ -18,7 +18,7 @@ use super::page_nodes::{Order, Spot};
 use super::page_tree::PageTree;
 use super::piece::Piece;
 use super::sorted_set::Ranked;
-use proto::score::Score;
+use proto::values::score::Score;
 use std::ops::Range;
 
 #[derive(Clone, Debug)]

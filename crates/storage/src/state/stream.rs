@@ -15,7 +15,7 @@ use super::stream_group::{Consumer, Group};
 use super::stream_leaf::StreamLeaf;
 use super::stream_part::Part;
 use proto::hlc::Timestamp;
-use proto::stream_id::StreamId;
+use proto::values::stream_id::StreamId;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;

@@ -7,7 +7,7 @@ use super::piece::Piece;
 use super::weight;
 use bytes::{BufMut, BytesMut};
 use either::Either;
-use proto::stream_id::StreamId;
+use proto::values::stream_id::StreamId;
 use xxhash_rust::xxh3::xxh3_128;
 
 /// The first byte of an entry's encoding (`stream_part`).

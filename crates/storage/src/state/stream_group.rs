@@ -8,7 +8,7 @@ use super::lazy_free::IncrementalFree;
 use super::sequence::Sequence;
 use super::stream_part::Part;
 use super::weight;
-use proto::stream_id::StreamId;
+use proto::values::stream_id::StreamId;
 use std::collections::BTreeMap;
 
 /// An entry that was delivered to a consumer and is not yet acknowledged.

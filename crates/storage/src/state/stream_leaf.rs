@@ -17,7 +17,7 @@ use super::compaction::Effort;
 use super::rope::{Digest, LEAF_BYTES, LEAF_ITEMS, Leaf, MAX_PACKED_BYTES, Totals, is_small, splice};
 use super::stream_entry::{Entry, EntryView};
 use either::Either;
-use proto::stream_id::StreamId;
+use proto::values::stream_id::StreamId;
 use std::num::NonZeroU16;
 use std::ops::Range;
 

@@ -22,7 +22,7 @@ use super::stream_entry::{ENTRY_TAG, Entry};
 use super::stream_group::{Holder, PendingEntry};
 use bytes::{BufMut, BytesMut};
 use proto::hlc::Timestamp;
-use proto::stream_id::StreamId;
+use proto::values::stream_id::StreamId;
 use xxhash_rust::xxh3::xxh3_128;
 
 /// A unit of a stream's encoding in snapshots and digests.

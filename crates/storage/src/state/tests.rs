@@ -2,7 +2,7 @@
 
 use super::*;
 use bytes::Bytes;
-use proto::database::Database;
+use proto::values::database::Database;
 use std::collections::BTreeSet;
 
 fn shard() -> ShardState {

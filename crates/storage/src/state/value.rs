@@ -54,7 +54,7 @@ impl Value {
             Value::List(_) => "list",
             Value::SortedSet(_) => "zset",
             Value::Stream(_) => "stream",
-            Value::Document(_) => proto::json::TYPE_NAME,
+            Value::Document(_) => proto::values::json::TYPE_NAME,
         }
     }
 

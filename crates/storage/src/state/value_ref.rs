@@ -150,7 +150,7 @@ impl<'a> ValueRef<'a> {
             Form::Inline { form: Inline::Hash | Inline::OrderedHash, .. } => "hash",
             Form::Inline { form: Inline::SortedSet, .. } => "zset",
             Form::Inline { form: Inline::List, .. } => "list",
-            Form::Inline { form: Inline::Document, .. } => proto::json::TYPE_NAME,
+            Form::Inline { form: Inline::Document, .. } => proto::values::json::TYPE_NAME,
         }
     }
 

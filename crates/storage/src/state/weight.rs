@@ -40,7 +40,7 @@ pub(super) fn of_content(bytes: usize) -> u64 {
 #[cfg(test)]
 mod tests {
     use crate::state::*;
-    use proto::stream_id::StreamId;
+    use proto::values::stream_id::StreamId;
 
     /// The weights of a key whose value has one name or content of 22, 23 and 100 bytes.
     fn weights<C: Collection>(fill: impl Fn(&mut C, &[u8])) -> [u64; 3] {

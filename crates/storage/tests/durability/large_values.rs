@@ -6,7 +6,7 @@ use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::ids::{LogIndex, Slot};
 use proto::limits::MAX_VALUE_BYTES;
-use proto::slots::slot_of;
+use proto::values::slots::slot_of;
 use std::sync::Arc;
 use storage::snapshot::{SlotPieces, SnapshotWriter, read};
 use storage::state::{Collection, Hash, Item, ShardState, Value};

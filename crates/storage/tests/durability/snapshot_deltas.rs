@@ -5,7 +5,7 @@ use crate::snapshots::{GROUP, Slots, digests, point, slots, write_all};
 use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::ids::LogIndex;
-use proto::slots::slot_of;
+use proto::values::slots::slot_of;
 use seeded::Random;
 use std::sync::Arc;
 use storage::disk::{self, Disk, DiskOp};

@@ -6,7 +6,7 @@ use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex, ReplicaId, Slot, Term};
 use proto::limits::SNAPSHOT_CHUNK_BYTES;
 use proto::peer::{Configuration, SnapshotPoint};
-use proto::slots::slot_of;
+use proto::values::slots::slot_of;
 use seeded::Random;
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -17,7 +17,7 @@ use console::connect::access::Access;
 use console::terminal::exit::{Exit, Failure};
 use console::terminal::progress::{self, Progress};
 use output::Output;
-use proto::database::Database;
+use proto::values::database::Database;
 use quartet_client::Bytes;
 use std::fmt;
 use storage::state::ItemRef;

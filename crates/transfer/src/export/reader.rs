@@ -17,7 +17,7 @@ use crate::parts::pages::{Pages, expiries};
 use crate::parts::{Content, Kind, Part, ReadError, field, groups, quoted};
 use console::terminal::exit::Failure;
 use proto::commands::number::parse_u64;
-use proto::database::Database;
+use proto::values::database::Database;
 use quartet_client::blocking::Client;
 use quartet_client::core::{Access, Command};
 use quartet_client::{Answer, Bytes, Error, ErrorKind, Reply};

@@ -11,7 +11,7 @@ use console::connect::access::Access;
 use console::connect::scan::{each_page, prefix_pattern};
 use console::terminal::exit::{Exit, Failure};
 use console::terminal::progress;
-use proto::database::Database;
+use proto::values::database::Database;
 use quartet_client::Bytes;
 use quartet_client::blocking::Client;
 use quartet_client::core::{self, Command};

@@ -12,8 +12,8 @@ use crate::limits::{MAX_IMPORT_BATCH_BYTES, MAX_IMPORT_BATCH_COMMANDS, MAX_IMPOR
 use crate::parts::Kind;
 use proto::hlc::Timestamp;
 use proto::ops::Step;
-use proto::slots::slot_of;
-use proto::versions::Versions;
+use proto::peer::versions::Versions;
+use proto::values::slots::slot_of;
 use quartet_client::blocking::Client;
 use quartet_client::core::{Access, Command};
 use quartet_client::{Bytes, Error, ErrorKind, Reply};

@@ -5,7 +5,7 @@ use crate::parts::groups::{self, Group};
 use crate::parts::{Content, Kind, Part, ranges};
 use console::terminal::exit::{Exit, Failure};
 use proto::limits::{MAX_FIELD_EXPIRY_MS, MAX_IMPORT_PACKED_BYTES};
-use proto::stream_id::StreamId;
+use proto::values::stream_id::StreamId;
 use quartet_client::Bytes;
 use rdb::{Counters, Elements, Text};
 

@@ -9,7 +9,7 @@
 use super::item::Issue;
 use super::report::Report;
 use crate::parts::Part;
-use proto::database::Database;
+use proto::values::database::Database;
 
 /// The database selection, and the keys that it has skipped so far.
 pub(super) struct Databases {

@@ -9,7 +9,7 @@ use super::report::Report;
 use super::{lines, rdb};
 use console::terminal::exit::Failure;
 use console::terminal::progress::{self, Progress};
-use proto::printable::redact_url;
+use proto::values::printable::redact_url;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Cursor, Read, Seek, SeekFrom};
 use std::os::fd::AsFd;

@@ -12,7 +12,7 @@ use super::keys::Key;
 use super::target::{self, Written, denies, expire, key_position, word};
 use crate::limits::MAX_IMPORT_PAUSE_MS;
 use crate::parts::{Kind, quoted};
-use proto::slots::slot_of;
+use proto::values::slots::slot_of;
 use quartet_client::blocking::Client;
 use quartet_client::core::{Access, Command};
 use quartet_client::{Bytes, Error, ErrorKind, Reply};

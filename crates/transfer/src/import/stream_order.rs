@@ -8,7 +8,7 @@ use crate::limits::MAX_IMPORT_HELD_BYTES;
 use crate::parts::line::{self, Line};
 use crate::parts::{Content, Kind, Part, groups};
 use console::terminal::exit::Failure;
-use proto::stream_id::StreamId;
+use proto::values::stream_id::StreamId;
 use rdb::Counters;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Seek, Write};

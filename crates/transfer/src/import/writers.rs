@@ -10,7 +10,7 @@ use crate::limits::{MAX_IMPORT_LANE_JOBS, MAX_IMPORT_WAITING_BYTES};
 use crate::parts::Content;
 use console::connect::parse_status;
 use console::terminal::exit::{Exit, Failure};
-use proto::slots::slot_of;
+use proto::values::slots::slot_of;
 use quartet_client::blocking::Client;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};

@@ -6,7 +6,7 @@ use super::source::Primary;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use console::terminal::exit::Failure;
-use proto::migration::Stage;
+use proto::log::migration::Stage;
 use quartet_client::{Bytes, Reply};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};

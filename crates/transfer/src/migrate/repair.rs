@@ -18,7 +18,7 @@ use crate::parts::{now_ms, words};
 use bytes::BytesMut;
 use console::terminal::exit::Failure;
 use proto::resp::{Version, encode};
-use proto::slots::slot_of;
+use proto::values::slots::slot_of;
 use quartet_client::{Bytes, Reply};
 use std::collections::VecDeque;
 use std::io::{BufReader, Write};

@@ -7,7 +7,7 @@
 //!
 //! The copy must have the numbers that Redis holds, so these writes lead to a repair.
 
-use proto::json::Number;
+use proto::values::json::Number;
 use quartet_client::Bytes;
 
 /// The first release of Redis that is known to do both.

@@ -2,7 +2,7 @@
 
 use proto::commands::number::parse_u64;
 use proto::limits::SLOT_COUNT;
-use proto::slots::slot_of;
+use proto::values::slots::slot_of;
 use quartet_client::Bytes;
 use serde::{Deserialize, Serialize};
 

@@ -13,7 +13,7 @@ use console::terminal::exit::Failure;
 use console::terminal::output;
 use proto::commands::long_arguments::long_bytes;
 use proto::limits::MAX_DEADLINE_MS;
-use proto::migration::Stage;
+use proto::log::migration::Stage;
 use quartet_client::blocking::Connection;
 use quartet_client::{Bytes, Connector, Error, ErrorKind, Reply};
 use std::collections::VecDeque;

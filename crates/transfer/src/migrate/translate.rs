@@ -13,10 +13,10 @@ use crate::parts::{now_ms, quoted};
 use proto::commands::long_arguments::{check_arguments, check_length};
 use proto::commands::number::{parse_i64, parse_u64};
 use proto::commands::{parse_in, resolve};
-use proto::database::Database;
-use proto::glob;
 use proto::limits::{MAX_ARGUMENTS, MAX_COMMAND_BYTES};
 use proto::ops::{JsonChange, JsonWrite, References, Step, StreamWrite, TrimStrategy, Write};
+use proto::values::database::Database;
+use proto::values::glob;
 use quartet_client::Bytes;
 
 #[derive(Debug)]

@@ -8,7 +8,7 @@
 use super::{Content, ReadError, field, now_ms, words};
 use console::terminal::exit::Failure;
 use proto::commands::number::parse_u64;
-use proto::stream_id::StreamId;
+use proto::values::stream_id::StreamId;
 use quartet_client::{Bytes, Reply};
 use rdb::{Consumer, Counters, Pending};
 use std::collections::BTreeMap;

@@ -17,7 +17,7 @@ pub(crate) mod ranges;
 
 use console::terminal::exit::Failure;
 use proto::limits::{MAX_LARGE_VALUE_BYTES, MAX_VALUE_BYTES};
-use proto::score::Score;
+use proto::values::score::Score;
 use quartet_client::{Bytes, Reply};
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
@@ -99,7 +99,7 @@ impl Kind {
             Kind::Hash => "hash",
             Kind::SortedSet => "zset",
             Kind::Stream => "stream",
-            Kind::Document => proto::json::TYPE_NAME,
+            Kind::Document => proto::values::json::TYPE_NAME,
             Kind::Groups => "groups",
             Kind::Counters => "counters",
             Kind::Expiries => "expiries",
@@ -167,7 +167,7 @@ pub(crate) enum Content {
 impl Content {
     /// A document with this text, in any spelling. The error says why Quartet cannot store it.
     pub(crate) fn of_document(text: &[u8]) -> Result<Content, String> {
-        proto::json::normalize(text).map(Content::Document).map_err(|error| error.to_string())
+        proto::values::json::normalize(text).map(Content::Document).map_err(|error| error.to_string())
     }
 
     /// Builds content from a flat list of alternating fields and values, or members and scores. A

@@ -9,7 +9,7 @@
 use super::{Content, Kind, ReadError, is_unknown_command, ranges};
 use console::terminal::exit::Failure;
 use proto::limits::MAX_VALUE_BYTES;
-use proto::stream_id::StreamId;
+use proto::values::stream_id::StreamId;
 use quartet_client::{Bytes, Reply};
 
 /// Elements of the first part.

@@ -3,8 +3,8 @@
 use instruments::Planted;
 use proto::hlc::Timestamp;
 use proto::ids::GroupId;
-use proto::session::Session;
-use proto::tentative::{Dot, Dots, Operation, Origin};
+use proto::log::tentative::{Dot, Dots, Operation, Origin};
+use proto::request::session::Session;
 use worker::levels::{Cut, are_within};
 
 /// What one request may see.

@@ -10,8 +10,8 @@
 use maps::SmallMap;
 use metadata::state::MetadataState;
 use proto::ids::{GroupId, NodeId};
+use proto::log::tentative::Dots;
 use proto::peer::{GroupBits, NodeReport};
-use proto::tentative::Dots;
 use proto::time::Mono;
 use std::time::Duration;
 

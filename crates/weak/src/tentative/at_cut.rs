@@ -13,9 +13,9 @@ use crate::stable::Lens;
 use bytes::Bytes;
 use instruments::marks::{Mark, reached};
 use proto::hlc::Timestamp;
-use proto::log_entry::ClientRequestId;
-use proto::session::Session;
-use proto::tentative::Dots;
+use proto::log::entry::ClientRequestId;
+use proto::log::tentative::Dots;
+use proto::request::session::Session;
 use shard::arbitration::KeyView;
 use shard::{Committed, PastState};
 

@@ -19,8 +19,8 @@ use super::{Tentative, TentativeContext};
 use instruments::Planted;
 use maps::SmallMap;
 use proto::ids::{GroupId, NodeId};
+use proto::log::tentative::{LAST_NUMBER, Origin, Watermark};
 use proto::peer::Message;
-use proto::tentative::{LAST_NUMBER, Origin, Watermark};
 use std::collections::BTreeSet;
 use worker::network::ResendTimer;
 

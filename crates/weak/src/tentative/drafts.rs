@@ -15,17 +15,17 @@ use super::weak_requests::MissingDependency;
 use bytes::Bytes;
 use datatypes::{aborts, work};
 use proto::hlc::Timestamp;
-use proto::lifetime::{Details, Found, Lifetime, Renewal};
 use proto::limits::{MAX_COLLECTION_REPLY_BYTES, MAX_COMMAND_BYTES};
-use proto::log_entry::ClientRequestId;
+use proto::log::entry::ClientRequestId;
+use proto::log::lifetime::{Details, Found, Lifetime, Renewal};
+use proto::log::tentative::Dots;
 use proto::ops::{
     JsonWrite, KeyWrite, RangeQuery, Read, SortedSetRead, SortedSetWrite, Step, StringWrite, WeakSemantics,
     Write,
 };
-use proto::reply::Reply;
+use proto::request::session::Session;
 use proto::scaling::Limit;
-use proto::session::Session;
-use proto::tentative::Dots;
+use proto::values::reply::Reply;
 use shard::arbitration::{REPLY_IS_VALUE, is_there};
 use shard::query;
 use storage::state::{ItemRef, ShardState};

@@ -21,10 +21,10 @@ use instruments::Planted;
 use instruments::marks::{Mark, reached};
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex, NodeId};
-use proto::lifetime::{ValueSummary, ValuesReport};
+use proto::log::lifetime::{ValueSummary, ValuesReport};
+use proto::log::tentative::{Dots, Origin};
 use proto::peer::Message;
-use proto::slots::slot_of;
-use proto::tentative::{Dots, Origin};
+use proto::values::slots::slot_of;
 use worker::disk::JournalEntry;
 
 impl Tentative {

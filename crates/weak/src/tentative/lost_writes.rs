@@ -14,7 +14,7 @@
 use group::leader::LeaderState;
 use instruments::marks::{Mark, reached};
 use maps::SmallMap;
-use proto::tentative::{Dot, Dots, Operation, Origin};
+use proto::log::tentative::{Dot, Dots, Operation, Origin};
 
 /// How often a write must arrive without progress before its predecessors count as lost. Holders
 /// resend it at most every 300 ms.

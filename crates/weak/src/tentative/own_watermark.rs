@@ -13,8 +13,8 @@ use super::{Tentative, TentativeContext};
 use maps::SmallMap;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, NodeId};
+use proto::log::tentative::{LAST_NUMBER, PendingWatermark, Watermark};
 use proto::peer::Message;
-use proto::tentative::{LAST_NUMBER, PendingWatermark, Watermark};
 use std::collections::BTreeSet;
 use worker::siblings::WorkerMessage;
 

@@ -13,8 +13,8 @@
 //! Invariant: spans do not overlap, and each ends at an unresolved write.
 
 use bytes::Bytes;
-use proto::lifetime::{Lifetime, Renewal};
-use proto::tentative::{Dot, Operation, Origin};
+use proto::log::lifetime::{Lifetime, Renewal};
+use proto::log::tentative::{Dot, Operation, Origin};
 use std::collections::BTreeMap;
 
 #[derive(Clone, Copy, Debug)]

@@ -16,10 +16,10 @@ use instruments::{Planted, impossible};
 use maps::GroupSet;
 use metadata::routing::Routing;
 use proto::ids::{GroupId, LogIndex, NodeId};
+use proto::log::tentative::{Dot, Dots, LAST_NUMBER, Operation, Origin};
 use proto::ops::single_key;
 use proto::peer::Message;
-use proto::slots::slot_of;
-use proto::tentative::{Dot, Dots, LAST_NUMBER, Operation, Origin};
+use proto::values::slots::slot_of;
 use proto::wire::SharedOperation;
 use std::collections::BTreeSet;
 

@@ -16,7 +16,7 @@ use super::Unresolved;
 use instruments::marks::{Mark, reached};
 use maps::SmallMap;
 use proto::ids::{GroupId, NodeId};
-use proto::tentative::Origin;
+use proto::log::tentative::Origin;
 use proto::time::Mono;
 use proto::wire::SharedOperation;
 use std::cmp::Reverse;
@@ -245,8 +245,8 @@ mod tests {
     use bytes::Bytes;
     use proto::hlc::Timestamp;
     use proto::ids::LogIndex;
+    use proto::log::tentative::{Dot, Operation};
     use proto::ops::{StringWrite, Write};
-    use proto::tentative::{Dot, Operation};
     use std::time::Duration;
 
     const PEER: NodeId = NodeId(2);

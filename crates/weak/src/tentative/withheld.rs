@@ -14,7 +14,7 @@ use crate::limits::MAX_EXAMINED_WRITES;
 use instruments::marks::{Mark, reached};
 use maps::SmallMap;
 use proto::ids::GroupId;
-use proto::tentative::{Dots, Operation, Origin};
+use proto::log::tentative::{Dots, Operation, Origin};
 use shard::ShardMachine;
 
 /// The number of each origin's first withheld write in one shard.

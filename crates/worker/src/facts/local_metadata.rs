@@ -4,8 +4,8 @@
 use metadata::settings::LocalReadsMode;
 use metadata::state::MetadataState;
 use proto::ids::LogIndex;
-use proto::key_events::{self, KeyEvents};
-use proto::migration::Stage;
+use proto::log::migration::Stage;
+use proto::request::key_events::{self, KeyEvents};
 
 /// The copy, with the settings that every request needs in parsed form.
 pub struct LocalMetadata {

@@ -17,8 +17,8 @@ use metadata::placement::Placement;
 use metadata::routing::Routing;
 use proto::ids::{GroupId, NodeId};
 use proto::peer::Announce;
+use proto::peer::versions::Versions;
 use proto::time::{ClockLead, Mono, Now};
-use proto::versions::Versions;
 use std::time::Duration;
 
 /// What a worker knows about itself, the time, the cluster and its disk. Only the core changes it.

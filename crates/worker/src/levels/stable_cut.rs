@@ -2,10 +2,10 @@
 //! `weak::stable` computes it.
 
 use proto::hlc::Timestamp;
+use proto::log::tentative::{Dot, Dots, Origin};
 use proto::peer::GroupBits;
-use proto::session::Session;
+use proto::request::session::Session;
 use proto::status::StableReadsStatus;
-use proto::tentative::{Dot, Dots, Origin};
 use proto::time::Mono;
 use serde::{Deserialize, Serialize};
 

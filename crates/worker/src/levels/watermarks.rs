@@ -17,8 +17,8 @@
 use crate::limits::MAX_WATERMARKS_PER_ORIGIN;
 use maps::SmallMap;
 use proto::hlc::Timestamp;
-use proto::session::Session;
-use proto::tentative::{Dot, Dots, Origin, Watermark};
+use proto::log::tentative::{Dot, Dots, Origin, Watermark};
+use proto::request::session::Session;
 
 /// The watermarks of each origin, in ascending order.
 #[derive(Clone, Debug, Default)]

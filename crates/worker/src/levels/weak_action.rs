@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 use datatypes::grows;
-use proto::error::{ErrorKind, Failure};
-use proto::log_entry::EntryAction;
+use proto::log::entry::EntryAction;
 use proto::ops::{ReadScope, Step, Transaction, Write, scope_of, single_key};
+use proto::request::error::{ErrorKind, Failure};
 
 /// A command or a transaction.
 #[derive(Clone, Debug)]

@@ -13,9 +13,9 @@
 
 use crate::limits::MAX_REMEMBERED_CHANGES;
 use maps::SmallMap;
-use proto::changed_keys::{Cause, Change, ChangedKeysStep, Touched};
 use proto::hlc::Timestamp;
 use proto::ids::{CoreId, GroupId};
+use proto::peer::changed_keys::{Cause, Change, ChangedKeysStep, Touched};
 use proto::time::Mono;
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;

@@ -15,9 +15,9 @@ use bytes::Bytes;
 use imbl::OrdMap;
 use maps::SmallMap;
 use proto::ids::{Incarnation, NodeId};
-use proto::reply::Reply;
-use proto::subscribers::{CountReport, Publication, Subscription, ToSubscribers};
+use proto::peer::subscribers::{CountReport, Publication, Subscription, ToSubscribers};
 use proto::time::Mono;
+use proto::values::reply::Reply;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
 //! Pub/Sub: this node's subscribers, and requests that are broadcast to the subscribers of all
-//! nodes (`proto::subscribers`).
+//! nodes (`proto::peer::subscribers`).
 //!
 //! A message is sent to every reachable node, which delivers it to its own clients. A node executes
 //! one sender's requests in order, each once. So a subscriber receives a publisher's messages in
@@ -13,12 +13,12 @@ use crate::network::outbox::Outbox;
 use crate::siblings::messages::WorkerMessage;
 use bytes::Bytes;
 use maps::SmallMap;
-use proto::glob;
 use proto::ids::{ConnectionId, CoreId, Incarnation, NodeId, RequestId};
 use proto::peer::Message;
-use proto::reply::Reply;
-use proto::subscribers::{Publication, SubscribersStep, Subscription, ToSubscribers};
+use proto::peer::subscribers::{Publication, SubscribersStep, Subscription, ToSubscribers};
 use proto::time::Mono;
+use proto::values::glob;
+use proto::values::reply::Reply;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 

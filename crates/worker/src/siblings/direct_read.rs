@@ -3,9 +3,9 @@
 
 use proto::hlc::Timestamp;
 use proto::ids::GroupId;
-use proto::level::Level;
-use proto::outcome::{Certificate, Lookups};
-use proto::reply::Reply;
+use proto::request::level::Level;
+use proto::request::outcome::{Certificate, Lookups};
+use proto::values::reply::Reply;
 
 /// The parameters of a fast-path read, other than its keys.
 #[derive(Clone, Copy, Debug)]

@@ -18,16 +18,16 @@ use crate::time::cluster_time::ClusterTime;
 use bytes::Bytes;
 use maps::SmallMap;
 use metadata::state::MetadataState;
-use proto::batch::BatchId;
-use proto::changed_keys::Change;
-use proto::frame::{Frame, FrameCores, HEADER_BYTES};
 use proto::hlc::Timestamp;
 use proto::ids::{ConnectionId, CoordinatorId, CoreId, GroupId, LogIndex, NodeId, Term};
+use proto::log::batch::BatchId;
+use proto::log::tentative::{Dot, Watermark};
 use proto::ops::Read;
+use proto::peer::changed_keys::Change;
+use proto::peer::frame::{Frame, FrameCores, HEADER_BYTES};
+use proto::peer::subscribers::{Publication, Subscription, ToSubscribers};
 use proto::peer::{GroupBits, Message};
-use proto::reply::Reply;
-use proto::subscribers::{Publication, Subscription, ToSubscribers};
-use proto::tentative::{Dot, Watermark};
+use proto::values::reply::Reply;
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 use storage::log::Record;
@@ -150,7 +150,7 @@ pub enum WorkerMessage {
     /// The backup no longer needs the snapshot.
     ReleasePointInTime(Timestamp),
     /// What an archiver needs.
-    Archive(Box<proto::archive::ArchiveOrder>),
+    Archive(Box<proto::status::archive::ArchiveOrder>),
     /// Whether any client of the sender tracks changed keys.
     Follows(bool),
     /// The sender will report all changes of these shards after these times.

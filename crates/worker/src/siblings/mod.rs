@@ -23,10 +23,10 @@ pub use messages::{
 pub use origin::{OriginMessage, OriginShare, Prefix, Progress};
 pub use ranks::{QUANTILES, Rank, Ranks};
 
-use proto::blocking::WaitingStep;
 use proto::ids::{CoreId, GroupId};
+use proto::log::two_phase::TwoPhaseStep;
 use proto::peer::Message;
-use proto::two_phase::TwoPhaseStep;
+use proto::peer::blocking::WaitingStep;
 
 /// From this many workers on, the first one handles only the links and the WAL.
 const DEDICATED_FROM_CORES: u8 = 8;

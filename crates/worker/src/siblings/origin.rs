@@ -2,7 +2,7 @@
 
 use proto::hlc::Timestamp;
 use proto::ids::{CoreId, GroupId, NodeId};
-use proto::tentative::PendingWatermark;
+use proto::log::tentative::PendingWatermark;
 
 /// A message about the origin's numbers between two workers.
 #[derive(Debug)]

@@ -11,7 +11,7 @@
 use super::probe::Probe;
 use super::{Protocol, Stats, Target, throughput};
 use crate::keys::key;
-use proto::level::Level;
+use proto::request::level::Level;
 use seeded::Random;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};

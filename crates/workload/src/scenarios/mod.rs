@@ -19,7 +19,7 @@ use crate::histogram::Histogram;
 use crate::session::{Outcome, Session};
 use crate::{etcd, resp};
 use mio::{Events, Poll, Token};
-use proto::level::Level;
+use proto::request::level::Level;
 use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};

@@ -15,7 +15,7 @@ use crate::processes;
 use crate::session::Outcome;
 use crate::zipf::{Zipf, scramble};
 use mio::{Events, Poll};
-use proto::slots::slot_of;
+use proto::values::slots::slot_of;
 use seeded::Random;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};

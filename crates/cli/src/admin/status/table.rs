@@ -4,8 +4,8 @@
 use console::terminal::columns::columns;
 use console::terminal::progress::counted;
 use console::terminal::values::size;
-use proto::printable::escape;
 use proto::status::{CutDirection, FaultsStatus, LinkDelay, NodeStatus, ShardStatus, Status, TransferStatus};
+use proto::values::printable::escape;
 
 /// The maximum number of leaderless shards shown without `--shards`.
 const MAX_SHOWN_SHARDS: usize = 8;

@@ -14,7 +14,7 @@ use super::Arguments;
 use super::config_file::{self, RawValue, Setting};
 use clap::{Arg, ArgAction, CommandFactory};
 use metadata::Address;
-use proto::printable::redact_url;
+use proto::values::printable::redact_url;
 use std::error::Error;
 use std::ffi::OsString;
 use std::path::Path;

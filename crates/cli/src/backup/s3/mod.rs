@@ -22,7 +22,7 @@ use console::terminal::exit::{Exit, Failure};
 use credentials::Provider;
 use md5::{Digest, Md5};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use proto::printable::redact_url;
+use proto::values::printable::redact_url;
 use proxy::Proxies;
 use rusty_s3::actions::{ListObjectsV2, ListObjectsV2Response};
 use rusty_s3::{Bucket, Credentials, S3Action, UrlStyle};

@@ -9,7 +9,7 @@ use super::proxy::Proxies;
 use super::regions;
 use super::transport::{self, Error, element};
 use console::terminal::exit::{Exit, Failure};
-use proto::printable::redact_url;
+use proto::values::printable::redact_url;
 use std::net::{Ipv4Addr, Ipv6Addr};
 use std::path::PathBuf;
 use std::time::Duration;

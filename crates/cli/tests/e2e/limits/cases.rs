@@ -1,10 +1,10 @@
 //! The limits on stored data, and the commands that reach each of them.
 
 use super::content::Content;
-use proto::database::TAG_BYTES;
 use proto::limits::{
     MAX_FIELD_EXPIRY_MS, MAX_KEY_BYTES, MAX_LARGE_VALUE_BYTES, MAX_STRING_BYTES, MAX_VALUE_BYTES,
 };
+use proto::values::database::TAG_BYTES;
 use quartet_client::Reply;
 
 pub(super) type Words = Vec<String>;

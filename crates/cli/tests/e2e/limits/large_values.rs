@@ -7,7 +7,7 @@ use crate::support::harness::{TestCluster, expect_exit, stderr};
 use crate::support::socket::{Socket, first_error, until};
 use crate::support::web;
 use proto::limits::{MAX_LARGE_VALUE_BYTES as EDGE, MAX_VALUE_BYTES, SLOT_COUNT};
-use proto::slots::slot_of;
+use proto::values::slots::slot_of;
 use quartet_client::{Bytes, ErrorKind, Options, Reply, SetOptions, nonblocking};
 use seeded::Random;
 use std::sync::LazyLock;

@@ -23,7 +23,7 @@ use crate::support::socket::{Socket, first_error, until};
 use archive::Archive;
 use cases::{Case, Limit};
 use proto::limits::MAX_LARGE_VALUE_BYTES;
-use proto::versions::Versions;
+use proto::peer::versions::Versions;
 use quartet_client::Reply;
 use seeded::Random;
 use std::hash::{BuildHasher, RandomState};

@@ -4,7 +4,7 @@ use super::{assert_generated, cell};
 use observe::metrics::{Metrics, OutcomeClass};
 use observe::tally::Tally;
 use proto::ids::NodeId;
-use proto::level::Level;
+use proto::request::level::Level;
 use std::fmt::Write;
 use std::time::Duration;
 use worker::event::Event;

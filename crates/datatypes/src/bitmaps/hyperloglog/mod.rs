@@ -26,7 +26,7 @@ use crate::writer::Writer;
 use bytes::Bytes;
 use estimate::{Histogram, REGISTERS, cardinality, register_of};
 use proto::limits::MAX_VALUE_BYTES;
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use sparse::{Corrupted, Encoder, Raises};
 use storage::state::{ShardState, TextRef};
 

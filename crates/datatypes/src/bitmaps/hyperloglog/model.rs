@@ -6,7 +6,7 @@ use super::estimate::{REGISTERS, cardinality, register_of};
 use crate::bitmaps::put_hyperloglog;
 use crate::writer::Writer;
 use bytes::Bytes;
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use storage::state::ShardState;
 
 const HEADER_BYTES: usize = 16;

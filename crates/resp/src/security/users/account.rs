@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 use proto::acl::{DEFAULT_USER, User, scope_request_id};
-use proto::command::{Command, Request};
 use proto::commands::resolve;
-use proto::database::Database;
+use proto::request::command::{Command, Request};
+use proto::values::database::Database;
 use std::sync::Arc;
 
 /// A user of this node.

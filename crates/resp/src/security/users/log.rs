@@ -2,7 +2,7 @@
 //! entry.
 
 use crate::limits::MAX_ACL_LOG_ENTRIES;
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use std::collections::{BTreeMap, VecDeque};
 
 /// The setting that limits the number of entries.

@@ -9,7 +9,7 @@ use crate::security::Security;
 use crate::security::audit::{Event, Record};
 use core::net::SocketAddr;
 use proto::acl::Denial;
-use proto::printable::escape;
+use proto::values::printable::escape;
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -1,9 +1,9 @@
 //! The keys that a command reads and writes, as far as its arguments show them.
 
 use bytes::Bytes;
-use proto::command::Command;
-use proto::database::Database;
 use proto::ops::{KeyWrite, Read, Step, Write, keys_of_read};
+use proto::request::command::Command;
+use proto::values::database::Database;
 
 /// One effect of a command on a client-side cache. Keys have their stored names.
 #[derive(Debug, PartialEq, Eq)]

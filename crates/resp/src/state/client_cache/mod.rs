@@ -25,14 +25,14 @@ use bytes::Bytes;
 use client::Client;
 use losses::Losses;
 use node::Core;
-use proto::changed_keys::Change;
-use proto::command::Command;
-use proto::database::Database;
 use proto::hlc::Timestamp;
 use proto::ids::{ConnectionId, GroupId, RequestId};
-use proto::outcome::{Achieved, Outcome};
-use proto::slots::slot_of;
+use proto::peer::changed_keys::Change;
+use proto::request::command::Command;
+use proto::request::outcome::{Achieved, Outcome};
 use proto::time::Mono;
+use proto::values::database::Database;
+use proto::values::slots::slot_of;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A client's tracking options.

@@ -6,9 +6,9 @@
 
 use super::{Commit, Feed};
 use bytes::Bytes;
-use proto::changed_keys::Cause;
 use proto::hlc::Timestamp;
-use proto::outcome::{Achieved, WrittenKey};
+use proto::peer::changed_keys::Cause;
+use proto::request::outcome::{Achieved, WrittenKey};
 use std::collections::{BTreeMap, VecDeque};
 use worker::limits::MAX_TRACKED_OWN_WRITES;
 

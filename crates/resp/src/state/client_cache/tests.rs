@@ -1,12 +1,12 @@
 //! Tests of the invalidations for given interleavings of replies and changes.
 
 use super::*;
-use proto::changed_keys::Cause;
 use proto::commands::parse;
-use proto::error::{ErrorKind, Failure};
-use proto::level::Level;
-use proto::outcome::{Certificate, ScriptReads, WrittenKey, WrittenKeys};
-use proto::reply::Reply;
+use proto::peer::changed_keys::Cause;
+use proto::request::error::{ErrorKind, Failure};
+use proto::request::level::Level;
+use proto::request::outcome::{Certificate, ScriptReads, WrittenKey, WrittenKeys};
+use proto::values::reply::Reply;
 
 const ALICE: ConnectionId = ConnectionId(1);
 const BOB: ConnectionId = ConnectionId(2);

@@ -15,9 +15,9 @@ use bytes::Bytes;
 use heaviest::Heaviest;
 use options::Options;
 use proto::commands::{Family, inner_command, resolve, table};
-use proto::reply::Reply;
-use proto::slots::slot_of;
 use proto::time::{Mono, Now};
+use proto::values::reply::Reply;
+use proto::values::slots::slot_of;
 use report::{Totals, add};
 use std::time::Duration;
 

@@ -3,9 +3,9 @@
 use super::options::Options;
 use crate::limits::MAX_HOT_KEYS;
 use proto::acl::Rights;
-use proto::database::{Database, plain};
 use proto::limits::SLOT_COUNT;
-use proto::reply::Reply;
+use proto::values::database::{Database, plain};
+use proto::values::reply::Reply;
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

@@ -9,7 +9,7 @@ mod object;
 pub use chain::ChainReplay;
 pub use object::{Object, ObjectBuilder};
 
-use proto::archive::LogReply;
+use proto::status::archive::LogReply;
 
 /// The name of a base's manifest.
 pub const BASE_MANIFEST: &str = "base.json";

@@ -7,9 +7,9 @@
 //! Each shard is compressed by itself, so that a restore needs only one shard's entries at a time.
 
 use bytes::{BufMut, Bytes};
-use proto::archive::LogPage;
 use proto::hlc::Timestamp;
 use proto::ids::{LogIndex, ShardId};
+use proto::status::archive::LogPage;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -156,7 +156,7 @@ impl ObjectBuilder {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proto::archive::LogPosition;
+    use proto::status::archive::LogPosition;
 
     #[test]
     fn an_object_keeps_its_entries_and_no_changed_byte_goes_unnoticed() {

@@ -20,7 +20,7 @@ use base64::Engine;
 use bytes::Bytes;
 use proto::acl::{DEFAULT_USER, Denial, User, WatchRights};
 use proto::commands::{Row, resolve};
-use proto::database::{Database, plain};
+use proto::values::database::{Database, plain};
 use proto::watch::WatchTarget;
 use resp::ForeignCommand;
 use resp::security::{

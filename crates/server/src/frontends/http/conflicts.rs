@@ -14,11 +14,11 @@ use axum::Json;
 use axum::http::{HeaderMap, Uri};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use proto::command::Command;
-use proto::database::{Database, plain};
 use proto::ops::{KeyRead, Read};
-use proto::slots::slot_of;
-use proto::superseded::Superseded;
+use proto::request::command::Command;
+use proto::request::superseded::Superseded;
+use proto::values::database::{Database, plain};
+use proto::values::slots::slot_of;
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -34,7 +34,7 @@ pub(super) struct Conflicts {
 
 /// A write that was superseded, in whole or in part.
 #[derive(ToSchema)]
-#[allow(dead_code)] // schema only: `proto::superseded` produces the values
+#[allow(dead_code)] // schema only: `proto::request::superseded` produces the values
 pub(super) struct Conflict {
     /// The superseded write, as a truncated command without its key
     write: String,

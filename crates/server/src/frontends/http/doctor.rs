@@ -7,7 +7,7 @@ use crate::doctor::Report;
 use axum::Extension;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 
 /// Runs the health checks on all members and returns problems with suggested actions. This may take
 /// a few seconds.

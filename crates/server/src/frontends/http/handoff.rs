@@ -8,14 +8,14 @@ use bytes::Bytes;
 use mio::Waker;
 use node::Core;
 use observe::metrics::{Metrics, OutcomeClass};
-use proto::command::Request;
-use proto::error::{ErrorKind, Failure};
 use proto::ids::{ClusterId, ConnectionId, GroupId, NodeId, RequestId};
-use proto::level::Level;
 use proto::limits::{DEFAULT_MAX_CLIENTS, MAX_NODES};
-use proto::outcome::{Achieved, Outcome};
-use proto::reply::Reply;
+use proto::request::command::Request;
+use proto::request::error::{ErrorKind, Failure};
+use proto::request::level::Level;
+use proto::request::outcome::{Achieved, Outcome};
 use proto::time::{Mono, Now};
+use proto::values::reply::Reply;
 use resp::security::{LOCKED, Security, UsersPhase};
 use resp::support::cluster_changes::{self, Accepted, Rejected};
 use resp::support::{class_of, cluster_name, members};
@@ -375,7 +375,7 @@ impl Calls {
     ) {
         if core.migration().is_migrating() && !request.command.restrict_to_reads() {
             let outcome = Outcome::Done {
-                reply: Reply::error(proto::migration::READ_ONLY),
+                reply: Reply::error(proto::log::migration::READ_ONLY),
                 certificate: Default::default(),
             };
             return drop(responder.send((outcome, Achieved::default())));
@@ -384,7 +384,8 @@ impl Calls {
         self.request_count += 1;
         let connection = foreign_connection(self.request_count);
         let level = request.ladder.strongest();
-        let blocks = matches!(&request.command, proto::command::Command::Changes(watch) if watch.blocks());
+        let blocks =
+            matches!(&request.command, proto::request::command::Command::Changes(watch) if watch.blocks());
         self.in_flight.insert(connection, InFlight { label, level, started: now.mono, blocks, responder });
         core.step(now, Input::Request { connection, request: RequestId(1), body: request });
     }

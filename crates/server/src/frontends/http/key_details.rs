@@ -7,12 +7,12 @@
 use super::access::Caller;
 use super::options::Options;
 use bytes::Bytes;
-use proto::command::Request;
 use proto::commands::{parse_in, resolve};
-use proto::database::Database;
-use proto::level::{Ladder, Level};
-use proto::outcome::Outcome;
-use proto::reply::Reply;
+use proto::request::command::Request;
+use proto::request::level::{Ladder, Level};
+use proto::request::outcome::Outcome;
+use proto::values::database::Database;
+use proto::values::reply::Reply;
 use serde::Serialize;
 use std::sync::Arc;
 use std::time::Duration;

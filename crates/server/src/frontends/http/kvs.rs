@@ -20,13 +20,13 @@ use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use percent_encoding::percent_decode_str;
 use proto::acl::scope_request_id;
-use proto::command::Command;
-use proto::database::Database;
 use proto::limits::{MAX_KEY_BYTES, MAX_LARGE_VALUE_BYTES};
 use proto::ops::{KeyWrite, Read, StringRead, StringWrite, Write};
-use proto::outcome::Outcome;
-use proto::reply::Reply;
-use proto::slots::slot_of;
+use proto::request::command::Command;
+use proto::request::outcome::Outcome;
+use proto::values::database::Database;
+use proto::values::reply::Reply;
+use proto::values::slots::slot_of;
 
 /// Reads a value.
 #[utoipa::path(get, path = "/kvs/{key}", operation_id = "get_key", tag = "kvs",

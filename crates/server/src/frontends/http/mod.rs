@@ -72,7 +72,7 @@ use axum::routing::{get, post};
 use event_stream::EventStreams;
 use problem::Problem;
 use proto::acl::User;
-use proto::level::Ladder;
+use proto::request::level::Ladder;
 use resp::security::Security;
 use resp::{LargeReplies, LargeValues};
 use std::sync::Arc;

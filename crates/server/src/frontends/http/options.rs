@@ -11,14 +11,14 @@ use super::{listing, query};
 use axum::http::{HeaderMap, Uri};
 use bytes::Bytes;
 use percent_encoding::percent_decode_str;
-use proto::command::{Command, InSession, Request};
 use proto::commands::consistency::acks;
 use proto::commands::parse_request_id;
-use proto::level::Ladder;
 use proto::limits::{MAX_CLIENT_NAME_BYTES, MAX_DEADLINE_MS, MAX_REPLICAS};
-use proto::log_entry::ClientRequestId;
+use proto::log::entry::ClientRequestId;
 use proto::ops::SetExpiry;
-use proto::span::DurationFormat;
+use proto::request::command::{Command, InSession, Request};
+use proto::request::level::Ladder;
+use proto::values::span::DurationFormat;
 use std::borrow::Cow;
 use std::time::Duration;
 
@@ -375,7 +375,7 @@ mod tests {
         let node_default = Ladder::parse(b"causal, eventual").expect("a ladder");
         let key = Bytes::from("k");
         let delete = |condition| Command::Write {
-            slot: proto::slots::slot_of(&key),
+            slot: proto::values::slots::slot_of(&key),
             write: Write::Key(KeyWrite::Delete { key: key.clone(), condition }),
         };
         let parsed = |options: Options, condition| options.request(delete(condition), node_default).ladder;

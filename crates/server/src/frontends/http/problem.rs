@@ -3,9 +3,9 @@
 
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use proto::error::{ErrorKind, Failure};
-use proto::session::BadToken;
-use proto::stored_errors::REQUEST_ID_REUSED;
+use proto::request::error::{ErrorKind, Failure};
+use proto::request::session::BadToken;
+use proto::values::stored_errors::REQUEST_ID_REUSED;
 use serde::Serialize;
 use utoipa::ToSchema;
 

@@ -4,7 +4,7 @@ use super::problem::Problem;
 use axum::http::Uri;
 use bytes::Bytes;
 use percent_encoding::percent_decode_str;
-use proto::database::Database;
+use proto::values::database::Database;
 use std::str::FromStr;
 
 fn pairs(uri: &Uri) -> impl Iterator<Item = (&str, &str)> {

@@ -5,7 +5,7 @@
 
 use axum::http::HeaderValue;
 use axum::response::Response;
-use proto::outcome::{Achieved, Certificate};
+use proto::request::outcome::{Achieved, Certificate};
 use resp::support::known_age_ms;
 
 /// Their names and descriptions.

@@ -245,7 +245,7 @@ fn the_password_guards_data_and_status_but_not_health() {
 
 #[test]
 fn the_conflict_schema_matches_the_response() {
-    use proto::superseded::{FIELDS, SUPERSEDED_BY_FIELDS};
+    use proto::request::superseded::{FIELDS, SUPERSEDED_BY_FIELDS};
     let document = openapi::as_json();
     for (schema, fields) in [("Conflict", &FIELDS[..]), ("ByWhat", &SUPERSEDED_BY_FIELDS)] {
         let described = document["components"]["schemas"][schema]["properties"].as_object();

@@ -14,12 +14,12 @@ use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::response::Response;
 use bytes::Bytes;
 use proto::acl::WatchRights;
-use proto::command::Command;
 use proto::commands::{parse_request_in, resolve};
-use proto::database::Database;
-use proto::outcome::Outcome;
-use proto::reply::Reply;
-use proto::stream_id::StreamId;
+use proto::request::command::Command;
+use proto::request::outcome::Outcome;
+use proto::values::database::Database;
+use proto::values::reply::Reply;
+use proto::values::stream_id::StreamId;
 use proto::watch::{Follower, WatchEvent, WatchRequest, WatchTarget, is_too_old, position};
 use tokio::sync::mpsc;
 

@@ -13,7 +13,7 @@ use axum::http::Uri;
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
 use bytes::Bytes;
-use proto::database::Database;
+use proto::values::database::Database;
 use serde::Serialize;
 use utoipa::ToSchema;
 

@@ -7,8 +7,8 @@ use super::negotiation::{Negotiator, NewClient};
 use super::socket::ClientSocket;
 use crate::os::descriptors::share_of_reserve;
 use mio::net::TcpListener;
-use proto::reply::Reply;
 use proto::time::Mono;
+use proto::values::reply::Reply;
 use resp::{MAX_LINGERING, Port, RejectedClient};
 use std::collections::VecDeque;
 

@@ -31,7 +31,7 @@ use super::proof::{Binding, PROOF_BYTES, Role, Secret, Transcript};
 use bytes::{Buf, BytesMut};
 use metadata::Address;
 use proto::ids::{ClusterId, Incarnation, NodeId};
-use proto::versions::Versions;
+use proto::peer::versions::Versions;
 use resp::ClientPorts;
 use serde::{Deserialize, Serialize};
 use std::fmt;

@@ -231,7 +231,7 @@ impl Writer {
         let json = serde_json::to_string(&line).expect("texts and numbers are valid JSON");
         let mut text = String::new();
         for character in json.chars() {
-            if proto::printable::is_control(character) {
+            if proto::values::printable::is_control(character) {
                 text.push_str(&format!("\\u{:04x}", u32::from(character)));
             } else {
                 text.push(character);

@@ -3,8 +3,8 @@
 
 use bytes::Bytes;
 use datatypes::json;
-use proto::json::Path;
 use proto::ops::{HashWrite, JsonChange, JsonEdit, JsonWrite, Presence, SetWrite, SortedSetWrite, Write};
+use proto::values::json::Path;
 use std::collections::BTreeMap;
 use storage::state::{Item, Value};
 

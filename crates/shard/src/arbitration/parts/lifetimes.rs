@@ -10,9 +10,9 @@ use crate::origin_filters::Trace;
 use instruments::Planted;
 use instruments::marks::Mark;
 use proto::hlc::Timestamp;
-use proto::lifetime::Lifetime;
+use proto::log::lifetime::Lifetime;
+use proto::log::tentative::{Stamp, SupersedeReason};
 use proto::ops::Write;
-use proto::tentative::{Stamp, SupersedeReason};
 use storage::state::ItemRef;
 
 /// The value from which a write starts, or why it does not run.

@@ -11,7 +11,7 @@ use crate::arbitration::resolver::Resolver;
 use bytes::Bytes;
 use instruments::Planted;
 use proto::hlc::Timestamp;
-use proto::tentative::{Dot, Dots, Stamp};
+use proto::log::tentative::{Dot, Dots, Stamp};
 use std::collections::BTreeMap;
 
 /// The additions of a member that a write does not follow: the strong one, and the weak ones.

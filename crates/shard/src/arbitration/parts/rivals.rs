@@ -10,8 +10,8 @@ use crate::filter::{Author, Dated};
 use crate::origin_filters::Trace;
 use instruments::Planted;
 use proto::hlc::Timestamp;
-use proto::lifetime::Lifetime;
-use proto::tentative::{Dot, SupersedeReason};
+use proto::log::lifetime::Lifetime;
+use proto::log::tentative::{Dot, SupersedeReason};
 use std::borrow::Cow;
 
 impl Contest<'_> {

@@ -10,7 +10,7 @@ use datatypes::Report;
 use datatypes::footprint::{Assertion, footprint};
 use proto::hlc::Timestamp;
 use proto::ops::{JsonWrite, StringWrite, Write};
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use smallvec::SmallVec;
 use std::borrow::Cow;
 use storage::state::ShardState;

@@ -15,9 +15,9 @@ use datatypes::Applied;
 use datatypes::footprint::Names;
 use instruments::Planted;
 use proto::hlc::Timestamp;
+use proto::log::tentative::Dots;
 use proto::ops::{KeyWrite, SetExpiry, SetWrite, StringWrite, Write, WriteScope, single_key};
-use proto::reply::Reply;
-use proto::tentative::Dots;
+use proto::values::reply::Reply;
 use std::collections::BTreeSet;
 use storage::state::Past;
 

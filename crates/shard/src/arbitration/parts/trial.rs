@@ -16,10 +16,10 @@ use bytes::Bytes;
 use datatypes::Report;
 use instruments::Planted;
 use instruments::marks::Mark;
-use proto::conflict_record::Loss;
-use proto::lifetime::Lifetime;
+use proto::log::lifetime::Lifetime;
+use proto::log::tentative::SupersedeReason;
 use proto::ops::{SortedSetWrite, Write};
-use proto::tentative::SupersedeReason;
+use proto::request::conflict_record::Loss;
 use std::collections::{BTreeMap, BTreeSet};
 use storage::state::{Item, ItemRef, ShardState};
 

@@ -12,8 +12,8 @@ use crate::origin_filters::Trace;
 use bytes::Bytes;
 use instruments::Planted;
 use proto::hlc::Timestamp;
+use proto::log::tentative::SupersedeReason;
 use proto::ops::{WeakSemantics, Write};
-use proto::tentative::SupersedeReason;
 
 /// Why a write loses, and whether nothing of it remains.
 #[derive(Clone, Copy, Debug)]

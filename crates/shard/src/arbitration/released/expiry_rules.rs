@@ -18,11 +18,11 @@ use crate::arbitration::key_histories::{Winner, newest};
 use crate::arbitration::resolver::{Context, Resolution, Resolver};
 use instruments::Planted;
 use instruments::marks::Mark;
-use proto::conflict_record::Loss;
 use proto::hlc::Timestamp;
-use proto::lifetime::{Lifetime, ValueCopy};
+use proto::log::lifetime::{Lifetime, ValueCopy};
+use proto::log::tentative::{Operation, SupersedeReason};
 use proto::ops::Write;
-use proto::tentative::{Operation, SupersedeReason};
+use proto::request::conflict_record::Loss;
 use storage::state::{Item, ItemRef, Past, ShardState, encode_item};
 
 /// What will happen to a write.

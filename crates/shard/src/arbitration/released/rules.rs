@@ -13,12 +13,12 @@ use crate::arbitration::resolver::{Resolution, Resolver};
 use bytes::Bytes;
 use instruments::Planted;
 use instruments::marks::Mark;
-use proto::conflict_record::Loss;
 use proto::hlc::Timestamp;
-use proto::lifetime::Lifetime;
+use proto::log::lifetime::Lifetime;
+use proto::log::tentative::SupersedeReason;
 use proto::ops::{WeakSemantics, Write};
-use proto::reply::Reply;
-use proto::tentative::SupersedeReason;
+use proto::request::conflict_record::Loss;
+use proto::values::reply::Reply;
 use std::collections::BTreeSet;
 use storage::state::Past;
 

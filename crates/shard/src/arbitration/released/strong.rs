@@ -14,9 +14,9 @@ use datatypes::Applied;
 use datatypes::footprint::{Names, Part, footprint};
 use instruments::Planted;
 use proto::hlc::Timestamp;
+use proto::log::tentative::Dots;
 use proto::ops::{KeyWrite, SetWrite, StringWrite, Write, WriteScope, single_key};
-use proto::reply::Reply;
-use proto::tentative::Dots;
+use proto::values::reply::Reply;
 use storage::state::ShardState;
 
 impl StrongWrite<'_> {

@@ -3,7 +3,7 @@
 use crate::arbitration::key_histories::{KeyHistory, Winner};
 use crate::origin_filters::{LegacyTrace, OriginFilters, hash_of_element};
 use proto::hlc::Timestamp;
-use proto::tentative::{Dot, Origin};
+use proto::log::tentative::{Dot, Origin};
 
 /// Records in each origin's filters the writes that it did not make. `is_unversioned` is set if the
 /// last write is later than the key's version.

@@ -230,8 +230,8 @@ mod tests {
     use super::*;
     use crate::world::id_of;
     use crate::world::schedule::{Instant, MILLISECOND, SECOND};
-    use proto::level::Level::{self, Eventual, Linearizable};
-    use proto::tentative::Origin;
+    use proto::log::tentative::Origin;
+    use proto::request::level::Level::{self, Eventual, Linearizable};
 
     fn step(at_ms: u64, node: usize, level: Level, action: Action) -> Step {
         Step {

@@ -5,7 +5,7 @@ use crate::checkers::excuses::Excuse;
 use crate::faults::timeline::{Timeline, WAIT_NS};
 use crate::world::id_of;
 use crate::world::schedule::{MILLISECOND, SECOND};
-use proto::level::Level;
+use proto::request::level::Level;
 
 /// A weak write that takes longer to reach the log follows only what its node knew.
 const PROMPT_NS: u64 = SECOND;

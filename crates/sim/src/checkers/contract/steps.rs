@@ -1,8 +1,8 @@
 //! The requests of one key as their client saw them, and their effect on one Redis server.
 
 use crate::world::schedule::Instant;
-use proto::level::Level;
-use proto::tentative::Origin;
+use proto::log::tentative::Origin;
+use proto::request::level::Level;
 use std::collections::BTreeMap;
 use std::fmt;
 

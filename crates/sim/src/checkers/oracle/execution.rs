@@ -6,7 +6,7 @@ use bytes::Bytes;
 use datatypes::Report;
 use proto::hlc::Timestamp;
 use proto::ops::Write;
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use std::collections::BTreeSet;
 use storage::state::{Item, ShardState};
 

@@ -10,8 +10,8 @@ use crate::checkers::precedence::{follows, holds};
 use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::ids::NodeId;
-use proto::lifetime::{Lifetime, ValueCopy};
-use proto::tentative::{Dot, Operation, Origin, Stamp};
+use proto::log::lifetime::{Lifetime, ValueCopy};
+use proto::log::tentative::{Dot, Operation, Origin, Stamp};
 use std::collections::{BTreeMap, BTreeSet};
 use storage::state::Item;
 

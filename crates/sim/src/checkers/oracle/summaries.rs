@@ -8,11 +8,11 @@ use super::interpreter::Key;
 use crate::checkers::excuses::Excuse;
 use crate::checkers::precedence::follows_compacted;
 use group::AppliedEntry;
-use proto::conflict_record::Loss;
 use proto::hlc::Timestamp;
-use proto::lifetime::Supplied;
+use proto::log::lifetime::Supplied;
+use proto::log::tentative::Operation;
 use proto::ops::Write;
-use proto::tentative::Operation;
+use proto::request::conflict_record::Loss;
 
 /// What the shard may have forgotten about the key of one weak write.
 pub(super) struct Doubts {

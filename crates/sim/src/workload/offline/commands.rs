@@ -3,9 +3,9 @@
 use super::OfflineParams;
 use super::elements::{Element, text_of};
 use crate::world::random::Random;
-use proto::level::Level;
-use proto::log_entry::ClientRequestId;
-use proto::slots::slot_of;
+use proto::log::entry::ClientRequestId;
+use proto::request::level::Level;
+use proto::values::slots::slot_of;
 use std::collections::BTreeMap;
 
 /// The type of a key's value. It never changes.

@@ -16,7 +16,7 @@ use crate::checkers::single_origin::{Exchange, PrivateKey};
 use crate::clients::call::Call;
 use crate::world::{World, id_of};
 use proto::ids::GroupId;
-use proto::level::Level;
+use proto::request::level::Level;
 use std::collections::VecDeque;
 use weak::limits::MAX_SPARE_COPY_BYTES;
 

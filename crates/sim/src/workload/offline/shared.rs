@@ -15,10 +15,10 @@ use crate::clients::call::Call;
 use crate::world::cores::Node;
 use crate::world::{World, number_of};
 use proto::ids::GroupId;
-use proto::level::Level;
-use proto::log_entry::ClientRequestId;
-use proto::reply::Reply;
-use proto::tentative::{Dot, Origin};
+use proto::log::entry::ClientRequestId;
+use proto::log::tentative::{Dot, Origin};
+use proto::request::level::Level;
+use proto::values::reply::Reply;
 use shard::limits::MAX_REPLIES_PER_CLIENT;
 use std::collections::BTreeSet;
 

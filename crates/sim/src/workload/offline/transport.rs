@@ -7,13 +7,13 @@ use crate::clients::call::Call;
 use crate::clients::sockets::{Owner, Response, SocketId};
 use crate::runner::verdict::Failure;
 use crate::world::World;
-use proto::error::ErrorKind;
 use proto::ids::NodeId;
-use proto::level::Level;
-use proto::outcome::Outcome;
-use proto::reply::Reply;
-use proto::stored_errors::REQUEST_ID_REUSED;
-use proto::tentative::Dot;
+use proto::log::tentative::Dot;
+use proto::request::error::ErrorKind;
+use proto::request::level::Level;
+use proto::request::outcome::Outcome;
+use proto::values::reply::Reply;
+use proto::values::stored_errors::REQUEST_ID_REUSED;
 
 const DEADLINE_MS: u64 = 500;
 

@@ -26,11 +26,11 @@ use crate::world::random::Random;
 use crate::world::schedule::{Instant, SECOND};
 use bytes::Bytes;
 use checker::{Commitment, Dot, OpName, Record, Status};
-use proto::command::Command;
-use proto::level::Level;
 use proto::ops::{ListWrite, Write};
-use proto::outcome::{Achieved, Certificate, State};
-use proto::reply::Reply;
+use proto::request::command::Command;
+use proto::request::level::Level;
+use proto::request::outcome::{Achieved, Certificate, State};
+use proto::values::reply::Reply;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use ttl::{TtlCheck, TtlKeys};
 
@@ -564,7 +564,7 @@ fn record_dots(record: &mut Record, achieved: &Achieved, is_repeated: bool) -> R
 }
 
 /// Converts a dot to its form in histories.
-pub fn in_history(dot: proto::tentative::Dot) -> Dot {
+pub fn in_history(dot: proto::log::tentative::Dot) -> Dot {
     Dot { origin: dot.origin.to_string(), number: dot.number }
 }
 

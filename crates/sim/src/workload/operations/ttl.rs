@@ -9,8 +9,8 @@
 use super::{Chooser, ClientRequest, unchecked};
 use crate::world::random::Random;
 use crate::world::schedule::{Instant, MILLISECOND, SECOND};
-use proto::level::Level;
-use proto::reply::Reply;
+use proto::request::level::Level;
+use proto::values::reply::Reply;
 
 /// How many of the newest keys are read.
 const READ_KEYS: usize = 12;

@@ -10,8 +10,8 @@ use super::requests::{Checked, Draw, for_each, require};
 use crate::clients::call::Call;
 use crate::world::random::Random;
 use metadata::state::Change;
-use proto::eviction::{POLICIES, POLICY, PREFIXES};
-use proto::reply::Reply;
+use proto::peer::eviction::{POLICIES, POLICY, PREFIXES};
+use proto::values::reply::Reply;
 
 const INVARIANT: &str = "eviction only removes keys, and never within a transaction";
 const NUMBER: &str = "cache:{a}number";

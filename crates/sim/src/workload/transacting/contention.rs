@@ -15,9 +15,9 @@ use crate::world::cores::MAX_DELAY_US;
 use crate::world::random::Random;
 use crate::world::schedule::{Instant, MILLISECOND};
 use crate::world::{Event, World};
-use proto::error::ErrorKind;
 use proto::limits::{MAX_CLOCK_OFFSET_MS, MAX_DEADLINE_MS};
-use proto::outcome::Outcome;
+use proto::request::error::ErrorKind;
+use proto::request::outcome::Outcome;
 
 /// The clients that send cross-shard writes.
 const WRITERS: usize = 3;

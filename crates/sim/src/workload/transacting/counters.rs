@@ -11,7 +11,7 @@ use super::requests::{Checked, Draw, Received, for_each, number, require, the_sa
 use super::{Ledger, State};
 use crate::clients::call::Call;
 use bytes::Bytes;
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use std::collections::BTreeSet;
 
 const INVARIANT: &str = "transactions are atomic and applied once";

@@ -7,7 +7,7 @@
 
 use super::requests::{Checked, Draw, for_each, number, require, the_same};
 use crate::clients::call::Call;
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 
 const INVARIANT: &str = "keys expire at one point in time in all shards";
 const LEASES: [&str; 2] = ["{a}lease", "{b}lease"];

@@ -9,7 +9,7 @@ use super::State;
 use super::requests::{Checked, Draw, for_each, number, require, the_same};
 use crate::clients::call::Call;
 use crate::workload::lua::script;
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use std::collections::BTreeSet;
 
 const INVARIANT: &str = "commands on several keys are atomic";

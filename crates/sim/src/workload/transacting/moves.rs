@@ -10,7 +10,7 @@ use super::State;
 use super::requests::{Checked, Draw, Received, number, require};
 use crate::clients::call::Call;
 use bytes::Bytes;
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use std::collections::BTreeMap;
 
 const MOVES: &str = "data that moves between shards is in one place";

@@ -7,7 +7,7 @@
 use super::requests::{Checked, Draw, Received, require};
 use crate::clients::call::Call;
 use proto::hlc::Timestamp;
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use std::collections::BTreeMap;
 
 const INVARIANT: &str = "pipelined writes keep their order across shards";

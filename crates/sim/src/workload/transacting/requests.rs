@@ -7,10 +7,10 @@ use crate::runner::verdict::Failure;
 use crate::workload::lua::script;
 use crate::world::random::Random;
 use proto::commands::number::parse_i64;
-use proto::error::ErrorKind;
 use proto::hlc::Timestamp;
-use proto::outcome::Outcome;
-use proto::reply::Reply;
+use proto::request::error::ErrorKind;
+use proto::request::outcome::Outcome;
+use proto::values::reply::Reply;
 use std::fmt;
 
 /// What a scenario needs to draw a client's requests.

@@ -10,7 +10,7 @@ use crate::clients::call::Call;
 use crate::clients::replies::elements;
 use bytes::Bytes;
 use proto::hlc::Timestamp;
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use std::collections::BTreeMap;
 
 const INVARIANT: &str = "a reply shows only stored versions";

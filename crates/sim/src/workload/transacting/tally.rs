@@ -9,7 +9,7 @@ use super::{Ledger, State};
 use crate::clients::call::Call;
 use crate::workload::lua::{script, work};
 use group::limits::MAX_UNCONFIRMED_UNITS;
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use sequencer::limits::MAX_BATCH_SCRIPT_UNITS;
 
 const INVARIANT: &str = "a transaction loses no concurrent write";

@@ -5,7 +5,7 @@ use crate::state::item_encoding::put_piece;
 use crate::state::slot::position_of;
 use crate::state::{Blob, Iter, Pair, Piece, Sequence, weight};
 use bytes::{BufMut, BytesMut};
-use proto::score::Score;
+use proto::values::score::Score;
 use xxhash_rust::xxh3::xxh3_128;
 
 /// An element that is a name with a value. The value of a set's member is empty.

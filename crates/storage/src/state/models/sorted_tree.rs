@@ -2,7 +2,7 @@
 
 use super::elements::{Element, Elements, Scored};
 use crate::state::{Blob, Sequence};
-use proto::score::Score;
+use proto::values::score::Score;
 use std::ops::Range;
 
 /// A member in the order of scores.

@@ -19,7 +19,7 @@ use proto::hlc::Timestamp;
 use proto::ids::Slot;
 use proto::limits::SLOT_COUNT;
 use proto::ops::{Delivered, NewId, Step, StreamWrite, Write};
-use proto::versions::Versions;
+use proto::peer::versions::Versions;
 use quartet_client::{Bytes, Reply};
 use std::collections::{BTreeMap, BTreeSet};
 use storage::state::{Collection, Group, ShardState, Stream};

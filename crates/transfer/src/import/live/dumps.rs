@@ -8,7 +8,7 @@ use crate::import::collector::KeyInfo;
 use crate::import::item::ImportItem;
 use crate::import::rdb;
 use crate::parts::{Content, words};
-use proto::json::Number;
+use proto::values::json::Number;
 use quartet_client::{Bytes, Reply};
 
 /// Redis prints a float of 16 bits with an error below this fraction of its value, or else below

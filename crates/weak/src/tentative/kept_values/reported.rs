@@ -8,7 +8,7 @@
 use super::{Keeper, Kept, KeptValues, has_found};
 use crate::limits::MAX_SUMMARY_QUERY_BYTES;
 use bytes::Bytes;
-use proto::lifetime::{ValueSummary, ValuesReport};
+use proto::log::lifetime::{ValueSummary, ValuesReport};
 use proto::ops::single_key;
 use std::collections::BTreeSet;
 use storage::state::Item;

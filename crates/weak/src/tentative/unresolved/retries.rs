@@ -8,8 +8,8 @@
 //! not, so the writes of all origins are tracked. That also shows whether a different write has
 //! used a request ID.
 
-use proto::log_entry::ClientRequestId;
-use proto::tentative::{Dot, Operation, Origin};
+use proto::log::entry::ClientRequestId;
+use proto::log::tentative::{Dot, Operation, Origin};
 use std::collections::BTreeSet;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 

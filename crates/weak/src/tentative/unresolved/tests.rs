@@ -3,7 +3,7 @@
 use super::*;
 use bytes::Bytes;
 use proto::ids::NodeId;
-use proto::lifetime::{Details, Found};
+use proto::log::lifetime::{Details, Found};
 use proto::ops::{ExpireCondition, KeyWrite, StringWrite};
 
 fn origin(node: u64) -> Origin {

@@ -4,9 +4,9 @@ use crate::levels::stable_cut::Cut;
 use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::ids::GroupId;
-use proto::lifetime::Details;
 use proto::limits::MAX_SHARDS;
-use proto::tentative::{Dot, Dots, Operation};
+use proto::log::lifetime::Details;
+use proto::log::tentative::{Dot, Dots, Operation};
 use serde::{Deserialize, Serialize};
 
 /// The group ID of the journal in the log. No shard has this ID.
@@ -66,7 +66,7 @@ impl JournalEntry {
             Timestamp,
             Dots,
             u8,
-            Option<proto::log_entry::ClientRequestId>,
+            Option<proto::log::entry::ClientRequestId>,
         );
         let (_, rest) = postcard::take_from_bytes::<Head>(data).ok()?;
         let ((lifetime, found, removes, is_repeat, later_writes, reply, copy), write) =

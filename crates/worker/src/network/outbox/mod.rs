@@ -25,11 +25,11 @@ use crate::siblings::Layout;
 use crate::siblings::messages::WorkerMessage;
 use crate::time::deadline::Excused;
 use maps::SmallMap;
-use proto::frame::{Frame, FrameBuilder, FrameCores};
 use proto::ids::{CoordinatorId, CoreId, GroupId, NodeId, ReplicaId};
+use proto::peer::frame::{Frame, FrameBuilder, FrameCores};
+use proto::peer::versions::Versions;
 use proto::peer::{ConsensusEntry, ConsensusMessage, Message};
 use proto::time::{Mono, Now};
-use proto::versions::Versions;
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 

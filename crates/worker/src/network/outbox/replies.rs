@@ -3,15 +3,15 @@
 use super::{Outbox, weight_bytes};
 use crate::limits::MAX_FORWARDED_REPLY_BYTES;
 use crate::network::parcels::Offered;
-use proto::error::Failure;
 use proto::ids::{CoordinatorId, Incarnation, NodeId};
-use proto::outcome::Outcome;
+use proto::log::two_phase::TwoPhaseStep;
+use proto::log::upload::Chunking;
+use proto::peer::sequencer::HOME;
 use proto::peer::{Message, ParcelId, ParcelStep};
-use proto::reply::Reply;
-use proto::sequencer::HOME;
+use proto::request::error::Failure;
+use proto::request::outcome::Outcome;
 use proto::time::Mono;
-use proto::two_phase::TwoPhaseStep;
-use proto::upload::Chunking;
+use proto::values::reply::Reply;
 
 impl Outbox {
     /// Sets which replies become parcels, in this incarnation of the node.

@@ -1,11 +1,11 @@
 //! The sizes of messages, estimated without encoding them.
 
-use proto::changed_keys::ChangedKeysStep;
-use proto::lifetime::ValueSummary;
-use proto::outcome::Outcome;
+use proto::log::lifetime::ValueSummary;
+use proto::log::two_phase::TwoPhaseStep;
+use proto::peer::changed_keys::ChangedKeysStep;
+use proto::peer::subscribers::{SubscribersStep, ToSubscribers};
 use proto::peer::{MemoryReport, Message, ParcelStep, SnapshotStep};
-use proto::subscribers::{SubscribersStep, ToSubscribers};
-use proto::two_phase::TwoPhaseStep;
+use proto::request::outcome::Outcome;
 
 /// About how many bytes a message takes in a frame. Exact only for messages that can be large.
 pub(crate) fn weight_bytes(message: &Message) -> usize {

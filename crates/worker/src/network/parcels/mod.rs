@@ -15,10 +15,10 @@ pub use arriving::{Arriving, Chunk};
 pub(crate) use offered::Offered;
 
 use proto::ids::Incarnation;
-use proto::outcome::Outcome;
+use proto::peer::sequencer::{BatchMessage, SEQUENCER_CHANNEL};
 use proto::peer::{Awaited, Message};
-use proto::reply::Reply;
-use proto::sequencer::{BatchMessage, SEQUENCER_CHANNEL};
+use proto::request::outcome::Outcome;
+use proto::values::reply::Reply;
 use std::time::Duration;
 
 /// Either side forgets a parcel after the other has been silent for this long.

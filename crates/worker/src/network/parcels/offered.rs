@@ -10,13 +10,13 @@ use super::{SILENCE, replies_in, reply_in};
 use crate::limits::{MAX_PARCEL_BYTES, MAX_PARCELS};
 use crate::network::outbox::weight_bytes;
 use bytes::Bytes;
-use proto::error::{ErrorKind, Failure};
 use proto::ids::{CoordinatorId, Incarnation};
-use proto::outcome::Outcome;
+use proto::log::upload::Chunking;
 use proto::peer::{Awaited, Message, ParcelId, ParcelStep};
-use proto::reply::Reply;
+use proto::request::error::{ErrorKind, Failure};
+use proto::request::outcome::Outcome;
 use proto::time::Mono;
-use proto::upload::Chunking;
+use proto::values::reply::Reply;
 
 /// The parcels of one worker.
 #[derive(Debug, Default)]

@@ -7,7 +7,7 @@
 use super::replies_in;
 use bytes::Bytes;
 use proto::peer::Message;
-use proto::reply::Reply;
+use proto::values::reply::Reply;
 use proto::wire::Reader;
 use proto::wire::Wire;
 

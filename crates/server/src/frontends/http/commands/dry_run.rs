@@ -7,8 +7,8 @@ use super::body::Commands;
 use bytes::Bytes;
 use proto::acl::User;
 use proto::commands::resolve;
-use proto::database::Database;
-use proto::reply::Reply;
+use proto::values::database::Database;
+use proto::values::reply::Reply;
 use serde_json::{Value, json};
 
 /// The response, in the shape of a pipeline's.

@@ -5,9 +5,9 @@ use crate::frontends::http::problem::Problem;
 use axum::http::StatusCode;
 use base64::Engine;
 use bytes::BytesMut;
-use proto::reply::Reply;
 use proto::resp::{ReplyDecoder, Version, encode};
-use proto::stored_errors::REQUEST_ID_REUSED;
+use proto::values::reply::Reply;
+use proto::values::stored_errors::REQUEST_ID_REUSED;
 use resp::Replies;
 
 const NOT_TEXT: &str = "ERR the reply is not UTF-8; send the header Upstash-Encoding: base64";
