@@ -88,7 +88,7 @@ pub(crate) struct WeakWrite {
 struct Entry {
     asked: WeakWrite,
     /// The node that was sent the write and has not rejected it.
-    holder: Option<NodeId>,
+    recipient: Option<NodeId>,
     /// The node that rejected it last.
     rejected_by: Option<NodeId>,
     /// Whether a replica has reported that it cannot catch up with the session in time.
@@ -161,7 +161,7 @@ impl PendingWeakWrites {
     pub(crate) fn ask(&mut self, asked: WeakWrite) -> u64 {
         self.insert(Entry {
             asked,
-            holder: None,
+            recipient: None,
             rejected_by: None,
             is_behind: false,
             has_timed_out: false,
@@ -247,7 +247,7 @@ impl PendingWeakWrites {
                 waiting.insert(place);
                 continue;
             };
-            entry.holder = Some(target);
+            entry.recipient = Some(target);
             let left = until - now;
             let deadline_ms =
                 u64::try_from((left - DEADLINE_MARGIN.min(left / 4)).as_millis()).unwrap_or(u64::MAX);
@@ -324,19 +324,19 @@ impl PendingWeakWrites {
         routing: &Routing,
         outbox: &Outbox,
     ) -> Option<PartId> {
-        let entry = self.entries.get_mut(&id).filter(|entry| entry.holder == Some(from))?;
+        let entry = self.entries.get_mut(&id).filter(|entry| entry.recipient == Some(from))?;
         entry.is_behind = true;
         entry.rejections.add(from, entry.asked.group, routing, outbox).then(|| {
-            entry.holder = None;
+            entry.recipient = None;
             entry.asked.part
         })
     }
 
     /// Removes the entry with this number, if `from` has the write.
     fn take_of(&mut self, from: NodeId, id: u64) -> Option<Entry> {
-        self.entries.get(&id).filter(|entry| entry.holder == Some(from))?;
+        self.entries.get(&id).filter(|entry| entry.recipient == Some(from))?;
         let mut entry = self.entries.remove(&id)?;
-        entry.holder = None;
+        entry.recipient = None;
         entry.rejected_by = Some(from);
         Some(entry)
     }
@@ -359,7 +359,7 @@ impl PendingWeakWrites {
 
     /// Whether no node has the write.
     pub(crate) fn can_withdraw(&self, id: u64) -> bool {
-        self.entries.get(&id).is_some_and(|entry| entry.holder.is_none())
+        self.entries.get(&id).is_some_and(|entry| entry.recipient.is_none())
     }
 
     /// Withdraws a write that no node has.
@@ -375,8 +375,8 @@ impl PendingWeakWrites {
     pub(crate) fn expire(&mut self, id: u64) -> Failure {
         self.unsent.remove(&id);
         match self.entries.remove(&id) {
-            Some(entry) if entry.holder.is_none() && entry.is_behind => behind(),
-            Some(entry) if entry.holder.is_none() => no_replica(),
+            Some(entry) if entry.recipient.is_none() && entry.is_behind => behind(),
+            Some(entry) if entry.recipient.is_none() => no_replica(),
             _ => no_reply_from_replica(),
         }
     }
@@ -415,10 +415,10 @@ impl PendingWeakWrites {
         for (id, entry) in &self.entries {
             assert!(*id <= self.newest, "a weak write's number is reused");
             assert!(
-                entry.holder.is_none() == self.unsent.contains(id),
+                entry.recipient.is_none() == self.unsent.contains(id),
                 "a weak write is sent twice or never"
             );
-            unsent += usize::from(entry.holder.is_none());
+            unsent += usize::from(entry.recipient.is_none());
         }
         assert_eq!(self.unsent.len(), unsent, "a weak write that has ended is still queued");
         self.entries.len()
@@ -523,7 +523,7 @@ mod tests {
             &mut own,
         );
         assert!(own.next_loopback().is_some(), "the local replica is tried first");
-        assert_eq!(tentative.rejected(NodeId(2), id, Mono(2)), None, "only the holder can reject it");
+        assert_eq!(tentative.rejected(NodeId(2), id, Mono(2)), None, "only its recipient can reject it");
         let (_, _, again) = tentative.rejected(NodeId(1), id, Mono(2)).expect("the write is pending");
         assert!(again != id && tentative.can_withdraw(again));
         assert_eq!(tentative.rejected(NodeId(1), id, Mono(2)), None, "a duplicate rejection");
@@ -544,7 +544,7 @@ mod tests {
             &routing,
             &mut own,
         );
-        assert_eq!(tentative.entries[&again].holder, Some(NodeId(2)));
+        assert_eq!(tentative.entries[&again].recipient, Some(NodeId(2)));
         assert!(tentative.answered(id).is_none());
         assert!(tentative.answered(again).is_some());
     }

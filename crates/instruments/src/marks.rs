@@ -195,7 +195,7 @@ marks! {
     ValueRestored: "a write restores an expired value from a copy",
     CopyNotUsable: "a write goes ahead without the copy that it asked for",
     EntryLacksCopy: "the log refuses a write whose entry lacks a copy",
-    ValueKept: "a holder keeps a value that unresolved writes continue",
+    ValueKept: "a custodian keeps a value that unresolved writes continue",
     StrongAwaitsWeak: "a strong request waits for a weak write of its node",
     StrongPassesWeak: "a strong request stops waiting for a weak write of its node",
     SessionForgetsDots: "a session without causal requests stops waiting for its dots",

@@ -28,7 +28,7 @@ use worker::io::Input;
 /// Enough rounds until every tentative write is resolved and every node has the watermarks.
 const SETTLING_ROUNDS: usize = 1_500;
 /// The node that holds the hints, the last of five.
-const HOLDER: usize = 4;
+const CUSTODIAN: usize = 4;
 
 fn rounds(cluster: &mut Cluster, count: usize) {
     for _ in 0..count {
@@ -37,8 +37,8 @@ fn rounds(cluster: &mut Cluster, count: usize) {
 }
 
 fn link(cluster: &mut Cluster, is_up: bool) {
-    for other in 0..HOLDER {
-        for (at, node) in [(other, NodeId(HOLDER as u64 + 1)), (HOLDER, NodeId(other as u64 + 1))] {
+    for other in 0..CUSTODIAN {
+        for (at, node) in [(other, NodeId(CUSTODIAN as u64 + 1)), (CUSTODIAN, NodeId(other as u64 + 1))] {
             let input = if is_up { Input::LinkUp { node } } else { Input::LinkDown { node } };
             cluster.inputs.push_back((at, input));
         }
@@ -46,7 +46,7 @@ fn link(cluster: &mut Cluster, is_up: bool) {
 }
 
 fn cut_off(cluster: &mut Cluster) {
-    cluster.cut = Some(HOLDER);
+    cluster.cut = Some(CUSTODIAN);
     link(cluster, false);
     rounds(cluster, 300);
 }
@@ -71,12 +71,12 @@ fn split() -> Cluster {
     cluster
 }
 
-/// The first key of this name whose shard the holder replicates (`is_here`), or does not.
+/// The first key of this name whose shard the custodian replicates (`is_here`), or does not.
 fn key(cluster: &Cluster, name: &str, is_here: bool) -> String {
     let routing = cluster.cores[0].as_ref().expect("the node is running").routing();
     let replicates = |key: &String| {
         let group = routing.shard_of(slot_of(key.as_bytes())).group();
-        routing.replicas(group).contains(&NodeId(HOLDER as u64 + 1))
+        routing.replicas(group).contains(&NodeId(CUSTODIAN as u64 + 1))
     };
     (0..1_000)
         .map(|number| format!("{name}{number}"))
@@ -89,13 +89,13 @@ fn elsewhere(cluster: &Cluster, name: &str) -> String {
 }
 
 fn hints(cluster: &Cluster) -> usize {
-    cluster.cores[HOLDER].as_ref().expect("the node is running").held_hints()
+    cluster.cores[CUSTODIAN].as_ref().expect("the node is running").held_hints()
 }
 
-/// Sends a write to the holder, and checks that it became a hint.
+/// Sends a write to the custodian, and checks that it became a hint.
 #[track_caller]
 fn hint(cluster: &mut Cluster, line: &str) -> Reply {
-    let reply = cluster.call(HOLDER, line);
+    let reply = cluster.call(CUSTODIAN, line);
     let dot = cluster.achieved.dot.expect("it has a dot");
     assert!(dot.origin.is_hints(), "{line}: {dot}");
     assert_eq!(cluster.achieved.state, State::Tentative);
@@ -134,25 +134,25 @@ fn a_node_that_reaches_no_replica_stores_hints_that_resolve_after_healing() {
 }
 
 #[test]
-fn a_hint_survives_the_crash_of_its_holder_and_its_number_is_not_used_again() {
+fn a_hint_survives_the_crash_of_its_custodian_and_its_number_is_not_used_again() {
     let mut cluster = split();
     let count = elsewhere(&cluster, "n");
     for number in 1..=5 {
         assert_eq!(hint(&mut cluster, &format!("INCR@eventual {count}")), Reply::Int(number));
     }
     for _ in 0..2 {
-        cluster.kill(HOLDER);
+        cluster.kill(CUSTODIAN);
         rounds(&mut cluster, 50);
-        cluster.start(HOLDER);
+        cluster.start(CUSTODIAN);
         cut_off(&mut cluster);
         assert_eq!(hints(&cluster), 5);
     }
     heal(&mut cluster);
     all_read(&mut cluster, &count, &text("5"));
     // All hints are resolved and gone. A new one must not look like one of them.
-    cluster.kill(HOLDER);
+    cluster.kill(CUSTODIAN);
     rounds(&mut cluster, 50);
-    cluster.start(HOLDER);
+    cluster.start(CUSTODIAN);
     cut_off(&mut cluster);
     assert_eq!(hints(&cluster), 0);
     hint(&mut cluster, &format!("INCR@eventual {count}"));
@@ -192,7 +192,7 @@ fn a_hint_that_is_resent_counts_once() {
         if round % 50 == 0 {
             for copy in &copies {
                 let to = Frame::decode(copy).expect("seen above").destination.0 as usize - 1;
-                let from = NodeId(HOLDER as u64 + 1);
+                let from = NodeId(CUSTODIAN as u64 + 1);
                 cluster.inputs.push_back((to, Input::Frame { from, bytes: copy.clone() }));
             }
         }
@@ -213,9 +213,9 @@ fn a_hint_reaches_the_leader_through_another_replica() {
     let (_, leader) = routing.group_leader(group).expect("it has one");
     let follower = *routing.replicas(group).iter().find(|node| **node != leader).expect("one of three");
     cluster.cut = None;
-    // The holder has a single link, to a follower.
-    cluster.inputs.push_back((HOLDER, Input::LinkUp { node: follower }));
-    cluster.inputs.push_back((follower.0 as usize - 1, Input::LinkUp { node: NodeId(HOLDER as u64 + 1) }));
+    // The custodian has a single link, to a follower.
+    cluster.inputs.push_back((CUSTODIAN, Input::LinkUp { node: follower }));
+    cluster.inputs.push_back((follower.0 as usize - 1, Input::LinkUp { node: NodeId(CUSTODIAN as u64 + 1) }));
     rounds(&mut cluster, SETTLING_ROUNDS);
     settled(&cluster);
     assert_eq!(cluster.call(0, &format!("GET {name}")), text("v"));
@@ -279,7 +279,7 @@ fn a_hint_does_not_bring_a_deleted_key_back() {
     hint(&mut cluster, &format!("SET@eventual {weak} back"));
     assert_eq!(cluster.call(0, &format!("DEL {strong}")), Reply::Int(1));
     assert_eq!(cluster.call(0, &format!("DEL@causal {weak}")), Reply::Int(1));
-    // The holder's promise keeps the tombstones.
+    // The custodian's promise keeps the tombstones.
     rounds(&mut cluster, 2 * SETTLING_ROUNDS);
     heal(&mut cluster);
     for (name, rival) in [(&strong, "a strong write at"), (&weak, "the newer operation")] {
@@ -293,15 +293,15 @@ fn a_hint_does_not_bring_a_deleted_key_back() {
 fn only_eventual_writes_with_acks_1_become_hints() {
     let mut cluster = split();
     let name = elsewhere(&cluster, "k");
-    assert_eq!(cluster.fails(HOLDER, &format!("SET@causal {name} v")), ErrorKind::NoQuorum);
+    assert_eq!(cluster.fails(CUSTODIAN, &format!("SET@causal {name} v")), ErrorKind::NoQuorum);
     let two = format!("WITH {name} eventual ACKS 2 DEADLINE 500 DO SET {name} v");
-    assert_eq!(cluster.fails(HOLDER, &two), ErrorKind::NoQuorum);
-    assert_eq!(cluster.fails(HOLDER, &format!("GET@eventual {name}")), ErrorKind::Behind);
-    assert_eq!(cluster.fails(HOLDER, &format!("SET@eventual {name} v NX")), ErrorKind::Level);
+    assert_eq!(cluster.fails(CUSTODIAN, &two), ErrorKind::NoQuorum);
+    assert_eq!(cluster.fails(CUSTODIAN, &format!("GET@eventual {name}")), ErrorKind::Behind);
+    assert_eq!(cluster.fails(CUSTODIAN, &format!("SET@eventual {name} v NX")), ErrorKind::Level);
     assert_eq!(hints(&cluster), 0);
-    // The holder's own replica accepts writes for its shard.
+    // The custodian's own replica accepts writes for its shard.
     let own = key(&cluster, "k", true);
-    assert_eq!(cluster.call(HOLDER, &format!("SET@eventual {own} v")), Reply::OK);
+    assert_eq!(cluster.call(CUSTODIAN, &format!("SET@eventual {own} v")), Reply::OK);
     assert!(!cluster.achieved.dot.expect("it has a dot").origin.is_hints());
     // A hint is the end of a ladder.
     hint(&mut cluster, &format!("WITH {name} linearizable;50ms,causal;50ms,eventual DO SET {name} v"));
@@ -316,11 +316,11 @@ fn links_that_come_back_at_once_leave_the_write_to_a_replica() {
     cluster.ready();
     let name = elsewhere(&cluster, "k");
     link(&mut cluster, false);
-    let request = cluster.send(HOLDER, &format!("SET@eventual {name} v"));
+    let request = cluster.send(CUSTODIAN, &format!("SET@eventual {name} v"));
     rounds(&mut cluster, 100);
-    assert!(!cluster.answers.contains_key(&(HOLDER, request)), "it waits for its links");
+    assert!(!cluster.answers.contains_key(&(CUSTODIAN, request)), "it waits for its links");
     link(&mut cluster, true);
-    cluster.until("it is taken", |cluster| cluster.answers.contains_key(&(HOLDER, request)));
+    cluster.until("it is taken", |cluster| cluster.answers.contains_key(&(CUSTODIAN, request)));
     assert!(!cluster.achieved.dot.expect("it has a dot").origin.is_hints());
 }
 
@@ -330,12 +330,12 @@ fn a_write_that_a_replica_may_have_accepted_does_not_become_a_hint() {
     cluster.ready();
     let count = elsewhere(&cluster, "n");
     // Messages are lost, and no node notices before it sends one.
-    cluster.cut = Some(HOLDER);
-    let request = cluster.send(HOLDER, &format!("INCR@eventual {count}"));
+    cluster.cut = Some(CUSTODIAN);
+    let request = cluster.send(CUSTODIAN, &format!("INCR@eventual {count}"));
     rounds(&mut cluster, 20);
     link(&mut cluster, false);
-    cluster.until("it is answered", |cluster| cluster.answers.contains_key(&(HOLDER, request)));
-    let outcome = cluster.answers.remove(&(HOLDER, request)).expect("checked above");
+    cluster.until("it is answered", |cluster| cluster.answers.contains_key(&(CUSTODIAN, request)));
+    let outcome = cluster.answers.remove(&(CUSTODIAN, request)).expect("checked above");
     assert!(
         matches!(outcome, proto::request::outcome::Outcome::Failed(failure) if failure.kind == ErrorKind::Unknown)
     );
@@ -349,13 +349,17 @@ fn hints_count_toward_the_memory_limit() {
     cut_off(&mut cluster);
     let name = elsewhere(&cluster, "k");
     let line = format!("SET@eventual {name} {}", "v".repeat(100_000));
-    let outcomes: Vec<_> = (0..11).map(|_| cluster.outcome(HOLDER, &line)).collect();
+    let outcomes: Vec<_> = (0..11).map(|_| cluster.outcome(CUSTODIAN, &line)).collect();
     let Some(proto::request::outcome::Outcome::Failed(refused)) = outcomes.last() else {
         panic!("no hint is rejected")
     };
     assert_eq!((refused.kind, hints(&cluster)), (ErrorKind::OutOfMemory, 10));
     heal(&mut cluster);
-    assert_eq!(cluster.call(HOLDER, &format!("DEL@eventual {name}")), Reply::Int(1), "there is room again");
+    assert_eq!(
+        cluster.call(CUSTODIAN, &format!("DEL@eventual {name}")),
+        Reply::Int(1),
+        "there is room again"
+    );
 }
 
 /// One shard's state machine, entry by entry. Every entry commits one after the one before.
@@ -596,7 +600,7 @@ fn a_hint_does_not_undo_a_strong_deletion_that_found_nothing() {
 }
 
 #[test]
-fn a_hint_removes_only_the_members_that_its_holder_added() {
+fn a_hint_removes_only_the_members_that_its_custodian_added() {
     let mut shard = Shard::new();
     shard.weak(1, 10, "SADD s theirs");
     shard.hint(20, "SADD s mine");

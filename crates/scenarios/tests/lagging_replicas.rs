@@ -108,7 +108,7 @@ fn causal_requests_do_without_a_write_whose_dependency_has_not_arrived() {
 }
 
 #[test]
-fn a_holder_whose_log_lags_leaves_an_arriving_backlog_to_its_origin() {
+fn a_custodian_whose_log_lags_leaves_an_arriving_backlog_to_its_origin() {
     const ORIGIN: usize = 2;
     let mut cluster = Cluster::new(3, 1).upgraded();
     cluster.pass(1_000);
@@ -118,13 +118,13 @@ fn a_holder_whose_log_lags_leaves_an_arriving_backlog_to_its_origin() {
     }
     cluster.pass(3_000);
     let leader = leader_of(&cluster, "k");
-    let holder = NodeId(2 - leader as u64);
+    let custodian = NodeId(2 - leader as u64);
     cluster.lost = Some(Box::new(move |message| {
-        is_append(message) && matches!(message, Message::Consensus { to, .. } if to.node() == holder)
+        is_append(message) && matches!(message, Message::Consensus { to, .. } if to.node() == custodian)
     }));
     cluster.tampers = Some(Box::new(|to, message| {
         if let Message::ReplicateTentative { origin, operations, covered, .. } = message {
-            assert_ne!((origin.node, to), (NodeId(3), ORIGIN), "a holder probes the other replicas");
+            assert_ne!((origin.node, to), (NodeId(3), ORIGIN), "a custodian probes the other replicas");
             // The backlog arrives one write at a time.
             operations.truncate(1);
             *covered = operations.first().map_or(*covered, |write| write.dot.number);

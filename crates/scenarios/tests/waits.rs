@@ -155,34 +155,34 @@ fn a_resumed_session_counts_no_replicas_until_it_is_resolved() {
 /// count where they have been resolved.
 #[test]
 fn a_hint_is_on_no_other_node_before_it_is_resolved() {
-    const HOLDER: usize = 4;
+    const CUSTODIAN: usize = 4;
     let mut cluster = ready(5, 6);
     let link = |cluster: &mut Cluster, is_up: bool| {
-        for other in 0..HOLDER {
-            for (at, node) in [(other, NodeId(HOLDER as u64 + 1)), (HOLDER, NodeId(other as u64 + 1))] {
+        for other in 0..CUSTODIAN {
+            for (at, node) in [(other, NodeId(CUSTODIAN as u64 + 1)), (CUSTODIAN, NodeId(other as u64 + 1))] {
                 let input = if is_up { Input::LinkUp { node } } else { Input::LinkDown { node } };
                 cluster.inputs.push_back((at, input));
             }
         }
     };
-    cluster.cut = Some(HOLDER);
+    cluster.cut = Some(CUSTODIAN);
     link(&mut cluster, false);
     rounds(&mut cluster, 300);
     let mut hints = 0;
     for key in 0..20 {
-        assert_eq!(cluster.call(HOLDER, &format!("INCR@eventual n{key}")), Reply::Int(1));
+        assert_eq!(cluster.call(CUSTODIAN, &format!("INCR@eventual n{key}")), Reply::Int(1));
         hints += usize::from(cluster.achieved.dot.is_some_and(|dot| dot.origin.is_hints()));
     }
     assert!((1..20).contains(&hints), "{hints} of 20 are hints");
-    assert_eq!(timed(&mut cluster, HOLDER, "WAIT 1 300").0, 0);
+    assert_eq!(timed(&mut cluster, CUSTODIAN, "WAIT 1 300").0, 0);
     // The replicas can be asked again, and have no hint yet.
     cluster.lost = Some(Box::new(|message| matches!(message, Message::HandOffHints { .. })));
     cluster.cut = None;
     link(&mut cluster, true);
     rounds(&mut cluster, 1_000);
-    assert_eq!(timed(&mut cluster, HOLDER, "WAIT 1 300").0, 0);
+    assert_eq!(timed(&mut cluster, CUSTODIAN, "WAIT 1 300").0, 0);
     cluster.lost = None;
-    assert_eq!(timed(&mut cluster, HOLDER, "WAIT 2 9000").0, 2);
+    assert_eq!(timed(&mut cluster, CUSTODIAN, "WAIT 2 9000").0, 2);
 }
 
 #[test]

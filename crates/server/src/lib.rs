@@ -47,7 +47,7 @@ mod setup;
 mod startup;
 mod workers;
 
-pub use disk::lock::{Holder, holder};
+pub use disk::lock::{LockOwner, lock_owner};
 pub use disk::{DataDirDisk, private, rebuild};
 pub use error::ServerError;
 pub use os::cgroup::automatic_memory_limit_bytes;

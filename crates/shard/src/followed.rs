@@ -1,7 +1,7 @@
-//! What the holder of a shard's unresolved writes must learn about applied entries: the values that
-//! expire, which a write may still need, and the writes that outdate a cached overlay.
+//! What the custodian of a shard's unresolved writes must learn about applied entries: the values
+//! that expire, which a write may still need, and the writes that outdate a cached overlay.
 //!
-//! This is not replicated state. Nothing is recorded unless the holder asks for it.
+//! This is not replicated state. Nothing is recorded unless the custodian asks for it.
 
 use crate::arbitration::KeptValue;
 use crate::entries::{changed_by, empties};
@@ -12,7 +12,7 @@ use proto::log::entry::{EntryAction, LogEntry};
 use proto::log::tentative::{Dot, Operation};
 use proto::ops::{Write, single_key};
 
-/// What the holder wants to learn.
+/// What the custodian wants to learn.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Interest {
     /// The values that expire, and the writes that turn out to be duplicates.
@@ -32,7 +32,7 @@ pub enum KeyChange {
     Other,
 }
 
-/// The record since the holder last took it.
+/// The record since the custodian last took it.
 #[derive(Debug, Default)]
 pub struct Followed {
     interest: Interest,

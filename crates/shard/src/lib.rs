@@ -197,7 +197,7 @@ pub struct ShardMachine {
     written_at: Timestamp,
     /// The tally since the last [`StateMachine::take_tally`]. Not replicated.
     tally: Tally,
-    /// What the holder of its unresolved writes must learn. Not replicated.
+    /// What the custodian of its unresolved writes must learn. Not replicated.
     followed: Followed,
     /// The earlier versions of its keys, while stable reads are on. Not replicated.
     earlier_versions: Option<Box<earlier_versions::EarlierVersions>>,

@@ -4,7 +4,7 @@
 /// value is not restored, and its origin records it as a conflict.
 pub(crate) const MAX_COPY_BYTES: usize = 32 * 1024 * 1024;
 /// The value that an origin sends unasked, as a spare copy. A larger one is restored only if a
-/// holder replies to the leader.
+/// custodian replies to the leader.
 pub const MAX_SPARE_COPY_BYTES: usize = 16 * 1024;
 /// What the encoding of a spare copy may add to its key and value: the header, and the framing of a
 /// string's chunks.

@@ -24,7 +24,7 @@ pub(super) fn wait_until_free(node: &NodePlan) -> Result<(), DevError> {
     let started = Instant::now();
     loop {
         let used = used_port(node);
-        match server::holder(&node.data) {
+        match server::lock_owner(&node.data) {
             None if used.is_none() => return Ok(()),
             None if started.elapsed() >= GRACE_PERIOD || !node.data.exists() => {
                 let (port, error) = used.expect("a port is in use");
@@ -33,11 +33,11 @@ pub(super) fn wait_until_free(node: &NodePlan) -> Result<(), DevError> {
                     node.id
                 )));
             }
-            Some(holder)
+            Some(owner)
                 if started.elapsed() >= STOP_TIMEOUT
                     || (started.elapsed() >= GRACE_PERIOD && responds(node)) =>
             {
-                return Err(DevError(already_running(node, holder.process)));
+                return Err(DevError(already_running(node, owner.process)));
             }
             _ => std::thread::sleep(POLL_INTERVAL),
         }
@@ -59,7 +59,7 @@ pub(super) fn is_port_free(node: &NodePlan, port: u16) -> bool {
 
 /// The process ID of a node that was started manually, with the command that `dev` prints.
 pub(super) fn manual_process(node: &NodePlan) -> Option<u32> {
-    let process = server::holder(&node.data)?.process?;
+    let process = server::lock_owner(&node.data)?.process?;
     (parent_dev(process) == Some(None)).then_some(process)
 }
 

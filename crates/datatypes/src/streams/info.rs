@@ -182,8 +182,8 @@ pub(super) fn summary(group: &Group) -> Result<Reply, Reply> {
     let (Some(first), Some(last)) = (given.get(0), given.get(given.len().saturating_sub(1))) else {
         return Ok(Reply::Array(vec![Reply::Int(0), Reply::Nil, Reply::Nil, Reply::NilArray]));
     };
-    let holders = group.consumers().filter(|(_, consumer)| !consumer.pending_ids().is_empty());
-    let rows = holders.map(|(own, consumer)| {
+    let owners = group.consumers().filter(|(_, consumer)| !consumer.pending_ids().is_empty());
+    let rows = owners.map(|(own, consumer)| {
         Reply::Array(vec![name(own), Reply::bulk(consumer.pending_ids().len().to_string())])
     });
     let rows = Reply::Array(bounded(rows)?);

@@ -2,8 +2,8 @@
 //!
 //! A distant node that returns is left out for a while, so that an unstable region does not pull
 //! the leaders back and forth. Each node times this itself, and never applies it to its own region.
-//! So a leader only ever moves to a region that is listed earlier, or to the best one that its
-//! holder can reach, and nodes with different views cannot pass it around.
+//! So a leader only ever moves to a region that is listed earlier, or to the best one that it
+//! can reach, and nodes with different views cannot pass it around.
 
 use maps::SmallMap;
 use metadata::geography::Geography;

@@ -301,7 +301,8 @@ impl Admitter<'_> {
         self.growing.room_for(self.group, self.shard.state(), writes, self.memory)
     }
 
-    /// A discarded write is proposed again by its holders, and so are the later ones of its origin.
+    /// A discarded write is proposed again by its custodians, and so are the later ones of its
+    /// origin.
     fn admit_tentative(&mut self, operation: &Operation) -> Admission {
         let origin = operation.dot.origin;
         if self.discarded.contains(&origin) {

@@ -185,7 +185,7 @@ impl LeaderState {
         is_next && follows && self.window.has_room() && self.proposal_bytes < MAX_UNCOMMITTED_BYTES_PER_GROUP
     }
 
-    /// Queues a tentative write if it may be next. Otherwise a holder proposes it again.
+    /// Queues a tentative write if it may be next. Otherwise a custodian proposes it again.
     pub fn accept_tentative(&mut self, operation: SharedOperation, marks: &Dots) {
         if !self.takes_tentative(&operation, marks) {
             return reached(Mark::SubmittedOutOfOrder);
@@ -206,8 +206,8 @@ impl LeaderState {
         self.submitted.of(dot.origin) >= dot.number
     }
 
-    /// Forgets which tentative writes were proposed, because one came too early. Holders send them
-    /// again.
+    /// Forgets which tentative writes were proposed, because one came too early. Custodians send
+    /// them again.
     pub(crate) fn forget_submitted(&mut self) {
         self.submitted = Dots::NONE;
     }

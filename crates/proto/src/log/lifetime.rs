@@ -88,10 +88,10 @@ pub struct Found {
     pub expires_at_ms: Option<u64>,
 }
 
-/// A holder's answer to the request for a copy.
+/// A custodian's answer to the request for a copy.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Supplied {
-    /// No holder has the value, or it is too large.
+    /// No custodian has the value, or it is too large.
     Nothing,
     /// The value.
     Value(Box<ValueCopy>),

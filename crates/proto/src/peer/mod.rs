@@ -522,7 +522,7 @@ pub enum Message {
         /// No hint of the sender, held or future, has a request ID that was used up to this time.
         promise: Timestamp,
     },
-    /// A shard's leader asks a holder for the expired values that these writes need.
+    /// A shard's leader asks a custodian for the expired values that these writes need.
     CopiesWanted {
         /// The shard's group.
         group: GroupId,

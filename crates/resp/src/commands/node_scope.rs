@@ -38,10 +38,10 @@ fn share(core: &Core) -> Range<u16> {
     let primaries: BTreeSet<NodeId> =
         core.routing().cluster_slots().iter().map(|range| range.leader.node).collect();
     let map = core.routing().map();
-    let holders = map.shards.iter().flat_map(|shard| shard.replicas.iter().copied());
+    let with_replicas = map.shards.iter().flat_map(|shard| shard.replicas.iter().copied());
     share_among(
         core.node(),
-        &holders.chain(primaries.iter().copied()).collect(),
+        &with_replicas.chain(primaries.iter().copied()).collect(),
         &primaries,
         map.shards.len(),
     )

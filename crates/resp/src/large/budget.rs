@@ -76,7 +76,7 @@ impl Ledger {
             self.queue.remove(&(rank, ticket));
         }
         self.granted_bytes -= entry.granted_bytes;
-        self.overdrawn_by.take_if(|holder| *holder == ticket);
+        self.overdrawn_by.take_if(|owner| *owner == ticket);
         self.grant();
     }
 
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn holders_grow_before_new_requests_and_overdraw_one_at_a_time() {
+    fn reservations_grow_before_new_requests_and_overdraw_one_at_a_time() {
         let budget = RequestBudget::new(Arc::default());
         let [mut first, mut second, new] = [HALF; 3].map(|bytes| budget.reserve(bytes));
         second.grow_to(HALF + 1);

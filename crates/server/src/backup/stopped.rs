@@ -3,7 +3,7 @@
 use super::new_cluster::{self, Options, Restored};
 use super::{Manifest, ShardFile, versions};
 use crate::disk::DataDirDisk;
-use crate::disk::lock::holder;
+use crate::disk::lock::lock_owner;
 use crate::error::ServerError;
 use crate::os::cgroup;
 use metadata::map::ShardPlacement;
@@ -54,7 +54,7 @@ impl DataDirs {
         let entry_bytes = usize::try_from(wal_bytes).unwrap_or(usize::MAX) / self.0.len().max(1);
         for (path, disk) in &mut self.0 {
             let place = path.display();
-            if holder(path).is_some() {
+            if lock_owner(path).is_some() {
                 return Err(ServerError::new(format!(
                     "the node of {place} is running; stop it, or use `quartet backup`"
                 )));

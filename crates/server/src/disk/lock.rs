@@ -1,7 +1,7 @@
 //! The lock that keeps two processes from using one data directory.
 //!
 //! It is an advisory lock (`flock`) on a file named `lock`. The operating system releases it when
-//! the process exits, so a crash needs no cleanup. The file contains the holder's process id, which
+//! the process exits, so a crash needs no cleanup. The file contains the owner's process id, which
 //! is only informational.
 //!
 //! Release 0.4.0 writes through io_uring, and such a write can outlive its process and this lock.
@@ -17,7 +17,7 @@ use std::time::Duration;
 
 /// The name of the file. `DataDirDisk` leaves it out of its listing.
 pub(crate) const LOCK_FILE: &str = "lock";
-/// The number and interval of retries while [`holder`] briefly shares the lock.
+/// The number and interval of retries while [`lock_owner`] briefly shares the lock.
 const TRIES: u32 = 500;
 const RETRY_INTERVAL: Duration = Duration::from_millis(2);
 
@@ -68,8 +68,8 @@ impl DataDirLock {
     }
 }
 
-/// Takes the exclusive lock. Retries while [`holder`] has a shared lock, but fails immediately if a
-/// node has the exclusive one.
+/// Takes the exclusive lock. Retries while [`lock_owner`] has a shared lock, but fails immediately
+/// if a node has the exclusive one.
 fn lock(file: &File) -> Result<(), TryLockError> {
     for _ in 0..TRIES {
         match file.try_lock() {
@@ -119,16 +119,16 @@ fn create_dir_durably(dir: &Path) -> io::Result<()> {
 
 /// The process that uses a data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Holder {
+pub struct LockOwner {
     /// The id of the process, if it is in the file.
     pub process: Option<u32>,
 }
 
 /// The process that uses a data directory, if there is one.
-pub fn holder(dir: &Path) -> Option<Holder> {
+pub fn lock_owner(dir: &Path) -> Option<LockOwner> {
     let file = File::open(dir.join(LOCK_FILE)).ok()?;
     match file.try_lock_shared() {
-        Err(TryLockError::WouldBlock) => Some(Holder { process: written_process(dir) }),
+        Err(TryLockError::WouldBlock) => Some(LockOwner { process: written_process(dir) }),
         // The directory is unlocked (this call's own lock is released on return), or the lock
         // cannot be read.
         _ => None,
@@ -152,9 +152,9 @@ mod tests {
         assert!(
             second.to_string().contains("another node is using") && second.to_string().contains(&process)
         );
-        assert_eq!(holder(dir.path()), Some(Holder { process: Some(std::process::id()) }));
+        assert_eq!(lock_owner(dir.path()), Some(LockOwner { process: Some(std::process::id()) }));
         drop(first);
-        assert_eq!(holder(dir.path()), None);
+        assert_eq!(lock_owner(dir.path()), None);
         DataDirLock::take(dir.path()).expect("free again");
     }
 
@@ -162,7 +162,7 @@ mod tests {
     fn a_start_waits_for_a_shared_lock() {
         let dir = tempfile::tempdir().expect("a temporary directory");
         drop(DataDirLock::take(dir.path()).expect("the directory is unlocked"));
-        // The same as `holder` does, only slower.
+        // The same as `lock_owner` does, only slower.
         let looks = File::open(dir.path().join(LOCK_FILE)).expect("it is there");
         looks.try_lock_shared().expect("the directory is unlocked");
         let looking = std::thread::spawn(move || {
@@ -171,7 +171,7 @@ mod tests {
         });
         let lock = DataDirLock::take(dir.path()).expect("no node uses the directory");
         looking.join().expect("it ends");
-        assert!(holder(dir.path()).is_some());
+        assert!(lock_owner(dir.path()).is_some());
         drop(lock);
     }
 
@@ -195,7 +195,7 @@ mod tests {
     fn a_data_dir_is_created_with_its_parents() {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let deep = dir.path().join("a/b/c");
-        assert_eq!(holder(&deep), None);
+        assert_eq!(lock_owner(&deep), None);
         let _lock = DataDirLock::take(&deep).expect("made and locked");
         assert!(deep.is_dir());
     }

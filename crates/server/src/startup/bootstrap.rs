@@ -164,8 +164,8 @@ pub(crate) fn run(
 fn check_offers(runtime: &Runtime, set: &BootstrapSet) -> Result<(), ServerError> {
     let offer = |member: &BootstrapNode| runtime.bootstrap_versions.get(&member.id).copied();
     match set.members.iter().find(|member| offer(member).is_some_and(|offer| offer < Versions::OURS.oldest)) {
-        Some(holder) => {
-            Err(ServerError::new(unfinished_upgrade(format_args!("the node at {}", holder.peer))))
+        Some(held_node) => {
+            Err(ServerError::new(unfinished_upgrade(format_args!("the node at {}", held_node.peer))))
         }
         None => Ok(()),
     }

@@ -25,9 +25,9 @@ use storage::state::{Item, ItemRef, Past, ShardState, decode_item, decode_logged
 
 /// The answer when a write needs a copy of its value.
 pub enum Supply {
-    /// No holder was asked yet.
+    /// No custodian was asked yet.
     Missing,
-    /// No holder has it.
+    /// No custodian has it.
     Nothing,
     /// The copy.
     Value(ValueCopy<Item>),

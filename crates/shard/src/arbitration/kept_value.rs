@@ -1,8 +1,8 @@
-//! A holder's own state of one key, from which it makes the copy that a write may need.
+//! A custodian's own state of one key, from which it makes the copy that a write may need.
 //!
-//! It begins as a committed value with its history, or as nothing. The holder then adds tentative
-//! writes by the usual rules. Time stands still here: a value ends only when a write's origin found
-//! it expired, and that write did more than change the expiry of the absent key.
+//! It begins as a committed value with its history, or as nothing. The custodian then adds
+//! tentative writes by the usual rules. Time stands still here: a value ends only when a write's
+//! origin found it expired, and that write did more than change the expiry of the absent key.
 //!
 //! Invariant: the value has every strong write up to `as_of`, and every tentative write of its key
 //! that `includes` covers. The log relies on this when it decides whether a copy may be restored.

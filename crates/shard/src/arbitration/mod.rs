@@ -101,7 +101,7 @@ pub enum Verdict {
     Expired,
     /// It was resolved before. The entry changed nothing.
     Repeated,
-    /// A write that comes before it is not resolved. The entry changed nothing, and a holder
+    /// A write that comes before it is not resolved. The entry changed nothing, and a custodian
     /// proposes the write again.
     TooEarly,
     /// It needs a copy of an expired value. The entry changed nothing, and the leader proposes the

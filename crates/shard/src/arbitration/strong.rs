@@ -16,8 +16,8 @@
 //! ignores such a history.
 //!
 //! A write whose condition was not met (SET NX, ZADD GT, EXPIRE of an absent key) records nothing.
-//! Once the shard has a quota, a removal of an absent key always counts, because a holder may still
-//! restore the key.
+//! Once the shard has a quota, a removal of an absent key always counts, because a custodian may
+//! still restore the key.
 
 use super::Arbitration;
 use bytes::Bytes;

@@ -1,6 +1,6 @@
 //! Rewrites the points in time that an item contains, for a copy that enters or leaves the cluster.
 
-use super::{Blob, Group, Holder, Item, Value};
+use super::{Blob, Group, Item, Ownership, Value};
 use std::sync::Arc;
 
 impl Item {
@@ -41,7 +41,7 @@ fn convert_group(group: &mut Group, convert: &impl Fn(u64) -> u64) {
         group.touch_consumer(name.as_slice(), convert(consumer.seen_ms), false);
     }
     for pending in old.pending().iter() {
-        if let Holder::Consumer { name, since_ms } = &pending.holder {
+        if let Ownership::Consumer { name, since_ms } = &pending.ownership {
             group.deliver(pending.id, name.as_slice(), convert(*since_ms), pending.times);
         }
     }

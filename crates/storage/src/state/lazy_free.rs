@@ -8,7 +8,7 @@
 //! freeing it, so a write frees at least as much as it builds. The data and the queue together thus
 //! stay near the largest size that the data has had, however many writes are applied at once.
 //!
-//! Dropping a part that is still shared costs one step. Its last holder queues it again.
+//! Dropping a part that is still shared costs one step. Its last owner queues it again.
 //!
 //! The queue is not part of the state and affects no digest, snapshot or reply. Its approximate
 //! size counts as used memory until it is freed.

@@ -122,7 +122,7 @@ pub use slot::SlotState;
 pub use sorted_set::{Ranked, SortedSet};
 pub use stream::{Counters, Stream};
 pub use stream_entry::{Entry, EntryView};
-pub use stream_group::{Consumer, Group, Holder, PendingEntry};
+pub use stream_group::{Consumer, Group, Ownership, PendingEntry};
 pub use text::{Text, TextRef};
 pub use text_editor::TextEditor;
 pub use value::{Collection, Value};

@@ -462,9 +462,9 @@ impl<H: Clone> Spread<H> {
                 *out = end.wrapping_sub(from as u16).to_le_bytes();
             }
             bytes[INDEX_BYTES * len..][..records.len()].copy_from_slice(records);
-            let holders =
+            let held_count =
                 if self.held.is_empty() { 0 } else { ends.iter().filter(|end| **end >= HOLDS).count() };
-            let held = self.held.drain(self.held.len() - holders..).collect();
+            let held = self.held.drain(self.held.len() - held_count..).collect();
             *head = Head { len: len as u16, used: (INDEX_BYTES * len + records.len()) as u16, held };
             end = start;
         }

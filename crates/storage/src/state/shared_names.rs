@@ -2,12 +2,12 @@
 //!
 //! Hashes that store records have the same names, which are often half of their bytes. A list is
 //! shared once two different keys have had it within a short time, so names that never recur cost
-//! nothing. It is dropped with its last holder.
+//! nothing. It is dropped with its last reference.
 //!
 //! Sharing saves memory, but changes neither size of a hash: any removal may end it. It depends on
 //! the order of the writes, and on nothing else.
 //!
-//! Invariant: each stored hash with shared names is a holder of the list that has their
+//! Invariant: each stored hash with shared names counts as a reference to the list that has their
 //! fingerprint.
 
 use super::packed::Names;
@@ -21,7 +21,7 @@ use xxhash_rust::xxh3::xxh3_64;
 #[derive(Clone)]
 struct SharedList {
     names: Names,
-    holders: usize,
+    references: usize,
 }
 
 /// The names that a key has had.
@@ -75,13 +75,13 @@ impl SharedNames {
         *self = SharedNames { is_off: self.is_off, ..SharedNames::default() };
     }
 
-    /// Counts a stored value as a holder again, after [`SharedNames::clear`].
+    /// Counts a stored value as a reference again, after [`SharedNames::clear`].
     pub(super) fn hold_again(&mut self, value: ValueRef<'_>) {
         if let Some(names) = value.shared_names()
             && !self.is_off
         {
-            let new = || SharedList { names: Names::clone(names), holders: 0 };
-            self.lists.entry(names.header.header).or_insert_with(new).holders += 1;
+            let new = || SharedList { names: Names::clone(names), references: 0 };
+            self.lists.entry(names.header.header).or_insert_with(new).references += 1;
         }
     }
 
@@ -100,7 +100,7 @@ impl SharedNames {
         let fingerprint = held.unwrap_or_else(|| xxh3_64(packed.names()));
         if let Some(list) = self.lists.get_mut(&fingerprint) {
             let is_same = list.names.slice == *packed.names();
-            list.holders += usize::from(is_same);
+            list.references += usize::from(is_same);
             let shared = is_same.then_some(&list.names);
             if shared.map(Names::as_ptr) != packed.shared_names().map(Names::as_ptr) {
                 packed.share_names(shared.cloned());
@@ -112,7 +112,7 @@ impl SharedNames {
         }
         // A hash from another shard brings its list along.
         if let Some(names) = packed.shared_names() {
-            self.lists.insert(fingerprint, SharedList { names: names.clone(), holders: 1 });
+            self.lists.insert(fingerprint, SharedList { names: names.clone(), references: 1 });
         }
     }
 
@@ -130,10 +130,10 @@ impl SharedNames {
         if self.is_off {
             return;
         }
-        debug_assert!(self.lists.contains_key(&fingerprint), "a stored hash is not a holder");
+        debug_assert!(self.lists.contains_key(&fingerprint), "a stored hash is not counted");
         let Some(list) = self.lists.get_mut(&fingerprint) else { return };
-        list.holders -= 1;
-        if list.holders == 0 {
+        list.references -= 1;
+        if list.references == 0 {
             self.lists.remove(&fingerprint);
         }
     }
@@ -150,14 +150,14 @@ impl SharedNames {
     /// `held` has the result of [`held_by`] for every stored value.
     #[cfg(debug_assertions)]
     pub(super) fn check_invariants(&self, held: impl Iterator<Item = u64>) {
-        let mut holders = BTreeMap::new();
+        let mut references = BTreeMap::new();
         if !self.is_off {
             for fingerprint in held {
-                *holders.entry(fingerprint).or_insert(0) += 1;
+                *references.entry(fingerprint).or_insert(0) += 1;
             }
         }
-        let counted = self.lists.iter().map(|(fingerprint, list)| (*fingerprint, list.holders));
-        assert!(counted.eq(holders), "a shard has miscounted the holders of shared names");
+        let counted = self.lists.iter().map(|(fingerprint, list)| (*fingerprint, list.references));
+        assert!(counted.eq(references), "a shard has miscounted the references to shared names");
     }
 }
 
@@ -199,30 +199,30 @@ mod tests {
         state
     }
 
-    fn holders(state: &ShardState) -> Vec<usize> {
+    fn references(state: &ShardState) -> Vec<usize> {
         state.check_invariants();
-        state.shared_names.lists.values().map(|list| list.holders).collect()
+        state.shared_names.lists.values().map(|list| list.references).collect()
     }
 
     #[test]
-    fn names_are_shared_from_the_second_key_until_the_last_holder_is_gone() {
+    fn names_are_shared_from_the_second_key_until_the_last_reference_is_gone() {
         let mut state = records(10);
-        assert_eq!(holders(&state), [9]);
+        assert_eq!(references(&state), [9]);
         set(&mut state, 0, "age", "changed");
         set(&mut state, 1, "age", "changed");
-        assert_eq!(holders(&state), [10]);
+        assert_eq!(references(&state), [10]);
         set(&mut state, 2, "another", "field");
         state.put_string(&key(3), b"a string", AT, None);
-        assert_eq!(holders(&state), [8]);
+        assert_eq!(references(&state), [8]);
         let hash = state.get(&key(4)).expect("a key").value.collection::<Hash>().expect("a hash");
         assert_eq!(hash.get(b"city"), Some(b"4"[..].into()));
         for number in 0..10 {
             state.remove(&key(number), AT);
         }
-        assert_eq!((holders(&state), state.allocated_bytes()), (vec![], 0));
+        assert_eq!((references(&state), state.allocated_bytes()), (vec![], 0));
         let mut state = records(10);
         state.flush(AT);
-        assert_eq!((holders(&state), state.allocated_bytes()), (vec![], 0));
+        assert_eq!((references(&state), state.allocated_bytes()), (vec![], 0));
     }
 
     #[test]
@@ -231,7 +231,7 @@ mod tests {
         let before = state.allocated_bytes();
         let remove = |value: &mut Value| (Hash::of_mut(value).expect("a hash").remove(b"name"), true);
         state.edit(&key(5), AT, remove);
-        assert!(holders(&state).contains(&8), "the hash has left its list");
+        assert!(references(&state).contains(&8), "the hash has left its list");
         assert!(state.allocated_bytes() <= before);
     }
 
@@ -241,7 +241,7 @@ mod tests {
         for step in 0..20 {
             set(&mut state, step % 5, &format!("field {}", step % 5), &step.to_string());
         }
-        assert_eq!(holders(&state), [0; 0]);
+        assert_eq!(references(&state), [0; 0]);
     }
 
     #[test]
@@ -254,11 +254,11 @@ mod tests {
         let mut state = records(3);
         state.replace_slot(slot_of(b"k"), Arc::new(slot));
         assert_eq!(state.slot_digests(), source.slot_digests());
-        assert!(matches!(holders(&state)[..], [9 | 10]));
+        assert!(matches!(references(&state)[..], [9 | 10]));
         let mut empty = shard();
         let item = source.get(&key(5)).expect("a key");
         empty.put(&key(5), item.to_item());
-        assert_eq!(holders(&empty), [1]);
+        assert_eq!(references(&empty), [1]);
     }
 
     #[test]
@@ -270,7 +270,7 @@ mod tests {
         let Pairs::Packed(packed) = hash.fields_mut() else { panic!("a small hash is packed") };
         packed.share_names(Some(Names::from_header_and_slice(fingerprint, packed.names())));
         state.put(&key(7), Item::new(hash.clone().into_value(), AT, None));
-        assert_eq!(holders(&state), [2]);
+        assert_eq!(references(&state), [2]);
         assert_eq!(state.get(&key(7)).map(|item| item.value.to_value()), Some(hash.into_value()));
     }
 }

@@ -306,7 +306,7 @@ impl Stream {
 mod tests {
     use super::*;
     use crate::state::packed_tests::random_content;
-    use crate::state::{Holder, PendingEntry, weight};
+    use crate::state::{Ownership, PendingEntry, weight};
     use bytes::BytesMut;
     use seeded::Random;
     use xxhash_rust::xxh3::xxh3_128;
@@ -455,8 +455,8 @@ mod tests {
         assert!(stream.push(Part::Entry(entry(5))) && !stream.push(Part::Entry(entry(5))));
         assert!(!stream.push(Part::Entry(entry(10))), "greater than the last ID");
         let group = || Blob::from(&b"g"[..]);
-        let holder = Holder::Consumer { name: Blob::from(&b"c"[..]), since_ms: 1 };
-        let pending = PendingEntry { id: id(5), holder, times: 1 };
+        let ownership = Ownership::Consumer { name: Blob::from(&b"c"[..]), since_ms: 1 };
+        let pending = PendingEntry { id: id(5), ownership, times: 1 };
         assert!(!stream.push(Part::PendingEntry { group: group(), pending: pending.clone() }));
         assert!(stream.push(Part::Group { name: group(), last: id(5), read: None }));
         assert!(!stream.push(Part::PendingEntry { group: group(), pending }), "there is no such consumer");

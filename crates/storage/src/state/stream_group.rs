@@ -17,14 +17,14 @@ pub struct PendingEntry {
     /// The ID of the entry, which may have been deleted since.
     pub id: StreamId,
     /// Who has it.
-    pub holder: Holder,
+    pub ownership: Ownership,
     /// The delivery count.
     pub times: u64,
 }
 
 /// Who has a pending entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Holder {
+pub enum Ownership {
     /// The consumer that received it last.
     Consumer {
         /// Its name.
@@ -47,27 +47,29 @@ const FIRST_HELD_RANK: u64 = 1 << 63;
 impl PendingEntry {
     /// The name of its consumer; `None` if it was released.
     pub fn consumer(&self) -> Option<&Blob> {
-        if let Holder::Consumer { name, .. } = &self.holder { Some(name) } else { None }
+        if let Ownership::Consumer { name, .. } = &self.ownership { Some(name) } else { None }
     }
 
     /// The time of its last delivery, in milliseconds since the Unix epoch; 0 if it was released.
     pub fn delivered_ms(&self) -> u64 {
-        if let Holder::Consumer { since_ms, .. } = self.holder { since_ms } else { 0 }
+        if let Ownership::Consumer { since_ms, .. } = self.ownership { since_ms } else { 0 }
     }
 
     /// For how much longer it must be idle, until it has been so for `min_idle_ms`. A released
     /// entry can be claimed at once.
     pub fn claimable_in_ms(&self, min_idle_ms: u64, now_ms: u64) -> u64 {
-        match self.holder {
-            Holder::Consumer { since_ms, .. } => min_idle_ms.saturating_sub(now_ms.saturating_sub(since_ms)),
-            Holder::Released { .. } => 0,
+        match self.ownership {
+            Ownership::Consumer { since_ms, .. } => {
+                min_idle_ms.saturating_sub(now_ms.saturating_sub(since_ms))
+            }
+            Ownership::Released { .. } => 0,
         }
     }
 
     fn queue_position(&self) -> QueuePosition {
-        let rank = match self.holder {
-            Holder::Consumer { since_ms, .. } => FIRST_HELD_RANK.saturating_add(since_ms),
-            Holder::Released { turn } => turn.min(FIRST_HELD_RANK - 1),
+        let rank = match self.ownership {
+            Ownership::Consumer { since_ms, .. } => FIRST_HELD_RANK.saturating_add(since_ms),
+            Ownership::Released { turn } => turn.min(FIRST_HELD_RANK - 1),
         };
         (rank, self.id)
     }
@@ -198,15 +200,15 @@ impl Group {
     /// # Panics
     /// If the consumer does not exist.
     pub fn deliver(&mut self, id: StreamId, consumer: &[u8], at_ms: u64, times: u64) {
-        let holder = Holder::Consumer { name: Blob::from(consumer), since_ms: at_ms };
-        self.replace(PendingEntry { id, holder, times });
+        let ownership = Ownership::Consumer { name: Blob::from(consumer), since_ms: at_ms };
+        self.replace(PendingEntry { id, ownership, times });
     }
 
     /// Makes an entry pending without a consumer, as the last of the released ones.
     pub fn release(&mut self, id: StreamId, times: u64) {
         let last = self.released().checked_sub(1).and_then(|last| self.claim_queue.get(last));
-        let holder = Holder::Released { turn: last.map_or(0, |(rank, _)| rank + 1) };
-        self.replace(PendingEntry { id, holder, times });
+        let ownership = Ownership::Released { turn: last.map_or(0, |(rank, _)| rank + 1) };
+        self.replace(PendingEntry { id, ownership, times });
     }
 
     fn replace(&mut self, pending: PendingEntry) {

@@ -19,7 +19,7 @@ use super::item_decoding::{ItemError, number, piece};
 use super::item_encoding::put_piece;
 use super::stream::Counters;
 use super::stream_entry::{ENTRY_TAG, Entry};
-use super::stream_group::{Holder, PendingEntry};
+use super::stream_group::{Ownership, PendingEntry};
 use bytes::{BufMut, BytesMut};
 use proto::hlc::Timestamp;
 use proto::values::stream_id::StreamId;
@@ -76,8 +76,8 @@ impl Part {
                 out.put_u64_le(active_ms.unwrap_or(0));
             }
             Part::PendingEntry { group, pending } => {
-                let (Holder::Consumer { since_ms: number, .. } | Holder::Released { turn: number }) =
-                    pending.holder;
+                let (Ownership::Consumer { since_ms: number, .. } | Ownership::Released { turn: number }) =
+                    pending.ownership;
                 out.put_u8(if pending.consumer().is_some() { 5 } else { 7 });
                 put_piece(out, group.as_slice());
                 if let Some(name) = pending.consumer() {
@@ -116,14 +116,20 @@ impl Part {
                 let group = name(input)?;
                 let consumer = name(input)?;
                 let id = take_id(input)?;
-                let holder = Holder::Consumer { name: consumer, since_ms: number::<8>(input)? };
-                Part::PendingEntry { group, pending: PendingEntry { id, holder, times: number::<8>(input)? } }
+                let ownership = Ownership::Consumer { name: consumer, since_ms: number::<8>(input)? };
+                Part::PendingEntry {
+                    group,
+                    pending: PendingEntry { id, ownership, times: number::<8>(input)? },
+                }
             }
             7 => {
                 let group = name(input)?;
                 let id = take_id(input)?;
-                let holder = Holder::Released { turn: number::<8>(input)? };
-                Part::PendingEntry { group, pending: PendingEntry { id, holder, times: number::<8>(input)? } }
+                let ownership = Ownership::Released { turn: number::<8>(input)? };
+                Part::PendingEntry {
+                    group,
+                    pending: PendingEntry { id, ownership, times: number::<8>(input)? },
+                }
             }
             _ => return Err(ItemError::Flags),
         })

@@ -80,7 +80,7 @@ fn counters_go_back_to_zero() {
 }
 
 #[test]
-fn a_frozen_slot_does_not_change_under_its_holder() {
+fn a_frozen_slot_does_not_change_under_its_reader() {
     let mut state = shard();
     state.put(b"a", Item::string(b"old", at(1)));
     let frozen = state.freeze();

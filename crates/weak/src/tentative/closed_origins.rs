@@ -3,7 +3,7 @@
 //! The log records that a replica was rebuilt (`group::rebuild`). From then on, the origins
 //! of its earlier data directories accept no writes. The same applies to all origins of a node that
 //! was forcibly removed, and to the earlier origins of a node whose replica moved away before it
-//! was rebuilt. Other holders still propose the writes that they have. The leader asks all other
+//! was rebuilt. Other custodians still propose the writes that they have. The leader asks all other
 //! replicas whether they hold an unresolved write of the origin. Once none does, a log entry closes
 //! the origin in this shard by setting its mark to the maximum, so a later write counts as a
 //! duplicate. Writes that were only on the lost disk never arrive.

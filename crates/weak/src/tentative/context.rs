@@ -142,7 +142,7 @@ impl<'a> Groups<'a> {
         self.running.get(&id)?.shard()
     }
 
-    /// Takes what a shard has recorded for the holder of its unresolved writes.
+    /// Takes what a shard has recorded for the custodian of its unresolved writes.
     pub(super) fn take_followed(&mut self, id: GroupId) -> Followed {
         self.running.get_mut(&id).map(|group| group.machine_mut().take_followed()).unwrap_or_default()
     }

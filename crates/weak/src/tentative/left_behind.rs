@@ -2,7 +2,7 @@
 //!
 //! A replica that moves away takes only committed state with it. Unresolved tentative writes,
 //! including those of other origins, stay in this node's journal until the shard's leader reports
-//! them as resolved. Until then this node keeps proposing them (`retransmit`), like any holder.
+//! them as resolved. Until then this node keeps proposing them (`retransmit`), like any custodian.
 //!
 //! The shard still lists this node's origin (`shard::origins`), so its gc floor waits for
 //! it. When no write is left here, the origin asks to be removed from the list.

@@ -1,11 +1,11 @@
 //! Lets a shard continue after forced recovery without the tentative writes that were lost.
 //!
 //! The lost quorum may have resolved writes that the recovered state does not contain, and their
-//! holders have dropped them. Later writes of the same origins are still held and depend on them,
-//! so they would wait forever, and so would their sessions.
+//! custodians have dropped them. Later writes of the same origins are still held and depend on
+//! them, so they would wait forever, and so would their sessions.
 //!
-//! A holder keeps resending its earliest writes of an origin to such a leader. If the earliest one
-//! keeps missing its predecessors while all members are reachable, no node has them. The leader
+//! A custodian keeps resending its earliest writes of an origin to such a leader. If the earliest
+//! one keeps missing its predecessors while all members are reachable, no node has them. The leader
 //! then proposes the write as if the lost ones had never existed.
 //!
 //! This does not apply to a shard that was never recovered. There a missing write always arrives,
@@ -16,7 +16,7 @@ use instruments::marks::{Mark, reached};
 use maps::SmallMap;
 use proto::log::tentative::{Dot, Dots, Operation, Origin};
 
-/// How often a write must arrive without progress before its predecessors count as lost. Holders
+/// How often a write must arrive without progress before its predecessors count as lost. Custodians
 /// resend it at most every 300 ms.
 const TRIES: u32 = 20;
 /// Replaces `TRIES` if the leader is the only member. It needs time only to resend its other
@@ -107,7 +107,7 @@ impl TooEarly {
         }
         early.tries = 0;
         if lacking.iter().any(|held| self.is_coming(*held, present)) {
-            // Any holder resends them before the next check.
+            // Any custodian resends them before the next check.
             for held in &lacking {
                 self.sent.retain(|sent| sent.origin != held.origin);
             }

@@ -3,8 +3,8 @@
 //! A replica that accepts a causal or eventual write is its origin. It numbers the write, appends
 //! it to the tentative journal (`journal`) and replies once it is durable (`accept`). It then sends
 //! the write to the shard's other replicas (`replicate`, `streams`), and the leader among them
-//! proposes it (`propose`). While it stays unresolved, its holders look for replicas that lack it
-//! (`retransmit`).
+//! proposes it (`propose`). While it stays unresolved, its custodians look for replicas that lack
+//! it (`retransmit`).
 //!
 //! Causal and eventual reads see the unresolved writes (`unresolved`) on top of the committed state
 //! (`weak_requests`), by the rules of `shard::arbitration`. A node that can reach no
@@ -38,12 +38,12 @@ mod accept;
 mod at_cut;
 mod closed_origins;
 mod context;
+mod custodian;
 mod delayed_replies;
 mod drafts;
 mod gc_floor;
 mod hint_floors;
 mod hints;
-mod holder;
 mod journal;
 mod kept_values;
 mod left_behind;
@@ -331,7 +331,7 @@ impl Tentative {
         }
     }
 
-    /// Handles a message between the holders of tentative writes and their leaders.
+    /// Handles a message between the custodians of tentative writes and their leaders.
     pub fn receive(&mut self, ctx: &mut TentativeContext<'_>, sender: CoordinatorId, message: Message) {
         let from = sender.node();
         match message {

@@ -55,7 +55,7 @@ pub(super) struct Source<'a> {
 }
 
 impl Source<'_> {
-    /// An origin uses whatever it has. Another holder may lack a part of what the origin saw.
+    /// An origin uses whatever it has. Another custodian may lack a part of what the origin saw.
     fn supply(&self, operation: &Operation) -> Supply {
         let copy = self.kept.copy_for(Some(self.machine), self.holdings, operation);
         if operation.dot.origin == self.own {

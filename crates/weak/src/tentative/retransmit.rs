@@ -1,10 +1,11 @@
 //! Detects lost messages about tentative writes. `streams` resends the writes.
 //!
 //! * A replica that lacks earlier writes reports how far it has them (`TentativeWanted`).
-//! * If the oldest unresolved write of an origin makes no progress, its holder *probes* the other
-//!   replicas: it sends a message without writes, which a replica that lacks some reports as a gap.
-//! * A holder forwards another origin's writes only while that origin is silent, or has long failed
-//!   to get them resolved.
+//! * If the oldest unresolved write of an origin makes no progress, its custodian *probes* the
+//!   other replicas: it sends a message without writes, which a replica that lacks some reports as
+//!   a gap.
+//! * A custodian forwards another origin's writes only while that origin is silent, or has long
+//!   failed to get them resolved.
 //! * An origin also probes a replica whose acknowledgement a reply waits for.
 //! * A leader that cannot hold a write gets it for proposal only (`ProposeTentative`).
 //!
@@ -24,8 +25,8 @@ use std::time::Duration;
 use worker::disk::JOURNAL;
 use worker::network::{Outbox, ResendTimer};
 
-/// After this many timeouts without progress, a holder no longer relies on a live origin. That node
-/// may have lost the writes with its data directory.
+/// After this many timeouts without progress, a custodian no longer relies on a live origin. That
+/// node may have lost the writes with its data directory.
 const TIMEOUTS_BEFORE_FORWARDING: u32 = 4;
 /// About how many bytes of writes a leader gets at once for proposal only.
 const PROPOSAL_BYTES: usize = 256 * 1024;

@@ -380,7 +380,7 @@ impl Tentative {
                     kept.copy_to_send(machine, &shard.holdings, operation)?
                 } else {
                     // The origin is silent, so without a spare copy the whole value is at stake.
-                    // What the log has resolved without this holder is in the value, or is
+                    // What the log has resolved without this custodian is in the value, or is
                     // recorded.
                     let resolved = if spare_copy(operation).is_none() {
                         machine.map(ShardMachine::resolved)
@@ -410,7 +410,7 @@ impl Tentative {
         }
     }
 
-    /// Handles a holder's reply.
+    /// Handles a custodian's reply.
     pub(super) fn copies_received(
         &mut self,
         ctx: &mut TentativeContext<'_>,

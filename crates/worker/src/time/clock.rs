@@ -134,8 +134,9 @@ impl Clock {
     }
 
     /// The timestamp with which the leader proposes a tentative write: usually the write's own.
-    /// Returns `None` if that is still in the future; the holder resends the write later. A write
-    /// too far in the future was accepted by a node with a wrong clock, and gets the current time.
+    /// Returns `None` if that is still in the future; the custodian resends the write later. A
+    /// write too far in the future was accepted by a node with a wrong clock, and gets the current
+    /// time.
     pub fn admit_operation(&mut self, time: Timestamp, wall_ms: u64) -> Option<Timestamp> {
         self.merge_operation(time, wall_ms);
         if time <= self.last {

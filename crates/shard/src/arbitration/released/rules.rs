@@ -164,7 +164,7 @@ impl<'a> Resolver<'a> {
         let gc_floor = self.arbitration.gc_floor;
         let puts_in = matches!(write, Write::Set(_) | Write::SortedSet(_));
         // The write that added the element may have been forgotten. If only the hint were recorded,
-        // a later removal by its holder would count as having observed everything.
+        // a later removal by its custodian would count as having observed everything.
         let unknown = if self.contest().is_blind_hint() { gc_floor } else { Timestamp::ZERO };
         self.note(|history, at| {
             for (&name, present) in names.iter().zip(present) {

@@ -1,8 +1,8 @@
 //! The values that a shard's unresolved writes continue, but that its log may expire.
 //!
-//! A holder keeps a value when its replica expires it, when a snapshot replaces it, and shortly
+//! A custodian keeps a value when its replica expires it, when a snapshot replaces it, and shortly
 //! before its committed expiry if this origin has renewed it. The values that this origin has
-//! renewed are also in the journal. From a kept or a committed value, the holder makes the copy
+//! renewed are also in the journal. From a kept or a committed value, the custodian makes the copy
 //! that a write needs.
 //!
 //! After a restart, a value can be brought up to date only if no snapshot or promise has passed the

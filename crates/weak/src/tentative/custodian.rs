@@ -1,4 +1,4 @@
-//! Keeps what a holder derives from its unresolved writes in step with the replica's state, and
+//! Keeps what a custodian derives from its unresolved writes in step with the replica's state, and
 //! counts their memory as data.
 
 use super::at_cut::Views;
