@@ -384,7 +384,7 @@ planted! {
     WatermarkAboveFloor,
     /// A sequential read at the cut ignores the unresolved writes of its session.
     SequentialSkipsWrites,
-    /// A sleeping feed is not woken when one of its keys is locked.
+    /// A sleeping puller is not woken when one of its keys is locked.
     SharedPullIgnoresLocks,
     /// An origin sends no spare copy with a write whose value has expired in the log.
     NoSpareCopy,

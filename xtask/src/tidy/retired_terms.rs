@@ -42,6 +42,7 @@ const RETIRED: &[(&[&str], &str)] = &[
     (&["mend", "mends", "mended", "mending"], "fix"),
     (&["for want of"], "out of"),
     (&["belong into", "belongs into"], "belongs in"),
+    (&["sleeping feed", "sleeping feeds"], "sleeping puller"),
     (&["whoever", "somebody", "nobody", "anybody", "everybody"], "the name of the component"),
 ];
 

@@ -106,7 +106,7 @@ impl Coordinator {
         }
     }
 
-    /// Whether there is any watcher, feed or probe.
+    /// Whether there is any watcher, puller or probe.
     #[inline]
     pub fn has_watches(&self) -> bool {
         !self.watches.is_empty()

@@ -1,5 +1,5 @@
-//! The pulls of one feed, one probe or all sleeping feeds that wait for replies: it sends them to
-//! the shards' leaders, repeats them, and notices a shard that stays silent.
+//! The pulls of one puller, one probe or all sleeping pullers that wait for replies: it sends them
+//! to the shards' leaders, repeats them, and notices a shard that stays silent.
 
 use maps::SmallMap;
 use metadata::routing::Routing;

@@ -1,27 +1,25 @@
 //! Serves change streams (`docs/internals/watches.md`).
 //!
 //! A request is a `watcher`, with one *reader* for each stream. A reader first waits for a `probe`
-//! if it needs the present time, and then reads a `feed`. Both get their data through an `exchange`
-//! with the shards' leaders, where `source` serves it from `shard::change_history`. Idle `feeds`
-//! leave that to the `shared_pulls`.
+//! if it needs the present time, and then reads a `puller`. Both get their data through an
+//! `exchange` with the shards' leaders, where `source` serves it from `shard::change_history`. Idle
+//! `pullers` leave that to the `shared_pulls`.
 //!
-//! This file attaches readers to probes and feeds. `coordinator::tasks` connects it to
+//! This file attaches readers to probes and pullers. `coordinator::tasks` connects it to
 //! connections and sessions.
 //!
-//! Invariant: a reader that is attached to a feed has read all its merged changes.
+//! Invariant: a reader that is attached to a puller has read all its merged changes.
 
 mod exchange;
-mod feed;
-mod feeds;
 mod pacing;
 mod probe;
+mod puller;
+mod pullers;
 mod shared_pulls;
 pub(crate) mod watcher;
 
 use crate::limits::{MAX_WATCH_BUFFER_BYTES, MAX_WATCH_PULLS};
 use exchange::groups_of;
-use feed::Feed;
-use feeds::Feeds;
 use instruments::{Planted, impossible};
 use metadata::routing::Routing;
 use pacing::Pacing;
@@ -34,6 +32,8 @@ use proto::request::outcome::{Certificate, Outcome};
 use proto::time::Mono;
 use proto::values::reply::Reply;
 use proto::watch::{Pulled, Scope, TOO_OLD, WatchQuery, position};
+use puller::Puller;
+use pullers::Pullers;
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
 use std::time::Duration;
@@ -59,7 +59,7 @@ pub(crate) struct WatchContext<'a> {
 /// How much of their limits the watches of a worker use.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct WatchUsage {
-    /// The pulls of its feeds and probes, one for each shard.
+    /// The pulls of its pullers and probes, one for each shard.
     pub pulls: usize,
     /// The changes that it has buffered.
     pub buffer_bytes: usize,
@@ -84,7 +84,7 @@ pub(crate) struct Watches {
     /// Watchers that may make progress.
     woken: BTreeSet<ConnectionId>,
     finished: Vec<Finished>,
-    feeds: Feeds,
+    pullers: Pullers,
     probes: BTreeMap<u64, Probe>,
     /// Probes that readers can still join.
     unsent_probes: BTreeMap<Question, u64>,
@@ -102,8 +102,8 @@ impl Watches {
 
     pub(crate) fn usage(&self) -> WatchUsage {
         WatchUsage {
-            pulls: self.feeds.pulls(),
-            buffer_bytes: self.feeds.bytes(),
+            pulls: self.pullers.pulls(),
+            buffer_bytes: self.pullers.bytes(),
             waiting: self.pacing.waiting(),
         }
     }
@@ -111,7 +111,7 @@ impl Watches {
     /// Whether `advance` has nothing to do.
     pub(crate) fn is_empty(&self) -> bool {
         self.watchers.is_empty()
-            && self.feeds.is_empty()
+            && self.pullers.is_empty()
             && self.probes.is_empty()
             && self.finished.is_empty()
     }
@@ -144,7 +144,7 @@ impl Watches {
         for (index, reader) in watcher.readers.iter_mut().enumerate() {
             let readers = match reader.state {
                 ReaderState::Probing(number) => self.probes.get_mut(&number).map(|probe| &mut probe.readers),
-                ReaderState::Reading(number) => self.feeds.touch(number).map(|feed| &mut feed.readers),
+                ReaderState::Reading(number) => self.pullers.touch(number).map(|puller| &mut puller.readers),
                 ReaderState::Detached | ReaderState::Done => continue,
             };
             if let Some(readers) = readers {
@@ -163,15 +163,15 @@ impl Watches {
     /// Handles a leader's reply.
     pub(crate) fn receive(&mut self, group: GroupId, number: u64, pulled: Pulled) {
         match pulled {
-            Pulled::Page(page) => self.feeds.receive_page(group, number, page),
+            Pulled::Page(page) => self.pullers.receive_page(group, number, page),
             Pulled::Retired(retired) => match retired {},
             Pulled::Keys { after, up_to, keys, changes } => {
-                self.feeds.receive_keys(group, after, up_to, keys.as_deref(), &changes)
+                self.pullers.receive_keys(group, after, up_to, keys.as_deref(), &changes)
             }
             Pulled::TooOld { complete_after } => {
-                let position = self.feeds.get(number).and_then(|feed| feed.position_in(group));
+                let position = self.pullers.get(number).and_then(|puller| puller.position_in(group));
                 if position.is_some_and(|time| time < complete_after) {
-                    self.feed_too_old(number, complete_after);
+                    self.puller_too_old(number, complete_after);
                 }
             }
             Pulled::Present { complete_after, up_to } => {
@@ -194,8 +194,8 @@ impl Watches {
         }
     }
 
-    /// Ends a feed that cannot continue. Readers that were ahead of the gap get another one.
-    fn feed_too_old(&mut self, number: u64, complete_after: Timestamp) {
+    /// Ends a puller that cannot continue. Readers that were ahead of the gap get another one.
+    fn puller_too_old(&mut self, number: u64, complete_after: Timestamp) {
         for (connection, index) in self.close(number) {
             let Some(watcher) = self.watchers.get_mut(&connection) else { continue };
             watcher.readers[index].state = ReaderState::Detached;
@@ -207,10 +207,10 @@ impl Watches {
         }
     }
 
-    /// Removes a feed or a probe. Returns its readers.
+    /// Removes a puller or a probe. Returns its readers.
     fn close(&mut self, number: u64) -> BTreeSet<ReaderId> {
         self.pacing.end(number);
-        self.feeds.close(number).or_else(|| Some(self.probes.remove(&number)?.readers)).unwrap_or_default()
+        self.pullers.close(number).or_else(|| Some(self.probes.remove(&number)?.readers)).unwrap_or_default()
     }
 
     /// Makes all possible progress, and sends pulls. Returns the requests that have ended.
@@ -221,9 +221,9 @@ impl Watches {
         self.time_out(ctx.now);
         // A reader may want a time that the shared pulls have reached already.
         loop {
-            self.feeds.merge(ctx.planted, |number, feed| {
+            self.pullers.merge(ctx.planted, |number, puller| {
                 self.pacing.end(number);
-                self.woken.extend(feed.readers.iter().map(|(connection, _)| connection));
+                self.woken.extend(puller.readers.iter().map(|(connection, _)| connection));
             });
             let mut has_advanced = !self.woken.is_empty();
             while let Some(connection) = self.pacing.next() {
@@ -240,7 +240,7 @@ impl Watches {
         for number in take(&mut self.unsent_probes).into_values() {
             self.probes.entry(number).and_modify(|probe| probe.pull(number, ctx));
         }
-        self.feeds.pull(ctx);
+        self.pullers.pull(ctx);
         take(&mut self.finished)
     }
 
@@ -251,7 +251,7 @@ impl Watches {
         {
             watcher.terms.blocks = false;
             for reader in &mut watcher.readers {
-                // A position that a feed has reached is not in the future.
+                // A position that a puller has reached is not in the future.
                 let position = reader.position().map(position::time_of).unwrap_or_default();
                 if reader.span.take().is_some() || self.has_reached(&reader.stream.scope, position) {
                     watcher.terms.clock = watcher.terms.clock.max(position);
@@ -261,10 +261,10 @@ impl Watches {
         }
     }
 
-    /// Fails the readers of silent shards, drops unused feeds and probes, and repeats lost pulls.
+    /// Fails the readers of silent shards, drops unused pullers and probes, and repeats lost pulls.
     fn check(&mut self, ctx: &mut WatchContext<'_>) {
         self.next_check = ctx.now + CHECK_INTERVAL;
-        let mut failed = self.feeds.check(ctx, self.feeds.pulls() > MAX_WATCH_PULLS / 2);
+        let mut failed = self.pullers.check(ctx, self.pullers.pulls() > MAX_WATCH_PULLS / 2);
         self.probes.retain(|&number, probe| {
             let silent = probe.exchange.silent_group(ctx.now, ctx.outbox.excused());
             failed.extend(
@@ -331,24 +331,24 @@ impl Watches {
             self.pacing.wait((terms.began, id.0));
         }
         let ReaderState::Reading(number) = reader.state else { return Ok(()) };
-        let Some(feed) = self.feeds.touch(number) else {
+        let Some(puller) = self.pullers.touch(number) else {
             impossible::<()>();
             return Ok(());
         };
-        feed.unused_since = None;
+        puller.unused_since = None;
         let is_early = terms.query == WatchQuery::Info && ctx.planted.is(Planted::WatchReadyEarly);
-        if is_early || reader.read(feed, terms).map_err(|error| done(error, Timestamp::ZERO))? {
+        if is_early || reader.read(puller, terms).map_err(|error| done(error, Timestamp::ZERO))? {
             reader.state = ReaderState::Done;
-            feed.readers.remove(&id);
+            puller.readers.remove(&id);
         } else {
-            feed.readers.insert(id);
-            feed.want(reader.awaited_time(terms));
+            puller.readers.insert(id);
+            puller.want(reader.awaited_time(terms));
         }
         Ok(())
     }
 
-    /// Finds or starts the probe or the feed that a reader needs next. It stays detached if it must
-    /// wait for its turn.
+    /// Finds or starts the probe or the puller that a reader needs next. It stays detached if it
+    /// must wait for its turn.
     fn attach(
         &mut self,
         id: ReaderId,
@@ -372,20 +372,20 @@ impl Watches {
             return Ok(self.join_probe(id, question, scope, ctx));
         };
         let time = position::complete_time(position);
-        // Feeds that have caught up with each other lose their readers to the oldest.
+        // Pullers that have caught up with each other lose their readers to the oldest.
         if let Some((number, _)) = self
-            .feeds
+            .pullers
             .of_scope(scope)
-            .filter(|(_, feed)| feed.serves(time))
-            .min_by_key(|(_, feed)| feed.up_to() < time)
+            .filter(|(_, puller)| puller.serves(time))
+            .min_by_key(|(_, puller)| puller.up_to() < time)
         {
             return Ok(ReaderState::Reading(number));
         }
-        if self.feeds.pulls() >= MAX_WATCH_PULLS || self.feeds.bytes() >= MAX_WATCH_BUFFER_BYTES {
+        if self.pullers.pulls() >= MAX_WATCH_PULLS || self.pullers.bytes() >= MAX_WATCH_BUFFER_BYTES {
             return Err(too_many());
         }
         let Some((number, groups)) = self.start(scope, true, ctx) else { return Ok(ReaderState::Detached) };
-        self.feeds.insert(number, Feed::new(scope.detached(), groups, time));
+        self.pullers.insert(number, Puller::new(scope.detached(), groups, time));
         Ok(ReaderState::Reading(number))
     }
 
@@ -413,10 +413,10 @@ impl Watches {
     }
 
     fn has_reached(&self, scope: &Scope, time: Timestamp) -> bool {
-        self.feeds.of_scope(scope).any(|(_, feed)| feed.up_to() >= time)
+        self.pullers.of_scope(scope).any(|(_, puller)| puller.up_to() >= time)
     }
 
-    /// The number and the shards of a new feed or probe, unless it must wait.
+    /// The number and the shards of a new puller or probe, unless it must wait.
     fn start(
         &mut self,
         scope: &Scope,
@@ -466,7 +466,7 @@ impl Watches {
             for (index, reader) in watcher.readers.iter().enumerate() {
                 let readers = match reader.state {
                     ReaderState::Probing(number) => self.probes.get(&number).map(|probe| &probe.readers),
-                    ReaderState::Reading(number) => self.feeds.get(number).map(|feed| &feed.readers),
+                    ReaderState::Reading(number) => self.pullers.get(number).map(|puller| &puller.readers),
                     ReaderState::Detached => {
                         let waits = self.pacing.has((watcher.terms.began, *connection));
                         assert!(waits || self.woken.contains(connection), "nothing will attach a reader");
@@ -475,14 +475,14 @@ impl Watches {
                     ReaderState::Done => continue,
                 };
                 let is_listed = readers.is_some_and(|readers| readers.contains(&(*connection, index)));
-                assert!(is_listed, "a reader's feed or probe will not wake it");
+                assert!(is_listed, "a reader's puller or probe will not wake it");
                 attached += 1;
             }
         }
         assert_eq!(self.timeouts.len(), timeouts, "a timeout has outlived its watcher");
         let readers =
-            self.feeds.check_invariants() + self.probes.values().map(|it| it.readers.len()).sum::<usize>();
-        assert_eq!(readers, attached, "a feed or a probe has a reader that has left");
+            self.pullers.check_invariants() + self.probes.values().map(|it| it.readers.len()).sum::<usize>();
+        assert_eq!(readers, attached, "a puller or a probe has a reader that has left");
         self.watchers.len() + self.finished.len()
     }
 }

@@ -1,4 +1,4 @@
-//! Limits the feeds and probes of several shards that a worker starts at once.
+//! Limits the pullers and probes of several shards that a worker starts at once.
 //!
 //! Thousands of clients may begin their watches in the same moment, such as after a failover.
 //! Without a limit, their pulls would queue at the leaders for so long that the shards would look
@@ -15,7 +15,7 @@ const START_TIMEOUT: Duration = Duration::from_millis(500);
 
 #[derive(Debug, Default)]
 pub(super) struct Pacing {
-    /// The feeds and probes that lack the first reply of a shard: when they began, and their
+    /// The pullers and probes that lack the first reply of a shard: when they began, and their
     /// shards.
     starting: BTreeMap<u64, (Mono, usize)>,
     pulls: usize,
@@ -24,7 +24,7 @@ pub(super) struct Pacing {
 }
 
 impl Pacing {
-    /// Whether a feed or probe of this many shards may start.
+    /// Whether a puller or probe of this many shards may start.
     pub(super) fn allows(&self, shards: usize) -> bool {
         shards == 1 || self.pulls < MAX_STARTING_WATCH_PULLS
     }

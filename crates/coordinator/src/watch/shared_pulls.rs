@@ -1,11 +1,12 @@
-//! A shared pull is the one pull by which a worker follows a shard for all feeds that sleep there.
+//! A shared pull is the one pull by which a worker follows a shard for all pullers that sleep
+//! there.
 //!
 //! The leader reports the keys that change under any recorded scope, so it keeps no state for the
 //! sleepers, and a new leader needs none.
 //!
-//! Invariant: a feed that sleeps in a shard has no change there between its own position and the
-//! shared pull's. A feed falls asleep only at or after the shared pull's position, and is woken by
-//! a key of its scope before that position advances.
+//! Invariant: a puller that sleeps in a shard has no change there between its own position and the
+//! shared pull's. A puller falls asleep only at or after the shared pull's position, and is woken
+//! by a key of its scope before that position advances.
 
 use super::WatchContext;
 use super::exchange::Exchange;
@@ -19,7 +20,7 @@ use std::collections::BTreeSet;
 use std::mem::take;
 use worker::time::Excused;
 
-/// The number in shared pulls. Feeds and probes have greater ones.
+/// The number in shared pulls. Pullers and probes have greater ones.
 const NUMBER: u64 = 0;
 
 #[derive(Debug, Default)]
@@ -37,7 +38,7 @@ struct SharedPull {
     sleepers: usize,
     /// The time that the waiters need.
     wanted: Timestamp,
-    /// The feeds that wait for the next reply.
+    /// The pullers that wait for the next reply.
     waiters: BTreeSet<u64>,
 }
 
@@ -66,12 +67,12 @@ impl SharedPulls {
         }
     }
 
-    /// Requests that a shard reaches a time for a sleeping feed.
-    pub(super) fn want(&mut self, group: GroupId, time: Timestamp, feed: u64) {
+    /// Requests that a shard reaches a time for a sleeping puller.
+    pub(super) fn want(&mut self, group: GroupId, time: Timestamp, puller: u64) {
         let Some(pull) = self.all.get_mut(&group) else { return };
         self.is_dirty |= time > pull.wanted;
         pull.wanted = pull.wanted.max(time);
-        pull.waiters.insert(feed);
+        pull.waiters.insert(puller);
     }
 
     /// Whether a reply that begins at this time is the next one.
@@ -79,7 +80,8 @@ impl SharedPulls {
         self.all.get(&group).is_some_and(|pull| pull.reached == after)
     }
 
-    /// Takes the time of a reply whose feeds have been woken. Returns the feeds that waited for it.
+    /// Takes the time of a reply whose pullers have been woken. Returns the pullers that waited for
+    /// it.
     pub(super) fn advance(&mut self, group: GroupId, up_to: Timestamp) -> BTreeSet<u64> {
         self.exchange.close(group);
         self.is_dirty = true;
@@ -121,8 +123,8 @@ impl SharedPulls {
             self.all.iter().map(|(id, it)| (*id, it.sleepers)).collect();
         for group in sleepers {
             let count = uncounted.get_mut(&group).filter(|count| **count > 0);
-            *count.expect("no shared pull would wake a feed") -= 1;
+            *count.expect("no shared pull would wake a puller") -= 1;
         }
-        assert!(uncounted.values().all(|count| *count == 0), "a shared pull counts a feed that is awake");
+        assert!(uncounted.values().all(|count| *count == 0), "a shared pull counts a puller that is awake");
     }
 }

@@ -4,8 +4,8 @@
 //! does the same, so an empty reply always means that the leaders have confirmed that nothing has
 //! changed. The streams of one reply all end at the same commit time, so none can starve another.
 
-use super::feed::Feed;
 use super::probe::Span;
+use super::puller::Puller;
 use crate::limits::MAX_WATCH_READ_BYTES;
 use proto::acl::WatchRights;
 use proto::hlc::Timestamp;
@@ -61,11 +61,11 @@ pub(super) struct Reader {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ReaderState {
-    /// It needs a probe or a feed.
+    /// It needs a probe or a puller.
     Detached,
     /// It waits for the probe with this number.
     Probing(u64),
-    /// It reads the feed with this number.
+    /// It reads the puller with this number.
     Reading(u64),
     Done,
 }
@@ -207,24 +207,24 @@ impl Reader {
         Ok(())
     }
 
-    /// The time that the feed must reach, apart from changes.
+    /// The time that the puller must reach, apart from changes.
     pub(super) fn awaited_time(&self, terms: &Terms) -> Timestamp {
         let position = self.position().map(position::complete_time);
         position.max(self.span.map(|span| span.present)).max(terms.end).unwrap_or_default()
     }
 
-    /// Takes the feed's changes after its position. Returns whether it needs no more.
-    pub(super) fn read(&mut self, feed: &Feed, terms: &Terms) -> Result<bool, Reply> {
+    /// Takes the puller's changes after its position. Returns whether it needs no more.
+    pub(super) fn read(&mut self, puller: &Puller, terms: &Terms) -> Result<bool, Reply> {
         let Some(mut position) = self.position() else { return Ok(false) };
         let (count, last, max_bytes) = match terms.query {
             WatchQuery::Read { count } => {
                 (count, terms.end.map_or(StreamId::MAX, position::after), MAX_WATCH_READ_BYTES)
             }
             WatchQuery::Range { count, last } => (count, last, usize::MAX),
-            WatchQuery::Info => return Ok(feed.up_to() >= self.awaited_time(terms)),
+            WatchQuery::Info => return Ok(puller.up_to() >= self.awaited_time(terms)),
         };
         let mut is_full = count == 0;
-        for merged in feed.after(position).take_while(|merged| merged.id <= last) {
+        for merged in puller.after(position).take_while(|merged| merged.id <= last) {
             if is_full {
                 break;
             }
@@ -242,10 +242,10 @@ impl Reader {
                 && (self.entries.len() as u64 >= count || self.bytes >= max_bytes);
         }
         if !is_full {
-            position = position.max(position::after(feed.up_to()).min(last));
+            position = position.max(position::after(puller.up_to()).min(last));
         }
         self.stream.start = Start::After(position);
         self.is_full = is_full;
-        Ok(is_full || position >= last || !terms.blocks && feed.up_to() >= self.awaited_time(terms))
+        Ok(is_full || position >= last || !terms.blocks && puller.up_to() >= self.awaited_time(terms))
     }
 }

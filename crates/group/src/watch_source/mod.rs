@@ -214,7 +214,7 @@ impl HeldPull {
             }
             PullKind::Present { .. } => return self.present(shard),
             PullKind::Keys { after, .. } => {
-                // Many feeds share it, so a time that one of them wants must not delay it.
+                // Many pullers share it, so a time that one of them wants must not delay it.
                 let (up_to, keys) = reply::changed_keys(shard, after);
                 let is_ready = is_overdue(up_to) || wanted.is_some_and(|wanted| up_to >= wanted);
                 let is_quiet = keys.as_ref().is_some_and(Vec::is_empty);
@@ -239,7 +239,7 @@ impl HeldPull {
         let unread = settled.filter(|change| scope.contains(&change.key)).skip(skip as usize);
         let (changes, truncated_at) = reply::page(unread, max_bytes as usize, page_bytes);
         self.scanned = self.scanned.max(safe);
-        // A feed sleeps after an empty page, so that waits for a renewal that is due.
+        // A puller sleeps after an empty page, so that waits for a renewal that is due.
         let is_ready = wanted.map_or(is_overdue(safe), |wanted| safe >= wanted) && !recording.is_due(wall_ms);
         let up_to = truncated_at.unwrap_or(safe);
         let renewed_ms = Some(recording.renewed_ms);

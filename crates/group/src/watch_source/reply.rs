@@ -59,7 +59,7 @@ pub(super) fn changed_keys(shard: &ShardMachine, after: Timestamp) -> (Timestamp
     (up_to, Some(keys))
 }
 
-/// The changes of the keys from [`changed_keys`], which save a sleeping feed a round trip. There
+/// The changes of the keys from [`changed_keys`], which save a sleeping puller a round trip. There
 /// are none if they are large, or if a lock may add another.
 pub(super) fn attached(shard: &ShardMachine, after: Timestamp, up_to: Timestamp) -> Vec<StoredChange> {
     let Some(history) = shard.change_history() else { return Vec::new() };
@@ -74,7 +74,7 @@ pub(super) fn attached(shard: &ShardMachine, after: Timestamp, up_to: Timestamp)
 }
 
 /// Adds the recorded keys that are locked. Such a key may still get a change with a time that the
-/// reply has passed, so its feeds must wake. `None` if the keys are too many for a message.
+/// reply has passed, so its pullers must wake. `None` if the keys are too many for a message.
 ///
 /// Every reply has them, because a batch can lock more keys in later entries.
 pub(super) fn with_locked_keys(shard: &ShardMachine, mut keys: Vec<Bytes>) -> Option<Vec<Bytes>> {

@@ -470,7 +470,7 @@ pub enum Message {
     Pull {
         /// The shard.
         group: GroupId,
-        /// The sender's feed or probe.
+        /// The sender's puller or probe.
         id: PullId,
         /// The request.
         pull: Pull,
@@ -479,7 +479,7 @@ pub enum Message {
     Pulled {
         /// The shard.
         group: GroupId,
-        /// The receiver's feed or probe.
+        /// The receiver's puller or probe.
         id: PullId,
         /// The reply.
         pulled: Pulled,

@@ -10,12 +10,12 @@ use crate::peer::versions::Retired;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-/// Identifies the feed or probe of a worker that a pull belongs to.
+/// Identifies the puller or probe of a worker that a pull belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct PullId {
     /// The incarnation of the worker's node.
     pub incarnation: Incarnation,
-    /// The number of the feed or probe.
+    /// The number of the puller or probe.
     pub number: u64,
 }
 

@@ -2,7 +2,8 @@
 //!
 //! A request takes effect here when its reply leaves the pipeline, so in the order in which the
 //! client sees the replies. A write then invalidates the keys that it names, without waiting for
-//! the feed. Only the feed reports the keys that a script wrote, so a script's reply waits for it.
+//! the change source. Only the change source reports the keys that a script wrote, so a script's
+//! reply waits for it.
 //!
 //! A script's reply lists the keys that it has read. Without that list, everything is invalidated.
 //!
@@ -12,7 +13,7 @@
 use super::accesses::{self, Access};
 use super::losses::Losses;
 use super::own_writes::OwnWrites;
-use super::{Commit, Feed, Invalidation, Mode, Readers, Readiness};
+use super::{ChangeSource, Commit, Invalidation, Mode, Readers, Readiness};
 use crate::limits::MAX_KEPT_INVALIDATIONS;
 use bytes::Bytes;
 use proto::hlc::Timestamp;
@@ -29,8 +30,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 use worker::limits::MAX_TRACKED_OWN_WRITES;
 
-/// How long the reply of a script waits for the feed. After that the whole cache is invalidated.
-const FEED_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long the reply of a script waits for the change source. After that the whole cache is
+/// invalidated.
+const SOURCE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A request that reads or writes keys, until its reply leaves.
 #[derive(Debug)]
@@ -98,7 +100,7 @@ pub(super) struct Client {
     /// NOLOOP: its newest writes.
     own: OwnWrites,
     unattributed: VecDeque<Unattributed>,
-    /// BCAST: its own changes that were invalidated before the feed reported them.
+    /// BCAST: its own changes that were invalidated before the change source reported them.
     announced: BTreeSet<(Timestamp, Bytes)>,
     /// BCAST: it has read nothing, and nothing has changed, since everything was invalidated.
     is_empty: bool,
@@ -169,27 +171,27 @@ impl Client {
             Some(Completion { as_of, level, commits: commits.into(), may_have_written, script_reads });
     }
 
-    /// The commits of a script that may have made the cache stale and that the feed has not
-    /// reported.
-    fn unreported(&self, request: &Request, feed: &impl Feed) -> Vec<Commit> {
+    /// The commits of a script that may have made the cache stale and that the change source has
+    /// not reported.
+    fn unreported(&self, request: &Request, source: &impl ChangeSource) -> Vec<Commit> {
         let matters = !self.mode.skips_own
             && request.accesses.contains(&Access::Script)
             && (self.mode.prefixes.is_some() || self.entries.values().any(|entry| entry.cached.is_some()));
         match &request.completion {
             Some(completion) if matters => {
-                completion.commits.iter().copied().filter(|commit| !feed.has_reached(*commit)).collect()
+                completion.commits.iter().copied().filter(|commit| !source.has_reached(*commit)).collect()
             }
             _ => Vec::new(),
         }
     }
 
-    pub(super) fn readiness(&mut self, id: RequestId, feed: &impl Feed, now: Mono) -> Readiness {
+    pub(super) fn readiness(&mut self, id: RequestId, source: &impl ChangeSource, now: Mono) -> Readiness {
         let Some(request) = self.requests.get(&id) else { return Readiness::Ready };
-        let unreported = self.unreported(request, feed);
+        let unreported = self.unreported(request, source);
         match request.waits_since {
             _ if request.completion.is_none() => Readiness::Waits,
             _ if unreported.is_empty() => Readiness::Ready,
-            Some(since) if now - since >= FEED_TIMEOUT => Readiness::Ready,
+            Some(since) if now - since >= SOURCE_TIMEOUT => Readiness::Ready,
             Some(_) => Readiness::Waits,
             None => {
                 self.requests.entry(id).and_modify(|request| request.waits_since = Some(now));
@@ -201,13 +203,13 @@ impl Client {
     pub(super) fn replied(
         &mut self,
         id: RequestId,
-        feed: &impl Feed,
+        source: &impl ChangeSource,
         losses: &Losses,
         readers: &mut Readers,
     ) -> Vec<Invalidation> {
         let Some(request) = self.requests.remove(&id) else { return Vec::new() };
         let Some(completion) = &request.completion else { return Vec::new() };
-        if !self.unreported(&request, feed).is_empty() {
+        if !self.unreported(&request, source).is_empty() {
             self.flush(readers);
         }
         let mut slots = request.accesses.iter().filter_map(|access| match access {
@@ -216,7 +218,7 @@ impl Client {
         });
         let is_one_slot = slots.next().is_none_or(|first| slots.all(|slot| slot == first));
         let commit_of = |key: &Bytes| {
-            let shard = feed.shard_of(key);
+            let shard = source.shard_of(key);
             completion.commits.iter().copied().filter(|(group, _)| *group == shard).max()
         };
         for access in &request.accesses {
@@ -242,14 +244,14 @@ impl Client {
                     };
                     match self.mode.prefixes {
                         Some(_) => self.read_in_broadcast_mode(key, shown),
-                        None => self.read(key, shown, completion.level, feed),
+                        None => self.read(key, shown, completion.level, source),
                     }
                     self.release(key, readers);
                 }
                 Access::Write(key) => {
                     let commit = commit_of(key);
                     if !self.mode.skips_own && (commit.is_some() || completion.may_have_written) {
-                        self.wrote(key, commit, feed);
+                        self.wrote(key, commit, source);
                         self.release(key, readers);
                     }
                 }
@@ -260,30 +262,30 @@ impl Client {
             }
         }
         if request.accesses.contains(&Access::ScriptReads) {
-            self.read_undeclared(&request.accesses, completion, feed, readers);
+            self.read_undeclared(&request.accesses, completion, source, readers);
         }
         let declared = request.accesses.iter().filter_map(|access| match access {
             Access::Read(key) => Some(key),
             _ => None,
         });
         for key in declared.chain(completion.script_reads.iter().flatten()) {
-            if losses.include(key, feed) && self.may_cache(key) {
+            if losses.include(key, source) && self.may_cache(key) {
                 self.withdraw(key, readers);
             }
         }
         self.last_write.take_if(|last| *last == id);
-        self.attribute(Some(id), feed);
+        self.attribute(Some(id), source);
         let writes = request.accesses.iter().any(|access| !access.is_read());
         if writes || self.last_write.is_none() { self.take_invalidations() } else { Vec::new() }
     }
 
     /// Records the keys that a script has read without declaring them. Their changes since its
-    /// start were not kept, so the feed must rule them out.
+    /// start were not kept, so the change source must rule them out.
     fn read_undeclared(
         &mut self,
         accesses: &[Access],
         completion: &Completion,
-        feed: &impl Feed,
+        source: &impl ChangeSource,
         readers: &mut Readers,
     ) {
         let Some(at) = completion.as_of else { return };
@@ -298,16 +300,16 @@ impl Client {
             if self.mode.prefixes.is_none() {
                 self.entries.entry(key.clone()).or_default().reads_in_flight += 1;
                 readers.add(key, self.id);
-                self.read(key, Some(Cached { oldest: at, newest: at }), completion.level, feed);
+                self.read(key, Some(Cached { oldest: at, newest: at }), completion.level, source);
                 self.release(key, readers);
-            } else if self.may_cache(key) && feed.has_changed_since(key, at) {
+            } else if self.may_cache(key) && source.has_changed_since(key, at) {
                 self.invalidate(key);
             }
         }
     }
 
     /// Records that a reply showed the key as of these times. `None`: the times are unknown.
-    fn read(&mut self, key: &Bytes, shown: Option<Cached>, level: Level, feed: &impl Feed) {
+    fn read(&mut self, key: &Bytes, shown: Option<Cached>, level: Level, source: &impl ChangeSource) {
         // Without an entry, the key was evicted during the read.
         let Some(entry) = self.entries.get_mut(key) else { return self.invalidate(key) };
         entry.reads_in_flight = entry.reads_in_flight.saturating_sub(1);
@@ -319,10 +321,10 @@ impl Client {
         entry.cached = Some(Cached { oldest: oldest.min(shown.oldest), newest: newest.max(shown.newest) });
         entry.changes.retain(|(at, _)| *at > shown.oldest);
         let mut missed = entry.changes.clone();
-        // The read may also be older than a change that the feed has not reported to it: a weak
-        // read, or one that began together with the tracking.
+        // The read may also be older than a change that the change source has not reported to it: a
+        // weak read, or one that began together with the tracking.
         let is_explained = !missed.is_empty() && level == Level::Linearizable;
-        if shown.oldest == shown.newest && !is_explained && feed.has_changed_since(key, shown.oldest) {
+        if shown.oldest == shown.newest && !is_explained && source.has_changed_since(key, shown.oldest) {
             missed = vec![(Timestamp(u64::MAX), None)];
         }
         for (at, may_be_own) in missed {
@@ -343,11 +345,11 @@ impl Client {
     }
 
     /// The client has written this key.
-    fn wrote(&mut self, key: &Bytes, commit: Option<Commit>, feed: &impl Feed) {
+    fn wrote(&mut self, key: &Bytes, commit: Option<Commit>, source: &impl ChangeSource) {
         if self.entries.get_mut(key).is_some_and(|entry| entry.cached.take().is_some()) {
             self.invalidate(key);
         }
-        if self.prefix_of(key).is_some() && !commit.is_some_and(|commit| feed.has_reached(commit)) {
+        if self.prefix_of(key).is_some() && !commit.is_some_and(|commit| source.has_reached(commit)) {
             self.is_empty = false;
             self.invalidate(key);
             self.announced.extend(commit.map(|(_, at)| (at, Bytes::copy_from_slice(key))));
@@ -368,9 +370,9 @@ impl Client {
     }
 
     /// Invalidates the whole cache if it may have a key of a lost shard.
-    pub(super) fn shards_lost(&mut self, feed: &impl Feed, losses: &Losses, readers: &mut Readers) {
+    pub(super) fn shards_lost(&mut self, source: &impl ChangeSource, losses: &Losses, readers: &mut Readers) {
         let is_affected = self.mode.prefixes.is_some()
-            || self.entries.iter().any(|(key, entry)| entry.cached.is_some() && losses.include(key, feed));
+            || self.entries.iter().any(|(key, entry)| entry.cached.is_some() && losses.include(key, source));
         if is_affected {
             self.flush(readers);
             // In broadcast mode, other connections may fill the cache again.
@@ -387,7 +389,7 @@ impl Client {
         self.release(key, readers);
     }
 
-    /// The feed reports a change of a key that the client has cached or is reading.
+    /// The change source reports a change of a key that the client has cached or is reading.
     pub(super) fn changed(&mut self, key: &Bytes, at: Timestamp, cause: Cause, readers: &mut Readers) {
         let may_be_own = self.may_be_own(cause);
         if let Some(entry) = self.entries.get_mut(key) {
@@ -415,7 +417,7 @@ impl Client {
         self.report(key, at, may_be_own);
     }
 
-    /// The feed reports a change of any key, which matters in broadcast mode.
+    /// The change source reports a change of any key, which matters in broadcast mode.
     pub(super) fn broadcast(&mut self, key: &Bytes, at: Timestamp, cause: Cause) {
         let is_announced = || cause != Cause::Expiry && self.announced.contains(&(at, key.clone()));
         if self.prefix_of(key).is_some() && !is_announced() {
@@ -424,7 +426,7 @@ impl Client {
         }
     }
 
-    /// The feed reports that any key may have changed at this time.
+    /// The change source reports that any key may have changed at this time.
     pub(super) fn all_changed(&mut self, at: Timestamp, cause: Cause, readers: &mut Readers) {
         for entry in self.entries.values_mut() {
             entry.note(at, None);
@@ -460,11 +462,11 @@ impl Client {
     }
 
     /// Invalidates the changes of other clients, now that the replies up to `replied` have left.
-    fn attribute(&mut self, replied: Option<RequestId>, feed: &impl Feed) {
+    fn attribute(&mut self, replied: Option<RequestId>, source: &impl ChangeSource) {
         while let Some(Unattributed { key, at, cause, .. }) =
             self.unattributed.pop_front_if(|change| change.last_write <= replied)
         {
-            if !self.own.have_caused(&key, at, cause, feed) {
+            if !self.own.have_caused(&key, at, cause, source) {
                 self.invalidate(&key);
             }
         }
@@ -508,11 +510,11 @@ impl Client {
     }
 
     /// Takes the invalidations, unless they wait for the reply to a write.
-    pub(super) fn take_due(&mut self, feed: &impl Feed) -> Vec<Invalidation> {
+    pub(super) fn take_due(&mut self, source: &impl ChangeSource) -> Vec<Invalidation> {
         if self.last_write.is_some() {
             return Vec::new();
         }
-        self.attribute(None, feed);
+        self.attribute(None, source);
         self.take_invalidations()
     }
 

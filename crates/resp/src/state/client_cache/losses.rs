@@ -1,9 +1,10 @@
-//! The shards whose changes the feed cannot report, because this node is cut off from them.
+//! The shards whose changes the change source cannot report, because this node is cut off from
+//! them.
 //!
 //! Silence means "unchanged" to a client. So no key of such a shard may stay in a cache: a client
 //! that has one is invalidated when the shard is lost, and again after each read until it returns.
 
-use super::Feed;
+use super::ChangeSource;
 use proto::ids::GroupId;
 use proto::time::Mono;
 use std::collections::BTreeSet;
@@ -11,7 +12,8 @@ use std::time::Duration;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The shards whose changes the feed cannot report, because this node is cut off from them.
+/// The shards whose changes the change source cannot report, because this node is cut off from
+/// them.
 #[derive(Debug, Default)]
 pub(super) struct Losses {
     shards: BTreeSet<GroupId>,
@@ -19,18 +21,18 @@ pub(super) struct Losses {
 }
 
 impl Losses {
-    /// Asks the feed, if it is time for that. Returns whether a further shard is lost.
-    pub(super) fn update(&mut self, feed: &impl Feed, now: Mono) -> bool {
+    /// Asks the change source, if it is time for that. Returns whether a further shard is lost.
+    pub(super) fn update(&mut self, source: &impl ChangeSource, now: Mono) -> bool {
         if now < self.next_check {
             return false;
         }
         self.next_check = now + CHECK_INTERVAL;
-        let earlier = std::mem::replace(&mut self.shards, feed.lost_shards());
+        let earlier = std::mem::replace(&mut self.shards, source.lost_shards());
         !self.shards.is_subset(&earlier)
     }
 
     /// Whether the shard of this stored key is lost.
-    pub(super) fn include(&self, key: &[u8], feed: &impl Feed) -> bool {
-        !self.shards.is_empty() && self.shards.contains(&feed.shard_of(key))
+    pub(super) fn include(&self, key: &[u8], source: &impl ChangeSource) -> bool {
+        !self.shards.is_empty() && self.shards.contains(&source.shard_of(key))
     }
 }

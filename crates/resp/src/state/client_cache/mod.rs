@@ -5,12 +5,12 @@
 //! the key again. In *broadcast* mode it gets one for every change of a key with one of its
 //! prefixes.
 //!
-//! Changes come from the core's *feed*, which may be behind or ahead of the replies. Timestamps
-//! order them: a reply shows the state as of some time, and a change has its commit timestamp. A
-//! client's own writes do not wait for the feed (`client`).
+//! Changes come from the core's *change source*, which may be behind or ahead of the replies.
+//! Timestamps order them: a reply shows the state as of some time, and a change has its commit
+//! timestamp. A client's own writes do not wait for the change source (`client`).
 //!
 //! Invariant: if a key changes after the state that a reply showed, an invalidation follows that
-//! reply. It does so in any case while the feed has lost the key's shard (`losses`).
+//! reply. It does so in any case while the change source has lost the key's shard (`losses`).
 //!
 //! The commands and the delivery of messages are in `commands::tracking`.
 
@@ -67,25 +67,25 @@ pub(crate) type Commit = (GroupId, Timestamp);
 pub(crate) enum Readiness {
     /// It may.
     Ready,
-    /// It has not arrived, or still waits for the feed.
+    /// It has not arrived, or still waits for the change source.
     Waits,
-    /// It begins to wait until the feed has reached these commits.
+    /// It begins to wait until the change source has reached these commits.
     Needs(Vec<Commit>),
 }
 
 /// The changes that this node has seen.
-pub(crate) trait Feed {
+pub(crate) trait ChangeSource {
     /// The shard of a stored key.
     fn shard_of(&self, key: &[u8]) -> GroupId;
     /// Whether the key is known to have changed after this time.
     fn has_changed_since(&self, key: &[u8], since: Timestamp) -> bool;
-    /// Whether the feed has reported all changes of the shard up to this commit.
+    /// Whether the change source has reported all changes of the shard up to this commit.
     fn has_reached(&self, commit: Commit) -> bool;
     /// The shards that may change without a report for now.
     fn lost_shards(&self) -> BTreeSet<GroupId>;
 }
 
-impl Feed for Core {
+impl ChangeSource for Core {
     fn shard_of(&self, key: &[u8]) -> GroupId {
         self.routing().shard_of(slot_of(key)).group()
     }
@@ -131,7 +131,7 @@ impl Readers {
 pub(crate) struct ClientCaches {
     clients: BTreeMap<ConnectionId, Client>,
     readers: Readers,
-    /// Clients whose next reply waits for the feed or for another worker.
+    /// Clients whose next reply waits for the change source or for another worker.
     delayed: BTreeSet<ConnectionId>,
     losses: Losses,
 }
@@ -249,11 +249,11 @@ impl ClientCaches {
         &mut self,
         id: ConnectionId,
         request: RequestId,
-        feed: &impl Feed,
+        source: &impl ChangeSource,
         now: Mono,
     ) -> Readiness {
         let Some(client) = self.clients.get_mut(&id) else { return Readiness::Ready };
-        let readiness = client.readiness(request, feed, now);
+        let readiness = client.readiness(request, source, now);
         if readiness != Readiness::Ready && client.is_complete(request) {
             self.delayed.insert(id);
         }
@@ -265,13 +265,14 @@ impl ClientCaches {
         &mut self,
         id: ConnectionId,
         request: RequestId,
-        feed: &impl Feed,
+        source: &impl ChangeSource,
     ) -> Vec<Invalidation> {
         let client = self.clients.get_mut(&id);
-        client.map_or_else(Vec::new, |client| client.replied(request, feed, &self.losses, &mut self.readers))
+        client
+            .map_or_else(Vec::new, |client| client.replied(request, source, &self.losses, &mut self.readers))
     }
 
-    /// Applies changes from the feed.
+    /// Applies changes from the change source.
     pub(crate) fn changed(&mut self, changes: &[Change]) {
         for Change { at, key, cause } in changes {
             let Some(key) = key else {
@@ -293,21 +294,21 @@ impl ClientCaches {
         }
     }
 
-    /// Invalidates the caches that may have a key of a shard that the feed has lost since the last
-    /// call.
-    pub(crate) fn follow_losses(&mut self, feed: &impl Feed, now: Mono) {
-        if self.losses.update(feed, now) {
+    /// Invalidates the caches that may have a key of a shard that the change source has lost since
+    /// the last call.
+    pub(crate) fn follow_losses(&mut self, source: &impl ChangeSource, now: Mono) {
+        if self.losses.update(source, now) {
             for client in self.clients.values_mut() {
-                client.shards_lost(feed, &self.losses, &mut self.readers);
+                client.shards_lost(source, &self.losses, &mut self.readers);
             }
         }
     }
 
     /// Takes the invalidations that need not wait for the reply to a write.
-    pub(crate) fn take_due(&mut self, feed: &impl Feed) -> Vec<(ConnectionId, Invalidation)> {
+    pub(crate) fn take_due(&mut self, source: &impl ChangeSource) -> Vec<(ConnectionId, Invalidation)> {
         let mut due = Vec::new();
         for (id, client) in &mut self.clients {
-            due.extend(client.take_due(feed).into_iter().map(|invalidation| (*id, invalidation)));
+            due.extend(client.take_due(source).into_iter().map(|invalidation| (*id, invalidation)));
         }
         due
     }

@@ -4,7 +4,7 @@
 //! clients together, so a change is a client's own only if all writers of that key were its
 //! requests.
 
-use super::{Commit, Feed};
+use super::{ChangeSource, Commit};
 use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::peer::changed_keys::Cause;
@@ -40,9 +40,15 @@ impl OwnWrites {
     }
 
     /// Whether these writes alone have caused a change.
-    pub(super) fn have_caused(&self, key: &Bytes, at: Timestamp, cause: Cause, feed: &impl Feed) -> bool {
+    pub(super) fn have_caused(
+        &self,
+        key: &Bytes,
+        at: Timestamp,
+        cause: Cause,
+        source: &impl ChangeSource,
+    ) -> bool {
         match cause {
-            Cause::Write => self.commits.contains(&(feed.shard_of(key), at)),
+            Cause::Write => self.commits.contains(&(source.shard_of(key), at)),
             Cause::Batch(committed) => self.batched.get(&(committed, key.clone())) == Some(&0),
             Cause::Expiry => false,
         }

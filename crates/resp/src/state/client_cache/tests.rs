@@ -31,7 +31,7 @@ fn reads(
 /// One shard, whose changes are reported up to this time.
 struct ReportedUpTo(u64);
 
-impl Feed for ReportedUpTo {
+impl ChangeSource for ReportedUpTo {
     fn shard_of(&self, _: &[u8]) -> GroupId {
         SHARD
     }
@@ -244,7 +244,7 @@ fn broadcast() -> Mode {
 }
 
 #[test]
-fn an_own_write_invalidates_once_whether_the_feed_is_ahead_or_behind() {
+fn an_own_write_invalidates_once_whether_the_change_source_is_ahead_or_behind() {
     for mode in [Mode::default(), broadcast()] {
         let mut caches = tracking(mode);
         reads(&mut caches, ALICE, "GET a", 10);
@@ -308,7 +308,7 @@ fn a_script_whose_list_of_reads_is_lost_invalidates_everything() {
 }
 
 #[test]
-fn a_script_waits_for_the_feed_and_invalidates_everything_if_that_takes_too_long() {
+fn a_script_waits_for_the_change_source_and_invalidates_everything_if_that_takes_too_long() {
     let mut caches = tracking(Mode::default());
     let readiness = |caches: &mut ClientCaches, request, up_to, ms: u64| {
         caches.readiness(ALICE, RequestId(request), &ReportedUpTo(up_to), Mono(ms * 1_000_000))

@@ -1,9 +1,9 @@
-//! The feeds of a worker, and which of them have something to do.
+//! The pullers of a worker, and which of them have something to do.
 //!
-//! Invariant: a feed that is not settled is `dirty` or `unsettled`. So the work of a flush or a
+//! Invariant: a puller that is not settled is `dirty` or `unsettled`. So the work of a flush or a
 //! check does not grow with the number of idle watches.
 
-use super::feed::Feed;
+use super::puller::Puller;
 use super::shared_pulls::SharedPulls;
 use super::{CHECK_INTERVAL, ReaderId, WatchContext};
 use crate::limits::{MAX_STARTING_WATCH_PULLS, MAX_WATCH_BUFFER_BYTES};
@@ -18,34 +18,35 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
 use std::time::Duration;
 
-/// A feed without readers is kept this long for its clients' next requests.
+/// A puller without readers is kept this long for its clients' next requests.
 const LINGER: Duration = Duration::from_secs(2);
-/// How often sleeping feeds are woken to renew their recordings. Those of one round share entries.
+/// How often sleeping pullers are woken to renew their recordings. Those of one round share
+/// entries.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(4);
 
 #[derive(Debug, Default)]
-pub(super) struct Feeds {
-    all: BTreeMap<u64, Feed>,
-    /// The numbers of each scope's feeds, oldest first.
+pub(super) struct Pullers {
+    all: BTreeMap<u64, Puller>,
+    /// The numbers of each scope's pullers, oldest first.
     by_scope: ScopeMap<Vec<u64>>,
     shared_pulls: SharedPulls,
-    /// Feeds that may have something to merge or send.
+    /// Pullers that may have something to merge or send.
     dirty: BTreeSet<u64>,
-    /// Feeds that the next check visits.
+    /// Pullers that the next check visits.
     unsettled: BTreeSet<u64>,
     next_renewal: Mono,
-    /// The shards of all feeds.
+    /// The shards of all pullers.
     pulls: usize,
-    /// The size of all feeds at the last check.
+    /// The size of all pullers at the last check.
     bytes: usize,
 }
 
-impl Feeds {
+impl Pullers {
     pub(super) fn is_empty(&self) -> bool {
         self.all.is_empty() && self.shared_pulls.is_empty()
     }
 
-    /// The pairs of a feed and one of its shards.
+    /// The pairs of a puller and one of its shards.
     pub(super) fn pulls(&self) -> usize {
         self.pulls
     }
@@ -54,55 +55,55 @@ impl Feeds {
         self.bytes
     }
 
-    pub(super) fn get(&self, number: u64) -> Option<&Feed> {
+    pub(super) fn get(&self, number: u64) -> Option<&Puller> {
         self.all.get(&number)
     }
 
-    /// A feed whose readers are about to change.
-    pub(super) fn touch(&mut self, number: u64) -> Option<&mut Feed> {
+    /// A puller whose readers are about to change.
+    pub(super) fn touch(&mut self, number: u64) -> Option<&mut Puller> {
         self.dirty.insert(number);
         self.all.get_mut(&number)
     }
 
-    /// The feeds of a scope, oldest first.
-    pub(super) fn of_scope(&self, scope: &Scope) -> impl Iterator<Item = (u64, &Feed)> {
+    /// The pullers of a scope, oldest first.
+    pub(super) fn of_scope(&self, scope: &Scope) -> impl Iterator<Item = (u64, &Puller)> {
         self.by_scope.get(scope).into_iter().flatten().map(|number| (*number, &self.all[number]))
     }
 
-    pub(super) fn insert(&mut self, number: u64, feed: Feed) {
-        match self.by_scope.get_mut(&feed.scope) {
+    pub(super) fn insert(&mut self, number: u64, puller: Puller) {
+        match self.by_scope.get_mut(&puller.scope) {
             Some(numbers) => numbers.push(number),
-            None => drop(self.by_scope.insert(&feed.scope, vec![number])),
+            None => drop(self.by_scope.insert(&puller.scope, vec![number])),
         }
-        self.pulls += feed.shard_count();
-        self.all.insert(number, feed);
+        self.pulls += puller.shard_count();
+        self.all.insert(number, puller);
         self.dirty.insert(number);
     }
 
-    /// Removes a feed. Returns its readers.
+    /// Removes a puller. Returns its readers.
     pub(super) fn close(&mut self, number: u64) -> Option<BTreeSet<ReaderId>> {
-        let feed = self.all.remove(&number)?;
-        let mut others = self.by_scope.remove(&feed.scope).unwrap_or_default();
+        let puller = self.all.remove(&number)?;
+        let mut others = self.by_scope.remove(&puller.scope).unwrap_or_default();
         others.retain(|other| *other != number);
         if !others.is_empty() {
-            self.by_scope.insert(&feed.scope, others);
+            self.by_scope.insert(&puller.scope, others);
         }
-        for group in feed.sleeps_in() {
+        for group in puller.sleeps_in() {
             self.shared_pulls.leave(group);
         }
-        self.pulls -= feed.shard_count();
-        self.bytes -= feed.counted_bytes;
-        Some(feed.readers)
+        self.pulls -= puller.shard_count();
+        self.bytes -= puller.counted_bytes;
+        Some(puller.readers)
     }
 
     pub(super) fn receive_page(&mut self, group: GroupId, number: u64, page: Page) {
-        if let Some(feed) = self.all.get_mut(&number) {
-            feed.receive(group, page, &mut self.shared_pulls);
+        if let Some(puller) = self.all.get_mut(&number) {
+            puller.receive(group, page, &mut self.shared_pulls);
             self.dirty.insert(number);
         }
     }
 
-    /// Handles the reply to a shared pull. Without keys, it wakes every feed.
+    /// Handles the reply to a shared pull. Without keys, it wakes every puller.
     pub(super) fn receive_keys(
         &mut self,
         group: GroupId,
@@ -123,7 +124,7 @@ impl Feeds {
             if self
                 .all
                 .get_mut(&number)
-                .is_some_and(|feed| feed.wake(group, changes, up_to, &mut self.shared_pulls))
+                .is_some_and(|puller| puller.wake(group, changes, up_to, &mut self.shared_pulls))
             {
                 self.dirty.insert(number);
             }
@@ -131,30 +132,30 @@ impl Feeds {
         self.dirty.extend(self.shared_pulls.advance(group, up_to));
     }
 
-    /// Merges what has arrived, and reports each feed whose readers can make progress.
-    pub(super) fn merge(&mut self, planted: Planted, mut progressed: impl FnMut(u64, &Feed)) {
+    /// Merges what has arrived, and reports each puller whose readers can make progress.
+    pub(super) fn merge(&mut self, planted: Planted, mut progressed: impl FnMut(u64, &Puller)) {
         for number in &self.dirty {
-            if let Some(feed) = self.all.get_mut(number)
-                && feed.merge(&self.shared_pulls, planted)
+            if let Some(puller) = self.all.get_mut(number)
+                && puller.merge(&self.shared_pulls, planted)
             {
-                progressed(*number, feed);
+                progressed(*number, puller);
             }
         }
     }
 
-    /// Sends the pulls of the feeds and the shared pulls.
+    /// Sends the pulls of the pullers and the shared pulls.
     pub(super) fn pull(&mut self, ctx: &mut WatchContext<'_>) {
         for number in take(&mut self.dirty) {
-            if let Some(feed) = self.all.get_mut(&number) {
-                feed.pull(number, &mut self.shared_pulls, ctx);
+            if let Some(puller) = self.all.get_mut(&number) {
+                puller.pull(number, &mut self.shared_pulls, ctx);
                 self.unsettled.insert(number);
             }
         }
         self.shared_pulls.pull(ctx);
     }
 
-    /// Drops unused feeds, and lets lost pulls be repeated. Returns the readers of the feeds that
-    /// have ended, each with the shard that was silent.
+    /// Drops unused pullers, and lets lost pulls be repeated. Returns the readers of the pullers
+    /// that have ended, each with the shard that was silent.
     pub(super) fn check(&mut self, ctx: &WatchContext<'_>, is_crowded: bool) -> Vec<(ReaderId, GroupId)> {
         let now = ctx.now;
         let excused = ctx.outbox.excused();
@@ -166,22 +167,22 @@ impl Feeds {
         let linger = if is_full || is_crowded { CHECK_INTERVAL } else { LINGER };
         let mut failed = Vec::new();
         for number in take(&mut self.unsettled) {
-            let Some(feed) = self.all.get_mut(&number) else { continue };
+            let Some(puller) = self.all.get_mut(&number) else { continue };
             if is_full {
-                feed.trim(0);
+                puller.trim(0);
             }
-            self.bytes = self.bytes + feed.bytes() - feed.counted_bytes;
-            feed.counted_bytes = feed.bytes();
-            if let Some(group) = feed.silent_group(now, excused) {
+            self.bytes = self.bytes + puller.bytes() - puller.counted_bytes;
+            puller.counted_bytes = puller.bytes();
+            if let Some(group) = puller.silent_group(now, excused) {
                 failed.extend(self.close(number).into_iter().flatten().map(|reader| (reader, group)));
-            } else if feed.readers.is_empty() && now - *feed.unused_since.get_or_insert(now) >= linger {
+            } else if puller.readers.is_empty() && now - *puller.unused_since.get_or_insert(now) >= linger {
                 self.close(number);
-            } else if !feed.is_settled() {
+            } else if !puller.is_settled() {
                 self.dirty.insert(number);
             }
         }
         while let Some(group) = self.shared_pulls.check(now, excused) {
-            let sleepers = self.all.iter().filter(|(_, feed)| feed.sleeps_in().any(|own| own == group));
+            let sleepers = self.all.iter().filter(|(_, puller)| puller.sleeps_in().any(|own| own == group));
             for number in sleepers.map(|(number, _)| *number).collect::<Vec<u64>>() {
                 failed.extend(self.close(number).into_iter().flatten().map(|reader| (reader, group)));
             }
@@ -194,11 +195,11 @@ impl Feeds {
         failed
     }
 
-    /// Wakes some of the feeds whose recordings are due, so that their pulls renew them.
+    /// Wakes some of the pullers whose recordings are due, so that their pulls renew them.
     fn renew(&mut self, wall_ms: u64) {
         let mut pulls = 0;
-        for (&number, feed) in &mut self.all {
-            let woken = feed.wake_for_renewal(wall_ms, &mut self.shared_pulls);
+        for (&number, puller) in &mut self.all {
+            let woken = puller.wake_for_renewal(wall_ms, &mut self.shared_pulls);
             self.dirty.extend((woken > 0).then_some(number));
             pulls += woken;
             if pulls >= MAX_STARTING_WATCH_PULLS {
@@ -209,26 +210,26 @@ impl Feeds {
 }
 
 #[cfg(debug_assertions)]
-impl Feeds {
+impl Pullers {
     /// Returns the number of readers.
     pub(super) fn check_invariants(&self) -> usize {
         let mut readers = 0;
         let mut pulls = 0;
         let mut bytes = 0;
-        for (number, feed) in &self.all {
-            let is_indexed = self.by_scope.get(&feed.scope).is_some_and(|numbers| numbers.contains(number));
-            assert!(is_indexed, "the index lacks a feed");
+        for (number, puller) in &self.all {
+            let is_indexed = self.by_scope.get(&puller.scope).is_some_and(|numbers| numbers.contains(number));
+            assert!(is_indexed, "the index lacks a puller");
             let is_listed = self.dirty.contains(number) || self.unsettled.contains(number);
-            assert!(is_listed || feed.is_settled(), "nothing will advance a feed");
-            feed.check_invariants();
-            readers += feed.readers.len();
-            pulls += feed.shard_count();
-            bytes += feed.counted_bytes;
+            assert!(is_listed || puller.is_settled(), "nothing will advance a puller");
+            puller.check_invariants();
+            readers += puller.readers.len();
+            pulls += puller.shard_count();
+            bytes += puller.counted_bytes;
         }
         let indexed: usize = self.by_scope.iter().map(|(_, numbers)| numbers.len()).sum();
-        assert_eq!(indexed, self.all.len(), "the index has a feed that has ended");
-        assert_eq!((self.pulls, self.bytes), (pulls, bytes), "the feeds are miscounted for their limits");
-        self.shared_pulls.check_invariants(self.all.values().flat_map(Feed::sleeps_in));
+        assert_eq!(indexed, self.all.len(), "the index has a puller that has ended");
+        assert_eq!((self.pulls, self.bytes), (pulls, bytes), "the pullers are miscounted for their limits");
+        self.shared_pulls.check_invariants(self.all.values().flat_map(Puller::sleeps_in));
         readers
     }
 }

@@ -1,11 +1,11 @@
-//! A feed merges the changes of one scope from all its shards, for all requests of this worker that
-//! read near the same position.
+//! A puller merges the changes of one scope from all its shards, for all requests of this worker
+//! that read near the same position.
 //!
 //! Invariant: `merged` has every change between `from` and `up_to`, ordered by commit time, shard
 //! and order of application. `up_to` is the lowest safe time that the shards have reported.
 //!
-//! A feed pulls only while a request reads it, and only from shards whose last page is merged. So a
-//! slow client causes no buffering. In a shard that has no changes for it, a feed *sleeps*: it
+//! A puller pulls only while a request reads it, and only from shards whose last page is merged. So
+//! a slow client causes no buffering. In a shard that has no changes for it, a puller *sleeps*: it
 //! relies on the worker's shared pull, and costs nothing until that wakes it.
 
 use super::exchange::Exchange;
@@ -31,7 +31,8 @@ use worker::time::Excused;
 const PULL_BYTES: usize = 2 * 1024 * 1024;
 /// Merged changes that are kept for clients between two requests.
 const KEPT_BYTES: usize = 1024 * 1024;
-/// A feed that has waited this long for the shared pulls asks by itself, so that it can fail alone.
+/// A puller that has waited this long for the shared pulls asks by itself, so that it can fail
+/// alone.
 const SHARED_PULL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A change in its final position.
@@ -70,7 +71,7 @@ struct ShardProgress {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Activity {
-    /// The feed falls asleep with the next empty page.
+    /// The puller falls asleep with the next empty page.
     #[default]
     Quiet,
     /// It stays awake until the leader has held a pull in vain, because waking costs a round trip.
@@ -80,7 +81,7 @@ enum Activity {
 }
 
 impl ShardProgress {
-    /// The time up to which the shared pull counts, if the feed sleeps.
+    /// The time up to which the shared pull counts, if the puller sleeps.
     fn sleeps_until(&self) -> Option<Timestamp> {
         let Activity::Asleep { renewed_ms } = self.activity else { return None };
         Some(Timestamp::from_wall_ms(renewed_ms.saturating_add(UNUSED_MS - 1)))
@@ -92,7 +93,7 @@ impl ShardProgress {
         }
     }
 
-    /// Returns whether the feed slept.
+    /// Returns whether the puller slept.
     fn wake(&mut self, group: GroupId, shared_pulls: &mut SharedPulls) -> bool {
         let has_slept = self.sleeps_until().is_some();
         if has_slept {
@@ -103,14 +104,14 @@ impl ShardProgress {
         has_slept
     }
 
-    /// The number of changes that the feed has after `reached`.
+    /// The number of changes that the puller has after `reached`.
     fn skip(&self) -> usize {
         self.pending.len() - self.pending.partition_point(|change| change.at <= self.reached)
     }
 }
 
 #[derive(Debug)]
-pub(super) struct Feed {
+pub(super) struct Puller {
     pub(super) scope: Scope,
     pub(super) readers: BTreeSet<ReaderId>,
     /// Since when no request has read it.
@@ -130,9 +131,9 @@ pub(super) struct Feed {
     pending_bytes: usize,
 }
 
-impl Feed {
-    pub(super) fn new(scope: Scope, groups: Vec<GroupId>, from: Timestamp) -> Feed {
-        Feed {
+impl Puller {
+    pub(super) fn new(scope: Scope, groups: Vec<GroupId>, from: Timestamp) -> Puller {
+        Puller {
             scope,
             exchange: Exchange::default(),
             readers: BTreeSet::new(),
@@ -162,8 +163,8 @@ impl Feed {
         self.shards.len()
     }
 
-    /// Whether a reader that has all changes up to this time can use the feed. One that is ahead
-    /// joins only a feed that is moving anyway.
+    /// Whether a reader that has all changes up to this time can use the puller. One that is ahead
+    /// joins only a puller that is moving anyway.
     pub(super) fn serves(&self, time: Timestamp) -> bool {
         let is_moving =
             || self.exchange.len() > 0 || !self.readers.is_empty() || self.sleeps_in().count() > 0;
@@ -195,7 +196,7 @@ impl Feed {
         self.wanted = self.wanted.max(time);
     }
 
-    /// The time up to which the feed has a shard's changes, if it waits for that shard's reply.
+    /// The time up to which the puller has a shard's changes, if it waits for that shard's reply.
     pub(super) fn position_in(&self, group: GroupId) -> Option<Timestamp> {
         self.exchange.open_pull(group)?;
         self.shards.get(&group).map(|shard| shard.reached.max(self.from))
@@ -228,7 +229,7 @@ impl Feed {
         }
     }
 
-    /// Lets the feed pull from a shard again. Returns whether it slept there. If the shared pull
+    /// Lets the puller pull from a shard again. Returns whether it slept there. If the shared pull
     /// has brought changes, they are all that the shard has up to their time.
     pub(super) fn wake(
         &mut self,
@@ -304,7 +305,7 @@ impl Feed {
         self.merged.shrink_to(4 * self.merged.len());
     }
 
-    /// Sends the pulls that the readers need. `number` is that of the feed.
+    /// Sends the pulls that the readers need. `number` is that of the puller.
     pub(super) fn pull(&mut self, number: u64, shared_pulls: &mut SharedPulls, ctx: &mut WatchContext<'_>) {
         let equal_bytes = (PULL_BYTES / self.shards.len()) as u32;
         let last_bytes: u64 = self.shards.values().map(|shard| u64::from(shard.last_page_bytes)).sum();
@@ -344,27 +345,30 @@ impl Feed {
 }
 
 #[cfg(debug_assertions)]
-impl Feed {
+impl Puller {
     pub(super) fn check_invariants(&self) {
         let mut merged_bytes = 0;
         let mut pending_bytes = 0;
         let mut previous = StreamId::ZERO;
         for merged in &self.merged {
-            assert!(previous <= merged.id, "a feed's changes are out of order");
-            assert!(merged.change.at <= self.up_to, "a feed has merged a change that others may precede");
+            assert!(previous <= merged.id, "a puller's changes are out of order");
+            assert!(merged.change.at <= self.up_to, "a puller has merged a change that others may precede");
             previous = merged.id;
             merged_bytes += merged.change.weight_bytes();
         }
         for (&group, shard) in &self.shards {
-            assert!(self.up_to <= shard.reached, "a feed has passed one of its shards");
+            assert!(self.up_to <= shard.reached, "a puller has passed one of its shards");
             let is_idle = shard.pending.is_empty() && self.exchange.open_pull(group).is_none();
-            assert!(is_idle || shard.sleeps_until().is_none(), "a feed sleeps in a shard that it pulls from");
+            assert!(
+                is_idle || shard.sleeps_until().is_none(),
+                "a puller sleeps in a shard that it pulls from"
+            );
             for change in &shard.pending {
-                assert!(self.up_to < change.at, "a feed has passed a change without merging it");
+                assert!(self.up_to < change.at, "a puller has passed a change without merging it");
                 pending_bytes += change.weight_bytes();
             }
         }
-        assert_eq!(self.merged_bytes, merged_bytes, "a feed has miscounted its merged bytes");
-        assert_eq!(self.pending_bytes, pending_bytes, "a feed has miscounted its pending bytes");
+        assert_eq!(self.merged_bytes, merged_bytes, "a puller has miscounted its merged bytes");
+        assert_eq!(self.pending_bytes, pending_bytes, "a puller has miscounted its pending bytes");
     }
 }
