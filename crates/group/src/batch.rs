@@ -16,7 +16,7 @@ use instruments::marks::{Mark, reached};
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, GroupId, NodeId};
 use proto::limits::SLOT_COUNT;
-use proto::log::batch::{BatchCommit, BatchId, BatchPart, PartRejection, Share, Vote};
+use proto::log::batch::{BatchCommit, BatchId, BatchPart, LimitFraction, PartRejection, Vote};
 use proto::log::entry::ChannelPosition;
 use proto::peer::Message;
 use proto::peer::sequencer::{BatchMessage, HOME};
@@ -53,8 +53,9 @@ pub(super) struct HeldLocks {
     pub(super) id: BatchId,
     pub(super) attempt: u32,
     pub(super) keys: Arc<KeyLocks>,
-    /// The share of that attempt. The log lacks it, so a new leader learns it from the sequencer.
-    pub(super) share: Option<Share>,
+    /// The fraction of that attempt. The log lacks it, so a new leader learns it from the
+    /// sequencer.
+    pub(super) fraction: Option<LimitFraction>,
     /// When the first attempt was proposed.
     pub(super) since: Mono,
     /// The time since the sequencer was last known to work on the batch.
@@ -69,7 +70,7 @@ impl HeldLocks {
             id,
             attempt,
             keys: Arc::new(keys),
-            share: None,
+            fraction: None,
             since: now,
             silence: Stopwatch::start(now, excused),
             query: ResendTimer::started(now, OUTCOME_TIMEOUT),
@@ -141,7 +142,7 @@ impl Group {
         match self.batch_leader.locks.held.as_mut().filter(|held| held.id == part.id) {
             Some(held) if held.attempt >= part.attempt => {
                 if held.attempt == part.attempt {
-                    held.share = Some(part.share);
+                    held.fraction = Some(part.fraction);
                 }
                 let applied = self.machine.as_shard().and_then(|shard| shard.batches().prepared());
                 if applied.is_some_and(|known| (known.part.id, known.part.attempt) == (part.id, part.attempt))
@@ -309,19 +310,19 @@ impl Group {
         }
     }
 
-    /// A leader that does not know the part's share assumes the smallest. If that is not enough, it
-    /// votes when the sequencer sends the part again.
+    /// A leader that does not know the part's fraction assumes the smallest. If that is not enough,
+    /// it votes when the sequencer sends the part again.
     fn send_vote(&self, ctx: &mut GroupContext<'_>) {
         let Some(shard) = self.machine.as_shard() else { return };
         let Some(part) = shard.batches().prepared().map(|prepared| &prepared.part) else { return };
         let held = self.batch_leader.locks.held.as_ref();
-        let share = held
+        let fraction = held
             .filter(|held| (held.id, held.attempt) == (part.id, part.attempt))
-            .and_then(|held| held.share);
-        let smallest = Share::one_of(SLOT_COUNT.into());
-        let vote = shard.vote(share.unwrap_or(smallest), ctx.facts.config.execution_clock);
+            .and_then(|held| held.fraction);
+        let smallest = LimitFraction::one_of(SLOT_COUNT.into());
+        let vote = shard.vote(fraction.unwrap_or(smallest), ctx.facts.config.execution_clock);
         if let Some(vote) =
-            vote.filter(|vote| share.is_some() || !vote.as_ref().is_ok_and(|it| it.is_truncated))
+            vote.filter(|vote| fraction.is_some() || !vote.as_ref().is_ok_and(|it| it.is_truncated))
         {
             let (to, message) = vote_message(self.id, part, vote.map(Box::new));
             ctx.outbox.send_vote(to, message);

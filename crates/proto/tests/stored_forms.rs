@@ -476,7 +476,7 @@ fn batches(proposed: Timestamp, position: ChannelPosition) -> [(&'static str, Lo
         steps: vec![Step::Write(parsed("INCR n"))],
         chunk: Some(StagedChunk { records: b("records"), is_last: true }),
         may_pass_memory_limit: false,
-        share: proto::log::batch::Share::WHOLE,
+        fraction: proto::log::batch::LimitFraction::WHOLE,
     };
     let certificate =
         Certificate { version: at(4), as_of: at(9), served_by: NodeId(3), ..Certificate::default() };

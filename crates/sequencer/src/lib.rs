@@ -12,7 +12,7 @@
 //! 2. `programs` runs its scripts, and `loader` gives them `copies` of their keys. For a key that
 //!    this worker lacks, `inputs` chooses between `fetch` and `shipping` the calls to its leader.
 //!    `cache` keeps copies for later batches.
-//! 3. `parts` sends each shard its part, which locks its keys. `shares` limits what it may cost.
+//! 3. `parts` sends each shard its part, which locks its keys. `fractions` limits what it may cost.
 //! 4. `votes` checks the copies and the `watches`. If one has changed, the batch runs again and
 //!    keeps its locks. Otherwise `parts` sends the large values that move between shards.
 //! 5. `commit` builds the entry that commits the batch, and then sends the replies and outcomes.
@@ -30,6 +30,7 @@ mod charges;
 mod commit;
 mod copies;
 mod fetch;
+mod fractions;
 mod inputs;
 mod key_source;
 pub mod limits;
@@ -37,7 +38,6 @@ mod loader;
 mod parts;
 mod programs;
 mod queue;
-mod shares;
 mod shipping;
 mod slow_batches;
 mod votes;

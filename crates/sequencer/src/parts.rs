@@ -13,7 +13,7 @@ use maps::SmallMap;
 use metadata::routing::Routing;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, NodeId, Term};
-use proto::log::batch::{BatchPart, Effect, PartRejection, Share, StagedChunk, StagedValue, Vote};
+use proto::log::batch::{BatchPart, Effect, LimitFraction, PartRejection, StagedChunk, StagedValue, Vote};
 use proto::ops::{KeyWrite, Step, Write, keys_of_step};
 use proto::peer::sequencer::{BatchMessage, CrossShardRequest};
 use proto::time::Mono;
@@ -44,8 +44,8 @@ pub(crate) struct Participant {
     upload: Upload,
     /// Its reply to that part.
     pub(crate) reply: Option<Result<Box<Vote>, PartRejection>>,
-    /// A share that it gets because an equal one was too small.
-    pub(crate) granted_share: Option<Share>,
+    /// A fraction that it gets because an equal one was too small.
+    pub(crate) granted_fraction: Option<LimitFraction>,
     /// The leader that got the part last.
     sent_to: Option<(Term, NodeId)>,
     /// When a large part was sent. Another copy waits until that one has left the link.
@@ -72,7 +72,7 @@ impl Participant {
 
     /// Whether it needs no new attempt for this part. Values that it has staged may differ.
     fn has(&self, part: &BatchPart) -> bool {
-        let gets_more_room = self.is_truncated() && part.share.exceeds(self.part.share);
+        let gets_more_room = self.is_truncated() && part.fraction.exceeds(self.part.fraction);
         self.vote().is_some() && !gets_more_room && !self.upload.has_begun() && suffices(&self.part, part)
     }
 
@@ -110,7 +110,7 @@ impl Participant {
                 id: self.part.id,
                 attempt: self.part.attempt,
                 chunk,
-                share: self.part.share,
+                fraction: self.part.fraction,
                 ..BatchPart::default()
             },
         };
@@ -292,16 +292,17 @@ impl Batch {
                 part.sources = self.sources.clone();
             }
         }
-        self.draft_shares(&mut drafts);
+        self.draft_fractions(&mut drafts);
         drafts
     }
 
     /// Divides the limits among the parts that have steps.
-    fn draft_shares(&self, drafts: &mut SmallMap<GroupId, Draft>) {
+    fn draft_fractions(&self, drafts: &mut SmallMap<GroupId, Draft>) {
         let parts = drafts.values().filter(|draft| !draft.part.steps.is_empty()).count();
         for (group, draft) in drafts.iter_mut().filter(|(_, draft)| !draft.part.steps.is_empty()) {
             let known = self.participants.get(group);
-            draft.part.share = known.map_or(Share::one_of(parts), |known| known.share_among(parts));
+            draft.part.fraction =
+                known.map_or(LimitFraction::one_of(parts), |known| known.fraction_among(parts));
         }
     }
 

@@ -72,14 +72,14 @@ impl Batch {
             rejections.is_empty() || ctx.config.planted.is(Planted::CommittedWithoutAll),
             !self.run.needs_locks,
         ];
-        let has_larger_shares = self.enlarge_shares();
-        let lacks_room = !has_larger_shares && self.exceeds_reply_limit();
+        let has_larger_fractions = self.enlarge_fractions();
+        let lacks_room = !has_larger_fractions && self.exceeds_reply_limit();
         let is_shared = self.requests.iter().filter(|queued| queued.is_live()).count() > 1;
         let is_confirmed = stands.iter().all(|holds| *holds);
         if is_confirmed && lacks_room && !is_shared {
             self.abort_only_request(aborts::replies_too_large());
         }
-        let stands = is_confirmed && !has_larger_shares && !lacks_room;
+        let stands = is_confirmed && !has_larger_fractions && !lacks_room;
         let stands = stands && !self.fail_lost_uploads(ctx);
         if stands && self.participants.values().any(Participant::needs_chunks) {
             return if self.send_chunks(ctx) { Progress::Moved } else { Progress::Aborts(self.id) };
@@ -95,7 +95,7 @@ impl Batch {
             match rejection {
                 PartRejection::OutOfMemory => self.fail_writers(group, &Failure::out_of_memory(), ctx),
                 PartRejection::DiskFull => self.fail_writers(group, &Failure::disk_full(), ctx),
-                PartRejection::TooMuchWork(_) if has_larger_shares => {}
+                PartRejection::TooMuchWork(_) if has_larger_fractions => {}
                 PartRejection::TooMuchWork(error) if !is_shared => self.reply_to_all(&error),
                 PartRejection::Aborted(error) if !is_shared => self.abort_only_request(error),
                 PartRejection::TooMuchWork(_) | PartRejection::Aborted(_) => is_too_much = true,

@@ -43,6 +43,7 @@ const RETIRED: &[(&[&str], &str)] = &[
     (&["for want of"], "out of"),
     (&["belong into", "belongs into"], "belongs in"),
     (&["sleeping feed", "sleeping feeds"], "sleeping puller"),
+    (&["prepare share", "granted share"], "fraction of the limits"),
     (&["whoever", "somebody", "nobody", "anybody", "everybody"], "the name of the component"),
 ];
 

@@ -338,7 +338,7 @@ impl Admitter<'_> {
         };
         let fresh = || Sandbox::for_keys_of(self.shard.state(), self.at, self.protocol);
         let is_first = entries == 0 && self.is_quiet;
-        match work_limit::check_steps(self.shard.state(), &part.steps, part.share, is_first, fresh) {
+        match work_limit::check_steps(self.shard.state(), &part.steps, part.fraction, is_first, fresh) {
             Verdict::Propose { .. } => {}
             Verdict::Wait => return Admission::Wait,
             Verdict::Reject(reply) => return self.reject(part, PartRejection::TooMuchWork(reply)),
@@ -357,7 +357,7 @@ impl Admitter<'_> {
             keys.add(part);
         }
         let mut held = HeldLocks::new(part.id, part.attempt, keys, self.now, self.outbox.excused());
-        held.share = Some(part.share);
+        held.fraction = Some(part.fraction);
         match &self.locks.held {
             Some(earlier) => held.since = earlier.since,
             None => self.turn.reset(),

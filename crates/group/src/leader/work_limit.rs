@@ -7,7 +7,7 @@
 use crate::scripts::{Access, Sandbox};
 use datatypes::work;
 use proto::limits::MAX_COMMAND_WORK;
-use proto::log::batch::Share;
+use proto::log::batch::LimitFraction;
 use proto::log::entry::EntryAction;
 use proto::ops::{Step, keys_of_step};
 use proto::values::reply::Reply;
@@ -38,44 +38,50 @@ pub(crate) fn check_action(
     let steps = match action {
         EntryAction::Apply(write) => {
             let work = work::of_write(state, write);
-            return verdict(work, work::potential_of_write(write), Share::WHOLE, is_first, || work);
+            return verdict(work, work::potential_of_write(write), LimitFraction::WHOLE, is_first, || work);
         }
         EntryAction::Atomic(transaction) => &transaction.steps,
         EntryAction::Prepare(part) => &part.transaction.steps,
         EntryAction::Commit(part) => &part.transaction.steps,
         _ => return Verdict::Propose { work: 0 },
     };
-    check_steps(state, steps, Share::WHOLE, is_first, copy)
+    check_steps(state, steps, LimitFraction::WHOLE, is_first, copy)
 }
 
-/// Like `check_action`, for the steps of one entry, which may use this share of the limit.
+/// Like `check_action`, for the steps of one entry, which may use this fraction of the limit.
 pub(crate) fn check_steps(
     state: &ShardState,
     steps: &[Step],
-    share: Share,
+    fraction: LimitFraction,
     is_first: bool,
     copy: impl FnOnce() -> Sandbox,
 ) -> Verdict {
     let work = work::of_steps(state, steps);
     let potential = work::potential_of_steps(steps);
-    verdict(work, potential, share, is_first, || {
-        if steps.len() > 1 { work_in_trial(state, copy(), steps, limit_of(share)) } else { work }
+    verdict(work, potential, fraction, is_first, || {
+        if steps.len() > 1 { work_in_trial(state, copy(), steps, limit_of(fraction)) } else { work }
     })
 }
 
-fn limit_of(share: Share) -> u64 {
-    MAX_COMMAND_WORK / share.parts() as u64
+fn limit_of(fraction: LimitFraction) -> u64 {
+    MAX_COMMAND_WORK / fraction.parts() as u64
 }
 
 /// `potential` is the work with the largest possible values, and `exact` computes the real work.
-fn verdict(work: u64, potential: u64, share: Share, is_first: bool, exact: impl FnOnce() -> u64) -> Verdict {
-    let could_exceed = potential > limit_of(share);
+fn verdict(
+    work: u64,
+    potential: u64,
+    fraction: LimitFraction,
+    is_first: bool,
+    exact: impl FnOnce() -> u64,
+) -> Verdict {
+    let could_exceed = potential > limit_of(fraction);
     if (work > HEAVY || could_exceed) && !is_first {
         return Verdict::Wait;
     }
-    let work = if could_exceed && work <= limit_of(share) { exact() } else { work };
+    let work = if could_exceed && work <= limit_of(fraction) { exact() } else { work };
     // A client gets the error only if all the parts that divide the limit have exceeded it.
-    let in_all_parts = work.saturating_mul(share.parts() as u64);
+    let in_all_parts = work.saturating_mul(fraction.parts() as u64);
     work::rejection(in_all_parts).map_or(Verdict::Propose { work }, Verdict::Reject)
 }
 

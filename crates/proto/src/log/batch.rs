@@ -54,26 +54,26 @@ pub struct BatchPart {
     /// Whether it is accepted at the memory limit too. Only its message carries this.
     #[serde(skip)]
     pub may_pass_memory_limit: bool,
-    /// How much its steps may cost. Only `BatchMessage::PrepareShare` carries this.
+    /// How much its steps may cost. Only `BatchMessage::PrepareFraction` carries this.
     #[serde(skip)]
-    pub share: Share,
+    pub fraction: LimitFraction,
 }
 
 /// The fraction of a transaction's limits on work and replies that one part may use.
 ///
 /// One node may hold all the shards of a batch, so the parts divide these limits among them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Share {
+pub struct LimitFraction {
     other_parts: u16,
 }
 
-impl Share {
+impl LimitFraction {
     /// The limits themselves.
-    pub const WHOLE: Share = Share { other_parts: 0 };
+    pub const WHOLE: LimitFraction = LimitFraction { other_parts: 0 };
 
-    /// The share of each of this many parts.
-    pub fn one_of(parts: usize) -> Share {
-        Share { other_parts: u16::try_from(parts.saturating_sub(1)).unwrap_or(u16::MAX) }
+    /// The fraction of each of this many parts.
+    pub fn one_of(parts: usize) -> LimitFraction {
+        LimitFraction { other_parts: u16::try_from(parts.saturating_sub(1)).unwrap_or(u16::MAX) }
     }
 
     /// The number of parts that divide the limits.
@@ -81,8 +81,8 @@ impl Share {
         usize::from(self.other_parts) + 1
     }
 
-    /// Whether this share allows more than the other.
-    pub fn exceeds(self, other: Share) -> bool {
+    /// Whether this fraction allows more than the other.
+    pub fn exceeds(self, other: LimitFraction) -> bool {
         self.other_parts < other.other_parts
     }
 }
@@ -133,7 +133,7 @@ pub struct Vote {
     /// The execution of each step, or of none. Only frames carry this (`wire::message_runs`).
     #[serde(skip)]
     pub executions: Vec<Execution>,
-    /// Whether errors replace some replies, because all together exceed the part's share.
+    /// Whether errors replace some replies, because all together exceed the part's fraction.
     pub is_truncated: bool,
     /// Whether chunks of staged values are missing. The replies are then not final.
     pub needs_chunks: bool,
@@ -157,7 +157,7 @@ pub enum PartRejection {
     OutOfMemory,
     /// The part would grow the data, and the disk is nearly full.
     DiskFull,
-    /// The steps exceed their share of the work limit. This is the error for the client.
+    /// The steps exceed their fraction of the work limit. This is the error for the client.
     TooMuchWork(Reply),
     /// The shard has the part of a transaction without a sequencer, which may be waiting for the
     /// batch's locks in another shard.

@@ -5,7 +5,7 @@
 
 use crate::hlc::Timestamp;
 use crate::ids::GroupId;
-use crate::log::batch::{BatchId, BatchPart, PartRejection, Share, Vote};
+use crate::log::batch::{BatchId, BatchPart, LimitFraction, PartRejection, Vote};
 use crate::log::tentative::Dots;
 use crate::ops::{Step, Watch};
 use crate::peer::shipped::{Answer, Answers, Calls, CallsWanted};
@@ -148,11 +148,11 @@ pub enum BatchMessage {
     /// To the sequencer: the reply to `CallsWanted`.
     Answers(Box<Answers>),
     /// Like `Prepare`, for a part that divides the limits with others. Since protocol 16.
-    PrepareShare {
+    PrepareFraction {
         /// The part.
         part: Box<BatchPart>,
-        /// Its share.
-        share: Share,
+        /// Its fraction.
+        fraction: LimitFraction,
         /// Whether it is accepted at the memory limit too.
         may_pass_memory_limit: bool,
     },
@@ -218,9 +218,9 @@ impl CrossShardRequest {
 impl BatchMessage {
     /// The message that carries a part, with those of its fields that are not logged.
     pub fn prepare(part: Box<BatchPart>) -> BatchMessage {
-        let BatchPart { share, may_pass_memory_limit, .. } = *part;
-        if share != Share::WHOLE {
-            BatchMessage::PrepareShare { part, share, may_pass_memory_limit }
+        let BatchPart { fraction, may_pass_memory_limit, .. } = *part;
+        if fraction != LimitFraction::WHOLE {
+            BatchMessage::PrepareFraction { part, fraction, may_pass_memory_limit }
         } else if may_pass_memory_limit {
             BatchMessage::PrepareAtLimit(part)
         } else {
@@ -230,15 +230,15 @@ impl BatchMessage {
 
     /// The reverse of [`BatchMessage::prepare`]. Any other message is returned as the error.
     pub fn into_part(self) -> Result<Box<BatchPart>, BatchMessage> {
-        let (mut part, share, may_pass_memory_limit) = match self {
-            BatchMessage::Prepare(part) => (part, Share::WHOLE, false),
-            BatchMessage::PrepareAtLimit(part) => (part, Share::WHOLE, true),
-            BatchMessage::PrepareShare { part, share, may_pass_memory_limit } => {
-                (part, share, may_pass_memory_limit)
+        let (mut part, fraction, may_pass_memory_limit) = match self {
+            BatchMessage::Prepare(part) => (part, LimitFraction::WHOLE, false),
+            BatchMessage::PrepareAtLimit(part) => (part, LimitFraction::WHOLE, true),
+            BatchMessage::PrepareFraction { part, fraction, may_pass_memory_limit } => {
+                (part, fraction, may_pass_memory_limit)
             }
             other => return Err(other),
         };
-        part.share = share;
+        part.fraction = fraction;
         part.may_pass_memory_limit = may_pass_memory_limit;
         Ok(part)
     }
@@ -248,7 +248,7 @@ impl BatchMessage {
         match self {
             BatchMessage::Prepare(part)
             | BatchMessage::PrepareAtLimit(part)
-            | BatchMessage::PrepareShare { part, .. } => Some(part),
+            | BatchMessage::PrepareFraction { part, .. } => Some(part),
             _ => None,
         }
     }
@@ -261,7 +261,7 @@ impl BatchMessage {
         match self {
             BatchMessage::Prepare(part)
             | BatchMessage::PrepareAtLimit(part)
-            | BatchMessage::PrepareShare { part, .. } => part.weight_bytes(),
+            | BatchMessage::PrepareFraction { part, .. } => part.weight_bytes(),
             BatchMessage::Vote { vote, .. } => vote.as_ref().map_or(0, |vote| vote.weight_bytes()),
             BatchMessage::ItemsWanted { keys, .. } => {
                 keys.iter().map(|(key, part)| 8 + key.len() + excerpt(part)).sum()

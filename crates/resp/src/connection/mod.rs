@@ -108,9 +108,9 @@ pub(crate) enum Queue {
     Run = 8,
 }
 
-/// A connection's share of the frontend's accounts.
+/// What a connection adds to the frontend's accounts.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Share {
+pub(crate) struct ConnectionLoad {
     pub request_bytes: usize,
     /// Without large values, and the messages that it shares with other connections.
     pub reply_bytes: usize,
@@ -144,7 +144,7 @@ pub(crate) struct Connection {
     out: ReplyBuffer,
     /// The bits of the queues that it is in.
     queues: u8,
-    accounted: Share,
+    accounted: ConnectionLoad,
     /// No command starts at this many unread reply bytes.
     unread_allowance: usize,
     /// Until when its replies may be held for later ones.
@@ -181,7 +181,7 @@ impl Connection {
             pipeline: Pipeline::new(large_replies),
             out: ReplyBuffer::default(),
             queues: 0,
-            accounted: Share::default(),
+            accounted: ConnectionLoad::default(),
             unread_allowance: MAX_CONNECTION_UNREAD_BYTES,
             corked_until: None,
             opened: now,
@@ -290,21 +290,21 @@ impl Connection {
         self.input.taken() + self.input.unparsed_bytes() as u64
     }
 
-    /// Its share at the last `recount`.
-    pub(crate) fn accounted(&self) -> Share {
+    /// Its load at the last `recount`.
+    pub(crate) fn accounted(&self) -> ConnectionLoad {
         self.accounted
     }
 
-    /// Returns its share now and at the last call.
-    pub(crate) fn recount(&mut self) -> (Share, Share) {
-        let share = Share {
+    /// Returns its load now and at the last call.
+    pub(crate) fn recount(&mut self) -> (ConnectionLoad, ConnectionLoad) {
+        let load = ConnectionLoad {
             request_bytes: self.request_bytes(),
             reply_bytes: self.out.own_bytes() + self.pipeline.held_reply_bytes
                 - self.pipeline.held_large_bytes(),
             in_flight: self.pipeline.in_flight,
             in_wave: self.pipeline.in_wave(),
         };
-        (share, std::mem::replace(&mut self.accounted, share))
+        (load, std::mem::replace(&mut self.accounted, load))
     }
 
     /// Ends its turn. From now on it may leave this many reply bytes unread.

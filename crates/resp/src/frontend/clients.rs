@@ -8,7 +8,7 @@ use crate::commands::{client_kill, pubsub};
 use crate::connection::dispatch::Dispatch;
 use crate::connection::timeouts::{Pressure, Timeout};
 use crate::connection::transport::Transport;
-use crate::connection::{Connection, Peer, Share};
+use crate::connection::{Connection, ConnectionLoad, Peer};
 use crate::exchange::{ExchangeRequest, Responder};
 use crate::limits::{MAX_HTTP_EXCHANGES, MAX_NODE_REPLY_BYTES};
 use crate::security::users::log::Context;
@@ -345,7 +345,7 @@ impl RespFrontend {
     /// Releases everything that a connection has held.
     #[cold]
     pub(super) fn remove(&mut self, mut connection: Connection, core: &mut Core, now: Now) {
-        self.account(Share::default(), connection.accounted());
+        self.account(ConnectionLoad::default(), connection.accounted());
         self.shared.buffers.release_privilege(connection.id());
         self.shared.buffers.claims.remove(connection.id());
         if let Some(transport) = self.connections.remove(connection.id()) {

@@ -293,13 +293,13 @@ impl RespFrontend {
                 continue;
             }
             connection.deliver(message, broadcast.as_mut(), now.mono);
-            let (share, before) = connection.recount();
+            let (load, before) = connection.recount();
             if connection.is_blocked() {
                 self.delayed_messages.add(*id, now.mono);
             }
             self.queues.flush_later(connection);
             let unread_bytes = connection.ordinary_reply_bytes();
-            self.account(share, before);
+            self.account(load, before);
             if unread_bytes > MAX_SUBSCRIBER_UNREAD_BYTES {
                 let why = format!(
                     "it reads Pub/Sub messages too slowly (more than {MAX_SUBSCRIBER_UNREAD_BYTES} bytes unread)"

@@ -10,7 +10,7 @@ use crate::admission::{
     read_ahead_bytes,
 };
 use crate::connection::timeouts::SWEEP_INTERVAL;
-use crate::connection::{Connection, ConnectionEnd, Queue, READ_PER_TURN_BYTES, SMALL_BYTES, Share};
+use crate::connection::{Connection, ConnectionEnd, ConnectionLoad, Queue, READ_PER_TURN_BYTES, SMALL_BYTES};
 use crate::limits::MAX_NODE_REQUEST_BYTES;
 use crate::runs::{self, Observers, Series};
 use crate::{Readiness, RespFrontend, index_of};
@@ -137,8 +137,8 @@ impl RespFrontend {
         if self.pump(&mut connection, turn).is_err() {
             self.remove(*connection, turn.core, turn.now);
         } else if connection.is_in(Queue::Run) {
-            let (share, before) = connection.recount();
-            self.account(share, before);
+            let (load, before) = connection.recount();
+            self.account(load, before);
             self.connections.put_back(connection);
         } else {
             self.end_visit(connection, turn.core, turn.now);
@@ -338,8 +338,8 @@ impl RespFrontend {
         if is_over {
             return self.remove(*connection, core, now);
         }
-        let (share, before) = connection.recount();
-        self.account(share, before);
+        let (load, before) = connection.recount();
+        self.account(load, before);
         connection.end_turn(self.shared.buffers.unread_allowance(), now.mono);
         self.shared.buffers.claims.follow(&connection, now.mono);
         let is_large = connection.accounted().request_bytes > SMALL_BYTES
@@ -363,8 +363,8 @@ impl RespFrontend {
         self.connections.put_back(connection);
     }
 
-    /// Changes a connection's share of the accounts.
-    pub(super) fn account(&mut self, now: Share, before: Share) {
+    /// Changes a connection's load in the accounts.
+    pub(super) fn account(&mut self, now: ConnectionLoad, before: ConnectionLoad) {
         self.shared.buffers.requests.count(now.request_bytes, before.request_bytes);
         self.shared.buffers.replies.count(now.reply_bytes, before.reply_bytes);
         self.admission.count(now.in_flight, before.in_flight);

@@ -17,7 +17,7 @@ use datatypes::footprint::footprint;
 use instruments::Planted;
 use instruments::marks::{Mark, reached};
 use proto::hlc::Timestamp;
-use proto::log::batch::{Effect, PartRejection, Share, Vote};
+use proto::log::batch::{Effect, LimitFraction, PartRejection, Vote};
 use proto::log::tentative::Dots;
 use proto::ops::{
     HashRead, KeyRead, KeyWrite, Read, Step, StringWrite, Watch, Write, keys_of_read, keys_of_write,
@@ -133,7 +133,11 @@ fn is_flushed(flush: &Write, key: &[u8]) -> bool {
 
 impl ShardMachine {
     /// The vote for the part that waits, or the limit that one of its steps exceeds.
-    pub fn vote(&self, share: Share, clock: ExecutionClock) -> Option<Result<Vote, PartRejection>> {
+    pub fn vote(
+        &self,
+        fraction: LimitFraction,
+        clock: ExecutionClock,
+    ) -> Option<Result<Vote, PartRejection>> {
         let prepared = self.batches.prepared()?;
         let part = &prepared.part;
         let is_live = |item: &ItemRef<'_>| {
@@ -159,7 +163,7 @@ impl ShardMachine {
         if vote.needs_chunks || part.watches.is_empty() && part.steps.iter().all(always_returns_ok) {
             vote.replies = vec![Reply::OK; part.steps.len()];
         } else if (!part.steps.is_empty() || !part.effects.is_empty())
-            && let Err(error) = self.run_steps(prepared, share, &mut vote, clock)
+            && let Err(error) = self.run_steps(prepared, fraction, &mut vote, clock)
         {
             return Some(Err(PartRejection::Aborted(error)));
         }
@@ -184,12 +188,12 @@ impl ShardMachine {
     fn run_steps(
         &self,
         prepared: &PreparedPart,
-        share: Share,
+        fraction: LimitFraction,
         vote: &mut Vote,
         clock: ExecutionClock,
     ) -> Result<(), Reply> {
         let batch_bytes = Limit::TransactionReply.of(MAX_BATCH_REPLY_BYTES);
-        let most_bytes = MAX_VOTE_REPLY_BYTES.min(batch_bytes / share.parts());
+        let most_bytes = MAX_VOTE_REPLY_BYTES.min(batch_bytes / fraction.parts());
         let is_exact = self.state.has_exact_replies();
         let mut trial = Trial::new(self, prepared);
         let mut bytes = 0;

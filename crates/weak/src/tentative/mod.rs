@@ -17,7 +17,7 @@
 //!   the log.
 //! * `own_watermark` and `watermarks` publish which writes of an origin are resolved on all shards;
 //!   `pending_watermarks` does so for origins that are absent or behind.
-//! * `shared_origin` and `shares` let a node's workers number their writes as one origin.
+//! * `shared_origin` and `sibling_reports` let a node's workers number their writes as one origin.
 //! * `delayed_replies` keeps other nodes' sessions from depending on writes that are only here.
 //! * `left_behind` handles writes of shards whose local replica is gone.
 //! * `gc_floor` and `hint_floors` collect the promises that let a shard forget
@@ -59,7 +59,7 @@ mod request_queue;
 mod retransmit;
 mod seen_forwards;
 mod shared_origin;
-mod shares;
+mod sibling_reports;
 mod stable_views;
 mod streams;
 mod unresolved;
@@ -322,7 +322,7 @@ impl Tentative {
     pub fn join(cores: &mut [Tentative], layout: Layout) {
         let newest = cores.iter().map(|core| core.newest).max().unwrap_or(0);
         let newest_hint = cores.iter().map(|core| core.hints.newest).max().unwrap_or(0);
-        cores[0].shared.shares = shares::Shares::new(layout);
+        cores[0].shared.reports = sibling_reports::SiblingReports::new(layout);
         for (core, me) in cores.iter_mut().zip(0..) {
             core.layout = Layout { me: CoreId(me), ..layout };
             core.newest = newest;

@@ -108,11 +108,11 @@ impl Tentative {
     /// all workers.
     pub(super) fn progress(&self) -> (u64, u64) {
         let own = (self.durable, self.own.resolved(self.durable));
-        self.shared.shares.active().fold(own, |all, one| (all.0.min(one.durable), all.1.min(one.resolved)))
+        self.shared.reports.active().fold(own, |all, one| (all.0.min(one.durable), all.1.min(one.resolved)))
     }
 
     fn watermark(&self, number: u64) -> Watermark {
-        let at = self.shared.shares.values().map(|share| share.at).fold(self.own.at, Timestamp::max);
+        let at = self.shared.reports.values().map(|report| report.at).fold(self.own.at, Timestamp::max);
         Watermark { origin: self.origin, number, at }
     }
 
@@ -123,13 +123,13 @@ impl Tentative {
 
     /// Whether a shard has lost the time by which it had resolved this origin's writes.
     pub(super) fn awaits_time(&self) -> bool {
-        !self.own.awaited.is_empty() || self.shared.shares.values().any(|share| share.awaits_time)
+        !self.own.awaited.is_empty() || self.shared.reports.values().any(|report| report.awaits_time)
     }
 
     /// The watermark of all durable writes, and the shards that have yet to resolve them.
     pub(super) fn own_pending_watermark(&self) -> PendingWatermark {
         let mut unresolved = self.own.unresolved();
-        unresolved.extend(self.shared.shares.values().flat_map(|share| &share.unresolved));
+        unresolved.extend(self.shared.reports.values().flat_map(|report| &report.unresolved));
         PendingWatermark { watermark: self.watermark(self.progress().0), unresolved }
     }
 

@@ -7,9 +7,9 @@
 //! 3. When a write is fsynced, the first worker sends its number to the *active* siblings, which
 //!    skip their own numbers up to there. That needs no fsync: after a crash, all continue from the
 //!    highest number in the log.
-//! 4. Each of them reports up to which number it has no unsynced write (`shares`). The first worker
-//!    *releases* the writes up to the minimum. Only then do they count as durable and become
-//!    visible, acknowledged and replicated.
+//! 4. Each of them reports up to which number it has no unsynced write (`sibling_reports`). The
+//!    first worker *releases* the writes up to the minimum. Only then do they count as durable and
+//!    become visible, acknowledged and replicated.
 //! 5. The first worker holds back its frames until they have done so, for at most one tick. The
 //!    writes of a release are therefore sent together with their pending watermark, and a node that
 //!    crashes leaves no gap.
@@ -23,14 +23,14 @@
 //!   there. The number in a watermark has that property on all workers.
 //! * No durable number exceeds the highest in the log, so a crash cannot lead to its reuse.
 
-use super::shares::Shares;
+use super::sibling_reports::SiblingReports;
 use super::{Tentative, TentativeContext};
 use instruments::Planted;
 use instruments::marks::{Mark, reached};
 use proto::ids::{CoreId, LogIndex};
 use std::collections::VecDeque;
 use worker::network::Outbox;
-use worker::siblings::{OriginMessage, OriginShare, Progress, WorkerMessage};
+use worker::siblings::{OriginMessage, OriginReport, Progress, WorkerMessage};
 
 /// Whether a worker may number writes. The first always may.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -52,10 +52,10 @@ pub(super) struct SharedOrigin {
     /// The highest number known to be fsynced by any worker.
     numbered: u64,
     released: u64,
-    /// At other workers: the `progress` and `awaits_time` of the share that the first worker has.
+    /// At other workers: the `progress` and `awaits_time` of the report that the first worker has.
     told: Option<(Option<Progress>, bool)>,
-    /// At the first worker: the last share of each sibling.
-    pub(super) shares: Shares,
+    /// At the first worker: the last report of each sibling.
+    pub(super) reports: SiblingReports,
 }
 
 impl SharedOrigin {
@@ -90,7 +90,7 @@ impl SharedOrigin {
 
     /// At the first worker, releases what all awaited workers have synced.
     fn begin_release(&mut self, outbox: &mut Outbox) {
-        let everywhere = self.shares.awaited().map(|it| it.synced).fold(self.synced(), u64::min);
+        let everywhere = self.reports.awaited().map(|it| it.synced).fold(self.synced(), u64::min);
         if everywhere > self.released {
             self.released = everywhere;
             outbox.post_to_all(|| WorkerMessage::Origin(OriginMessage::Release(everywhere)));
@@ -116,18 +116,18 @@ impl Tentative {
             OriginMessage::NumbersWanted => {
                 let durable = self.durable.max(self.shared.released);
                 let synced = durable.max(self.shared.numbered);
-                self.shared.shares.activate(from, Progress { synced, durable, resolved: durable });
+                self.shared.reports.activate(from, Progress { synced, durable, resolved: durable });
                 ctx.outbox.post(from, WorkerMessage::Origin(OriginMessage::NumbersGranted(synced)));
             }
-            OriginMessage::Share(mut share) => {
-                if let Some(progress) = &mut share.progress {
+            OriginMessage::Report(mut report) => {
+                if let Some(progress) = &mut report.progress {
                     if planted.is(Planted::WatermarkOfOneCore) {
                         progress.resolved = progress.durable;
                     }
                     self.numbered(planted, progress.synced);
                 }
-                self.shared.shares.insert(from, share);
-                self.follow_shares(ctx);
+                self.shared.reports.insert(from, report);
+                self.follow_reports(ctx);
             }
             OriginMessage::NumbersGranted(number) => {
                 self.numbered(planted, number);
@@ -149,8 +149,8 @@ impl Tentative {
 
     /// At the first worker, stops waiting for a sibling that runs a slow command.
     pub fn sibling_is_busy(&mut self, ctx: &mut TentativeContext<'_>, sibling: CoreId) {
-        self.shared.shares.mark_busy(sibling, ctx.facts.planted());
-        self.follow_shares(ctx);
+        self.shared.reports.mark_busy(sibling, ctx.facts.planted());
+        self.follow_reports(ctx);
     }
 
     /// Records that a write with this number is fsynced. This worker skips all numbers up to it.
@@ -162,7 +162,7 @@ impl Tentative {
     }
 
     /// The first worker releases its own writes when a sibling responds to the release.
-    fn follow_shares(&mut self, ctx: &mut TentativeContext<'_>) {
+    fn follow_reports(&mut self, ctx: &mut TentativeContext<'_>) {
         self.begin_unattended_release(ctx.outbox);
         if self.durable < self.shared.released {
             self.release(ctx);
@@ -171,7 +171,7 @@ impl Tentative {
 
     /// A release to which no sibling will respond cannot wait for the end of the flush.
     fn begin_unattended_release(&mut self, outbox: &mut Outbox) {
-        if self.layout.is_first() && self.shared.shares.awaited().next().is_none() {
+        if self.layout.is_first() && self.shared.reports.awaited().next().is_none() {
             self.shared.begin_release(outbox);
         }
     }
@@ -196,32 +196,32 @@ impl Tentative {
 
     /// Whether some awaited worker has not yet processed the last release.
     pub fn is_releasing(&self) -> bool {
-        self.shared.shares.awaited().map(|it| it.durable).fold(self.durable, u64::min) < self.shared.released
+        self.shared.reports.awaited().map(|it| it.durable).fold(self.durable, u64::min) < self.shared.released
     }
 
     /// Sends progress updates to the siblings, at the end of a flush.
     pub fn tell_siblings(&mut self, outbox: &mut Outbox) {
         if !self.layout.is_first() {
-            return self.send_share(outbox);
+            return self.send_report(outbox);
         }
         let numbered = self.shared.numbered;
         if numbered == self.shared.released {
             return;
         }
-        self.shared.shares.pass_on(numbered, outbox);
+        self.shared.reports.pass_on(numbered, outbox);
         if !self.is_releasing() {
             self.shared.begin_release(outbox);
         }
     }
 
-    fn send_share(&mut self, outbox: &mut Outbox) {
+    fn send_report(&mut self, outbox: &mut Outbox) {
         let has_writes = || {
             !self.shared.unreleased.is_empty()
                 || self.own.has_unresolved()
                 || self.shards.values().any(|shard| shard.waiting.has_writes())
         };
         let progress = match self.shared.activity {
-            // The first worker may already count it as active, which a share would undo.
+            // The first worker may already count it as active, which a report would undo.
             Activity::AwaitsNumbers => return,
             Activity::Active if has_writes() => {
                 let (durable, resolved) = self.progress();
@@ -236,8 +236,8 @@ impl Tentative {
         if self.shared.told.replace((progress, awaits_time)) != self.shared.told {
             let at = self.own.latest();
             let unresolved = self.own.unresolved();
-            let share = OriginShare { progress, at, awaits_time, unresolved };
-            outbox.post(CoreId::FIRST, WorkerMessage::Origin(OriginMessage::Share(share)));
+            let report = OriginReport { progress, at, awaits_time, unresolved };
+            outbox.post(CoreId::FIRST, WorkerMessage::Origin(OriginMessage::Report(report)));
         }
     }
 }

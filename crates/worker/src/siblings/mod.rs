@@ -20,7 +20,7 @@ pub use messages::{
     KeySourceMessage, NodeView, OwnWrite, Precedents, Priority, Report, RouteChange, ShardCopy, TurnMessage,
     WorkerBatch, WorkerMessage,
 };
-pub use origin::{OriginMessage, OriginShare, Prefix, Progress};
+pub use origin::{OriginMessage, OriginReport, Prefix, Progress};
 pub use ranks::{QUANTILES, Rank, Ranks};
 
 use proto::ids::{CoreId, GroupId};

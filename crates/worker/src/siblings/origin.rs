@@ -10,7 +10,7 @@ pub enum OriginMessage {
     /// To the first worker: the sender was idle, and has a write to accept.
     NumbersWanted,
     /// To the first worker: the progress of the sender's own writes.
-    Share(OriginShare),
+    Report(OriginReport),
     /// From the first worker: the receiver is active, and may use the numbers after this one.
     NumbersGranted(u64),
     /// From the first worker: a write with this number is fsynced on some worker.
@@ -21,7 +21,7 @@ pub enum OriginMessage {
 
 /// One worker's report on its writes.
 #[derive(Debug, Default)]
-pub struct OriginShare {
+pub struct OriginReport {
     /// `None` if the worker is idle.
     pub progress: Option<Progress>,
     /// The resolved writes were resolved by this time.

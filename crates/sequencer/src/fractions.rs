@@ -1,15 +1,15 @@
 //! Divides the limits on work and replies among the parts of a batch.
 //!
 //! One node may hold every shard, so limits for each shard would not protect it. All parts start
-//! with equal shares. Those that need more are sent again, and divide the limit among themselves.
-//! For example, if 2 of 32 parts exceed their share, each of them gets a half next.
+//! with equal fractions. Those that need more are sent again, and divide the limit among
+//! themselves. For example, if 2 of 32 parts exceed their fraction, each of them gets a half next.
 //!
 //! A request is therefore rejected only when `k` parts have each exceeded a `k`th of a limit, which
 //! proves that together they exceed all of it.
 
 use crate::batch::Batch;
 use crate::parts::Participant;
-use proto::log::batch::{PartRejection, Share};
+use proto::log::batch::{LimitFraction, PartRejection};
 use proto::scaling::Limit;
 use proto::values::reply::Reply;
 use shard::limits::MAX_BATCH_REPLY_BYTES;
@@ -23,28 +23,29 @@ impl Participant {
         matches!(self.reply, Some(Err(PartRejection::TooMuchWork(_))))
     }
 
-    /// The share of its next attempt, if this many parts have steps.
-    pub(crate) fn share_among(&self, parts: usize) -> Share {
-        let equal = Share::one_of(parts);
-        self.granted_share.filter(|granted| granted.exceeds(equal)).unwrap_or(equal)
+    /// The fraction of its next attempt, if this many parts have steps.
+    pub(crate) fn fraction_among(&self, parts: usize) -> LimitFraction {
+        let equal = LimitFraction::one_of(parts);
+        self.granted_fraction.filter(|granted| granted.exceeds(equal)).unwrap_or(equal)
     }
 }
 
 impl Batch {
-    /// Grants larger shares to the parts that have exceeded theirs. Returns whether any got one.
-    pub(crate) fn enlarge_shares(&mut self) -> bool {
+    /// Grants larger fractions to the parts that have exceeded theirs. Returns whether any got one.
+    pub(crate) fn enlarge_fractions(&mut self) -> bool {
         let has_room = self.has_room_for_replies();
-        let for_work = self.enlarge_shares_where(Participant::has_too_much_work);
-        let for_replies = has_room && self.enlarge_shares_where(Participant::is_truncated);
+        let for_work = self.enlarge_fractions_where(Participant::has_too_much_work);
+        let for_replies = has_room && self.enlarge_fractions_where(Participant::is_truncated);
         for_work || for_replies
     }
 
-    fn enlarge_shares_where(&mut self, needs_more: fn(&Participant) -> bool) -> bool {
-        let share = Share::one_of(self.participants.values().filter(|known| needs_more(known)).count());
+    fn enlarge_fractions_where(&mut self, needs_more: fn(&Participant) -> bool) -> bool {
+        let fraction =
+            LimitFraction::one_of(self.participants.values().filter(|known| needs_more(known)).count());
         let mut has_granted = false;
         for known in self.participants.values_mut() {
-            if needs_more(known) && share.exceeds(known.part.share) {
-                known.granted_share = Some(share);
+            if needs_more(known) && fraction.exceeds(known.part.fraction) {
+                known.granted_fraction = Some(fraction);
                 has_granted = true;
             }
         }

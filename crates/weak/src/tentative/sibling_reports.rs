@@ -7,11 +7,11 @@ use instruments::Planted;
 use maps::SmallMap;
 use proto::ids::CoreId;
 use worker::network::Outbox;
-use worker::siblings::{Layout, OriginMessage, OriginShare, Progress, WorkerMessage};
+use worker::siblings::{Layout, OriginMessage, OriginReport, Progress, WorkerMessage};
 
 #[derive(Debug, Default)]
 struct Sibling {
-    share: OriginShare,
+    report: OriginReport,
     /// Whether it was found in a slow command since its last message.
     is_busy: bool,
     /// The number in the last `Numbered` for it.
@@ -20,35 +20,35 @@ struct Sibling {
 
 impl Sibling {
     fn awaited(&self) -> Option<Progress> {
-        if self.is_busy { None } else { self.share.progress }
+        if self.is_busy { None } else { self.report.progress }
     }
 }
 
-/// The last share of each sibling.
+/// The last report of each sibling.
 #[derive(Debug, Default)]
-pub(super) struct Shares(SmallMap<CoreId, Sibling>);
+pub(super) struct SiblingReports(SmallMap<CoreId, Sibling>);
 
-impl Shares {
+impl SiblingReports {
     /// All siblings begin as active, because they may have recovered writes.
-    pub(super) fn new(layout: Layout) -> Shares {
-        let mut shares = Shares::default();
+    pub(super) fn new(layout: Layout) -> SiblingReports {
+        let mut reports = SiblingReports::default();
         for sibling in layout.siblings() {
-            shares.activate(sibling, Progress::default());
+            reports.activate(sibling, Progress::default());
         }
-        shares
+        reports
     }
 
     /// Stores a sibling's report.
-    pub(super) fn insert(&mut self, from: CoreId, share: OriginShare) {
+    pub(super) fn insert(&mut self, from: CoreId, report: OriginReport) {
         let sibling = self.0.entry(from).or_default();
-        sibling.share = share;
+        sibling.report = report;
         sibling.is_busy = false;
     }
 
     /// Counts an idle sibling as active from this point on.
     pub(super) fn activate(&mut self, id: CoreId, progress: Progress) {
         let sibling = self.0.entry(id).or_default();
-        sibling.share.progress = Some(progress);
+        sibling.report.progress = Some(progress);
         sibling.is_busy = false;
     }
 
@@ -57,7 +57,7 @@ impl Shares {
         if let Some(sibling) = self.0.get_mut(&id) {
             sibling.is_busy = true;
             if planted.is(Planted::WatermarkPassesBusyWorker) {
-                sibling.share.progress = None;
+                sibling.report.progress = None;
             }
         }
     }
@@ -72,14 +72,14 @@ impl Shares {
         }
     }
 
-    /// The shares of all siblings.
-    pub(super) fn values(&self) -> impl Iterator<Item = &OriginShare> {
-        self.0.values().map(|sibling| &sibling.share)
+    /// The reports of all siblings.
+    pub(super) fn values(&self) -> impl Iterator<Item = &OriginReport> {
+        self.0.values().map(|sibling| &sibling.report)
     }
 
     /// The progress of the siblings for which a watermark waits.
     pub(super) fn active(&self) -> impl Iterator<Item = Progress> {
-        self.values().filter_map(|share| share.progress)
+        self.values().filter_map(|report| report.progress)
     }
 
     /// The progress of those for which a release waits too.
