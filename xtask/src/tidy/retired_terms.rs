@@ -44,6 +44,7 @@ const RETIRED: &[(&[&str], &str)] = &[
     (&["belong into", "belongs into"], "belongs in"),
     (&["sleeping feed", "sleeping feeds"], "sleeping puller"),
     (&["prepare share", "granted share"], "fraction of the limits"),
+    (&["released rule", "released rules"], "legacy rules"),
     (&["whoever", "somebody", "nobody", "anybody", "everybody"], "the name of the component"),
 ];
 

@@ -436,10 +436,10 @@ fn writes_and_hints_of_protocol_14_have_the_same_outcomes_after_the_switch_to_15
         });
         outcomes
     };
-    let released = outcomes(false);
-    let applied = released.iter().filter(|(dot, took_effect)| dot.origin.node == NodeId(5) && *took_effect);
+    let legacy = outcomes(false);
+    let applied = legacy.iter().filter(|(dot, took_effect)| dot.origin.node == NodeId(5) && *took_effect);
     assert_eq!(applied.count(), 5, "the release recorded 27 of these 32 writes as lost");
-    assert_eq!(outcomes(true), released);
+    assert_eq!(outcomes(true), legacy);
 }
 
 /// Waits until five nodes have resolved their journals, and compares the result with the export and

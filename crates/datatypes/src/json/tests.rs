@@ -93,7 +93,7 @@ fn a_legacy_path_gives_one_result_or_an_error() {
 }
 
 #[test]
-fn in_released_entries_a_missing_value_equals_another_missing_one() {
+fn in_legacy_entries_a_missing_value_equals_another_missing_one() {
     Store::new().check(
         r#"JSON.SET k $ [{},{"a":null},{"a":1,"b":1.0},{"a":2,"b":1}] → +OK
         JSON.GET k $[?@.a<=@.b] → [{},{"a":1,"b":1.0}]

@@ -10,7 +10,7 @@ use proto::request::outcome::Outcome;
 use proto::values::reply::Reply;
 use shard::ShardMachine;
 
-const RELEASED: u8 = Versions::EXACT_REPLIES - 1;
+const LEGACY: u8 = Versions::EXACT_REPLIES - 1;
 
 fn speaking(protocol: u8, limit_bytes: Option<u64>) -> Cluster {
     Cluster::with_memory(3, 1, limit_bytes).speaking(protocol).upgraded()
@@ -94,7 +94,7 @@ fn a_weak_write_follows_the_compacted_writes_of_its_own_node() {
     assert_eq!(failures(cluster, "", &cases, AWAY), [[""; 3]; 0]);
     assert!(shard(cluster).filters().undated() > Default::default(), "the filters were never full");
     assert!(cluster.conflicts.is_empty(), "{:?}", cluster.conflicts);
-    assert_eq!(failures(&mut speaking(RELEASED, Some(LIMIT_BYTES)), "", &cases, AWAY), cases);
+    assert_eq!(failures(&mut speaking(LEGACY, Some(LIMIT_BYTES)), "", &cases, AWAY), cases);
 }
 
 #[test]
@@ -108,12 +108,12 @@ fn a_compacted_write_is_a_rival_only_for_its_own_parts() {
     let before = "HSET K old 1";
     let cluster = &mut speaking(Versions::EXACT_REPLIES, Some(LIMIT_BYTES));
     assert_eq!(failures(cluster, before, &cases, HOME), [[""; 3]; 0]);
-    assert_eq!(failures(&mut speaking(RELEASED, Some(LIMIT_BYTES)), before, &cases, HOME), cases);
+    assert_eq!(failures(&mut speaking(LEGACY, Some(LIMIT_BYTES)), before, &cases, HOME), cases);
 }
 
 #[test]
 fn a_write_inherits_no_expiry_from_a_value_whose_deletion_it_follows() {
-    for (protocol, has_expiry) in [(Versions::EXACT_REPLIES, 0), (RELEASED, 1)] {
+    for (protocol, has_expiry) in [(Versions::EXACT_REPLIES, 0), (LEGACY, 1)] {
         let cluster = &mut speaking(protocol, Some(LIMIT_BYTES));
         run(cluster, HOME, "HSET K old 1; EXPIRE K 3600", 0);
         cluster.pass(1_200);
@@ -162,7 +162,7 @@ fn a_renewed_cart_has_the_other_sides_field_or_a_record_however_its_node_catches
         ("HSET K tea 1", false, Versions::EXACT_REPLIES, 1, vec![true]),
         ("HSET@eventual K tea 1", true, Versions::EXACT_REPLIES, 2, vec![true]),
         ("HSET@eventual K tea 1", false, Versions::EXACT_REPLIES, 3, vec![]),
-        ("HSET K tea 1", true, RELEASED, 1, vec![]),
+        ("HSET K tea 1", true, LEGACY, 1, vec![]),
     ] {
         let cluster = &mut speaking(protocol, None);
         let_cart_expire(cluster, RENEWAL, addition);

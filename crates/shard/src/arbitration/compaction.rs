@@ -6,8 +6,8 @@
 
 use super::Arbitration;
 use super::key_histories::{KeyHistory, Name, Winner};
+use super::legacy;
 use super::parts::PartTimes;
-use super::released;
 use crate::filter::{Author, Subject};
 use crate::origin_filters::{Fact, LegacyTrace, OriginFilters, hash_of_element};
 use instruments::impossible;
@@ -39,7 +39,7 @@ impl Arbitration {
             note_key(history, filters.subject(&key, None), is_unversioned, filters);
             note_elements(history, &key, filters);
         } else {
-            released::leave_traces(history, &key, is_unversioned, filters);
+            legacy::leave_traces(history, &key, is_unversioned, filters);
         }
         self.compacted = self.compacted.max(history.resolved_at);
         state.change_past(&key, |past| past.with_compacted(true));
@@ -73,7 +73,7 @@ fn note_key(history: &KeyHistory, subject: Subject, is_unversioned: bool, filter
     filters.note(subject, Fact::Value, Author::Strong, history.whole.max(unattributed));
     note_winner(subject, Fact::Value, history.whole_winner, filters);
     filters.note(subject, Fact::Timed, Author::Strong, history.later.timed);
-    // The released rules do not record which parts a write had.
+    // The legacy rules do not record which parts a write had.
     let mut expiry = history.parts.map_or(history.last_write(), |parts| parts.expiry);
     let opaque = history.parts.map_or(history.last_write(), |parts| parts.opaque);
     if expiry == PartTimes::CLAIMS_ENDED {

@@ -67,7 +67,7 @@ pub(super) fn forecast(
     if operation.has_parts() {
         contest.forecast_by_parts(lifetime)
     } else {
-        contest.forecast_as_released(lifetime)
+        contest.forecast_as_legacy(lifetime)
     }
 }
 
@@ -77,7 +77,7 @@ impl Contest<'_> {
         self.state.get(self.key).filter(|item| item.expires_at_ms().is_none_or(|at| at > self.now_ms()))
     }
 
-    /// The time up to which deadlines have passed. The released rules ignore a migration, which
+    /// The time up to which deadlines have passed. The legacy rules ignore a migration, which
     /// holds it.
     pub(super) fn now_ms(&self) -> u64 {
         let at = self.place.at();
@@ -104,7 +104,7 @@ impl Contest<'_> {
     pub(super) fn began_ms(&self, item: ItemRef<'_>) -> u64 {
         let born_ms = item.past.born_ms();
         // The item of a compacted history has the time of its last change, which may be that write.
-        // The released rules ignore that.
+        // The legacy rules ignore that.
         let uses_version = item.past.is_compacted() && self.operation.has_parts();
         let written = match self.compacted_strong_after(Timestamp::ZERO) {
             Some(compacted) => compacted.max(self.known.strong),

@@ -106,7 +106,7 @@ pub(super) struct KeyHistory {
     /// What only a shard with a quota records.
     #[serde(skip)]
     pub(super) later: LaterHistory,
-    /// `None` if the released rules have changed the key last. It is encoded separately.
+    /// `None` if the legacy rules have changed the key last. It is encoded separately.
     #[serde(skip)]
     pub(super) parts: Option<PartTimes>,
 }

@@ -18,7 +18,7 @@
 //! * the most recently superseded writes (`conflicts`), for operators.
 //!
 //! `resolving` checks a write's order and request ID, and `retries` links the attempts of one
-//! request. `parts` has the rules, and `released` those for the writes of earlier protocols. Both
+//! request. `parts` has the rules, and `legacy` those for the writes of earlier protocols. Both
 //! build on `contest` (what a write follows), `copies` (expired values), `resolver` and `strong`.
 //! `key_view` and `overlay` apply the same rules to unresolved writes on a copy, and `kept_value`
 //! to a value that may have to be restored. `watched` remembers dropped histories for `WATCH`,
@@ -43,10 +43,10 @@ mod kept_value;
 mod key_histories;
 mod key_view;
 mod later_history;
+mod legacy;
 pub mod overlay;
 mod pairs;
 mod parts;
-mod released;
 mod resolver;
 mod resolving;
 mod retries;

@@ -147,7 +147,7 @@ pub(super) fn rule(
     let doubted = recorded.and_then(|lifetime| resolver.contest().doubted_copy(lifetime));
     let mut resolution = match lifetime {
         Some(lifetime) if operation.has_parts() => resolver.resolve_by_parts(lifetime, copy),
-        _ => resolver.resolve_as_released(lifetime, copy),
+        _ => resolver.resolve_as_legacy(lifetime, copy),
     };
     if let Some(lifetime) = recorded
         && resolution.verdict.is_final()
@@ -190,7 +190,7 @@ impl<'a> Resolver<'a> {
     /// Changes the key's history, which begins with what was known if there is none.
     pub(super) fn update_history(&mut self, change: impl FnOnce(&mut KeyHistory, Timestamp)) {
         let Known { strong, timed, deleted, is_partial, forgotten, parts, .. } = self.known;
-        // The released rules do not keep these times, so they are estimated again afterwards.
+        // The legacy rules do not keep these times, so they are estimated again afterwards.
         let has_parts = self.operation.has_parts();
         let at = self.place.resolved_at();
         // The history must hold all that hints lose to. A deletion at or below the gc floor may

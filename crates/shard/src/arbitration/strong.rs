@@ -2,7 +2,7 @@
 //!
 //! A key without a history counts as strongly written at its version, so most strong writes of such
 //! a key record nothing. A deletion creates a history, called a tombstone. `parts::strong` records
-//! a write by what it touches, and `released::strong` does so until the shard has the rules of
+//! a write by what it touches, and `legacy::strong` does so until the shard has the rules of
 //! protocol 16.
 //!
 //! A blind write (SET, MSET, DEL) ends a key's history, because nothing remains of the old value;
@@ -83,7 +83,7 @@ pub(crate) fn apply(
     } else if strong.arbitration.has_parts() {
         strong.apply_by_parts()
     } else {
-        strong.apply_as_released()
+        strong.apply_as_legacy()
     }
 }
 

@@ -7,7 +7,7 @@
 //!
 //! The other rules of those protocols are branches within their successors. They apply to a shard
 //! before its first quota (`bookkeeping`, `dedup::request_ids`, `change_history`), and to tentative
-//! writes without details (`arbitration`).
+//! writes without details (`arbitration::legacy`).
 
 pub(crate) mod changes;
 pub(crate) mod transaction_replies;

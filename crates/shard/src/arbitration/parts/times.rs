@@ -1,7 +1,7 @@
 //! What the rule of parts adds to a key's history and to the marks of its elements.
 //!
 //! Snapshots and journals store it after the fields of earlier releases, whose encoding is fixed.
-//! A history that the released rules have changed last has none of it, and gets an estimate under
+//! A history that the legacy rules have changed last has none of it, and gets an estimate under
 //! which a write loses no less than it did under those rules.
 
 use crate::arbitration::Arbitration;
@@ -107,7 +107,7 @@ impl Arbitration {
         PartTimes { expiry: flushed, deleted, opaque: Timestamp::ZERO }
     }
 
-    /// The times of an item without a history, unless the released rules have written it.
+    /// The times of an item without a history, unless the legacy rules have written it.
     #[inline]
     pub(in crate::arbitration) fn parts_of_version(
         &self,
@@ -150,7 +150,7 @@ impl Arbitration {
         PartTimes { expiry, deleted: Timestamp::ZERO, opaque: history.last_write() }
     }
 
-    /// Completes a key's history if the released rules have changed it last. Call this before a
+    /// Completes a key's history if the legacy rules have changed it last. Call this before a
     /// write.
     #[inline]
     pub(in crate::arbitration) fn adopt_parts(&mut self, state: &ShardState, key: &[u8]) {

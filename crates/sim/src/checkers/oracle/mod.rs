@@ -60,7 +60,7 @@ struct Shard {
     /// When it got the rule of parts.
     since: Option<Timestamp>,
     /// The histories up to this time were compacted before protocol 17. `None` until that begins.
-    released_until: Option<Timestamp>,
+    legacy_until: Option<Timestamp>,
     keys: BTreeMap<Bytes, Key>,
     /// Up to this time, the interpreter may have other writes of a key than the product.
     unsure: BTreeMap<Bytes, Timestamp>,
@@ -223,7 +223,7 @@ impl Shard {
             (LogEntry::Rules { version, .. }, _) if *version >= Versions::PARTS => {
                 self.since.get_or_insert(entry.at);
                 if *version >= Versions::EXACT_REPLIES {
-                    self.released_until.get_or_insert(entry.horizon);
+                    self.legacy_until.get_or_insert(entry.horizon);
                 }
             }
             (LogEntry::Migration { .. }, _) => self.is_lost = true,
@@ -342,17 +342,17 @@ impl Shard {
                     now: entry.at,
                     log_time: entry.at,
                     resolved_at: entry.at,
-                    has_exact_replies: self.released_until.is_some(),
+                    has_exact_replies: self.legacy_until.is_some(),
                 };
                 self.resolve(key, &write, &found)
             }
         };
-        let doubts = Doubts::of(entry, operation, &self.keys[key], self.released_until, before.is_some());
+        let doubts = Doubts::of(entry, operation, &self.keys[key], self.legacy_until, before.is_some());
         // The later writes that a late expiry ends may all have changed nothing. Protocol 16 does
         // not keep those when it compacts a history, and nothing is lost.
         let ends_no_change =
             operation.lifetime().and_then(|it| it.until_ms).is_some_and(|ms| changed_ms < ms);
-        if ends_no_change && doubts.is_released() && !found.records.contains(&Record::LateExpiry) {
+        if ends_no_change && doubts.is_legacy() && !found.records.contains(&Record::LateExpiry) {
             expected.records.remove(&Record::LateExpiry);
         }
         let unsure = self.unsure.get(key).copied().max(self.since);

@@ -18,25 +18,25 @@ use proto::request::conflict_record::Loss;
 pub(super) struct Doubts {
     /// Only later writes of the key can matter.
     pub(super) known: Timestamp,
-    released: Option<Released>,
+    legacy: Option<Legacy>,
     cause: Option<Excuse>,
     is_recorded: bool,
 }
 
 /// A write that can meet a history which was compacted before protocol 17.
-struct Released {
+struct Legacy {
     /// Those rules do not record a spared member, or a copy that was not restored.
     may_lack_record: bool,
 }
 
 impl Doubts {
-    /// `released_until` is the time up to which the shard has compacted histories before protocol
+    /// `legacy_until` is the time up to which the shard has compacted histories before protocol
     /// 17, once it has that.
     pub(super) fn of(
         entry: &AppliedEntry,
         operation: &Operation,
         key: &Key,
-        released_until: Option<Timestamp>,
+        legacy_until: Option<Timestamp>,
         key_existed: bool,
     ) -> Doubts {
         let origin = operation.dot.origin;
@@ -55,30 +55,30 @@ impl Doubts {
             (oldest < entry.undated).then_some(Excuse::FalseMatch)
         };
         let may_lack_record = needs_seen || operation.writes().any(Write::removes_elements);
-        let is_released = oldest < released_until.unwrap_or(entry.horizon);
+        let is_legacy = oldest < legacy_until.unwrap_or(entry.horizon);
         let is_of_write = |loss: &Loss| !matches!(loss, Loss::ExpiredValue { was_renewed: false, .. });
         Doubts {
             known,
-            released: is_released.then_some(Released { may_lack_record }),
+            legacy: is_legacy.then_some(Legacy { may_lack_record }),
             cause,
             is_recorded: entry.losses.iter().any(is_of_write),
         }
     }
 
-    pub(super) fn is_released(&self) -> bool {
-        self.released.is_some()
+    pub(super) fn is_legacy(&self) -> bool {
+        self.legacy.is_some()
     }
 
     pub(super) fn exist(&self) -> bool {
-        self.is_released() || self.cause.is_some()
+        self.is_legacy() || self.cause.is_some()
     }
 
     /// Counts the write, and returns whether its result may differ as it does.
     pub(super) fn excuse(&self, differs: bool) -> bool {
-        let is_released = self.released.as_ref().is_some_and(|it| it.may_lack_record || self.is_recorded);
+        let is_legacy = self.legacy.as_ref().is_some_and(|it| it.may_lack_record || self.is_recorded);
         let applies =
             |excuse: Excuse| excuse.applies(differs && self.is_recorded && self.cause == Some(excuse));
-        Excuse::ReleasedSummary.applies(differs && is_released)
+        Excuse::ReleasedSummary.applies(differs && is_legacy)
             || applies(Excuse::Summarized)
             || applies(Excuse::FalseMatch)
     }

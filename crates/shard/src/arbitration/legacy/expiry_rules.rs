@@ -49,7 +49,7 @@ fn split(operation: &Operation) -> (impl Iterator<Item = &Write> + Clone, Option
 }
 
 impl Contest<'_> {
-    pub(in crate::arbitration) fn forecast_as_released(&self, lifetime: Lifetime) -> Forecast {
+    pub(in crate::arbitration) fn forecast_as_legacy(&self, lifetime: Lifetime) -> Forecast {
         match self.plan(lifetime) {
             Plan::Unmet | Plan::Expired | Plan::Superseded(_) => Forecast::NoEffect,
             Plan::Apply { wants_copy: true, .. } => Forecast::NeedsCopy,

@@ -21,7 +21,7 @@ use storage::state::ShardState;
 
 impl StrongWrite<'_> {
     /// Applies and records a write of some keys.
-    pub(in crate::arbitration) fn apply_as_released(&mut self) -> (Applied, Dots) {
+    pub(in crate::arbitration) fn apply_as_legacy(&mut self) -> (Applied, Dots) {
         self.apply_partial().unwrap_or_else(|| self.apply_whole())
     }
 

@@ -32,7 +32,7 @@ impl Resolution {
 
 impl<'a> Resolver<'a> {
     /// Resolves the write, which has no lifetime if it is of protocol 13.
-    pub(in crate::arbitration) fn resolve_as_released(
+    pub(in crate::arbitration) fn resolve_as_legacy(
         &mut self,
         lifetime: Option<Lifetime>,
         copy: &mut dyn FnMut() -> Supply,
