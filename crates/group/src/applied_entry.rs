@@ -33,7 +33,7 @@ pub struct AppliedEntry {
     pub group: GroupId,
     /// Its index.
     pub index: LogIndex,
-    /// Its position in the run at that index (`proto::log::entry_run`), from 0.
+    /// Its position in the compound entry at that index (`proto::log::compound_entry`), from 0.
     pub offset: u32,
     /// The term of the leader that proposed it.
     pub term: Term,
@@ -143,8 +143,8 @@ impl AppliedEntry {
         }
     }
 
-    /// The bytes of the next entry of a machine, as if it were not in a run and had its large
-    /// values.
+    /// The bytes of the next entry of a machine, as if it were not in a compound entry and had its
+    /// large values.
     pub(crate) fn encode(machine: &StateMachine, entry: Option<&LogEntry>) -> Bytes {
         let mut data = Vec::new();
         match (entry, machine.as_shard().filter(|shard| !shard.uploads().is_empty())) {

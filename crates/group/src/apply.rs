@@ -12,8 +12,8 @@ use bytes::Bytes;
 use instruments::Planted;
 use instruments::marks::{Mark, reached};
 use proto::ids::{CoordinatorId, GroupId, LogIndex, Term};
+use proto::log::compound_entry;
 use proto::log::entry::LogEntry;
-use proto::log::entry_run;
 use proto::log::two_phase::TwoPhaseStep;
 use proto::peer::changed_keys::{Cause, Touched};
 use proto::peer::{ConsensusEntry, EntryKind, Message, RejectReason, RejectedRequest};
@@ -43,7 +43,7 @@ const CHECKED_ENTRIES: u64 = 32;
 struct Place {
     index: LogIndex,
     term: Term,
-    /// Its position in its run.
+    /// Its position in its compound entry.
     offset: u32,
 }
 
@@ -84,7 +84,7 @@ impl Group {
             let mut place = Place { index, term, offset: 0 };
             let before = LogPosition { index: last.0, last: self.machine.last() };
             let applied = catch_unwind(AssertUnwindSafe(|| {
-                for mut entry in entry_run::entries(&source) {
+                for mut entry in compound_entry::entries(&source) {
                     self.apply_entry(place, entry.as_mut(), ctx);
                     place.offset += 1;
                 }
@@ -141,7 +141,7 @@ impl Group {
         assert_eq!(self.view().last, self.durable_last, "a replica must start with its whole log");
     }
 
-    /// Applies one entry of a run, which is used up.
+    /// Applies one entry of a compound entry, which is used up.
     fn apply_entry(&mut self, place: Place, mut entry: Option<&mut LogEntry>, ctx: &mut GroupContext<'_>) {
         // An entry with another shard's key counts as one that does not decode.
         entry.take_if(|entry| !self.machine.owns_entry(entry));
@@ -204,7 +204,7 @@ impl Group {
         }
         self.count_missing_write(entry.as_deref(), &applied);
         if let Applied::Batch(progress) = applied {
-            // Reads are served between this entry and the next. It is not part of a run.
+            // Reads are served between this entry and the next. It is not part of a compound entry.
             self.applied = (place.index, place.term);
             self.complete_point_in_time(progress);
         }

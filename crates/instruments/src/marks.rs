@@ -106,7 +106,7 @@ marks! {
     ReadThroughSequencer: "a read of several shards went through the sequencer",
     // direct reads, and watermarks
     ReadAnsweredDirectly: "a read was served on the fast path",
-    ReadAnsweredInRun: "a read was served in a run",
+    ReadAnsweredInBurst: "a read was served in a burst",
     ReadAnsweredByHolder: "a follower served a linearizable read under its lease",
     HolderDeclinesNamedKey: "a holder declined a read of a key that an unapplied entry names",
     HolderDeclinesExpiry: "a holder declined a read of a key that may have expired",
@@ -114,7 +114,7 @@ marks! {
     AcknowledgementHeldBack: "an acknowledgement waited for a holder",
     CommitOutwaitsLease: "a commit waited until a read lease had ended",
     ChangeAwaitsHolders: "a transfer or a change of voters waited for read leases to end",
-    RunWaitsForReplicas: "a run of sequential reads waited in its input buffer",
+    BurstWaitsForReplicas: "a burst of sequential reads waited in its input buffer",
     ForwardedReadAnsweredDirectly: "a leader served a forwarded read on the fast path",
     SiblingReadSentBack: "another worker declined a read",
     RequestBehindSiblingRead: "a request waited for reads at another worker",

@@ -8,7 +8,7 @@ use group::reads::PendingRead;
 use maps::{GroupMap, GroupSet};
 use metadata::routing::Routing;
 use proto::ids::{ConnectionId, CoordinatorId, GroupId, RequestId, Slot};
-use proto::log::entry_run;
+use proto::log::compound_entry;
 use proto::ops::{Read, ReadScope, scope_of};
 use proto::peer::ReadBundle;
 use proto::request::command::{Command, Request};
@@ -50,8 +50,8 @@ pub(crate) fn prefetch_bundles(groups: &GroupMap<Group>, bundles: &[(Coordinator
     prefetch(Access::Read, keys.take(MAX_PREFETCH_KEYS));
 }
 
-/// Prefetches the keys of a run that this worker will serve.
-pub(crate) fn prefetch_run(
+/// Prefetches the keys of a burst that this worker will serve.
+pub(crate) fn prefetch_burst(
     routing: &Routing,
     groups: &GroupMap<Group>,
     leased: &GroupSet,
@@ -84,7 +84,7 @@ pub(crate) fn prefetch_committed(groups: &GroupMap<Group>, ids: impl Iterator<It
     let covered = ids.take_while(|_| key_count.get() < APPLIED_KEYS_AT_ONCE).inspect(|_| group_count += 1);
     let covered = covered.filter_map(|id| groups.get(&id));
     let keys = covered.filter_map(|group| Some((large_state(group)?, group))).flat_map(|(state, group)| {
-        let keys = group.replica_ref().unapplied().flat_map(entry_run::likely_keys);
+        let keys = group.replica_ref().unapplied().flat_map(compound_entry::likely_keys);
         keys.map(move |key| (state, KeyPlace::of(key)))
     });
     prefetch(Access::Write, keys.inspect(|_| key_count.update(|count| count + 1)).take(MAX_PREFETCH_KEYS));

@@ -143,9 +143,9 @@ pub const MAX_CLIENT_NAME_BYTES: usize = 64;
 /// Bytes of one group's proposals that are not yet committed.
 pub const MAX_UNCOMMITTED_BYTES_PER_GROUP: usize = 64 * 1024 * 1024;
 /// The writes in one Raft entry. Further ones begin another entry.
-pub const MAX_RUN_ENTRIES: usize = 1_024;
+pub const MAX_COMPOUND_ENTRIES: usize = 1_024;
 /// The size of the writes in one Raft entry. A single write may be larger.
-pub const MAX_RUN_BYTES: usize = 256 * 1024;
+pub const MAX_COMPOUND_BYTES: usize = 256 * 1024;
 /// A leader does not send a value of this size back to the follower that has forwarded it.
 pub const MIN_OMITTED_VALUE_BYTES: usize = 1024;
 /// Bytes of one snapshot chunk that is sent to another node or written to disk.

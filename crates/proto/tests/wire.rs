@@ -330,7 +330,7 @@ fn each_forward_of_a_frame_keeps_its_series_and_its_revision_of_the_users() {
 }
 
 #[test]
-fn replies_keep_their_execution_times_within_a_run_and_alone() {
+fn replies_keep_their_execution_times_with_a_shared_header_and_alone() {
     let timed = |(number, (us, met_lock))| {
         let mut message = reply([number, 1, 1, 1, 1, 1, 1, 1]);
         message.set_executions(|| proto::request::timing::Execution { us, met_lock });

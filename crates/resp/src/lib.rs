@@ -20,8 +20,8 @@
 //!    `turn`. Until then, no other worker may get a client.
 //! 5. Step 2 again, for what other workers sent before the requests of step 4 arrived. First
 //!    worker: if a tick is due, step it, then `first.announce_master`. Then `serve_statistics`.
-//! 6. `flush_core`, with a new clock reading. It first serves the runs that step 4 has found. Then
-//!    `deliver` for each output; the driver executes those that come back. Repeat this while
+//! 6. `flush_core`, with a new clock reading. It first serves the bursts that step 4 has found.
+//!    Then `deliver` for each output; the driver executes those that come back. Repeat this while
 //!    `finish_delivery` returns true.
 //! 7. First worker: `first.settle_users`. Take the `admin_requests` and `fault_commands`, whose
 //!    replies go to `complete_admin`. If any frontend `needs_all_workers` and none runs a slow
@@ -37,7 +37,7 @@
 //! * `setup`, `host`, `first_worker`: the rest of the interface for drivers.
 //! * [`security`]: users, logins and audit records. [`support`]: helpers that the server shares.
 //! * `admission`: admits clients, and schedules which connection may start a command.
-//! * `runs`: which reads are served straight from a connection's input.
+//! * `bursts`: which reads are served straight from a connection's input.
 //! * `access`: applies permissions to connections and commands.
 //! * `connection`: one client's state, buffers, session and commands in flight.
 //! * `large`: the memory for large values in requests and replies.
@@ -60,6 +60,7 @@
 
 mod access;
 mod admission;
+mod bursts;
 mod calls;
 mod commands;
 mod connection;
@@ -73,7 +74,6 @@ mod large;
 pub mod limits;
 mod lock;
 mod node_wide;
-mod runs;
 pub mod security;
 mod setup;
 mod siblings;

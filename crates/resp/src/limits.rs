@@ -128,6 +128,6 @@ pub const MAX_SLOW_COMMANDS: usize = 1_024;
 /// The longest `DEBUG SLEEP`, in milliseconds. It is below `MAX_BUSY_MS`.
 pub const MAX_DEBUG_SLEEP_MS: u64 = 10_000;
 
-/// Runs of sequential reads that wait for replicas in one worker's frontend. The reads of further
+/// Bursts of sequential reads that wait for replicas in one worker's frontend. The reads of further
 /// ones wait in the core.
-pub const MAX_LAGGING_RUNS: usize = 1_024;
+pub const MAX_LAGGING_BURSTS: usize = 1_024;

@@ -1,8 +1,8 @@
 //! The state of a shard as of a time, for backups and restores.
 //!
-//! That state is captured before the first entry after the time, which may be inside a run. The
-//! part of a batch that waits at that moment belongs to it if the batch was committed by that time.
-//! Its keys are locked, so they are added when the part has its outcome.
+//! That state is captured before the first entry after the time, which may be inside a compound
+//! entry. The part of a batch that waits at that moment belongs to it if the batch was committed by
+//! that time. Its keys are locked, so they are added when the part has its outcome.
 //!
 //! A running replica applies that rule to its own entries. [`Replay`] applies it to stored ones.
 
@@ -13,8 +13,8 @@ use instruments::Planted;
 use proto::hlc::Timestamp;
 use proto::ids::GroupId;
 use proto::log::batch::BatchId;
+use proto::log::compound_entry;
 use proto::log::entry::LogEntry;
-use proto::log::entry_run;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// Whether the state as of `at` must be captured before this entry, which has the time `comes`.
@@ -121,7 +121,7 @@ impl Replay {
     /// # Errors
     /// An entry that is needed cannot be applied.
     pub fn apply(&mut self, data: &Bytes, on_batch: &mut dyn FnMut(CommittedBatch)) -> Result<(), BadEntry> {
-        for mut entry in entry_run::entries(data) {
+        for mut entry in compound_entry::entries(data) {
             // A replica ignores such bytes, but here they may be the entry of a newer release.
             if entry.is_none() && !data.is_empty() && !self.is_complete() {
                 return Err(BadEntry { before: self.machine.safe_time(), has_panicked: false });

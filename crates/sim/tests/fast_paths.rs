@@ -14,7 +14,7 @@ const MARKS: [Mark; 6] = [
     Mark::SteadyAcknowledgement,
     Mark::RequestCompletesOnShortPath,
     Mark::ReadAnsweredDirectly,
-    Mark::ReadAnsweredInRun,
+    Mark::ReadAnsweredInBurst,
     Mark::ForwardedReadAnsweredDirectly,
 ];
 

@@ -108,8 +108,8 @@ pub struct Config {
     pub watch_backlog_bytes: u64,
     /// The largest reply to a pull.
     pub watch_page_bytes: usize,
-    /// Whether the core records applied entries and reads in runs, for the simulator's checkers
-    /// (`Core::take_applied`, `Core::take_reads_in_runs`).
+    /// Whether the core records applied entries and reads in bursts, for the simulator's checkers
+    /// (`Core::take_applied`, `Core::take_reads_in_bursts`).
     pub record_applied: bool,
     /// The newest peer protocol version that this node supports.
     pub speaks: u8,

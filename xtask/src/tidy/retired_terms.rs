@@ -45,6 +45,9 @@ const RETIRED: &[(&[&str], &str)] = &[
     (&["sleeping feed", "sleeping feeds"], "sleeping puller"),
     (&["prepare share", "granted share"], "fraction of the limits"),
     (&["released rule", "released rules"], "legacy rules"),
+    (&["entry run", "run builder"], "compound entry"),
+    (&["message runs"], "shared headers"),
+    (&["read in run", "reads in runs"], "read in a burst"),
     (&["whoever", "somebody", "nobody", "anybody", "everybody"], "the name of the component"),
 ];
 

@@ -385,7 +385,7 @@ fn replayed_with(
         for run in log.entries.iter().filter(|entry| Some(entry.index) > marked && entry.index.0 <= last) {
             // A change of the configuration is an empty entry for the state machine.
             let data = if run.kind == EntryKind::Normal { run.data.clone() } else { run.data.slice(..0) };
-            for entry in proto::log::entry_run::entries(&data) {
+            for entry in proto::log::compound_entry::entries(&data) {
                 step(&mut shard, entry.as_ref());
             }
         }

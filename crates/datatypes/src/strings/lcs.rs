@@ -29,15 +29,18 @@ pub(super) fn reply(
 
     let mut common = vec![0; length as usize];
     let mut matches = Vec::new();
-    let mut run: Option<Run> = None;
-    let mut emit = |run: Run| {
-        if run.length >= min_match_len as usize {
+    let mut substring: Option<Substring> = None;
+    let mut emit = |substring: Substring| {
+        if substring.length >= min_match_len as usize {
             let pair = |start: usize| {
-                Reply::Array(vec![Reply::Int(start as i64), Reply::Int((start + run.length - 1) as i64)])
+                Reply::Array(vec![
+                    Reply::Int(start as i64),
+                    Reply::Int((start + substring.length - 1) as i64),
+                ])
             };
-            let mut parts = vec![pair(run.first), pair(run.second)];
+            let mut parts = vec![pair(substring.first), pair(substring.second)];
             if with_match_len {
-                parts.push(Reply::Int(run.length as i64));
+                parts.push(Reply::Int(substring.length as i64));
             }
             matches.push(Reply::Array(parts));
         }
@@ -51,17 +54,17 @@ pub(super) fn reply(
             a -= 1;
             b -= 1;
             common[at] = first[a];
-            run = match run {
-                Some(run) if run.first == a + 1 && run.second == b + 1 => {
-                    Some(Run { first: a, second: b, length: run.length + 1 })
+            substring = match substring {
+                Some(substring) if substring.first == a + 1 && substring.second == b + 1 => {
+                    Some(Substring { first: a, second: b, length: substring.length + 1 })
                 }
                 other => {
                     other.map(&mut emit);
-                    Some(Run { first: a, second: b, length: 1 })
+                    Some(Substring { first: a, second: b, length: 1 })
                 }
             };
         } else {
-            run.take().map(&mut emit);
+            substring.take().map(&mut emit);
             if table.shortens_first(a - 1, b - 1) {
                 a -= 1;
             } else {
@@ -69,7 +72,7 @@ pub(super) fn reply(
             }
         }
     }
-    run.map(&mut emit);
+    substring.map(&mut emit);
     if !idx {
         return Reply::bulk(common);
     }
@@ -80,7 +83,7 @@ pub(super) fn reply(
 }
 
 /// A stretch that both strings share, with its start in each.
-struct Run {
+struct Substring {
     first: usize,
     second: usize,
     length: usize,

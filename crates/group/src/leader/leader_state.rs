@@ -20,9 +20,9 @@ use instruments::marks::{Mark, reached};
 use maps::SmallMap;
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, Incarnation, ReplicaId, Term};
-use proto::limits::{MAX_RUN_BYTES, MAX_UNCOMMITTED_BYTES_PER_GROUP};
+use proto::limits::{MAX_COMPOUND_BYTES, MAX_UNCOMMITTED_BYTES_PER_GROUP};
 use proto::log::batch::{BatchId, BatchPart};
-use proto::log::entry_run::RunBuilder;
+use proto::log::compound_entry::CompoundBuilder;
 use proto::log::tentative::{Dot, Dots, Operation, Origin, Watermark};
 use proto::peer::eviction::Victims;
 use proto::peer::quota::Quota;
@@ -473,7 +473,7 @@ impl LeaderState {
 
     /// Takes the next batch of proposals, and encodes them. `admit` decides about each, and
     /// receives the number of earlier ones in the batch. The batch ends before a proposal that must
-    /// wait. With `makes_runs`, consecutive writes share an entry.
+    /// wait. Consecutive writes share an entry.
     pub(crate) fn next_batch(
         &mut self,
         now: Mono,
@@ -482,7 +482,7 @@ impl LeaderState {
         mut admit: impl FnMut(usize, &mut Proposal) -> Admission,
     ) -> EncodedBatch {
         let mut batch = EncodedBatch::default();
-        let mut run = RunBuilder::default();
+        let mut compound = CompoundBuilder::default();
         let mut count = 0;
         let mut bytes = 0;
         while !batch.prepares
@@ -529,13 +529,13 @@ impl LeaderState {
                     self.expiring = Expiring::Proposed(proposed);
                 }
                 let shares = next.may_share_entry();
-                if !(run.is_empty() || shares && run.has_room(entry_bytes)) {
-                    batch.entries.push(run.finish());
+                if !(compound.is_empty() || shares && compound.has_room(entry_bytes)) {
+                    batch.entries.push(compound.finish());
                 }
-                let queue_bytes = if shares { self.proposal_bytes.min(MAX_RUN_BYTES) } else { 0 };
-                push_entry(next, proposed, is_void, &mut run, queue_bytes.max(entry_bytes));
+                let queue_bytes = if shares { self.proposal_bytes.min(MAX_COMPOUND_BYTES) } else { 0 };
+                push_entry(next, proposed, is_void, &mut compound, queue_bytes.max(entry_bytes));
                 if !shares {
-                    batch.entries.push(run.finish());
+                    batch.entries.push(compound.finish());
                 }
                 count += 1;
                 bytes += queued_bytes;
@@ -548,8 +548,8 @@ impl LeaderState {
                 self.resume_writes();
             }
         }
-        if !run.is_empty() {
-            batch.entries.push(run.finish());
+        if !compound.is_empty() {
+            batch.entries.push(compound.finish());
         }
         if self.proposals.is_empty() {
             self.allowance_from = None;
@@ -625,7 +625,7 @@ impl LeaderState {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proto::limits::MAX_RUN_ENTRIES;
+    use proto::limits::MAX_COMPOUND_ENTRIES;
     use proto::log::entry::{ChannelPosition, EntryAction, LogEntry};
     use proto::ops::{StringWrite, Write};
 
@@ -664,7 +664,7 @@ mod tests {
         assert_eq!(accept(&mut leader_state, forward(1, 0)), Acceptance::Accepted);
         assert_eq!(accept(&mut leader_state, forward(2, 1)), Acceptance::Accepted);
         let entries = propose(&mut leader_state, Mono(0), || Timestamp(1)).entries;
-        assert_eq!(proto::log::entry_run::entries(&entries[0]).count(), 2);
+        assert_eq!(proto::log::compound_entry::entries(&entries[0]).count(), 2);
         assert_eq!(
             accept(&mut leader_state, forward(2, 1)),
             Acceptance::Accepted,
@@ -683,7 +683,7 @@ mod tests {
         assert_eq!(accept(&mut leader_state, delayed), Acceptance::Stale);
         assert_eq!(accept(&mut leader_state, newer), Acceptance::Accepted);
         let entries = propose(&mut leader_state, Mono(0), || Timestamp(1)).entries;
-        let writes = entries.iter().flat_map(proto::log::entry_run::entries);
+        let writes = entries.iter().flat_map(proto::log::compound_entry::entries);
         assert_eq!(writes.count(), 1, "the duplicate is not proposed again");
     }
 
@@ -768,9 +768,9 @@ mod tests {
     }
 
     #[test]
-    fn writes_share_entries_up_to_another_proposal_or_the_limit_of_a_run() {
+    fn writes_share_entries_up_to_another_proposal_or_the_limit_of_a_compound_entry() {
         let mut leader_state = LeaderState::default();
-        for number in 1..=MAX_RUN_ENTRIES as u64 + 5 {
+        for number in 1..=MAX_COMPOUND_ENTRIES as u64 + 5 {
             accept(&mut leader_state, forward(number, number - 1));
             if number == 3 {
                 leader_state.want_time(Timestamp(5));
@@ -778,8 +778,8 @@ mod tests {
         }
         let batch = propose(&mut leader_state, Mono(0), || Timestamp(1));
         let sizes: Vec<_> =
-            batch.entries.iter().map(|data| proto::log::entry_run::entries(data).count()).collect();
-        assert_eq!(sizes, [3, 1, MAX_RUN_ENTRIES, 2]);
+            batch.entries.iter().map(|data| proto::log::compound_entry::entries(data).count()).collect();
+        assert_eq!(sizes, [3, 1, MAX_COMPOUND_ENTRIES, 2]);
     }
 
     #[test]

@@ -8,8 +8,8 @@ use instruments::marks::{Mark, reached};
 use proto::hlc::Timestamp;
 use proto::ids::ReplicaId;
 use proto::log::batch::{BatchCommit, BatchId, BatchPart};
+use proto::log::compound_entry::CompoundBuilder;
 use proto::log::entry::{EntryAction, LogEntry};
-use proto::log::entry_run::RunBuilder;
 use proto::log::tentative::{Origin, Watermark};
 use proto::peer::ForwardedWrite;
 use proto::peer::eviction::Victims;
@@ -93,8 +93,8 @@ pub(crate) enum Proposal {
 }
 
 impl Proposal {
-    /// Whether it may be part of a run. The others change what may be read or proposed, which a
-    /// leader tracks by log index.
+    /// Whether it may be part of a compound entry. The others change what may be read or proposed,
+    /// which a leader tracks by log index.
     pub(crate) fn may_share_entry(&self) -> bool {
         matches!(self, Proposal::Write { .. } | Proposal::Tentative(_)) && !self.prepares()
     }
@@ -128,14 +128,14 @@ pub(crate) fn weight(proposal: &Proposal) -> usize {
     }
 }
 
-/// Adds the log entry of a proposal, which is used up, to a run of about `run_bytes`. A write that
-/// `is_void` only uses its number.
+/// Adds the log entry of a proposal, which is used up, to a compound entry of about
+/// `compound_bytes`. A write that `is_void` only uses its number.
 pub(crate) fn push_entry(
     proposal: &mut Proposal,
     proposed: Timestamp,
     is_void: bool,
-    run: &mut RunBuilder,
-    run_bytes: usize,
+    compound: &mut CompoundBuilder,
+    compound_bytes: usize,
 ) {
     let entry = match proposal {
         Proposal::Write { forward, refused, .. } => {
@@ -157,10 +157,10 @@ pub(crate) fn push_entry(
                     &EntryAction::Nothing
                 }
             };
-            return run.push_write(run_bytes, proposed, &forward.position, &forward.client, action);
+            return compound.push_write(compound_bytes, proposed, &forward.position, &forward.client, action);
         }
         Proposal::Tentative(operation) => {
-            return run.push(run_bytes, |out| put_tentative(proposed, operation, out));
+            return compound.push(compound_bytes, |out| put_tentative(proposed, operation, out));
         }
         Proposal::Empty { .. } => LogEntry::Empty { proposed },
         Proposal::Evict(victims) => LogEntry::Evict { proposed, victims: take(victims) },
@@ -194,5 +194,5 @@ pub(crate) fn push_entry(
             LogEntry::BatchOutcome { is_awaited, proposed, id, committed }
         }
     };
-    run.push(run_bytes, |out| entry.put(out));
+    compound.push(compound_bytes, |out| entry.put(out));
 }

@@ -11,8 +11,8 @@ use consensus::Replica;
 use instruments::Planted;
 use proto::hlc::Timestamp;
 use proto::ids::{LogIndex, Term};
+use proto::log::compound_entry;
 use proto::log::entry::LogEntry;
-use proto::log::entry_run;
 use proto::peer::{ConsensusEntry, EntryKind};
 use shard::named_keys::{Named, name_keys};
 use xxhash_rust::xxh3::xxh3_64;
@@ -85,7 +85,7 @@ impl Unapplied {
         let index = raft_entry.index;
         let data =
             if raft_entry.kind == EntryKind::Normal { raft_entry.data.clone() } else { bytes::Bytes::new() };
-        for entry in entry_run::entries(&data) {
+        for entry in compound_entry::entries(&data) {
             self.time = entry.as_ref().map_or(Timestamp::ZERO, LogEntry::proposed).max(self.time.next());
             let named = match &entry {
                 Some(LogEntry::BatchPrepare { .. }) if planted.is(Planted::PrepareNamesNoKeys) => continue,

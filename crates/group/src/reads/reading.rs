@@ -261,9 +261,9 @@ impl Group {
     }
 
     /// Asks the leader to advance the safe time for reads that wait in a frontend. It asks for the
-    /// newest time that a session can carry, so that the entry serves other runs too. Returns
+    /// newest time that a session can carry, so that the entry serves other bursts too. Returns
     /// whether the group needs a pump.
-    pub fn ask_for_time_of_run(
+    pub fn ask_for_time_of_burst(
         &mut self,
         needed: Timestamp,
         now: Now,

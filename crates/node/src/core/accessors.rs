@@ -49,9 +49,9 @@ impl Core {
         self.env.replicas.groups.values_mut().flat_map(|group| group.take_applied()).collect()
     }
 
-    /// Returns the results of the reads in runs since the last call. Each has the ID of its
+    /// Returns the results of the reads in bursts since the last call. Each has the ID of its
     /// connection's next request. Empty unless `Config::record_applied` is set.
-    pub fn take_reads_in_runs(&mut self) -> Vec<Output> {
+    pub fn take_reads_in_bursts(&mut self) -> Vec<Output> {
         self.reads.take_recorded()
     }
 
@@ -420,7 +420,7 @@ impl Core {
         }
     }
 
-    /// Whether the frontend should serve reads in runs.
+    /// Whether the frontend should serve reads in bursts.
     #[inline]
     pub fn has_direct_reads(&self) -> bool {
         self.env.facts.config.fast_paths.has(FastPath::DirectReads)

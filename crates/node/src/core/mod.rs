@@ -57,7 +57,7 @@ use crate::direct_reads::DirectReads;
 use crate::disk::jobs::Purpose;
 use crate::disk::point_in_time::Backups;
 use crate::disk::sealing::WalBatches;
-use crate::lagging_runs::Lag;
+use crate::lagging_bursts::Lag;
 use crate::members::leaders::Leaders;
 use crate::members::planner::{Planner, request_change};
 use crate::members::readiness::Readiness;
@@ -65,7 +65,7 @@ use crate::members::replica_changes::ReplicaChanges;
 use crate::members::revocations::Revocations;
 use crate::mesh::Mesh;
 use crate::participant::Participant;
-use crate::prefetch::{prefetch_accesses, prefetch_committed, prefetch_run};
+use crate::prefetch::{prefetch_accesses, prefetch_burst, prefetch_committed};
 use crate::pubsub::PubSub;
 use crate::shutdown::Shutdown;
 use crate::siblings::Siblings;
@@ -239,7 +239,7 @@ impl Core {
         self.scripts = Some(interpreter);
     }
 
-    /// Lets the frontend serve runs of reads with [`Core::read_in_run`]. Returns false if it
+    /// Lets the frontend serve bursts of reads with [`Core::read_in_burst`]. Returns false if it
     /// cannot.
     ///
     /// The driver must have read `now` after those requests had arrived, and after it had stepped
@@ -258,17 +258,18 @@ impl Core {
         self.reads.are_open()
     }
 
-    /// Prefetches the keys of a run whose reads are probably at this level.
-    pub fn prefetch_run(&self, level: Level, places: &[KeyPlace]) {
+    /// Prefetches the keys of a burst whose reads are probably at this level.
+    pub fn prefetch_burst(&self, level: Level, places: &[KeyPlace]) {
         let routing = &self.env.facts.routing;
         let groups = &self.env.replicas.groups;
         if self.eviction.is_on() {
             prefetch_accesses(routing, groups, places);
         }
-        prefetch_run(routing, groups, self.env.local_reads.leased(), level, places);
+        prefetch_burst(routing, groups, self.env.local_reads.leased(), level, places);
     }
 
-    /// Requests the entries for which a run of sequential reads of these keys should wait, if any.
+    /// Requests the entries for which a burst of sequential reads of these keys should wait, if
+    /// any.
     pub fn ask_for_time(&mut self, connection: ConnectionId, places: &[KeyPlace]) -> Option<Lag> {
         self.with_reads(|_, ctx| Lag::ask(ctx, connection, places))
     }
@@ -281,7 +282,7 @@ impl Core {
     /// Serves a read from this worker's replica, if it need not wait. The caller times it.
     /// Otherwise the caller submits it like any request, with the ID `next`.
     #[inline]
-    pub fn read_in_run(
+    pub fn read_in_burst(
         &mut self,
         connection: ConnectionId,
         next: RequestId,
@@ -291,7 +292,7 @@ impl Core {
         if ClientTimes::converts(&self.env.facts, &body.command) {
             return None;
         }
-        let found = self.with_reads(|reads, ctx| reads.read_in_run(ctx, connection, next, body))?;
+        let found = self.with_reads(|reads, ctx| reads.read_in_burst(ctx, connection, next, body))?;
         self.record_use(body);
         Some(found)
     }

@@ -5,9 +5,9 @@
 //! arrival, and nothing is applied before they are served. So if a lease holds at that reading, the
 //! replies are correct at that moment, however long the process is paused afterwards.
 //!
-//! Until then, the reads of a *run* wait in the frontend, which takes their results directly. Other
-//! requests are queued here in order, and their results are outputs of the flush. Both kinds pass
-//! through `as_direct_read`, which has the conditions on a request and its connection, and
+//! Until then, the reads of a *burst* wait in the frontend, which takes their results directly.
+//! Other requests are queued here in order, and their results are outputs of the flush. Both kinds
+//! pass through `as_direct_read`, which has the conditions on a request and its connection, and
 //! `at_replica`, which has those on the replica.
 //!
 //! Linearizable reads that other workers and nodes have forwarded take the same path, and so do the
@@ -97,7 +97,7 @@ pub(crate) struct DirectReads {
     connections: BTreeMap<ConnectionId, ConnectionReads>,
     /// Reads from siblings, which wait for the next clock reading.
     from_siblings: Vec<(CoreId, Vec<(DirectRead, Read)>)>,
-    /// The results of reads in runs, if `Config::record_applied` is set.
+    /// The results of reads in bursts, if `Config::record_applied` is set.
     recorded: Vec<Output>,
 }
 
@@ -219,19 +219,19 @@ impl DirectReads {
         }
     }
 
-    /// Serves a read of a run, if it qualifies and its replica is on this worker.
+    /// Serves a read of a burst, if it qualifies and its replica is on this worker.
     #[inline]
-    pub(crate) fn read_in_run(
+    pub(crate) fn read_in_burst(
         &mut self,
         ctx: &mut ReadContext<'_>,
         connection: ConnectionId,
         next: RequestId,
         body: &Request,
     ) -> Option<DirectReadResult> {
-        assert!(self.are_open, "a run needs the clock reading of the next flush");
+        assert!(self.are_open, "a burst needs the clock reading of the next flush");
         let (direct, read) = self.as_direct_read(ctx, connection, body)?;
         let found = ctx.read_directly(direct, read).ok()?;
-        reached(Mark::ReadAnsweredInRun);
+        reached(Mark::ReadAnsweredInBurst);
         let time = if found.session > direct.session { found.session } else { Timestamp::ZERO };
         ctx.coordinator.record_direct_read(connection, time, found.lookups, false);
         if ctx.facts.config.record_applied {

@@ -404,7 +404,9 @@ fn recover_group(
         )));
     }
     if config.planted.is(Planted::AppliedAtRecovery) {
-        for mut entry in found.entries.iter().flat_map(|entry| proto::log::entry_run::entries(&entry.data)) {
+        for mut entry in
+            found.entries.iter().flat_map(|entry| proto::log::compound_entry::entries(&entry.data))
+        {
             machine.apply_decoded(entry.as_mut());
         }
     }

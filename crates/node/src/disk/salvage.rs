@@ -21,7 +21,7 @@ use metadata::state::MetadataState;
 use proto::hlc::Timestamp;
 use proto::ids::{ClusterId, GroupId, Incarnation, LogIndex, NodeId, ReplicaNumber, ShardId, Term};
 use proto::log::batch::BatchId;
-use proto::log::entry_run;
+use proto::log::compound_entry;
 use proto::log::tentative::Dots;
 use proto::peer::versions::Versions;
 use proto::peer::{ConsensusEntry, EntryKind};
@@ -100,7 +100,7 @@ fn summarize(logs: &mut BTreeMap<GroupId, LogSummary>, id: GroupId, entries: &[C
     let log = logs.entry(id).or_insert(LogSummary { first: first.index, last, begun: None });
     log.last = last;
     if log.begun.is_none() {
-        let decoded = entries.iter().flat_map(|entry| entry_run::entries(&entry.data)).flatten();
+        let decoded = entries.iter().flat_map(|entry| compound_entry::entries(&entry.data)).flatten();
         log.begun = decoded.map(|entry| entry.proposed()).find(|at| at.wall_ms() > 0);
     }
 }

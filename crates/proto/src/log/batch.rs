@@ -130,7 +130,7 @@ pub struct Vote {
     pub unwritten_watches: Vec<u32>,
     /// The reply of each step.
     pub replies: Vec<Reply>,
-    /// The execution of each step, or of none. Only frames carry this (`wire::message_runs`).
+    /// The execution of each step, or of none. Only frames carry this (`wire::shared_headers`).
     #[serde(skip)]
     pub executions: Vec<Execution>,
     /// Whether errors replace some replies, because all together exceed the part's fraction.

@@ -2,14 +2,14 @@
 //! the sequence number that makes it take effect once.
 //!
 //! An entry is a [`LogEntry`] in `postcard`, which is opaque to the consensus layer. Several writes
-//! may share one Raft entry (`entry_run`). The commit
+//! may share one Raft entry (`compound_entry`). The commit
 //! timestamp is not in the entry. Each replica computes the same one when it applies it:
 //! `max(proposed, last + 1)` (`docs/internals/writes.md`, *Time*, rule 2).
 
 use crate::hlc::Timestamp;
 use crate::ids::{CoordinatorId, Incarnation, NodeId, ReplicaId};
 use crate::log::batch::{BatchCommit, BatchId, BatchPart};
-use crate::log::entry_run;
+use crate::log::compound_entry;
 use crate::log::tentative::{Operation, Origin, Watermark};
 use crate::log::two_phase::{Commit, Prepare, TransactionId};
 use crate::log::upload::UploadStep;
@@ -486,7 +486,7 @@ impl LogEntry {
     /// acknowledged a tentative write, and the sequencer a batch. GC floors and expiries are
     /// housekeeping.
     pub fn is_background(bytes: &[u8]) -> bool {
-        matches!(bytes, [3 | 4 | 8 | 10 | 12 | 19, ..] | [15, 0, ..] | [entry_run::TAG, 0, ..])
+        matches!(bytes, [3 | 4 | 8 | 10 | 12 | 19, ..] | [15, 0, ..] | [compound_entry::TAG, 0, ..])
     }
 
     /// Whether these bytes encode the part or the commit of a batch, for which all cross-shard

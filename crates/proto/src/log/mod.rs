@@ -3,8 +3,8 @@
 //! These types are stored, so their encoding never changes (`docs/internals/formats/log.md`).
 
 pub mod batch;
+pub mod compound_entry;
 pub mod entry;
-pub mod entry_run;
 pub mod lifetime;
 pub(crate) mod logged_replies;
 pub mod migration;

@@ -8,8 +8,8 @@
 
 use crate::ids::{CoordinatorId, Incarnation, LogIndex};
 use crate::limits::{MAX_FRAME_BYTES, MIN_OMITTED_VALUE_BYTES};
+use crate::log::compound_entry;
 use crate::log::entry::{EntryAction, LogEntry};
-use crate::log::entry_run;
 use crate::ops::{StringWrite, Write};
 use crate::peer::{ConsensusEntry, ConsensusMessage, EntryKind};
 use bytes::Bytes;
@@ -41,8 +41,8 @@ fn large_value(action: &EntryAction) -> Option<&Bytes> {
 pub fn may_abridge(entry: &ConsensusEntry) -> bool {
     entry.data.len() > MIN_OMITTED_VALUE_BYTES
         && entry.kind == EntryKind::Normal
-        && entry_run::parts(&entry.data)
-            .any(|part| part.len() > MIN_OMITTED_VALUE_BYTES && entry_run::is_plain_set(part))
+        && compound_entry::parts(&entry.data)
+            .any(|part| part.len() > MIN_OMITTED_VALUE_BYTES && compound_entry::is_plain_set(part))
 }
 
 /// Takes the values of this recipient out of an append.
@@ -51,7 +51,7 @@ pub fn abridge(append: &mut ConsensusMessage, recipient: CoordinatorId) {
     for entry in append.entries.iter_mut().filter(|entry| may_abridge(entry)) {
         let mut kept = Vec::new();
         let mut rest = &entry.data[..];
-        for write in entry_run::entries(&entry.data).flatten() {
+        for write in compound_entry::entries(&entry.data).flatten() {
             // A plain SET shares the entry's memory, which shows where its value is.
             if let LogEntry::Write { position, action, .. } = write
                 && position.coordinator == recipient
@@ -112,8 +112,8 @@ mod tests {
     use crate::commands::parse_request;
     use crate::hlc::Timestamp;
     use crate::ids::Term;
+    use crate::log::compound_entry::CompoundBuilder;
     use crate::log::entry::ChannelPosition;
-    use crate::log::entry_run::RunBuilder;
     use crate::peer::ConsensusKind;
     use crate::request::command::Command;
 
@@ -129,17 +129,17 @@ mod tests {
         let writes = [(1, set(2_000)), (1, set(10)), (2, set(3_000)), (1, set(4_000)), (1, set(5_000))];
         let mut whole = ConsensusMessage::new(ConsensusKind::Append, Term(1), LogIndex(0), LogIndex(0));
         for (index, numbers) in [(1, 0..4), (2, 4..5)] {
-            let mut run = RunBuilder::default();
+            let mut compound = CompoundBuilder::default();
             for number in numbers {
                 let (node, action) = &writes[number as usize];
                 let coordinator = CoordinatorId(*node);
                 let incarnation = Incarnation(1);
                 let position =
                     ChannelPosition { coordinator, incarnation, number, previous: 0, acknowledged: 0 };
-                run.push_write(0, Timestamp(number), &position, &None, action);
+                compound.push_write(0, Timestamp(number), &position, &None, action);
             }
             let index = LogIndex(index);
-            let data = run.finish();
+            let data = compound.finish();
             whole.entries.push(ConsensusEntry {
                 index,
                 term: Term(1),

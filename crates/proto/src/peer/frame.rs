@@ -9,14 +9,14 @@
 //! The checksum covers bytes 0 to 36, with `hops` taken as zero, and the payload. So a node never
 //! decodes a corrupt frame, and a relay does not need to read the payload. The payload is
 //! `Vec<Message>` (`peer`) in `postcard`, except that consecutive forwarded writes and their
-//! replies share headers (`wire::message_runs`). `hops` is the number of relays still allowed. A
+//! replies share headers (`wire::shared_headers`). `hops` is the number of relays still allowed. A
 //! receiver rejects a version that it does not support (`versions`).
 
 use crate::ids::{CoreId, GroupId, NodeId, ReplicaId};
 use crate::limits::MAX_FRAME_BYTES;
 use crate::peer::versions::Versions;
 use crate::peer::{ConsensusEntry, ConsensusMessage, Message};
-use crate::wire::{self, MessageRuns, Reader};
+use crate::wire::{self, Reader, SharedHeaders};
 use bytes::{Buf, Bytes};
 use std::fmt;
 
@@ -130,7 +130,7 @@ pub struct FrameBuilder {
     messages: usize,
     /// The size of the previous frame. The next one is probably similar.
     expected_bytes: usize,
-    runs: MessageRuns,
+    shared_headers: SharedHeaders,
 }
 
 impl FrameBuilder {
@@ -151,7 +151,7 @@ impl FrameBuilder {
     #[inline]
     pub fn push(&mut self, message: &Message) {
         self.next();
-        self.runs.put(message, &mut self.bytes);
+        self.shared_headers.put(message, &mut self.bytes);
     }
 
     /// Adds a `Message::Consensus` that has these entries in place of the message's own.
@@ -189,7 +189,7 @@ impl FrameBuilder {
     pub fn finish(&mut self, header: &Frame) -> Bytes {
         let mut bytes = std::mem::take(&mut self.bytes);
         let count = std::mem::take(&mut self.messages);
-        self.runs = MessageRuns::default();
+        self.shared_headers = SharedHeaders::default();
         bytes.resize(bytes.len().max(FrameBuilder::HEAD_BYTES), 0);
         // Large and small frames alternate, so the expected size falls slowly.
         self.expected_bytes =
@@ -221,7 +221,7 @@ impl FrameBuilder {
 pub struct Payload<'a> {
     input: Reader<'a>,
     left: u64,
-    runs: MessageRuns,
+    shared_headers: SharedHeaders,
 }
 
 impl Payload<'_> {
@@ -231,12 +231,12 @@ impl Payload<'_> {
         if self.left == 0 {
             return None;
         }
-        let mut message = self.runs.take(&mut self.input);
+        let mut message = self.shared_headers.take(&mut self.input);
         if let Some(message) = &mut message {
-            if !self.runs.complete(message, &mut self.input) {
+            if !self.shared_headers.complete(message, &mut self.input) {
                 return None;
             }
-            self.runs.follow(message);
+            self.shared_headers.follow(message);
             self.left -= 1;
         }
         message
@@ -339,7 +339,7 @@ impl Frame {
             first_sent_ms: number_at(bytes, 24),
             messages: Vec::new(),
         };
-        Ok((frame, Payload { input, left, runs: MessageRuns::default() }))
+        Ok((frame, Payload { input, left, shared_headers: SharedHeaders::default() }))
     }
 }
 

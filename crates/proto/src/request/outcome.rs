@@ -25,7 +25,7 @@ pub struct Certificate {
     pub as_of: Timestamp,
     /// The node whose state served the request.
     pub served_by: NodeId,
-    /// How that node executed it. Only frames carry this (`wire::message_runs`).
+    /// How that node executed it. Only frames carry this (`wire::shared_headers`).
     #[serde(skip)]
     pub execution: Execution,
 }

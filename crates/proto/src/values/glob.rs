@@ -1,13 +1,13 @@
 //! Redis's glob patterns: `*`, `?`, `[a-z]`, `[^…]`, and `\` to escape a character.
 //!
-//! A pattern is parsed once and then matched against many names. Its stars separate runs, which
-//! must be found in order. Each run is matched as early as possible, because a later star can
+//! A pattern is parsed once and then matched against many names. Its stars separate segments, which
+//! must be found in order. Each segment is matched as early as possible, because a later star can
 //! consume whatever an earlier one leaves.
 //!
-//! A short run is compared at each position. A bit-parallel automaton finds a longer one, handling
-//! 64 states per step. The time is therefore the length of the name times the length of the pattern
-//! in words, regardless of their content ([`Pattern::steps`]). An unclosed `[` extends to the end
-//! of the pattern, as in Redis.
+//! A short segment is compared at each position. A bit-parallel automaton finds a longer one,
+//! handling 64 states per step. The time is therefore the length of the name times the length of
+//! the pattern in words, regardless of their content ([`Pattern::steps`]). An unclosed `[` extends
+//! to the end of the pattern, as in Redis.
 
 use crate::limits::MAX_PATTERN_BYTES;
 use std::ops::Range;
@@ -27,8 +27,8 @@ pub fn matcher(pattern: &[u8], longest: usize) -> impl Fn(&[u8]) -> bool + use<>
     }
 }
 
-/// A run of up to this many elements gets no automaton, whose table has at least 2 KiB.
-const SHORT_RUN: usize = 8;
+/// A segment of up to this many elements gets no automaton, whose table has at least 2 KiB.
+const SHORT_SEGMENT: usize = 8;
 
 /// The bytes that one element of a pattern matches.
 type ByteSet = [u64; 4];
@@ -61,39 +61,39 @@ pub struct Pattern {
     elements: Vec<ByteSet>,
     /// The number of elements before the first star; `None` without a star.
     first_len: Option<usize>,
-    /// The runs that must follow somewhere, in this order.
-    between: Vec<Run>,
+    /// The segments that must follow somewhere, in this order.
+    between: Vec<Segment>,
     /// The index of the first element after the last star.
     last_start: usize,
 }
 
-/// A run: the elements between two stars.
+/// A segment: the elements between two stars.
 #[derive(Clone, Debug)]
-enum Run {
+enum Segment {
     /// The indexes of its elements.
     Short(Range<usize>),
     Long(Box<Automaton>),
 }
 
-impl Run {
-    /// The run from this index to the end of the elements.
-    fn new(elements: &[ByteSet], start: usize) -> Run {
-        if elements.len() - start <= SHORT_RUN {
-            Run::Short(start..elements.len())
+impl Segment {
+    /// The segment from this index to the end of the elements.
+    fn new(elements: &[ByteSet], start: usize) -> Segment {
+        if elements.len() - start <= SHORT_SEGMENT {
+            Segment::Short(start..elements.len())
         } else {
-            Run::Long(Box::new(Automaton::new(&elements[start..])))
+            Segment::Long(Box::new(Automaton::new(&elements[start..])))
         }
     }
 
-    /// The index after the first occurrence of the run.
+    /// The index after the first occurrence of the segment.
     fn find(&self, elements: &[ByteSet], text: &[u8], reached: &mut Vec<u64>) -> Option<usize> {
         match self {
-            Run::Short(indexes) => {
+            Segment::Short(indexes) => {
                 let own = &elements[indexes.clone()];
                 let start = text.windows(own.len()).position(|window| fits(own, window))?;
                 Some(start + own.len())
             }
-            Run::Long(automaton) => automaton.find(text, reached),
+            Segment::Long(automaton) => automaton.find(text, reached),
         }
     }
 }
@@ -155,7 +155,7 @@ impl Pattern {
                 match first_len {
                     None => first_len = Some(elements.len()),
                     Some(_) if last_start == elements.len() => {}
-                    Some(_) => between.push(Run::new(&elements, last_start)),
+                    Some(_) => between.push(Segment::new(&elements, last_start)),
                 }
                 last_start = elements.len();
                 at += 1;
@@ -185,7 +185,7 @@ impl Pattern {
         let mut reached = Vec::new();
         fits(&elements[..first_len], head)
             && fits(last, end)
-            && self.between.iter().all(|run| match run.find(elements, rest, &mut reached) {
+            && self.between.iter().all(|segment| match segment.find(elements, rest, &mut reached) {
                 Some(end) => {
                     rest = &rest[end..];
                     true
@@ -196,7 +196,8 @@ impl Pattern {
 
     /// The most steps that a byte of a name takes.
     pub fn steps(&self) -> usize {
-        let words = |run: &Run| if let Run::Long(automaton) = run { automaton.words } else { 1 };
+        let words =
+            |segment: &Segment| if let Segment::Long(automaton) = segment { automaton.words } else { 1 };
         self.between.iter().map(words).max().unwrap_or(1)
     }
 }
@@ -323,12 +324,12 @@ mod tests {
     }
 
     #[test]
-    fn runs_longer_than_a_word_are_found() {
+    fn segments_longer_than_a_word_are_found() {
         for len in [63, 64, 65, 128, 1000] {
-            let run: Vec<u8> = (0..len).map(|at| b'a' + (at % 7) as u8).collect();
-            let pattern = Pattern::new(&[b"*", &run[..], b"*"].concat());
-            assert!(pattern.matches(&[b"abcdef", &run[..], b"x"].concat()));
-            assert!(!pattern.matches(&[b"abcdef", &run[1..], b"x"].concat()), "{len}");
+            let segment: Vec<u8> = (0..len).map(|at| b'a' + (at % 7) as u8).collect();
+            let pattern = Pattern::new(&[b"*", &segment[..], b"*"].concat());
+            assert!(pattern.matches(&[b"abcdef", &segment[..], b"x"].concat()));
+            assert!(!pattern.matches(&[b"abcdef", &segment[1..], b"x"].concat()), "{len}");
             assert_eq!(pattern.steps(), usize::div_ceil(len, 64));
         }
     }

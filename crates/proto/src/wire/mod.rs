@@ -6,9 +6,9 @@
 //! Whatever it does not know, it leaves to `serde`. `tests/wire.rs` compares the two.
 
 mod entries;
-mod message_runs;
 mod messages;
 mod request_ids;
+mod shared_headers;
 mod shared_operation;
 mod values;
 
@@ -16,8 +16,8 @@ pub use entries::put_tentative;
 pub use shared_operation::SharedOperation;
 
 pub(crate) use entries::{is_set, likely_keys, put_write_header, skip_write_header};
-pub(crate) use message_runs::MessageRuns;
 pub(crate) use messages::put_consensus;
+pub(crate) use shared_headers::SharedHeaders;
 
 use bytes::Bytes;
 use postcard::ser_flavors::Flavor;

@@ -2,7 +2,7 @@
 //! caught up, or until the driver has borrowed all workers. Such a command stays at the head of its
 //! connection, which runs no other.
 
-use super::lagging::LaggingRuns;
+use super::lagging::LaggingBursts;
 use crate::access::login::credentials;
 use crate::connection::table::Timers;
 use crate::connection::{Connection, ParsedCommand, Progress};
@@ -18,7 +18,7 @@ pub(crate) struct Parking {
     logins: Timers,
     paused: Vec<ConnectionId>,
     for_all_workers: Vec<Parked>,
-    pub lagging: LaggingRuns,
+    pub lagging: LaggingBursts,
 }
 
 impl Parking {

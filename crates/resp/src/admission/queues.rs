@@ -1,7 +1,7 @@
 //! The connections that wait for a turn, and those with replies to write.
 //!
 //! Invariant: a connection with a complete command that has not started is in a lane or waits for
-//! its run, or will be in a lane once its own replies have made room. An entry may outlive its
+//! its burst, or will be in a lane once its own replies have made room. An entry may outlive its
 //! connection.
 
 use crate::connection::table::Connections;
@@ -32,8 +32,8 @@ impl Lane {
 #[derive(Debug, Default)]
 pub(crate) struct Queues {
     lanes: [VecDeque<ConnectionId>; 3],
-    /// The connections that begin a run before the next flush, each with its quota of commands.
-    runs: VecDeque<(ConnectionId, usize)>,
+    /// The connections that begin a burst before the next flush, each with its quota of commands.
+    bursts: VecDeque<(ConnectionId, usize)>,
     /// The indexes of the connections that the next flush visits.
     unflushed: Vec<usize>,
 }
@@ -63,25 +63,25 @@ impl Queues {
         self.lanes[lane as usize].len()
     }
 
-    /// Lets a connection start so many commands in a run, unless it already waits for one.
+    /// Lets a connection start so many commands in a burst, unless it already waits for one.
     #[inline]
-    pub(crate) fn push_run(&mut self, connection: &mut Connection, quota: usize) {
-        if connection.enter(Queue::Run) {
-            self.runs.push_back((connection.id(), quota));
+    pub(crate) fn push_burst(&mut self, connection: &mut Connection, quota: usize) {
+        if connection.enter(Queue::Burst) {
+            self.bursts.push_back((connection.id(), quota));
         }
     }
 
-    pub(crate) fn has_runs(&self) -> bool {
-        !self.runs.is_empty()
+    pub(crate) fn has_bursts(&self) -> bool {
+        !self.bursts.is_empty()
     }
 
     /// Takes the first of those connections that is still open.
     #[inline]
-    pub(crate) fn pop_run(&mut self, connections: &mut Connections) -> Option<(Box<Connection>, usize)> {
+    pub(crate) fn pop_burst(&mut self, connections: &mut Connections) -> Option<(Box<Connection>, usize)> {
         loop {
-            let (id, quota) = self.runs.pop_front()?;
+            let (id, quota) = self.bursts.pop_front()?;
             if let Some(mut connection) = connections.take(id) {
-                connection.leave(Queue::Run);
+                connection.leave(Queue::Burst);
                 return Some((connection, quota));
             }
         }

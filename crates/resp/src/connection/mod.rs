@@ -104,8 +104,8 @@ pub(crate) enum Queue {
     Admission = 2,
     /// The connections with replies to write.
     Flush = 4,
-    /// Those whose next command begins a run.
-    Run = 8,
+    /// Those whose next command begins a burst.
+    Burst = 8,
 }
 
 /// What a connection adds to the frontend's accounts.
@@ -480,10 +480,10 @@ impl Connection {
         }
     }
 
-    /// Appends the reply to a read in a run, which arrived at this time, after the replies still
+    /// Appends the reply to a read in a burst, which arrived at this time, after the replies still
     /// pending. Returns the length of the reply.
     #[inline]
-    pub(crate) fn reply_in_run(&mut self, reply: Reply, arrived: Mono, now: Mono) -> usize {
+    pub(crate) fn reply_in_burst(&mut self, reply: Reply, arrived: Mono, now: Mono) -> usize {
         self.progressed = now;
         self.pipeline.push_finished(reply, self.session.version, arrived, &mut self.out)
     }

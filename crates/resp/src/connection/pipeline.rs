@@ -221,7 +221,7 @@ pub(crate) enum Popped {
 #[derive(Debug)]
 pub(crate) struct Answered {
     pub row: usize,
-    /// More than one for a series of like reads in a run. `execution` is then their sum, and the
+    /// More than one for a series of like reads in a burst. `execution` is then their sum, and the
     /// other fields describe the first.
     pub count: u32,
     pub words: Vec<Bytes>,
@@ -279,7 +279,7 @@ pub(crate) struct Pipeline {
     in_window: usize,
     window: usize,
     usual_reply_bytes: usize,
-    /// The replies to reads in runs that wait for an earlier reply. They count as held.
+    /// The replies to reads in bursts that wait for an earlier reply. They count as held.
     encoded: BytesMut,
 }
 

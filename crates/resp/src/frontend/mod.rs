@@ -164,12 +164,12 @@ impl RespFrontend {
         self.shared.trace.received(frame);
     }
 
-    /// Serves the runs, and flushes the core. Each output must go to [`RespFrontend::deliver`].
+    /// Serves the bursts, and flushes the core. Each output must go to [`RespFrontend::deliver`].
     #[inline]
     pub fn flush_core(&mut self, core: &mut Core, now: Now) -> Vec<Output> {
         self.follow_users(core, now);
-        if self.queues.has_runs() {
-            self.serve_runs(core, now);
+        if self.queues.has_bursts() {
+            self.serve_bursts(core, now);
         }
         self.admission.end_turn();
         let outputs = core.flush(now);

@@ -3,6 +3,7 @@
 //! The invalidations for a client's own write follow its reply directly, in the same buffer, as in
 //! Redis. With REDIRECT they are written to the target first, and the reply waits for that.
 
+use crate::bursts::Series;
 use crate::commands::pubsub::subscription_of;
 use crate::commands::tracking::MAX_KEYS_SETTING;
 use crate::commands::{node_scope, tracking};
@@ -10,7 +11,6 @@ use crate::connection::dispatch::CommandMeta;
 use crate::connection::pipeline::{Answered, Popped};
 use crate::connection::{Connection, Queue};
 use crate::limits::{MAX_NODE_REPLY_BYTES, MAX_SUBSCRIBER_UNREAD_BYTES, MAX_TRACKED_KEYS};
-use crate::runs::Series;
 use crate::siblings::SiblingMessage;
 use crate::state::client_cache::{Invalidation, Readiness};
 use crate::state::slow_log::LoggedCommand;
@@ -83,7 +83,7 @@ impl RespFrontend {
         }
         self.follow_migration(core, now);
         if self.parking.lagging.next_deadline().is_some() {
-            self.resume_runs(core, now);
+            self.resume_bursts(core, now);
         }
         self.flush_invalidations(core, now);
         self.delayed_messages.release(&mut self.connections, &mut self.queues, now.mono);
@@ -152,9 +152,9 @@ impl RespFrontend {
         true
     }
 
-    /// Buffers the reply to a read in a run, and adds the read to a series.
+    /// Buffers the reply to a read in a burst, and adds the read to a series.
     #[inline]
-    pub(super) fn reply_in_run(
+    pub(super) fn reply_in_burst(
         &mut self,
         connection: &mut Connection,
         words: Vec<Bytes>,
@@ -164,7 +164,7 @@ impl RespFrontend {
         now: Now,
     ) {
         let class = if reply.is_error() { OutcomeClass::Error } else { OutcomeClass::Ok };
-        let reply_bytes = connection.reply_in_run(reply, meta.arrived, now.mono);
+        let reply_bytes = connection.reply_in_burst(reply, meta.arrived, now.mono);
         let may_share =
             class == OutcomeClass::Ok && Series::may_share(&self.shared, reply_bytes, meta.arrived, now.mono);
         if may_share && series.extend(level) {
@@ -199,7 +199,7 @@ impl RespFrontend {
         }
     }
 
-    /// Records the reads of a run that are not in the statistics yet.
+    /// Records the reads of a burst that are not in the statistics yet.
     #[inline]
     pub(super) fn end_series(&mut self, connection: &mut Connection, series: &mut Series, now: Now) {
         if let Some(answered) = series.end() {

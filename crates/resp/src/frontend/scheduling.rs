@@ -1,6 +1,6 @@
 //! Fair scheduling: reads sockets, and starts a few commands per connection at a time.
 //!
-//! A visit that reaches a read stops there, and continues as a run just before the core's flush.
+//! A visit that reaches a read stops there, and continues as a burst just before the core's flush.
 //!
 //! Invariant: the visit of a connection ends in `settle` or in `remove`.
 
@@ -9,10 +9,10 @@ use crate::admission::{
     COMMANDS_PER_TURN, COMMANDS_PER_VISIT, IDLE_COMMANDS_PER_TURN, SKIPS_PER_COMMAND, WAVE_COMMANDS_PER_TURN,
     read_ahead_bytes,
 };
+use crate::bursts::{self, Observers, Series};
 use crate::connection::timeouts::SWEEP_INTERVAL;
 use crate::connection::{Connection, ConnectionEnd, ConnectionLoad, Queue, READ_PER_TURN_BYTES, SMALL_BYTES};
 use crate::limits::MAX_NODE_REQUEST_BYTES;
-use crate::runs::{self, Observers, Series};
 use crate::{Readiness, RespFrontend, index_of};
 use instruments::marks::{Mark, reached};
 use node::Core;
@@ -29,8 +29,8 @@ struct Turn<'a> {
     scratch: &'a mut [u8],
     /// How many more commands may start in it.
     left: usize,
-    /// Whether reads may be served in runs.
-    has_runs: bool,
+    /// Whether reads may be served in bursts.
+    has_bursts: bool,
 }
 
 impl RespFrontend {
@@ -82,8 +82,8 @@ impl RespFrontend {
         }
         self.admission.begin_turn(self.queues.len(Lane::Admission) > 0, now.mono);
         // These connections usually send one command each, and have their own quota.
-        let has_runs = core.has_direct_reads();
-        let mut turn = Turn { core, now, scratch, left: IDLE_COMMANDS_PER_TURN, has_runs };
+        let has_bursts = core.has_direct_reads();
+        let mut turn = Turn { core, now, scratch, left: IDLE_COMMANDS_PER_TURN, has_bursts };
         self.serve(Lane::Idle, &mut turn);
         turn.left = COMMANDS_PER_TURN;
         self.serve(Lane::Ready, &mut turn);
@@ -136,7 +136,7 @@ impl RespFrontend {
     fn visit(&mut self, mut connection: Box<Connection>, turn: &mut Turn<'_>) {
         if self.pump(&mut connection, turn).is_err() {
             self.remove(*connection, turn.core, turn.now);
-        } else if connection.is_in(Queue::Run) {
+        } else if connection.is_in(Queue::Burst) {
             let (load, before) = connection.recount();
             self.account(load, before);
             self.connections.put_back(connection);
@@ -158,20 +158,21 @@ impl RespFrontend {
     }
 
     /// Ends the visits of the connections that have waited for this clock reading.
-    pub(super) fn serve_runs(&mut self, core: &mut Core, now: Now) {
+    pub(super) fn serve_bursts(&mut self, core: &mut Core, now: Now) {
         let is_open = core.open_reads(now);
         let mut places = Vec::with_capacity(COMMANDS_PER_VISIT);
-        while let Some((mut connection, quota)) = self.queues.pop_run(&mut self.connections) {
-            if is_open && (quota == 1 || self.prepare_run(&mut connection, quota, &mut places, core, now)) {
-                self.serve_run(&mut connection, quota, core, now);
+        while let Some((mut connection, quota)) = self.queues.pop_burst(&mut self.connections) {
+            if is_open && (quota == 1 || self.prepare_burst(&mut connection, quota, &mut places, core, now)) {
+                self.serve_burst(&mut connection, quota, core, now);
             }
             self.end_visit(connection, core, now);
         }
         self.step_core_inputs(core, now);
     }
 
-    /// Prefetches the keys of a run, or parks it if its replicas lag. Returns whether it can begin.
-    fn prepare_run(
+    /// Prefetches the keys of a burst, or parks it if its replicas lag. Returns whether it can
+    /// begin.
+    fn prepare_burst(
         &mut self,
         connection: &mut Connection,
         quota: usize,
@@ -179,35 +180,35 @@ impl RespFrontend {
         core: &mut Core,
         now: Now,
     ) -> bool {
-        let level = runs::look_ahead(connection, quota, places);
-        if runs::may_wait(connection, level, places.len())
+        let level = bursts::look_ahead(connection, quota, places);
+        if bursts::may_wait(connection, level, places.len())
             && self.parking.lagging.has_room(now.mono)
             && let Some(lag) = core.ask_for_time(connection.id(), places)
         {
-            reached(Mark::RunWaitsForReplicas);
+            reached(Mark::BurstWaitsForReplicas);
             connection.park();
             self.parking.lagging.add(connection.id(), lag, now.mono);
             self.shared.metrics.lagging_runs.inc();
             return false;
         }
-        core.prefetch_run(level, places);
+        core.prefetch_burst(level, places);
         true
     }
 
-    /// Gives a turn to the connections whose runs wait no longer.
-    pub(super) fn resume_runs(&mut self, core: &mut Core, now: Now) {
-        for run in self.parking.lagging.take_ended(core, now.mono) {
+    /// Gives a turn to the connections whose bursts wait no longer.
+    pub(super) fn resume_bursts(&mut self, core: &mut Core, now: Now) {
+        for burst in self.parking.lagging.take_ended(core, now.mono) {
             self.shared.metrics.lagging_runs.dec();
-            if let Some(mut connection) = self.connections.take(run.connection) {
+            if let Some(mut connection) = self.connections.take(burst.connection) {
                 connection.unpark();
-                connection.pipeline_mut().lagged = run.since..now.mono;
+                connection.pipeline_mut().lagged = burst.since..now.mono;
                 self.settle(connection, core, now);
             }
         }
     }
 
     /// Starts a connection's commands on keys, up to its quota.
-    fn serve_run(&mut self, connection: &mut Connection, quota: usize, core: &mut Core, now: Now) {
+    fn serve_burst(&mut self, connection: &mut Connection, quota: usize, core: &mut Core, now: Now) {
         let mut series = Series::default();
         for _ in 0..quota {
             match connection.may_parse().then(|| connection.parse(now.mono)) {
@@ -218,10 +219,10 @@ impl RespFrontend {
                 }
                 _ => break,
             }
-            if let Some(row) = self.row_for_run(connection, now) {
+            if let Some(row) = self.row_for_burst(connection, now) {
                 let head = connection.take_head().expect("just parsed");
-                self.read_in_run(connection, head, row, &mut series, core, now);
-            } else if connection.head().is_some_and(runs::continues) {
+                self.read_in_burst(connection, head, row, &mut series, core, now);
+            } else if connection.head().is_some_and(bursts::continues) {
                 self.end_series(connection, &mut series, now);
                 let head = connection.take_head().expect("just parsed");
                 self.execute(connection, head, core, &mut [], now);
@@ -238,12 +239,12 @@ impl RespFrontend {
         self.admission.admits(connection.pipeline().in_flight, connection.accounted().in_flight)
     }
 
-    /// The row of a connection's next command, if that is a read for a run.
+    /// The row of a connection's next command, if that is a read for a burst.
     #[inline]
-    fn row_for_run(&self, connection: &Connection, now: Now) -> Option<&'static Row> {
+    fn row_for_burst(&self, connection: &Connection, now: Now) -> Option<&'static Row> {
         let observers =
             Observers { has_monitors: self.monitors.is_active(), is_stopping: self.drains_until.is_some() };
-        runs::admits(connection, &self.shared, observers, now.mono)
+        bursts::admits(connection, &self.shared, observers, now.mono)
     }
 
     /// Starts buffered commands and reads more, up to the connection's share of the turn.
@@ -256,7 +257,7 @@ impl RespFrontend {
         }
         let mut read = 0;
         let mut skipped = 0;
-        let mut quota = if connection.is_in(Queue::Run) { 0 } else { COMMANDS_PER_VISIT.min(turn.left) };
+        let mut quota = if connection.is_in(Queue::Burst) { 0 } else { COMMANDS_PER_VISIT.min(turn.left) };
         loop {
             while quota > 0 && connection.may_parse() {
                 match connection.parse(now.mono) {
@@ -270,10 +271,10 @@ impl RespFrontend {
                         }
                     }
                     Ok(true) if !self.admits_next(connection) => break,
-                    Ok(true) if turn.has_runs && self.row_for_run(connection, now).is_some() => {
-                        let quota = std::mem::take(&mut quota).min(runs::commands_of(connection));
+                    Ok(true) if turn.has_bursts && self.row_for_burst(connection, now).is_some() => {
+                        let quota = std::mem::take(&mut quota).min(bursts::commands_of(connection));
                         turn.left -= quota;
-                        self.queues.push_run(connection, quota);
+                        self.queues.push_burst(connection, quota);
                     }
                     Ok(true) => {
                         let head = connection.take_head().expect("just parsed");

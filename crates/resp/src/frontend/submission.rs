@@ -1,6 +1,7 @@
 //! Passes a request to the core with its connection's settings, and reserves the position of its
 //! reply in the pipeline.
 
+use crate::bursts::{self, Series};
 use crate::commands::migration::on_record;
 use crate::commands::scripts::ScriptStep;
 use crate::commands::transactions::Queued;
@@ -9,7 +10,6 @@ use crate::connection::dispatch::{CommandMeta, Dispatch, Planned};
 use crate::connection::pipeline::{Pending, ReplyTransform};
 use crate::connection::replies::class_of;
 use crate::connection::{Awaited, Connection, ParsedCommand, replies};
-use crate::runs::{self, Series};
 use crate::support::add_fingerprint;
 use crate::{RespFrontend, admission, row_number};
 use bytes::Bytes;
@@ -28,9 +28,9 @@ use worker::io::Input;
 use worker::limits::DEFAULT_DEADLINE_MS;
 
 impl RespFrontend {
-    /// Starts a read that `runs` admits. It is submitted if the core cannot serve it at once.
+    /// Starts a read that `bursts` admits. It is submitted if the core cannot serve it at once.
     #[inline]
-    pub(super) fn read_in_run(
+    pub(super) fn read_in_burst(
         &mut self,
         connection: &mut Connection,
         head: ParsedCommand,
@@ -46,7 +46,8 @@ impl RespFrontend {
         }
         series.keep_timing(core.execution_clock());
         let mut result = parse_resolved(row, connection.session().database, &head.argv);
-        let Some(parsed) = result.as_mut().ok().filter(|parsed| runs::is_plain_read(&parsed.request.command))
+        let Some(parsed) =
+            result.as_mut().ok().filter(|parsed| bursts::is_plain_read(&parsed.request.command))
         else {
             self.end_series(connection, series, now);
             return self.execute(connection, head, core, &mut [], now);
@@ -56,9 +57,9 @@ impl RespFrontend {
         connection.fill(&mut parsed.request, now.mono);
         prepare(&mut parsed.request, connection, row, core);
         if let Some(found) =
-            core.read_in_run(connection.id(), connection.pipeline().next_request(), &parsed.request)
+            core.read_in_burst(connection.id(), connection.pipeline().next_request(), &parsed.request)
         {
-            return self.reply_in_run(connection, head.argv, meta, found, series, now);
+            return self.reply_in_burst(connection, head.argv, meta, found, series, now);
         }
         self.end_series(connection, series, now);
         match result.and_then(|it| self.submit(connection, it, meta, ReplyTransform::Unchanged, core, now)) {

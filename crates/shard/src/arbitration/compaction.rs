@@ -25,13 +25,13 @@ impl Arbitration {
         let history = self.keys.get(&key).expect("it was just listed");
         reached(Mark::HistoryCompacted);
         // A busy key is never the oldest, but its old marks must not displace newer histories.
-        let has_older_run = |(_, it): &(&Name, &KeyHistory)| {
-            it.elements.oldest_run().is_some_and(|newest| newest <= history.resolved_at)
+        let has_older_tier = |(_, it): &(&Name, &KeyHistory)| {
+            it.elements.oldest_tier().is_some_and(|newest| newest <= history.resolved_at)
         };
         let candidates = [Some((&key, history)), self.keys.newest_queued()];
-        let with_run = candidates.into_iter().flatten().find(has_older_run).map(|(key, _)| key.clone());
-        if let Some(key) = with_run {
-            return self.compact_run(&key, filters);
+        let with_tier = candidates.into_iter().flatten().find(has_older_tier).map(|(key, _)| key.clone());
+        if let Some(key) = with_tier {
+            return self.compact_tier(&key, filters);
         }
         let version = state.stored(&key).map_or_else(|| state.version_of(&key), |item| item.version);
         let is_unversioned = self.mixes_levels() && history.last_write() > version;
@@ -46,14 +46,15 @@ impl Arbitration {
         self.forget(&key);
     }
 
-    /// Compacts the oldest run of a key's strong marks.
-    fn compact_run(&mut self, key: &[u8], filters: &mut OriginFilters) {
+    /// Compacts the oldest tier of a key's strong marks.
+    fn compact_tier(&mut self, key: &[u8], filters: &mut OriginFilters) {
         let has_facts = self.has_exact_replies();
         self.keys.change_in_place(key, |history| {
             let elements = &mut history.elements;
-            let overwrites = elements.strong.as_ref().and_then(|it| it.oldest_run()) == elements.oldest_run();
-            let Some(run) = elements.take_oldest_run() else { return impossible() };
-            for &(hash, at) in run.marks.iter() {
+            let overwrites =
+                elements.strong.as_ref().and_then(|it| it.oldest_tier()) == elements.oldest_tier();
+            let Some(tier) = elements.take_oldest_tier() else { return impossible() };
+            for &(hash, at) in tier.marks.iter() {
                 if has_facts {
                     note_strong_mark(filters.subject(key, Some(hash)), at, overwrites, filters);
                 } else {
@@ -61,8 +62,8 @@ impl Arbitration {
                 }
             }
             history.later.coverage.is_partial = true;
-            history.later.forgotten = history.later.forgotten.max(run.newest);
-            self.compacted = self.compacted.max(run.newest);
+            history.later.forgotten = history.later.forgotten.max(tier.newest);
+            self.compacted = self.compacted.max(tier.newest);
         });
     }
 }

@@ -16,7 +16,7 @@
 
 use super::key_histories::ElementMark;
 use super::pairs;
-use super::strong_marks::{Run, StrongMarks};
+use super::strong_marks::{StrongMarks, Tier};
 use bytes::Bytes;
 use imbl::OrdMap;
 use proto::hlc::Timestamp;
@@ -92,7 +92,7 @@ impl ElementMarks {
         }
         self.changed.get_or_insert_with(|| Box::new(StrongMarks::new(seed))).put(name, at, gc_floor);
         if let Some(strong) = &mut self.strong {
-            strong.forget_runs(gc_floor);
+            strong.forget_tiers(gc_floor);
         }
     }
 
@@ -101,18 +101,18 @@ impl ElementMarks {
         self.strong.as_deref().into_iter().chain(self.changed.as_deref())
     }
 
-    /// The latest time in the oldest run of hashed marks.
-    pub(super) fn oldest_run(&self) -> Option<Timestamp> {
-        self.hashed().filter_map(StrongMarks::oldest_run).min()
+    /// The latest time in the oldest tier of hashed marks.
+    pub(super) fn oldest_tier(&self) -> Option<Timestamp> {
+        self.hashed().filter_map(StrongMarks::oldest_tier).min()
     }
 
-    pub(super) fn take_oldest_run(&mut self) -> Option<Run> {
-        let oldest = self.oldest_run();
+    pub(super) fn take_oldest_tier(&mut self) -> Option<Tier> {
+        let oldest = self.oldest_tier();
         self.strong
             .iter_mut()
             .chain(&mut self.changed)
-            .find(|marks| marks.oldest_run() == oldest)?
-            .take_oldest_run()
+            .find(|marks| marks.oldest_tier() == oldest)?
+            .take_oldest_tier()
     }
 
     /// Replaces a mark by that of a strong write. A write that follows it follows all earlier ones.
@@ -124,7 +124,7 @@ impl ElementMarks {
         }
         self.strong.get_or_insert_with(|| Box::new(StrongMarks::new(seed))).put(name, at, gc_floor);
         if let Some(changed) = &mut self.changed {
-            changed.forget_runs(gc_floor);
+            changed.forget_tiers(gc_floor);
         }
     }
 
@@ -167,7 +167,7 @@ impl ElementMarks {
             self.take_named(name);
         }
         for strong in self.strong.iter_mut().chain(&mut self.changed) {
-            strong.forget_runs(gc_floor);
+            strong.forget_tiers(gc_floor);
         }
     }
 }

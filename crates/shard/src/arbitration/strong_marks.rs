@@ -2,9 +2,9 @@
 //!
 //! Every strong `HSET` adds one, and few are ever read. So a mark has only a keyed hash of the
 //! name, as in the origins' filters. The newest marks are in a short list. Older ones are in sorted
-//! *runs*, which copies of the history share, and which are dropped or compacted one at a time.
+//! *tiers*, which copies of the history share, and which are dropped or compacted one at a time.
 //!
-//! Invariants: each run is sorted by hash, and is older than the next. Of the marks with one hash,
+//! Invariants: each tier is sorted by hash, and is older than the next. Of the marks with one hash,
 //! the latest counts; it has the time zero if the mark was removed.
 
 use crate::origin_filters::hash_of_element;
@@ -13,10 +13,10 @@ use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 use std::sync::Arc;
 
-/// This many recent marks become a run.
+/// This many recent marks become a tier.
 const MAX_RECENT_MARKS: usize = 32;
-/// Runs are merged up to an eighth of all marks, within these bounds. The upper one limits the work
-/// of one write.
+/// Tiers are merged up to an eighth of all marks, within these bounds. The upper one limits the
+/// work of one write.
 const MERGED_MARKS: (usize, usize) = (256, 8_192);
 /// The memory of an empty list, and of each mark with its share of spare room.
 const LIST_BYTES: usize = 80;
@@ -27,17 +27,17 @@ type HashedMark = (u64, Timestamp);
 
 /// The marks of consecutive writes.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct Run {
+pub(super) struct Tier {
     pub(super) newest: Timestamp,
     pub(super) marks: Arc<[HashedMark]>,
 }
 
-impl Run {
+impl Tier {
     /// Of several marks with one hash, it keeps the first.
-    fn new(mut marks: Vec<HashedMark>) -> Run {
+    fn new(mut marks: Vec<HashedMark>) -> Tier {
         marks.sort_by_key(|(hash, _)| *hash);
         marks.dedup_by_key(|(hash, _)| *hash);
-        Run { newest: marks.iter().map(|(_, at)| *at).max().unwrap_or_default(), marks: marks.into() }
+        Tier { newest: marks.iter().map(|(_, at)| *at).max().unwrap_or_default(), marks: marks.into() }
     }
 
     fn get(&self, hash: u64) -> Option<&HashedMark> {
@@ -52,29 +52,29 @@ pub(super) struct StrongMarks {
     /// Each hash at most once.
     recent: SmallVec<HashedMark, 2>,
     /// `None` instead of an empty list.
-    runs: Option<Arc<Vec<Run>>>,
-    /// The number of marks in `runs`.
-    in_runs: usize,
+    tiers: Option<Arc<Vec<Tier>>>,
+    /// The number of marks in `tiers`.
+    in_tiers: usize,
 }
 
-/// The seed, the recent marks, and the runs.
+/// The seed, the recent marks, and the tiers.
 type Stored = (u64, Vec<HashedMark>, Vec<Vec<HashedMark>>);
 
 impl StrongMarks {
     /// `seed` must be that of the shard's filters.
     pub(super) fn new(seed: u64) -> StrongMarks {
-        StrongMarks { seed, recent: SmallVec::new(), runs: None, in_runs: 0 }
+        StrongMarks { seed, recent: SmallVec::new(), tiers: None, in_tiers: 0 }
     }
 
-    fn runs(&self) -> &[Run] {
-        self.runs.as_ref().map_or(&[], |runs| runs)
+    fn tiers(&self) -> &[Tier] {
+        self.tiers.as_ref().map_or(&[], |tiers| tiers)
     }
 
     /// The newest strong write of an element, if it is on record.
     pub(super) fn get(&self, name: &[u8]) -> Option<Timestamp> {
         let hash = hash_of_element(name, self.seed);
         let recent = self.recent.iter().find(|(known, _)| *known == hash);
-        let (_, at) = recent.or_else(|| self.runs().iter().rev().find_map(|run| run.get(hash)))?;
+        let (_, at) = recent.or_else(|| self.tiers().iter().rev().find_map(|tier| tier.get(hash)))?;
         (*at > Timestamp::ZERO).then_some(*at)
     }
 
@@ -93,55 +93,55 @@ impl StrongMarks {
             Some(mark) => mark.1 = at,
             None => self.recent.push((hash, at)),
         }
-        self.forget_runs(gc_floor);
+        self.forget_tiers(gc_floor);
         if self.recent.len() >= MAX_RECENT_MARKS {
             self.seal();
         }
     }
 
-    /// Drops the runs that the gc floor has passed.
+    /// Drops the tiers that the gc floor has passed.
     #[inline]
-    pub(super) fn forget_runs(&mut self, gc_floor: Timestamp) {
-        while self.oldest_run().is_some_and(|newest| newest <= gc_floor) {
-            self.take_oldest_run();
+    pub(super) fn forget_tiers(&mut self, gc_floor: Timestamp) {
+        while self.oldest_tier().is_some_and(|newest| newest <= gc_floor) {
+            self.take_oldest_tier();
         }
     }
 
     fn seal(&mut self) {
-        let most = (self.in_runs / 8).clamp(MERGED_MARKS.0, MERGED_MARKS.1);
-        let runs = Arc::make_mut(self.runs.get_or_insert_default());
+        let most = (self.in_tiers / 8).clamp(MERGED_MARKS.0, MERGED_MARKS.1);
+        let tiers = Arc::make_mut(self.tiers.get_or_insert_default());
         let mut marks = std::mem::take(&mut self.recent).into_vec();
         while let Some(older) =
-            runs.pop_if(|run| run.marks.len() < 2 * marks.len() && run.marks.len() + marks.len() <= most)
+            tiers.pop_if(|tier| tier.marks.len() < 2 * marks.len() && tier.marks.len() + marks.len() <= most)
         {
-            self.in_runs -= older.marks.len();
+            self.in_tiers -= older.marks.len();
             marks.extend_from_slice(&older.marks);
         }
-        let run = Run::new(marks);
-        self.in_runs += run.marks.len();
-        runs.push(run);
+        let tier = Tier::new(marks);
+        self.in_tiers += tier.marks.len();
+        tiers.push(tier);
     }
 
-    /// The latest time in the oldest run.
-    pub(super) fn oldest_run(&self) -> Option<Timestamp> {
-        self.runs().first().map(|run| run.newest)
+    /// The latest time in the oldest tier.
+    pub(super) fn oldest_tier(&self) -> Option<Timestamp> {
+        self.tiers().first().map(|tier| tier.newest)
     }
 
-    pub(super) fn take_oldest_run(&mut self) -> Option<Run> {
-        let run = Arc::make_mut(self.runs.as_mut()?).remove(0);
-        self.runs.take_if(|runs| runs.is_empty());
-        self.in_runs -= run.marks.len();
-        Some(run)
+    pub(super) fn take_oldest_tier(&mut self) -> Option<Tier> {
+        let tier = Arc::make_mut(self.tiers.as_mut()?).remove(0);
+        self.tiers.take_if(|tiers| tiers.is_empty());
+        self.in_tiers -= tier.marks.len();
+        Some(tier)
     }
 
     /// All marks, including some that later ones have replaced.
     pub(super) fn iter(&self) -> impl Iterator<Item = &HashedMark> {
-        self.runs().iter().flat_map(|run| run.marks.iter()).chain(&self.recent)
+        self.tiers().iter().flat_map(|tier| tier.marks.iter()).chain(&self.recent)
     }
 
     /// The memory that is counted for them. Replicas must agree on this.
     pub(super) fn bytes(&self) -> usize {
-        self.unshared_bytes() + MARK_BYTES * self.in_runs
+        self.unshared_bytes() + MARK_BYTES * self.in_tiers
     }
 
     /// The part of that which a clone does not share.
@@ -152,24 +152,29 @@ impl StrongMarks {
 
 impl From<StrongMarks> for Stored {
     fn from(marks: StrongMarks) -> Stored {
-        (marks.seed, marks.recent.to_vec(), marks.runs().iter().map(|run| run.marks.to_vec()).collect())
+        (marks.seed, marks.recent.to_vec(), marks.tiers().iter().map(|tier| tier.marks.to_vec()).collect())
     }
 }
 
 impl From<Stored> for StrongMarks {
-    fn from((seed, recent, runs): Stored) -> StrongMarks {
-        let runs: Vec<Run> = runs.into_iter().map(Run::new).collect();
-        let in_runs = runs.iter().map(|run| run.marks.len()).sum();
-        StrongMarks { seed, recent: recent.into(), runs: (!runs.is_empty()).then(|| Arc::new(runs)), in_runs }
+    fn from((seed, recent, tiers): Stored) -> StrongMarks {
+        let tiers: Vec<Tier> = tiers.into_iter().map(Tier::new).collect();
+        let in_tiers = tiers.iter().map(|tier| tier.marks.len()).sum();
+        StrongMarks {
+            seed,
+            recent: recent.into(),
+            tiers: (!tiers.is_empty()).then(|| Arc::new(tiers)),
+            in_tiers,
+        }
     }
 }
 
 #[cfg(debug_assertions)]
 impl StrongMarks {
     pub(super) fn check_invariants(&self) {
-        let in_runs: usize = self.runs().iter().map(|run| run.marks.len()).sum();
-        assert_eq!(self.in_runs, in_runs, "the strong marks are miscounted");
-        assert!(self.runs().iter().all(|run| run.marks.is_sorted()), "a strong mark cannot be found");
+        let in_tiers: usize = self.tiers().iter().map(|tier| tier.marks.len()).sum();
+        assert_eq!(self.in_tiers, in_tiers, "the strong marks are miscounted");
+        assert!(self.tiers().iter().all(|tier| tier.marks.is_sorted()), "a strong mark cannot be found");
     }
 }
 
@@ -197,7 +202,7 @@ mod tests {
                     found == wanted || found.is_none() && wanted <= Some(floor),
                     "{names} names, at {at}"
                 );
-                assert!(marks.in_runs < 4_000 && marks.runs().len() < 32);
+                assert!(marks.in_tiers < 4_000 && marks.tiers().len() < 32);
             }
             let bytes = postcard::to_vec(&marks).expect("encoding to memory cannot fail");
             assert_eq!(postcard::from_bytes(&bytes), Ok(marks));

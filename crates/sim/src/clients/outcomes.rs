@@ -59,7 +59,7 @@ impl ReplySource {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Position {
     request: RequestId,
-    /// A read in a run has no ID of its own, and precedes the request that gets the next one.
+    /// A read in a burst has no ID of its own, and precedes the request that gets the next one.
     is_submitted: bool,
 }
 

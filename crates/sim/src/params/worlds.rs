@@ -31,8 +31,8 @@ pub(super) fn strong(params: &mut Params, random: &mut Random) {
     }
 }
 
-/// A run of reads waits for lagging replicas only if all nodes are near, and the connection has the
-/// default deadline.
+/// A burst of reads waits for lagging replicas only if all nodes are near, and the connection has
+/// the default deadline.
 fn sequential_runs(params: &mut Params) {
     params.shards = params.shards.max(3);
     params.network.latency_ns = params.network.latency_ns.min(MILLISECOND / 4);

@@ -9,7 +9,7 @@ use super::setup::SEGMENT_BYTES;
 use crate::world::cores::Node;
 use bytes::Bytes;
 use proto::ids::{GroupId, Incarnation, LogIndex};
-use proto::log::entry_run;
+use proto::log::compound_entry;
 use proto::ops::{KeyRead, Read};
 use proto::values::reply::Reply;
 use proto::values::slots::slot_of;
@@ -167,9 +167,9 @@ impl Cluster {
         if group.mark.is_some() {
             printed += "a snapshot replaces the first entries\n";
         }
-        let runs = group.entries.iter();
+        let stored = group.entries.iter();
         for (entry, decoded) in
-            runs.flat_map(|entry| entry_run::entries(&entry.data).map(move |decoded| (entry, decoded)))
+            stored.flat_map(|entry| compound_entry::entries(&entry.data).map(move |decoded| (entry, decoded)))
         {
             let Some(description) = decoded.as_ref().and_then(output::entry) else { continue };
             let fate = if entry.index <= decided { "" } else { ", uncommitted" };

@@ -327,14 +327,14 @@ impl Workload {
     }
 
     /// Occasionally a pipelining client sends alternating writes and reads of one counter without
-    /// waiting for replies, or a run of reads.
+    /// waiting for replies, or a burst of reads.
     fn next_pipelined(&mut self, index: usize, now: Instant) -> Option<ClientRequest> {
         let client = &mut self.clients[index];
         if client.pipeline > 1 && client.pipelined.is_empty() && self.pipelining.chance(1, 6) {
             let hot = self.pipelining.below(self.params.hot_keys);
             let count = self.pipelining.between(3, 12);
             client.pipelined = match self.params.style {
-                ClientStyle::Runs => self.chooser.run_of_reads(now, hot, count),
+                ClientStyle::Runs => self.chooser.burst_of_reads(now, hot, count),
                 _ => self.chooser.alternating(now, hot, count),
             };
         }

@@ -193,10 +193,10 @@ impl Frontend {
         self.resp.turn(core, now, &mut self.scratch);
     }
 
-    /// Serves the runs of reads, and flushes the core.
+    /// Serves the bursts of reads, and flushes the core.
     pub(super) fn flush_core(&mut self, core: &mut Core, now: Now) -> Vec<Output> {
         let outputs = self.resp.flush_core(core, now);
-        for read in &core.take_reads_in_runs() {
+        for read in &core.take_reads_in_bursts() {
             self.copy_outcome(read, Position::before);
         }
         outputs

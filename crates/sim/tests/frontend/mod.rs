@@ -1,11 +1,11 @@
 //! Tests of the Redis frontend that need control over single bytes, half-closed connections or
 //! failing writes. Each brings its own transports to a scripted world.
 
+mod bursts;
 mod connections;
 mod exchanges;
 mod large_values;
 mod open_users;
-mod runs;
 mod statistics;
 mod workers;
 

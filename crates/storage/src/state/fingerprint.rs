@@ -1,7 +1,7 @@
 //! The digest of a list, which depends on the order of its elements.
 //!
 //! It is a polynomial in a prime field, the sum of `h(element i) · P^i`, computed for two bases
-//! `P`. The fingerprint of two adjacent runs follows from theirs, so a tree can maintain it.
+//! `P`. The fingerprint of two adjacent sequences follows from theirs, so a tree can maintain it.
 
 use super::rope::{Digest, LEAF_ITEMS};
 use xxhash_rust::xxh3::xxh3_128;
@@ -80,17 +80,17 @@ impl Fingerprint {
     }
 }
 
-/// The fingerprint of a run, and the factors that move the next run behind it.
+/// The fingerprint of a sequence, and the factors that move the next sequence behind it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Run {
+pub(super) struct Sequence {
     fingerprint: Fingerprint,
     powers: [u64; 2],
 }
 
-impl Run {
-    /// The run of a leaf with this many elements.
-    pub(super) fn of_leaf(fingerprint: Fingerprint, len: usize) -> Run {
-        Run { fingerprint, powers: POWERS[len] }
+impl Sequence {
+    /// The sequence of a leaf with this many elements.
+    pub(super) fn of_leaf(fingerprint: Fingerprint, len: usize) -> Sequence {
+        Sequence { fingerprint, powers: POWERS[len] }
     }
 
     /// The fingerprint as one number.
@@ -99,16 +99,16 @@ impl Run {
     }
 }
 
-impl Default for Run {
-    fn default() -> Run {
-        Run::of_leaf(Fingerprint::default(), 0)
+impl Default for Sequence {
+    fn default() -> Sequence {
+        Sequence::of_leaf(Fingerprint::default(), 0)
     }
 }
 
-impl Digest for Run {
+impl Digest for Sequence {
     #[inline]
-    fn then(self, next: Run) -> Run {
-        Run {
+    fn then(self, next: Sequence) -> Sequence {
+        Sequence {
             fingerprint: self.fingerprint.plus(Fingerprint(multiply_both(next.fingerprint.0, self.powers))),
             powers: multiply_both(self.powers, next.powers),
         }

@@ -7,7 +7,7 @@ use super::allocation::block_bytes;
 use super::blob::Blob;
 use super::cell::{Cell, Cells};
 use super::compaction::Effort;
-use super::fingerprint::{Fingerprint, Run};
+use super::fingerprint::{Fingerprint, Sequence};
 use super::piece::Piece;
 use super::rope::{LEAF_BYTES, LEAF_ITEMS, Leaf, MAX_PACKED_BYTES, Totals, is_small, splice};
 use super::weight;
@@ -148,16 +148,16 @@ impl ListLeaf {
 }
 
 impl Leaf for ListLeaf {
-    type Digest = Run;
+    type Digest = Sequence;
     type Item<'a> = Piece<'a>;
     type Items<'a> = Either<Map<Cells<'a>, fn(Cell<'a>) -> Piece<'a>>, std::option::IntoIter<Piece<'a>>>;
 
-    fn totals(&self) -> Totals<Run> {
+    fn totals(&self) -> Totals<Sequence> {
         let allocated_bytes = match &self.content {
             Content::Packed(bytes) => block_bytes(bytes.len()) as u64,
             Content::Long(element) => element.allocated_bytes(),
         };
-        let digest = Run::of_leaf(self.fingerprint, self.len());
+        let digest = Sequence::of_leaf(self.fingerprint, self.len());
         Totals { len: self.len(), weight: self.weight.into(), allocated_bytes, digest }
     }
 

@@ -15,7 +15,7 @@ use console::connect::access::Access;
 use console::terminal::exit::Failure;
 use proto::hlc::Timestamp;
 use proto::ids::ShardId;
-use proto::log::entry_run::count_awaited;
+use proto::log::compound_entry::count_awaited;
 use proto::status::archive::{LogPosition, LogReply};
 use server::backup::archive::ObjectBuilder;
 use std::hash::{BuildHasher, RandomState};

@@ -269,7 +269,7 @@ impl Chooser {
 
     /// A write of one counter, which moves the session past the other shards, and sequential reads
     /// of all counters in turn.
-    pub fn run_of_reads(&mut self, now: Instant, hot: u64, count: u64) -> VecDeque<ClientRequest> {
+    pub fn burst_of_reads(&mut self, now: Instant, hot: u64, count: u64) -> VecDeque<ClientRequest> {
         let epoch = self.epoch(now);
         let key = |n: u64| format!("counter-{epoch}-{}", (hot + n) % self.params.hot_keys);
         self.used.extend((0..=count).map(key));

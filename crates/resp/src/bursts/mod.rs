@@ -1,12 +1,13 @@
-//! Runs: reads that go from a connection's input to its reply buffer, without being in flight
+//! Bursts: reads that go from a connection's input to its reply buffer, without being in flight
 //! (`docs/internals/reads.md`, *The fast path*).
 //!
 //! A connection whose next command reads one key waits for the clock reading of the next flush.
 //! Then its commands on keys start one after another, up to its quota. Each read is parsed, checked
 //! and executed by the same functions as on any other path, but its result comes straight from the
-//! core. A read that the core declines is submitted, as is a write, and the run goes on behind it.
+//! core. A read that the core declines is submitted, as is a write, and the burst goes on behind
+//! it.
 //!
-//! A run skips `frontend::execution`. So [`admits`] must rule out every command for which that
+//! A burst skips `frontend::execution`. So [`admits`] must rule out every command for which that
 //! would do more than submit it. It names every field of a session and of [`Shared`], so that a new
 //! one does not compile until it is classified.
 //!
@@ -40,7 +41,7 @@ pub(crate) struct Observers {
     pub is_stopping: bool,
 }
 
-/// The row of a connection's next command, if that may be served in a run.
+/// The row of a connection's next command, if that may be served in a burst.
 #[inline]
 pub(crate) fn admits(
     connection: &Connection,
@@ -59,7 +60,7 @@ pub(crate) fn admits(
         database,
         transaction,
         subscriptions,
-        // A run applies these.
+        // A burst applies these.
         version: _,
         consistency: _,
         is_no_touch: _,
@@ -77,7 +78,7 @@ pub(crate) fn admits(
         client_caches,
         trace,
         statistics,
-        // A run keeps these up to date.
+        // A burst keeps these up to date.
         hot_keys: _,
         buffers: _,
         metrics: _,
@@ -108,7 +109,7 @@ pub(crate) fn admits(
         && !is_stopping
         && !pause.is_active(now)
         && !trace.is_recording()
-        // A log of all commands shows them in their order, but a run may pass a write in flight.
+        // A log of all commands shows them in their order, but a burst may pass a write in flight.
         && !statistics.slow_log().keeps_all();
     let is_allowed = || account.is_unrestricted || account.user.rights.check(row, argv, *database).is_ok();
     (is_plain && is_allowed()).then_some(row)
@@ -124,14 +125,14 @@ pub(crate) fn is_plain_read(command: &Command) -> bool {
     }
 }
 
-/// Whether a command that [`admits`] rejects may start in the middle of a run. Any other could take
-/// long in the frontend, and the flush would then have an old clock reading.
+/// Whether a command that [`admits`] rejects may start in the middle of a burst. Any other could
+/// take long in the frontend, and the flush would then have an old clock reading.
 #[inline]
 pub(crate) fn continues(command: &ParsedCommand) -> bool {
     command.row.is_some_and(|row| matches!(row.family, Family::Data(_) | Family::Wrapper))
 }
 
-/// About the most commands that a connection's input holds, if its next command begins a run.
+/// About the most commands that a connection's input holds, if its next command begins a burst.
 #[inline]
 pub(crate) fn commands_of(connection: &Connection) -> usize {
     1 + connection.unparsed().len().div_ceil(SHORTEST_READ_BYTES)
@@ -156,8 +157,8 @@ pub(crate) fn look_ahead(connection: &Connection, count: usize, places: &mut Vec
     level
 }
 
-/// Whether a run with so many reads at this level should wait in the input buffer if their replicas
-/// lag. Only the coordinator can limit a wait by the connection's own options.
+/// Whether a burst with so many reads at this level should wait in the input buffer if their
+/// replicas lag. Only the coordinator can limit a wait by the connection's own options.
 pub(crate) fn may_wait(connection: &Connection, level: Level, reads: usize) -> bool {
     let Consistency { ladder, max_staleness_ms, deadline_ms, acks: _ } = &connection.session().consistency;
     level == Level::Sequential

@@ -1,4 +1,4 @@
-//! A *run* is one Raft entry that contains several writes, each an encoded `LogEntry`.
+//! A *compound entry* is one Raft entry that contains several writes, each an encoded `LogEntry`.
 //!
 //! Raft, the WAL and the frames then handle all writes that a leader proposes together as one
 //! item. The state machine applies them one by one, exactly as if each were an entry: each has its
@@ -14,12 +14,12 @@
 //! next timestamp after the entry before it, and no request ID, it is `0x7e` and its action.
 
 use crate::hlc::Timestamp;
-use crate::limits::{MAX_RUN_BYTES, MAX_RUN_ENTRIES};
+use crate::limits::{MAX_COMPOUND_BYTES, MAX_COMPOUND_ENTRIES};
 use crate::log::entry::{ChannelPosition, ClientRequestId, EntryAction, LogEntry};
 use crate::wire::{self, Reader, Wire};
 use bytes::Bytes;
 
-/// The first byte of a run. No `LogEntry` begins with it.
+/// The first byte of a compound entry. No `LogEntry` begins with it.
 pub(crate) const TAG: u8 = 0x7f;
 /// The first byte of a write that shares the header of the entry before it.
 const NEXT_WRITE: u8 = 0x7e;
@@ -28,14 +28,14 @@ const LENGTH_BYTES: usize = 4;
 
 /// Builds the data of a Raft entry.
 #[derive(Debug, Default)]
-pub struct RunBuilder {
+pub struct CompoundBuilder {
     bytes: Vec<u8>,
     entries: usize,
     /// The header that the next write may omit.
     next_write: Option<(Timestamp, ChannelPosition)>,
 }
 
-impl RunBuilder {
+impl CompoundBuilder {
     /// Whether it has no entry.
     pub fn is_empty(&self) -> bool {
         self.entries == 0
@@ -43,11 +43,12 @@ impl RunBuilder {
 
     /// Whether an entry of about this size may be added.
     pub fn has_room(&self, bytes: usize) -> bool {
-        self.is_empty() || self.entries < MAX_RUN_ENTRIES && self.bytes.len() + bytes <= MAX_RUN_BYTES
+        self.is_empty()
+            || self.entries < MAX_COMPOUND_ENTRIES && self.bytes.len() + bytes <= MAX_COMPOUND_BYTES
     }
 
-    /// Adds the entry that `encode` appends. If it is the first, the run allocates room for
-    /// `expected_bytes`.
+    /// Adds the entry that `encode` appends. If it is the first, the compound entry allocates room
+    /// for `expected_bytes`.
     #[inline]
     pub fn push(&mut self, expected_bytes: usize, encode: impl FnOnce(&mut Vec<u8>)) {
         if self.is_empty() {
@@ -86,9 +87,9 @@ impl RunBuilder {
         self.next_write = Some((proposed.next(), position.next()));
     }
 
-    /// Takes the data. A single entry stands for itself, without a run.
+    /// Takes the data. A single entry stands for itself, without a compound entry.
     pub fn finish(&mut self) -> Bytes {
-        let RunBuilder { bytes, entries, .. } = std::mem::take(self);
+        let CompoundBuilder { bytes, entries, .. } = std::mem::take(self);
         let mut data = Bytes::from(bytes);
         if entries == 1 {
             bytes::Buf::advance(&mut data, HEAD_BYTES + LENGTH_BYTES);
@@ -140,17 +141,17 @@ fn action_of(part: &[u8]) -> Option<&[u8]> {
     part.strip_prefix(&[NEXT_WRITE]).or_else(|| wire::skip_write_header(part))
 }
 
-/// The encoded entries in the data of a Raft entry: those of a run, or else the data itself. There
-/// is at least one. The rest of a malformed run counts as one empty entry.
+/// The encoded entries in the data of a Raft entry: those of a compound entry, or else the data
+/// itself. There is at least one. The rest of a malformed compound entry counts as one empty entry.
 #[inline]
 pub(crate) fn parts(data: &[u8]) -> impl Iterator<Item = &[u8]> {
-    let (is_run, mut rest) = match data {
+    let (is_compound, mut rest) = match data {
         [TAG, _, rest @ ..] => (true, Some(rest)),
         _ => (false, Some(data)),
     };
     std::iter::from_fn(move || {
         let bytes = rest.take()?;
-        if !is_run {
+        if !is_compound {
             return Some(bytes);
         }
         let [a, b, c, d, bytes @ ..] = bytes else { return Some(&[]) };
@@ -187,17 +188,17 @@ mod tests {
         }
     }
 
-    fn run_of_entries(entries: &[LogEntry]) -> Bytes {
-        let mut run = RunBuilder::default();
+    fn compound_of_entries(entries: &[LogEntry]) -> Bytes {
+        let mut compound = CompoundBuilder::default();
         for entry in entries {
             match entry {
                 LogEntry::Write { proposed, position, client, action } => {
-                    run.push_write(0, *proposed, position, client, action);
+                    compound.push_write(0, *proposed, position, client, action);
                 }
-                _ => run.push(0, |out| entry.put(out)),
+                _ => compound.push(0, |out| entry.put(out)),
             }
         }
-        run.finish()
+        compound.finish()
     }
 
     #[test]
@@ -214,13 +215,13 @@ mod tests {
             LogEntry::Empty { proposed: Timestamp(14) },
             write("INCR k", 14, 2, 10, None),
         ];
-        let run = run_of_entries(&written);
+        let compound = compound_of_entries(&written);
         let sharing: Vec<_> =
-            (0..).zip(parts(&run)).filter(|(_, part)| part[0] == NEXT_WRITE).map(|(at, _)| at).collect();
+            (0..).zip(parts(&compound)).filter(|(_, part)| part[0] == NEXT_WRITE).map(|(at, _)| at).collect();
         assert_eq!(sharing, [1, 2, 4]);
-        assert_eq!(entries(&run).flatten().collect::<Vec<_>>(), written);
-        assert_eq!(parts(&run).nth(1), Some(&[0x7e, 1, 0, 6, 1, b'k', 2][..]), "the encoding is stable");
-        let alone = run_of(&[&[0, 1], parts(&run).nth(1).unwrap()]);
+        assert_eq!(entries(&compound).flatten().collect::<Vec<_>>(), written);
+        assert_eq!(parts(&compound).nth(1), Some(&[0x7e, 1, 0, 6, 1, b'k', 2][..]), "the encoding is stable");
+        let alone = compound_of(&[&[0, 1], parts(&compound).nth(1).unwrap()]);
         assert_eq!(entries(&alone).last(), Some(None), "there is no header to share");
     }
 
@@ -233,40 +234,40 @@ mod tests {
                 write(line, at + 1, 1, 301, None),
                 write(line, at, 2, 1, None),
             ];
-            let run = run_of_entries(&written);
-            assert_eq!(likely_keys(&run).collect::<Vec<_>>(), [b"key"; 3], "{line}");
-            assert_eq!(likely_keys(&run_of_entries(&written[..1])[..12]).count(), 0);
+            let compound = compound_of_entries(&written);
+            assert_eq!(likely_keys(&compound).collect::<Vec<_>>(), [b"key"; 3], "{line}");
+            assert_eq!(likely_keys(&compound_of_entries(&written[..1])[..12]).count(), 0);
         }
     }
 
-    fn run_of(parts: &[&[u8]]) -> Bytes {
-        let mut run = RunBuilder::default();
+    fn compound_of(parts: &[&[u8]]) -> Bytes {
+        let mut compound = CompoundBuilder::default();
         for part in parts {
-            run.push(0, |out| out.extend_from_slice(part));
+            compound.push(0, |out| out.extend_from_slice(part));
         }
-        run.finish()
+        compound.finish()
     }
 
     /// Logs outlive the program that wrote them.
     #[test]
-    fn the_encoding_is_stable_and_a_single_entry_needs_no_run() {
-        assert_eq!(run_of(&[&[1, 9], &[3]])[..], [0x7f, 1, 2, 0, 0, 0, 1, 9, 1, 0, 0, 0, 3]);
-        assert_eq!(run_of(&[&[1, 9]])[..], [1, 9]);
+    fn the_encoding_is_stable_and_a_single_entry_needs_no_compound_entry() {
+        assert_eq!(compound_of(&[&[1, 9], &[3]])[..], [0x7f, 1, 2, 0, 0, 0, 1, 9, 1, 0, 0, 0, 3]);
+        assert_eq!(compound_of(&[&[1, 9]])[..], [1, 9]);
         for pieces in [&[&[1_u8, 9][..], &[3]][..], &[&[1, 9]], &[&[]]] {
-            assert_eq!(parts(&run_of(pieces)).collect::<Vec<_>>(), pieces);
+            assert_eq!(parts(&compound_of(pieces)).collect::<Vec<_>>(), pieces);
         }
     }
 
     #[test]
-    fn a_run_is_background_work_only_if_all_its_entries_are() {
-        assert!(LogEntry::is_background(&run_of(&[&[3], &[3]])));
-        assert!(!LogEntry::is_background(&run_of(&[&[3], &[1], &[3]])));
+    fn a_compound_entry_is_background_work_only_if_all_its_entries_are() {
+        assert!(LogEntry::is_background(&compound_of(&[&[3], &[3]])));
+        assert!(!LogEntry::is_background(&compound_of(&[&[3], &[1], &[3]])));
     }
 
     #[test]
-    fn a_malformed_run_ends_with_an_empty_entry() {
-        let run = run_of(&[&[1, 9], &[3, 3]]);
-        assert_eq!(parts(&run[..run.len() - 1]).collect::<Vec<_>>(), [&[1, 9][..], &[]]);
-        assert_eq!(parts(&run[..2]).collect::<Vec<_>>(), [&[0_u8; 0]]);
+    fn a_malformed_compound_entry_ends_with_an_empty_entry() {
+        let compound = compound_of(&[&[1, 9], &[3, 3]]);
+        assert_eq!(parts(&compound[..compound.len() - 1]).collect::<Vec<_>>(), [&[1, 9][..], &[]]);
+        assert_eq!(parts(&compound[..2]).collect::<Vec<_>>(), [&[0_u8; 0]]);
     }
 }

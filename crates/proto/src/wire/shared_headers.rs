@@ -1,4 +1,4 @@
-//! Runs of forwarded writes and of their replies within one frame.
+//! Headers that forwarded writes, or their replies, share within one frame.
 //!
 //! A message that continues the previous one of its kind omits the header that they share:
 //!
@@ -31,7 +31,7 @@ const TIMED: u8 = 0x7a;
 
 /// The headers that the next messages of a frame may omit. Sender and receiver each keep them.
 #[derive(Debug, Default)]
-pub(crate) struct MessageRuns {
+pub(crate) struct SharedHeaders {
     forward: Option<(GroupId, ChannelPosition)>,
     reply: Option<ReplyHeader>,
     users_revision: u32,
@@ -50,7 +50,7 @@ struct ReplyHeader {
     served_by: NodeId,
 }
 
-impl MessageRuns {
+impl SharedHeaders {
     /// Appends a message.
     #[inline]
     pub(crate) fn put(&mut self, message: &Message, out: &mut Vec<u8>) {

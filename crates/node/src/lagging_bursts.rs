@@ -1,10 +1,10 @@
-//! Brings the replicas that a run of sequential reads needs up to its session's time.
+//! Brings the replicas that a burst of sequential reads needs up to its session's time.
 //!
 //! A write moves its session past all other shards. Each later read would then wait at its replica
-//! with a full record. Instead the frontend leaves the whole run in its input buffer, until the
+//! with a full record. Instead the frontend leaves the whole burst in its input buffer, until the
 //! entries that it has asked for here are applied.
 //!
-//! This affects only speed: each read of the run still checks its replica's safe time.
+//! This affects only speed: each read of the burst still checks its replica's safe time.
 
 use crate::direct_reads::ReadContext;
 use group::Group;
@@ -15,7 +15,7 @@ use proto::request::level::Level;
 use std::time::Duration;
 use storage::state::KeyPlace;
 
-/// The writes behind a run wait with it, so it does not wait for nodes that are farther away.
+/// The writes behind a burst wait with it, so it does not wait for nodes that are farther away.
 const MAX_ROUND_TRIP: Duration = Duration::from_millis(2);
 
 /// The replicas of this worker that have not reached a session's time.
@@ -60,7 +60,7 @@ impl Lag {
         }
         for id in groups.clone() {
             let group = ctx.groups.get_mut(&id).expect("it is behind");
-            if group.ask_for_time_of_run(time, ctx.facts.now, ctx.clock, &mut ctx.outputs.outbox) {
+            if group.ask_for_time_of_burst(time, ctx.facts.now, ctx.clock, &mut ctx.outputs.outbox) {
                 ctx.dirty.insert(id);
             }
         }

@@ -1,4 +1,4 @@
-//! Consecutive reads of a run that the statistics cannot tell apart. They are timed and counted
+//! Consecutive reads of a burst that the statistics cannot tell apart. They are timed and counted
 //! together, because reading the clock and counting would cost a fifth of each read.
 //!
 //! Invariant: a read has a series of its own if it has failed, has a long reply, or may appear in
@@ -14,7 +14,7 @@ use proto::time::Mono;
 /// A read with a longer reply can take much longer than the others.
 const MAX_REPLY_BYTES: usize = 4 * 1024;
 
-/// The reads that a run has served and not yet recorded.
+/// The reads that a burst has served and not yet recorded.
 #[derive(Debug, Default)]
 pub(crate) struct Series {
     /// It runs from the start of the first read.

@@ -1,9 +1,9 @@
-//! Runs of reads change nothing that a client can see.
+//! Bursts of reads change nothing that a client can see.
 
 use super::{Client, Node, locked};
 use instruments::fast_paths::{FastPath, FastPaths};
 use instruments::marks::{self, Mark};
-use resp::limits::MAX_LAGGING_RUNS;
+use resp::limits::MAX_LAGGING_BURSTS;
 use sim::params::Params;
 use sim::world::World;
 use sim::world::random::Random;
@@ -109,7 +109,7 @@ fn filled(template: &str, random: &mut Random, expiry_ms: u64) -> String {
     template.split(' ').map(word).collect::<Vec<_>>().join(" ")
 }
 
-/// A quiet shard has no lease, so hardly any read would be served in a run.
+/// A quiet shard has no lease, so hardly any read would be served in a burst.
 fn wake_shards(node: &mut Node, waker: &Client) {
     node.send(waker, &(0..16).map(|number| format!("EXISTS waker{number}")).collect::<Vec<_>>().join("; "));
     node.pass(WAKING_MS);
@@ -138,7 +138,7 @@ fn send_round(
     node.pass(ROUND_MS - delay_ms - WAKING_MS - fragments);
 }
 
-/// What the clients of one node see of a random program, and the reads that were served in runs.
+/// What the clients of one node see of a random program, and the reads that were served in bursts.
 fn transcript(seed: u64, fast_paths: FastPaths) -> (Vec<String>, u64) {
     let (nodes, workers) = [(1, 1), (1, 2), (3, 1)][seed as usize % 3];
     let mut random = Random::new(seed);
@@ -153,7 +153,7 @@ fn transcript(seed: u64, fast_paths: FastPaths) -> (Vec<String>, u64) {
     assert!(node.call(tracking, "HELLO 3; CLIENT TRACKING ON").ends_with("+OK"));
 
     let mut seen = Vec::new();
-    let mut in_runs = 0;
+    let mut in_bursts = 0;
     for _ in 0..ROUNDS {
         let client = &clients[random.index(clients.len())];
         let now_ms = node.0.with_frontend(0, |_, _, now| now.wall_ms);
@@ -178,7 +178,7 @@ fn transcript(seed: u64, fast_paths: FastPaths) -> (Vec<String>, u64) {
         // the replies would depend on how fast they are.
         let delay_ms = if client.id == tracking.id { ROUND_MS / 2 } else { 0 };
         send_round(&mut node, [client, &observer], delay_ms, &encoded(&commands), &mut random);
-        in_runs += marks::take().0[Mark::ReadAnsweredInRun as usize];
+        in_bursts += marks::take().0[Mark::ReadAnsweredInBurst as usize];
         let mut invalidations = Vec::new();
         if client.id != tracking.id {
             // Shards report their changes in any order.
@@ -201,7 +201,7 @@ fn transcript(seed: u64, fast_paths: FastPaths) -> (Vec<String>, u64) {
         seen.push(format!("{key} is idle for {}", node.call(&observer, &format!("OBJECT IDLETIME {key}"))));
     }
     node.assert_nothing_is_held();
-    (seen, in_runs)
+    (seen, in_bursts)
 }
 
 /// The text with its long values cut short.
@@ -211,18 +211,23 @@ fn brief(text: &str) -> String {
 
 fn compare(seeds: std::ops::Range<u64>) {
     for seed in seeds {
-        let (with, in_runs) = transcript(seed, FastPaths::default());
+        let (with, in_bursts) = transcript(seed, FastPaths::default());
         let (without, none) = transcript(seed, FastPaths::default().without(FastPath::DirectReads));
-        assert!(in_runs > 0 && none == 0, "seed {seed}: {in_runs} and {none} reads in runs");
+        assert!(in_bursts > 0 && none == 0, "seed {seed}: {in_bursts} and {none} reads in bursts");
         assert_eq!(with.len(), without.len(), "seed {seed}");
         for (with, without) in with.iter().zip(&without) {
-            assert!(with == without, "seed {seed}\nwith runs: {}\nwithout: {}", brief(with), brief(without));
+            assert!(
+                with == without,
+                "seed {seed}\nwith bursts: {}\nwithout: {}",
+                brief(with),
+                brief(without)
+            );
         }
     }
 }
 
 #[test]
-fn random_pipelines_get_the_same_replies_and_statistics_with_and_without_runs() {
+fn random_pipelines_get_the_same_replies_and_statistics_with_and_without_bursts() {
     compare(0..6);
 }
 
@@ -250,17 +255,17 @@ fn a_sequential_read_of_an_old_key_at_another_worker_stays_cached() {
     }
 }
 
-/// The number of reads in runs among these commands.
-fn reads_in_runs(node: &mut Node, client: &Client, commands: &str) -> u64 {
+/// The number of reads in bursts among these commands.
+fn reads_in_bursts(node: &mut Node, client: &Client, commands: &str) -> u64 {
     marks::take();
     node.signal(client, |wire| wire.sent.extend(encoded(commands)));
     node.pass(100);
     locked(&client.wire).received.clear();
-    marks::take().0[Mark::ReadAnsweredInRun as usize]
+    marks::take().0[Mark::ReadAnsweredInBurst as usize]
 }
 
 #[test]
-fn the_common_reads_are_served_in_runs_whatever_the_settings() {
+fn the_common_reads_are_served_in_bursts_whatever_the_settings() {
     let reads = "GET k; HGET h f; EXISTS k; TTL k; SISMEMBER s f; GET absent";
     for setup in [
         "PING",
@@ -278,28 +283,28 @@ fn the_common_reads_are_served_in_runs_whatever_the_settings() {
         node.call(&client, "SET k v EX 100; HSET h f v; SADD s f");
         assert!(!node.call(&client, setup).contains('-'), "{setup}");
         // A session first brings the replicas up to its time.
-        reads_in_runs(&mut node, &client, reads);
-        assert_eq!(reads_in_runs(&mut node, &client, reads), 6, "{setup}");
+        reads_in_bursts(&mut node, &client, reads);
+        assert_eq!(reads_in_bursts(&mut node, &client, reads), 6, "{setup}");
     }
 }
 
 #[test]
-fn a_run_passes_the_reads_at_another_worker() {
+fn a_burst_passes_the_reads_at_another_worker() {
     let mut node = start(1, 2, FastPaths::default());
     let client = node.connect();
     // A quiet shard has no lease for a linearizable read.
     node.call(&client, "CONSISTENCY eventual");
     let reads: Vec<String> = (0..40).map(|number| format!("GET k{number}")).collect();
-    let own: u64 = reads.iter().map(|read| reads_in_runs(&mut node, &client, read)).sum();
+    let own: u64 = reads.iter().map(|read| reads_in_bursts(&mut node, &client, read)).sum();
     assert!((10..=30).contains(&own), "{own} of the keys are on this worker");
-    assert_eq!(reads_in_runs(&mut node, &client, &reads.join("; ")), own);
+    assert_eq!(reads_in_bursts(&mut node, &client, &reads.join("; ")), own);
 }
 
 #[test]
-fn runs_beyond_the_limit_of_waiting_ones_are_served_too() {
+fn bursts_beyond_the_limit_of_waiting_ones_are_served_too() {
     let mut node = start(3, 1, FastPaths::default());
     let writer = node.connect();
-    let readers: Vec<Client> = (0..MAX_LAGGING_RUNS + 8).map(|_| node.connect()).collect();
+    let readers: Vec<Client> = (0..MAX_LAGGING_BURSTS + 8).map(|_| node.connect()).collect();
     node.send(&writer, "SET k v");
     while writer.replies().is_empty() {
         node.pass(1);
@@ -317,13 +322,13 @@ fn runs_beyond_the_limit_of_waiting_ones_are_served_too() {
         node.signal(reader, |wire| wire.sent.extend(encoded(&reads.join("; "))));
     }
     node.pass(50);
-    assert_eq!(marks::take().0[Mark::RunWaitsForReplicas as usize], MAX_LAGGING_RUNS as u64);
+    assert_eq!(marks::take().0[Mark::BurstWaitsForReplicas as usize], MAX_LAGGING_BURSTS as u64);
     assert!(readers.iter().all(|reader| reader.replies().matches("$-1").count() == 8));
     node.assert_nothing_is_held();
 }
 
 #[test]
-fn hot_keys_and_the_wait_log_include_a_run_that_waits_for_its_replicas() {
+fn hot_keys_and_the_wait_log_include_a_burst_that_waits_for_its_replicas() {
     let mut node = start(3, 1, FastPaths::default());
     let client = node.connect();
     node.call(&client, "CONFIG SET slowlog-log-slower-than 10; HOTKEYS START METRICS 1 NET");
@@ -333,7 +338,7 @@ fn hot_keys_and_the_wait_log_include_a_run_that_waits_for_its_replicas() {
         node.pass(1);
     }
     let reads: Vec<String> = (0..8).map(|number| format!("GET key{number}")).collect();
-    assert_eq!(reads_in_runs(&mut node, &client, &reads.join("; ")), 8);
+    assert_eq!(reads_in_bursts(&mut node, &client, &reads.join("; ")), 8);
     let hot = node.call(&client, "HOTKEYS GET");
     // The command has 23 bytes, and its reply 5.
     assert!(hot.contains("key7 :28"), "{hot}");
