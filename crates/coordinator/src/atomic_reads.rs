@@ -17,7 +17,7 @@
 
 use crate::bundled_reads::{BundledRead, Split, Started, keys_of, replies_in};
 use crate::connections::{OrderingClass, ReplyOrder};
-use crate::life_cycle::attempt::{Part, PartId, PartOperation};
+use crate::life_cycle::attempt::{Leg, LegId, LegOperation};
 use crate::life_cycle::waits::{End, Waits};
 use crate::life_cycle::{RecordId, State};
 use crate::plan::{Gather, Operation};
@@ -59,41 +59,41 @@ impl KnownTimes {
 /// The progress of an atomic read.
 #[derive(Debug)]
 pub(crate) struct AtomicRead {
-    /// For each part, the time of its shard from before this round, and the newest version that the
+    /// For each leg, the time of its shard from before this round, and the newest version that the
     /// reply has shown.
     times: Vec<(Timestamp, Timestamp)>,
     /// The newest of those times from before this round.
     newest_before: Timestamp,
     rounds: u32,
-    /// Whether the read has gone to the sequencer. Its former parts are then in `later`.
+    /// Whether the read has gone to the sequencer. Its former legs are then in `later`.
     is_sequenced: bool,
 }
 
 impl AtomicRead {
-    /// The state for a command with these parts, if it is a read of several shards.
-    pub(crate) fn of(command: &Command, parts: &[Part], known: &KnownTimes) -> Option<Box<AtomicRead>> {
-        // A read of streams may have a part for each key. Those would wait for each other.
+    /// The state for a command with these legs, if it is a read of several shards.
+    pub(crate) fn of(command: &Command, legs: &[Leg], known: &KnownTimes) -> Option<Box<AtomicRead>> {
+        // A read of streams may have a leg for each key. Those would wait for each other.
         let has_distinct_groups = || {
             !matches!(command, Command::Across(_))
-                || parts.iter().map(|part| part.group).collect::<BTreeSet<_>>().len() == parts.len()
+                || legs.iter().map(|leg| leg.group).collect::<BTreeSet<_>>().len() == legs.len()
         };
-        let is_such = parts.len() > 1
+        let is_such = legs.len() > 1
             && matches!(command, Command::MGet { .. } | Command::Exists { .. } | Command::Across(_))
-            && parts.iter().all(Part::is_read)
+            && legs.iter().all(Leg::is_read)
             && has_distinct_groups();
-        is_such.then(|| AtomicRead::after(parts.iter().map(|part| known.of(part.group))))
+        is_such.then(|| AtomicRead::after(legs.iter().map(|leg| known.of(leg.group))))
     }
 
-    /// The state in the first round, given the known time of each part's shard.
+    /// The state in the first round, given the known time of each leg's shard.
     pub(crate) fn after(known: impl Iterator<Item = Timestamp>) -> Box<AtomicRead> {
         let times: Vec<_> = known.map(|before| (before, Timestamp::ZERO)).collect();
         let newest_before = times.iter().map(|(before, _)| *before).max().unwrap_or_default();
         Box::new(AtomicRead { times, newest_before, rounds: 1, is_sequenced: false })
     }
 
-    /// Records the newest version in the reply to a part.
-    pub(crate) fn shown(&mut self, part: usize, seen: Timestamp) {
-        self.times[part].1 = seen;
+    /// Records the newest version in the reply to a leg.
+    pub(crate) fn shown(&mut self, leg: usize, seen: Timestamp) {
+        self.times[leg].1 = seen;
     }
 
     /// Starts over at another ladder step.
@@ -102,7 +102,7 @@ impl AtomicRead {
     }
 }
 
-/// The requirement of one part of a linearizable read.
+/// The requirement of one leg of a linearizable read.
 pub(super) fn linearizable(atomic: Option<&AtomicRead>, after_write: u64, dots: &Dots) -> ReadRequirement {
     let dots = dots.clone();
     match atomic {
@@ -112,12 +112,12 @@ pub(super) fn linearizable(atomic: Option<&AtomicRead>, after_write: u64, dots: 
 }
 
 impl Coordinator {
-    /// Called when all parts of a request have an outcome. Repeats an atomic read whose replies may
+    /// Called when all legs of a request have an outcome. Repeats an atomic read whose replies may
     /// not belong together. Returns whether it did.
     pub(crate) fn repeat_atomic_read(&mut self, id: RecordId) -> bool {
         let Some(record) = self.requests.get_mut(id) else { return impossible() };
         let Some(read) = &mut record.attempt.atomic_read else { return false };
-        let replied: Option<Vec<Timestamp>> = record.attempt.parts.iter().map(Part::as_of).collect();
+        let replied: Option<Vec<Timestamp>> = record.attempt.legs.iter().map(Leg::as_of).collect();
         let newest = read.times.iter().map(|(_, seen)| *seen).max().unwrap_or_default();
         let again: Vec<usize> = match (replied, record.schedule.level()) {
             _ if read.is_sequenced || self.planted.is(Planted::MgetLooksOnce) => Vec::new(),
@@ -130,7 +130,7 @@ impl Coordinator {
             }
             (Some(replied), Level::Sequential) => {
                 record.session.see(newest);
-                (0..replied.len()).filter(|part| replied[*part] < newest).collect()
+                (0..replied.len()).filter(|leg| replied[*leg] < newest).collect()
             }
             _ => Vec::new(),
         };
@@ -146,8 +146,8 @@ impl Coordinator {
             return true;
         }
         reached(Mark::ReadLooksAgain);
-        for part in again {
-            self.send_reads(id, part..part + 1);
+        for leg in again {
+            self.send_reads(id, leg..leg + 1);
         }
         true
     }
@@ -155,9 +155,9 @@ impl Coordinator {
     fn read_through_sequencer(&mut self, id: RecordId) {
         let Some(record) = self.requests.get_mut(id) else { return impossible() };
         reached(Mark::ReadThroughSequencer);
-        record.attempt.later = std::mem::take(&mut record.attempt.parts);
-        let operation = |part: &Part| match &part.what {
-            PartOperation::Read { read, .. } => Some((part.group, Operation::Read(read.clone()))),
+        record.attempt.later = std::mem::take(&mut record.attempt.legs);
+        let operation = |leg: &Leg| match &leg.what {
+            LegOperation::Read { read, .. } => Some((leg.group, Operation::Read(read.clone()))),
             _ => None,
         };
         let operations = record.attempt.later.iter().filter_map(operation).collect();
@@ -166,7 +166,7 @@ impl Coordinator {
             cross_shard::of_operations(gather, operations).expect("reads are steps");
         let Some((group, Operation::Atomic(action))) = operations.pop() else { return impossible() };
         record.plan.gather = gather;
-        record.attempt.parts.push(Part::new(group, PartOperation::Write(0)));
+        record.attempt.legs.push(Leg::new(group, LegOperation::Write(0)));
         self.send_writes(id, vec![action]);
     }
 
@@ -180,7 +180,7 @@ impl Coordinator {
         read.rounds = 1;
         read.is_sequenced = false;
         record.plan.gather = replies.take_only();
-        record.attempt.parts = std::mem::take(&mut record.attempt.later);
+        record.attempt.legs = std::mem::take(&mut record.attempt.later);
         record.attempt.missing = 0;
         self.send_reads(id, 0..usize::MAX);
     }
@@ -194,12 +194,12 @@ impl Coordinator {
         if record.plan.ordering != OrderingClass::Read {
             return;
         }
-        let parts = if is_sequenced { &attempt.later } else { &attempt.parts };
-        let places: Vec<_> = parts.iter().map(|part| (part.group, part.as_of())).collect();
+        let legs = if is_sequenced { &attempt.later } else { &attempt.legs };
+        let places: Vec<_> = legs.iter().map(|leg| (leg.group, leg.as_of())).collect();
         if is_sequenced {
             self.unbundle_all(|read| read.started().connection == connection);
         }
-        for (part, (group, as_of)) in places.into_iter().enumerate() {
+        for (leg, (group, as_of)) in places.into_iter().enumerate() {
             // The replies to the connection's other reads may be older than the sequencer's.
             if is_sequenced && let Some(connection) = self.connections.get_mut(&connection) {
                 let queued = connection.discard_early_replies(group).into_iter();
@@ -207,7 +207,7 @@ impl Coordinator {
                     self.resend_read(read);
                 }
             }
-            self.advance_read_queue(connection, group, PartId { record: id, part }, as_of);
+            self.advance_read_queue(connection, group, LegId { record: id, leg }, as_of);
         }
     }
 }
@@ -244,9 +244,9 @@ impl Coordinator {
         split: Split,
     ) {
         let connection = self.connections.entry(of).or_default();
-        for (part, group) in split.groups().enumerate() {
+        for (leg, group) in split.groups().enumerate() {
             connection.begin(group, OrderingClass::Read);
-            connection.enqueue_read(group, PartId { record: id, part });
+            connection.enqueue_read(group, LegId { record: id, leg });
         }
         let session = connection.session.clone();
         let first_id = self.reads.reserve(split.groups().len());
@@ -260,7 +260,7 @@ impl Coordinator {
         self.requests.bundled.has_unsent()
     }
 
-    /// Hands over the bundles of those reads, each with the worker that is to get it. The parts of
+    /// Hands over the bundles of those reads, each with the worker that is to get it. The legs of
     /// the `leased` shards stay on this node.
     pub fn take_bundles(
         &mut self,
@@ -276,9 +276,9 @@ impl Coordinator {
         bundles
     }
 
-    /// Sends the parts that a holder on this node has declined to their leaders.
-    pub fn send_parts_to_leaders(&mut self, part_ids: &[u64]) {
-        for id in part_ids {
+    /// Sends the legs that a holder on this node has declined to their leaders.
+    pub fn send_legs_to_leaders(&mut self, leg_ids: &[u64]) {
+        for id in leg_ids {
             self.unbundle(*id);
             self.reads.redirect(self.me.node(), *id);
         }
@@ -290,7 +290,7 @@ impl Coordinator {
         if reply.incarnation != incarnation {
             return;
         }
-        let Some(id) = reply.parts.first().map(|part| part.id) else { return };
+        let Some(id) = reply.legs.first().map(|leg| leg.id) else { return };
         let Some(read) = self.requests.bundled.get_mut(id) else {
             for (id, reply) in replies_in(reply, from) {
                 self.handle_read_reply(incarnation, id, reply);
@@ -301,9 +301,8 @@ impl Coordinator {
             return;
         }
         let is_in_order = self.connections.get(&read.started().connection).is_none_or(|connection| {
-            read.results().all(|(part, group, it, _)| {
-                connection.order_of_reply(group, part, it.as_of) == ReplyOrder::Now
-            })
+            read.results()
+                .all(|(leg, group, it, _)| connection.order_of_reply(group, leg, it.as_of) == ReplyOrder::Now)
         });
         let is_atomic = !read.shows_change() || self.planted.is(Planted::MgetLooksOnce);
         if is_in_order && is_atomic { self.finish_bundled(id) } else { self.unbundle(id) }
@@ -313,13 +312,13 @@ impl Coordinator {
         let Some(mut read) = self.requests.bundled.remove(id) else { return impossible() };
         reached(Mark::BundledReadCompletes);
         let Started { connection, request, clock: arrived, .. } = *read.started();
-        for (part, group, result, certificate) in read.results() {
+        for (leg, group, result, certificate) in read.results() {
             self.known_times.note(group, result.as_of);
             self.hear(group, &certificate);
             self.stats.lookups.join(result.lookups);
             if let Some(connection) = self.connections.get_mut(&connection) {
                 connection.session.see(result.seen);
-                let update = connection.dequeue_read(group, part, Some(result.as_of));
+                let update = connection.dequeue_read(group, leg, Some(result.as_of));
                 connection.end(group, OrderingClass::Read);
                 self.update_read_queue(update);
             }
@@ -332,9 +331,9 @@ impl Coordinator {
         self.replies.push(ClientReply { connection, request, outcome, achieved });
     }
 
-    /// Moves the bundled read that has a part with this ID to the general path, if there is one.
-    pub(crate) fn unbundle(&mut self, part_id: u64) {
-        let Some(read) = self.requests.bundled.remove(part_id) else { return };
+    /// Moves the bundled read that has a leg with this ID to the general path, if there is one.
+    pub(crate) fn unbundle(&mut self, leg_id: u64) {
+        let Some(read) = self.requests.bundled.remove(leg_id) else { return };
         reached(Mark::ReadUnbundled);
         let id = read.started().id;
         let (mut record, replies) = read.expand(&mut self.reads);

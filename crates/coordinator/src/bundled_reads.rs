@@ -1,16 +1,16 @@
-//! The compact record of a linearizable MGET or EXISTS in its first round, whose parts travel in
+//! The compact record of a linearizable MGET or EXISTS in its first round, whose legs travel in
 //! one bundle for each leading worker (`docs/internals/transactions.md`, *Bundles*).
 //!
-//! Its parts have consecutive read IDs, but no entries in `reads`. The record collects their
+//! Its legs have consecutive read IDs, but no entries in `reads`. The record collects their
 //! results, and handles only the usual case. In any other, `atomic_reads` *unbundles* it: it gets a
-//! full record, its parts become pending reads, and the collected results arrive as their replies.
+//! full record, its legs become pending reads, and the collected results arrive as their replies.
 //! Nothing is sent again for that.
 //!
-//! Invariants: its connection counts and queues its parts like those of any read. It is unbundled
+//! Invariants: its connection counts and queues its legs like those of any read. It is unbundled
 //! no later than a pending read would be resent.
 
 use crate::atomic_reads::{AtomicRead, KnownTimes, linearizable};
-use crate::life_cycle::attempt::{Part, PartId, PartOperation};
+use crate::life_cycle::attempt::{Leg, LegId, LegOperation};
 use crate::life_cycle::schedule::{Clock, Schedule};
 use crate::life_cycle::{Record, RecordId};
 use crate::plan::Gather;
@@ -21,7 +21,7 @@ use metadata::routing::Routing;
 use proto::hlc::Timestamp;
 use proto::ids::{ConnectionId, CoordinatorId, GroupId, Incarnation, NodeId, RequestId};
 use proto::log::tentative::Dots;
-use proto::peer::{BundleKind, BundlePart, BundleReply, PartResult, ReadBundle};
+use proto::peer::{BundleKind, BundleLeg, BundleReply, LegResult, ReadBundle};
 use proto::request::command::{Command, Request};
 use proto::request::outcome::{Certificate, Outcome, State};
 use proto::request::session::Session;
@@ -49,11 +49,11 @@ pub(crate) fn keys_of(command: &Command) -> Option<(BundleKind, &[Bytes])> {
 pub(crate) struct Split {
     /// The group of each key, and its index in the command. Sorted.
     places: Vec<(GroupId, u32)>,
-    parts: Vec<ShardPart>,
+    legs: Vec<ShardLeg>,
 }
 
 #[derive(Debug)]
-struct ShardPart {
+struct ShardLeg {
     group: GroupId,
     /// Its keys, as a range of `places`.
     keys: Range<usize>,
@@ -61,7 +61,7 @@ struct ShardPart {
     before: Timestamp,
     /// The node that it was sent to, and when it is to be sent again.
     sent: Option<(NodeId, Mono)>,
-    result: Option<PartResult>,
+    result: Option<LegResult>,
 }
 
 impl Split {
@@ -73,20 +73,20 @@ impl Split {
         let groups = keys.iter().map(|key| routing.shard_of(slot_of(key)).group());
         let mut places: Vec<(GroupId, u32)> = groups.zip(0..).collect();
         places.sort_unstable();
-        let mut parts = Vec::with_capacity(keys.len().min(routing.map().shards.len()));
+        let mut legs = Vec::with_capacity(keys.len().min(routing.map().shards.len()));
         let mut end = 0;
         for run in places.chunk_by(|one, next| one.0 == next.0) {
             let group = run[0].0;
             let keys = end..end + run.len();
             end = keys.end;
-            parts.push(ShardPart { group, keys, before: known.of(group), sent: None, result: None });
+            legs.push(ShardLeg { group, keys, before: known.of(group), sent: None, result: None });
         }
-        (parts.len() > 1).then_some(Split { places, parts })
+        (legs.len() > 1).then_some(Split { places, legs })
     }
 
-    /// The group of each part.
+    /// The group of each leg.
     pub(crate) fn groups(&self) -> impl ExactSizeIterator<Item = GroupId> {
-        self.parts.iter().map(|part| part.group)
+        self.legs.iter().map(|leg| leg.group)
     }
 
     /// The group and the index of each key.
@@ -94,8 +94,8 @@ impl Split {
         self.places.iter().map(|(group, place)| (*group, *place as usize))
     }
 
-    fn places_of(&self, part: usize) -> impl ExactSizeIterator<Item = usize> {
-        self.places[self.parts[part].keys.clone()].iter().map(|(_, place)| *place as usize)
+    fn places_of(&self, leg: usize) -> impl ExactSizeIterator<Item = usize> {
+        self.places[self.legs[leg].keys.clone()].iter().map(|(_, place)| *place as usize)
     }
 }
 
@@ -117,9 +117,9 @@ pub(crate) struct BundledRead {
     started: Started,
     kind: BundleKind,
     split: Split,
-    /// The read ID of the first part.
+    /// The read ID of the first leg.
     first_id: u64,
-    /// The number of parts without a result.
+    /// The number of legs without a result.
     missing: usize,
     /// The elements of MGET's reply.
     values: Vec<Reply>,
@@ -130,35 +130,34 @@ impl BundledRead {
         &self.started
     }
 
-    /// Whether a part was sent to this node.
+    /// Whether a leg was sent to this node.
     pub(crate) fn was_sent_to(&self, node: NodeId) -> bool {
-        self.split.parts.iter().any(|part| part.sent.is_some_and(|(target, _)| target == node))
+        self.split.legs.iter().any(|leg| leg.sent.is_some_and(|(target, _)| target == node))
     }
 
-    /// Whether a part may have to be sent again.
+    /// Whether a leg may have to be sent again.
     pub(crate) fn is_overdue(&self, now: Mono, routing: &Routing) -> bool {
-        let has_moved = |part: &ShardPart| {
-            part.result.is_none()
-                && routing.group_leader(part.group).map(|it| it.1) != part.sent.map(|it| it.0)
+        let has_moved = |leg: &ShardLeg| {
+            leg.result.is_none() && routing.group_leader(leg.group).map(|it| it.1) != leg.sent.map(|it| it.0)
         };
-        now - self.started.clock.now >= MIN_REQUEST_TIMEOUT || self.split.parts.iter().any(has_moved)
+        now - self.started.clock.now >= MIN_REQUEST_TIMEOUT || self.split.legs.iter().any(has_moved)
     }
 
     /// Whether a result shows a version that may be from after the read began.
     pub(crate) fn shows_change(&self) -> bool {
-        self.split.parts.iter().any(|part| part.result.is_some_and(|result| result.seen > part.before))
+        self.split.legs.iter().any(|leg| leg.result.is_some_and(|result| result.seen > leg.before))
     }
 
-    /// The parts that have a result.
-    pub(crate) fn results(&self) -> impl Iterator<Item = (PartId, GroupId, &PartResult, Certificate)> {
-        self.split.parts.iter().enumerate().filter_map(|(at, part)| {
-            let id = PartId { record: self.started.id, part: at };
-            let result = part.result.as_ref()?;
-            Some((id, part.group, result, certificate(result, part.sent?.0)))
+    /// The legs that have a result.
+    pub(crate) fn results(&self) -> impl Iterator<Item = (LegId, GroupId, &LegResult, Certificate)> {
+        self.split.legs.iter().enumerate().filter_map(|(at, leg)| {
+            let id = LegId { record: self.started.id, leg: at };
+            let result = leg.result.as_ref()?;
+            Some((id, leg.group, result, certificate(result, leg.sent?.0)))
         })
     }
 
-    /// What `plan::gather` makes of the results of all parts.
+    /// What `plan::gather` makes of the results of all legs.
     pub(crate) fn take_outcome(&mut self) -> Outcome {
         let mut certificate = Certificate::default();
         let mut sum = 0;
@@ -175,7 +174,7 @@ impl BundledRead {
         Outcome::Done { reply, certificate }
     }
 
-    /// The full record, with all its parts open and pending in `reads`, and the replies so far.
+    /// The full record, with all its legs open and pending in `reads`, and the replies so far.
     pub(crate) fn expand(mut self, reads: &mut PendingReads) -> (Box<Record>, Vec<(u64, ReadReply)>) {
         let Started { id, connection, request, body, session, clock } = self.started;
         let split = &self.split;
@@ -184,35 +183,35 @@ impl BundledRead {
         record.schedule.begin(clock);
         record.session = session;
         record.plan.is_read = true;
-        let count = split.parts.len();
+        let count = split.legs.len();
         record.plan.gather = match self.kind {
             BundleKind::MGet => Gather::Places((0..count).map(|at| split.places_of(at).collect()).collect()),
             BundleKind::Exists => Gather::Sum,
         };
-        let atomic = AtomicRead::after(split.parts.iter().map(|part| part.before));
+        let atomic = AtomicRead::after(split.legs.iter().map(|leg| leg.before));
         let mut replies = Vec::with_capacity(count - self.missing);
-        record.attempt.parts.reserve_exact(count);
-        for (at, part) in split.parts.iter().enumerate() {
+        record.attempt.legs.reserve_exact(count);
+        for (at, leg) in split.legs.iter().enumerate() {
             let number = self.first_id + at as u64;
             let read = self.kind.read(keys_at(&record.body, split, at));
-            let waiter = PartId { record: id, part: at };
+            let waiter = LegId { record: id, leg: at };
             let deadline = record.schedule.step_deadline();
             let demand = linearizable(Some(&atomic), 0, &Dots::NONE);
-            let new = NewRead { part: waiter, group: part.group, read: read.clone(), demand, deadline };
-            reads.adopt(number, part.sent, new);
-            if let (Some(result), Some((leader, _))) = (part.result, part.sent) {
+            let new = NewRead { leg: waiter, group: leg.group, read: read.clone(), demand, deadline };
+            reads.adopt(number, leg.sent, new);
+            if let (Some(result), Some((leader, _))) = (leg.result, leg.sent) {
                 let take = |place: usize| std::mem::replace(&mut self.values[place], Reply::Nil);
                 replies.push((number, reply_of(self.kind, &result, leader, split.places_of(at).map(take))));
             }
-            let what = PartOperation::Read { read, after_write: 0, id: number };
-            record.attempt.parts.push(Part::new(part.group, what));
+            let what = LegOperation::Read { read, after_write: 0, id: number };
+            record.attempt.legs.push(Leg::new(leg.group, what));
         }
         record.attempt.missing = count;
         record.attempt.atomic_read = Some(atomic);
         (record, replies)
     }
 
-    /// Adds a bundle for each worker that leads a part, or that is on this node and has a lease for
+    /// Adds a bundle for each worker that leads a leg, or that is on this node and has a lease for
     /// it. Returns whether all of them are reachable.
     fn bundle(
         &mut self,
@@ -224,14 +223,14 @@ impl BundledRead {
         bundles: &mut Vec<(CoordinatorId, ReadBundle)>,
     ) -> bool {
         let kind = self.kind;
-        let count = self.split.parts.len();
+        let count = self.split.legs.len();
         let first = bundles.len();
-        let at = self.split.parts.iter().map(|part| part.before).max().unwrap_or_default();
+        let at = self.split.legs.iter().map(|leg| leg.before).max().unwrap_or_default();
         let left = Schedule::of(&self.started.body, self.started.clock).due(clock) - clock.now;
         let deadline_ms = u64::try_from(left.as_millis()).unwrap_or(u64::MAX);
         let mut resends: SmallVec<Mono, 8> = SmallVec::new();
-        for part in 0..count {
-            let group = self.split.parts[part].group;
+        for leg in 0..count {
+            let group = self.split.legs[leg].group;
             let Some((_, leader)) = routing.group_leader(group) else { continue };
             let node = if leased.contains(group) { outbox.me() } else { leader };
             let worker = outbox.any_worker_at(node, group);
@@ -240,32 +239,32 @@ impl BundledRead {
                 None if !outbox.reaches(node) => continue,
                 None => {
                     bundles
-                        .push((worker, ReadBundle { incarnation, kind, at, deadline_ms, parts: Vec::new() }));
+                        .push((worker, ReadBundle { incarnation, kind, at, deadline_ms, legs: Vec::new() }));
                     resends.push(clock.now + outbox.round_trips().request_timeout(node));
                     resends.len() - 1
                 }
             };
-            let id = self.first_id + part as u64;
-            let keys = keys_at(&self.started.body, &self.split, part);
-            bundles[first + nth].1.parts.push(BundlePart { id, group, keys });
-            self.split.parts[part].sent = Some((node, resends[nth]));
+            let id = self.first_id + leg as u64;
+            let keys = keys_at(&self.started.body, &self.split, leg);
+            bundles[first + nth].1.legs.push(BundleLeg { id, group, keys });
+            self.split.legs[leg].sent = Some((node, resends[nth]));
         }
-        self.split.parts.iter().all(|part| part.sent.is_some())
+        self.split.legs.iter().all(|leg| leg.sent.is_some())
     }
 
-    /// The index of the part with this read ID.
-    fn part_with(&self, id: u64) -> Option<usize> {
-        usize::try_from(id.checked_sub(self.first_id)?).ok().filter(|at| *at < self.split.parts.len())
+    /// The index of the leg with this read ID.
+    fn leg_with(&self, id: u64) -> Option<usize> {
+        usize::try_from(id.checked_sub(self.first_id)?).ok().filter(|at| *at < self.split.legs.len())
     }
 
     /// Stores the results of a reply, up to the first duplicate or invalid one. Returns whether all
-    /// parts have a result.
+    /// legs have a result.
     pub(crate) fn collect(&mut self, reply: BundleReply) -> bool {
         let mut values = reply.values.into_iter().map(value);
-        for result in reply.parts {
+        for result in reply.legs {
             let is_open =
-                |at: &usize| matches!(self.split.parts[*at], ShardPart { sent: Some(_), result: None, .. });
-            let Some(at) = self.part_with(result.id).filter(is_open) else { break };
+                |at: &usize| matches!(self.split.legs[*at], ShardLeg { sent: Some(_), result: None, .. });
+            let Some(at) = self.leg_with(result.id).filter(is_open) else { break };
             if self.kind == BundleKind::MGet {
                 let places = self.split.places_of(at);
                 if places.len() != result.count as usize || places.len() > values.len() {
@@ -275,31 +274,31 @@ impl BundledRead {
                     self.values[place] = value;
                 }
             }
-            self.split.parts[at].result = Some(result);
+            self.split.legs[at].result = Some(result);
             self.missing -= 1;
         }
         self.missing == 0
     }
 }
 
-/// The keys of one part.
-fn keys_at(body: &Request, split: &Split, part: usize) -> Vec<Bytes> {
+/// The keys of one leg.
+fn keys_at(body: &Request, split: &Split, leg: usize) -> Vec<Bytes> {
     let (_, keys) = keys_of(&body.command).expect("the split is that of these keys");
-    split.places_of(part).map(|place| keys[place].clone()).collect()
+    split.places_of(leg).map(|place| keys[place].clone()).collect()
 }
 
 fn value(found: Option<Bytes>) -> Reply {
     found.map_or(Reply::Nil, Reply::Bulk)
 }
 
-fn certificate(result: &PartResult, served_by: NodeId) -> Certificate {
+fn certificate(result: &LegResult, served_by: NodeId) -> Certificate {
     Certificate { version: Timestamp::ZERO, as_of: result.as_of, served_by, execution: result.execution }
 }
 
 /// The reply that a result stands for. It takes as many values as it has.
 fn reply_of(
     kind: BundleKind,
-    result: &PartResult,
+    result: &LegResult,
     from: NodeId,
     values: impl Iterator<Item = Reply>,
 ) -> ReadReply {
@@ -313,27 +312,27 @@ fn reply_of(
     ReadReply { outcome, observed, state: State::Committed, age_ms: 0, lookups }
 }
 
-/// The read ID and the reply of each part in the reply to a bundle.
+/// The read ID and the reply of each leg in the reply to a bundle.
 pub(crate) fn replies_in(reply: BundleReply, from: NodeId) -> impl Iterator<Item = (u64, ReadReply)> {
     let kind = reply.kind;
     let mut values = reply.values.into_iter().map(value);
-    reply.parts.into_iter().map(move |result| (result.id, reply_of(kind, &result, from, &mut values)))
+    reply.legs.into_iter().map(move |result| (result.id, reply_of(kind, &result, from, &mut values)))
 }
 
 /// The bundled reads of a coordinator. The frontend's admission limits their number.
 #[derive(Debug, Default)]
 pub(crate) struct BundledReads {
-    /// By the read ID of the first part.
+    /// By the read ID of the first leg.
     reads: BTreeMap<u64, Box<BundledRead>>,
     /// The reads from this ID on are not sent yet.
     first_unsent: Option<u64>,
 }
 
 impl BundledReads {
-    /// Adds a read whose parts have the IDs from `first_id` on, which exceed all earlier ones.
+    /// Adds a read whose legs have the IDs from `first_id` on, which exceed all earlier ones.
     pub(crate) fn insert(&mut self, first_id: u64, kind: BundleKind, split: Split, started: Started) {
         let count = if kind == BundleKind::MGet { split.places.len() } else { 0 };
-        let missing = split.parts.len();
+        let missing = split.legs.len();
         let values = std::iter::repeat_with(|| Reply::Nil).take(count).collect();
         self.reads
             .insert(first_id, Box::new(BundledRead { started, kind, split, first_id, missing, values }));
@@ -350,10 +349,10 @@ impl BundledReads {
         self.first_unsent.is_some()
     }
 
-    /// The read that has a part with this ID.
+    /// The read that has a leg with this ID.
     pub(crate) fn get_mut(&mut self, id: u64) -> Option<&mut BundledRead> {
         let (_, read) = self.reads.range_mut(..=id).next_back()?;
-        read.part_with(id).map(|_| &mut **read)
+        read.leg_with(id).map(|_| &mut **read)
     }
 
     /// Removes that read.
@@ -386,20 +385,20 @@ impl BundledReads {
             .collect()
     }
 
-    /// Also passes the connection and the group of each part to `count`.
+    /// Also passes the connection and the group of each leg to `count`.
     #[cfg(debug_assertions)]
     pub(crate) fn check_invariants(&self, mut count: impl FnMut(ConnectionId, GroupId)) {
         let mut next_id = 0;
         for (id, read) in &self.reads {
-            let parts = &read.split.parts;
+            let legs = &read.split.legs;
             assert!(*id == read.first_id && *id >= next_id, "two bundled reads share an ID");
-            next_id = id + parts.len() as u64;
+            next_id = id + legs.len() as u64;
             assert!(read.missing > 0, "a complete bundled read has no reply");
-            assert_eq!(read.missing + read.results().count(), parts.len(), "a bundled read has miscounted");
+            assert_eq!(read.missing + read.results().count(), legs.len(), "a bundled read has miscounted");
             let is_unsent = self.first_unsent.is_some_and(|first| *id >= first);
-            assert!(parts.iter().all(|part| part.sent.is_none() == is_unsent), "a part will never be sent");
-            for part in parts {
-                count(read.started.connection, part.group);
+            assert!(legs.iter().all(|leg| leg.sent.is_none() == is_unsent), "a leg will never be sent");
+            for leg in legs {
+                count(read.started.connection, leg.group);
             }
         }
     }

@@ -9,7 +9,7 @@
 //! * *A strong write* waits for reads and weak writes. If the linearizable reads before it are
 //!   themselves waiting for an earlier write, the coordinator instead places them in the log
 //!   between the two writes (`placed_reads`).
-//! * *A linearizable read* waits for weak writes. If it has several parts, it waits for strong
+//! * *A linearizable read* waits for weak writes. If it has several legs, it waits for strong
 //!   writes too, because it could not be repeated after a return (`returns`).
 //! * *A read below linearizable*, called *ordered*, waits for everything. Only completed commands
 //!   are guaranteed to precede it.
@@ -30,7 +30,7 @@
 
 use crate::by_group::ByGroup;
 use crate::life_cycle::RecordId;
-use crate::life_cycle::attempt::PartId;
+use crate::life_cycle::attempt::LegId;
 use crate::life_cycle::returns::Backoff;
 use crate::life_cycle::schedule::Clock;
 use crate::pipelining::{SequencedActivity, SequencedKind};
@@ -115,10 +115,10 @@ struct GroupActivity {
     /// The number of the newest weak write.
     last_weak: u64,
     /// The pending linearizable reads, in arrival order, which is also the order of their IDs.
-    read_queue: SmallVec<PartId, 1>,
+    read_queue: SmallVec<LegId, 1>,
     /// The reads whose reply arrived out of order, with the timestamp of the state that it
     /// reflects.
-    early: Vec<(PartId, Timestamp)>,
+    early: Vec<(LegId, Timestamp)>,
     /// The newest state that an accepted read reply has reflected.
     shown: Timestamp,
 }
@@ -127,9 +127,9 @@ struct GroupActivity {
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct ReadQueueUpdate {
     /// The read whose buffered reply can now be accepted.
-    pub(crate) next: Option<PartId>,
+    pub(crate) next: Option<LegId>,
     /// The reads whose buffered replies are now stale.
-    pub(crate) again: Vec<PartId>,
+    pub(crate) again: Vec<LegId>,
 }
 
 /// Whether the coordinator can accept the reply to a linearizable read.
@@ -144,7 +144,7 @@ pub(crate) enum ReplyOrder {
 }
 
 impl GroupActivity {
-    fn remove_read(&mut self, read: PartId) {
+    fn remove_read(&mut self, read: LegId) {
         if let Ok(at) = self.read_queue.binary_search(&read) {
             self.read_queue.remove(at);
         }
@@ -152,7 +152,7 @@ impl GroupActivity {
     }
 
     /// The read whose buffered reply waits for nothing any more.
-    fn take_due_reply(&mut self) -> Option<PartId> {
+    fn take_due_reply(&mut self) -> Option<LegId> {
         if self.writes != 0 {
             return None;
         }
@@ -214,7 +214,7 @@ impl Connection {
     }
 
     /// Empties a group's queue of linearizable reads. They still count as in flight.
-    pub(crate) fn take_queued_reads(&mut self, group: GroupId) -> Vec<PartId> {
+    pub(crate) fn take_queued_reads(&mut self, group: GroupId) -> Vec<LegId> {
         let Some(busy) = self.busy.get_mut(group) else { return Vec::new() };
         busy.early.clear();
         busy.read_queue.drain(..).collect()
@@ -245,7 +245,7 @@ impl Connection {
     }
 
     /// Drops the record of buffered replies at a group. Returns the reads of its queue.
-    pub(crate) fn discard_early_replies(&mut self, group: GroupId) -> Vec<PartId> {
+    pub(crate) fn discard_early_replies(&mut self, group: GroupId) -> Vec<LegId> {
         let Some(busy) = self.busy.get_mut(group) else { return Vec::new() };
         busy.early.clear();
         busy.read_queue.iter().copied().collect()
@@ -313,13 +313,13 @@ impl Connection {
     }
 
     /// Appends a linearizable read to this group's queue.
-    pub(crate) fn enqueue_read(&mut self, group: GroupId, read: PartId) {
+    pub(crate) fn enqueue_read(&mut self, group: GroupId, read: LegId) {
         self.activity_at(group).read_queue.push(read);
     }
 
     /// Checks a reply that reflects the state at `as_of`. An early reply is recorded, and
     /// `dequeue_read` reports it once it is in order or stale.
-    pub(crate) fn reply_order(&mut self, group: GroupId, read: PartId, as_of: Timestamp) -> ReplyOrder {
+    pub(crate) fn reply_order(&mut self, group: GroupId, read: LegId, as_of: Timestamp) -> ReplyOrder {
         let order = self.order_of_reply(group, read, as_of);
         if order == ReplyOrder::Early {
             self.activity_at(group).early.push((read, as_of));
@@ -328,7 +328,7 @@ impl Connection {
     }
 
     /// Like `reply_order`, but it records nothing.
-    pub(crate) fn order_of_reply(&self, group: GroupId, read: PartId, as_of: Timestamp) -> ReplyOrder {
+    pub(crate) fn order_of_reply(&self, group: GroupId, read: LegId, as_of: Timestamp) -> ReplyOrder {
         match self.busy.get(group) {
             Some(busy) if as_of < busy.shown => ReplyOrder::Old,
             Some(busy)
@@ -345,7 +345,7 @@ impl Connection {
     pub(crate) fn dequeue_read(
         &mut self,
         group: GroupId,
-        read: PartId,
+        read: LegId,
         as_of: Option<Timestamp>,
     ) -> ReadQueueUpdate {
         let Some(busy) = self.busy.get_mut(group) else {
@@ -366,7 +366,7 @@ impl Connection {
 
     /// The linearizable reads that block a strong write to this group. Empty unless they are
     /// themselves waiting for earlier writes and nothing else blocks the write.
-    pub(crate) fn reads_between_writes(&self, group: GroupId) -> Vec<PartId> {
+    pub(crate) fn reads_between_writes(&self, group: GroupId) -> Vec<LegId> {
         let busy = self.busy.get(group);
         let busy = busy.filter(|busy| busy.writes > 0 && busy.ordered == 0 && busy.weak == 0);
         busy.map_or_else(Vec::new, |busy| busy.read_queue.iter().copied().collect())
@@ -374,7 +374,7 @@ impl Connection {
 
     /// Records that a read was placed in the group's write channel under `number`. Later requests
     /// treat it like a strong write. Returns the series.
-    pub(crate) fn is_placed(&mut self, group: GroupId, read: PartId, number: u64) -> &mut Series {
+    pub(crate) fn is_placed(&mut self, group: GroupId, read: LegId, number: u64) -> &mut Series {
         let busy = self.activity_at(group);
         busy.remove_read(read);
         busy.reads -= 1;
@@ -382,7 +382,7 @@ impl Connection {
     }
 
     /// The reads whose replies arrived out of order.
-    pub(crate) fn early(&self) -> impl Iterator<Item = PartId> + '_ {
+    pub(crate) fn early(&self) -> impl Iterator<Item = LegId> + '_ {
         self.busy.iter().flat_map(|busy| busy.early.iter().map(|(read, _)| *read))
     }
 
@@ -424,7 +424,7 @@ impl Connection {
 
     /// Records the end of an operation of this class. Returns the read whose buffered reply can now
     /// be accepted.
-    pub(crate) fn end(&mut self, group: GroupId, ordering: OrderingClass) -> Option<PartId> {
+    pub(crate) fn end(&mut self, group: GroupId, ordering: OrderingClass) -> Option<LegId> {
         let mut next = None;
         if let Some(busy) = self.busy.get_mut(group) {
             match ordering {
@@ -521,7 +521,7 @@ mod tests {
     fn behind(ordering: OrderingClass) -> [bool; 6] {
         let mut connection = Connection::default();
         connection.begin(HERE, ordering);
-        let read = PartId { record: RecordId(1), part: 0 };
+        let read = LegId { record: RecordId(1), leg: 0 };
         if ordering == OrderingClass::Read {
             connection.enqueue_read(HERE, read);
         }
@@ -549,7 +549,7 @@ mod tests {
     #[test]
     fn linearizable_read_replies_are_accepted_in_order_and_never_go_back_in_time() {
         let mut connection = Connection::default();
-        let reads = [1, 2, 3, 4, 5].map(|id| PartId { record: RecordId(id), part: 0 });
+        let reads = [1, 2, 3, 4, 5].map(|id| LegId { record: RecordId(id), leg: 0 });
         let [first, second, third, fourth, fifth] = reads;
         for read in reads {
             connection.begin(HERE, OrderingClass::Read);
@@ -599,7 +599,7 @@ mod tests {
     #[test]
     fn a_read_that_waits_for_a_write_is_put_between_it_and_the_next() {
         let mut connection = Connection::default();
-        let reads = [1, 2].map(|id| PartId { record: RecordId(id), part: 0 });
+        let reads = [1, 2].map(|id| LegId { record: RecordId(id), leg: 0 });
         connection.begin(HERE, OrderingClass::Read);
         connection.enqueue_read(HERE, reads[0]);
         assert_eq!(connection.reads_between_writes(HERE), [], "served without the log");
@@ -623,7 +623,7 @@ mod tests {
     #[test]
     fn a_read_completes_only_after_the_write_before_it() {
         let mut connection = Connection::default();
-        let read = PartId { record: RecordId(2), part: 0 };
+        let read = LegId { record: RecordId(2), leg: 0 };
         connection.begin(HERE, OrderingClass::Strong);
         connection.begin(HERE, OrderingClass::Read);
         connection.enqueue_read(HERE, read);

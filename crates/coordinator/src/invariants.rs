@@ -1,11 +1,11 @@
 //! Checks that the connections and the transports agree with the table of requests.
 //!
-//! Each open part waits in exactly one transport, and nothing refers to a request that has ended.
+//! Each open leg waits in exactly one transport, and nothing refers to a request that has ended.
 //! A connection's counts are those of its requests.
 
 use crate::Coordinator;
 use crate::connections::{Connection, OrderingClass};
-use crate::life_cycle::attempt::{PartId, PartOperation};
+use crate::life_cycle::attempt::{LegId, LegOperation};
 use crate::life_cycle::{Reason, Record, RecordId, State, Task, Wakeup};
 use maps::IdMap;
 use proto::ids::ConnectionId;
@@ -44,7 +44,7 @@ impl Coordinator {
             recounts.entry(connection).or_default().begin(group, OrderingClass::Read);
         });
         let waiters = self.reads.check_invariants(&self.requests) + self.tentative.check_invariants();
-        assert_eq!(waiters + self.channels.check_invariants(), awaited, "a part has outlived its request");
+        assert_eq!(waiters + self.channels.check_invariants(), awaited, "a leg has outlived its request");
         assert_eq!(self.watches.check_invariants(), watchers, "the watchers are not those of the requests");
         self.registrations.check_invariants(&self.requests);
 
@@ -57,7 +57,7 @@ impl Coordinator {
         assert_eq!(queued, 0, "a request that has not started is in no queue");
     }
 
-    /// Begins the request on `recount`. Returns the number of its parts in the transports.
+    /// Begins the request on `recount`. Returns the number of its legs in the transports.
     fn check_attempt(&self, id: RecordId, record: &Record, recount: &mut Connection) -> usize {
         let Record { plan, attempt, schedule, .. } = record;
         assert!(schedule.step_due(self.clock) <= schedule.due(self.clock), "a step outlasts its request");
@@ -65,31 +65,30 @@ impl Coordinator {
             recount.sequenced.begin(kind);
         } else {
             // A read that has gone to the sequencer keeps its place at its shards.
-            for part in attempt.parts.iter().chain(&attempt.later).filter(|it| it.group != SEQUENCER_CHANNEL)
-            {
-                recount.begin(part.group, part.ordering(plan.ordering));
+            for leg in attempt.legs.iter().chain(&attempt.later).filter(|it| it.group != SEQUENCER_CHANNEL) {
+                recount.begin(leg.group, leg.ordering(plan.ordering));
             }
         }
-        let open = || attempt.parts.iter().enumerate().filter(|(_, part)| part.outcome.is_none());
-        assert_eq!(attempt.missing, open().count(), "a request has miscounted its open parts");
-        for (at, part) in open() {
-            let own = PartId { record: id, part: at };
-            let waiter = match part.what {
-                PartOperation::Read { .. } if part.early.is_some() => {
+        let open = || attempt.legs.iter().enumerate().filter(|(_, leg)| leg.outcome.is_none());
+        assert_eq!(attempt.missing, open().count(), "a request has miscounted its open legs");
+        for (at, leg) in open() {
+            let own = LegId { record: id, leg: at };
+            let waiter = match leg.what {
+                LegOperation::Read { .. } if leg.early.is_some() => {
                     let is_due =
                         self.wakeups.iter().any(|it| matches!(it, Wakeup::Read(read) if *read == own));
                     let buffered = || self.connections.get(&record.connection)?.early().find(|it| *it == own);
                     is_due.then_some(own).or_else(buffered)
                 }
-                PartOperation::Read { id, .. } => self.reads.part_of(id),
-                PartOperation::Tentative(id) => self.tentative.waiter_of(id),
-                PartOperation::Write(number) | PartOperation::Placed(number) => {
-                    self.channels.get(part.group).and_then(|channel| channel.waiter_of(number))
+                LegOperation::Read { id, .. } => self.reads.leg_of(id),
+                LegOperation::Tentative(id) => self.tentative.waiter_of(id),
+                LegOperation::Write(number) | LegOperation::Placed(number) => {
+                    self.channels.get(leg.group).and_then(|channel| channel.waiter_of(number))
                 }
             };
-            assert_eq!(waiter, Some(own), "no reply can reach the open part {part:?}");
+            assert_eq!(waiter, Some(own), "no reply can reach the open leg {leg:?}");
         }
-        open().filter(|(_, part)| part.early.is_none()).count()
+        open().filter(|(_, leg)| leg.early.is_none()).count()
     }
 
     /// Something will start the first queued request before its deadline.

@@ -246,7 +246,7 @@ impl Coordinator {
         while let Some(wakeup) = self.wakeups.pop_front() {
             match wakeup {
                 Wakeup::Queue(connection) => self.advance(connection, routing),
-                Wakeup::Read(part) => self.accept_buffered_reply(part),
+                Wakeup::Read(leg) => self.accept_buffered_reply(leg),
                 Wakeup::Parent(id, reply) => match self.requests.peek(id).and_then(|it| it.task.as_ref()) {
                     Some(Task::Blocking(_)) => self.continue_blocking(id, *reply, routing),
                     Some(Task::Watch(_)) => self.names_checked(id, reply.outcome, routing),

@@ -14,7 +14,7 @@
 //! Everything behind it in the channel arrived after it.
 
 use crate::Coordinator;
-use crate::life_cycle::attempt::{PartId, PartOperation};
+use crate::life_cycle::attempt::{LegId, LegOperation};
 use crate::plan::Gather;
 use instruments::impossible;
 use instruments::marks::{Mark, reached};
@@ -45,20 +45,20 @@ impl Coordinator {
 
     /// Whether a read may go through the log. The log does not wait for a session's dots, so a read
     /// with dots waits at the leader, and the next write waits for its reply.
-    fn may_be_placed(&mut self, read: PartId) -> bool {
+    fn may_be_placed(&mut self, read: LegId) -> bool {
         let Some(record) = self.requests.get_mut(read.record) else { return impossible() };
         self.watermarks.fold_session(&mut record.session);
         debug_assert!(
-            record.attempt.parts.len() == 1 && record.attempt.later.is_empty(),
+            record.attempt.legs.len() == 1 && record.attempt.later.is_empty(),
             "a read of several shards follows a write"
         );
         record.session.dots.is_empty() && !matches!(record.plan.gather, Gather::Scan { .. })
     }
 
-    fn place(&mut self, id: ConnectionId, group: GroupId, waiter: PartId) {
+    fn place(&mut self, id: ConnectionId, group: GroupId, waiter: LegId) {
         let Some(record) = self.requests.get_mut(waiter.record) else { return impossible() };
-        let part = &mut record.attempt.parts[waiter.part];
-        let PartOperation::Read { read, id: asked, .. } = &part.what else { return impossible() };
+        let leg = &mut record.attempt.legs[waiter.leg];
+        let LegOperation::Read { read, id: asked, .. } = &leg.what else { return impossible() };
         self.reads.forget(*asked);
         let channel = self.channels.open(group);
         let until = record.schedule.step_deadline();
@@ -66,13 +66,13 @@ impl Coordinator {
         match added {
             Ok(number) => {
                 reached(Mark::ReadPlacedBetweenWrites);
-                part.what = PartOperation::Placed(number);
-                part.early = None;
+                leg.what = LegOperation::Placed(number);
+                leg.early = None;
                 if let Some(connection) = self.connections.get_mut(&id) {
                     channel.join_series(connection.is_placed(group, waiter, number));
                 }
             }
-            Err(failure) => self.part_done(waiter, Outcome::Failed(failure)),
+            Err(failure) => self.leg_done(waiter, Outcome::Failed(failure)),
         }
     }
 }

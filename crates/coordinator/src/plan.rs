@@ -1,6 +1,6 @@
-//! Splits a command by shard and combines the replies of the parts.
+//! Splits a command by shard and combines the replies of the legs.
 //!
-//! These functions are pure. An operation is at most one log entry of one shard, so the parts of a
+//! These functions are pure. An operation is at most one log entry of one shard, so the legs of a
 //! command are atomic only through `transactions` or `atomic_reads`.
 
 use crate::limits::MAX_SCAN_SHARDS;
@@ -24,7 +24,7 @@ use storage::state::Cursor;
 use worker::combine::{self, elements};
 use worker::outcomes::plain;
 
-/// A part of a command, for one group.
+/// A leg of a command, for one group.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Operation {
     /// Changes nothing.
@@ -35,28 +35,28 @@ pub enum Operation {
     Atomic(EntryAction),
 }
 
-/// How the replies of the parts are combined.
+/// How the replies of the legs are combined.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub enum Gather {
-    /// The reply of the only part is the reply of the command.
+    /// The reply of the only leg is the reply of the command.
     #[default]
     Single,
-    /// Each part returns an array, whose elements go to these indexes.
+    /// Each leg returns an array, whose elements go to these indexes.
     Places(Vec<Vec<usize>>),
     /// The sum of all integers.
     Sum,
-    /// OK, if all parts returned OK.
+    /// OK, if all legs returned OK.
     AllOk,
     /// All arrays, one after the other.
     Concatenate,
-    /// Each part returns the entries of some streams (`stream_reads`).
+    /// Each leg returns the entries of some streams (`stream_reads`).
     Streams(Box<stream_reads::Merge>),
-    /// Each part returns its key count and one key. The seed selects a part, weighted by the
+    /// Each leg returns its key count and one key. The seed selects a leg, weighted by the
     /// counts.
     Draw(u64),
     /// The sequencer returns the replies of the steps of one or more commands.
     Steps(Box<StepReplies>),
-    /// The coordinator sends the first part, then more parts until `count` keys have been examined
+    /// The coordinator sends the first leg, then more legs until `count` keys have been examined
     /// (`scanning`).
     Scan {
         /// The COUNT of the command.
@@ -64,7 +64,7 @@ pub enum Gather {
     },
 }
 
-/// Splits a command. Only a command with a single part may have a request ID.
+/// Splits a command. Only a command with a single leg may have a request ID.
 pub fn plan(
     command: &Command,
     client: Option<&ClientRequestId>,
@@ -81,18 +81,18 @@ pub fn plan(
     let by_group = |keys: &[Bytes]| {
         let mut groups: SmallMap<GroupId, (Vec<usize>, Vec<Bytes>)> = SmallMap::new();
         for (place, key) in keys.iter().enumerate() {
-            let (places, part) = groups.entry(group_of(slot_of(key))).or_default();
+            let (places, leg) = groups.entry(group_of(slot_of(key))).or_default();
             places.push(place);
-            part.push(key.clone());
+            leg.push(key.clone());
         }
         groups
     };
     let in_places = |keys: &[Bytes], read: &dyn Fn(Vec<Bytes>) -> Read| {
-        let part = |(group, (places, keys))| (places, (group, Operation::Read(read(keys))));
-        let (places, parts) = by_group(keys).into_iter().map(part).unzip();
-        (Gather::Places(places), parts)
+        let leg = |(group, (places, keys))| (places, (group, Operation::Read(read(keys))));
+        let (places, legs) = by_group(keys).into_iter().map(leg).unzip();
+        (Gather::Places(places), legs)
     };
-    let (gather, parts) = match command {
+    let (gather, legs) = match command {
         Command::Read { slot, read } => {
             (Gather::Single, vec![(group_of(*slot), Operation::Read(read.clone().seeded(seed)))])
         }
@@ -105,22 +105,22 @@ pub fn plan(
             for (key, value) in pairs {
                 groups.entry(group_of(slot_of(key))).or_default().push((key.clone(), value.clone()));
             }
-            let parts = groups
+            let legs = groups
                 .into_iter()
                 .map(|(group, pairs)| (group, Operation::Write(Write::String(StringWrite::MSet { pairs }))));
-            (Gather::AllOk, parts.collect())
+            (Gather::AllOk, legs.collect())
         }
         Command::Del { keys } => {
-            let parts = by_group(keys)
+            let legs = by_group(keys)
                 .into_iter()
                 .map(|(group, (_, keys))| (group, Operation::Write(Write::Key(KeyWrite::Del { keys }))));
-            (Gather::Sum, parts.collect())
+            (Gather::Sum, legs.collect())
         }
         Command::Exists { keys } => {
-            let parts = by_group(keys)
+            let legs = by_group(keys)
                 .into_iter()
                 .map(|(group, (_, keys))| (group, Operation::Read(Read::Key(KeyRead::Exists { keys }))));
-            (Gather::Sum, parts.collect())
+            (Gather::Sum, legs.collect())
         }
         Command::DbSize => (Gather::Sum, everywhere(Operation::Read(Read::Key(KeyRead::Count)))),
         Command::Keys { pattern } => {
@@ -145,8 +145,8 @@ pub fn plan(
             let first = routing.shard_of(from.slot()).0 as usize;
             let shards = routing.map().shards.iter().skip(first).take(MAX_SCAN_SHARDS);
             let operation = Operation::Read(Read::Key(read));
-            let parts = shards.map(|placement| (placement.shard.group(), operation.clone())).collect();
-            (Gather::Scan { count: *count }, parts)
+            let legs = shards.map(|placement| (placement.shard.group(), operation.clone())).collect();
+            (Gather::Scan { count: *count }, legs)
         }
         Command::RandomKey => {
             (Gather::Draw(seed), everywhere(Operation::Read(Read::Key(KeyRead::RandomKey { seed }))))
@@ -158,9 +158,9 @@ pub fn plan(
         | Command::Changes(_)
         | Command::ToSubscribers(_) => (Gather::Single, Vec::new()),
         Command::FlushAll => {
-            let mut parts = everywhere(Operation::Write(Write::Key(KeyWrite::Flush)));
-            keep_scripts(&mut parts, group_of);
-            (Gather::AllOk, parts)
+            let mut legs = everywhere(Operation::Write(Write::Key(KeyWrite::Flush)));
+            keep_scripts(&mut legs, group_of);
+            (Gather::AllOk, legs)
         }
         Command::FlushMain => {
             let write = KeyWrite::FlushDatabase { database: Database::MAIN };
@@ -202,29 +202,29 @@ pub fn plan(
         }
         Command::Transaction { .. } | Command::Script(_) => transactions::plan::plan(command, routing, seed)?,
     };
-    if client.is_some() && (parts.len() > 1 || request_in(&parts).is_some()) {
+    if client.is_some() && (legs.len() > 1 || request_in(&legs).is_some()) {
         return Err(invalid(
             "a write with a request ID must stay within one shard; nothing was applied: give the keys the same {hash tag}, or write them separately",
         ));
     }
-    Ok((gather, parts))
+    Ok((gather, legs))
 }
 
 /// FLUSHALL keeps stored scripts and functions, so in their shard it flushes the other databases
 /// individually.
-fn keep_scripts(parts: &mut [(GroupId, Operation)], group_of: impl Fn(Slot) -> GroupId) {
+fn keep_scripts(legs: &mut [(GroupId, Operation)], group_of: impl Fn(Slot) -> GroupId) {
     let home = Database::SCRIPTS.slot().map(&group_of);
     let here = |database: &Database| database.slot().map(&group_of) == home && *database != Database::SCRIPTS;
     let databases = std::iter::once(Database::MAIN).chain(Database::numbered().filter(here));
     let flush = |database| Step::Write(Write::Key(KeyWrite::FlushDatabase { database }));
     let steps: Vec<Step> = databases.map(flush).collect();
-    if let Some((_, operation)) = parts.iter_mut().find(|(group, _)| Some(*group) == home) {
+    if let Some((_, operation)) = legs.iter_mut().find(|(group, _)| Some(*group) == home) {
         let transaction = Transaction { watches: Vec::new(), steps, script: None };
         *operation = Operation::Atomic(EntryAction::Atomic(Box::new(transaction)));
     }
 }
 
-/// Combines the outcomes of the parts. `writes` is whether the parts may have changed data.
+/// Combines the outcomes of the legs. `writes` is whether the legs may have changed data.
 pub fn gather(how: Gather, writes: bool, mut outcomes: Vec<Outcome>) -> Outcome {
     if let (Gather::Single, 1) = (&how, outcomes.len()) {
         return outcomes.remove(0);
@@ -248,10 +248,10 @@ pub fn gather(how: Gather, writes: bool, mut outcomes: Vec<Outcome>) -> Outcome 
     let mut certificate = Certificate::default();
     for outcome in outcomes {
         match outcome {
-            Outcome::Done { reply, certificate: part } => {
-                certificate.as_of = certificate.as_of.max(part.as_of);
-                certificate.served_by = part.served_by;
-                certificate.execution += part.execution;
+            Outcome::Done { reply, certificate: leg } => {
+                certificate.as_of = certificate.as_of.max(leg.as_of);
+                certificate.served_by = leg.served_by;
+                certificate.execution += leg.execution;
                 replies.push(reply);
             }
             Outcome::Failed(failure) => failures.push(failure),
@@ -272,8 +272,8 @@ pub fn gather(how: Gather, writes: bool, mut outcomes: Vec<Outcome>) -> Outcome 
         Gather::Concatenate => combine::concatenate(replies),
         Gather::Places(places) => {
             let mut all = vec![Reply::Nil; places.iter().map(Vec::len).sum()];
-            for (part, reply) in places.iter().zip(replies) {
-                for (place, element) in part.iter().zip(elements(reply)) {
+            for (leg, reply) in places.iter().zip(replies) {
+                for (place, element) in leg.iter().zip(elements(reply)) {
                     all[*place] = element;
                 }
             }
@@ -313,11 +313,11 @@ mod tests {
 
     #[test]
     fn elements_return_to_their_places() {
-        let parts = vec![
+        let legs = vec![
             done(Reply::Array(vec![Reply::Int(2), Reply::Int(0)])),
             done(Reply::Array(vec![Reply::Int(1)])),
         ];
-        let Outcome::Done { reply, .. } = gather(Gather::Places(vec![vec![2, 0], vec![1]]), false, parts)
+        let Outcome::Done { reply, .. } = gather(Gather::Places(vec![vec![2, 0], vec![1]]), false, legs)
         else {
             panic!()
         };

@@ -6,7 +6,7 @@
 //! later ones are dropped. A read addressed to a specific replica (`wait_command`) always goes to
 //! that replica.
 
-use crate::life_cycle::attempt::PartId;
+use crate::life_cycle::attempt::LegId;
 use crate::nearest::{Purpose, Rejections, next_replica};
 use crate::precedence::remove_covered;
 use maps::IdMap;
@@ -42,7 +42,7 @@ pub struct ReadReply {
 
 #[derive(Debug)]
 struct PendingRead {
-    part: PartId,
+    leg: LegId,
     group: GroupId,
     read: Read,
     demand: ReadRequirement,
@@ -65,9 +65,9 @@ pub(crate) struct PendingReads {
     checks_all: bool,
 }
 
-/// A read to add to the pending ones, with the part that waits for its reply.
+/// A read to add to the pending ones, with the leg that waits for its reply.
 pub(crate) struct NewRead {
-    pub(crate) part: PartId,
+    pub(crate) leg: LegId,
     pub(crate) group: GroupId,
     pub(crate) read: Read,
     pub(crate) demand: ReadRequirement,
@@ -78,14 +78,14 @@ impl PendingReads {
     /// Queues a read for the next `send` and returns its number.
     pub(crate) fn ask(
         &mut self,
-        part: PartId,
+        leg: LegId,
         group: GroupId,
         read: Read,
         demand: ReadRequirement,
         deadline: Deadline,
     ) -> u64 {
         let id = self.reserve(1);
-        self.adopt(id, None, NewRead { part, group, read, demand, deadline });
+        self.adopt(id, None, NewRead { leg, group, read, demand, deadline });
         id
     }
 
@@ -100,7 +100,7 @@ impl PendingReads {
     /// end of its timeout.
     #[inline]
     pub(crate) fn adopt(&mut self, id: u64, sent: Option<(NodeId, Mono)>, new: NewRead) {
-        let NewRead { part, group, read, demand, deadline } = new;
+        let NewRead { leg, group, read, demand, deadline } = new;
         let (only, mut target, mut timer, rejections) = Default::default();
         match sent {
             Some((node, due)) => {
@@ -110,7 +110,7 @@ impl PendingReads {
             None => self.unsent.push(id),
         }
         self.reads
-            .insert(id, PendingRead { part, group, read, demand, deadline, only, target, timer, rejections });
+            .insert(id, PendingRead { leg, group, read, demand, deadline, only, target, timer, rejections });
     }
 
     /// Lets only `node` serve a read that was just queued.
@@ -118,14 +118,14 @@ impl PendingReads {
         self.reads[&id].only = Some(node);
     }
 
-    /// All parts that wait for a reply.
-    pub(crate) fn waiters(&self) -> impl Iterator<Item = PartId> {
-        self.reads.values().map(|read| read.part)
+    /// All legs that wait for a reply.
+    pub(crate) fn waiters(&self) -> impl Iterator<Item = LegId> {
+        self.reads.values().map(|read| read.leg)
     }
 
-    /// The part that waits for a pending read.
-    pub(crate) fn part_of(&self, id: u64) -> Option<PartId> {
-        self.reads.get(&id).map(|read| read.part)
+    /// The leg that waits for a pending read.
+    pub(crate) fn leg_of(&self, id: u64) -> Option<LegId> {
+        self.reads.get(&id).map(|read| read.leg)
     }
 
     pub(crate) fn group_of(&self, id: u64) -> Option<GroupId> {
@@ -140,9 +140,9 @@ impl PendingReads {
         }
     }
 
-    /// Removes a completed or abandoned read. Returns its part.
-    pub(crate) fn forget(&mut self, id: u64) -> Option<PartId> {
-        self.reads.swap_remove(&id).map(|read| read.part)
+    /// Removes a completed or abandoned read. Returns its leg.
+    pub(crate) fn forget(&mut self, id: u64) -> Option<LegId> {
+        self.reads.swap_remove(&id).map(|read| read.leg)
     }
 
     /// Removes the dots that a new watermark covers from pending reads, and resends those reads.
@@ -279,7 +279,7 @@ impl PendingReads {
         }
     }
 
-    /// Records that a replica cannot catch up with a read. Returns the waiting part if no other
+    /// Records that a replica cannot catch up with a read. Returns the waiting leg if no other
     /// replica is left to ask.
     pub(super) fn refused(
         &mut self,
@@ -287,10 +287,10 @@ impl PendingReads {
         id: u64,
         routing: &Routing,
         outbox: &Outbox,
-    ) -> Option<PartId> {
+    ) -> Option<LegId> {
         let read =
             self.reads.get_mut(&id).filter(|read| read.only.is_none() && !read.demand.is_linearizable())?;
-        read.rejections.add(from, read.group, routing, outbox).then_some(read.part)
+        read.rejections.add(from, read.group, routing, outbox).then_some(read.leg)
     }
 
     /// Sends a read again at once, unless it has already gone elsewhere than to this node.
@@ -323,7 +323,7 @@ impl PendingReads {
             assert!(*id <= self.newest, "a read's number is reused");
             assert!(read.target.is_some() || self.unsent.contains(id), "a read will never be sent");
             match read.only {
-                Some(_) => assert!(requests.peek(read.part.record).is_some(), "a read has outlived its WAIT"),
+                Some(_) => assert!(requests.peek(read.leg.record).is_some(), "a read has outlived its WAIT"),
                 None => waiters += 1,
             }
         }

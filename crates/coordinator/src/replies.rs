@@ -1,12 +1,12 @@
-//! Turns the replies and rejections of the shards into the outcomes of parts, and records what
-//! those parts have observed. It also accounts for the reads that the core serves directly.
+//! Turns the replies and rejections of the shards into the outcomes of legs, and records what
+//! those legs have observed. It also accounts for the reads that the core serves directly.
 //!
 //! Replies to the linearizable reads of one connection and shard are accepted in request order.
 //! They can arrive out of order when a read is lost and resent, or waits longer at the leader.
 
 use crate::connections::{OrderingClass, ReadQueueUpdate, ReplyOrder};
 use crate::life_cycle::Wakeup;
-use crate::life_cycle::attempt::{Attempt, PartId, PartOperation, as_of};
+use crate::life_cycle::attempt::{Attempt, LegId, LegOperation, as_of};
 use crate::precedence::PROBE;
 use crate::reads::ReadReply;
 use crate::tentative::{WeakWrite, overtaken};
@@ -113,7 +113,7 @@ impl Coordinator {
         }
         let Some(mut outcome) = self.finish_short_write(waiter.record, outcome, dots) else { return };
         let Some(record) = self.requests.get_mut(waiter.record) else { return impossible() };
-        let is_read = record.attempt.parts[waiter.part].is_read();
+        let is_read = record.attempt.legs[waiter.leg].is_read();
         let observed = &mut record.attempt.observed;
         observed.session.dots.join(dots);
         observed.session.see(as_of(&outcome).unwrap_or_default());
@@ -150,7 +150,7 @@ impl Coordinator {
             None if is_read => outcome = Outcome::Failed(placed_reads::lost()),
             None => {}
         }
-        self.part_done(waiter, outcome);
+        self.leg_done(waiter, outcome);
     }
 
     /// Handles the reply to an entry of an upload. The requests behind its own count their time
@@ -165,9 +165,9 @@ impl Coordinator {
         }
     }
 
-    fn waiter_of(&self, request: Awaited) -> Option<PartId> {
+    fn waiter_of(&self, request: Awaited) -> Option<LegId> {
         match request {
-            Awaited::Read(id) => self.reads.part_of(id),
+            Awaited::Read(id) => self.reads.leg_of(id),
             Awaited::Write(group, number) => self.channels.get(group)?.waiter_of(number),
             Awaited::Tentative(id) => self.tentative.waiter_of(id),
             Awaited::Vote(..) => None,
@@ -198,7 +198,7 @@ impl Coordinator {
     pub fn wait_for_replies(&mut self, requests: &[Awaited]) {
         let mut connections = BTreeSet::new();
         for request in requests {
-            let Some(record) = self.waiter_of(*request).and_then(|part| self.requests.get_mut(part.record))
+            let Some(record) = self.waiter_of(*request).and_then(|leg| self.requests.get_mut(leg.record))
             else {
                 continue;
             };
@@ -229,35 +229,35 @@ impl Coordinator {
         if incarnation != self.incarnation {
             return;
         }
-        let part = self.reads.forget(id).or_else(|| {
+        let leg = self.reads.forget(id).or_else(|| {
             self.unbundle(id);
             self.reads.forget(id)
         });
-        let Some(part) = part else { return };
-        if part == PROBE {
+        let Some(leg) = leg else { return };
+        if leg == PROBE {
             self.end_probe(id, Some(&answered.outcome));
-        } else if let Some(answered) = self.finish_short_read(part, answered)
-            && !self.handle_wait_reply(part, &answered.outcome)
+        } else if let Some(answered) = self.finish_short_read(leg, answered)
+            && !self.handle_wait_reply(leg, &answered.outcome)
         {
-            self.read_arrived(part, answered);
+            self.read_arrived(leg, answered);
         }
     }
 
     /// Accepts the reply to a read if it is in order. Otherwise buffers it or resends the read.
-    fn read_arrived(&mut self, id: PartId, answered: ReadReply) {
+    fn read_arrived(&mut self, id: LegId, answered: ReadReply) {
         let Some(record) = self.requests.get_mut(id.record) else { return impossible() };
-        let Attempt { parts, observed, atomic_read, .. } = &mut record.attempt;
-        let part = &mut parts[id.part];
+        let Attempt { legs, observed, atomic_read, .. } = &mut record.attempt;
+        let leg = &mut legs[id.leg];
         // Only linearizable reads are ordered. A failure exposes no state, so it never waits.
         let is_ordered =
             record.plan.ordering == OrderingClass::Read && !self.planted.is(Planted::ReadsOutOfOrder);
         if let Some(as_of) = as_of(&answered.outcome) {
             let connection = if is_ordered { self.connections.get_mut(&record.connection) } else { None };
-            match connection.map_or(ReplyOrder::Now, |it| it.reply_order(part.group, id, as_of)) {
-                ReplyOrder::Now => self.known_times.note(part.group, as_of),
+            match connection.map_or(ReplyOrder::Now, |it| it.reply_order(leg.group, id, as_of)) {
+                ReplyOrder::Now => self.known_times.note(leg.group, as_of),
                 ReplyOrder::Early => {
                     reached(Mark::ReadAnsweredEarly);
-                    part.early = Some(Box::new(answered));
+                    leg.early = Some(Box::new(answered));
                     return;
                 }
                 ReplyOrder::Old => {
@@ -267,15 +267,15 @@ impl Coordinator {
             }
         }
         if let Some(read) = atomic_read {
-            read.shown(id.part, answered.observed.hlc);
+            read.shown(id.leg, answered.observed.hlc);
         }
-        part.lookups = answered.lookups;
+        leg.lookups = answered.lookups;
         observed.session.join(&answered.observed);
         observed.age_ms = observed.age_ms.max(answered.age_ms);
         if answered.state == outcome::State::Tentative {
             observed.state = outcome::State::Tentative;
         }
-        self.part_done(id, answered.outcome);
+        self.leg_done(id, answered.outcome);
     }
 
     /// Removes a completed or abandoned read from its queue. This can release the buffered reply of
@@ -284,7 +284,7 @@ impl Coordinator {
         &mut self,
         connection: ConnectionId,
         group: GroupId,
-        id: PartId,
+        id: LegId,
         as_of: Option<Timestamp>,
     ) {
         let Some(connection) = self.connections.get_mut(&connection) else { return };
@@ -303,9 +303,9 @@ impl Coordinator {
     }
 
     /// Accepts a buffered reply that is now in order, unless its read has ended or was repeated.
-    pub(crate) fn accept_buffered_reply(&mut self, id: PartId) {
-        let part = self.requests.get_mut(id.record).and_then(|record| record.attempt.parts.get_mut(id.part));
-        if let Some(answered) = part.and_then(|part| part.early.take()) {
+    pub(crate) fn accept_buffered_reply(&mut self, id: LegId) {
+        let leg = self.requests.get_mut(id.record).and_then(|record| record.attempt.legs.get_mut(id.leg));
+        if let Some(answered) = leg.and_then(|leg| leg.early.take()) {
             self.read_arrived(id, *answered);
         }
     }
@@ -366,10 +366,9 @@ impl Coordinator {
         if incarnation != self.incarnation {
             return None;
         }
-        let part = self.tentative.waiter_of(id)?;
-        let record =
-            self.requests.peek(part.record).filter(|it| it.plan.ordering == OrderingClass::Either)?;
-        let group = record.attempt.parts[part.part].group;
+        let leg = self.tentative.waiter_of(id)?;
+        let record = self.requests.peek(leg.record).filter(|it| it.plan.ordering == OrderingClass::Either)?;
+        let group = record.attempt.legs[leg.leg].group;
         self.note_stepped_down(group, dot);
         Some((group, dot))
     }
@@ -398,19 +397,19 @@ impl Coordinator {
         }
         if matches!(&outcome, Outcome::Failed(failure) if failure.kind == ErrorKind::Behind) {
             // The request may have another ladder step.
-            if let Some((part, group, again)) = self.tentative.found_behind(from, id) {
-                self.record_retry(part, group, id, again);
+            if let Some((leg, group, again)) = self.tentative.found_behind(from, id) {
+                self.record_retry(leg, group, id, again);
             }
             return;
         }
-        let Some(asked @ WeakWrite { part, .. }) = self.tentative.answered(id) else { return };
+        let Some(asked @ WeakWrite { leg, .. }) = self.tentative.answered(id) else { return };
         let is_tentative = dot.is_some();
         let dot = dot.filter(|dot| dot.number != NOTHING_LOGGED);
         if let Some(dot) = dot {
             self.weak_write_accepted(&asked, dot);
         }
-        let Some(outcome) = self.finish_short_eventual(part.record, outcome, dot) else { return };
-        let Some(record) = self.requests.get_mut(part.record) else { return impossible() };
+        let Some(outcome) = self.finish_short_eventual(leg.record, outcome, dot) else { return };
+        let Some(record) = self.requests.get_mut(leg.record) else { return impossible() };
         let observed = &mut record.attempt.observed;
         observed.session.join(session);
         observed.dot = dot.or(observed.dot);
@@ -420,7 +419,7 @@ impl Coordinator {
         if let (Some(own), Some(connection)) = (dot, self.connections.get_mut(&record.connection)) {
             connection.written.tentative(asked.group, own);
         }
-        self.part_done(part, outcome);
+        self.leg_done(leg, outcome);
     }
 
     /// Handles a node's rejection of a forwarded write or read.
@@ -441,25 +440,25 @@ impl Coordinator {
             RejectedRequest::Read(id) => {
                 self.unbundle(id);
                 if is_behind
-                    && let Some(part) = self.reads.refused(from, id, routing, outbox)
-                    && self.requests.peek(part.record).is_some_and(|it| self.is_causal(it.connection))
+                    && let Some(leg) = self.reads.refused(from, id, routing, outbox)
+                    && self.requests.peek(leg.record).is_some_and(|it| self.is_causal(it.connection))
                 {
-                    return self.give_up(part);
+                    return self.give_up(leg);
                 }
                 self.reads.rejected(from, id, now);
             }
             RejectedRequest::Tentative(id) => {
-                if is_behind && let Some(part) = self.tentative.refused(from, id, routing, outbox) {
-                    self.give_up(part);
-                } else if let Some((part, group, again)) = self.tentative.rejected(from, id, now) {
-                    self.record_retry(part, group, id, again);
+                if is_behind && let Some(leg) = self.tentative.refused(from, id, routing, outbox) {
+                    self.give_up(leg);
+                } else if let Some((leg, group, again)) = self.tentative.rejected(from, id, now) {
+                    self.record_retry(leg, group, id, again);
                 }
             }
             RejectedRequest::Write(number) if self.channels.get(group).is_some() => {
                 let channel = self.channels.open(group);
                 channel.rejected(number, rejection);
-                if let Some(part) = channel.waiter_of(number) {
-                    self.write_rejected(part.record);
+                if let Some(leg) = channel.waiter_of(number) {
+                    self.write_rejected(leg.record);
                 }
             }
             RejectedRequest::Write(_) => {}
@@ -468,15 +467,15 @@ impl Coordinator {
 
     /// Records the new number of a rejected weak write. Fails the write if other writes of its
     /// connection were already sent, because a retry would reorder them.
-    fn record_retry(&mut self, part: PartId, group: GroupId, number: u64, again: u64) {
-        let Some(record) = self.requests.get_mut(part.record) else { return impossible() };
-        record.attempt.parts[part.part].what = PartOperation::Tentative(again);
+    fn record_retry(&mut self, leg: LegId, group: GroupId, number: u64, again: u64) {
+        let Some(record) = self.requests.get_mut(leg.record) else { return impossible() };
+        record.attempt.legs[leg.leg].what = LegOperation::Tentative(again);
         let connection = self.connections.get_mut(&record.connection);
         if connection.is_some_and(|connection| connection.is_overtaken(group, number, again)) {
             self.tentative.answered(again);
-            return self.part_done(part, Outcome::Failed(overtaken()));
+            return self.leg_done(leg, Outcome::Failed(overtaken()));
         }
-        self.write_rejected(part.record);
+        self.write_rejected(leg.record);
     }
 
     /// Lets this node's later weak writes follow the state behind a reply. They follow that of the

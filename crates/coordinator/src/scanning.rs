@@ -1,6 +1,6 @@
 //! SCAN across shards: one call continues into further shards until it has examined COUNT keys.
 //!
-//! The parts for all shards that a call may visit (`MAX_SCAN_SHARDS`) are registered in the
+//! The legs for all shards that a call may visit (`MAX_SCAN_SHARDS`) are registered in the
 //! connection's order from the start, so no later command overtakes the scan. The coordinator
 //! queries the first shard, then as many more as should hold the missing keys, extrapolating from
 //! the shards so far. If a shard fails, the call ends before it.
@@ -11,7 +11,7 @@
 use crate::Coordinator;
 use crate::connections::OrderingClass;
 use crate::life_cycle::RecordId;
-use crate::life_cycle::attempt::{PartId, PartOperation};
+use crate::life_cycle::attempt::{LegId, LegOperation};
 use crate::plan::Gather;
 use instruments::impossible;
 use proto::ops::{KeyRead, Read};
@@ -23,21 +23,20 @@ use proto::values::reply::Reply;
 const GROWTH: usize = 4;
 
 impl Coordinator {
-    /// Called when all sent parts of a request have completed. Sends more parts if the request is a
+    /// Called when all sent legs of a request have completed. Sends more legs if the request is a
     /// scan that has examined too few keys. Returns whether it did.
     pub(crate) fn continue_scan(&mut self, id: RecordId) -> bool {
         let Some(record) = self.requests.get_mut(id) else { return impossible() };
         let Gather::Scan { count } = record.plan.gather else { return false };
-        let asked = record.attempt.parts.len();
+        let asked = record.attempt.legs.len();
         let looked: Option<usize> =
-            record.attempt.parts.iter().map(|part| part.outcome.as_ref().and_then(looked_at)).sum();
+            record.attempt.legs.iter().map(|leg| leg.outcome.as_ref().and_then(looked_at)).sum();
         let missing = looked.map_or(0, |looked| (count as usize).saturating_sub(looked));
         let next = shards_to_ask(missing, looked.unwrap_or(0), asked).min(record.attempt.later.len());
         if next > 0 {
-            record.attempt.parts.extend(record.attempt.later.drain(..next));
-            for part in &mut record.attempt.parts[asked..] {
-                if let PartOperation::Read { read: Read::Key(KeyRead::Scan { count, .. }), .. } =
-                    &mut part.what
+            record.attempt.legs.extend(record.attempt.later.drain(..next));
+            for leg in &mut record.attempt.legs[asked..] {
+                if let LegOperation::Read { read: Read::Key(KeyRead::Scan { count, .. }), .. } = &mut leg.what
                 {
                     *count = u32::try_from(missing).unwrap_or(u32::MAX);
                 }
@@ -47,9 +46,9 @@ impl Coordinator {
         }
         if record.plan.ordering == OrderingClass::Read {
             let connection = record.connection;
-            let unasked: Vec<_> = record.attempt.later.iter().map(|part| part.group).collect();
+            let unasked: Vec<_> = record.attempt.later.iter().map(|leg| leg.group).collect();
             for (at, group) in unasked.into_iter().enumerate() {
-                self.advance_read_queue(connection, group, PartId { record: id, part: asked + at }, None);
+                self.advance_read_queue(connection, group, LegId { record: id, leg: asked + at }, None);
             }
         }
         false

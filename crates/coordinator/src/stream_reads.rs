@@ -1,8 +1,8 @@
-//! XREAD and XREADGROUP over several shards: the part for each shard, and the merged reply.
+//! XREAD and XREADGROUP over several shards: the leg for each shard, and the merged reply.
 //!
 //! XREADGROUP is a write, and a delivery cannot be undone. It therefore takes two rounds, which
 //! `blocking` drives. The first only checks that every stream has the group, and the second
-//! delivers. If one shard still rejects its part, the client gets the entries of the others, and
+//! delivers. If one shard still rejects its leg, the client gets the entries of the others, and
 //! its next call reports the error.
 //!
 //! Invariant: an entry that is delivered to a consumer is in the reply, or the outcome is
@@ -26,7 +26,7 @@ use proto::values::stream_id::StreamId;
 use std::collections::{BTreeMap, BTreeSet};
 use worker::outcomes::plain;
 
-/// How the replies of the parts are merged.
+/// How the replies of the legs are merged.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Merge {
     /// In the order of the arguments.
@@ -39,8 +39,8 @@ pub struct Merge {
 struct Stream {
     /// Its name in a reply.
     name: Reply,
-    /// The part that reads it.
-    part: usize,
+    /// The leg that reads it.
+    leg: usize,
     /// Whether its id is `>`.
     delivers: bool,
 }
@@ -78,25 +78,25 @@ pub(super) fn split(across: &Across, routing: &Routing) -> (Gather, Vec<(GroupId
     let is_ambiguous = keys.iter().collect::<BTreeSet<_>>().len() < keys.len()
         && keys.iter().any(|key| group_of(key) != group_of(&keys[0]));
     let is_by_key = is_ambiguous || matches!(step, Step::Read(Read::Stream(StreamRead::Pending { .. })));
-    let mut parts: Vec<(GroupId, Vec<usize>)> = Vec::new();
-    let mut part_of = BTreeMap::new();
+    let mut legs: Vec<(GroupId, Vec<usize>)> = Vec::new();
+    let mut leg_of = BTreeMap::new();
     let mut streams = Vec::with_capacity(keys.len());
     for (place, key) in keys.iter().enumerate() {
         let group = group_of(key);
-        let part = if is_by_key { place } else { *part_of.entry(group).or_insert(parts.len()) };
-        if part == parts.len() {
-            parts.push((group, Vec::new()));
+        let leg = if is_by_key { place } else { *leg_of.entry(group).or_insert(legs.len()) };
+        if leg == legs.len() {
+            legs.push((group, Vec::new()));
         }
-        parts[part].1.push(place);
+        legs[leg].1.push(place);
         let name = Reply::Bulk(key.slice_ref(database::plain(key)));
-        streams.push(Stream { name, part, delivers: false });
+        streams.push(Stream { name, leg, delivers: false });
     }
-    let operations = parts.iter().map(|(group, places)| (*group, operation(across, places))).collect();
+    let operations = legs.iter().map(|(group, places)| (*group, operation(across, places))).collect();
     let gather = match step {
-        _ if parts.len() == 1 => Gather::Single,
+        _ if legs.len() == 1 => Gather::Single,
         Step::Read(Read::Stream(StreamRead::Pending { .. })) => Gather::AllOk,
         Step::Read(Read::Stream(StreamRead::LastIds { .. })) => {
-            Gather::Places(parts.into_iter().map(|(_, places)| places).collect())
+            Gather::Places(legs.into_iter().map(|(_, places)| places).collect())
         }
         Step::Write(Write::Stream(StreamWrite::ReadGroup { after, no_ack, .. })) => {
             for (stream, after) in streams.iter_mut().zip(after) {
@@ -144,12 +144,12 @@ fn operation(across: &Across, places: &[usize]) -> Operation {
 }
 
 impl Merge {
-    /// If some part has delivered new entries, parts that failed count as empty.
+    /// If some leg has delivered new entries, legs that failed count as empty.
     ///
-    /// An *unknown* part remains: the consumer must learn that it may have pending entries, and it
-    /// finds those of all parts in its history. With NOACK there is no history to find them in.
+    /// An *unknown* leg remains: the consumer must learn that it may have pending entries, and it
+    /// finds those of all legs in its history. With NOACK there is no history to find them in.
     pub(super) fn keep_delivered(&self, outcomes: &mut [Outcome]) {
-        let has_delivered = |stream: &Stream| match &outcomes[stream.part] {
+        let has_delivered = |stream: &Stream| match &outcomes[stream.leg] {
             Outcome::Done { reply: Reply::ByKey(found), .. } if stream.delivers => {
                 found.iter().any(|(name, _)| *name == stream.name)
             }
@@ -169,10 +169,10 @@ impl Merge {
         }
     }
 
-    /// The streams of all parts, in the order of the arguments.
+    /// The streams of all legs, in the order of the arguments.
     pub(super) fn reply(&self, replies: Vec<Reply>) -> Reply {
         let streams_of = |reply| if let Reply::ByKey(found) = reply { found } else { Vec::new() };
-        let mut parts: Vec<_> =
+        let mut legs: Vec<_> =
             replies.into_iter().map(|reply| streams_of(reply).into_iter().peekable()).collect();
         let mut found = Vec::new();
         let mut bytes = 0;
@@ -182,7 +182,7 @@ impl Merge {
             if self.no_ack.is_none() && bytes >= MAX_COLLECTION_REPLY_BYTES {
                 break;
             }
-            if let Some((name, entries)) = parts[stream.part].next_if(|(name, _)| *name == stream.name) {
+            if let Some((name, entries)) = legs[stream.leg].next_if(|(name, _)| *name == stream.name) {
                 bytes += entries.weight_bytes();
                 found.push((name, entries));
             }
@@ -199,7 +199,7 @@ mod tests {
 
     /// The outcome of reading `a` and `b` if `a` has an entry and the shard of `b` fails.
     fn outcome(delivers: bool, no_ack: bool, kind: ErrorKind) -> Result<Reply, ErrorKind> {
-        let stream = |name, part| Stream { name: Reply::bulk(name), part, delivers };
+        let stream = |name, leg| Stream { name: Reply::bulk(name), leg, delivers };
         let merge = Merge { streams: vec![stream("a", 0), stream("b", 1)], no_ack: Some(no_ack) };
         let outcomes = vec![plain(entry()), Outcome::Failed(Failure::new(kind, "why"))];
         match gather(Gather::Streams(Box::new(merge)), true, outcomes) {

@@ -23,7 +23,7 @@
 //! Invariants: at most one node has a write at a time. The writes of one group are sent to a node
 //! in the order in which the clients sent them.
 
-use crate::life_cycle::attempt::PartId;
+use crate::life_cycle::attempt::LegId;
 use crate::nearest::{Purpose, Rejections, next_replica};
 use crate::precedence::{Precedence, WaitLimit};
 use instruments::marks::{Mark, reached};
@@ -66,8 +66,8 @@ pub(crate) struct TimesToShare<'a> {
 /// A weak write of a client.
 #[derive(Debug)]
 pub(crate) struct WeakWrite {
-    /// The part that waits for the reply.
-    pub(crate) part: PartId,
+    /// The leg that waits for the reply.
+    pub(crate) leg: LegId,
     /// The connection of the client.
     pub(crate) connection: ConnectionId,
     /// The group of its shard.
@@ -290,45 +290,45 @@ impl PendingWeakWrites {
         self.unsent = still_unsent;
     }
 
-    /// Handles a rejection by queueing the write under a new number. Returns the waiting part, its
+    /// Handles a rejection by queueing the write under a new number. Returns the waiting leg, its
     /// group and the new number, or `None` if the rejection matches no pending write.
-    pub(crate) fn rejected(&mut self, from: NodeId, id: u64, now: Mono) -> Option<(PartId, GroupId, u64)> {
+    pub(crate) fn rejected(&mut self, from: NodeId, id: u64, now: Mono) -> Option<(LegId, GroupId, u64)> {
         let mut entry = self.take_of(from, id)?;
         reached(Mark::WeakWriteAskedAgain);
         entry.send_at = now + RETRY_DELAY;
-        let part = entry.asked.part;
+        let leg = entry.asked.leg;
         let group = entry.asked.group;
-        Some((part, group, self.insert(entry)))
+        Some((leg, group, self.insert(entry)))
     }
 
     /// Handles a replica's report that it cannot catch up with the session in time. Only excused
     /// time leaves room for another attempt at this ladder step. Returns the same as
     /// `rejected`.
-    pub(crate) fn found_behind(&mut self, from: NodeId, id: u64) -> Option<(PartId, GroupId, u64)> {
+    pub(crate) fn found_behind(&mut self, from: NodeId, id: u64) -> Option<(LegId, GroupId, u64)> {
         let mut entry = self.take_of(from, id)?;
         reached(Mark::WeakWriteFoundBehind);
         entry.is_behind = true;
         entry.has_timed_out = true;
         entry.rejected_by = None;
-        let part = entry.asked.part;
+        let leg = entry.asked.leg;
         let group = entry.asked.group;
-        Some((part, group, self.insert(entry)))
+        Some((leg, group, self.insert(entry)))
     }
 
     /// Records that the replica that has a write cannot catch up with its session. If no other
-    /// replica is left to ask, takes the write back and returns the waiting part.
+    /// replica is left to ask, takes the write back and returns the waiting leg.
     pub(super) fn refused(
         &mut self,
         from: NodeId,
         id: u64,
         routing: &Routing,
         outbox: &Outbox,
-    ) -> Option<PartId> {
+    ) -> Option<LegId> {
         let entry = self.entries.get_mut(&id).filter(|entry| entry.recipient == Some(from))?;
         entry.is_behind = true;
         entry.rejections.add(from, entry.asked.group, routing, outbox).then(|| {
             entry.recipient = None;
-            entry.asked.part
+            entry.asked.leg
         })
     }
 
@@ -341,14 +341,14 @@ impl PendingWeakWrites {
         Some(entry)
     }
 
-    /// All parts that wait for a reply.
-    pub(crate) fn waiters(&self) -> impl Iterator<Item = PartId> {
-        self.entries.values().map(|entry| entry.asked.part)
+    /// All legs that wait for a reply.
+    pub(crate) fn waiters(&self) -> impl Iterator<Item = LegId> {
+        self.entries.values().map(|entry| entry.asked.leg)
     }
 
-    /// The part that waits for a write.
-    pub(super) fn waiter_of(&self, id: u64) -> Option<PartId> {
-        self.entries.get(&id).map(|entry| entry.asked.part)
+    /// The leg that waits for a write.
+    pub(super) fn waiter_of(&self, id: u64) -> Option<LegId> {
+        self.entries.get(&id).map(|entry| entry.asked.leg)
     }
 
     /// Removes a write whose reply has arrived, and returns it.
@@ -409,7 +409,7 @@ pub(crate) fn overtaken() -> Failure {
 
 #[cfg(debug_assertions)]
 impl PendingWeakWrites {
-    /// Returns the number of parts that wait.
+    /// Returns the number of legs that wait.
     pub(super) fn check_invariants(&self) -> usize {
         let mut unsent = 0;
         for (id, entry) in &self.entries {
@@ -457,7 +457,7 @@ mod tests {
 
     fn asked() -> WeakWrite {
         WeakWrite {
-            part: PartId::default(),
+            leg: LegId::default(),
             connection: ConnectionId(1),
             group: ShardId(0).group(),
             action: WeakAction::Command(Write::String(StringWrite::IncrBy {

@@ -101,7 +101,7 @@ marks! {
     RequestJoinsBatch: "a request within one shard went through the sequencer to keep its pipeline's order",
     BundledReadCompletes: "a read of several shards completed with one bundle for each leader",
     ReadUnbundled: "a bundled read got a full record",
-    BundlePartWaits: "a part of a bundle could not be served at once",
+    BundleLegWaits: "a leg of a bundle could not be served at once",
     ReadLooksAgain: "a read of several shards was repeated",
     ReadThroughSequencer: "a read of several shards went through the sequencer",
     // direct reads, and watermarks
@@ -110,7 +110,7 @@ marks! {
     ReadAnsweredByHolder: "a follower served a linearizable read under its lease",
     HolderDeclinesNamedKey: "a holder declined a read of a key that an unapplied entry names",
     HolderDeclinesExpiry: "a holder declined a read of a key that may have expired",
-    HolderDeclinesPart: "a holder passed a part of a read of several shards to the leader",
+    HolderDeclinesLeg: "a holder passed a leg of a read of several shards to the leader",
     AcknowledgementHeldBack: "an acknowledgement waited for a holder",
     CommitOutwaitsLease: "a commit waited until a read lease had ended",
     ChangeAwaitsHolders: "a transfer or a change of voters waited for read leases to end",
@@ -145,7 +145,7 @@ marks! {
     ReadPlacedBetweenWrites: "a linearizable read that waited for a write became an entry of the log, because the next write had come",
     ReadOlderThanTheOneBefore: "a linearizable read was asked for again, because the one before it had shown a newer state",
     LadderStepsDown: "a request moved to the next step of its ladder",
-    LadderIsHeld: "a request could not step down, because a part of it had been delivered",
+    LadderIsHeld: "a request could not step down, because a leg of it had been delivered",
     SessionAwaitsDecision: "a request waited for its session's dependencies to be resolved",
     SessionTooWide: "an answer waited because its session would have had too many dots",
     // sequential reads

@@ -23,9 +23,9 @@ pub(crate) fn owns_keys(facts: &Facts, replicas: &Replicas, message: &Message) -
     match message {
         Message::ForwardRead { group, read, .. } => passes(replicas, group, |it| it.owns_read(read)),
         Message::ReadBundle(bundle) => bundle
-            .parts
+            .legs
             .iter()
-            .all(|part| passes(replicas, &part.group, |it| part.keys.iter().all(|key| it.owns_key(key)))),
+            .all(|leg| passes(replicas, &leg.group, |it| leg.keys.iter().all(|key| it.owns_key(key)))),
         Message::ForwardWrite { group, forward } => match &forward.action {
             EntryAction::Sequence { request, .. } => is_split_by_shard(facts, request),
             action => passes(replicas, group, |it| it.owns_action(action)),

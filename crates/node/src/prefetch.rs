@@ -44,9 +44,9 @@ pub(crate) fn prefetch_queued(
 
 /// Prefetches the keys of the bundles that this worker will serve.
 pub(crate) fn prefetch_bundles(groups: &GroupMap<Group>, bundles: &[(CoordinatorId, ReadBundle)]) {
-    let parts = bundles.iter().flat_map(|(_, bundle)| &bundle.parts);
-    let parts = parts.filter_map(|part| Some((large_state(groups.get(&part.group)?)?, &part.keys)));
-    let keys = parts.flat_map(|(state, keys)| keys.iter().map(move |key| (state, KeyPlace::of(key))));
+    let legs = bundles.iter().flat_map(|(_, bundle)| &bundle.legs);
+    let legs = legs.filter_map(|leg| Some((large_state(groups.get(&leg.group)?)?, &leg.keys)));
+    let keys = legs.flat_map(|(state, keys)| keys.iter().map(move |key| (state, KeyPlace::of(key))));
     prefetch(Access::Read, keys.take(MAX_PREFETCH_KEYS));
 }
 

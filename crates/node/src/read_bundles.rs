@@ -1,8 +1,8 @@
 //! Serves the bundles of MGET and EXISTS (`docs/internals/transactions.md`, *Bundles*).
 //!
-//! Each part is a direct read, under the rules of `direct_reads`. A part that must wait joins its
+//! Each leg is a direct read, under the rules of `direct_reads`. A leg that must wait joins its
 //! group's reads as if it had come alone, so a bundle never costs a further round trip. A
-//! coordinator sends a part to its own node if that has a read lease. If the holder declines it,
+//! coordinator sends a leg to its own node if that has a read lease. If the holder declines it,
 //! the coordinator sends it to the leader at once.
 //!
 //! Invariant: a bundle is served at the start of a flush, whose clock reading is later than the
@@ -17,7 +17,7 @@ use instruments::marks::{Mark, reached};
 use proto::ids::CoordinatorId;
 use proto::limits::MAX_DEADLINE_MS;
 use proto::log::tentative::Dots;
-use proto::peer::{BundlePart, BundleReply, Message, PartResult, ReadBundle, ReadRequirement};
+use proto::peer::{BundleLeg, BundleReply, LegResult, Message, ReadBundle, ReadRequirement};
 use proto::values::reply::Reply;
 use std::time::Duration;
 use worker::limits::MAX_BUNDLE_BYTES;
@@ -50,8 +50,8 @@ impl ReadBundles {
             ctx.coordinator.take_bundles(&ctx.facts.routing, ctx.leases.leased(), &ctx.outputs.outbox);
         for (to, bundle) in bundles {
             if to.node() != ctx.facts.me {
-                for part in &bundle.parts {
-                    ctx.leases.note_declined(ctx.facts, part.group, Uncovered::NoLease);
+                for leg in &bundle.legs {
+                    ctx.leases.note_declined(ctx.facts, leg.group, Uncovered::NoLease);
                 }
             }
             if to == ctx.outputs.outbox.coordinator() {
@@ -68,17 +68,17 @@ impl ReadBundles {
 }
 
 fn serve(ctx: &mut ReadContext<'_>, from: CoordinatorId, bundle: ReadBundle) {
-    let ReadBundle { incarnation, kind, at, deadline_ms, parts } = bundle;
+    let ReadBundle { incarnation, kind, at, deadline_ms, legs } = bundle;
     let now = ctx.facts.now;
     let min_expiry_time_ms = at.wall_ms();
     // A direct read evaluates expiry by the clock, which rejects a time that is too far ahead.
     let may_be_direct =
         ctx.clock.merge_session(at, now.wall_ms) && ctx.facts.config.fast_paths.has(FastPath::DirectReads);
     let mut reply =
-        BundleReply { incarnation, kind, parts: Vec::with_capacity(parts.len()), values: Vec::new() };
+        BundleReply { incarnation, kind, legs: Vec::with_capacity(legs.len()), values: Vec::new() };
     let mut room_bytes = MAX_BUNDLE_BYTES.min(ctx.facts.config.chunking.whole_bytes);
     let mut declined = Vec::new();
-    for BundlePart { id, group, keys } in parts {
+    for BundleLeg { id, group, keys } in legs {
         let read = kind.read(keys);
         let is_for_holder =
             from.node() == ctx.facts.me && ctx.groups.get(&group).is_some_and(|it| !it.view().leads);
@@ -87,10 +87,10 @@ fn serve(ctx: &mut ReadContext<'_>, from: CoordinatorId, bundle: ReadBundle) {
                 ctx.outputs.outbox.answer(from, read_reply(incarnation, id, found));
             }
         } else if is_for_holder {
-            reached(Mark::HolderDeclinesPart);
+            reached(Mark::HolderDeclinesLeg);
             declined.push(id);
         } else if ctx.facts.layout.has(group) {
-            reached(Mark::BundlePartWaits);
+            reached(Mark::BundleLegWaits);
             let deadline = now.mono + Duration::from_millis(deadline_ms.min(MAX_DEADLINE_MS));
             let read = PendingRead::new(from, incarnation, id, deadline, read);
             forwarded_read(
@@ -107,17 +107,17 @@ fn serve(ctx: &mut ReadContext<'_>, from: CoordinatorId, bundle: ReadBundle) {
             ctx.outputs.outbox.post(ctx.facts.layout.core_of(group), WorkerMessage::Message(from, message));
         }
     }
-    if !reply.parts.is_empty() {
+    if !reply.legs.is_empty() {
         ctx.outputs.outbox.answer(from, Message::BundleReply(reply));
     }
     if from.core() == ctx.facts.layout.me {
-        ctx.coordinator.send_parts_to_leaders(&declined);
+        ctx.coordinator.send_legs_to_leaders(&declined);
     } else if !declined.is_empty() {
-        ctx.outputs.outbox.post(from.core(), WorkerMessage::PartsDeclined(declined));
+        ctx.outputs.outbox.post(from.core(), WorkerMessage::LegsDeclined(declined));
     }
 }
 
-/// Adds the result of a part. Returns it instead if it is an error or does not fit.
+/// Adds the result of a leg. Returns it instead if it is an error or does not fit.
 fn add(
     to: &mut BundleReply,
     room_bytes: &mut usize,
@@ -139,7 +139,7 @@ fn add(
     let Some((count, left_bytes)) = fits else { return Some(found) };
     *room_bytes = left_bytes;
     let DirectReadResult { reply, certificate, session: seen, lookups, .. } = found;
-    to.parts.push(PartResult {
+    to.legs.push(LegResult {
         id,
         count,
         seen,

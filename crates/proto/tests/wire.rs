@@ -10,8 +10,8 @@ use proto::ops::{Read, Write};
 use proto::peer::frame::Frame;
 use proto::peer::versions::Versions;
 use proto::peer::{
-    BundleKind, BundlePart, BundleReply, ConsensusEntry, ConsensusKind, ConsensusMessage, EntryKind,
-    ForwardedWrite, Message, PartResult, ReadBundle, ReadRequirement,
+    BundleKind, BundleLeg, BundleReply, ConsensusEntry, ConsensusKind, ConsensusMessage, EntryKind,
+    ForwardedWrite, LegResult, Message, ReadBundle, ReadRequirement,
 };
 use proto::request::command::Command;
 use proto::request::error::Failure;
@@ -115,17 +115,17 @@ fn samples([a, b, c, d, e]: [u64; 5]) -> (Vec<Message>, Vec<LogEntry>) {
         });
     }
     for kind in [BundleKind::MGet, BundleKind::Exists] {
-        let parts = vec![BundlePart { id: e, group, keys: vec!["k".into(), Bytes::new()] }; 2];
+        let legs = vec![BundleLeg { id: e, group, keys: vec!["k".into(), Bytes::new()] }; 2];
         messages.push(Message::ReadBundle(ReadBundle {
             incarnation,
             kind,
             at: proposed,
             deadline_ms: d,
-            parts,
+            legs,
         }));
         let lookups = Lookups { hits: d, misses: e };
-        let parts = vec![
-            PartResult {
+        let legs = vec![
+            LegResult {
                 id: e,
                 count: a as u32,
                 seen: proposed,
@@ -136,7 +136,7 @@ fn samples([a, b, c, d, e]: [u64; 5]) -> (Vec<Message>, Vec<LogEntry>) {
             2
         ];
         let values = vec![Some("v".into()), None, Some(Bytes::new())];
-        messages.push(Message::BundleReply(BundleReply { incarnation, kind, parts, values }));
+        messages.push(Message::BundleReply(BundleReply { incarnation, kind, legs, values }));
     }
     let certificate = Certificate {
         version: Timestamp(a),

@@ -6,7 +6,7 @@
 //! slots pass through the pieces of which files and transfers consist, and indexes are rebuilt as
 //! after a restart. A state that differs is not installed.
 
-use crate::arbitration::{Arbitration, ExpiredValues, LaterParts, MixedParts, StoredParts};
+use crate::arbitration::{Arbitration, ExpiredValues, LaterSection, MixedSection, StoredParts};
 use crate::batch::Batches;
 use crate::bookkeeping::AppliedQuota;
 use crate::change_history::{Account, ChangeHistory, StoredChangeHistory};
@@ -16,7 +16,7 @@ use crate::legacy::two_phase::TwoPhase;
 use crate::origin_filters::{OriginFilters, Rows, Summary};
 use crate::origins::Origins;
 use crate::rebuilds::Rebuilds;
-use crate::table_parts::Parts;
+use crate::table_sections::Sections;
 use crate::uploads::Uploads;
 use crate::{MetadataMachine, ShardMachine, StateMachine};
 use bytes::Bytes;
@@ -43,7 +43,7 @@ const MAX_COUNTED_BYTES: u64 = 1 << 44;
 /// values, what the shard has gained with its quota, its filters, its stage of migration, the
 /// version of its rules, the filters for hints, what arbitration has gained with the rules of
 /// protocols 15 and 16, its uploads, and its summary with its expired values.
-/// Trailing parts that a shard does not use are omitted, so earlier tables end before them.
+/// Trailing sections that a shard does not use are omitted, so earlier tables end before them.
 #[derive(Deserialize)]
 struct ShardTables {
     last: Timestamp,
@@ -52,14 +52,14 @@ struct ShardTables {
     rebuilds: Rebuilds,
 }
 
-/// The later parts of the tables that are not stored in [`ShardTables`].
-type OtherParts = (Option<AppliedQuota>, OriginFilters, Vec<Account>, Stage, Uploads);
+/// The later sections of the tables that are not stored in [`ShardTables`].
+type OtherSections = (Option<AppliedQuota>, OriginFilters, Vec<Account>, Stage, Uploads);
 
 impl ShardTables {
     /// Decodes and adds what a shard has gained with its quota. `None` if it is malformed.
-    fn restore_later_parts(&mut self, bytes: &[u8]) -> Option<OtherParts> {
+    fn restore_later_sections(&mut self, bytes: &[u8]) -> Option<OtherSections> {
         type Stored =
-            (Option<AppliedQuota>, Option<StoredQuotaState>, LaterParts, Option<(OriginFilters, Filter)>);
+            (Option<AppliedQuota>, Option<StoredQuotaState>, LaterSection, Option<(OriginFilters, Filter)>);
         if bytes.is_empty() {
             return self.dedup.ids.restore(None).then(Default::default);
         }
@@ -70,7 +70,7 @@ impl ShardTables {
         };
         let (accounts, rest) = optional::<Vec<Account>>(rest)?;
         let (migration, rest) = optional::<Stage>(rest)?;
-        let ((rules, of_hints, mixed), rest) = optional::<(u8, Option<Rows>, MixedParts<'_>)>(rest)?;
+        let ((rules, of_hints, mixed), rest) = optional::<(u8, Option<Rows>, MixedSection<'_>)>(rest)?;
         let ((parts_since, parts), rest) = optional::<(Timestamp, Vec<StoredParts>)>(rest)?;
         let (uploads, rest) = optional::<Uploads>(rest)?;
         let ((summary, expired_values), _) = optional::<(Option<Summary>, ExpiredValues)>(rest)?;
@@ -167,7 +167,7 @@ impl StateMachine {
         let slots = self.as_shard().map(|shard| shard.state.freeze()).unwrap_or_default();
         Frozen {
             slots,
-            tables: self.tables(Parts::default(), history, staged, uploads, true),
+            tables: self.tables(Sections::default(), history, staged, uploads, true),
             rebuilds: encode(self.rebuilds()),
         }
     }
@@ -185,7 +185,7 @@ impl StateMachine {
     /// Everything that is not in slots, encoded. The filters can be large, so digests omit them.
     fn tables(
         &self,
-        mut parts: Parts<'_>,
+        mut sections: Sections<'_>,
         history: Option<&ChangeHistory>,
         staged: &[Bytes],
         uploads: Option<&Uploads>,
@@ -199,31 +199,31 @@ impl StateMachine {
         let lacks_locks = arbitration.planted.is(Planted::LocksNotInSnapshot);
         let nothing = (&TwoPhase::default(), &Batches::default());
         let (two_phase, batches) = if lacks_locks { nothing } else { (&shard.two_phase, &shard.batches) };
-        parts.push(&first_tables(shard, dedup), true);
-        parts.push(two_phase, !two_phase.is_empty());
-        parts.push(batches, !batches.is_unused());
-        parts.push(&history, history.is_some());
-        parts.push(&staged, !staged.is_empty());
+        sections.push(&first_tables(shard, dedup), true);
+        sections.push(two_phase, !two_phase.is_empty());
+        sections.push(batches, !batches.is_unused());
+        sections.push(&history, history.is_some());
+        sections.push(&staged, !staged.is_empty());
         if shard.quota.is_some() {
-            parts.push(&(shard.quota, dedup.ids.stored_quota_state(), arbitration.later_parts()), true);
-            parts.push(&with_filters.then(|| (filters, dedup.ids.filter())), true);
-            parts.push(&history.map(ChangeHistory::accounts).unwrap_or_default(), history.is_some());
-            parts.push(&shard.migration, shard.migration != Stage::default());
+            sections.push(&(shard.quota, dedup.ids.stored_quota_state(), arbitration.later_section()), true);
+            sections.push(&with_filters.then(|| (filters, dedup.ids.filter())), true);
+            sections.push(&history.map(ChangeHistory::accounts).unwrap_or_default(), history.is_some());
+            sections.push(&shard.migration, shard.migration != Stage::default());
             if arbitration.rules() > 0 {
                 let of_hints = with_filters.then(|| filters.rows_of_hints());
-                parts.push(&(arbitration.rules(), of_hints, arbitration.mixed_parts()), true);
+                sections.push(&(arbitration.rules(), of_hints, arbitration.mixed_section()), true);
             }
             if arbitration.has_parts() {
-                parts.push(&arbitration.stored_parts(), true);
+                sections.push(&arbitration.stored_parts(), true);
                 let no_uploads = Uploads::default();
                 let uploads = uploads.unwrap_or(&no_uploads);
-                parts.push(uploads, !uploads.is_empty());
+                sections.push(uploads, !uploads.is_empty());
             }
             if arbitration.has_exact_replies() && with_filters {
-                parts.push(&(filters.summary(), &arbitration.expired_values), true);
+                sections.push(&(filters.summary(), &arbitration.expired_values), true);
             }
         }
-        parts.finish()
+        sections.finish()
     }
 
     /// The planted bug: a snapshot without the dedup table.
@@ -273,7 +273,7 @@ impl StateMachine {
         let (mut batches, rest) = optional::<Batches>(rest)?;
         let (history, rest) = optional::<Option<StoredChangeHistory>>(rest)?;
         let (staged, rest) = optional::<Vec<Bytes>>(rest)?;
-        let (quota, filters, accounts, migration, uploads) = decoded.restore_later_parts(rest)?;
+        let (quota, filters, accounts, migration, uploads) = decoded.restore_later_sections(rest)?;
         let history = match history {
             Some(stored) => Some(Box::new(stored.restore(quota.map(|_| accounts))?)),
             None => None,
@@ -353,7 +353,7 @@ impl StateMachine {
     /// expensive to do for every entry.
     pub fn digest(&self) -> u128 {
         let mut hash = xxhash_rust::xxh3::Xxh3::new();
-        let rest = self.tables(Parts::for_digest(&mut hash), None, &[], None, false);
+        let rest = self.tables(Sections::for_digest(&mut hash), None, &[], None, false);
         hash.update(&rest);
         if let Some(history) = self.change_history() {
             hash.update(&history.summary());
@@ -400,7 +400,7 @@ impl StateMachine {
     }
 }
 
-/// Decodes a trailing part of the tables, which may be omitted. `None` if it is malformed.
+/// Decodes a trailing section of the tables, which may be omitted. `None` if it is malformed.
 fn optional<T: Default + DeserializeOwned>(bytes: &[u8]) -> Option<(T, &[u8])> {
     if bytes.is_empty() { Some((T::default(), bytes)) } else { postcard::take_from_bytes(bytes).ok() }
 }

@@ -52,7 +52,7 @@ pub mod restore;
 mod safe_time;
 mod sizes;
 pub mod split;
-mod table_parts;
+mod table_sections;
 mod transaction_limits;
 pub mod uploads;
 

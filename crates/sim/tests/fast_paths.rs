@@ -50,7 +50,7 @@ fn a_world_passes_without_the_fast_paths() {
 
 #[test]
 fn transactors_read_in_bundles() {
-    let marks = [Mark::BundledReadCompletes, Mark::ReadUnbundled, Mark::BundlePartWaits];
+    let marks = [Mark::BundledReadCompletes, Mark::ReadUnbundled, Mark::BundleLegWaits];
     let mut counts = [0; 3];
     for seed in 0..3 {
         let mut params = Params::aimed(seed, Aim::Sequencers);

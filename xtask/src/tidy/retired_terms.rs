@@ -48,6 +48,8 @@ const RETIRED: &[(&[&str], &str)] = &[
     (&["entry run", "run builder"], "compound entry"),
     (&["message runs"], "shared headers"),
     (&["read in run", "reads in runs"], "read in a burst"),
+    (&["bundle part", "bundle parts"], "leg of a bundle"),
+    (&["table parts"], "table sections"),
     (&["whoever", "somebody", "nobody", "anybody", "everybody"], "the name of the component"),
 ];
 

@@ -1,9 +1,9 @@
-//! An attempt: the parts of a request at one ladder step, and the transports that carry them.
+//! An attempt: the legs of a request at one ladder step, and the transports that carry them.
 //!
 //! Strong writes go through a `write_channel`, weak ones through `tentative`, and reads through
-//! `reads`. Each part gets one outcome, from `replies` or when it expires.
+//! `reads`. Each leg gets one outcome, from `replies` or when it expires.
 //!
-//! Invariant: a part without an outcome is in exactly one transport, or has a buffered reply.
+//! Invariant: a leg without an outcome is in exactly one transport, or has a buffered reply.
 
 use crate::atomic_reads::{AtomicRead, linearizable};
 use crate::connections::OrderingClass;
@@ -33,19 +33,19 @@ use worker::disk::no_room;
 use worker::levels::WeakAction;
 use worker::outcomes::{behind, no_quorum};
 
-/// Identifies one part of a request.
+/// Identifies one leg of a request.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct PartId {
+pub(crate) struct LegId {
     pub(crate) record: RecordId,
-    /// The index of the part.
-    pub(crate) part: usize,
+    /// The index of the leg.
+    pub(crate) leg: usize,
 }
 
-/// A part of a request, at one group.
+/// A leg of a request, at one group.
 #[derive(Debug)]
-pub(crate) struct Part {
+pub(crate) struct Leg {
     pub(crate) group: GroupId,
-    pub(crate) what: PartOperation,
+    pub(crate) what: LegOperation,
     pub(crate) outcome: Option<Outcome>,
     /// A reply that arrived before those of earlier reads.
     pub(crate) early: Option<Box<ReadReply>>,
@@ -53,9 +53,9 @@ pub(crate) struct Part {
     pub(crate) lookups: Lookups,
 }
 
-/// The operation of a part.
+/// The operation of a leg.
 #[derive(Debug)]
-pub(crate) enum PartOperation {
+pub(crate) enum LegOperation {
     /// A write through the log, by its sequence number in the group's write channel. 0 if the
     /// channel was full.
     Write(u64),
@@ -68,19 +68,19 @@ pub(crate) enum PartOperation {
     Read { read: Read, after_write: u64, id: u64 },
 }
 
-impl Part {
-    pub(crate) fn new(group: GroupId, what: PartOperation) -> Part {
-        Part { group, what, outcome: None, early: None, lookups: Lookups::default() }
+impl Leg {
+    pub(crate) fn new(group: GroupId, what: LegOperation) -> Leg {
+        Leg { group, what, outcome: None, early: None, lookups: Lookups::default() }
     }
 
-    /// The ordering class of this part, given that of its request. A placed read counts as a write.
+    /// The ordering class of this leg, given that of its request. A placed read counts as a write.
     pub(crate) fn ordering(&self, of_request: OrderingClass) -> OrderingClass {
-        if matches!(self.what, PartOperation::Placed(_)) { OrderingClass::Strong } else { of_request }
+        if matches!(self.what, LegOperation::Placed(_)) { OrderingClass::Strong } else { of_request }
     }
 
     /// Whether it changes nothing.
     pub(crate) fn is_read(&self) -> bool {
-        matches!(self.what, PartOperation::Read { .. } | PartOperation::Placed(_))
+        matches!(self.what, LegOperation::Read { .. } | LegOperation::Placed(_))
     }
 
     /// The timestamp of the state that its reply reflects, if it has succeeded.
@@ -92,10 +92,10 @@ impl Part {
 /// The progress of a request in flight.
 #[derive(Debug, Default)]
 pub(crate) struct Attempt {
-    pub(crate) parts: Vec<Part>,
-    /// Parts of a SCAN that are not sent yet, or of a read that has gone to the sequencer instead.
-    pub(crate) later: Vec<Part>,
-    /// The number of parts without an outcome.
+    pub(crate) legs: Vec<Leg>,
+    /// Legs of a SCAN that are not sent yet, or of a read that has gone to the sequencer instead.
+    pub(crate) later: Vec<Leg>,
+    /// The number of legs without an outcome.
     pub(crate) missing: usize,
     pub(crate) observed: Observed,
     /// Present if it is a read of several shards.
@@ -109,7 +109,7 @@ pub(crate) struct Attempt {
     pub(super) returns_old_value: bool,
 }
 
-/// What the parts of a request have observed at the current ladder step.
+/// What the legs of a request have observed at the current ladder step.
 #[derive(Debug, Default)]
 pub(crate) struct Observed {
     /// The commit timestamp and dots that the session joins.
@@ -125,7 +125,7 @@ pub(crate) struct Observed {
 }
 
 impl Coordinator {
-    /// Turns the operations of a request into parts, counts them at its connection, and sends them.
+    /// Turns the operations of a request into legs, counts them at its connection, and sends them.
     pub(super) fn begin_attempt(&mut self, id: RecordId) {
         self.requests.set_state(id, State::Sent);
         let Some(Record { connection, body, plan, session, attempt, .. }) = self.requests.get_mut(id) else {
@@ -137,9 +137,9 @@ impl Coordinator {
             matches!(plan.ordering, OrderingClass::Strong | OrderingClass::Either | OrderingClass::Weak(_))
                 && !pipelining::announces(&plan.operations);
         let mut writes = Vec::new();
-        attempt.parts.reserve_exact(plan.operations.len());
+        attempt.legs.reserve_exact(plan.operations.len());
         for (group, operation) in std::mem::take(&mut plan.operations) {
-            let mut what = PartOperation::Write(0);
+            let mut what = LegOperation::Write(0);
             match operation {
                 Operation::Write(write) => {
                     attempt.returns_old_value |= write.returns_old_value();
@@ -147,7 +147,7 @@ impl Coordinator {
                 }
                 Operation::Atomic(action) => writes.push(action),
                 Operation::Read(read) => {
-                    what = PartOperation::Read { read, after_write: connection.write_before(group), id: 0 }
+                    what = LegOperation::Read { read, after_write: connection.write_before(group), id: 0 }
                 }
             }
             connection.begin(group, plan.ordering);
@@ -159,28 +159,28 @@ impl Coordinator {
                 connection.note_record(group);
             }
             if plan.ordering == OrderingClass::Read {
-                connection.enqueue_read(group, PartId { record: id, part: attempt.parts.len() });
+                connection.enqueue_read(group, LegId { record: id, leg: attempt.legs.len() });
             }
-            attempt.parts.push(Part::new(group, what));
+            attempt.legs.push(Leg::new(group, what));
         }
-        if attempt.parts.is_empty() {
+        if attempt.legs.is_empty() {
             return self.decide(id, Ending::Done);
         }
         if matches!(plan.gather, Gather::Scan { .. }) {
-            attempt.later = attempt.parts.split_off(1);
+            attempt.later = attempt.legs.split_off(1);
         }
-        attempt.atomic_read = AtomicRead::of(&body.command, &attempt.parts, &self.known_times);
+        attempt.atomic_read = AtomicRead::of(&body.command, &attempt.legs, &self.known_times);
         attempt.awaits_dots = writes.is_empty() && !session.dots.is_empty();
-        self.send_parts(id, writes);
+        self.send_legs(id, writes);
     }
 
-    /// Sends all parts at the request's current ladder step. A read has no `writes`.
-    pub(super) fn send_parts(&mut self, id: RecordId, writes: Vec<EntryAction>) {
+    /// Sends all legs at the request's current ladder step. A read has no `writes`.
+    pub(super) fn send_legs(&mut self, id: RecordId, writes: Vec<EntryAction>) {
         self.set_timer(id);
         if writes.is_empty() { self.send_reads(id, 0..usize::MAX) } else { self.send_writes(id, writes) }
     }
 
-    /// Sends one write for each part.
+    /// Sends one write for each leg.
     pub(crate) fn send_writes(&mut self, id: RecordId, mut writes: Vec<EntryAction>) {
         let Some(record) = self.requests.get_mut(id) else { return impossible() };
         let level = record.schedule.level();
@@ -197,14 +197,14 @@ impl Coordinator {
         };
         let mut failed = Vec::new();
         record.attempt.missing = writes.len();
-        for (at, (part, action)) in record.attempt.parts.iter_mut().zip(writes).enumerate() {
-            let waiter = PartId { record: id, part: at };
-            let group = part.group;
+        for (at, (leg, action)) in record.attempt.legs.iter_mut().zip(writes).enumerate() {
+            let waiter = LegId { record: id, leg: at };
+            let group = leg.group;
             let client = record.body.client.clone();
             match if level.is_weak() { WeakAction::try_from(action) } else { Err(action) } {
                 Ok(action) => {
                     let number = self.tentative.ask(WeakWrite {
-                        part: waiter,
+                        leg: waiter,
                         connection: record.connection,
                         group,
                         action,
@@ -213,7 +213,7 @@ impl Coordinator {
                         acks: record.body.acks.unwrap_or(1),
                         until: record.schedule.step_deadline(),
                     });
-                    part.what = PartOperation::Tentative(number);
+                    leg.what = LegOperation::Tentative(number);
                     if let Some(connection) = &mut connection {
                         connection.record_weak_write(group, number);
                     }
@@ -225,7 +225,7 @@ impl Coordinator {
                     match channel.add(waiter, action, client, record.session.hlc, record.schedule.deadline())
                     {
                         Ok(number) => {
-                            part.what = PartOperation::Write(number);
+                            leg.what = LegOperation::Write(number);
                             match &mut connection {
                                 Some(connection) => channel.join_series(connection.wrote(group, number)),
                                 None => channel.join_series(&mut Series::default()),
@@ -237,12 +237,12 @@ impl Coordinator {
             }
         }
         for (waiter, failure) in failed {
-            self.part_done(waiter, Outcome::Failed(failure));
+            self.leg_done(waiter, Outcome::Failed(failure));
         }
     }
 
-    /// Sends these parts of a read, and counts them as missing.
-    pub(crate) fn send_reads(&mut self, id: RecordId, parts: Range<usize>) {
+    /// Sends these legs of a read, and counts them as missing.
+    pub(crate) fn send_reads(&mut self, id: RecordId, legs: Range<usize>) {
         let Some(record) = self.requests.peek(id) else { return impossible() };
         let level = record.schedule.level();
         let limit = self.fold_limit_of(record);
@@ -250,14 +250,14 @@ impl Coordinator {
         let Some(Record { body, schedule, session, attempt, .. }) = self.requests.get_mut(id) else { return };
         self.watermarks.fold_session_until(session, limit);
         let max_staleness_ms = body.max_staleness_ms;
-        for (at, part) in attempt.parts.iter_mut().enumerate().take(parts.end).skip(parts.start) {
-            let PartOperation::Read { read, after_write, id: number } = &mut part.what else { continue };
-            part.outcome = None;
+        for (at, leg) in attempt.legs.iter_mut().enumerate().take(legs.end).skip(legs.start) {
+            let LegOperation::Read { read, after_write, id: number } = &mut leg.what else { continue };
+            leg.outcome = None;
             attempt.missing += 1;
             let awaited = || {
                 let mut dots = session.dots.clone();
                 if schedule.ends_weak() {
-                    self.stepped_down.add_to(part.group, &mut dots);
+                    self.stepped_down.add_to(leg.group, &mut dots);
                 }
                 dots
             };
@@ -272,17 +272,16 @@ impl Coordinator {
                 Level::Causal => ReadRequirement::Session { session: session.clone(), max_staleness_ms },
                 Level::Eventual => ReadRequirement::Nothing { max_staleness_ms },
             };
-            let waiter = PartId { record: id, part: at };
-            *number = self.reads.ask(waiter, part.group, read.clone(), demand, schedule.step_deadline());
+            let waiter = LegId { record: id, leg: at };
+            *number = self.reads.ask(waiter, leg.group, read.clone(), demand, schedule.step_deadline());
         }
     }
 
-    /// Sends an open part of a linearizable read again, because its reply is or may be too old.
-    pub(crate) fn resend_read(&mut self, waiter: PartId) {
+    /// Sends an open leg of a linearizable read again, because its reply is or may be too old.
+    pub(crate) fn resend_read(&mut self, waiter: LegId) {
         let Some(record) = self.requests.get_mut(waiter.record) else { return impossible() };
-        let part = record.attempt.parts.get_mut(waiter.part).filter(|part| part.outcome.is_none());
-        let Some(Part { group, what: PartOperation::Read { read, after_write, id }, early, .. }) = part
-        else {
+        let leg = record.attempt.legs.get_mut(waiter.leg).filter(|leg| leg.outcome.is_none());
+        let Some(Leg { group, what: LegOperation::Read { read, after_write, id }, early, .. }) = leg else {
             return;
         };
         self.watermarks.fold_session(&mut record.session);
@@ -295,71 +294,71 @@ impl Coordinator {
     /// Whether no node may have any write of a request.
     pub(super) fn can_withdraw(&mut self, id: RecordId) -> bool {
         let Some(record) = self.requests.get_mut(id) else { return impossible() };
-        record.attempt.parts.iter().all(|part| match part.what {
-            PartOperation::Read { .. } => true,
+        record.attempt.legs.iter().all(|leg| match leg.what {
+            LegOperation::Read { .. } => true,
             // Later writes may already be applied.
-            PartOperation::Placed(_) => false,
-            _ if part.outcome.is_some() => false,
-            PartOperation::Write(number) => {
-                self.channels.get(part.group).is_some_and(|it| it.can_withdraw(number))
+            LegOperation::Placed(_) => false,
+            _ if leg.outcome.is_some() => false,
+            LegOperation::Write(number) => {
+                self.channels.get(leg.group).is_some_and(|it| it.can_withdraw(number))
             }
-            PartOperation::Tentative(id) => self.tentative.can_withdraw(id),
+            LegOperation::Tentative(id) => self.tentative.can_withdraw(id),
         })
     }
 
-    /// Takes the parts of such a request out of their transports. Returns its writes.
+    /// Takes the legs of such a request out of their transports. Returns its writes.
     pub(super) fn withdraw(&mut self, id: RecordId) -> Vec<EntryAction> {
         let Some(record) = self.requests.get_mut(id) else { return impossible() };
-        let withdraw = |part: &Part| match part.what {
-            PartOperation::Read { id, .. } => self.reads.forget(id).and(None),
-            PartOperation::Write(number) => self.channels.get_mut(part.group)?.withdraw(number),
-            PartOperation::Tentative(id) => self.tentative.withdraw(id),
-            PartOperation::Placed(_) => None,
+        let withdraw = |leg: &Leg| match leg.what {
+            LegOperation::Read { id, .. } => self.reads.forget(id).and(None),
+            LegOperation::Write(number) => self.channels.get_mut(leg.group)?.withdraw(number),
+            LegOperation::Tentative(id) => self.tentative.withdraw(id),
+            LegOperation::Placed(_) => None,
         };
-        record.attempt.parts.iter().filter_map(withdraw).collect()
+        record.attempt.legs.iter().filter_map(withdraw).collect()
     }
 
-    /// Fails those of these parts that have no outcome. Their transports know whether a node may
+    /// Fails those of these legs that have no outcome. Their transports know whether a node may
     /// have them.
-    pub(super) fn expire_parts(&mut self, id: RecordId, parts: Range<usize>) {
+    pub(super) fn expire_legs(&mut self, id: RecordId, legs: Range<usize>) {
         let Some(record) = self.requests.get_mut(id) else { return impossible() };
-        let parts = record.attempt.parts.iter().enumerate().take(parts.end).skip(parts.start);
+        let legs = record.attempt.legs.iter().enumerate().take(legs.end).skip(legs.start);
         let mut failed = Vec::new();
-        for (at, part) in parts.filter(|(_, part)| part.outcome.is_none()) {
-            let failure = match part.what {
-                PartOperation::Read { id, .. } => {
+        for (at, leg) in legs.filter(|(_, leg)| leg.outcome.is_none()) {
+            let failure = match leg.what {
+                LegOperation::Read { id, .. } => {
                     self.reads.forget(id);
                     read_timed_out(record.schedule.level())
                 }
-                PartOperation::Write(number) | PartOperation::Placed(number) => {
-                    let channel = self.channels.get_mut(part.group);
+                LegOperation::Write(number) | LegOperation::Placed(number) => {
+                    let channel = self.channels.get_mut(leg.group);
                     channel.and_then(|it| it.expire(number)).unwrap_or_else(Failure::unknown)
                 }
-                PartOperation::Tentative(id) => self.tentative.expire(id),
+                LegOperation::Tentative(id) => self.tentative.expire(id),
             };
-            failed.push((PartId { record: id, part: at }, failure));
+            failed.push((LegId { record: id, leg: at }, failure));
         }
         for (waiter, failure) in failed {
-            self.part_done(waiter, Outcome::Failed(failure));
+            self.leg_done(waiter, Outcome::Failed(failure));
         }
     }
 
-    /// Records the outcome of a part that has left its transport.
-    pub(crate) fn part_done(&mut self, id: PartId, outcome: Outcome) {
+    /// Records the outcome of a leg that has left its transport.
+    pub(crate) fn leg_done(&mut self, id: LegId, outcome: Outcome) {
         let Some(Record { connection, plan, attempt, .. }) = self.requests.get_mut(id.record) else {
             return impossible();
         };
-        let part = &mut attempt.parts[id.part];
-        if part.outcome.is_some() {
+        let leg = &mut attempt.legs[id.leg];
+        if leg.outcome.is_some() {
             return;
         }
         let certificate =
             if let Outcome::Done { certificate, .. } = outcome { Some(certificate) } else { None };
-        part.outcome = Some(outcome);
-        part.early = None;
+        leg.outcome = Some(outcome);
+        leg.early = None;
         attempt.missing -= 1;
         let connection = *connection;
-        let group = part.group;
+        let group = leg.group;
         let is_last = attempt.missing == 0;
         let may_continue = attempt.atomic_read.is_some() || !attempt.later.is_empty();
         if plan.ordering == OrderingClass::Read && attempt.atomic_read.is_none() {
@@ -383,9 +382,8 @@ impl Coordinator {
         match (self.connections.get_mut(&record.connection), record.plan.ordering) {
             (Some(connection), OrderingClass::Sequenced(kind)) => connection.sequenced.end(kind),
             (Some(connection), ordering) => {
-                for part in attempt.parts.iter().chain(&attempt.later) {
-                    self.wakeups
-                        .extend(connection.end(part.group, part.ordering(ordering)).map(Wakeup::Read));
+                for leg in attempt.legs.iter().chain(&attempt.later) {
+                    self.wakeups.extend(connection.end(leg.group, leg.ordering(ordering)).map(Wakeup::Read));
                 }
             }
             (None, _) => {}
@@ -395,18 +393,18 @@ impl Coordinator {
 }
 
 /// Splits a command that was meant for the sequencer by shard again. Returns the writes of its new
-/// parts.
+/// legs.
 fn split_for_weak_step(record: &mut Record, request: CrossShardRequest) -> Vec<EntryAction> {
     let CrossShardRequest::Steps { steps, .. } = request else { return impossible() };
     if let Gather::Steps(replies) = &mut record.plan.gather {
         record.plan.gather = replies.take_only();
     }
-    let part = |(group, step)| match step {
-        Step::Write(write) => Some((Part::new(group, PartOperation::Write(0)), EntryAction::Apply(write))),
+    let leg = |(group, step)| match step {
+        Step::Write(write) => Some((Leg::new(group, LegOperation::Write(0)), EntryAction::Apply(write))),
         Step::Read(_) | Step::Publish(_) => None,
     };
     let writes;
-    (record.attempt.parts, writes) = steps.into_iter().filter_map(part).unzip();
+    (record.attempt.legs, writes) = steps.into_iter().filter_map(leg).unzip();
     writes
 }
 

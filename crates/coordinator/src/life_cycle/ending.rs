@@ -1,7 +1,7 @@
 //! What becomes of a request when an attempt ends or cannot begin: see [`Coordinator::decide`].
 //!
-//! A request steps down its ladder with all its parts, so a reply has a single level. A write steps
-//! down only if no node can have any part of it, because it must not take two paths.
+//! A request steps down its ladder with all its legs, so a reply has a single level. A write steps
+//! down only if no node can have any of its legs, because it must not take two paths.
 //!
 //! A step ends early if it is *out of reach*: each reachable replica has reported that it cannot
 //! catch up, or there is none. That concerns connections that use the causal level. Others wait
@@ -13,7 +13,7 @@
 //!
 //! Invariant: a connection's session always fits in a token.
 
-use crate::life_cycle::attempt::{Attempt, Observed, Part, PartId, PartOperation};
+use crate::life_cycle::attempt::{Attempt, Leg, LegId, LegOperation, Observed};
 use crate::life_cycle::readiness::session_of;
 use crate::life_cycle::waits::End;
 use crate::life_cycle::{Reason, Record, RecordId, State, Task, Wakeup};
@@ -39,7 +39,7 @@ use worker::outcomes::no_quorum;
 
 /// How an attempt has ended.
 pub(crate) enum Ending {
-    /// Every part has an outcome.
+    /// Every leg has an outcome.
     Done,
     /// It has had no effect, and will have none.
     NotApplied(Obstacle),
@@ -55,9 +55,9 @@ pub(crate) enum Obstacle {
     Waits(Reason, Mono),
     /// The time of its ladder step is over.
     StepEnded,
-    /// No reachable replica can serve the part with this index.
+    /// No reachable replica can serve the leg with this index.
     OutOfReach(usize),
-    /// Its only part has left its write channel, with this action.
+    /// Its only leg has left its write channel, with this action.
     Returned(ReturnReason, EntryAction),
 }
 
@@ -92,14 +92,14 @@ impl Coordinator {
                 let failure = reason.failure(record);
                 self.fail(id, failure);
             }
-            NotApplied(OutOfReach(part)) => self.expire_parts(id, part..part + 1),
+            NotApplied(OutOfReach(leg)) => self.expire_legs(id, leg..leg + 1),
             // The node may still reply, or reject the write.
             Unknown if may_step_down => {
                 reached(Mark::LadderIsHeld);
                 schedule.stay_at_step();
                 self.set_timer(id);
             }
-            NotApplied(StepEnded) | Unknown => self.expire_parts(id, 0..usize::MAX),
+            NotApplied(StepEnded) | Unknown => self.expire_legs(id, 0..usize::MAX),
         }
     }
 
@@ -110,7 +110,7 @@ impl Coordinator {
         self.unbundle_all(|read| read.is_overdue(now, routing));
         self.reads.mark_for_resend();
         let open = self.channels.waiters().chain(self.reads.waiters()).chain(self.tentative.waiters());
-        self.requests.sweep(open.map(|part| part.record), self.clock.now);
+        self.requests.sweep(open.map(|leg| leg.record), self.clock.now);
         for id in self.requests.take_due(self.clock.now) {
             self.check_time(id, routing);
             // Reads behind it may have the same deadline and a buffered reply.
@@ -122,8 +122,8 @@ impl Coordinator {
     pub(crate) fn check_time(&mut self, id: RecordId, routing: &Routing) {
         let Some(record) = self.requests.get_mut(id) else { return };
         let connection = record.connection;
-        if let [Part { group, what: PartOperation::Write(_) | PartOperation::Placed(_), .. }] =
-            record.attempt.parts[..]
+        if let [Leg { group, what: LegOperation::Write(_) | LegOperation::Placed(_), .. }] =
+            record.attempt.legs[..]
             && let Some(channel) = self.channels.get(group)
         {
             record.schedule.follow(channel);
@@ -163,12 +163,12 @@ impl Coordinator {
     /// Ends every strong write that is in flight or queued, as at its deadline.
     #[cold]
     pub fn fail_strong_writes(&mut self, routing: &Routing) {
-        let is_strong = |part: &Part| part.outcome.is_none() && matches!(part.what, PartOperation::Write(_));
+        let is_strong = |leg: &Leg| leg.outcome.is_none() && matches!(leg.what, LegOperation::Write(_));
         let mut ids: Vec<RecordId> = self.requests.ids().collect();
         ids.retain(|id| {
             let write = self.requests.get_mut(*id).filter(|record| {
                 if record.state().is_in_flight() {
-                    record.attempt.parts.iter().any(is_strong)
+                    record.attempt.legs.iter().any(is_strong)
                 } else {
                     record.task.is_none() && record.body.may_write_strongly()
                 }
@@ -189,40 +189,40 @@ impl Coordinator {
         }
     }
 
-    /// Gives up the parts whose replicas are all absent. Called once per tick.
+    /// Gives up the legs whose replicas are all absent. Called once per tick.
     pub fn give_up_unreachable(&mut self, routing: &Routing, outbox: &Outbox) {
-        let is_hopeless = |id: &PartId| {
+        let is_hopeless = |id: &LegId| {
             let Some(record) = self.requests.peek(id.record) else { return false };
-            let Some(part) = record.attempt.parts.get(id.part) else { return false };
+            let Some(leg) = record.attempt.legs.get(id.leg) else { return false };
             let level = record.schedule.level();
-            let may_end = match part.what {
-                PartOperation::Tentative(id) => level == Level::Causal && self.tentative.can_withdraw(id),
+            let may_end = match leg.what {
+                LegOperation::Tentative(id) => level == Level::Causal && self.tentative.can_withdraw(id),
                 _ => level < Level::Linearizable,
             };
             may_end
                 && self.is_causal(record.connection)
-                && routing.replicas(part.group).iter().all(|node| outbox.is_absent(*node))
+                && routing.replicas(leg.group).iter().all(|node| outbox.is_absent(*node))
         };
-        let mut hopeless: Vec<PartId> =
+        let mut hopeless: Vec<LegId> =
             self.reads.waiters().chain(self.tentative.waiters()).filter(is_hopeless).collect();
-        // A request that steps down has new parts.
+        // A request that steps down has new legs.
         hopeless.sort_unstable();
-        hopeless.dedup_by_key(|part| part.record);
-        for part in hopeless {
-            self.give_up(part);
+        hopeless.dedup_by_key(|leg| leg.record);
+        for leg in hopeless {
+            self.give_up(leg);
         }
     }
 
-    /// Gives up a part that is out of reach. The attempt goes on if a node may have another part.
-    pub(crate) fn give_up(&mut self, PartId { record, part }: PartId) {
+    /// Gives up a leg that is out of reach. The attempt goes on if a node may have another leg.
+    pub(crate) fn give_up(&mut self, LegId { record, leg }: LegId) {
         if self.can_withdraw(record) {
-            self.decide(record, Ending::NotApplied(Obstacle::OutOfReach(part)));
+            self.decide(record, Ending::NotApplied(Obstacle::OutOfReach(leg)));
         } else {
-            self.expire_parts(record, part..part + 1);
+            self.expire_legs(record, leg..leg + 1);
         }
     }
 
-    /// Moves a request to its next ladder step. No transport has any of its parts.
+    /// Moves a request to its next ladder step. No transport has any of its legs.
     fn step_down(&mut self, id: RecordId, writes: Vec<EntryAction>) {
         let Some(record) = self.requests.get_mut(id) else { return impossible() };
         reached(Mark::LadderStepsDown);
@@ -236,7 +236,7 @@ impl Coordinator {
         if let Some(read) = &mut record.attempt.atomic_read {
             read.restart();
         }
-        self.send_parts(id, writes);
+        self.send_legs(id, writes);
     }
 
     /// The session that a request leaves behind if it completes now.
@@ -272,25 +272,24 @@ impl Coordinator {
     fn discard_result(&mut self, id: RecordId) {
         let Some(record) = self.requests.get_mut(id) else { return impossible() };
         let failed = Outcome::Failed(Reason::SessionRoom.failure(record));
-        for part in &mut record.attempt.parts {
-            part.outcome = Some(failed.clone());
+        for leg in &mut record.attempt.legs {
+            leg.outcome = Some(failed.clone());
         }
         record.attempt.observed = Observed::default();
         self.finish(id, &self.session_after(id));
     }
 
-    /// Builds the reply from the outcomes of all parts, and stores the resulting session.
+    /// Builds the reply from the outcomes of all legs, and stores the resulting session.
     fn finish(&mut self, id: RecordId, session: &Session) {
-        let Attempt { parts, later, mut observed, lists_reads, returns_old_value, .. } =
-            self.take_attempt(id);
+        let Attempt { legs, later, mut observed, lists_reads, returns_old_value, .. } = self.take_attempt(id);
         let Some(mut record) = self.requests.remove(id) else { return impossible() };
-        match (&record.plan.gather, parts.first().and_then(|part| part.outcome.as_ref())) {
+        match (&record.plan.gather, legs.first().and_then(|leg| leg.outcome.as_ref())) {
             (Gather::Steps(steps), Some(Outcome::Done { reply, .. })) => {
                 observed.lookups.join(steps.lookups(reply).unwrap_or_default());
             }
             _ => {
-                for part in parts.iter().chain(&later) {
-                    observed.lookups.join(part.lookups);
+                for leg in legs.iter().chain(&later) {
+                    observed.lookups.join(leg.lookups);
                 }
             }
         }
@@ -301,13 +300,13 @@ impl Coordinator {
             connection.session.clone_from(session);
         }
         let level = record.schedule.level();
-        let writes = !parts.iter().all(Part::is_read);
-        let is_batched = parts.first().is_some_and(|part| part.group == SEQUENCER_CHANNEL);
+        let writes = !legs.iter().all(Leg::is_read);
+        let is_batched = legs.first().is_some_and(|leg| leg.group == SEQUENCER_CHANNEL);
         if self.conditions.reports_commits() && !is_batched {
-            let logged = parts.iter().filter(|part| matches!(part.what, PartOperation::Write(_)));
-            observed.commits.extend(logged.filter_map(|part| Some((part.group, part.as_of()?))));
+            let logged = legs.iter().filter(|leg| matches!(leg.what, LegOperation::Write(_)));
+            observed.commits.extend(logged.filter_map(|leg| Some((leg.group, leg.as_of()?))));
         }
-        let outcomes = parts.into_iter().map(|part| part.outcome.expect("all parts are done")).collect();
+        let outcomes = legs.into_iter().map(|leg| leg.outcome.expect("all legs are done")).collect();
         let mut outcome = plan::gather(std::mem::take(&mut record.plan.gather), writes, outcomes);
         let script_reads = lists_reads.then(|| Box::new(read_lists::take(&record.body, &mut outcome)));
         let mut safe = Timestamp::ZERO;

@@ -6,7 +6,7 @@
 //! * *Queued*: it is behind other requests of its connection. `queue` examines the first one, and
 //!   gives it a `plan`.
 //! * *Parked*: it waits for one [`Reason`], which determines what wakes it and how it times out.
-//! * *Sent*: the parts of its `attempt` are in the transports, which resend them by themselves.
+//! * *Sent*: the legs of its `attempt` are in the transports, which resend them by themselves.
 //!
 //! An attempt ends as done, not applied or unknown. `ending` then decides whether the request gets
 //! its reply, is parked, or steps down the ladder of its `schedule`. The reply tells what the
@@ -29,7 +29,7 @@ pub(crate) mod table;
 pub(crate) mod waits;
 
 use crate::ClientReply;
-use crate::life_cycle::attempt::{Attempt, PartId, read_timed_out};
+use crate::life_cycle::attempt::{Attempt, LegId, read_timed_out};
 use crate::life_cycle::plan::RequestPlan;
 use crate::life_cycle::returns::Retry;
 use crate::life_cycle::schedule::{Clock, Schedule};
@@ -212,7 +212,7 @@ pub(crate) enum Wakeup {
     /// The first queued request of this connection may be able to start.
     Queue(ConnectionId),
     /// The buffered reply to this read is now in order.
-    Read(PartId),
+    Read(LegId),
     /// The sub-request of this request has ended.
     Parent(RecordId, Box<ClientReply>),
 }

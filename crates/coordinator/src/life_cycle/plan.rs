@@ -22,9 +22,9 @@ use proto::request::session::Session;
 /// How a request is executed.
 #[derive(Debug, Default)]
 pub(crate) struct RequestPlan {
-    /// How the replies of its parts are combined.
+    /// How the replies of its legs are combined.
     pub(crate) gather: Gather,
-    /// Its operations by group, until they become the parts of an attempt.
+    /// Its operations by group, until they become the legs of an attempt.
     pub(crate) operations: Vec<(GroupId, Operation)>,
     pub(crate) ordering: OrderingClass,
     /// Whether its shards can serve it without a log. It may still go to the sequencer.

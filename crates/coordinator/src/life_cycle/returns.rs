@@ -7,7 +7,7 @@
 //! Invariant: the reads behind a returned write go back with it, because they would miss it.
 
 use crate::Coordinator;
-use crate::life_cycle::attempt::PartId;
+use crate::life_cycle::attempt::LegId;
 use crate::life_cycle::ending::{Ending, Obstacle};
 use crate::life_cycle::schedule::Clock;
 use crate::life_cycle::{Reason, Record, RecordId, State, Wakeup};
@@ -121,25 +121,25 @@ impl Coordinator {
         };
         self.stats.returns[reason as usize] += 1;
         match (channel.returned(number, self.clock.now), record) {
-            (Some((part, action)), Some(record)) => {
+            (Some((leg, action)), Some(record)) => {
                 record.schedule.follow(channel);
-                self.take_back(part, action, reason);
+                self.take_back(leg, action, reason);
             }
-            (Some((part, _)), None) => self.part_done(part, Outcome::Failed(failure_for(reason))),
+            (Some((leg, _)), None) => self.leg_done(leg, Outcome::Failed(failure_for(reason))),
             (None, _) => {}
         }
         true
     }
 
-    /// Handles a request whose only part has left its channel without effect.
-    fn take_back(&mut self, part: PartId, action: EntryAction, reason: ReturnReason) {
-        let Some(record) = self.requests.get_mut(part.record) else { return impossible() };
+    /// Handles a request whose only leg has left its channel without effect.
+    fn take_back(&mut self, leg: LegId, action: EntryAction, reason: ReturnReason) {
+        let Some(record) = self.requests.get_mut(leg.record) else { return impossible() };
         if !self.connections.contains_key(&record.connection) {
-            self.part_done(part, Outcome::Failed(failure_for(reason)));
+            self.leg_done(leg, Outcome::Failed(failure_for(reason)));
         } else if record.attempt.atomic_read.is_some() {
-            self.read_directly_again(part.record);
+            self.read_directly_again(leg.record);
         } else {
-            self.decide(part.record, Ending::NotApplied(Obstacle::Returned(reason, action)));
+            self.decide(leg.record, Ending::NotApplied(Obstacle::Returned(reason, action)));
         }
     }
 
@@ -148,7 +148,7 @@ impl Coordinator {
         let Some(record) = self.requests.get_mut(id) else { return impossible() };
         let Some(connection) = self.connections.get_mut(&record.connection) else { return impossible() };
         record.waits.note_return(reason);
-        let group = record.attempt.parts[0].group;
+        let group = record.attempt.legs[0].group;
         let retry = &mut record.retry;
         retry.was_returned = true;
         retry.is_overtaken |= record.plan.scripts.is_some() && connection.scripts.is_overtaken(group, id);
@@ -159,7 +159,7 @@ impl Coordinator {
             self.script_paths.observe(scripts, false);
         }
         if retry.needs_sequencer && retry.is_overtaken {
-            return self.part_done(PartId { record: id, part: 0 }, Outcome::Failed(out_of_order()));
+            return self.leg_done(LegId { record: id, leg: 0 }, Outcome::Failed(out_of_order()));
         }
         let reads = if self.planted.is(Planted::ReadPassesReturnedWrite) {
             Vec::new()
@@ -183,7 +183,7 @@ impl Coordinator {
     /// Puts a request in flight back at its place in the queue, and parks the first of that queue.
     fn queue_again(&mut self, id: RecordId) {
         let attempt = self.take_attempt(id);
-        debug_assert_eq!(attempt.parts.len(), 1, "a request is queued again although some parts are done");
+        debug_assert_eq!(attempt.legs.len(), 1, "a request is queued again although some legs are done");
         let Some(record) = self.requests.peek(id) else { return impossible() };
         let queue = &mut self.connections.entry(record.connection).or_default().queue;
         let at = if record.parent.is_some() { 0 } else { queue.partition_point(|other| *other < id) };
@@ -265,14 +265,13 @@ impl Coordinator {
     /// sequenced.
     pub(crate) fn avoid_sequencer(&mut self) {
         let Some(channel) = self.channels.get(SEQUENCER_CHANNEL) else { return };
-        let unsent =
-            || channel.never_sent().filter_map(|part| Some((part, self.requests.peek(part.record)?)));
+        let unsent = || channel.never_sent().filter_map(|leg| Some((leg, self.requests.peek(leg.record)?)));
         let optional = unsent().filter(|(_, record)| record.plan.is_optionally_sequenced);
         let connections: BTreeSet<ConnectionId> = optional.map(|(_, record)| record.connection).collect();
         let affected = unsent().filter(|(_, record)| connections.contains(&record.connection));
-        for part in affected.map(|(part, _)| part).collect::<Vec<_>>() {
-            if let Some(action) = self.withdraw(part.record).pop() {
-                self.take_back(part, action, ReturnReason::Follows);
+        for leg in affected.map(|(leg, _)| leg).collect::<Vec<_>>() {
+            if let Some(action) = self.withdraw(leg.record).pop() {
+                self.take_back(leg, action, ReturnReason::Follows);
             }
         }
     }

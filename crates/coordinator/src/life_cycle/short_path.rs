@@ -9,7 +9,7 @@
 //! `scenarios/tests/fast_paths.rs` compares the two paths.
 
 use crate::connections::{OrderingClass, ReplyOrder};
-use crate::life_cycle::attempt::{Part, PartId, PartOperation};
+use crate::life_cycle::attempt::{Leg, LegId, LegOperation};
 use crate::life_cycle::schedule::Clock;
 use crate::life_cycle::waits::{End, Waits};
 use crate::life_cycle::{Record, RecordId, Wakeup};
@@ -94,10 +94,10 @@ impl ShortRecord {
         let (what, ordering) = match &self.command {
             Command::Read { read, .. } => {
                 let read = read.clone().seeded(seed);
-                (PartOperation::Read { read, after_write, id: number }, OrderingClass::Read)
+                (LegOperation::Read { read, after_write, id: number }, OrderingClass::Read)
             }
-            _ if level.is_weak() => (PartOperation::Tentative(number), EVENTUAL),
-            _ => (PartOperation::Write(number), OrderingClass::Strong),
+            _ if level.is_weak() => (LegOperation::Tentative(number), EVENTUAL),
+            _ => (LegOperation::Write(number), OrderingClass::Strong),
         };
         let body = Request {
             ladder: Ladder::of(level),
@@ -111,7 +111,7 @@ impl ShortRecord {
         record.schedule.set_steps(&record.body.ladder, &self.command, record.plan.is_read);
         record.schedule.begin(clock);
         record.session = Session { is_causal, ..Session::at(self.sent.session_time) };
-        record.attempt.parts = vec![Part::new(group, what)];
+        record.attempt.legs = vec![Leg::new(group, what)];
         record.attempt.missing = 1;
         record.attempt.returns_old_value = self.returns_old_value();
         let due = record.schedule.due(clock);
@@ -139,7 +139,7 @@ impl Coordinator {
             return None;
         }
         let group = routing.shard_of(slot).group();
-        let part = PartId { record: id, part: 0 };
+        let leg = LegId { record: id, leg: 0 };
         let Coordinator { clock, seed, .. } = *self;
         let Session { hlc: session_time, is_causal, .. } = connection.session;
         let due = clock.now + Duration::from_millis(timeout_ms);
@@ -160,7 +160,7 @@ impl Coordinator {
                     return None;
                 }
                 let action = EntryAction::Apply(write.clone().seeded(seed));
-                let number = channel.add(part, action, None, session_time, until).ok()?;
+                let number = channel.add(leg, action, None, session_time, until).ok()?;
                 let series = connection.begin_write(group, number, !is_announcement);
                 // Client-side caching recognizes a connection's own writes by their commit times.
                 if !self.conditions.reports_commits() && self.fast_paths.has(FastPath::MergedSets) {
@@ -179,7 +179,7 @@ impl Coordinator {
             {
                 let action = WeakAction::Command(write.clone().seeded(seed));
                 let asked = WeakWrite {
-                    part,
+                    leg,
                     connection: of,
                     group,
                     action,
@@ -203,9 +203,9 @@ impl Coordinator {
             {
                 let after_write = connection.write_before(group);
                 connection.begin(group, OrderingClass::Read);
-                connection.enqueue_read(group, part);
+                connection.enqueue_read(group, leg);
                 let demand = ReadRequirement::Everything { after_write, dots: Dots::NONE };
-                (self.reads.ask(part, group, read.clone().seeded(seed), demand, until), after_write)
+                (self.reads.ask(leg, group, read.clone().seeded(seed), demand, until), after_write)
             }
             _ => return None,
         };
@@ -273,7 +273,7 @@ impl Coordinator {
 
     /// Completes a read if it is on the short path and its reply is a usual one. Otherwise returns
     /// the reply.
-    pub(crate) fn finish_short_read(&mut self, waiter: PartId, answered: ReadReply) -> Option<ReadReply> {
+    pub(crate) fn finish_short_read(&mut self, waiter: LegId, answered: ReadReply) -> Option<ReadReply> {
         let is_usual = answered.observed.dots.is_empty() && answered.state == outcome::State::Committed;
         let (Outcome::Done { certificate, .. }, true) = (&answered.outcome, is_usual) else {
             return Some(answered);

@@ -179,7 +179,7 @@ impl Requests {
         self.timers.first().map(|(at, _)| *at)
     }
 
-    /// Expands the old compact records, if a sweep is due. `sent` has all requests with open parts,
+    /// Expands the old compact records, if a sweep is due. `sent` has all requests with open legs,
     /// so that those which wait cost nothing.
     pub(super) fn sweep(&mut self, sent: impl Iterator<Item = RecordId>, now: Mono) {
         if self.is_idle() || now < self.next_sweep {

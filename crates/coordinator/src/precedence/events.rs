@@ -1,7 +1,7 @@
 //! Passes replies, watermarks and ticks to `Precedence`, and resumes the requests that it releases.
 
 use crate::Coordinator;
-use crate::life_cycle::attempt::PartOperation;
+use crate::life_cycle::attempt::LegOperation;
 use crate::life_cycle::ending::Ending;
 use crate::life_cycle::schedule::Clock;
 use crate::life_cycle::{Reason, Record, RecordId};
@@ -198,8 +198,8 @@ impl Coordinator {
         {
             remove_covered(&mut connection.session.dots, &forgotten);
         }
-        for part in &record.attempt.parts {
-            if let PartOperation::Read { id, .. } = part.what {
+        for leg in &record.attempt.legs {
+            if let LegOperation::Read { id, .. } = leg.what {
                 self.reads.forget_dots(id, &forgotten);
             }
         }

@@ -18,7 +18,7 @@ mod events;
 mod keys;
 mod own_writes;
 
-use crate::life_cycle::attempt::PartId;
+use crate::life_cycle::attempt::LegId;
 use crate::life_cycle::{Reason, RecordId};
 use crate::plan::Operation;
 use instruments::marks::{Mark, reached};
@@ -36,7 +36,7 @@ use worker::levels::{Watermarks, WeakAction};
 use worker::siblings::OwnWrite;
 
 /// Stands for the request of a probe. No request has this number.
-pub(super) const PROBE: PartId = PartId { record: RecordId(0), part: 0 };
+pub(super) const PROBE: LegId = LegId { record: RecordId(0), leg: 0 };
 /// A shorter wait can fail on a healthy cluster, so it does not end the waits of other requests.
 const CONCLUSIVE_WAIT: Duration = Duration::from_millis(500);
 

@@ -14,7 +14,7 @@
 
 #[cfg(debug_assertions)]
 use crate::life_cycle::Wakeup;
-use crate::life_cycle::attempt::PartOperation;
+use crate::life_cycle::attempt::LegOperation;
 use crate::life_cycle::schedule::Schedule;
 use crate::life_cycle::table::Requests;
 use crate::life_cycle::{Reason, Record, RecordId, Task};
@@ -352,9 +352,9 @@ impl Coordinator {
             client.to_try.clear();
         }
         if let Some((Purpose::Operation, pop)) = client.trying {
-            for part in self.requests.peek(pop).into_iter().flat_map(|record| &record.attempt.parts) {
-                if let (PartOperation::Write(number), Some(channel)) =
-                    (&part.what, self.channels.get_mut(part.group))
+            for leg in self.requests.peek(pop).into_iter().flat_map(|record| &record.attempt.legs) {
+                if let (LegOperation::Write(number), Some(channel)) =
+                    (&leg.what, self.channels.get_mut(leg.group))
                 {
                     channel.abandon(*number);
                 }

@@ -21,7 +21,7 @@
 //! Invariant: the reply never exceeds the guaranteed count.
 
 use crate::Coordinator;
-use crate::life_cycle::attempt::PartId;
+use crate::life_cycle::attempt::LegId;
 use crate::life_cycle::schedule::Schedule;
 use crate::life_cycle::{Reason, Record, RecordId, Task};
 use crate::limits::MAX_WRITTEN_SHARDS;
@@ -151,7 +151,7 @@ impl Coordinator {
         let quorum = routing.fewest_committed_copies();
         let mut wait = WaitTask { wanted, shards: shards.collect(), unplaced, quorum };
         record.schedule = Schedule::fixed(timeout_ms, self.clock);
-        let mut waiter = PartId { record: id, part: 0 };
+        let mut waiter = LegId { record: id, leg: 0 };
         let until = record.schedule.deadline();
         for asked in &mut wait.shards {
             let is_enough = asked.guaranteed(&self.watermarks) > wanted;
@@ -163,7 +163,7 @@ impl Coordinator {
                     asking.read = self.reads.ask(waiter, asked.group, nothing, demand, until);
                     self.reads.restrict(asking.read, asking.node);
                 }
-                waiter.part += 1;
+                waiter.leg += 1;
             }
         }
         connection.wait = Some(id);
@@ -174,14 +174,14 @@ impl Coordinator {
 
     /// Handles a read's outcome if it is the query of a WAIT, and returns whether it is. Success
     /// means that the replica holds the writes.
-    pub(crate) fn handle_wait_reply(&mut self, part: PartId, outcome: &Outcome) -> bool {
-        let Some(Record { task: Some(Task::Wait(wait)), .. }) = self.requests.get_mut(part.record) else {
+    pub(crate) fn handle_wait_reply(&mut self, leg: LegId, outcome: &Outcome) -> bool {
+        let Some(Record { task: Some(Task::Wait(wait)), .. }) = self.requests.get_mut(leg.record) else {
             return false;
         };
         let mut replicas = wait.shards.iter_mut().flat_map(|asked| &mut asked.replicas);
-        if let (Some(asking), Outcome::Done { .. }) = (replicas.nth(part.part), outcome) {
+        if let (Some(asking), Outcome::Done { .. }) = (replicas.nth(leg.leg), outcome) {
             asking.holds = true;
-            self.count_replicas(part.record);
+            self.count_replicas(leg.record);
         }
         true
     }

@@ -1,6 +1,6 @@
 //! All write channels of a coordinator. A flush visits only those that have something to send.
 
-use crate::life_cycle::attempt::PartId;
+use crate::life_cycle::attempt::LegId;
 use crate::write_channel::WriteChannel;
 use crate::write_channel::uploads::Uploads;
 use maps::{GroupMap, GroupSet};
@@ -50,8 +50,8 @@ impl WriteChannels {
         self.get(group).is_some_and(WriteChannel::pushes_back)
     }
 
-    /// All parts that wait for a reply.
-    pub(crate) fn waiters(&self) -> impl Iterator<Item = PartId> {
+    /// All legs that wait for a reply.
+    pub(crate) fn waiters(&self) -> impl Iterator<Item = LegId> {
         self.channels.values().flat_map(|channel| &channel.pending).filter_map(|pending| pending.waiter)
     }
 
@@ -84,7 +84,7 @@ impl WriteChannels {
         }
     }
 
-    /// Returns the number of parts that wait.
+    /// Returns the number of legs that wait.
     #[cfg(debug_assertions)]
     pub(crate) fn check_invariants(&self) -> usize {
         for (group, _) in self.channels.iter().filter(|(_, channel)| channel.has_unsent()) {

@@ -27,7 +27,7 @@ mod withdrawals;
 pub(crate) use channels::WriteChannels;
 pub(crate) use withdrawals::script_withdrawn;
 
-use crate::life_cycle::attempt::PartId;
+use crate::life_cycle::attempt::LegId;
 use crate::limits::MAX_WRITE_CHANNEL_BYTES;
 use crate::transactions::cross_shard::timed_out;
 use instruments::marks::{Mark, reached};
@@ -69,8 +69,8 @@ pub struct Rejection<'a> {
 #[derive(Debug)]
 struct Pending {
     number: u64,
-    /// The part that waits for the reply. `None` once it has one.
-    waiter: Option<PartId>,
+    /// The leg that waits for the reply. `None` once it has one.
+    waiter: Option<LegId>,
     /// `Nothing` once the entry is completed or abandoned.
     action: EntryAction,
     client: Option<ClientRequestId>,
@@ -196,7 +196,7 @@ impl WriteChannel {
     /// its sequence number.
     pub(crate) fn add(
         &mut self,
-        waiter: PartId,
+        waiter: LegId,
         action: EntryAction,
         client: Option<ClientRequestId>,
         session: Timestamp,
@@ -384,8 +384,8 @@ impl WriteChannel {
         }
     }
 
-    /// Handles the reply to a sequence number and advances the window. Returns the waiting part.
-    pub(crate) fn answered(&mut self, number: u64, now: Mono) -> Option<PartId> {
+    /// Handles the reply to a sequence number and advances the window. Returns the waiting leg.
+    pub(crate) fn answered(&mut self, number: u64, now: Mono) -> Option<LegId> {
         self.probe.start(now, self.timeout);
         self.withdrawals.target_replied();
         let at = self.at(number)?;
@@ -407,7 +407,7 @@ impl WriteChannel {
     }
 
     /// Like `answered`, for a return. Also returns the action.
-    pub(crate) fn returned(&mut self, number: u64, now: Mono) -> Option<(PartId, EntryAction)> {
+    pub(crate) fn returned(&mut self, number: u64, now: Mono) -> Option<(LegId, EntryAction)> {
         let action = self.pending[self.at(number)?].action.clone();
         self.open_returns.add(number, self.next_number - 1);
         Some((self.answered(number, now)?, action))
@@ -466,8 +466,8 @@ impl WriteChannel {
         Some(failure)
     }
 
-    /// The waiting part of a pending number, unless its client has gone or its script is withdrawn.
-    pub(crate) fn retryable(&self, number: u64) -> Option<PartId> {
+    /// The waiting leg of a pending number, unless its client has gone or its script is withdrawn.
+    pub(crate) fn retryable(&self, number: u64) -> Option<LegId> {
         let pending = &self.pending[self.at(number)?];
         if self.withdrawals.is_abandoned(number) || pending.action == EntryAction::Nothing {
             return None;
@@ -475,14 +475,14 @@ impl WriteChannel {
         pending.waiter
     }
 
-    /// The parts behind the last entry that any node has, the newest first.
-    pub(crate) fn never_sent(&self) -> impl Iterator<Item = PartId> {
+    /// The legs behind the last entry that any node has, the newest first.
+    pub(crate) fn never_sent(&self) -> impl Iterator<Item = LegId> {
         let unsent = self.pending.iter().rev().take_while(|pending| pending.sent_to.is_empty());
         unsent.filter_map(|pending| pending.waiter)
     }
 
-    /// The part that waits for a pending number.
-    pub(crate) fn waiter_of(&self, number: u64) -> Option<PartId> {
+    /// The leg that waits for a pending number.
+    pub(crate) fn waiter_of(&self, number: u64) -> Option<LegId> {
         self.pending[self.at(number)?].waiter
     }
 
@@ -520,7 +520,7 @@ impl WriteChannel {
 
     /// Abandons an entry. Removes it if it was never sent; otherwise keeps its number without the
     /// write.
-    fn abandon_entry(&mut self, at: usize) -> Option<PartId> {
+    fn abandon_entry(&mut self, at: usize) -> Option<LegId> {
         let waiter = self.empty(at);
         let pending = &mut self.pending[at];
         pending.client = None;
@@ -536,8 +536,8 @@ impl WriteChannel {
         waiter
     }
 
-    /// Removes the write from an entry. Returns the part that waited for it.
-    fn empty(&mut self, at: usize) -> Option<PartId> {
+    /// Removes the write from an entry. Returns the leg that waited for it.
+    fn empty(&mut self, at: usize) -> Option<LegId> {
         let pending = &mut self.pending[at];
         if !matches!(pending.action, EntryAction::Nothing) {
             self.pending_bytes -= pending.action.weight_bytes();
@@ -568,7 +568,7 @@ pub(crate) fn channel_full() -> Failure {
 
 #[cfg(debug_assertions)]
 impl WriteChannel {
-    /// Returns the number of parts that wait.
+    /// Returns the number of legs that wait.
     pub(super) fn check_invariants(&self) -> usize {
         assert!(self.before_pending <= self.acknowledged, "a write names an unacknowledged predecessor");
         assert!(self.sent <= self.pending.len(), "more writes are sent than pending");
@@ -608,8 +608,8 @@ mod tests {
         let mut outbox = Outbox::new(NodeId(1));
         let mut channel = WriteChannel::new(GroupId(1));
         let write = Write::String(StringWrite::IncrBy { key: Bytes::from_static(b"k"), delta: 1 });
-        let mut add = |part| {
-            let waiter = PartId { part, ..PartId::default() };
+        let mut add = |leg| {
+            let waiter = LegId { leg, ..LegId::default() };
             channel
                 .add(waiter, EntryAction::Apply(write.clone()), None, Timestamp::ZERO, DEADLINE)
                 .expect("there is room")
@@ -632,7 +632,7 @@ mod tests {
         let mut channel = WriteChannel::new(GroupId(1));
         let write = Write::String(StringWrite::IncrBy { key: Bytes::from_static(b"k"), delta: 1 });
         let number = channel
-            .add(PartId::default(), EntryAction::Apply(write), None, Timestamp::ZERO, DEADLINE)
+            .add(LegId::default(), EntryAction::Apply(write), None, Timestamp::ZERO, DEADLINE)
             .expect("there is room");
         channel.send(Some(leader), Incarnation(1), Mono(1), &mut outbox);
         let why = RejectReason::NotLeader { leader: NodeId(0) };
@@ -649,7 +649,7 @@ mod tests {
             key: Bytes::from_static(b"k"),
             delta: 1,
         }));
-        let waiter = PartId::default();
+        let waiter = LegId::default();
         let number =
             channel.add(waiter, write.clone(), None, Timestamp::ZERO, DEADLINE).expect("there is room");
         let at = |ms| Mono(0) + Duration::from_millis(ms);
@@ -676,7 +676,7 @@ mod tests {
         let mut channel = WriteChannel::new(GroupId(1));
         let add = |channel: &mut WriteChannel| {
             let action = EntryAction::Apply(Write::String(StringWrite::GetDel { key: Bytes::new() }));
-            channel.add(PartId::default(), action, None, Timestamp::ZERO, DEADLINE).expect("room")
+            channel.add(LegId::default(), action, None, Timestamp::ZERO, DEADLINE).expect("room")
         };
         let [first, second, third] = [(); 3].map(|()| add(&mut channel));
         channel.answered(first, Mono(0));
@@ -696,7 +696,7 @@ mod tests {
         let mut outbox = Outbox::new(NodeId(1));
         let mut channel = WriteChannel::new(GroupId(1));
         let write = Write::String(StringWrite::IncrBy { key: Bytes::from_static(b"k"), delta: 1 });
-        let waiter = PartId::default();
+        let waiter = LegId::default();
         let number = channel
             .add(waiter, EntryAction::Apply(write), None, Timestamp(99), DEADLINE)
             .expect("there is room");

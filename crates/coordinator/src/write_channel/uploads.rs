@@ -10,7 +10,7 @@
 use super::WriteChannels;
 use super::pace::Pace;
 use crate::life_cycle::RecordId;
-use crate::life_cycle::attempt::PartId;
+use crate::life_cycle::attempt::LegId;
 use crate::plan::Operation;
 use bytes::Bytes;
 use maps::SmallMap;
@@ -32,7 +32,7 @@ use worker::network::Outbox;
 use worker::time::Deadline;
 
 /// The waiter of all entries that belong to uploads. No request has its ID.
-pub(crate) const UPLOAD: PartId = PartId { record: RecordId(0), part: usize::MAX };
+pub(crate) const UPLOAD: LegId = LegId { record: RecordId(0), leg: usize::MAX };
 
 /// The uploads of one coordinator.
 #[derive(Debug, Default)]

@@ -4,7 +4,7 @@
 //! take down the next. The channel withdraws scripts from a leader that got stuck, and scripts that
 //! were held by `MAX_LEADERS_LOST_PER_SCRIPT` failed leaders. It then sends only their numbers.
 //!
-//! Invariant: every number here belongs to a pending entry whose part still waits.
+//! Invariant: every number here belongs to a pending entry whose leg still waits.
 
 use super::{Pending, WriteChannel, is_command};
 use crate::limits::MAX_LEADERS_LOST_PER_SCRIPT;
@@ -53,7 +53,7 @@ impl Withdrawals {
         self.abandoned.contains_key(&number)
     }
 
-    /// Forgets an entry that had this action, because its part no longer waits.
+    /// Forgets an entry that had this action, because its leg no longer waits.
     #[inline]
     pub(super) fn forget(&mut self, number: u64, action: &EntryAction) {
         if !self.abandoned.is_empty() {

@@ -31,7 +31,7 @@ impl Core {
                 }
                 WorkerMessage::ReadDemand(counts) => env.local_reads.add_demand(&mut env.replicas, counts),
                 WorkerMessage::Leases(leased) => env.local_reads.leased_at_sibling(&env.facts, from, &leased),
-                WorkerMessage::PartsDeclined(ids) => self.coordinator.send_parts_to_leaders(&ids),
+                WorkerMessage::LegsDeclined(ids) => self.coordinator.send_legs_to_leaders(&ids),
                 WorkerMessage::KeySource(message) => {
                     self.participant.key_source_message(&mut self.sequencer, from, message)
                 }

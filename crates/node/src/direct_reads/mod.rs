@@ -11,7 +11,7 @@
 //! `at_replica`, which has those on the replica.
 //!
 //! Linearizable reads that other workers and nodes have forwarded take the same path, and so do the
-//! parts of `read_bundles`. Only a leader serves the forwarded ones. The first attempt of this
+//! legs of `read_bundles`. Only a leader serves the forwarded ones. The first attempt of this
 //! node's own clients may also be served by a follower with a read lease (`local_reads`).
 //!
 //! Invariant: a read takes the fast path only if the slow path would not make it wait. Anything

@@ -104,12 +104,12 @@ impl CompoundBuilder {
 #[inline]
 pub fn entries(data: &Bytes) -> impl Iterator<Item = Option<LogEntry>> {
     let mut next_write = None;
-    parts(data).map(move |part| {
-        let entry = match (part, next_write) {
+    encodings(data).map(move |encoding| {
+        let entry = match (encoding, next_write) {
             ([NEXT_WRITE, action @ ..], Some((proposed, position))) => Reader::sharing(data, action)
                 .take()
                 .map(|action| LogEntry::Write { proposed, position, client: None, action }),
-            _ => Reader::sharing(data, part).take(),
+            _ => Reader::sharing(data, encoding).take(),
         };
         next_write = match &entry {
             Some(LogEntry::Write { proposed, position, .. }) => Some((proposed.next(), position.next())),
@@ -122,29 +122,29 @@ pub fn entries(data: &Bytes) -> impl Iterator<Item = Option<LogEntry>> {
 /// The number of entries in the data of a Raft entry that a client waits for.
 #[inline]
 pub fn count_awaited(data: &[u8]) -> usize {
-    parts(data).filter(|part| !LogEntry::is_background(part)).count()
+    encodings(data).filter(|encoding| !LogEntry::is_background(encoding)).count()
 }
 
 /// The keys of the strong writes, found without decoding them. Nearly all writes begin with their
 /// key; for the others these are any bytes, so they serve only as a hint.
 pub fn likely_keys(data: &[u8]) -> impl Iterator<Item = &[u8]> {
-    parts(data).filter_map(action_of).flat_map(wire::likely_keys)
+    encodings(data).filter_map(action_of).flat_map(wire::likely_keys)
 }
 
 /// Whether an encoded entry is a strong SET, without decoding it.
-pub(crate) fn is_plain_set(part: &[u8]) -> bool {
-    action_of(part).is_some_and(wire::is_set)
+pub(crate) fn is_plain_set(encoding: &[u8]) -> bool {
+    action_of(encoding).is_some_and(wire::is_set)
 }
 
 #[inline]
-fn action_of(part: &[u8]) -> Option<&[u8]> {
-    part.strip_prefix(&[NEXT_WRITE]).or_else(|| wire::skip_write_header(part))
+fn action_of(encoding: &[u8]) -> Option<&[u8]> {
+    encoding.strip_prefix(&[NEXT_WRITE]).or_else(|| wire::skip_write_header(encoding))
 }
 
 /// The encoded entries in the data of a Raft entry: those of a compound entry, or else the data
 /// itself. There is at least one. The rest of a malformed compound entry counts as one empty entry.
 #[inline]
-pub(crate) fn parts(data: &[u8]) -> impl Iterator<Item = &[u8]> {
+pub(crate) fn encodings(data: &[u8]) -> impl Iterator<Item = &[u8]> {
     let (is_compound, mut rest) = match data {
         [TAG, _, rest @ ..] => (true, Some(rest)),
         _ => (false, Some(data)),
@@ -216,12 +216,19 @@ mod tests {
             write("INCR k", 14, 2, 10, None),
         ];
         let compound = compound_of_entries(&written);
-        let sharing: Vec<_> =
-            (0..).zip(parts(&compound)).filter(|(_, part)| part[0] == NEXT_WRITE).map(|(at, _)| at).collect();
+        let sharing: Vec<_> = (0..)
+            .zip(encodings(&compound))
+            .filter(|(_, encoding)| encoding[0] == NEXT_WRITE)
+            .map(|(at, _)| at)
+            .collect();
         assert_eq!(sharing, [1, 2, 4]);
         assert_eq!(entries(&compound).flatten().collect::<Vec<_>>(), written);
-        assert_eq!(parts(&compound).nth(1), Some(&[0x7e, 1, 0, 6, 1, b'k', 2][..]), "the encoding is stable");
-        let alone = compound_of(&[&[0, 1], parts(&compound).nth(1).unwrap()]);
+        assert_eq!(
+            encodings(&compound).nth(1),
+            Some(&[0x7e, 1, 0, 6, 1, b'k', 2][..]),
+            "the encoding is stable"
+        );
+        let alone = compound_of(&[&[0, 1], encodings(&compound).nth(1).unwrap()]);
         assert_eq!(entries(&alone).last(), Some(None), "there is no header to share");
     }
 
@@ -240,10 +247,10 @@ mod tests {
         }
     }
 
-    fn compound_of(parts: &[&[u8]]) -> Bytes {
+    fn compound_of(encoded: &[&[u8]]) -> Bytes {
         let mut compound = CompoundBuilder::default();
-        for part in parts {
-            compound.push(0, |out| out.extend_from_slice(part));
+        for encoding in encoded {
+            compound.push(0, |out| out.extend_from_slice(encoding));
         }
         compound.finish()
     }
@@ -254,7 +261,7 @@ mod tests {
         assert_eq!(compound_of(&[&[1, 9], &[3]])[..], [0x7f, 1, 2, 0, 0, 0, 1, 9, 1, 0, 0, 0, 3]);
         assert_eq!(compound_of(&[&[1, 9]])[..], [1, 9]);
         for pieces in [&[&[1_u8, 9][..], &[3]][..], &[&[1, 9]], &[&[]]] {
-            assert_eq!(parts(&compound_of(pieces)).collect::<Vec<_>>(), pieces);
+            assert_eq!(encodings(&compound_of(pieces)).collect::<Vec<_>>(), pieces);
         }
     }
 
@@ -267,7 +274,7 @@ mod tests {
     #[test]
     fn a_malformed_compound_entry_ends_with_an_empty_entry() {
         let compound = compound_of(&[&[1, 9], &[3, 3]]);
-        assert_eq!(parts(&compound[..compound.len() - 1]).collect::<Vec<_>>(), [&[1, 9][..], &[]]);
-        assert_eq!(parts(&compound[..2]).collect::<Vec<_>>(), [&[0_u8; 0]]);
+        assert_eq!(encodings(&compound[..compound.len() - 1]).collect::<Vec<_>>(), [&[1, 9][..], &[]]);
+        assert_eq!(encodings(&compound[..2]).collect::<Vec<_>>(), [&[0_u8; 0]]);
     }
 }

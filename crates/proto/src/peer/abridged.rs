@@ -41,8 +41,9 @@ fn large_value(action: &EntryAction) -> Option<&Bytes> {
 pub fn may_abridge(entry: &ConsensusEntry) -> bool {
     entry.data.len() > MIN_OMITTED_VALUE_BYTES
         && entry.kind == EntryKind::Normal
-        && compound_entry::parts(&entry.data)
-            .any(|part| part.len() > MIN_OMITTED_VALUE_BYTES && compound_entry::is_plain_set(part))
+        && compound_entry::encodings(&entry.data).any(|encoding| {
+            encoding.len() > MIN_OMITTED_VALUE_BYTES && compound_entry::is_plain_set(encoding)
+        })
 }
 
 /// Takes the values of this recipient out of an append.

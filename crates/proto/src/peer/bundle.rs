@@ -1,7 +1,7 @@
-//! Bundles: the parts of a linearizable MGET or EXISTS that one worker leads, in one message.
+//! Bundles: the legs of a linearizable MGET or EXISTS that one worker leads, in one message.
 //!
-//! A bundle means the same as one `ForwardRead` for each part, and its reply the same as some of
-//! their `ReadReply`s. A part that the reply leaves out gets a `ReadReply` or a `NotTaken`.
+//! A bundle means the same as one `ForwardRead` for each leg, and its reply the same as some of
+//! their `ReadReply`s. A leg that the reply leaves out gets a `ReadReply` or a `NotTaken`.
 
 use crate::hlc::Timestamp;
 use crate::ids::{GroupId, Incarnation};
@@ -21,7 +21,7 @@ pub enum BundleKind {
 }
 
 impl BundleKind {
-    /// The read of a part with these keys.
+    /// The read of a leg with these keys.
     #[inline]
     pub fn read(self, keys: Vec<Bytes>) -> Read {
         match self {
@@ -36,19 +36,19 @@ impl BundleKind {
 pub struct ReadBundle {
     /// The coordinator's incarnation.
     pub incarnation: Incarnation,
-    /// What the parts read.
+    /// What the legs read.
     pub kind: BundleKind,
     /// The earliest time at which they evaluate expiry.
     pub at: Timestamp,
     /// The remaining deadline, in milliseconds.
     pub deadline_ms: u64,
     /// One for each shard.
-    pub parts: Vec<BundlePart>,
+    pub legs: Vec<BundleLeg>,
 }
 
 /// One read of a bundle.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct BundlePart {
+pub struct BundleLeg {
     /// The read's ID.
     pub id: u64,
     /// The shard's group.
@@ -57,22 +57,22 @@ pub struct BundlePart {
     pub keys: Vec<Bytes>,
 }
 
-/// The results of the parts that were served at once. They are committed and have no dots.
+/// The results of the legs that were served at once. They are committed and have no dots.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct BundleReply {
     /// That of the bundle.
     pub incarnation: Incarnation,
     /// That of the bundle.
     pub kind: BundleKind,
-    /// The parts that were served.
-    pub parts: Vec<PartResult>,
-    /// For MGET, the values of those parts, one part after the other.
+    /// The legs that were served.
+    pub legs: Vec<LegResult>,
+    /// For MGET, the values of those legs, one leg after the other.
     pub values: Vec<Option<Bytes>>,
 }
 
-/// The result of one part, without its values.
+/// The result of one leg, without its values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PartResult {
+pub struct LegResult {
     /// The read's ID.
     pub id: u64,
     /// The number of its values, or the result of EXISTS.

@@ -19,8 +19,8 @@ impl Message {
                 }
             }
             Message::BundleReply(reply) => {
-                for part in &reply.parts {
-                    visit(part.execution);
+                for leg in &reply.legs {
+                    visit(leg.execution);
                 }
             }
             Message::Batch { message: BatchMessage::Vote { vote: Ok(vote), .. }, .. } => {
@@ -51,8 +51,8 @@ impl Message {
                 }
             }
             Message::BundleReply(reply) => {
-                for part in &mut reply.parts {
-                    part.execution = next();
+                for leg in &mut reply.legs {
+                    leg.execution = next();
                 }
             }
             Message::Batch { message: BatchMessage::Vote { vote: Ok(vote), .. }, .. } => {

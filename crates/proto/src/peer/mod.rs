@@ -33,7 +33,7 @@ pub mod subscribers;
 pub mod versions;
 
 pub use announce::{Announce, ClockReading, Echo, LinkState, StateDigest, Usage};
-pub use bundle::{BundleKind, BundlePart, BundleReply, PartResult, ReadBundle};
+pub use bundle::{BundleKind, BundleLeg, BundleReply, LegResult, ReadBundle};
 pub use consensus::{Configuration, ConsensusEntry, ConsensusKind, ConsensusMessage, EntryKind};
 pub use forward::{ForwardedWrite, ReadRequirement, RejectReason, RejectedRequest};
 pub use group_bits::GroupBits;
@@ -620,7 +620,7 @@ pub enum Message {
     },
     /// For the memory limits of followers.
     Memory(MemoryReport),
-    /// The parts of a linearizable read of several shards that one worker leads.
+    /// The legs of a linearizable read of several shards that one worker leads.
     ReadBundle(ReadBundle),
     /// The reply to `ReadBundle`.
     BundleReply(BundleReply),

@@ -3,8 +3,8 @@
 use super::{Reader, Wire, put_derived, wire_struct};
 use crate::ids::{GroupId, LogIndex, ReplicaId, Term};
 use crate::peer::{
-    BundleKind, BundlePart, BundleReply, ConsensusEntry, ConsensusKind, ConsensusMessage, EntryKind,
-    ForwardedWrite, Message, PartResult, ReadBundle, ReadRequirement,
+    BundleKind, BundleLeg, BundleReply, ConsensusEntry, ConsensusKind, ConsensusMessage, EntryKind,
+    ForwardedWrite, LegResult, Message, ReadBundle, ReadRequirement,
 };
 use crate::request::outcome::State;
 use crate::request::returned::Series;
@@ -125,10 +125,10 @@ fn take_other(input: &mut Reader<'_>) -> Option<Message> {
     }
 }
 
-wire_struct!(ReadBundle { incarnation, kind, at, deadline_ms, parts });
-wire_struct!(BundlePart { id, group, keys });
-wire_struct!(BundleReply { incarnation, kind, parts, values });
-wire_struct!(PartResult { id, count, seen, as_of, lookups; skipped execution });
+wire_struct!(ReadBundle { incarnation, kind, at, deadline_ms, legs });
+wire_struct!(BundleLeg { id, group, keys });
+wire_struct!(BundleReply { incarnation, kind, legs, values });
+wire_struct!(LegResult { id, count, seen, as_of, lookups; skipped execution });
 
 impl Wire for BundleKind {
     #[inline]

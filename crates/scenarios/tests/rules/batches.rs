@@ -35,7 +35,7 @@ fn eval(cluster: &mut Cluster, keys: &str, source: &str) -> Option<Reply> {
 pub(super) fn is_read_of_a(message: &Message) -> bool {
     match message {
         Message::ForwardRead { group: to, .. } => *to == group(A),
-        Message::ReadBundle(bundle) => bundle.parts.iter().any(|part| part.group == group(A)),
+        Message::ReadBundle(bundle) => bundle.legs.iter().any(|leg| leg.group == group(A)),
         _ => false,
     }
 }
@@ -51,8 +51,8 @@ pub(super) fn shows_newer_version(message: &mut Message, newest: &mut Timestamp)
             *seen = after(certificate.as_of)
         }
         Message::BundleReply(reply) => {
-            for part in &mut reply.parts {
-                part.seen = after(part.as_of);
+            for leg in &mut reply.legs {
+                leg.seen = after(leg.as_of);
             }
         }
         _ => {}

@@ -1,4 +1,4 @@
-//! The rules of MGET and EXISTS while their parts travel in bundles.
+//! The rules of MGET and EXISTS while their legs travel in bundles.
 
 use super::batches::{BOTH, is_read_of_a, shows_newer_version};
 use super::{A, B, CLIENT, each_leads_its_shard, group, is_news, is_outcome, send_losing, story};
@@ -59,7 +59,7 @@ fn is_single_read(message: &Message) -> bool {
     matches!(message, Message::ForwardRead { .. })
 }
 
-/// Sends a read from `B`, and holds back the frame with its part for the shard of `a`.
+/// Sends a read from `B`, and holds back the frame with its leg for the shard of `a`.
 fn send_delayed(cluster: &mut Cluster, line: &str) -> (u64, (usize, Input)) {
     let request = cluster.send(B, line);
     cluster.round();
@@ -119,7 +119,7 @@ fn each_worker_gets_one_bundle_and_the_result_is_that_of_the_general_path() {
 }
 
 #[test]
-fn a_part_without_a_lease_waits_at_its_leader_and_is_not_sent_again() {
+fn a_leg_without_a_lease_waits_at_its_leader_and_is_not_sent_again() {
     let mut cluster = filled(Cluster::stopped(3, 12));
     for line in ["MGET", "EXISTS"].map(|name| format!("{name} {KEYS}")) {
         cluster.pass(1_000);
@@ -133,17 +133,17 @@ fn a_part_without_a_lease_waits_at_its_leader_and_is_not_sent_again() {
 }
 
 #[test]
-fn a_part_for_another_worker_is_passed_on() {
+fn a_leg_for_another_worker_is_passed_on() {
     let mut cluster = Cluster::stopped(3, 12);
     cluster.configure = |config| config.cores = 2;
     let mut cluster = filled(cluster);
     let line = format!("MGET {KEYS}");
     let expected = cluster.call(B, &line);
-    // The second bundle for a node gets the parts of the first.
+    // The second bundle for a node gets the legs of the first.
     let mut moved = None;
     cluster.tampers = Some(Box::new(move |to, message| match (message, &mut moved) {
-        (Message::ReadBundle(bundle), moved @ None) if to == A => *moved = Some(bundle.parts.split_off(0)),
-        (Message::ReadBundle(bundle), Some(parts)) if to == A => bundle.parts.append(parts),
+        (Message::ReadBundle(bundle), moved @ None) if to == A => *moved = Some(bundle.legs.split_off(0)),
+        (Message::ReadBundle(bundle), Some(legs)) if to == A => bundle.legs.append(legs),
         (message, _) => assert!(!is_single_read(message)),
     }));
     assert_eq!((cluster.call(B, &line), count(Mark::ReadUnbundled)), (expected, 1));
@@ -158,7 +158,7 @@ fn a_transaction_between_two_bundles_is_seen_whole() {
             send_losing(cluster, transaction(vec![], &BOTH), |_| false, 50);
             cluster.inputs.push_back(frame);
             let reply = cluster.reply_to(B, read);
-            assert_eq!(count(Mark::BundlePartWaits), 0);
+            assert_eq!(count(Mark::BundleLegWaits), 0);
             reply == whole
         });
     }
@@ -173,7 +173,7 @@ fn a_locked_key_waits_for_the_outcome_of_an_acknowledged_transaction() {
     let read = cluster.send(B, "MGET c a");
     cluster.pass(20);
     cluster.lost = None;
-    assert_eq!((cluster.reply_to(B, read), count(Mark::BundlePartWaits)), (both("1"), 2));
+    assert_eq!((cluster.reply_to(B, read), count(Mark::BundleLegWaits)), (both("1"), 2));
 }
 
 #[test]
@@ -245,7 +245,7 @@ fn a_large_value_has_its_own_reply() {
     warm_up(&mut cluster);
     let replies = counter(&mut cluster, |it| matches!(it, Message::ReadReply { .. }));
     assert!(cluster.call(B, "MGET c a") == Reply::Array(vec![Reply::Nil, text(&large)]));
-    assert_eq!((replies.get(), count(Mark::BundlePartWaits)), (1, 0));
+    assert_eq!((replies.get(), count(Mark::BundleLegWaits)), (1, 0));
 }
 
 #[test]
@@ -277,9 +277,9 @@ fn an_invalid_bundle_or_reply_counts_as_lost() {
         cluster.call(B, "MSET a 1 c 1");
         warm_up(&mut cluster);
         cluster.tampers = Some(Box::new(move |_, message| match (message, damage) {
-            (Message::ReadBundle(it), 0) if it.parts[0].group == group(A) => it.parts[0].keys[0] = "b".into(),
+            (Message::ReadBundle(it), 0) if it.legs[0].group == group(A) => it.legs[0].keys[0] = "b".into(),
             (Message::BundleReply(it), 1) => it.values.clear(),
-            (Message::BundleReply(it), 2) => it.parts[0].count = u32::MAX,
+            (Message::BundleReply(it), 2) => it.legs[0].count = u32::MAX,
             _ => {}
         }));
         assert_eq!((cluster.call(B, "MGET a c"), count(Mark::ReadUnbundled)), (both("1"), 1));

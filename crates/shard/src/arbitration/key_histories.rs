@@ -225,14 +225,14 @@ impl KeyHistories {
     }
 
     /// The later part of each history, in the order of their keys.
-    pub(super) fn later_parts(&self) -> Vec<&LaterHistory> {
+    pub(super) fn later_histories(&self) -> Vec<&LaterHistory> {
         self.keys.values().map(|history| &history.later).collect()
     }
 
     /// Completes histories that were just deserialized. Returns `false` if the numbers differ.
-    pub(super) fn restore(&mut self, later_parts: Vec<LaterHistory>) -> bool {
-        let is_complete = later_parts.len() == self.keys.len();
-        for (history, later) in self.keys.values_mut().zip(later_parts) {
+    pub(super) fn restore(&mut self, later_histories: Vec<LaterHistory>) -> bool {
+        let is_complete = later_histories.len() == self.keys.len();
+        for (history, later) in self.keys.values_mut().zip(later_histories) {
             self.bytes += later.heap_bytes();
             history.later = later;
         }

@@ -118,11 +118,11 @@ impl Verdict {
 
 /// The snapshot encoding of what a shard has gained with its quota: the time of the latest
 /// compacted history, the flushes of databases, and the later part of each history.
-pub(super) type LaterParts<History = LaterHistory> = (Timestamp, Vec<(Database, Timestamp)>, Vec<History>);
+pub(super) type LaterSection<History = LaterHistory> = (Timestamp, Vec<(Database, Timestamp)>, Vec<History>);
 
 /// The snapshot encoding of what a shard has gained with the rules for mixed levels.
 #[derive(Default, Serialize, Deserialize)]
-pub(super) struct MixedParts<'a> {
+pub(super) struct MixedSection<'a> {
     since: Timestamp,
     queue: StoredQueue<'a>,
     commit_times: CommitTimes,
@@ -232,20 +232,20 @@ impl Arbitration {
     }
 
     /// What a snapshot needs once the shard has had a `LogEntry::Rules`.
-    pub(super) fn mixed_parts(&self) -> MixedParts<'_> {
+    pub(super) fn mixed_section(&self) -> MixedSection<'_> {
         let queue = self.keys.stored_queue();
         let commit_times = self.commit_times.clone();
-        MixedParts { since: self.mixed_since, queue, commit_times }
+        MixedSection { since: self.mixed_since, queue, commit_times }
     }
 
-    /// Adds those parts after `restore`. Returns `false` if they do not fit.
-    pub(super) fn restore_mixed(&mut self, version: u8, seed: u64, parts: MixedParts<'_>) -> bool {
-        self.set_rules(version, seed, parts.since);
+    /// Adds that section after `restore`. Returns `false` if it does not fit.
+    pub(super) fn restore_mixed(&mut self, version: u8, seed: u64, section: MixedSection<'_>) -> bool {
+        self.set_rules(version, seed, section.since);
         if !self.mixes_levels() {
             return true;
         }
-        self.commit_times = parts.commit_times;
-        self.keys.restore_queue(parts.queue)
+        self.commit_times = section.commit_times;
+        self.keys.restore_queue(section.queue)
     }
 
     /// Records that the entry at `outcome` has applied a part of a batch with this commit time.
@@ -318,12 +318,12 @@ impl Arbitration {
     }
 
     /// What a snapshot needs beside the serialized fields.
-    pub(super) fn later_parts(&self) -> LaterParts<&LaterHistory> {
-        (self.compacted, self.flushed_databases.clone(), self.keys.later_parts())
+    pub(super) fn later_section(&self) -> LaterSection<&LaterHistory> {
+        (self.compacted, self.flushed_databases.clone(), self.keys.later_histories())
     }
 
-    /// Completes a state that was just deserialized. Returns `false` if the parts do not fit.
-    pub(super) fn restore(&mut self, (compacted, flushed_databases, histories): LaterParts) -> bool {
+    /// Completes a state that was just deserialized. Returns `false` if the section does not fit.
+    pub(super) fn restore(&mut self, (compacted, flushed_databases, histories): LaterSection) -> bool {
         self.compacted = compacted;
         self.flushed_databases = flushed_databases;
         self.keys.restore(histories)

@@ -84,12 +84,11 @@ fn message(message: &Message) -> String {
         Message::NotTaken { group, what, .. } => format!("g{group} {name} {what:?}"),
         Message::ForwardRead { group, id, .. } => format!("g{group} {name} {id}"),
         Message::ReadReply { id, .. } => format!("{name} {id}"),
-        Message::ReadBundle(bundle) => bundle
-            .parts
-            .iter()
-            .fold(name.to_owned(), |text, part| format!("{text} g{} {}", part.group, part.id)),
+        Message::ReadBundle(bundle) => {
+            bundle.legs.iter().fold(name.to_owned(), |text, leg| format!("{text} g{} {}", leg.group, leg.id))
+        }
         Message::BundleReply(reply) => {
-            reply.parts.iter().fold(name.to_owned(), |text, part| format!("{text} {}", part.id))
+            reply.legs.iter().fold(name.to_owned(), |text, leg| format!("{text} {}", leg.id))
         }
         Message::TimeWanted { group, at } => format!("g{group} {name} {at:?}"),
         Message::ForwardTentative { group, id, .. } | Message::ForwardTentativeSteps { group, id, .. } => {

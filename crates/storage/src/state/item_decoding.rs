@@ -15,7 +15,7 @@ use super::piece::Piece;
 use super::set::Set;
 use super::sorted_set::{Ranked, SortedSet};
 use super::stream::Stream;
-use super::stream_part::Part;
+use super::stream_element::StreamElement;
 use super::text::Text;
 use super::value::{Collection, Value};
 use bytes::Bytes;
@@ -225,14 +225,14 @@ fn decode_run<'a, C: Collection, E>(
     if count == 0 { Err(ItemError::Order) } else { Ok(value) }
 }
 
-/// The parts of a continuation record are buffered until they are joined to their stream.
+/// The elements of a continuation record are buffered until they are joined to their stream.
 fn decode_stream(input: &mut &[u8], continues: bool) -> Result<Value, ItemError> {
     if !continues {
-        return decode_run(input, Stream::default(), Part::decode, Stream::push);
+        return decode_run(input, Stream::default(), StreamElement::decode, Stream::push);
     }
     let count = number::<4>(input)?;
-    let parts = (0..count).map(|_| Part::decode(input)).collect::<Result<Vec<_>, _>>()?;
-    if parts.is_empty() { Err(ItemError::Order) } else { Ok(Stream::continuation(parts).into_value()) }
+    let elements = (0..count).map(|_| StreamElement::decode(input)).collect::<Result<Vec<_>, _>>()?;
+    if elements.is_empty() { Err(ItemError::Order) } else { Ok(Stream::continuation(elements).into_value()) }
 }
 
 impl Item {

@@ -6,7 +6,7 @@
 //!       | u8 = 1 | u8    | u8    | u64 le  | u64 le         | u64 le      | u32 le n, n bytes |
 //!
 //! value of a string          | u32 le n, n bytes
-//! value of a collection      | elements of this record u32 le | element | element …      (`elements`, `list`, `stream_part`)
+//! value of a collection      | elements of this record u32 le | element | element …      (`elements`, `list`, `stream_element`)
 //! value of a chunked string  | length u32 le | chunks of this record u32 le | chunk | chunk …
 //! chunk                      | index u32 le | u32 le n, n bytes without the zeros at their end
 //! ```
@@ -35,7 +35,7 @@
 use super::chunks::trimmed;
 use super::elements::Pair;
 use super::item::ItemRef;
-use super::stream_part::Part;
+use super::stream_element::StreamElement;
 use super::value::Value;
 use super::value_ref::{Form, Inline};
 use bytes::{BufMut, Bytes, BytesMut};
@@ -293,7 +293,9 @@ fn encode_view(
             })
         }
         Value::Stream(stream) => {
-            encode_run(out, from, left_out, stream.parts_from(from), |part: Part, out| part.encode(out))
+            encode_run(out, from, left_out, stream.elements_from(from), |element: StreamElement, out| {
+                element.encode(out)
+            })
         }
         Value::Document(document) => {
             put_piece(out, document.view().text());

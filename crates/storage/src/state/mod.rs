@@ -84,10 +84,10 @@ mod slot;
 mod sorted_set;
 mod sorted_tree;
 mod stream;
+mod stream_element;
 mod stream_entry;
 mod stream_group;
 mod stream_leaf;
-mod stream_part;
 mod text;
 mod text_editor;
 #[cfg(test)]

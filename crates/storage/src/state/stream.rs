@@ -4,16 +4,16 @@
 //! without entries therefore keeps its key.
 //!
 //! The entries are in a tree (`rope`) of packed leaves (`stream_leaf`). `stream_group` implements
-//! consumer groups, `stream_part` the encoding, and `datatypes` the commands.
+//! consumer groups, `stream_element` the encoding, and `datatypes` the commands.
 
 use super::blob::Blob;
 use super::compaction::Effort;
 use super::lazy_free::IncrementalFree;
 use super::rope::Rope;
+use super::stream_element::StreamElement;
 use super::stream_entry::{Entry, EntryView};
 use super::stream_group::{Consumer, Group};
 use super::stream_leaf::StreamLeaf;
-use super::stream_part::Part;
 use proto::hlc::Timestamp;
 use proto::values::stream_id::StreamId;
 use std::collections::BTreeMap;
@@ -42,8 +42,8 @@ pub struct Stream {
     /// The digests of the groups.
     group_sum: u128,
     group_weight: u64,
-    /// The parts of a continuation record, until they are joined to their stream.
-    unjoined: Vec<Part>,
+    /// The elements of a continuation record, until they are joined to their stream.
+    unjoined: Vec<StreamElement>,
 }
 
 impl PartialEq for Stream {
@@ -201,9 +201,9 @@ impl Stream {
         true
     }
 
-    /// The digest of all parts.
+    /// The digest of all elements.
     pub(super) fn sum(&self) -> u128 {
-        let counters = Part::Counters(self.counters, self.modified_at).digest();
+        let counters = StreamElement::Counters(self.counters, self.modified_at).digest();
         counters.wrapping_add(self.entries.totals().digest.sum).wrapping_add(self.group_sum)
     }
 
@@ -217,52 +217,53 @@ impl Stream {
         self.entries.totals().allocated_bytes + self.group_weight
     }
 
-    /// The number of parts. The counters are always one.
-    pub(super) fn part_count(&self) -> usize {
-        1 + self.len() + self.groups().map(Group::part_count).sum::<usize>()
+    /// The number of elements. The counters are always one.
+    pub(super) fn element_count(&self) -> usize {
+        1 + self.len() + self.groups().map(Group::element_count).sum::<usize>()
     }
 
-    /// The parts from this one on.
-    pub(super) fn parts_from(&self, index: usize) -> impl Iterator<Item = Part> {
-        let counters = (index == 0).then_some(Part::Counters(self.counters, self.modified_at));
-        let entries =
-            self.range(index.saturating_sub(1)..usize::MAX).map(|entry| Part::Entry(entry.to_entry()));
+    /// The elements from this one on.
+    pub(super) fn elements_from(&self, index: usize) -> impl Iterator<Item = StreamElement> {
+        let counters = (index == 0).then_some(StreamElement::Counters(self.counters, self.modified_at));
+        let entries = self
+            .range(index.saturating_sub(1)..usize::MAX)
+            .map(|entry| StreamElement::Entry(entry.to_entry()));
         let mut skipped = index.saturating_sub(1 + self.len());
         let groups = self.groups().flat_map(move |group| {
-            let here = skipped.min(group.part_count());
+            let here = skipped.min(group.element_count());
             skipped -= here;
-            group.parts_from(here)
+            group.elements_from(here)
         });
         counters.into_iter().chain(entries).chain(groups)
     }
 
-    /// Appends a decoded part. Returns `false` if it is out of order.
-    pub(super) fn push(&mut self, part: Part) -> bool {
-        match part {
-            Part::Counters(counters, modified_at) => {
+    /// Appends a decoded element. Returns `false` if it is out of order.
+    pub(super) fn push(&mut self, element: StreamElement) -> bool {
+        match element {
+            StreamElement::Counters(counters, modified_at) => {
                 let is_first = *self == Stream::default();
                 self.counters = counters;
                 self.modified_at = modified_at;
                 return is_first;
             }
-            Part::Entry(entry) => {
+            StreamElement::Entry(entry) => {
                 let is_next = self.last_id().is_none_or(|last| last < entry.id);
                 if !is_next || entry.id > self.counters.last || !self.groups.is_empty() {
                     return false;
                 }
                 self.append(entry);
             }
-            Part::Group { name, last, read } => {
+            StreamElement::Group { name, last, read } => {
                 if self.groups.last_key_value().is_some_and(|(last, _)| *last >= name) {
                     return false;
                 }
                 self.add_group(Group::new(name, last, read));
             }
-            Part::Consumer { group, name, seen_ms, active_ms } => {
+            StreamElement::Consumer { group, name, seen_ms, active_ms } => {
                 let consumer = Consumer::new(seen_ms, active_ms);
                 return self.edit_last_group(&group, |group| group.push_consumer(name, consumer));
             }
-            Part::PendingEntry { group, pending } => {
+            StreamElement::PendingEntry { group, pending } => {
                 return self.edit_last_group(&group, |group| group.push_pending(pending));
             }
         }
@@ -274,14 +275,14 @@ impl Stream {
             && self.edit_group(name.as_slice(), change) == Some(true)
     }
 
-    /// Wraps the parts of a continuation record, for `join`.
-    pub(super) fn continuation(parts: Vec<Part>) -> Stream {
-        Stream { unjoined: parts, ..Stream::default() }
+    /// Wraps the elements of a continuation record, for `join`.
+    pub(super) fn continuation(elements: Vec<StreamElement>) -> Stream {
+        Stream { unjoined: elements, ..Stream::default() }
     }
 
-    /// Appends the parts of a continuation record to this stream.
+    /// Appends the elements of a continuation record to this stream.
     pub(super) fn join(&mut self, more: &Stream) -> bool {
-        more.unjoined.iter().all(|part| self.push(part.clone()))
+        more.unjoined.iter().all(|element| self.push(element.clone()))
     }
 
     /// See `Value::relocate`.
@@ -321,25 +322,25 @@ mod tests {
         Entry::new(id(ms), [(name.as_bytes(), value.as_bytes())].into_iter())
     }
 
-    /// Rebuilds a stream from its parts, `size` parts per record.
+    /// Rebuilds a stream from its elements, `size` elements per record.
     fn rebuilt(stream: &Stream, size: usize) -> Stream {
         let mut copy = Stream::default();
         let mut at = 0;
-        while at < stream.part_count() {
-            let parts: Vec<Part> = stream.parts_from(at).take(size).collect();
-            for part in &parts {
+        while at < stream.element_count() {
+            let elements: Vec<StreamElement> = stream.elements_from(at).take(size).collect();
+            for element in &elements {
                 let mut bytes = BytesMut::new();
-                part.encode(&mut bytes);
-                assert_eq!(Part::decode(&mut &bytes[..]).as_ref(), Ok(part));
+                element.encode(&mut bytes);
+                assert_eq!(StreamElement::decode(&mut &bytes[..]).as_ref(), Ok(element));
             }
-            at += parts.len();
-            assert!(copy.join(&Stream::continuation(parts)));
+            at += elements.len();
+            assert!(copy.join(&Stream::continuation(elements)));
         }
         copy
     }
 
     #[test]
-    fn stream_round_trips_through_its_parts() {
+    fn stream_round_trips_through_its_elements() {
         let mut stream = Stream::default();
         for ms in 1..=3_000 {
             stream.add(entry(ms));
@@ -376,11 +377,11 @@ mod tests {
         }
         assert!(stream.remove_group(b"workers") && stream.remove_group(b"audit"));
         stream.trim(usize::MAX);
-        assert_eq!((stream.len(), stream.weight(), stream.group_sum, stream.part_count()), (0, 0, 0, 1));
+        assert_eq!((stream.len(), stream.weight(), stream.group_sum, stream.element_count()), (0, 0, 0, 1));
         assert_eq!(stream.counters(), Counters { last: id(3_000), added: 3_000, newest_deleted: id(2_997) });
     }
 
-    /// The digest of an entry by the format in `stream_part`.
+    /// The digest of an entry by the format in `stream_element`.
     fn digest_of(Entry { id, content }: &Entry) -> u128 {
         let content = content.as_slice();
         let id = [id.ms.to_le_bytes(), id.number.to_le_bytes()].concat();
@@ -446,20 +447,23 @@ mod tests {
     }
 
     #[test]
-    fn parts_out_of_order_are_rejected() {
+    fn elements_out_of_order_are_rejected() {
         let mut stream = Stream::default();
-        assert!(!stream.push(Part::Entry(entry(5))), "there are no counters");
+        assert!(!stream.push(StreamElement::Entry(entry(5))), "there are no counters");
         let counters = Counters { last: id(9), added: 9, ..Counters::default() };
-        let part = Part::Counters(counters, Timestamp::ZERO);
-        assert!(stream.push(part.clone()) && !stream.push(part));
-        assert!(stream.push(Part::Entry(entry(5))) && !stream.push(Part::Entry(entry(5))));
-        assert!(!stream.push(Part::Entry(entry(10))), "greater than the last ID");
+        let element = StreamElement::Counters(counters, Timestamp::ZERO);
+        assert!(stream.push(element.clone()) && !stream.push(element));
+        assert!(stream.push(StreamElement::Entry(entry(5))) && !stream.push(StreamElement::Entry(entry(5))));
+        assert!(!stream.push(StreamElement::Entry(entry(10))), "greater than the last ID");
         let group = || Blob::from(&b"g"[..]);
         let ownership = Ownership::Consumer { name: Blob::from(&b"c"[..]), since_ms: 1 };
         let pending = PendingEntry { id: id(5), ownership, times: 1 };
-        assert!(!stream.push(Part::PendingEntry { group: group(), pending: pending.clone() }));
-        assert!(stream.push(Part::Group { name: group(), last: id(5), read: None }));
-        assert!(!stream.push(Part::PendingEntry { group: group(), pending }), "there is no such consumer");
-        assert!(!stream.push(Part::Entry(entry(6))), "groups come last");
+        assert!(!stream.push(StreamElement::PendingEntry { group: group(), pending: pending.clone() }));
+        assert!(stream.push(StreamElement::Group { name: group(), last: id(5), read: None }));
+        assert!(
+            !stream.push(StreamElement::PendingEntry { group: group(), pending }),
+            "there is no such consumer"
+        );
+        assert!(!stream.push(StreamElement::Entry(entry(6))), "groups come last");
     }
 }

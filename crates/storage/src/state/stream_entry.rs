@@ -10,7 +10,7 @@ use either::Either;
 use proto::values::stream_id::StreamId;
 use xxhash_rust::xxh3::xxh3_128;
 
-/// The first byte of an entry's encoding (`stream_part`).
+/// The first byte of an entry's encoding (`stream_element`).
 pub(super) const ENTRY_TAG: u8 = 2;
 
 /// A stream entry: an ID and its field-value pairs, in their original order.
@@ -109,7 +109,7 @@ impl<'a> EntryView<'a> {
         Entry { id: self.id, content: Blob::from(&content[..]) }
     }
 
-    /// Appends its encoding as a part of a stream.
+    /// Appends its encoding as an element of a stream.
     pub(super) fn encode(self, out: &mut BytesMut) {
         out.reserve(1 + 16 + 4 + self.content_bytes);
         out.put_u8(ENTRY_TAG);

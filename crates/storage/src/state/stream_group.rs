@@ -6,7 +6,7 @@
 use super::blob::Blob;
 use super::lazy_free::IncrementalFree;
 use super::sequence::Sequence;
-use super::stream_part::Part;
+use super::stream_element::StreamElement;
 use super::weight;
 use proto::values::stream_id::StreamId;
 use std::collections::BTreeMap;
@@ -163,11 +163,11 @@ impl Group {
 
     fn digest_of_consumer(&self, name: &Blob, consumer: &Consumer) -> u128 {
         let Consumer { seen_ms, active_ms, .. } = *consumer;
-        Part::Consumer { group: self.name.clone(), name: name.clone(), seen_ms, active_ms }.digest()
+        StreamElement::Consumer { group: self.name.clone(), name: name.clone(), seen_ms, active_ms }.digest()
     }
 
     fn digest_of_pending(&self, pending: &PendingEntry) -> u128 {
-        Part::PendingEntry { group: self.name.clone(), pending: pending.clone() }.digest()
+        StreamElement::PendingEntry { group: self.name.clone(), pending: pending.clone() }.digest()
     }
 
     /// Updates a consumer's seen time, and its active time if `is_active`. Creates the consumer if
@@ -261,7 +261,7 @@ impl Group {
         Some(pending_ids.len())
     }
 
-    /// The digest of all its parts.
+    /// The digest of all its elements.
     pub(super) fn sum(&self) -> u128 {
         self.sum.wrapping_add(self.head().digest())
     }
@@ -270,24 +270,24 @@ impl Group {
         self.bytes
     }
 
-    fn head(&self) -> Part {
-        Part::Group { name: self.name.clone(), last: self.last, read: self.read }
+    fn head(&self) -> StreamElement {
+        StreamElement::Group { name: self.name.clone(), last: self.last, read: self.read }
     }
 
-    pub(super) fn part_count(&self) -> usize {
+    pub(super) fn element_count(&self) -> usize {
         1 + self.consumers.len() + self.pending.len()
     }
 
-    pub(super) fn parts_from(&self, index: usize) -> impl Iterator<Item = Part> {
+    pub(super) fn elements_from(&self, index: usize) -> impl Iterator<Item = StreamElement> {
         let group = || self.name.clone();
         let head = (index == 0).then(|| self.head());
         let consumers = self.consumers.iter().skip(index.saturating_sub(1)).map(move |(name, consumer)| {
             let Consumer { seen_ms, active_ms, .. } = *consumer;
-            Part::Consumer { group: group(), name: name.clone(), seen_ms, active_ms }
+            StreamElement::Consumer { group: group(), name: name.clone(), seen_ms, active_ms }
         });
         let from = index.saturating_sub(1 + self.consumers.len());
         let pending = self.pending.range(from..usize::MAX).cloned();
-        let pending = pending.map(move |pending| Part::PendingEntry { group: group(), pending });
+        let pending = pending.map(move |pending| StreamElement::PendingEntry { group: group(), pending });
         head.into_iter().chain(consumers).chain(pending)
     }
 

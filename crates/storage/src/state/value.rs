@@ -71,7 +71,7 @@ impl Value {
             Value::Hash(hash) => hash.len(),
             Value::List(list) => list.len(),
             Value::SortedSet(sorted) => sorted.len(),
-            Value::Stream(stream) => stream.part_count(),
+            Value::Stream(stream) => stream.element_count(),
         }
     }
 

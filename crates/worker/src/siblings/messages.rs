@@ -119,8 +119,8 @@ pub enum WorkerMessage {
     ReadDemand(Vec<(GroupId, u32)>),
     /// The shards for which the sender holds read leases.
     Leases(GroupBits),
-    /// The sender's lease does not cover the bundle's parts with these IDs.
-    PartsDeclined(Vec<u64>),
+    /// The sender's lease does not cover the bundle's legs with these IDs.
+    LegsDeclined(Vec<u64>),
     /// Between the sequencer and a worker whose replica it needs.
     KeySource(KeySourceMessage),
     /// An input for the receiver.

@@ -124,7 +124,7 @@ impl Layout {
             | Message::MetadataCopy { .. }
             | Message::Subscribers { .. } => Some(CoreId::FIRST),
             Message::ReadBundle(bundle) => {
-                Some(bundle.parts.first().map_or(CoreId::FIRST, |part| self.core_of(part.group)))
+                Some(bundle.legs.first().map_or(CoreId::FIRST, |leg| self.core_of(leg.group)))
             }
             Message::Consensus { group, .. }
             | Message::ForwardWrite { group, .. }

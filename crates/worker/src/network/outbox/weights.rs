@@ -44,7 +44,7 @@ pub(crate) fn weight_bytes(message: &Message) -> usize {
             }
             Message::ForwardRead { read, .. } => read.weight_bytes(),
             Message::ReadBundle(bundle) => {
-                bundle.parts.iter().flat_map(|part| &part.keys).map(|key| key.len() + 1).sum()
+                bundle.legs.iter().flat_map(|leg| &leg.keys).map(|key| key.len() + 1).sum()
             }
             Message::BundleReply(reply) => reply.values.iter().flatten().map(|value| value.len() + 2).sum(),
             Message::Evict { victims, .. } => victims.weight_bytes(),

@@ -1,10 +1,10 @@
 //! The encoding of a stream.
 //!
-//! Snapshots and digests treat a stream as a sequence of parts: its counters, then its entries,
+//! Snapshots and digests treat a stream as a sequence of elements: its counters, then its entries,
 //! then each group with its consumers and pending entries.
 //!
 //! ```text
-//! part      | u8 | bytes                          an id: ms u64 le, number u64 le; a name: u32 le n, n bytes
+//! element   | u8 | bytes                          an id: ms u64 le, number u64 le; a name: u32 le n, n bytes
 //! counters  | 1  | last id | entries added u64 le | newest deleted id
 //!           | 6  | the same | modified at u64 le, not 0
 //! entry     | 2  | id | fields and values, each u32 le n, n bytes, as one name
@@ -27,7 +27,7 @@ use xxhash_rust::xxh3::xxh3_128;
 
 /// A unit of a stream's encoding in snapshots and digests.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Part {
+pub(super) enum StreamElement {
     Counters(Counters, Timestamp),
     Entry(Entry),
     Group { name: Blob, last: StreamId, read: Option<u64> },
@@ -48,10 +48,10 @@ fn take_counters(input: &mut &[u8]) -> Result<Counters, ItemError> {
     Ok(Counters { last: take_id(input)?, added: number::<8>(input)?, newest_deleted: take_id(input)? })
 }
 
-impl Part {
+impl StreamElement {
     pub(super) fn encode(&self, out: &mut BytesMut) {
         match self {
-            Part::Counters(counters, modified_at) => {
+            StreamElement::Counters(counters, modified_at) => {
                 let has_time = *modified_at != Timestamp::ZERO;
                 out.put_u8(if has_time { 6 } else { 1 });
                 put_id(out, counters.last);
@@ -61,21 +61,21 @@ impl Part {
                     out.put_u64_le(modified_at.0);
                 }
             }
-            Part::Entry(entry) => entry.view().encode(out),
-            Part::Group { name, last, read } => {
+            StreamElement::Entry(entry) => entry.view().encode(out),
+            StreamElement::Group { name, last, read } => {
                 out.put_u8(3);
                 put_piece(out, name.as_slice());
                 put_id(out, *last);
                 out.put_u64_le(read.unwrap_or(u64::MAX));
             }
-            Part::Consumer { group, name, seen_ms, active_ms } => {
+            StreamElement::Consumer { group, name, seen_ms, active_ms } => {
                 out.put_u8(4);
                 put_piece(out, group.as_slice());
                 put_piece(out, name.as_slice());
                 out.put_u64_le(*seen_ms);
                 out.put_u64_le(active_ms.unwrap_or(0));
             }
-            Part::PendingEntry { group, pending } => {
+            StreamElement::PendingEntry { group, pending } => {
                 let (Ownership::Consumer { since_ms: number, .. } | Ownership::Released { turn: number }) =
                     pending.ownership;
                 out.put_u8(if pending.consumer().is_some() { 5 } else { 7 });
@@ -90,23 +90,23 @@ impl Part {
         }
     }
 
-    pub(super) fn decode(input: &mut &[u8]) -> Result<Part, ItemError> {
+    pub(super) fn decode(input: &mut &[u8]) -> Result<StreamElement, ItemError> {
         let name = |input: &mut &[u8]| piece(input).map(Blob::from);
         Ok(match number::<1>(input)? {
-            1 => Part::Counters(take_counters(input)?, Timestamp::ZERO),
+            1 => StreamElement::Counters(take_counters(input)?, Timestamp::ZERO),
             6 => match (take_counters(input)?, number::<8>(input)?) {
                 (_, 0) => return Err(ItemError::Flags),
-                (counters, modified_at) => Part::Counters(counters, Timestamp(modified_at)),
+                (counters, modified_at) => StreamElement::Counters(counters, Timestamp(modified_at)),
             },
             tag if tag == u64::from(ENTRY_TAG) => {
-                Part::Entry(Entry { id: take_id(input)?, content: Blob::from(piece(input)?) })
+                StreamElement::Entry(Entry { id: take_id(input)?, content: Blob::from(piece(input)?) })
             }
-            3 => Part::Group {
+            3 => StreamElement::Group {
                 name: name(input)?,
                 last: take_id(input)?,
                 read: Some(number::<8>(input)?).filter(|read| *read != u64::MAX),
             },
-            4 => Part::Consumer {
+            4 => StreamElement::Consumer {
                 group: name(input)?,
                 name: name(input)?,
                 seen_ms: number::<8>(input)?,
@@ -117,7 +117,7 @@ impl Part {
                 let consumer = name(input)?;
                 let id = take_id(input)?;
                 let ownership = Ownership::Consumer { name: consumer, since_ms: number::<8>(input)? };
-                Part::PendingEntry {
+                StreamElement::PendingEntry {
                     group,
                     pending: PendingEntry { id, ownership, times: number::<8>(input)? },
                 }
@@ -126,7 +126,7 @@ impl Part {
                 let group = name(input)?;
                 let id = take_id(input)?;
                 let ownership = Ownership::Released { turn: number::<8>(input)? };
-                Part::PendingEntry {
+                StreamElement::PendingEntry {
                     group,
                     pending: PendingEntry { id, ownership, times: number::<8>(input)? },
                 }

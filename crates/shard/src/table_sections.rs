@@ -1,8 +1,8 @@
 //! Encodes the tables of a shard, for a snapshot or for a digest.
 //!
-//! The tables end with the last part that is needed, so that they equal those of the releases that
-//! lack the later ones. They can hold a large value, such as that of a prepared batch. A digest
-//! does not copy it, because that would stall the worker.
+//! The tables end with the last section that is needed, so that they equal those of the releases
+//! that lack the later ones. They can hold a large value, such as that of a prepared batch. A
+//! digest does not copy it, because that would stall the worker.
 
 use bytes::Bytes;
 use postcard::ser_flavors::Flavor;
@@ -13,24 +13,24 @@ use xxhash_rust::xxh3::Xxh3;
 /// A string of this length goes straight into a digest.
 const UNCOPIED_BYTES: usize = 64 * 1024;
 
-/// The parts so far.
+/// The sections so far.
 #[derive(Default)]
-pub(crate) struct Parts<'a> {
+pub(crate) struct Sections<'a> {
     bytes: Vec<u8>,
     needed: usize,
     /// If present, it has everything before `bytes`.
     digest: Option<&'a mut Xxh3>,
 }
 
-impl<'a> Parts<'a> {
-    /// Parts whose beginning may be added to this digest instead of being kept.
-    pub(crate) fn for_digest(digest: &'a mut Xxh3) -> Parts<'a> {
-        Parts { digest: Some(digest), ..Parts::default() }
+impl<'a> Sections<'a> {
+    /// Sections whose beginning may be added to this digest instead of being kept.
+    pub(crate) fn for_digest(digest: &'a mut Xxh3) -> Sections<'a> {
+        Sections { digest: Some(digest), ..Sections::default() }
     }
 
-    pub(crate) fn push(&mut self, part: &impl Serialize, is_needed: bool) {
+    pub(crate) fn push(&mut self, section: &impl Serialize, is_needed: bool) {
         let digest = if is_needed { self.digest.as_deref_mut() } else { None };
-        postcard::serialize_with_flavor(part, Output { bytes: &mut self.bytes, digest })
+        postcard::serialize_with_flavor(section, Output { bytes: &mut self.bytes, digest })
             .expect("encoding to memory cannot fail");
         if is_needed {
             self.needed = self.bytes.len();
@@ -84,17 +84,17 @@ mod tests {
     #[test]
     fn a_digest_is_that_of_the_encoding_without_a_copy_of_long_strings() {
         let long = Bytes::from(vec![7; UNCOPIED_BYTES]);
-        let encode = |mut parts: Parts<'_>| {
-            parts.push(&1u8, true);
-            parts.push(&2u8, false);
-            parts.push(&(&long, 3u8), true);
-            parts.push(&long, false);
-            parts.finish()
+        let encode = |mut sections: Sections<'_>| {
+            sections.push(&1u8, true);
+            sections.push(&2u8, false);
+            sections.push(&(&long, 3u8), true);
+            sections.push(&long, false);
+            sections.finish()
         };
         let mut digest = Xxh3::new();
-        let rest = encode(Parts::for_digest(&mut digest));
+        let rest = encode(Sections::for_digest(&mut digest));
         assert_eq!(rest, [3].as_slice());
         digest.update(&rest);
-        assert_eq!(digest.digest128(), xxhash_rust::xxh3::xxh3_128(&encode(Parts::default())));
+        assert_eq!(digest.digest128(), xxhash_rust::xxh3::xxh3_128(&encode(Sections::default())));
     }
 }
